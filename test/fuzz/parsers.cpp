@@ -95,6 +95,18 @@ template <auto decode> void comes_back(std::string_view bytes) {
         must(*heard == *understood, "and means the same");
 }
 
+// Both directions, and what is made of them: the verdict, and the line in the log.
+void handshake(std::string_view bytes) {
+    comes_back<decode_greeting>(bytes);
+    comes_back<decode_answer>(bytes);
+    Greeting mine;
+    mine.name = "london";
+    if (const std::optional<Greeting> theirs = decode_greeting(bytes))
+        must(judge(mine, *theirs) == judge(*theirs, mine), "both sides of a link judge alike");
+    if (const std::optional<Answer> answer = decode_answer(bytes))
+        must(explain(answer->refusal, mine, answer->from).find('\n') == std::string::npos, "a refusal is one line of the log");
+}
+
 void http(std::string_view target) {
     FixedSource source(standby_view());
     const HttpReply whole = answer(HttpMethod::get, target, source), head = answer(HttpMethod::head, target, source);
@@ -223,8 +235,7 @@ void texts(std::string_view bytes) {
 const std::map<std::string, Check> &parsers() {
     static const std::map<std::string, Check> all{
         {"frames", frames},
-        {"greeting", comes_back<decode_greeting>},
-        {"answer", comes_back<decode_answer>},
+        {"handshake", handshake},
         {"message", comes_back<decode_message>},
         {"http", http},
         {"state", comes_back<decode_state>},
