@@ -97,6 +97,7 @@ sub PgHaCluster::hand_over {
 sub outage {
     my ($since) = @_;
     my ($ms, $end) = (-1);
+    sleep 0.2;    # each look starts a program, which would take a core from the failover
     $cluster->until_true(60, 'a later timeline acknowledges', sub {
         my (undef, $out) = PgHaCluster::run_command(20, $ledger->program, 'outage', '--out', $ledger->{files}[-1], '--after', $since);
         ($ms, $end) = split ' ', $out;
@@ -137,10 +138,18 @@ END
 
 # ---- rounds -------------------------------------------------------------------------------------------------
 
+# The fuller the WAL segment, the more a failover has to copy.  So the rounds are spread over all of it, however few they are.
+sub fill_segment {
+    my ($primary, $share) = @_;
+    my $missing = int($share * 16 * 2**20) - $cluster->sql($primary, 'SELECT file_offset FROM pg_walfile_name_offset(pg_current_wal_lsn())');
+    $cluster->sql($primary, "SELECT pg_logical_emit_message(true, 'filler', repeat('x', $missing))") if $missing > 0;
+}
+
 sub one_round {
     my ($round) = @_;
     my $old = whole_again();
     $cluster->poll($old, "SELECT count(*) >= $sessions FROM pg_stat_activity WHERE usename = 'app'", 't', "$sessions clients have sessions with $old", $patience);
+    fill_segment($old, ($round - 0.5) / $rounds);
     $ledger->start(@through);
     $ledger->wait(100, 'before the fault');
     # The fault shall not keep step with anything that happens regularly.
