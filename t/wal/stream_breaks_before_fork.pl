@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# A standby begins to follow a new primary whose timeline forks far into a segment.  The stream breaks, or the standby is
-# killed, before the part of that segment that it has already has come again.  It goes on with what it has.
+# A standby begins to follow a new primary whose timeline forks far into a segment.  It does not fetch the part of that segment
+# that it has already.  If the stream breaks just then, or the standby is killed, it goes on with what it has.
 use strict;
 use warnings;
 use FindBin;
@@ -21,6 +21,18 @@ sub everybody_streams {
     $primary = $cluster->wait_primary(qw(london paris));
     $cluster->wait_standby_of($_, $primary, 120) for grep { $_ ne $primary } $cluster->names;
 }
+
+# -- nothing breaks
+break_stream_before_fork($cluster, $primary, sub { });
+everybody_streams();
+my ($end, $file, $length) = split /\|/, $cluster->sql($primary, 'SELECT * FROM pg_current_wal_flush_lsn() lsn, pg_walfile_name_offset(lsn)');
+$cluster->poll('rome', "SELECT pg_last_wal_replay_lsn() >= '$end'", 't', 'rome has caught up');
+my $port = $cluster->sql($primary, q{SELECT client_port FROM pg_stat_replication WHERE application_name = 'rome'});
+my ($received) = $cluster->must_run(qw(ss -Htin sport =), $port, qw(dport =), $cluster->node($primary)->{port}) =~ /bytes_received:(\d+)/
+    or die "ss does not know rome's stream\n";
+cmp_ok($received, '<', $length / 10, "of the $length bytes in that segment rome has not fetched a tenth again");
+my $sum = "SELECT md5(pg_read_binary_file('pg_wal/$file', 0, $length))";
+is($cluster->sql('rome', $sum), $cluster->sql($primary, $sum), 'and yet it has them all');
 
 # -- the stream breaks
 my $postmaster = $cluster->postmaster('rome');

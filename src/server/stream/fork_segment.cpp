@@ -7,7 +7,8 @@
 // history file, WAL location ... belongs to timeline"), now and at every later start.
 //
 // Here that part is copied before the stream begins; the file appears under its name when it is whole and durable.
-// What is streamed over it afterwards are the same bytes.  Must never touch a file that exists.
+// So the stream can leave that part out: after a failover all commits would wait until it has crossed the network twice,
+// once for each timeline.  Must never touch a file that exists.
 //
 // Runs in the walreceiver, where ereport(ERROR) ends the process.  No object here has a destructor.
 #include "fork_segment.hpp"
@@ -17,6 +18,7 @@ extern "C" {
 #include "access/timeline.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
+#include "access/xlogrecovery.h"
 #include "storage/fd.h"
 }
 
@@ -98,7 +100,32 @@ void make_segment(const List *history, const TimeLineHistoryEntry *newest, XLogS
     }
 }
 
+// A segment is written from its start, so one that has this page has all before it.  A recycled one has other addresses.
+bool has_page(TimeLineID timeline, XLogRecPtr page) {
+    XLogSegNo segment;
+    XLByteToSeg(page, segment, wal_segment_size);
+    char path[MAXPGPATH];
+    XLogFilePath(path, timeline, segment, wal_segment_size);
+    const int in = OpenTransientFile(path, O_RDONLY | PG_BINARY);
+    if (in < 0)
+        return false;
+    XLogPageHeaderData header;
+    const bool whole = pread(in, &header, sizeof(header), XLogSegmentOffset(page, wal_segment_size)) == sizeof(header);
+    CloseTransientFile(in);
+    return whole && header.xlp_magic == XLOG_PAGE_MAGIC && header.xlp_pageaddr == page;
+}
+
 } // namespace
+
+// The page with the last byte that was replayed comes again.  A walreceiver that got nothing of a timeline would not mark
+// its last segment as done, and this server would archive that fragment once it leads.
+XLogRecPtr resume_point(TimeLineID timeline, XLogRecPtr segment_start) {
+    const XLogRecPtr end = GetXLogReplayRecPtr(nullptr);
+    if (end <= segment_start || end - segment_start >= static_cast<XLogRecPtr>(wal_segment_size))
+        return segment_start;
+    const XLogRecPtr page = (end - 1) / XLOG_BLCKSZ * XLOG_BLCKSZ;
+    return has_page(timeline, page) ? page : segment_start;
+}
 
 void make_fork_segments(TimeLineID timeline, XLogRecPtr start) {
     if (timeline <= 1 || planted(Bug::fork_segment_streamed))

@@ -14,4 +14,7 @@ namespace pg_ha {
 // May ereport(ERROR).
 void make_fork_segments(TimeLineID timeline, XLogRecPtr start);
 
+// Where a stream of this timeline can begin instead of at the start of this segment, because all before it lies here.
+XLogRecPtr resume_point(TimeLineID timeline, XLogRecPtr segment_start);
+
 } // namespace pg_ha

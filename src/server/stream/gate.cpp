@@ -306,6 +306,9 @@ bool gated_startstreaming(WalReceiverConn *conn, const WalRcvStreamOptions *opti
         from.startpoint = Min(from.startpoint, segment_of_replay());
     from.slotname = nullptr; // members stream without slots (retention.cpp); the setting is for failover slots
     make_fork_segments(from.proto.physical.startpointTLI, from.startpoint);
+    // Not the first stream since the start: after a failed fsync, recovery may have read what is in memory only.
+    if (pg_atomic_read_u32(&shared->stream_pieces) != 0)
+        from.startpoint = resume_point(from.proto.physical.startpointTLI, from.startpoint);
     XLogSegNo segment;
     XLByteToSeg(from.startpoint, segment, wal_segment_size);
     XLogFileName(first_segment, from.proto.physical.startpointTLI, segment, wal_segment_size);
