@@ -324,6 +324,7 @@ for my $round (1 .. $rounds) {
         n => $round, wanted => $rounds, median_ms => rounded(median(@ms)), p99_ms => rounded(percentile(0.99, @ms)), max_ms => rounded($ms[-1]),
         (map { $_ => 0 + $found->{$_} } qw(acknowledged lost double_acks late_acks)), cost => $cost,
         steps => { map { my $step = $_; $step => rounded(median(map { $_->{$step} } @steps)) } keys %{ $steps[0] // {} } },
+        $client eq 'application' ? (first_tries => [ $ledger->first_tries ]) : (),
         @home ? (home_ms => rounded(median(@home)), rewound => $rewound) : (),
     }), "\n";
 }

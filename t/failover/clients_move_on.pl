@@ -115,4 +115,21 @@ for my $kind (sort keys %client) {
     my $missing = $cluster->sql($last, "SELECT count(*) FROM unnest('{$list}'::bigint[]) AS id WHERE NOT EXISTS (SELECT FROM ledger l WHERE l.id = id.id)");
     is($missing, 0, "$kind: all of its " . @ids . ' rows are there');
 }
+
+# -- who reconnects at once meets the next primary at the first try; a busy machine may take too long for that now and then
+sub first_tries {
+    my ($gone) = @_;
+    $cluster->start($gone);
+    my $primary = $cluster->wait_whole;
+    my $ledger = PgHaLedger->new($cluster, as => 'application');
+    $ledger->start;
+    $ledger->wait(100, 'before the kill');
+    $cluster->kill_everything($primary);
+    $ledger->wait(100, 'after it', $cluster->wait_primary(grep { $_ ne $primary } $cluster->names));
+    $ledger->stop;
+    return ($primary, ($ledger->first_tries)[0]);
+}
+my ($gone, $met) = ($third, 0);
+for (my $kills = 0; !$met && $kills < 5; ++$kills) { ($gone, $met) = first_tries($gone); }
+ok($met, 'sessions have gone on without a second attempt to connect');
 done_testing();

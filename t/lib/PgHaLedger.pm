@@ -83,6 +83,13 @@ sub gap {
     return 0 + ($self->{cluster}->must_run($self->program, 'gap', '--out', $self->{files}[-1], '--after', $since));
 }
 
+# Of applications that have ended: (sessions that went on after one attempt to connect, all that went on).
+sub first_tries {
+    my ($self) = @_;
+    my $said = PgHaCluster::read_file("$self->{cluster}{dir}/ledger.log");
+    return (sum(0, $said =~ /^(\d+) of \d+ sessions/mg), sum(0, $said =~ /^\d+ of (\d+) sessions/mg));
+}
+
 # Without judging: (status, { lost => ..., double_acks => ..., ... }, what it found).
 sub count {
     my ($self, $node) = @_;

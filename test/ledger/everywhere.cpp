@@ -55,6 +55,7 @@ struct Shared {
     File file;
     std::int64_t next_id;
     std::int64_t refused = 0, acknowledged = 0;
+    std::int64_t reconnected = 0, at_first_try = 0; // sessions that write through a later connection than their first one
     std::minstd_rand chance{};
 };
 
@@ -139,6 +140,7 @@ private:
                                      " options='-c log_min_messages=log -c log_min_error_statement=panic -c synchronous_commit=" +
                                      shared_.options.synchronous_commit + "'";
         std::rotate(addresses_.begin(), addresses_.begin() + 1, addresses_.end());
+        ++tries_;
         connection_ = PQconnectStart(conninfo.c_str());
         if (!connection_ || PQstatus(connection_) == CONNECTION_BAD)
             return close();
@@ -199,6 +201,13 @@ private:
         return false;
     }
 
+    void note_write() {
+        shared_.reconnected += ever_wrote_ && tries_ > 0;
+        shared_.at_first_try += ever_wrote_ && tries_ == 1;
+        tries_ = 0;
+        wrote_ = ever_wrote_ = true;
+    }
+
     // The server has finished with the oldest attempt, unless the connection was what ended it.
     void finish_attempt() {
         if (PQstatus(connection_) != CONNECTION_OK)
@@ -209,7 +218,7 @@ private:
             shared_.file.add(attempt.id, address_, attempt.begin, attempt.timeline, Outcome::acknowledged);
             if (++shared_.acknowledged % acknowledged_per_look == 0 && attempt.sees > 0)
                 shared_.file.add(attempt.sees, address_, attempt.begin, attempt.timeline, Outcome::seen);
-            wrote_ = true;
+            note_write();
         } else {
             ++shared_.refused;
             if (wrote_) // standbys refuse too often to write that down
@@ -231,6 +240,8 @@ private:
     bool open_ = false;
     bool refused_ = false; // until the rest of the pipeline is through
     bool wrote_ = false;   // through this connection
+    bool ever_wrote_ = false;
+    int tries_ = 0; // to connect, since it last wrote
     short events_ = POLLIN;
     Nanoseconds due_ = 0, connecting_since_ = 0;
     Patience patience_{shared_.options.connect_ms * millisecond};
@@ -291,6 +302,7 @@ int application(const Options &options) {
         while (sessions.size() < std::min(wanted + static_cast<std::size_t>(silent), 2 * wanted))
             open_another();
     });
+    std::printf("%lld of %lld sessions went on at their first try\n", static_cast<long long>(shared.at_first_try), static_cast<long long>(shared.reconnected));
     return 0;
 }
 

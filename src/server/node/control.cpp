@@ -48,7 +48,7 @@ constexpr Duration nudge_missing = milliseconds(5000); // the primary has no mor
 constexpr Duration stale_patience = milliseconds(20);
 constexpr Duration promotion_poll = milliseconds(1);
 constexpr Duration command_poll = milliseconds(10);
-constexpr Duration settle_poll = milliseconds(2);       // sessions wait for it
+constexpr Duration settle_poll = milliseconds(1);       // sessions wait for it
 constexpr Duration settle_poll_slow = milliseconds(50); // nobody answers
 constexpr Duration settle_soon = milliseconds(1000);
 constexpr uint64 sending_wait_ns = 10 * 1000 * 1000;
@@ -329,6 +329,7 @@ void ServerControl::reload() {
 
 void ServerControl::open_gate(const OpenGate &upstream) {
     upstream_ = upstream;
+    pg_atomic_write_u64(&shared->primary_lost_ns, 0);
     fresh_ = false;
     rejoin_.reset();
     verification_done(); // the core has compared our WAL with this primary's history
@@ -350,6 +351,12 @@ void ServerControl::open_gate(const OpenGate &upstream) {
     conninfo_ = conninfo;
     wake_walreceiver();
     changed_ = true;
+}
+
+// Its clients are on their way here before the core takes that primary for gone.
+void ServerControl::link_changed(NodeId peer, bool up) {
+    if (upstream_ && upstream_->primary == peer && pg_atomic_read_u32(&shared->gate_term) != 0)
+        pg_atomic_write_u64(&shared->primary_lost_ns, up ? 0 : boot_now_ns());
 }
 
 void ServerControl::set_lease(Instant until) {
@@ -436,8 +443,10 @@ void ServerControl::note(const Note &note) {
                          raw(note.term), to_string(note.position).c_str(), note.reason.c_str())));
     const EventRow row = event_row(note);
     write_event(&row);
-    if (std::string_view(note.code) == "primary_lost")
+    if (std::string_view(note.code) == "primary_lost") {
         primary_lost_ = why_lost_ = note.reason;
+        pg_atomic_write_u64(&shared->primary_lost_ns, boot_now_ns());
+    }
     if (note.to != Role::promoting)
         command_.call_off();
     changed_ = true;

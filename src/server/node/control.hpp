@@ -31,6 +31,7 @@ public:
     void trace(const std::string &line) override;
 
     void reload();
+    void link_changed(NodeId peer, bool up);
     // What happened since the last call; ask whenever woken, and at next_poll().
     std::deque<Event> poll(Instant now);
     Instant next_poll() const;

@@ -104,12 +104,16 @@ NetCallbacks NodeWorker::callbacks() {
             driver()->handle(Received{std::move(message)});
     };
     calls.link_up = [this](NodeId peer, const std::string &) {
-        if (driver())
-            driver()->handle(LinkUp{peer});
+        if (!driver())
+            return;
+        membership_->control.link_changed(peer, true);
+        driver()->handle(LinkUp{peer});
     };
     calls.peer_gone = [this](NodeId peer) {
-        if (driver())
-            driver()->handle(PeerGone{peer});
+        if (!driver())
+            return;
+        membership_->control.link_changed(peer, false);
+        driver()->handle(PeerGone{peer});
     };
     calls.log = [](NetLogLevel level, const std::string &line) { // ereport below ERROR returns
         ereport(log_level(level), (errmsg("pg_ha: %s", line.c_str()), level == NetLogLevel::warning ? hint_doctor() : 0));

@@ -14,6 +14,9 @@
 // Every other standby takes everybody, with a primary or without: reading must stay possible when the
 // cluster has no quorum.  So does a server that is no member.
 //
+// A standby that has just lost its primary holds everybody until there is a new one, for half a second at most.  Clients
+// reconnect at once; they would find only standbys, and report an error or sleep for far longer than the failover takes.
+//
 // Always let in: whoever streams WAL, a server that is being rewound to this one (without it there may be no majority, and
 // no lease), superusers, and members of pg_monitor, who look for the reason.  But their
 // applications look for the primary by its settings, so at a fenced primary they are told what is true: this session
@@ -49,6 +52,7 @@ namespace {
 
 constexpr int wait_ms_max = 1000;
 constexpr int64 lease_missed_ms = 500; // after its end: by then the others have elected, if they can
+constexpr int failover_ms_max = 500;
 
 ClientAuthentication_hook_type earlier_hook = nullptr;
 
@@ -170,6 +174,11 @@ int wait_ms() {
     return static_cast<int>(Min(fence_wait_ms(), most));
 }
 
+bool successor_is_due() {
+    const uint64 lost = pg_atomic_read_u64(&shared->primary_lost_ns);
+    return lost != 0 && RecoveryInProgress() && boot_now_ns() - lost < Min(fence_wait_ms(), failover_ms_max) * UINT64CONST(1000000);
+}
+
 void authentication(Port *port, int status) {
     if (earlier_hook)
         earlier_hook(port, status);
@@ -177,6 +186,8 @@ void authentication(Port *port, int status) {
         return;
     if (rewinds(port)) // all clients may be waiting for just this server
         open_reserved_connections();
+    while (successor_is_due())
+        nap();
     if (is_open())
         return;
     bool privileged = !am_db_walsender && always_let_in(port);

@@ -15,14 +15,16 @@ extern "C" {
 #include "utils/wait_event.h"
 }
 
+#include <algorithm>
+
 namespace pg_ha {
 
 namespace {
 
-// A failover is over within milliseconds, a lost majority may stay away; and there may be hundreds who wait.
-constexpr long slice_ms = 1;
-constexpr long slice_ms_max = 20;
-constexpr int slices_per_doubling = 4;
+// A failover is over within milliseconds, so a few who wait look often.  Hundreds would take the processors from it.
+constexpr uint64 ns_per_ms = 1000000;
+constexpr uint64 between_looks_ns = ns_per_ms / 5; // of all sessions together
+constexpr uint64 nap_ns_max = 20 * ns_per_ms;
 
 // A lease that has run out comes back at once or is lost: the other servers elect as soon as it is over.  A switchover
 // that is given up takes 3 s, and a new primary settles with a hanging standby after some more than 2 s.
@@ -47,17 +49,24 @@ int fence_wait_left_ms() {
     return static_cast<int>(Max(fence_wait_ms() - Max(lease_gone_ms(), 0), 0));
 }
 
+// Two that take the same turn do no harm.
+void nap() {
+    const uint64 now = boot_now_ns();
+    const uint64 turn = std::clamp(pg_atomic_read_u64(&shared->last_look_ns) + between_looks_ns, now + ns_per_ms, now + nap_ns_max);
+    pg_atomic_write_u64(&shared->last_look_ns, turn);
+    (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, static_cast<long>((turn - now) / ns_per_ms), PG_WAIT_EXTENSION);
+    ResetLatch(MyLatch);
+    CHECK_FOR_INTERRUPTS();
+}
+
 bool wait_until(bool (*open)(), int limit_ms, Snapshot *seen) {
-    uint64 end = boot_now_ns() + static_cast<uint64>(limit_ms) * UINT64CONST(1000000);
-    for (int slices = 0; !open(); slices++) {
-        long slice = Min(slice_ms << Min(slices / slices_per_doubling, 10), slice_ms_max);
+    uint64 end = boot_now_ns() + static_cast<uint64>(limit_ms) * ns_per_ms;
+    while (!open()) {
         if (!read_snapshot_head(seen))
             seen->valid = false;
         if (other_primary_known(seen) || boot_now_ns() >= end)
             return false;
-        (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, slice, PG_WAIT_EXTENSION);
-        ResetLatch(MyLatch);
-        CHECK_FOR_INTERRUPTS();
+        nap();
     }
     return true;
 }

@@ -12,6 +12,9 @@ namespace pg_ha {
 int fence_wait_ms();
 int fence_wait_left_ms();
 
+// Between two looks of a session that waits: 1 to 20 ms, by how many wait.  May raise (interrupts).
+void nap();
+
 // Waits until `open` says true.  False: it still does not after `limit_ms`, or another node is known to be
 // the primary, so that waiting is pointless.  `seen` is what was known last.  May raise (interrupts).
 bool wait_until(bool (*open)(), int limit_ms, Snapshot *seen);

@@ -249,6 +249,10 @@ struct Shared {
     // worker.  Reader: backends, as above.
     pg_atomic_uint32 fenced;
 
+    // When this standby has lost its primary (BOOTTIME); 0: it follows one, or never has.  Writer: node worker.  Reader:
+    // backends, which hold new sessions for a moment.
+    pg_atomic_uint64 primary_lost_ns;
+
     // The write quorum w that a commit has to meet at least.  Writer: node worker, which lowers it when the
     // record does and raises it when PostgreSQL waits by the new rule; 0: not known yet.  Reader: every
     // backend at every commit; 1: no standby has to confirm.
@@ -348,6 +352,7 @@ struct Shared {
     // Commits that the write quorum has confirmed, and how long they took in all.  Writer: every backend, so they lie far from
     // what it reads.
     pg_atomic_uint64 confirmed_commits, confirmed_commits_ns;
+    pg_atomic_uint64 last_look_ns; // when the last of the sessions that wait looks again.  Writer: each of them
     EventRow events[ha_events_max];
 };
 
