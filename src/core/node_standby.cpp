@@ -160,6 +160,8 @@ void Node::Impl::follow_nobody() {
 void Node::Impl::adopt_term(Term term, NodeId vote) {
     if (acts())
         step_down("term " + std::to_string(raw(term)) + " has begun");
+    if (promised.clean_stop_until != never && primary != NodeId::none) // another standby had its last WAL sooner
+        note("primary_lost", name_of(primary) + " resigned");
     shut_gate();
     durable.term = term;
     durable.voted_for = vote;
@@ -386,7 +388,8 @@ void Node::Impl::stream_end(bool finished) {
 
 // I7: a dead kernel connection counts only where the vote itself, and not time, protects commits.
 void Node::Impl::consider_evidence() {
-    const bool no_stream = settings.kind == MemberKind::witness || promised.stream_ended || !local.streaming;
+    const bool stops = promised.clean_stop_until != never; // then it matters how the stream has ended, which no sample says
+    const bool no_stream = settings.kind == MemberKind::witness || promised.stream_ended || (!local.streaming && !stops);
     const bool votes_protect = sync_protects() || planted(Bug::evidence_in_async);
     if (role == Role::standby && primary != NodeId::none && promised.primary_gone && no_stream && votes_protect && !promised.over)
         void_promise(name_of(primary) + " is gone: connection refused and its WAL stream has ended");
