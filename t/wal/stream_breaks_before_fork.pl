@@ -22,9 +22,14 @@ sub everybody_streams {
     $cluster->wait_standby_of($_, $primary, 120) for grep { $_ ne $primary } $cluster->names;
 }
 
-# -- nothing breaks
+# -- nothing breaks, and the promotion lasts until rome is seen to make use of that time
+my $copy = $cluster->data('rome') . '/pg_wal/xlogtemp.pg_ha';
+$cluster->write_node_settings('paris', 'pg_ha.promotion_command' => "'until stat -c %i $copy >$cluster->{dir}/inode; do sleep 0.05; done'");
+kill 'HUP', $cluster->postmaster('paris');
 break_stream_before_fork($cluster, $primary, sub { });
 everybody_streams();
+$cluster->write_node_settings('paris');
+kill 'HUP', $cluster->postmaster('paris');
 my ($end, $file, $length) = split /\|/, $cluster->sql($primary, 'SELECT * FROM pg_current_wal_flush_lsn() lsn, pg_walfile_name_offset(lsn)');
 $cluster->poll('rome', "SELECT pg_last_wal_replay_lsn() >= '$end'", 't', 'rome has caught up');
 my $port = $cluster->sql($primary, q{SELECT client_port FROM pg_stat_replication WHERE application_name = 'rome'});
@@ -33,6 +38,7 @@ my ($received) = $cluster->must_run(qw(ss -Htin sport =), $port, qw(dport =), $c
 cmp_ok($received, '<', $length / 10, "of the $length bytes in that segment rome has not fetched a tenth again");
 my $sum = "SELECT md5(pg_read_binary_file('pg_wal/$file', 0, $length))";
 is($cluster->sql('rome', $sum), $cluster->sql($primary, $sum), 'and yet it has them all');
+is((stat $cluster->data('rome') . "/pg_wal/$file")[1] . "\n", PgHaCluster::read_file("$cluster->{dir}/inode"), 'in the copy that it began during the promotion');
 
 # -- the stream breaks
 my $postmaster = $cluster->postmaster('rome');

@@ -32,8 +32,8 @@ namespace pg_ha {
 namespace {
 
 constexpr long write_again_ms = 1000;
-constexpr int last_words_looks = 20;
-constexpr long last_words_look_us = 5000;
+constexpr int last_words_looks = 100;
+constexpr long last_words_look_us = 1000; // a stop waits for this process, and the failover for the stop
 
 volatile sig_atomic_t quits = 0;
 

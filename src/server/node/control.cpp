@@ -359,6 +359,15 @@ void ServerControl::link_changed(NodeId peer, bool up) {
         pg_atomic_write_u64(&shared->primary_lost_ns, up ? 0 : boot_now_ns());
 }
 
+void ServerControl::expect_timeline(Timeline of_another) {
+    if (pg_atomic_read_u32(&shared->expected_timeline) == raw(of_another))
+        return;
+    pg_atomic_write_u32(&shared->expected_timeline, raw(of_another));
+    if (of_another != Timeline::none)
+        pg_atomic_write_u64(&shared->primary_lost_ns, 0); // writers can wait there, and readers need not
+    wake_walreceiver();
+}
+
 void ServerControl::set_lease(Instant until) {
     const uint64 wanted = static_cast<uint64>(until.time_since_epoch().count());
     const uint64 before = pg_atomic_read_u64(&shared->lease_until_ns);

@@ -32,6 +32,7 @@ public:
 
     void reload();
     void link_changed(NodeId peer, bool up);
+    void expect_timeline(Timeline of_another);
     // What happened since the last call; ask whenever woken, and at next_poll().
     std::deque<Event> poll(Instant now);
     Instant next_poll() const;

@@ -194,6 +194,8 @@ void NodeWorker::work() {
         if (manager_seen_ && !shared->manager_latch)
             remind_postmaster();
     }
+    if (const DurableState &state = node.durable(); state.voted_for != NodeId::none)
+        membership_->control.expect_timeline(state.voted_for == state.self ? Timeline::none : timeline_of(state.term));
     keep_network_current();
     if (bootstrap_)
         finish_bootstrap();

@@ -163,6 +163,8 @@ Promotion::Outcome Promotion::poll(Instant now) {
         return Outcome::failed;
     }
     look_at_replay(now);
+    if (PromoteIsTriggered())
+        WakeupRecovery(); // it may have gone to sleep before its last look for WAL
     // The postmaster ignores the signal in some states; recovery removes the file once it has seen it.
     if (now >= signal_again_ && access(PROMOTE_SIGNAL_FILE, F_OK) == 0) {
         kill(PostmasterPid, SIGUSR1);

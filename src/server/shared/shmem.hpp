@@ -249,8 +249,8 @@ struct Shared {
     // worker.  Reader: backends, as above.
     pg_atomic_uint32 fenced;
 
-    // When this standby has lost its primary (BOOTTIME); 0: it follows one, or never has.  Writer: node worker.  Reader:
-    // backends, which hold new sessions for a moment.
+    // When this standby has lost its primary (BOOTTIME); 0: it follows one, has voted for another, or never had one.
+    // Writer: node worker.  Reader: backends, which hold new sessions for a moment.
     pg_atomic_uint64 primary_lost_ns;
 
     // The write quorum w that a commit has to meet at least.  Writer: node worker, which lowers it when the
@@ -268,6 +268,9 @@ struct Shared {
     // worker, after shutting, waits (bounded) until it is 0.
     pg_atomic_uint32 gate_term;
     pg_atomic_uint32 gate_sending;
+    // The timeline that will begin if the other member wins whom this one has last voted for; 0: it has voted for itself.
+    // Writer: node worker.  Reader: walreceiver, while it waits.
+    pg_atomic_uint32 expected_timeline;
     // Process id of who copies failover slots from the primary; 0: nobody.  Writer: itself.  Reader: node worker.
     pg_atomic_uint32 slot_copier;
     // Connection string for the walreceiver.  Writer: node worker, only while gate_term is 0.  Reader: walreceiver in connect.

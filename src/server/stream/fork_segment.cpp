@@ -8,7 +8,7 @@
 //
 // Here that part is copied before the stream begins; the file appears under its name when it is whole and durable.
 // So the stream can leave that part out: after a failover all commits would wait until it has crossed the network twice,
-// once for each timeline.  Must never touch a file that exists.
+// once for each timeline.  Most of the copy is made while the new primary is promoted.  Must never touch a file that exists.
 //
 // Runs in the walreceiver, where ereport(ERROR) ends the process.  No object here has a destructor.
 #include "fork_segment.hpp"
@@ -32,50 +32,57 @@ namespace pg_ha {
 namespace {
 
 constexpr int chunk = 1 << 20;
+constexpr const char *temporary = XLOGDIR "/xlogtemp.pg_ha"; // after a crash, startup removes what has such a name
+
+// What that file holds: so many bytes from the start of this segment.
+char copied_from[MAXPGPATH];
+int copied = 0;
 
 bool exists(const char *path) {
     struct stat status;
     return stat(path, &status) == 0;
 }
 
-[[noreturn]] void give_up(const char *doing, const char *path, const char *temporary) {
+[[noreturn]] void give_up(const char *doing, const char *path) {
     const int error = errno != 0 ? errno : ENOSPC; // a short write
-    (void)unlink(temporary);
+    drop_fork_copy();
     errno = error;
     ereport(ERROR, (errcode_for_file_access(), errmsg("pg_ha: could not %s file \"%s\": %m", doing, path)));
     pg_unreachable();
 }
 
 // The first `length` bytes; zeros up to the end of the segment, which are not written but only set aside: after a failover
-// commits wait for this.  Startup removes what is left of it under such a name.
-void copy_segment(const char *from, const char *to, int length) {
-    char temporary[MAXPGPATH];
-    snprintf(temporary, sizeof(temporary), XLOGDIR "/xlogtemp.%d", static_cast<int>(getpid()));
-    (void)unlink(temporary);
+// commits wait for this.
+void copy_up_to(const char *from, int length) {
+    if (strcmp(from, copied_from) != 0 || copied > length)
+        drop_fork_copy();
+    strlcpy(copied_from, from, sizeof(copied_from));
     const int in = OpenTransientFile(from, O_RDONLY | PG_BINARY);
     if (in < 0)
-        give_up("open", from, temporary);
-    const int out = OpenTransientFile(temporary, O_RDWR | O_CREAT | O_EXCL | PG_BINARY);
+        give_up("open", from);
+    const int out = OpenTransientFile(temporary, O_RDWR | PG_BINARY | (copied == 0 ? O_CREAT | O_EXCL : 0));
     if (out < 0)
-        give_up("create", temporary, temporary);
+        give_up("open", temporary);
     auto *bytes = static_cast<char *>(palloc(chunk));
-    for (int done = 0; done < length; done += chunk) {
+    while (copied < length) {
         errno = 0;
-        const int wanted = Min(chunk, length - done);
-        if (read(in, bytes, static_cast<size_t>(wanted)) != wanted)
-            give_up("read", from, temporary);
+        const int wanted = Min(chunk, length - copied);
+        if (pread(in, bytes, static_cast<size_t>(wanted), copied) != wanted)
+            give_up("read", from);
         errno = 0;
-        if (write(out, bytes, static_cast<size_t>(wanted)) != wanted)
-            give_up("write", temporary, temporary);
+        if (pwrite(out, bytes, static_cast<size_t>(wanted), copied) != wanted)
+            give_up("write", temporary);
+        copied += wanted;
     }
     pfree(bytes);
     errno = posix_fallocate(out, 0, wal_segment_size);
     if (errno != 0)
-        give_up("allocate", temporary, temporary);
+        give_up("allocate", temporary);
+    if (pg_fsync(out) != 0)
+        give_up("fsync", temporary);
     CloseTransientFile(in);
     if (CloseTransientFile(out) != 0)
-        give_up("close", temporary, temporary);
-    (void)durable_rename(temporary, to, ERROR);
+        give_up("close", temporary);
 }
 
 // Where the timeline that this entry stands for left the one before.
@@ -95,7 +102,9 @@ void make_segment(const List *history, const TimeLineHistoryEntry *newest, XLogS
         XLogFilePath(source, older->tli, segment, wal_segment_size);
         if (!exists(source))
             continue;
-        copy_segment(source, path, static_cast<int>(newest->begin - segment_start));
+        copy_up_to(source, static_cast<int>(newest->begin - segment_start));
+        (void)durable_rename(temporary, path, ERROR);
+        drop_fork_copy();
         return;
     }
 }
@@ -116,6 +125,27 @@ bool has_page(TimeLineID timeline, XLogRecPtr page) {
 }
 
 } // namespace
+
+// What was replayed stays as it is, so the copy can go on from there.
+void begin_fork_copy(TimeLineID expected) {
+    TimeLineID timeline;
+    const XLogRecPtr end = GetXLogReplayRecPtr(&timeline);
+    if (expected <= timeline || copied > 0)
+        return;
+    const XLogRecPtr start = end - XLogSegmentOffset(end, wal_segment_size);
+    const XLogRecPtr page = resume_point(timeline, start);
+    if (page == start)
+        return;
+    char source[MAXPGPATH];
+    XLogFilePath(source, timeline, start / wal_segment_size, wal_segment_size);
+    copy_up_to(source, static_cast<int>(page - start));
+}
+
+void drop_fork_copy() {
+    (void)unlink(temporary);
+    copied_from[0] = '\0';
+    copied = 0;
+}
 
 // The page with the last byte that was replayed comes again.  A walreceiver that got nothing of a timeline would not mark
 // its last segment as done, and this server would archive that fragment once it leads.

@@ -10,6 +10,10 @@ extern "C" {
 
 namespace pg_ha {
 
+// If this timeline is still to come: does ahead what make_fork_segments() will most likely have to do.  May ereport(ERROR).
+void begin_fork_copy(TimeLineID expected);
+void drop_fork_copy(); // if it was not needed
+
 // Before WAL of this timeline is streamed from `start` on: the part before its fork is here, under its name.
 // May ereport(ERROR).
 void make_fork_segments(TimeLineID timeline, XLogRecPtr start);

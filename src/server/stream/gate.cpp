@@ -102,6 +102,7 @@ void at_exit(int, Datum) {
     if (connection_is_valid())
         count(&shared->streams_failed);
     wake_node_worker();
+    drop_fork_copy();
 }
 
 void leave(const char *why) {
@@ -143,6 +144,7 @@ uint32 wait_for_upstream(Conninfo *conninfo) {
         if (boot_now_ns() >= give_up)
             proc_exit(0); // recovery starts the next one
         have_node_worker_started();
+        begin_fork_copy(pg_atomic_read_u32(&shared->expected_timeline));
         (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, look_again_ms, PG_WAIT_EXTENSION);
     }
 }
@@ -306,6 +308,8 @@ bool gated_startstreaming(WalReceiverConn *conn, const WalRcvStreamOptions *opti
         from.startpoint = Min(from.startpoint, segment_of_replay());
     from.slotname = nullptr; // members stream without slots (retention.cpp); the setting is for failover slots
     make_fork_segments(from.proto.physical.startpointTLI, from.startpoint);
+    if (from.proto.physical.startpointTLI == primary_timeline)
+        drop_fork_copy();
     // Not the first stream since the start: after a failed fsync, recovery may have read what is in memory only.
     if (pg_atomic_read_u32(&shared->stream_pieces) != 0)
         from.startpoint = resume_point(from.proto.physical.startpointTLI, from.startpoint);
