@@ -24,6 +24,7 @@
 
 #include <array>
 #include <list>
+#include <map>
 #include <signal.h>
 #include <sys/socket.h>
 
@@ -41,6 +42,7 @@ constexpr std::uint32_t head_bytes_max = 8192;
 constexpr auto time_max = std::chrono::seconds(5); // for the whole of a connection
 constexpr auto look_interval = std::chrono::seconds(1);
 constexpr auto accept_again = std::chrono::milliseconds(100);
+constexpr auto complain_every = std::chrono::minutes(1);
 constexpr std::size_t at_once_bytes_max = 8192; // of an answer: fits into the buffer of a new socket
 
 class Connection {
@@ -49,6 +51,7 @@ public:
     virtual void start() = 0;
     virtual void close() = 0;
     const std::chrono::steady_clock::time_point since = std::chrono::steady_clock::now();
+    asio::ip::address from;
 };
 
 HttpMethod method_of(http::verb verb) {
@@ -96,16 +99,12 @@ bool answer_at_once(int connection, HttpSource &source) {
     const ssize_t size = ::recv(connection, bytes.data(), bytes.size(), MSG_PEEK | MSG_DONTWAIT);
     if (size <= 0)
         return false;
-    Parser parser;
-    error_code error;
-    const std::size_t used = parser.put(asio::buffer(bytes.data(), static_cast<std::size_t>(size)), error);
-    if (error || !parser.is_done() || used != static_cast<std::size_t>(size))
-        return false;
-    const std::string text = response_text(reply_to(parser, source));
-    if (text.size() > at_once_bytes_max)
+    const auto used = static_cast<std::size_t>(size);
+    const std::optional<std::string> text = response_to({bytes.data(), used}, source);
+    if (!text || text->size() > at_once_bytes_max)
         return false;
     (void)::recv(connection, bytes.data(), used, MSG_DONTWAIT); // see Session::finish()
-    (void)::send(connection, text.data(), text.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+    (void)::send(connection, text->data(), text->size(), MSG_DONTWAIT | MSG_NOSIGNAL);
     return true;
 }
 
@@ -113,7 +112,7 @@ bool answer_at_once(int connection, HttpSource &source) {
 
 class Port {
 public:
-    Port(const HttpServer &server, HttpSource &source) : source_(source), certificate_(server.certificate) {
+    Port(const HttpServer &server, HttpSource &source) : source_(source), certificate_(server.certificate), log_(server.log) {
         for (const int fd : server.listeners) {
             sockaddr address{};
             socklen_t size = sizeof(address);
@@ -127,6 +126,7 @@ public:
     void run() { io_.run(); }
 
     HttpSource &source() { return source_; }
+    void complain(const Connection &connection, const std::string &why);
     void ended(const Connection *connection) {
         connections_.remove_if([connection](const auto &held) { return held.get() == connection; });
     }
@@ -135,7 +135,13 @@ private:
     void accept(tcp::acceptor &acceptor);
     void accept_later(tcp::acceptor &acceptor);
     void admit(tcp::socket socket);
+    void close_oldest(const std::string &why);
     void watch_time();
+
+    struct Complaint {
+        std::chrono::steady_clock::time_point again{};
+        std::uint64_t left_out = 0;
+    };
 
     asio::io_context io_{BOOST_ASIO_CONCURRENCY_HINT_UNSAFE}; // one thread: no locks
     asio::signal_set stop_{io_, SIGTERM};
@@ -144,6 +150,8 @@ private:
     std::list<std::shared_ptr<Connection>> connections_; // the oldest first
     HttpSource &source_;
     std::shared_ptr<HttpCertificate> certificate_;
+    std::function<void(const std::string &)> log_;
+    std::map<std::string, Complaint> complaints_; // by cause, not by address: of these strangers have any number
 };
 
 // ---- one connection --------------------------------------------------------------------------------
@@ -153,6 +161,8 @@ public:
     template <class... More>
     Session(Port &port, tcp::socket socket, More &...more) : port_(port), stream_(std::move(socket), more...) {
         parser_.header_limit(head_bytes_max);
+        error_code gone;
+        from = this->socket().remote_endpoint(gone).address();
     }
 
     void start() override {
@@ -180,6 +190,8 @@ private:
     // The next thing to do, unless the connection broke.
     template <class Next> auto step(Next next) {
         return [self = this->shared_from_this(), next](const error_code &error, auto...) {
+            if (error && error.category() == asio::error::get_ssl_category())
+                self->port_.complain(*self, "TLS has failed");
             if (error)
                 self->port_.ended(self.get());
             else
@@ -197,12 +209,17 @@ private:
         if (!error)
             reply(reply_to(parser_, port_.source()));
         else if (error == http::error::header_limit || error == http::error::buffer_overflow)
-            reply({431, "text/plain", "The request is too long.\n"});
+            refuse({431, "text/plain", "The request is too long.\n"}, "its request is too long");
         else if (error != http::error::end_of_stream &&
                  error.category() == http::make_error_code(http::error::bad_line_ending).category())
-            reply({400, "text/plain", "This is no HTTP request.\n"});
+            refuse({400, "text/plain", "This is no HTTP request.\n"}, "it sent no HTTP request");
         else
             port_.ended(this);
+    }
+
+    void refuse(const HttpReply &made, const std::string &why) {
+        port_.complain(*this, why);
+        reply(made);
     }
 
     void reply(const HttpReply &made) {
@@ -257,11 +274,27 @@ void Port::accept_later(tcp::acceptor &acceptor) {
     });
 }
 
-void Port::admit(tcp::socket socket) {
-    if (connections_.size() >= connections_max) {
-        connections_.front()->close();
-        connections_.pop_front();
+void Port::complain(const Connection &connection, const std::string &why) {
+    Complaint &complaint = complaints_[why];
+    const auto now = std::chrono::steady_clock::now();
+    if (now < complaint.again) {
+        ++complaint.left_out;
+        return;
     }
+    const std::string more = complaint.left_out == 0 ? "" : " (and " + std::to_string(complaint.left_out) + " more since the last such line)";
+    log_("refused a connection from " + connection.from.to_string() + ": " + why + more);
+    complaint = {now + complain_every, 0};
+}
+
+void Port::close_oldest(const std::string &why) {
+    complain(*connections_.front(), why);
+    connections_.front()->close();
+    connections_.pop_front();
+}
+
+void Port::admit(tcp::socket socket) {
+    if (connections_.size() >= connections_max)
+        close_oldest("too many are open");
     if (connections_.empty())
         watch_time();
     if (certificate_)
@@ -279,16 +312,24 @@ void Port::watch_time() {
         if (error)
             return;
         const auto now = std::chrono::steady_clock::now();
-        while (!connections_.empty() && connections_.front()->since + time_max < now) {
-            connections_.front()->close();
-            connections_.pop_front();
-        }
+        while (!connections_.empty() && connections_.front()->since + time_max < now)
+            close_oldest("it is too slow");
         if (!connections_.empty())
             watch_time();
     });
 }
 
 } // namespace
+
+std::optional<std::string> response_to(std::string_view request, HttpSource &source) {
+    Parser parser;
+    parser.header_limit(head_bytes_max);
+    error_code error;
+    const std::size_t used = parser.put(asio::buffer(request.data(), request.size()), error);
+    if (error || !parser.is_done() || used != request.size())
+        return std::nullopt;
+    return response_text(reply_to(parser, source));
+}
 
 void serve_http(const HttpServer &server, HttpSource &source) {
     Port port(server, source);

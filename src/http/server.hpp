@@ -8,6 +8,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 
 namespace pg_ha {
 
@@ -22,7 +23,12 @@ std::vector<int> listen_for_http(const std::vector<std::string> &addresses, std:
 struct HttpServer {
     std::vector<int> listeners;                   // may be shared with other processes
     std::shared_ptr<HttpCertificate> certificate; // null: without TLS
+    // Gets a line a minute for each cause for which connections are refused.
+    std::function<void(const std::string &)> log = [](const std::string &) {};
 };
+
+// All bytes of the response, if these are one whole request.
+std::optional<std::string> response_to(std::string_view request, HttpSource &source);
 
 // Answers until SIGTERM, then ends what was begun.  Call it with SIGTERM blocked.
 void serve_http(const HttpServer &server, HttpSource &source);

@@ -157,6 +157,7 @@ unlike($cluster->log_text('london', $log), qr/terminated by signal|HTTP process 
 my $minutes = 1 + int((time - $begun) / 60);
 my @lines = grep { /refused|could not accept|connections/ } split /\n/, $cluster->log_text('london', $log);
 note(join "\n", sprintf('in %.0f s:', time - $begun), @lines);
-cmp_ok(scalar @lines, '<=', 20 * $minutes, 'the log has a few lines a minute about them');
+cmp_ok(scalar @lines, '<=', 30 * $minutes, 'the log has a few lines a minute about them');
+ok((grep { /HTTP:/ } @lines) && (grep { !/HTTP:/ } @lines), 'and tells of both ports');
 $cluster->ledger->verify('london');
 done_testing();

@@ -15,6 +15,7 @@
 #include "cli/restored.hpp"
 #include "cli/wal_summary.hpp"
 #include "http/events.hpp"
+#include "http/server.hpp"
 #include "http/tests/support.hpp"
 #include "net/framing.hpp"
 #include "net/handshake.hpp"
@@ -107,11 +108,19 @@ void handshake(std::string_view bytes) {
         must(explain(answer->refusal, mine, answer->from).find('\n') == std::string::npos, "a refusal is one line of the log");
 }
 
-void http(std::string_view target) {
-    FixedSource source(standby_view());
-    const HttpReply whole = answer(HttpMethod::get, target, source), head = answer(HttpMethod::head, target, source);
-    must(whole.status == head.status, "GET and HEAD get the same status");
-    must(whole.status == 200 || whole.status == 400 || whole.status == 404 || whole.status == 503, "the status is one that is documented");
+void http(std::string_view request) {
+    static FixedSource source(standby_view());
+    const std::optional<std::string> response = response_to(request, source);
+    if (!response)
+        return;
+    const std::string status = response->substr(std::strlen("HTTP/1.1 "), 3);
+    must(status == "200" || status == "400" || status == "404" || status == "405" || status == "503", "the status is one that is documented");
+    const std::size_t body = response->find("\r\n\r\n") + 4;
+    must(response->find("Content-Length: " + std::to_string(response->size() - body) + "\r\n") < body, "a response says how long it is");
+    if (!request.starts_with("GET "))
+        return;
+    const std::optional<std::string> head = response_to("HEAD" + std::string(request.substr(3)), source); // may be one byte too long
+    must(!head || head->starts_with("HTTP/1.1 " + status), "GET and HEAD get the same status");
 }
 
 // ---- the state directory -----------------------------------------------------------------------------------

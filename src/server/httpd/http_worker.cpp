@@ -65,11 +65,13 @@ void make_shared_memory_read_only() {
 #endif
 }
 
-[[noreturn]] void run_child(const HttpServer &server, pid_t worker) {
+[[noreturn]] void run_child(HttpServer &server, pid_t worker) {
     forget_parent(worker); // from then on serve_http() deals with SIGTERM
     const Failure failure = run_cpp([&server] {
         set_ps_display("answering"); // raises nothing
         make_shared_memory_read_only();
+        emit_log_hook = nullptr; // that of another library may write there
+        server.log = [](const std::string &line) { ereport(LOG, (errmsg("pg_ha: HTTP: %s", line.c_str()))); };
         ServerView view;
         serve_http(server, view);
     });
