@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // LD_PRELOAD for servers of a test.  While pg_wal, or pg_ha's state directory, has a file "held", the flush of a file there does
-// not end, as on a disk that hangs; while it has a file "asleep", not before somebody wakes the process.
+// not end, as on a disk that hangs; while it has a file "asleep", not before somebody wakes the process.  A file "held_new"
+// holds that of a new WAL segment alone.
 #include <csignal>
 #include <cstdio>
 #include <cstring>
@@ -34,4 +35,11 @@ extern "C" int fdatasync(int fd) {
     while (has(fd, "held") || (has(fd, "asleep") && !is_woken()))
         usleep(1000);
     return static_cast<int>(syscall(SYS_fdatasync, fd));
+}
+
+extern "C" int fsync(int fd) {
+    while (has(fd, "held_new"))
+        usleep(1000);
+    static auto *const next = reinterpret_cast<int (*)(int)>(dlsym(RTLD_NEXT, "fsync"));
+    return next(fd);
 }

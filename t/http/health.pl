@@ -135,6 +135,12 @@ begins('london', 'wal_stall_seconds', 'the disk of pg_wal has not answered', 'th
 unlink $held or die $!;
 ends('london', 'wal_stall_seconds');
 $writer->answer(60);
+
+PgHaCluster::write_file("${held}_new", '');
+$writer->begin(q{DO $$ BEGIN FOR i IN 1..2 LOOP PERFORM pg_switch_wal(); INSERT INTO stalled VALUES (i); COMMIT; END LOOP; END $$});
+$cluster->poll('london', q{SELECT value >= 2 FROM ha_health WHERE "check" = 'wal_stall_seconds'}, 't', 'also while a new segment is made', 20);
+unlink "${held}_new" or die $!;
+$writer->answer(60);
 $writer->leave;
 
 begins('london', 'archive_failure_seconds', 'the WAL archive has not taken \w{24} for', 'no archive');

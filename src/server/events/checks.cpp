@@ -69,7 +69,8 @@ double wal_stall(HealthRow *row) {
     bool waits = false;
     each_process([&waits](const volatile PGPROC *process) {
         const uint32 event = process->wait_event_info;
-        waits = waits || (runs(process) && (event == WAIT_EVENT_WAL_SYNC || event == WAIT_EVENT_WAL_WRITE));
+        const bool new_segment = event == WAIT_EVENT_WAL_INIT_SYNC || event == WAIT_EVENT_WAL_INIT_WRITE;
+        waits = waits || (runs(process) && (event == WAIT_EVENT_WAL_SYNC || event == WAIT_EVENT_WAL_WRITE || new_segment));
     });
     const double value = flush.seconds(waits, RecoveryInProgress() ? GetWalRcvFlushRecPtr(nullptr, nullptr) : GetFlushRecPtr(nullptr));
     if (value >= 3)
