@@ -151,6 +151,8 @@ void Node::Impl::promise(Duration asked) {
 
 // Until the primary of a new term speaks.
 void Node::Impl::follow_nobody() {
+    if (promised.clean_stop_until != never && !promised.over && primary != NodeId::none) // another standby had its last WAL sooner
+        note("primary_lost", name_of(primary) + " resigned");
     primary = NodeId::none;
     following.history.clear();
     following.divergence = {};
@@ -160,8 +162,6 @@ void Node::Impl::follow_nobody() {
 void Node::Impl::adopt_term(Term term, NodeId vote) {
     if (acts())
         step_down("term " + std::to_string(raw(term)) + " has begun");
-    if (promised.clean_stop_until != never && primary != NodeId::none) // another standby had its last WAL sooner
-        note("primary_lost", name_of(primary) + " resigned");
     shut_gate();
     durable.term = term;
     durable.voted_for = vote;

@@ -103,7 +103,7 @@ my $last = $cluster->wait_primary(grep { $_ ne $third } $cluster->names);
 writes_on($_, $last, 'goes on after a clean stop') for sort keys %client;
 for my $name (grep { $_ ne $third } $cluster->names) {    # a site's command may switch off a host that it takes for dead
     $cluster->poll($name, q{SELECT reason FROM ha_events WHERE code = 'new_primary' ORDER BY number DESC LIMIT 1},
-        $name eq $last ? qr/clean/ : qr/clean|resigned/, "$name tells that stop from a death", 10);
+        $name eq $last ? qr/stopped cleanly/ : qr/stopped cleanly|resigned/, "$name tells that stop from a death", 10);
 }
 
 # -- what the clients have seen, and what is there

@@ -79,6 +79,17 @@ $cluster->switch_over($last, $next);
 is($cluster->wait_primary($next), $next, "$next takes over by order");
 like((asked($next))[-1], qr{$last>$next $last hands over$}, '... and nobody is switched off');
 
+# -- a silent primary after that: whoever has seen the switchover does not tell of it again
+
+$cluster->write_node_settings($last, 'pg_ha.failover_priority' => 0);
+$cluster->wait_whole;
+kill 'HUP', $cluster->postmaster($last);
+my ($third) = grep { $_ ne $last && $_ ne $next } $cluster->names;
+$cluster->poll($third, "SELECT priority FROM ha_members WHERE name = '$last'", 0, "$third is next");
+$cluster->freeze($next);
+$cluster->wait_primary($third);
+like(join("\n", map { asked($_) } $third, $last), qr{$next>\w+ $next was silent$}m, 'the command is told of the silence');
+
 # -- power_off, and what a device may do
 
 # It answers for a host that is on or off, does as it is told or not, or does not answer at all.

@@ -328,6 +328,8 @@ void ServerControl::reload() {
 }
 
 void ServerControl::open_gate(const OpenGate &upstream) {
+    if (!upstream_ || upstream_->term != upstream.term)
+        why_lost_.clear();
     upstream_ = upstream;
     pg_atomic_write_u64(&shared->primary_lost_ns, 0);
     fresh_ = false;

@@ -74,7 +74,7 @@ private:
     bool stops_ = false;
     bool fresh_ = false; // until the gate opens
     std::string primary_lost_;
-    std::string why_lost_; // the last one, to whoever still asks
+    std::string why_lost_; // the last one, until the primary of a later term is followed
 
     SyncRule sync_wanted_;
     std::vector<std::string> sync_names_; // of that rule

@@ -31,7 +31,8 @@ std::string host_of(const std::string &name) {
 
 std::vector<std::string> variables(Term term, const std::string &why_lost) {
     const std::string old_primary = last_primary().name, self = guc_node_name;
-    return {"PG_HA_CODE=promotion", "PG_HA_REASON=" + why_lost, "PG_HA_TERM=" + std::to_string(raw(term)), "PG_HA_OLD_PRIMARY=" + old_primary,
+    const std::string reason = why_lost.empty() && !old_primary.empty() && old_primary != self ? old_primary + " was silent" : why_lost;
+    return {"PG_HA_CODE=promotion", "PG_HA_REASON=" + reason, "PG_HA_TERM=" + std::to_string(raw(term)), "PG_HA_OLD_PRIMARY=" + old_primary,
             "PG_HA_OLD_PRIMARY_HOST=" + host_of(old_primary), "PG_HA_NEW_PRIMARY=" + self, "PG_HA_NODE=" + self};
 }
 
