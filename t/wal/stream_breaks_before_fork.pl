@@ -40,11 +40,13 @@ my $sum = "SELECT md5(pg_read_binary_file('pg_wal/$file', 0, $length))";
 is($cluster->sql('rome', $sum), $cluster->sql($primary, $sum), 'and yet it has them all');
 is((stat $cluster->data('rome') . "/pg_wal/$file")[1] . "\n", PgHaCluster::read_file("$cluster->{dir}/inode"), 'in the copy that it began during the promotion');
 
-# -- the stream breaks
+# -- the stream breaks; a walreceiver before has left a copy behind
+PgHaCluster::write_file($copy, 'rubbish');
 my $postmaster = $cluster->postmaster('rome');
 ok(break_stream_before_fork($cluster, $primary, sub { kill 'TERM', $cluster->process('rome', 'walreceiver') }), 'rome had begun to follow');
 everybody_streams();
 is($cluster->postmaster('rome'), $postmaster, 'rome has gone on');
+ok(!-e $copy, 'and no copy is left');
 
 # -- the standby is killed
 ok(break_stream_before_fork($cluster, $primary, sub { $cluster->kill_everything('rome') }), 'rome had begun to follow again');

@@ -174,9 +174,11 @@ int wait_ms() {
     return static_cast<int>(Min(fence_wait_ms(), most));
 }
 
-bool successor_is_due() {
+void wait_for_successor() {
     const uint64 lost = pg_atomic_read_u64(&shared->primary_lost_ns);
-    return lost != 0 && RecoveryInProgress() && boot_now_ns() - lost < Min(fence_wait_ms(), failover_ms_max) * UINT64CONST(1000000);
+    const uint64 end = lost + Min(fence_wait_ms(), failover_ms_max) * UINT64CONST(1000000);
+    while (pg_atomic_read_u64(&shared->primary_lost_ns) != 0 && RecoveryInProgress() && !is_fenced_member() && boot_now_ns() < end)
+        nap();
 }
 
 void authentication(Port *port, int status) {
@@ -186,8 +188,7 @@ void authentication(Port *port, int status) {
         return;
     if (rewinds(port)) // all clients may be waiting for just this server
         open_reserved_connections();
-    while (successor_is_due())
-        nap();
+    wait_for_successor();
     if (is_open())
         return;
     bool privileged = !am_db_walsender && always_let_in(port);

@@ -290,6 +290,8 @@ struct Shared {
     // How many times in a row the primary had no more of the WAL that the stream should begin with.  Writer:
     // walreceiver; node worker, 0 when another primary is to be followed.
     pg_atomic_uint32 stream_lacks_wal;
+    // 1: a stream has come from the start of a segment up to where replay is.  Writer and reader: walreceiver.
+    pg_atomic_uint32 segment_rewritten;
     // What ended the last walreceiver.  Writer: walreceiver.  Reader: node worker.
     Versioned<StreamError> stream_error;
     // 1: local WAL is replayed to its end and nothing was received since, so the replay position alone is

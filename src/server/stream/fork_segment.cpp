@@ -13,12 +13,14 @@
 // Runs in the walreceiver, where ereport(ERROR) ends the process.  No object here has a destructor.
 #include "fork_segment.hpp"
 #include "core/planted.hpp"
+#include "shared/compat.hpp"
 
 extern "C" {
 #include "access/timeline.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogrecovery.h"
+#include "replication/walreceiver.h"
 #include "storage/fd.h"
 }
 
@@ -65,6 +67,7 @@ void copy_up_to(const char *from, int length) {
         give_up("open", temporary);
     auto *bytes = static_cast<char *>(palloc(chunk));
     while (copied < length) {
+        ProcessWalRcvInterrupts(); // this server may be the one to be promoted after all
         errno = 0;
         const int wanted = Min(chunk, length - copied);
         if (pread(in, bytes, static_cast<size_t>(wanted), copied) != wanted)

@@ -131,6 +131,9 @@ void have_node_worker_started() {
         SendPostmasterSignal(PMSIGNAL_BACKGROUND_WORKER_CHANGE);
 }
 
+// After a failed fsync, recovery may have read what is in memory only.  So once after each start the newest segment comes whole.
+bool segment_is_sound() { return pg_atomic_read_u32(&shared->segment_rewritten) != 0; }
+
 // Waits for a primary without giving the process up, so that following starts within a millisecond
 // of the gate's opening and the log stays quiet meanwhile.
 uint32 wait_for_upstream(Conninfo *conninfo) {
@@ -144,7 +147,8 @@ uint32 wait_for_upstream(Conninfo *conninfo) {
         if (boot_now_ns() >= give_up)
             proc_exit(0); // recovery starts the next one
         have_node_worker_started();
-        begin_fork_copy(pg_atomic_read_u32(&shared->expected_timeline));
+        if (segment_is_sound())
+            begin_fork_copy(pg_atomic_read_u32(&shared->expected_timeline));
         (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, look_again_ms, PG_WAIT_EXTENSION);
     }
 }
@@ -310,8 +314,7 @@ bool gated_startstreaming(WalReceiverConn *conn, const WalRcvStreamOptions *opti
     make_fork_segments(from.proto.physical.startpointTLI, from.startpoint);
     if (from.proto.physical.startpointTLI == primary_timeline)
         drop_fork_copy();
-    // Not the first stream since the start: after a failed fsync, recovery may have read what is in memory only.
-    if (pg_atomic_read_u32(&shared->stream_pieces) != 0)
+    if (segment_is_sound() && !planted(Bug::diverged_streams))
         from.startpoint = resume_point(from.proto.physical.startpointTLI, from.startpoint);
     XLogSegNo segment;
     XLByteToSeg(from.startpoint, segment, wal_segment_size);
@@ -390,6 +393,8 @@ int gated_receive(WalReceiverConn *conn, char **buffer, pgsocket *wait_fd) {
         return is_subscriber() ? receive_from_publisher(stock, conn, buffer, wait_fd) : stock.walrcv_receive(conn, buffer, wait_fd);
     if (!connection_is_valid())
         leave("the gate was shut");
+    if (!segment_is_sound() && pg_atomic_read_u64(&WalRcv->writtenUpto) >= GetXLogReplayRecPtr(nullptr))
+        pg_atomic_write_u32(&shared->segment_rewritten, 1);
     int length = receive_or_note(conn, buffer, wait_fd);
     if (length == 0)
         ask_if_silent();
