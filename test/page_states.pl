@@ -74,6 +74,7 @@ sub three_servers {
         $primary = $cluster->wait_whole(120);
     }
     printf "the page shows the new primary %s ms after kill -9 of the old one\n", join ', ', map { sprintf '%.0f', $_ } @ms;
+    $primary = kill_shown($primary);
     look($primary, 'would take over');
     keep('healthy', 60);
     $cluster->ledger->stop;
@@ -118,6 +119,20 @@ sub kill_watched {
     my $new = $cluster->wait_primary(grep { $_ ne $old } $cluster->names);
     page_until("'$new is the primary' in shown", "shows that $new is the primary");
     return ($new, $browser->value("shown['$new is the primary']") - 1000 * $killed);
+}
+
+# The page of the primary itself has to find another member first.
+sub kill_shown {
+    my ($old) = @_;
+    look($old, "If $old died now");
+    my $killed;
+    $cluster->kill_postmaster($old, sub { $killed = time });
+    my $new = $cluster->wait_primary(grep { $_ ne $old } $cluster->names);
+    shows("$new is the primary");
+    printf "the page of the killed primary shows its successor after %.0f ms\n", 1000 * (time - $killed);
+    $browser->console;    # the browser has told of connections that were refused
+    $cluster->launch($old);
+    return $cluster->wait_whole(120);
 }
 
 sub two_and_a_witness {

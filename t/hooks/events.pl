@@ -148,6 +148,7 @@ $cluster->freeze('london');
 $cluster->until_true(30, "$new is alone, and refuses to write", sub { ($cluster->try_sql($new, 'CREATE TABLE refused ()'))[2] =~ /25006/ });
 my $refused = q{SELECT count(*) FROM ha_events WHERE code = 'commits_refused' AND reason ~ '^[1-9][0-9]* commits or statements that write were refused'};
 $cluster->poll($new, $refused, qr{^[1-9]}, "$new counts what it has refused");
+has_code($new, 'fenced', 'and tells that its lease has ended');
 $cluster->thaw('london');
 $cluster->until_true(30, 'it is written down', sub { file_of($new) =~ /"code":"commits_refused"/ });
 $cluster->stop($new);

@@ -86,12 +86,11 @@ sub follows {
 }
 
 my $second = follows('kill -9 of the primary', sub { $cluster->kill_everything('london') }, qw(ours pooled documented));
-$writer{pooled}->stop;
 $cluster->start('london');
 $cluster->wait_home('london');
-my $third = follows('switchover', sub { $cluster->switch_over($second) }, qw(ours documented));
+my $third = follows('switchover', sub { $cluster->switch_over($second) }, qw(ours pooled documented));
 $cluster->wait_whole;
-my $last = follows('freeze of the primary', sub { $cluster->freeze($third) }, qw(ours documented));
+my $last = follows('freeze of the primary', sub { $cluster->freeze($third) }, qw(ours pooled documented));
 $cluster->thaw($third);
 $cluster->wait_home($third);
 
@@ -100,7 +99,7 @@ SKIP: {
     my $cut_off = $cluster->wait_whole;
     my @others = $cluster->others($cut_off);
     # HAProxy reaches it all the time.
-    $last = follows('partition of the primary', sub { $cluster->cut($cut_off, $_) for @others; $cluster->wait_primary(@others); }, qw(ours documented));
+    $last = follows('partition of the primary', sub { $cluster->cut($cut_off, $_) for @others; $cluster->wait_primary(@others); }, qw(ours pooled documented));
     $cluster->heal;
     $last = $cluster->wait_home($cut_off);
 }

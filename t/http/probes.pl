@@ -43,6 +43,32 @@ for my $method (qw(GET HEAD OPTIONS)) {
     is(yes($_, $method), $expected{$_}, "what $_ says yes to, asked by $method") for sort keys %expected;
 }
 
+sub curl { return $cluster->must_run(qw(curl -s -m 20 -o /dev/null -w %{http_code}), 'http://127.0.0.1:' . $cluster->node(shift)->{http_port} . shift, @_); }
+for my $name (sort keys %expected) {
+    is(join(' ', grep { curl($name, $_) == 200 } @paths), $expected{$name}, "curl hears the same of $name");
+}
+is(join(' ', map { curl('london', @$_) } ['/replica'], ['/?a=%zz'], ['/failsafe'], [qw(/switchover -d {})], [ '/' . 'x' x 20_000 ]), '503 400 404 405 431',
+    'and understands each refusal');
+
+# -- a standby lags, and the other one stops
+sub metric_above_0 {
+    my ($name, $metric) = @_;
+    $cluster->until_true(30, "$name shows $metric", sub { grep { $_ > 0 } (PgHaHttp::ask($cluster, $name, '/metrics'))[1] =~ /^pg_ha_$metric\{.*\} (\S+)$/mg });
+}
+is(status('paris', $_), 200, "paris says yes to $_") for qw(/read-only-quorum /replica?replication_state=streaming);
+$cluster->stop('rome');
+comes_to_say('paris', $_, 200) for qw(/sync /read-only-sync);
+$cluster->sql('paris', 'SELECT pg_wal_replay_pause()');
+$cluster->poll('paris', 'SELECT pg_get_wal_replay_pause_state()', 'paused', 'paris replays no more');
+$cluster->sql('london', q{SET synchronous_commit = local; SELECT pg_logical_emit_message(true, 'long', repeat('x', 2000000))});
+comes_to_say('paris', $_, 503) for qw(/replica?lag=1MB /readiness?lag=1MB);
+comes_to_say('paris', $_, 200) for qw(/replica?lag=10MB /readiness?lag=1MB&mode=write);
+metric_above_0('london', $_) for qw(kept_wal_bytes member_lag_bytes member_lag_seconds lease_left_seconds link_missed_heartbeats unprotected_commits_total);
+$cluster->sql('paris', 'SELECT pg_wal_replay_resume()');
+$cluster->start('rome');
+$cluster->wait_whole;
+comes_to_say('rome', '/quorum', 200);
+
 # -- the documents tell what is so
 my $document = PgHaHttp::document($cluster, 'london', '/patroni');
 is(join(' ', map { $document->{$_} } qw(state role timeline)), 'running primary 1', 'london tells its state');
@@ -91,8 +117,10 @@ ok(!$overview->{known}, 'it says that it does not know it now');
 my ($id, $metrics) = ($cluster->sql($new, 'SELECT cluster_id FROM ha_cluster'), (PgHaHttp::ask($cluster, 'london', '/metrics'))[1]);
 like($metrics, qr/^patroni_primary\{scope="$id",name="london"\} 0$/m, 'its metrics are those of the same cluster');
 like($metrics, qr/^pg_ha_term\{.*\} [1-9]/m, 'and tell of no other election than before');
+$cluster->until_true(30, "$new shows how far the rewind is", sub { (PgHaHttp::ask($cluster, $new, '/metrics'))[1] =~ /^pg_ha_rejoin_ratio\{.*member="london"/m });
 kill 'CONT', $rewind;
 $cluster->wait_standby_of('london', $new);
+$cluster->poll('london', q{SELECT count(*) FROM ha_events WHERE code = 'rejoined'}, 1, 'an event tells of the rejoin');
 comes_to_say('london', '/replica', 200);
 unlike($cluster->log_text('london', $log), qr{server process .* was terminated}, 'the server has not missed who answered meanwhile');
 
@@ -120,7 +148,9 @@ $cluster->sql($standby, $_) for q{ALTER SYSTEM SET pg_ha.tags = 'noloadbalance, 
 comes_to_say($standby, '/replica', 503);
 comes_to_say($standby, "/health?tag_rack=$_", $_ eq 'c' ? 200 : 503) for qw(b c);    # the process with the old tags may answer once more
 
-# -- strangers send rubbish
+# -- strangers send rubbish; a new process has not complained of curl's
+kill 'KILL', $cluster->process($primary, 'pg_ha http answering');
+comes_to_say($primary, '/primary', 200);
 my $session = PgHaSession->new($cluster, 'port=' . $cluster->node($primary)->{port} . ' user=postgres');
 $log = $cluster->log_size($primary);
 my %answers = (
@@ -137,6 +167,9 @@ my @silent = map { PgHaHttp::connect_to($cluster, $primary) } 1 .. 600;
 my $begun = time;
 is(status($primary, '/primary'), 200, '600 connections that say nothing keep nobody from asking');
 cmp_ok(time - $begun, '<', 2, 'nor delay the answer');
+$cluster->wait_log($primary, qr/HTTP: refused a connection from 127.0.0.1: $_/, "the log says: $_", $log)
+    for 'it sent no HTTP request', 'its request is too long', 'too many are open', 'it is too slow';
+is(scalar(() = $cluster->log_text($primary, $log) =~ /HTTP: refused/g), 4, 'each once');
 @silent = ();
 
 my $child = $cluster->process($primary, 'pg_ha http answering');
@@ -175,6 +208,7 @@ new_certificate($second);
 reload();
 $cluster->until_true(10, 'the new certificate is shown', sub { status_for($second) eq '200' });
 is(status_for($first), '000', 'and the old one no more');
+$cluster->wait_log($primary, qr/HTTP: refused a connection from \S+ TLS has failed/, 'the log tells of that client', $log);
 $cluster->sql($primary, 'ALTER SYSTEM RESET pg_ha.http_ssl');
 reload();
 comes_to_say($primary, '/primary', 200);
@@ -185,6 +219,8 @@ my @waiting = map { PgHaHttp::connect_to($cluster, $primary) } 1 .. 5;
 syswrite $_, "OPTIONS /primary HTTP/1.0\r\n\r\n" for @waiting;
 $new = $cluster->wait_primary(grep { $_ ne $primary } $cluster->names);
 comes_to_say($new, '/primary', 200);
+$cluster->until_true(10, 'it counts that failover by its cause',
+    sub { (PgHaHttp::ask($cluster, $new, '/metrics'))[1] =~ /^pg_ha_failovers_total\{.*"silent"\} [1-9]/m });
 $cluster->thaw($primary);
 unlike(PgHaHttp::read_all($_) // '', qr{^HTTP/1\.[01] 200 }, 'an old primary that wakes up does not say yes') for @waiting;
 $cluster->wait_standby_of($primary, $new);
