@@ -124,17 +124,26 @@ $cluster->stop('milan');
 # takes the same file again: a server that was killed between copying a file and noting that could go on with no other.
 $cluster->start($_) for others();
 $cluster->wait_ready($primary, 120);
+$archive->wait_for($primary);
 $archive->works(0);
 $cluster->power_off;
 my $again = $archive->command('cmp -s %p ' . $archive->dir . '/%f');
-$cluster->write_node_settings($_, restore_command => "''", archive_command => $again) for $cluster->names;
+$cluster->write_node_settings($survivor, restore_command => "''", archive_command => $again);
+# Four terms get no primary, so the successor has archived WAL of its own by the time it comes to the numbers before them.
+my $fifth_try = "'echo >>$cluster->{dir}/tries; test `wc -l <$cluster->{dir}/tries` -gt 4'";
+$cluster->write_node_settings($_, restore_command => "''", archive_command => $again, 'pg_ha.promotion_command' => $fifth_try) for others();
 force($survivor);
 $cluster->start($_) for others();
 $cluster->wait_ready($primary, 120);
+$cluster->poll($_, q{SELECT bytes < 2^20 FROM ha_slots WHERE slot_name = 'pg_ha_archive'}, 't', "$_ knows that the archive lacks no WAL") for others();
 $cluster->kill_everything($survivor);
 $primary = $cluster->wait_primary(others());
+$archive->takes(1);
 $archive->works(1);
 $cluster->sql($primary, 'SELECT pg_switch_wal()');    # PostgreSQL's archiver looks again
+$timeline = term() - 4;
+$cluster->until_true(90, "the history of timeline $timeline is archived", sub { $archive->has($archive->history($timeline)) });
+$archive->takes(0);
 wait_all_numbers();
 pass("$primary has archived what $survivor had not");
 

@@ -32,6 +32,7 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
+#include <algorithm>
 #include <unistd.h>
 
 namespace pg_ha {
@@ -59,6 +60,8 @@ struct Gap {
     bool refused = false;  // this number, once
     TimestampTz since = 0; // offered or withdrawn
     bool told = false;     // that its own history is not taken
+
+    std::pair<TimeLineID, XLogRecPtr> archived; // WAL up to there, when this server began to lead
 } gap;
 
 void status_file(char (&path)[MAXPGPATH], TimeLineID timeline, const char *suffix) {
@@ -79,16 +82,17 @@ void drop_status(TimeLineID timeline, const char *suffix) {
     (void)unlink(path);
 }
 
-// Every server that has written tells up to where the archive has all WAL (archive.cpp).
-bool has_archived_wal(TimeLineID timeline, XLogRecPtr begin) {
+// Every server that has written tells up to where the archive has all WAL (archive.cpp).  What this one archives from now on
+// says nothing of the histories before its own.
+void note_archived_wal() {
     static Snapshot seen;
     if (!read_snapshot(&seen))
-        return false;
+        return;
     for (int i = 0; i < seen.member_count; i++)
-        if (seen.members[i].archived_timeline >= timeline && seen.members[i].archived_lsn > begin)
-            return true;
-    return false;
+        gap.archived = std::max(gap.archived, {seen.members[i].archived_timeline, seen.members[i].archived_lsn});
 }
+
+bool has_archived_wal(TimeLineID timeline, XLogRecPtr begin) { return gap.archived.first >= timeline && gap.archived.second > begin; }
 
 void begin_gap_before(TimeLineID timeline) {
     const bool own = timeline == gap.primary;         // its history PostgreSQL archives
@@ -242,6 +246,7 @@ long archive_histories() {
         primary) { // the first look since this server was promoted, which it never is twice in one process
         gap = {};
         gap.primary = gap.after = primary;
+        note_archived_wal();
     }
     if (gap.after == 0)
         return idle_ms;
