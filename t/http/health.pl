@@ -62,6 +62,8 @@ sub ends {
 # -- a transaction that holds back vacuum, and nothing else
 
 begins('london', 'vacuum_held_transactions', 'a prepared transaction holds back vacuum: 100\d{5} transactions', 'nobody has ended it');
+like($cluster->sql('london', q{SELECT pg_sleep(1.5); SELECT problem FROM ha_health WHERE "check" = 'vacuum_held_transactions'}),
+    qr/a prepared transaction/, '... and a query that runs meanwhile is not blamed');
 $cluster->sql('london', q{ROLLBACK PREPARED 'forgotten'});
 ends('london', 'vacuum_held_transactions');
 

@@ -124,9 +124,8 @@ double vacuum_held(HealthRow *row) {
     const TransactionId next = next_transaction();
     Holder holder = {next, ""};
     each_process([&holder](const volatile PGPROC *process) {
-        for (const TransactionId xid : {process->xmin, process->xid})
-            if (runs(process))
-                note_older(xid, &holder, "process %d", process->pid);
+        if (runs(process))
+            note_older(process->xid, &holder, "process %d", process->pid);
     });
     for (int i = 0; i < max_prepared_xacts; i++) {
         const volatile PGPROC *prepared = &PreparedXactProcs[i];
@@ -140,6 +139,10 @@ double vacuum_held(HealthRow *row) {
             if (slot->in_use)
                 note_older(xid, &holder, "replication slot \"%.64s\"", const_cast<const char *>(slot->data.name.data));
     }
+    each_process([&holder](const volatile PGPROC *process) { // last: every snapshot is as old as the oldest transaction
+        if (runs(process))
+            note_older(process->xmin, &holder, "process %d", process->pid);
+    });
     const double value = static_cast<double>(next - holder.oldest);
     if (value >= 1e7)
         snprintf(row->problem, sizeof(row->problem), "%s holds back vacuum: %.0f transactions have begun since", holder.name, value);
