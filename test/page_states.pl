@@ -128,7 +128,7 @@ sub kill_shown {
     my $killed;
     $cluster->kill_postmaster($old, sub { $killed = time });
     my $new = $cluster->wait_primary(grep { $_ ne $old } $cluster->names);
-    shows("$new is the primary");
+    page_until("document.getElementById('title')?.textContent == '$new is the primary'", "has found $new");
     printf "the page of the killed primary shows its successor after %.0f ms\n", 1000 * (time - $killed);
     $browser->console;    # the browser has told of connections that were refused
     $cluster->launch($old);

@@ -33,7 +33,8 @@ sub goes_on_without {
 sub comes_home {
     my ($old) = @_;
     $cluster->start($old);
-    is($cluster->sql($old, 'SELECT pg_is_in_recovery()'), 't', "$old starts as a standby, whatever it holds");
+    my $first = $cluster->poll($old, 'SELECT pg_is_in_recovery()', qr/^[tf]$/, "$old answers");    # it may be gone again, to be rewound
+    is($first, 't', "$old starts as a standby, whatever it holds");
     $cluster->wait_home($old);
     my $primary = $cluster->wait_whole;
     is_deeply([ $cluster->primaries ], [$primary], 'there is exactly one primary');
