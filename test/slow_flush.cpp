@@ -2,7 +2,7 @@
 //
 // LD_PRELOAD for servers of a test.  While pg_wal, or pg_ha's state directory, has a file "held", the flush of a file there does
 // not end, as on a disk that hangs; while it has a file "asleep", not before somebody wakes the process.  A file "held_new"
-// holds that of a new WAL segment alone.
+// holds fsync(), by which PostgreSQL flushes a new segment; commits use fdatasync().
 #include <csignal>
 #include <cstdio>
 #include <cstring>

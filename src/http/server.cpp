@@ -151,7 +151,7 @@ private:
     HttpSource &source_;
     std::shared_ptr<HttpCertificate> certificate_;
     std::function<void(const std::string &)> log_;
-    std::map<std::string, Complaint> complaints_; // by cause, not by address: of these strangers have any number
+    std::map<std::string, Complaint> complaints_; // by cause, not by address: strangers have any number of addresses
 };
 
 // ---- one connection --------------------------------------------------------------------------------

@@ -133,6 +133,10 @@ sub first_tries {
     $ledger->stop;
     return ($primary, ($ledger->first_tries)[0]);
 }
+for my $name ($cluster->names) {    # or a slow client would come after the promotion, and find the primary by luck
+    $cluster->write_node_settings($name, 'pg_ha.promotion_command' => "'sleep 0.1'");
+    kill 'HUP', $cluster->postmaster($name) if $name ne $third;
+}
 my ($gone, $met) = ($third, 0);
 for (my $kills = 0; !$met && $kills < 5; ++$kills) { ($gone, $met) = first_tries($gone); }
 ok($met, 'sessions have gone on without a second attempt to connect');

@@ -22,6 +22,13 @@ sub everybody_streams {
     $cluster->wait_standby_of($_, $primary, 120) for grep { $_ ne $primary } $cluster->names;
 }
 
+# Bytes of rome's present stream, as the kernel has counted them.
+sub received {
+    my $port = $cluster->sql($primary, q{SELECT client_port FROM pg_stat_replication WHERE application_name = 'rome'});
+    my $said = $cluster->must_run(qw(ss -Htin sport =), $port, qw(dport =), $cluster->node($primary)->{port});
+    return $said =~ /bytes_received:(\d+)/ ? $1 : die "ss does not know rome's stream\n";
+}
+
 # -- nothing breaks, and the promotion lasts until rome is seen to make use of that time
 my $copy = $cluster->data('rome') . '/pg_wal/xlogtemp.pg_ha';
 $cluster->write_node_settings('paris', 'pg_ha.promotion_command' => "'until stat -c %i $copy >$cluster->{dir}/inode; do sleep 0.05; done'");
@@ -32,13 +39,16 @@ $cluster->write_node_settings('paris');
 kill 'HUP', $cluster->postmaster('paris');
 my ($end, $file, $length) = split /\|/, $cluster->sql($primary, 'SELECT * FROM pg_current_wal_flush_lsn() lsn, pg_walfile_name_offset(lsn)');
 $cluster->poll('rome', "SELECT pg_last_wal_replay_lsn() >= '$end'", 't', 'rome has caught up');
-my $port = $cluster->sql($primary, q{SELECT client_port FROM pg_stat_replication WHERE application_name = 'rome'});
-my ($received) = $cluster->must_run(qw(ss -Htin sport =), $port, qw(dport =), $cluster->node($primary)->{port}) =~ /bytes_received:(\d+)/
-    or die "ss does not know rome's stream\n";
-cmp_ok($received, '<', $length / 10, "of the $length bytes in that segment rome has not fetched a tenth again");
+cmp_ok(received(), '<', $length / 10, "of the $length bytes in that segment rome has not fetched a tenth again");
 my $sum = "SELECT md5(pg_read_binary_file('pg_wal/$file', 0, $length))";
 is($cluster->sql('rome', $sum), $cluster->sql($primary, $sum), 'and yet it has them all');
 is((stat $cluster->data('rome') . "/pg_wal/$file")[1] . "\n", PgHaCluster::read_file("$cluster->{dir}/inode"), 'in the copy that it began during the promotion');
+
+# -- after a start rome does not trust its newest segment: an fsync may have failed
+$cluster->stop('rome');
+$cluster->start('rome');
+everybody_streams();
+$cluster->until_true(30, 'rome has fetched the whole segment', sub { received() >= $length });
 
 # -- the stream breaks; a walreceiver before has left a copy behind
 PgHaCluster::write_file($copy, 'rubbish');

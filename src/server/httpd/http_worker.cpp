@@ -70,7 +70,7 @@ void make_shared_memory_read_only() {
     const Failure failure = run_cpp([&server] {
         set_ps_display("answering"); // raises nothing
         make_shared_memory_read_only();
-        emit_log_hook = nullptr; // that of another library may write there
+        emit_log_hook = nullptr; // another library's hook may write to shared memory
         server.log = [](const std::string &line) { ereport(LOG, (errmsg("pg_ha: HTTP: %s", line.c_str()))); };
         ServerView view;
         serve_http(server, view);

@@ -355,7 +355,7 @@ void ServerControl::open_gate(const OpenGate &upstream) {
     changed_ = true;
 }
 
-// Its clients are on their way here before the core takes that primary for gone.
+// A dead primary's clients arrive here before the core takes it for gone.  Its closed link tells that sooner.
 void ServerControl::link_changed(NodeId peer, bool up) {
     if (upstream_ && upstream_->primary == peer && pg_atomic_read_u32(&shared->gate_term) != 0)
         pg_atomic_write_u64(&shared->primary_lost_ns, up ? 0 : boot_now_ns());
@@ -366,7 +366,7 @@ void ServerControl::expect_timeline(Timeline of_another) {
         return;
     pg_atomic_write_u32(&shared->expected_timeline, raw(of_another));
     if (of_another != Timeline::none)
-        pg_atomic_write_u64(&shared->primary_lost_ns, 0); // writers can wait there, and readers need not
+        pg_atomic_write_u64(&shared->primary_lost_ns, 0); // the candidate holds new sessions, so this server need not
     wake_walreceiver();
 }
 

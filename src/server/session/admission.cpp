@@ -14,7 +14,7 @@
 // Every other standby takes everybody, with a primary or without: reading must stay possible when the
 // cluster has no quorum.  So does a server that is no member.
 //
-// A standby that has just lost its primary holds everybody while it may be the next one, for half a second at most.
+// A standby that has just lost its primary holds everybody until it votes for another or a primary opens, 0.5 s at most.
 // Clients reconnect at once; they would find only standbys, and report an error or sleep for far longer than the failover takes.
 //
 // Always let in: whoever streams WAL, a server that is being rewound to this one (without it there may be no majority, and

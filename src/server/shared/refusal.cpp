@@ -49,7 +49,7 @@ int fence_wait_left_ms() {
     return static_cast<int>(Max(fence_wait_ms() - Max(lease_gone_ms(), 0), 0));
 }
 
-// Two that take the same turn do no harm.
+// Each session takes the next free turn to wake up.  Two may take the same one, which does no harm.
 void nap() {
     const uint64 now = boot_now_ns();
     const uint64 turn = std::clamp(pg_atomic_read_u64(&shared->last_look_ns) + between_looks_ns, now + ns_per_ms, now + nap_ns_max);

@@ -268,7 +268,7 @@ struct Shared {
     // worker, after shutting, waits (bounded) until it is 0.
     pg_atomic_uint32 gate_term;
     pg_atomic_uint32 gate_sending;
-    // The timeline that will begin if the other member wins whom this one has last voted for; 0: it has voted for itself.
+    // This member has last voted for another one, which will begin this timeline if it wins; 0: it has not.
     // Writer: node worker.  Reader: walreceiver, while it waits.
     pg_atomic_uint32 expected_timeline;
     // Process id of who copies failover slots from the primary; 0: nobody.  Writer: itself.  Reader: node worker.
@@ -357,7 +357,7 @@ struct Shared {
     // Commits that the write quorum has confirmed, and how long they took in all.  Writer: every backend, so they lie far from
     // what it reads.
     pg_atomic_uint64 confirmed_commits, confirmed_commits_ns;
-    pg_atomic_uint64 last_look_ns; // when the last of the sessions that wait looks again.  Writer: each of them
+    pg_atomic_uint64 last_look_ns; // the latest turn that a session has taken in nap().  Writer: each session
     EventRow events[ha_events_max];
 };
 

@@ -7,7 +7,7 @@
 // history file, WAL location ... belongs to timeline"), now and at every later start.
 //
 // Here that part is copied before the stream begins; the file appears under its name when it is whole and durable.
-// So the stream can leave that part out: after a failover all commits would wait until it has crossed the network twice,
+// So the stream can leave that part out.  Otherwise all commits would wait until it has crossed the network twice,
 // once for each timeline.  Most of the copy is made while the new primary is promoted.  Must never touch a file that exists.
 //
 // Runs in the walreceiver, where ereport(ERROR) ends the process.  No object here has a destructor.

@@ -10,7 +10,7 @@ extern "C" {
 
 namespace pg_ha {
 
-// If this timeline is still to come: does ahead what make_fork_segments() will most likely have to do.  May ereport(ERROR).
+// Begins the copy for make_fork_segments(), unless replay has reached this timeline already.  May ereport(ERROR).
 void begin_fork_copy(TimeLineID expected);
 void drop_fork_copy(); // if it was not needed
 
