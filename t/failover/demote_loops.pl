@@ -69,17 +69,8 @@ sub stop_on_the_way {
     my ($name) = @_;
     my $mode = (qw(fast immediate))[ ($first_mode + @stops) % 2 ];
     sleep rand 2;
-    my $pid = $cluster->postmaster($name);
-    $cluster->request_stop($name, $mode);
+    $cluster->stop($name, $mode);
     push @stops, $mode;
-    my $end = time + 20;
-    sleep 0.05 while time < $end && PgHaCluster::is_running($pid);
-    # Stock PostgreSQL hangs if a fast stop meets its recovery in the wrong moment; an immediate one ends it.
-    if (PgHaCluster::is_running($pid)) {
-        diag("$mode stop of $name was not heeded within 20 s");
-        $cluster->request_stop($name, 'immediate');
-    }
-    $cluster->until_true(20, "$name has stopped ($mode)", sub { !PgHaCluster::is_running($pid) });
     pass("$name was stopped on its way home ($mode)");
     $cluster->start($name);
 }

@@ -10,7 +10,9 @@ use PgHaCluster;
 use PgHaSession;
 use Test::More;
 
-my $cluster = PgHaCluster->new(limit => 900);
+my $slow_flush = ($ENV{PG_HA_BINDIR} // '') =~ s{bin$}{lib/slow_flush.so}r;
+plan(skip_all => 'needs slow_flush.so, as scripts/test has it') unless -e $slow_flush;
+my $cluster = PgHaCluster->new(limit => 900, preload => $slow_flush);
 $cluster->start_all;
 my $ledger = $cluster->ledger(sessions => 4, pipelined => 1, pause_us => 10_000);    # several commits are under way
 
@@ -26,6 +28,26 @@ sub has_stopped {
     my ($name) = @_;
     $cluster->until_true(60, "$name has stopped", sub { !PgHaCluster::is_running($cluster->postmaster($name)) });
 }
+
+# -- a server is stopped right after its switchover, while it restarts in place and has not begun to replay
+for my $mode (qw(fast smart)) {
+    my $old = $cluster->wait_whole;
+    $cluster->write_node_settings($old, fsync => 'on');
+    kill 'HUP', $cluster->postmaster($old);
+    $cluster->poll($old, 'SHOW fsync', 'on', "$old will flush its files before recovery");
+    my ($log, $held) = ($cluster->log_size($old), $cluster->data($old) . '/pg_wal/held_new');
+    PgHaCluster::write_file($held, '');
+    $cluster->switch_over($old);
+    $cluster->until_true(60, "$old restarts", sub { $cluster->log_text($old, $log) =~ /database system was interrupted/ });
+    $cluster->request_stop($old, $mode);
+    $cluster->until_true(60, "$old has heard of the stop", sub { $cluster->log_text($old, $log) =~ /received $mode shutdown request/ });
+    unlink $held;
+    has_stopped($old);
+    like($cluster->log_text($old, $log), qr/the stop goes on as an immediate one/, "a $mode stop of $old ends");
+    $cluster->write_node_settings($old);
+    $cluster->start($old);
+}
+$cluster->wait_whole;
 
 # -- every server is restarted in turn, without waiting until the cluster is whole: the standbys, then the primary
 $ledger->start;

@@ -13,6 +13,7 @@
 #include "core/planted.hpp"
 #include "net/runtime.hpp"
 
+#include "early_stop.hpp"
 #include "manager/archive.hpp"
 #include "shared/entry.hpp"
 #include "shared/events.hpp"
@@ -244,10 +245,14 @@ void start_gate() {
 // The files say anew each time whether the fence applies.  So a member never comes out of a crash restart unfenced, not even
 // if it was bootstrapped after the server had started.
 void before_recovery() {
+    static int cycles = 0;
+    ++cycles;
     rejoin_register_callback();
     load_events();
     if (!is_member())
         return;
+    if (cycles > 1)
+        early_stop_watch();
     pg_atomic_write_u32(&shared->armed, 1);
     rejoin_require_finished();
     start_gate();

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The startup process makes such a stop an immediate one, as the last thing it does.  No session has been let in, so nothing is
+// given up.  PostgreSQL has no hook in that process, and clears its own exit callbacks after the fork; those of the C library stay.
+#include "early_stop.hpp"
+
+#include "shared/shmem.hpp"
+#include "shared/wake_sources.hpp"
+
+extern "C" {
+#include "miscadmin.h"
+}
+
+#include <csignal>
+#include <cstdlib>
+
+namespace pg_ha {
+
+namespace {
+
+// In that cycle the postmaster starts workers only once it has heard that redo has begun, and from then on it stops as ever.
+void finish_early_stop() {
+    if (!AmStartupProcess() || shared->node_pid != 0 || !postmaster_stops())
+        return;
+    ereport(LOG, (errmsg("pg_ha: the stop goes on as an immediate one: it came before recovery had begun")));
+    kill(PostmasterPid, SIGQUIT);
+}
+
+} // namespace
+
+void early_stop_watch() {
+    static bool watches = false;
+    watches = watches || atexit(finish_early_stop) == 0;
+}
+
+} // namespace pg_ha
