@@ -19,6 +19,7 @@ use PgHaCtl;
 use PgHaHaproxy;
 use PgHaHttp;
 use PgHaLedger;
+use PgHaStock qw(fill_segment);
 use Test::More;
 use Time::HiRes qw(clock_gettime time sleep);
 
@@ -39,9 +40,9 @@ my %faults = (
         settings => short_lease(500, 100) . "pg_ha.synchronous = off\n" },
 );
 sub short_lease { return "pg_ha.lease_duration = '$_[0]ms'\npg_ha.heartbeat_interval = '$_[1]ms'\n"; }
-my ($name, $client, $rounds, $servers, $sessions, $gb) = ('kill_postmaster', 'everywhere', 100, 3, 0, 0);
-GetOptions('fault=s' => \$name, 'client=s' => \$client, 'rounds=i' => \$rounds, 'servers=i' => \$servers, 'sessions=i' => \$sessions, 'data=i' => \$gb)
-    or exit 2;
+my ($name, $client, $rounds, $servers, $sessions, $gb, $segment_mb) = ('kill_postmaster', 'everywhere', 100, 3, 0, 0, 16);
+GetOptions('fault=s' => \$name, 'client=s' => \$client, 'rounds=i' => \$rounds, 'servers=i' => \$servers, 'sessions=i' => \$sessions, 'data=i' => \$gb,
+    'segment=i' => \$segment_mb) or exit 2;
 my $fault = $faults{$name} or die "no fault is called $name; there are: @{[ sort keys %faults ]}\n";
 my $proxy = $client =~ /^haproxy/;
 $| = 1;
@@ -52,7 +53,7 @@ Test::More->builder->output($quiet);
 
 my @sites = ([qw(london paris rome), map { "server$_" } 4 .. $servers], $fault->{sites} ? [qw(bern oslo wien)] : ());
 my $cluster = PgHaCluster->new(http => $fault->{learned} || $proxy, more_ports => 2 * $proxy, files => ['crowd'],
-    limit => 86_400, segment_mb => 16, nodes => [ map { @$_ } @sites ], settings => <<"END");
+    limit => 86_400, segment_mb => $segment_mb, nodes => [ map { @$_ } @sites ], settings => <<"END");
 max_wal_size = 4GB
 max_wal_senders = @{[ 10 + $servers ]}
 max_replication_slots = @{[ 10 + $servers ]}
@@ -138,18 +139,11 @@ END
 
 # ---- rounds -------------------------------------------------------------------------------------------------
 
-# The fuller the WAL segment, the more a failover has to copy.  So the rounds are spread over all of it, however few they are.
-sub fill_segment {
-    my ($primary, $share) = @_;
-    my $missing = int($share * 16 * 2**20) - $cluster->sql($primary, 'SELECT file_offset FROM pg_walfile_name_offset(pg_current_wal_lsn())');
-    $cluster->sql($primary, "SELECT pg_logical_emit_message(true, 'filler', repeat('x', $missing))") if $missing > 0;
-}
-
 sub one_round {
     my ($round) = @_;
     my $old = whole_again();
     $cluster->poll($old, "SELECT count(*) >= $sessions FROM pg_stat_activity WHERE usename = 'app'", 't', "$sessions clients have sessions with $old", $patience);
-    fill_segment($old, ($round - 0.5) / $rounds);
+    fill_segment($cluster, $old, ($round - 0.5) / $rounds);
     $ledger->start(@through);
     $ledger->wait(100, 'before the fault');
     # The fault shall not keep step with anything that happens regularly.
@@ -321,7 +315,7 @@ for my $round (1 .. $rounds) {
     ($status, $found, $err) = $ledger->count($cluster->wait_primary);
     print JSON::PP->new->canonical->encode({
         fault => $name, what => $fault->{what}, client => $client, servers => scalar $cluster->names, sessions => $sessions, gb => $gb,
-        n => $round, wanted => $rounds, median_ms => rounded(median(@ms)), p99_ms => rounded(percentile(0.99, @ms)), max_ms => rounded($ms[-1]),
+        segment_mb => $segment_mb, n => $round, wanted => $rounds, median_ms => rounded(median(@ms)), p99_ms => rounded(percentile(0.99, @ms)), max_ms => rounded($ms[-1]),
         (map { $_ => 0 + $found->{$_} } qw(acknowledged lost double_acks late_acks)), cost => $cost,
         steps => { map { my $step = $_; $step => rounded(median(map { $_->{$step} } @steps)) } keys %{ $steps[0] // {} } },
         $client eq 'application' ? (first_tries => [ $ledger->first_tries ]) : (),

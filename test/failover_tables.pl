@@ -18,17 +18,20 @@ my %client = (
 );
 sub title {
     my ($run) = @_;
-    return join ', ', $run->{what}, @{ $client{ $run->{client} } }, $run->{servers} == 3 ? () : "$run->{servers} servers", $run->{gb} ? "$run->{gb} GB" : (),
-        $run->{sessions} ? thousands($run->{sessions}) . ' sessions' : ();
+    return join ', ', $run->{what}, @{ $client{ $run->{client} // 'everywhere' } }, ($run->{servers} // 3) == 3 ? () : "$run->{servers} servers",
+        $run->{gb} ? "$run->{gb} GB" : (), $run->{sessions} ? thousands($run->{sessions}) . ' sessions' : (),
+        ($run->{segment_mb} // 16) == 16 ? () : "WAL segments of $run->{segment_mb} MB";
 }
 
 print head('fault', 'rounds', 'median', '99 %', 'worst', 'acknowledged rows', 'lost', 'two writers', 'old primary back after', 'reconnected at the first try');
 for my $run (@runs) {
     my $home = defined $run->{home_ms} ? ms($run->{home_ms}) . ($run->{rewound} ? ", $run->{rewound} times rewound" : '') : '';
     print row(title($run), $run->{n} < $run->{wanted} ? "$run->{n} of $run->{wanted}, incomplete" : $run->{n},
-        map({ ms($run->{$_}) } qw(median_ms p99_ms max_ms)), map({ thousands($run->{$_}) } qw(acknowledged lost double_acks)), $home,
+        map({ ms($run->{$_}) } qw(median_ms p99_ms max_ms)), map({ thousands($run->{$_} // '') } qw(acknowledged lost double_acks)), $home,
         join ' of ', @{ $run->{first_tries} // [] });
 }
+
+@runs = grep { $_->{fault} ne 'floor' } @runs or exit;    # it has neither a ledger nor pg_ha
 
 # Asynchronous commits may be lost, and those at the other site; they count by themselves.
 my @safe = grep { $_->{fault} !~ /_async$|^site_failover$/ } @runs;

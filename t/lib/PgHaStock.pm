@@ -8,7 +8,7 @@ use warnings;
 use Exporter 'import';
 use PgHaCluster;
 
-our @EXPORT = qw(start_stock pgbench quantile);
+our @EXPORT = qw(start_stock fill_segment pgbench quantile);
 
 # Commits wait for one of the standbys, as pg_ha's do.
 sub start_stock {
@@ -28,6 +28,13 @@ sub start_stock {
     $cluster->sql($primary, "ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 (@{[ join ', ', @standbys ]})'");
     $cluster->sql($primary, 'SELECT pg_reload_conf()');
     $cluster->poll($primary, q{SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'}, scalar @standbys, 'both standbys count');
+}
+
+# The fuller the WAL segment, the more a failover has to copy.  So rounds are spread over all of it, however few they are.
+sub fill_segment {
+    my ($cluster, $primary, $share) = @_;
+    my $missing = int($share * $cluster->{segment_mb} * 2**20) - $cluster->sql($primary, 'SELECT file_offset FROM pg_walfile_name_offset(pg_current_wal_lsn())');
+    $cluster->sql($primary, "SELECT pg_logical_emit_message(true, 'filler', repeat('x', $missing))") if $missing > 0;
 }
 
 # Answers what it has printed.
