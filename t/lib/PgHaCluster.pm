@@ -29,6 +29,7 @@ my $limit_default = 60;    # seconds; generous: tests must not fail because a ma
 my $file_limit = 300;      # seconds for a whole test file
 my ($ranges, $range_size) = (12, 22);    # of ports: so many test files at a time, so many for each
 my %exited;                # pid -> wait status of processes that ended
+my %built;                 # programs of the build directory: a second cluster may be unable to read root's
 my @clusters;
 my $test = $$;             # not a child that it forks
 
@@ -166,7 +167,8 @@ sub new {
     copy($built, "$self->{dir}/ledger") or die "copy $built: $!";
     chmod 0755, "$self->{dir}/ledger";
     for my $file ('ask', @{ $options{files} // [] }) {    # of the build directory
-        copy(tree("build/$file"), "$self->{dir}/$file") or die "$file is not built: $!\n";
+        $built{$file} //= -e tree("build/$file") ? from_tree("build/$file") : die "$file is not built\n";
+        write_file("$self->{dir}/$file", $built{$file});
         chmod 0755, "$self->{dir}/$file";
     }
     $self->{ask} = PgHaAsk->new("$self->{dir}/ask");
