@@ -172,9 +172,12 @@ void Checkers::changes_record(Host &host, const Stored &stored, const DurableSta
             count += voter->second.newest >= before;
     // A second voter may be given up again by the first one, which is in each majority so far.
     const auto needed = [&](const Configuration &c, std::size_t voters) { return c.voter_count() <= voters && c.is_voter(state.self); };
-    const auto newest = records_.find(before);
-    const bool takes_back = needed(state.configuration, 2) && needed(stored.configuration, 2) && newest != records_.begin() &&
-                            needed(std::prev(newest)->second, 1);
+    // One save may take a vote back and give it again: then the record of one voter between them is on no disk.
+    auto earlier = std::make_reverse_iterator(records_.find(before));
+    while (earlier != records_.rend() && earlier->second.voter_count() == 2 && needed(earlier->second, 2))
+        ++earlier;
+    const bool takes_back = needed(state.configuration, 2) && needed(stored.configuration, 2) && earlier != records_.rend() &&
+                            needed(earlier->second, 1);
     if (2 * count <= stored.configuration.voter_count() && !takes_back)
         world_.unsafe("S12: " + host.name + " records configuration " + text(now.term) + "." +
                       std::to_string(now.index) + " while " + text(before.term) + "." + std::to_string(before.index) +

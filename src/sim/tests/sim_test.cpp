@@ -150,6 +150,7 @@ constexpr Regression regressions[] = {
     {"StandsInAfterALeaseShorterThanItsPatience", 256217},
     {"AnOrderToStandBetweenRegions", 270367},
     {"ElectionsOnSlowDisks", 282943},
+    {"VoteTakenBackAndGivenAgainInOneSave", 1002667}, // the checker took the second taking back for a change without a majority
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
