@@ -13,6 +13,7 @@ extern "C" {
 
 #include <csignal>
 #include <cstdlib>
+#include <unistd.h>
 
 namespace pg_ha {
 
@@ -20,7 +21,7 @@ namespace {
 
 // In that cycle the postmaster starts workers only once it has heard that redo has begun, and from then on it stops as ever.
 void finish_early_stop() {
-    if (!AmStartupProcess() || shared->node_pid != 0 || !postmaster_stops())
+    if (!AmStartupProcess() || shared->node_pid != 0 || getppid() != PostmasterPid || !postmaster_stops())
         return;
     ereport(LOG, (errmsg("pg_ha: the stop goes on as an immediate one: it came before recovery had begun")));
     kill(PostmasterPid, SIGQUIT);
