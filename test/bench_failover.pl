@@ -19,7 +19,7 @@ use PgHaCtl;
 use PgHaHaproxy;
 use PgHaHttp;
 use PgHaLedger;
-use PgHaStock qw(fill_segment);
+use PgHaStock qw(fill_segment percentile);
 use Test::More;
 use Time::HiRes qw(clock_gettime time sleep);
 
@@ -292,13 +292,7 @@ sub site_round {
     return $ms;
 }
 
-sub percentile {
-    my ($share, @sorted) = @_;
-    my $index = int($share * @sorted + 0.999999) - 1;
-    return $sorted[ $index < 0 ? 0 : $index ];
-}
-
-sub median { return percentile(0.5, sort { $a <=> $b } @_); }
+sub median { return percentile(0.5, @_); }
 sub rounded { return 0 + sprintf '%.2f', $_[0]; }
 
 start_servers();

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# What a failover takes that no tool can save.  Three servers run without pg_ha.  This script kills the primary, so it has nothing to
+# What a failover takes PostgreSQL itself.  Three servers run without pg_ha.  This script kills the primary, so it has nothing to
 # notice and nobody to elect: at once it promotes one standby and points the other there.  Its client is connected already, and the
 # only one.  The figure of a round is the time from the kill to the answer of the first commit that both servers have.
 #
@@ -59,14 +59,14 @@ sub one_round {
     printf STDERR "%s: round %d of %d: open for writes after %.0f ms, %.0f ms without writes\n", $what, $round, $rounds, 1000 * ($open - $begun), $ms;
     $client->leave;
     $cluster->end;
-    return $ms;
+    return ($ms, 1000 * ($open - $begun));
 }
 
-my @ms;
+my (@ms, @open);
 for my $round (1 .. $rounds) {
-    push @ms, one_round($round);
-    my ($median, $p99, $max) = map { 0 + sprintf '%.2f', quantile($_, @ms) } 0.5, 0.99, 1;
-    print JSON::PP->new->canonical->encode({ fault => 'floor', what => $what, segment_mb => $segment_mb, n => $round, wanted => $rounds,
-        median_ms => $median, p99_ms => $p99, max_ms => $max }), "\n";
+    ($ms[ $round - 1 ], $open[ $round - 1 ]) = one_round($round);
+    my ($median, $p99, $max) = map { 0 + sprintf '%.2f', percentile($_, @ms) } 0.5, 0.99, 1;
+    print JSON::PP->new->canonical->encode({ fault => 'floor', what => sprintf('%s (open for writes after %.0f ms)', $what, percentile(0.5, @open)),
+        segment_mb => $segment_mb, n => $round, wanted => $rounds, median_ms => $median, p99_ms => $p99, max_ms => $max }), "\n";
 }
 done_testing();

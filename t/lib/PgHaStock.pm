@@ -8,7 +8,7 @@ use warnings;
 use Exporter 'import';
 use PgHaCluster;
 
-our @EXPORT = qw(start_stock fill_segment pgbench quantile);
+our @EXPORT = qw(start_stock fill_segment pgbench percentile quantile);
 
 # Commits wait for one of the standbys, as pg_ha's do.
 sub start_stock {
@@ -47,6 +47,14 @@ sub pgbench {
     return $out;
 }
 
+# One of the values: for few rounds, where the worst shall show.
+sub percentile {
+    my ($share, @values) = @_;
+    my $index = int($share * @values + 0.999999) - 1;
+    return (sort { $a <=> $b } @values)[ $index < 0 ? 0 : $index ];
+}
+
+# Between two values.
 sub quantile {
     my ($share, @values) = @_;
     my @sorted = sort { $a <=> $b } @values;
