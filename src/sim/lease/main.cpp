@@ -59,10 +59,10 @@ Hosts recorded(const std::string &path) {
         if (line.empty() || line.starts_with('#'))
             continue;
         double every = 0, from = 0, to = 0;
-        if (!(std::istringstream(line) >> every >> from >> to) || every < 0.01 || every > 1e8 || from < 1 || to < from || to > 1e9)
+        if (!(std::istringstream(line) >> every >> from >> to) || every < 0.01 || from < 1 || to < from || to > 1e9)
             throw std::runtime_error(path + ", line " + std::to_string(lines + 1) + ": expected three numbers: once in so many seconds, from ms, to ms");
         if (from_seconds(to / 1000) + heartbeat > least / 2)
-            hosts.stalls.push_back({from_seconds(every / 3), from_seconds(from / 1000), from_seconds(to / 1000)});
+            hosts.stalls.push_back({from_seconds(std::min(every / 3, years_max * seconds(year))), from_seconds(from / 1000), from_seconds(to / 1000)});
     }
     if (lines == 0)
         throw std::runtime_error(path + " is empty; scripts/record-stalls prints when it ends");
@@ -147,7 +147,9 @@ Cost replay(const Hosts &hosts, Rule &&rule) {
     Cost cost;
     const double years = years_of(hosts);
     const Instant begin = Instant{} + year, end = begin + from_seconds(years * seconds(year));
-    std::vector<Instant> next(hosts.stalls.size(), begin);
+    std::vector<Instant> next;
+    for (const Stalls &kind : hosts.stalls)
+        next.push_back(begin + Duration(random.exponential(kind.every.count())));
     for (Instant last = begin; last < end;) {
         const auto first = std::ranges::min_element(next);
         const Stalls &kind = hosts.stalls[first - next.begin()];
