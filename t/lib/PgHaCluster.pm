@@ -333,8 +333,9 @@ sub write_node_settings {
         'port' => $node->{port}, 'pg_ha.port' => $node->{peer_port}, 'pg_ha.node_name' => "'$name'", 'pg_ha.http_port' => $node->{http_port},
         (map { $_ => "'$node->{host}'" } qw(listen_addresses pg_ha.listen_addresses pg_ha.advertise_address)), %override,
     );
-    write_file("$node->{data}/node.conf",
-        join '', map { defined $settings{$_} ? "$_ = $settings{$_}\n" : '' } sort keys %settings);
+    my $file = "$node->{data}/node.conf";    # a server that starts just now must not find it empty
+    write_file("$file.new", join '', map { defined $settings{$_} ? "$_ = $settings{$_}\n" : '' } sort keys %settings);
+    rename "$file.new", $file or die "rename $file.new: $!\n";
 }
 
 # A copy becomes a member by the cluster's secret, which does not come with it.
