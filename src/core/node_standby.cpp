@@ -497,9 +497,9 @@ void Node::Impl::on_rejected(const Message &message, const Rejected &rejected) {
 
 // Not an old copy of a primary, which does not know whom its successors admitted.  This node's own term may be the
 // higher one, if it stood for election after it was removed.  Of two primaries that have removed each other the later one
-// knows: an operator has chosen it.
+// knows: an operator has chosen it.  Who leads a later term has a later record, whatever it has shown before.
 bool Node::Impl::may_know_members(const Message &message) const {
-    if (acts())
+    if (acts() || message.term > durable.term)
         return message.term > durable.term;
     const auto shown = peers.stored_versions.find(message.from);
     if (shown == peers.stored_versions.end())

@@ -239,6 +239,18 @@ TEST_F(Identities, AMemberDoesNotBelieveARecordOlderThanItsOwn) {
     EXPECT_EQ(disk.self, id(2));
 }
 
+// Simulator seed 1117396: what a server has shown long ago says nothing of the record by which it leads a later term.
+TEST_F(Identities, AMemberBelievesThePrimaryOfALaterTerm) {
+    disk.configuration.version.index = 9;
+    start(2);
+    Heartbeat h;
+    h.self = report(3, 1);
+    h.config_version = {term(1), 1};
+    hear(3, 1, h);
+    hear(3, 2, Rejected{Rejection::not_member, disk.incarnation, node->instance()});
+    EXPECT_EQ(role(), Role::joining);
+}
+
 TEST_F(Identities, WhoPassesARequestOnIsNotTheOneRejected) {
     start_as_primary();
     out.clear();

@@ -151,6 +151,7 @@ constexpr Regression regressions[] = {
     {"AnOrderToStandBetweenRegions", 270367},
     {"ElectionsOnSlowDisks", 282943},
     {"VoteTakenBackAndGivenAgainInOneSave", 1002667}, // the checker took the second taking back for a change without a majority
+    {"RemovedMemberBelievesALaterPrimary", 1117396},
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
