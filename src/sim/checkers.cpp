@@ -566,9 +566,14 @@ void Checkers::seen(WalPoint end) {
 }
 
 // A primary that a majority answers takes lost standbys out of S, so commits don't wait for them for ever.
+// A voter that cannot save keeps the lease running.  But commits may do without a lost standby only by a record that a majority has stored.
 void Checkers::waits(Host &host, Time longest) {
     const Options &o = world_.options;
     statistics.longest_wait = std::max(statistics.longest_wait, longest);
+    Time &kept = record_kept_at_[static_cast<std::size_t>(host.index)];
+    if (longest > 0 && world_.copies.full_disks_keep_record(host))
+        kept = world_.now();
+    longest = std::min(longest, world_.now() - kept);
     if (o.synchronous && o.min_sync_standbys == 0 && longest > waits_at_most(o))
         world_.violation(Outcome::stuck, "L2: a commit on " + host.name + " waits for " + std::to_string(longest / millisecond) +
                                              " ms although the lease runs");

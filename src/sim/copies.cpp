@@ -43,6 +43,19 @@ bool Copies::follows_well(Host &host, Host &primary) const {
            !record->configuration.fences.contains(host.name);
 }
 
+bool Copies::full_disks_keep_record(Host &primary) const {
+    const DurableState *record = primary.disk.usable();
+    if (!record)
+        return false;
+    std::size_t saving = 1, full = 0;
+    for (int i = 0; i < world_.options.hosts; i++)
+        if (Host &host = world_.host(i); &host != &primary && host.driver() && record->configuration.is_voter(host.id())) {
+            saving += runs(host) && linked(host, primary);
+            full += host.disk.full_until > world_.now();
+        }
+    return full > 0 && 2 * saving <= record->configuration.voter_count();
+}
+
 void Copies::look(Host &host) {
     const auto i = static_cast<std::size_t>(host.index);
     const bool up = runs(host);

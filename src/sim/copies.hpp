@@ -25,6 +25,7 @@ public:
     void wal_put_back(Host &host);
     void gets_further(Host &host, Time in, Time waited); // with the piece of WAL that is on its way to it
     void last_check(Host &primary, std::uint64_t commit);
+    bool full_disks_keep_record(Host &primary) const; // those who answer it are a majority only with a voter that cannot save
 
 private:
     bool runs(Host &host) const;

@@ -152,6 +152,7 @@ constexpr Regression regressions[] = {
     {"ElectionsOnSlowDisks", 282943},
     {"VoteTakenBackAndGivenAgainInOneSave", 1002667}, // the checker took the second taking back for a change without a majority
     {"RemovedMemberBelievesALaterPrimary", 1117396},
+    {"OneStandbyLostAndTheOtherCannotSave", 1160934}, // commits have to wait then, and the checker did not know it
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
