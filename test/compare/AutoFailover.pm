@@ -14,6 +14,8 @@ sub create {
     my ($self) = @_;
     my ($port, $bindir) = @$self{qw(port bindir)};
     $ENV{PGHOST} = $self->{dir};    # for its sockets
+    mkdir "$self->{dir}/home";      # it keeps its state there, by the path of the data: that has to go with this cluster
+    @ENV{qw(XDG_CONFIG_HOME XDG_DATA_HOME XDG_RUNTIME_DIR)} = ("$self->{dir}/home") x 3;
     my $monitor = $self->{monitor} = { dir => "$self->{dir}/monitor", data => "$self->{dir}/monitor/data" };
     mkdir $monitor->{dir};
     $self->initdb($monitor);
