@@ -309,7 +309,8 @@ for my $round (1 .. $rounds) {
     ($status, $found, $err) = $ledger->count($cluster->wait_primary);
     print JSON::PP->new->canonical->encode({
         fault => $name, what => $fault->{what}, client => $client, servers => scalar $cluster->names, sessions => $sessions, gb => $gb,
-        segment_mb => $segment_mb, n => $round, wanted => $rounds, median_ms => rounded(median(@ms)), p99_ms => rounded(percentile(0.99, @ms)), max_ms => rounded($ms[-1]),
+        segment_mb => $segment_mb, n => $round, wanted => $rounds,
+        median_ms => rounded(median(@ms)), p99_ms => rounded(percentile(0.99, @ms)), max_ms => rounded($ms[-1]),
         (map { $_ => 0 + $found->{$_} } qw(acknowledged lost double_acks late_acks)), cost => $cost,
         steps => { map { my $step = $_; $step => rounded(median(map { $_->{$step} } @steps)) } keys %{ $steps[0] // {} } },
         $client eq 'application' ? (first_tries => [ $ledger->first_tries ]) : (),
