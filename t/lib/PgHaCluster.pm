@@ -35,8 +35,9 @@ my $test = $$;             # not a child that it forks
 
 my $tree = dirname(abs_path(__FILE__)) . '/../..';    # of this repository
 
-# Tests take what users take: commands from the documents, scripts from contrib/.  Root's files can't be read later.
-sub tree { return "$tree/$_[0]"; }
+# Tests take what users take: commands from the documents, scripts from contrib/.  Root's files can't be read later, so scripts/test
+# has a copy of these.
+sub tree { return ($_[0] =~ m{^build/} ? $tree : $ENV{PG_HA_TREE} // $tree) . "/$_[0]"; }
 sub from_tree { return read_file(tree($_[0])); }
 sub documented_grants { return from_tree('docs/operations.md') =~ m{-c "(GRANT EXECUTE ON FUNCTION .*? TO replicator)"}s; }
 
