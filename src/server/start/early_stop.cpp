@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The startup process makes such a stop an immediate one, as the last thing it does.  No session has been let in, so nothing is
-// given up.  PostgreSQL has no hook in that process, and clears its own exit callbacks after the fork; those of the C library stay.
+// The startup process turns a stop that would never end into an immediate one, as the last thing it does.  No session has been let in,
+// so nothing is given up.  It uses atexit(), because PostgreSQL clears its own exit callbacks after the fork.
 #include "early_stop.hpp"
 
 #include "shared/shmem.hpp"
