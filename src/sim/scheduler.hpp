@@ -43,8 +43,8 @@ public:
     using Slot = std::uint32_t;
 
     Time now() const { return now_; }
-    bool empty() const { return heap_.empty(); }
-    Time next_time() const { return heap_.front().when; }
+    bool empty() const { return queue_.empty(); }
+    Time next_time() const { return queue_.back().when; }
 
     template <class F> void add(Time when, int host, Lane lane, std::uint32_t epoch, F f) {
         static_assert(std::is_trivially_copyable_v<F> && sizeof(F) <= sizeof(Callback::data));
@@ -59,14 +59,17 @@ public:
     }
     // Puts a slot that pop() returned back into the queue.
     void push(Time when, Slot slot) {
-        heap_.push_back({std::max(when, now_), sequence_++, slot});
-        std::push_heap(heap_.begin(), heap_.end(), Later{});
+        const Entry entry{std::max(when, now_), slot};
+        std::size_t place = queue_.size();
+        queue_.push_back(entry);
+        for (; place > 0 && queue_[place - 1].when <= entry.when; --place)
+            queue_[place] = queue_[place - 1];
+        queue_[place] = entry;
     }
     // Moves time on.  The caller invokes and releases the slot, or keeps it for later.
     Slot pop() {
-        std::pop_heap(heap_.begin(), heap_.end(), Later{});
-        const Entry entry = heap_.back();
-        heap_.pop_back();
+        const Entry entry = queue_.back();
+        queue_.pop_back();
         now_ = entry.when;
         return entry.slot;
     }
@@ -76,13 +79,7 @@ public:
 private:
     struct Entry {
         Time when;
-        std::uint64_t sequence;
         Slot slot;
-    };
-    struct Later { // no function: it is called for each event a dozen times, and has to be inlined
-        bool operator()(const Entry &a, const Entry &b) const {
-            return a.when != b.when ? a.when > b.when : a.sequence > b.sequence;
-        }
     };
     Slot take_slot() {
         if (free_.empty()) {
@@ -95,8 +92,7 @@ private:
     }
 
     Time now_ = 0;
-    std::uint64_t sequence_ = 0;
-    std::vector<Entry> heap_;
+    std::vector<Entry> queue_; // the next one last; most new entries are due soon, so this is faster than a heap
     std::vector<Callback> slots_;
     std::vector<Slot> free_;
 };
