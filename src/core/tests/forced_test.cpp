@@ -291,10 +291,26 @@ TEST_F(Forced, TwoForcedNodesNeverShareATerm) {
             EXPECT_GE(raw(node->durable().term), raw(disk.term) + 16);
             terms.insert(node->durable().term);
             if (forced.id == other)
-                EXPECT_EQ(raw(node->durable().term) % 32, 1u);
+                EXPECT_EQ(raw(node->durable().term) % 32, 16u) << "far from the other one's";
             else
                 EXPECT_EQ(raw(node->durable().term) % 32, 0u);
         }
+}
+
+// Simulator seed 1335001: by its third attempt it had reached the term of another forced node.
+TEST_F(Forced, FurtherAttemptsToOpenTakeNumbersOfItsOwn) {
+    start();
+    now += seconds(3);
+    step(ForceFailover{});
+    for (const unsigned expected : {64u, 96u}) {
+        step(PromotionFailed{"it took too long"});
+        for (int i = 0; i < 200 && node->status(now).role != Role::promoting; ++i) {
+            now += milliseconds(50);
+            step(Tick{});
+        }
+        ASSERT_EQ(node->status(now).role, Role::promoting);
+        EXPECT_EQ(raw(node->durable().term), expected);
+    }
 }
 
 // ---- the old primary ---------------------------------------------------------------------------------------

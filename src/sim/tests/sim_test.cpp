@@ -153,6 +153,7 @@ constexpr Regression regressions[] = {
     {"VoteTakenBackAndGivenAgainInOneSave", 1002667}, // the checker took the second taking back for a change without a majority
     {"RemovedMemberBelievesALaterPrimary", 1117396},
     {"OneStandbyLostAndTheOtherCannotSave", 1160934}, // commits have to wait then, and the checker did not know it
+    {"ForcedServerReachesTheTermOfAnother", 1335001},
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
