@@ -82,6 +82,7 @@ void Faults::strike(Fault fault) {
     }
     if (fault == Fault::disk_full) {
         host.disk.full_until = world_.now() + duration();
+        world_.trace(host, "no save succeeds for " + std::to_string((host.disk.full_until - world_.now()) / millisecond) + " ms");
         return;
     }
     if (fault == Fault::power_off && host.powered && !host.down()) {

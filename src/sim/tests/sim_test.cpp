@@ -154,6 +154,7 @@ constexpr Regression regressions[] = {
     {"RemovedMemberBelievesALaterPrimary", 1117396},
     {"OneStandbyLostAndTheOtherCannotSave", 1160934}, // commits have to wait then, and the checker did not know it
     {"ForcedServerReachesTheTermOfAnother", 1335001},
+    {"CopyFromBeforeAPromotionByHandWasNoted", 1446023}, // Faults::Copy
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
