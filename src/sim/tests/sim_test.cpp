@@ -155,6 +155,7 @@ constexpr Regression regressions[] = {
     {"OneStandbyLostAndTheOtherCannotSave", 1160934}, // commits have to wait then, and the checker did not know it
     {"ForcedServerReachesTheTermOfAnother", 1335001},
     {"CopyFromBeforeAPromotionByHandWasNoted", 1446023}, // Faults::Copy
+    {"CopyOfAPromotionByHandOnAFullDisk", 1465468},      // the same
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
