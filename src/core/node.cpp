@@ -463,6 +463,7 @@ Role Node::Impl::resting_role() const {
 // heard and seen is true.  Elections and changes are tried again later.
 void Node::Impl::persist_failed() {
     const std::string why = "the state file cannot be written";
+    const Duration promise_before = asked_promise();
     if (acts() && !saves.undo.decisions.office)
         leave_office();
     durable = saves.undo.durable;
@@ -486,7 +487,8 @@ void Node::Impl::persist_failed() {
         office->catch_up_to.reset();
         office->lease_until = long_ago;
         out.push_back(SetLease{long_ago});
-        update_record(); // by what members have said in this step
+        promise_changed(promise_before); // the step may have made the lease shorter, and answers were reckoned by that
+        update_record();                 // by what members have said in this step
         update_lease();
     }
     apply_sync();

@@ -114,6 +114,22 @@ TEST_F(Silence, BeforeItsRegularSaveThePrimaryAsksForTheWholeLease) {
     EXPECT_GT(asked(), Duration{0});
 }
 
+// Simulator seed 1772222.  That step asks for the whole lease, which is a longer one again once the step is taken back.
+TEST_F(Silence, AShorterLeaseThatCannotBeSavedMakesNoPromiseLonger) {
+    const Instant regular_save = now + seconds(150);
+    start_and_lead();
+    now = regular_save - milliseconds(700);
+    step(Tick{});
+    lead_for(milliseconds(600));
+    const Duration promised = sent<Heartbeat>().back().promise;
+    now = regular_save;
+    step(SettingsWanted{.lease = seconds(1)});
+    ASSERT_EQ(sent<Heartbeat>().back().promise, Duration{0}) << "the whole lease";
+    step(PersistFailed{});
+    EXPECT_GT(lease_left(), Duration{0});
+    EXPECT_LT(lease_left(), promised);
+}
+
 TEST_F(Silence, AStandbyLearnsFromItsPrimary) {
     start(2);
     for (int i = 0; i < 700; ++i) {

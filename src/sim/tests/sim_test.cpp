@@ -156,6 +156,7 @@ constexpr Regression regressions[] = {
     {"ForcedServerReachesTheTermOfAnother", 1335001},
     {"CopyFromBeforeAPromotionByHandWasNoted", 1446023}, // Faults::Copy
     {"CopyOfAPromotionByHandOnAFullDisk", 1465468},      // the same
+    {"ShorterLeaseThatCannotBeSaved", 1772222},
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
