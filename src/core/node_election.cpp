@@ -416,6 +416,8 @@ bool Node::Impl::can_still_win() const {
 void Node::Impl::count_ballot() {
     if (!campaign.ballot || !has_majority(configuration(), campaign.ballot->granted))
         return;
+    if (!is_voter()) // by a record that it was shown meanwhile; every step of a primary counts on its own vote
+        return lose_ballot("this node votes no more");
     std::set<NodeId> knowing = campaign.ballot->granted;
     for (NodeId id : campaign.ballot->blind)
         knowing.erase(id);

@@ -517,6 +517,25 @@ TEST_F(Schedule, TheBoundOnLostWalOutlivesAnElectionThatFailed) {
     EXPECT_EQ(sent<VoteReply>()[0].refusal, Refusal::position_behind);
 }
 
+// Simulator seed 1924204.  As a primary without a vote it would take itself out of the sync set.
+TEST_F(Schedule, ACandidateThatIsShownARecordWithoutItsVoteGivesUp) {
+    disk.configuration.members.push_back({id(4), "n4", MemberKind::data, true, {"h", 1}, {"h", 2}, 100});
+    Configuration later = disk.configuration;
+    later.version.index++;
+    later.members[1].voter = false;
+    start(2);
+    hear(1, 1, primary_heartbeat(1, 1));
+    hear(1, 1, Resign{false});
+    pass(milliseconds(8));
+    for (const unsigned n : {3u, 4u})
+        hear(n, 1, VoteReply{true, term(2), true, Refusal::none, local.position, {}});
+    ASSERT_EQ(role(), Role::candidate);
+    for (const unsigned n : {3u, 4u, 1u})
+        hear(n, 2, VoteReply{false, term(2), true, Refusal::none, local.position, later});
+    EXPECT_EQ(role(), Role::standby);
+    EXPECT_TRUE(all<Promote>().empty());
+}
+
 // The primary was given a longer lease than this voter's own setting: the promise has to last as long.
 TEST_F(Schedule, AVoterPromisesAtLeastTheLeaseThatThePrimaryRecorded) {
     settings.lease_duration = milliseconds(500);

@@ -157,6 +157,7 @@ constexpr Regression regressions[] = {
     {"CopyFromBeforeAPromotionByHandWasNoted", 1446023}, // Faults::Copy
     {"CopyOfAPromotionByHandOnAFullDisk", 1465468},      // the same
     {"ShorterLeaseThatCannotBeSaved", 1772222},
+    {"CandidateLosesItsVoteMeanwhile", 1924204},
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
