@@ -222,6 +222,7 @@ void Node::Impl::put_back(const Message &message) {
     if (!heartbeat && !reply)
         return; // its sender's next heartbeat is not far
     const MemberReport &report = heartbeat ? heartbeat->self : reply->self;
+    learn(report); // where the save fails, an only voter goes on, but not beside a later primary
     random_state ^= scrambled(report.sequence ^ scrambled(raw(report.instance)));
     forget_membership("the server was put back to an earlier time: " + name_of(message.from) + " has heard of it since");
 }
@@ -293,6 +294,8 @@ void Node::Impl::remember() {
     saves.undo.decisions = *this;
     if (saves.undo.durable.saves != durable.saves)
         saves.undo.durable = durable;
+    if (!saves.doubtful)
+        saves.least_lease = Duration::max();
 }
 
 // ---- small helpers ---------------------------------------------------------------------------------
@@ -464,6 +467,7 @@ Role Node::Impl::resting_role() const {
 void Node::Impl::persist_failed() {
     const std::string why = "the state file cannot be written";
     const Duration promise_before = asked_promise();
+    saves.least_lease = std::min(saves.least_lease, lease());
     if (acts() && !saves.undo.decisions.office)
         leave_office();
     durable = saves.undo.durable;

@@ -41,15 +41,11 @@ bool Node::Impl::may_stand() const {
 
 // The winner's timeline gets this number, and a history in the archive.  A number that is taken there, perhaps by a
 // copy of the cluster that was restored for a test, would be refused for ever.
-Term Node::Impl::free_term() const {
-    const bool later = raw(election.taken) > raw(durable.term) && !planted(Bug::archive_ignored);
-    return next(later ? static_cast<Term>(raw(election.taken)) : durable.term);
-}
-
 Term Node::Impl::next_term() const {
     if (stands_for_its_timeline())
         return durable.term;
-    return forced_and_not_open() ? own_term_from(free_term()) : free_term();
+    const bool later = raw(election.taken) > raw(durable.term) && !planted(Bug::archive_ignored);
+    return next(later ? static_cast<Term>(raw(election.taken)) : durable.term);
 }
 
 // With failover_priority 0, or fenced, a node leads only where that is needed: it refuses its vote to those who lack WAL that is

@@ -115,27 +115,17 @@ void Node::Impl::force_failover() {
 }
 
 // Operators may force two nodes that do not hear each other.  Each member of a record has numbers of its own, so that they
-// never make two primaries of one term, and one timeline with two contents.  These lie as far apart as they can: elections follow.
-Term Node::Impl::own_term_from(Term least) const {
-    const std::vector<Member> &members = configuration().members;
-    const auto place = static_cast<std::size_t>(std::ranges::find(members, durable.self, &Member::id) - members.begin());
-    const std::size_t own = place * members_max / members.size();
-    std::uint32_t number = raw(least);
-    while (number % members_max != own)
-        ++number;
-    return static_cast<Term>(number);
-}
-
+// never make two primaries of one term, and one timeline with two contents.  These lie as far apart as they can, since each
+// further attempt to open takes a term, and so does each election.
 Term Node::Impl::forced_term() const {
     if (planted(Bug::forced_term_is_next))
         return next_term();
-    return own_term_from(static_cast<Term>(std::max(raw(free_term()) - 1, raw(local.position.timeline)) + terms_skipped));
-}
-
-// Each attempt to open takes a term, and nobody else has to vote for it.  Its timeline would fork where that of another forced node does,
-// so with one number nothing could tell them apart.
-bool Node::Impl::forced_and_not_open() const {
-    return votes_alone() && raw(durable.term) >= raw(local.position.timeline) + terms_skipped && !planted(Bug::forced_term_is_next);
+    const std::vector<Member> &members = configuration().members;
+    const auto place = static_cast<std::size_t>(std::ranges::find(members, durable.self, &Member::id) - members.begin());
+    std::uint32_t number = std::max(raw(next_term()) - 1, raw(local.position.timeline)) + terms_skipped;
+    while (number % members_max != place * members_max / members.size())
+        ++number;
+    return static_cast<Term>(number);
 }
 
 // The gate is shut.  All in one record, stored at once: term, own vote, and a configuration in which this

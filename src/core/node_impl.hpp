@@ -150,7 +150,6 @@ struct Node::Impl : Decisions {
     // Nobody is elected without the only voter.  Where it has not voted for itself an operator has made somebody else the primary.
     bool votes_alone() const { return configuration().voter_count() == 1 && is_voter(); }
     bool passed_over() const { return votes_alone() && durable.voted_for != durable.self; }
-    Term free_term() const;
     Term next_term() const;
     bool stands_in(Instant at) const;
     bool leads_through_pause() const { return configuration().paused && configuration().recorded_by == durable.self; }
@@ -191,9 +190,7 @@ struct Node::Impl : Decisions {
     std::string forced_obstacle(Instant at) const;
     std::string missing_voters(Instant at) const;
     std::string forced_price() const;
-    Term own_term_from(Term least) const;
     Term forced_term() const;
-    bool forced_and_not_open() const;
     void force_failover();
     void take_over();
 

@@ -241,6 +241,7 @@ struct Saves {
     Duration took{0};          // the last, if a slow one
     bool doubtful = false;     // one failed, and may be on disk all the same
     Instant rests_until = long_ago;
+    Duration least_lease = Duration::max(); // of what failed saves may have left on disk: after a restart no promise is kept longer
 };
 
 } // namespace pg_ha

@@ -61,7 +61,8 @@ void Node::Impl::on_heartbeat(const Message &message, const Heartbeat &heartbeat
     if (heartbeat.wants_reply && configuration().find(message.from)) {
         const bool follows = from_primary && primary == message.from && message.term == durable.term;
         const bool with_links = peers.rounds % rounds_between_link_reports == 0;
-        HeartbeatReply reply{heartbeat.sent, follows, configuration().version, own_report(with_links), {}, {}, std::max(promised.until - now, Duration{0})};
+        const Duration bound = std::clamp(promised.until - now, Duration{0}, saves.least_lease);
+        HeartbeatReply reply{heartbeat.sent, follows, configuration().version, own_report(with_links), {}, {}, bound};
         add_news(message.from, reply);
         send(message.from, std::move(reply));
         peers.answered_primary = peers.answered_primary || follows;

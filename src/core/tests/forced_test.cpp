@@ -175,6 +175,24 @@ TEST_F(Forced, AnOnlyVoterThatCannotSaveAcknowledgesNothingBesideItsSuccessor) {
     EXPECT_LE(node->status(now).lease_until, now);
 }
 
+// It cannot save that it gives its identity up, and so is the only voter again.
+TEST_F(Forced, AnOnlyVoterThatWasPutBackAndCannotSaveAcknowledgesNothingBesideItsSuccessor) {
+    be_the_old_primary();
+    start();
+    step(SyncInEffect{{{self}, 1}});
+    now += milliseconds(201);
+    step(Tick{});
+    receive(other, disk.term, reply(true));
+    ASSERT_GT(node->status(now).lease_until, now);
+    Heartbeat successor = heartbeat(other, Role::primary, {static_cast<Timeline>(3), static_cast<Lsn>(1000)});
+    successor.self.term = Term{64};
+    Message message{cluster, other, self, static_cast<Incarnation>(1), Term{64}, successor};
+    message.heard.saves = node->durable().saves + 5;
+    node->step(Received{message}, now);
+    node->step(PersistFailed{}, now);
+    EXPECT_LE(node->status(now).lease_until, now);
+}
+
 TEST_F(Forced, AStateFileThatCannotBeWrittenLeavesEverythingAsItWas) {
     start();
     now += seconds(3);
@@ -297,20 +315,18 @@ TEST_F(Forced, TwoForcedNodesNeverShareATerm) {
         }
 }
 
-// Simulator seed 1335001: by its third attempt it had reached the term of another forced node.
-TEST_F(Forced, FurtherAttemptsToOpenTakeNumbersOfItsOwn) {
+// It may never open, and the operator forces another one then.  That one has to stay ahead.
+TEST_F(Forced, AFurtherAttemptToOpenTakesOneTerm) {
     start();
     now += seconds(3);
     step(ForceFailover{});
-    for (const unsigned expected : {64u, 96u}) {
-        step(PromotionFailed{"it took too long"});
-        for (int i = 0; i < 200 && node->status(now).role != Role::promoting; ++i) {
-            now += milliseconds(50);
-            step(Tick{});
-        }
-        ASSERT_EQ(node->status(now).role, Role::promoting);
-        EXPECT_EQ(raw(node->durable().term), expected);
+    const Term forced = node->durable().term;
+    step(PromotionFailed{"it took too long"});
+    for (int i = 0; i < 200 && node->status(now).role != Role::promoting; ++i) {
+        now += milliseconds(50);
+        step(Tick{});
     }
+    EXPECT_EQ(node->durable().term, next(forced));
 }
 
 // ---- the old primary ---------------------------------------------------------------------------------------

@@ -81,6 +81,26 @@ TEST_F(ClusterSettings, ARecordThatCannotBeSavedLeavesTheLeaseAsItWas) {
     EXPECT_EQ(lease_left(), LeaseTracker::usable(seconds(2)));
 }
 
+// That record may be on disk all the same, and after a restart a voter waits for one lease of the record that it finds.
+TEST_F(ClusterSettings, AVoterPromisesNoMoreThanARecordThatItCouldNotSave) {
+    disk.configuration.lease = seconds(10);
+    start(2);
+    Heartbeat heartbeat = primary_heartbeat(1, 1);
+    heartbeat.configuration = disk.configuration;
+    heartbeat.configuration->version.index++;
+    heartbeat.configuration->lease = seconds(1);
+    hear(1, 1, heartbeat);
+    step(PersistFailed{});
+    heartbeat.configuration->version.index++;
+    heartbeat.configuration->lease = seconds(10);
+    hear(1, 1, heartbeat);
+    EXPECT_EQ(sent<HeartbeatReply>().back().promised, seconds(1));
+    now += seconds(21); // it tries again
+    hear(1, 1, heartbeat);
+    hear(1, 1, heartbeat);
+    EXPECT_EQ(sent<HeartbeatReply>().back().promised, seconds(10));
+}
+
 TEST_F(ClusterSettings, AWinnerKeepsWhatTheRecordSays) {
     settings.lease_duration = seconds(30);
     settings.min_sync_standbys = 2;
