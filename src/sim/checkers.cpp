@@ -86,6 +86,9 @@ void Checkers::saved(Host &host, const DurableState &state) {
         stands(host, state);
     if (state.configuration.version != stored.configuration.version)
         changes_record(host, stored, state);
+    for (auto &[voter, promise] : newest_promise_) // what a primary has let go of, a longer lease does not bring back
+        if (promise.primary == state.self && stored.configuration.lease > Duration{0})
+            promise.until = std::min(promise.until, promise.given + stored.configuration.lease);
     stored = {state.incarnation, state.term, state.voted_for, state.configuration,
               std::max(stored.newest, state.configuration.version), stored.started};
 }

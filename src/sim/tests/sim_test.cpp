@@ -158,6 +158,7 @@ constexpr Regression regressions[] = {
     {"CopyOfAPromotionByHandOnAFullDisk", 1465468},      // the same
     {"ShorterLeaseThatCannotBeSaved", 1772222},
     {"CandidateLosesItsVoteMeanwhile", 1924204},
+    {"LeaseMadeShorterAndLongerAgain", 1946156}, // the checker held a voter to the promise from before both
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
