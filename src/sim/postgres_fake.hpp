@@ -55,7 +55,7 @@ public:
     // -- processes
     bool postmaster = false; // accepts connections, will restart children
     bool in_recovery = true;
-    bool could_tell = true;   // the state was saved since it was promoted by hand
+    bool could_tell = true;   // the state was saved since it was promoted by hand, or to another number
     bool unexplained = false; // its WAL is of later timelines than its state knew, though perhaps rightly
     bool alive() const { return server_alive_ || backends_alive_; }
     bool writable() const { return backends_alive_ && !in_recovery && !stopping_; }
@@ -141,6 +141,7 @@ private:
     void try_connect(std::uint32_t number);
     void connect_failed(bool refused);
     bool looks_alike(WalPoint theirs) const;
+    bool would_pass_for_primary(Timeline next) const;
     void accept(int standby);
     void claim_falsely();
     void pump(int standby);
