@@ -21,7 +21,7 @@ constexpr int leases_until_whole = 60;
 // of a save that failed, and was stored all the same, workers know nothing until they start again.  And where some are
 // left out, by what the rest knows.
 bool World::quorum_survives(HostSet without) const {
-    Configuration stored, acted_by, inside;
+    Configuration stored, acted_by, inside, acted_by_inside;
     const auto keep_newer = [](Configuration &known, const Configuration &c) {
         if (known.cluster == no_cluster || c.version > known.version)
             known = c;
@@ -33,9 +33,12 @@ bool World::quorum_survives(HostSet without) const {
             keep_newer(acted_by, h->driver()->durable().configuration);
         if (h->disk.state() && !(without & host_bit(*h)))
             keep_newer(inside, h->disk.state()->configuration);
+        if (h->driver() && !(without & host_bit(*h)))
+            keep_newer(acted_by_inside, h->driver()->durable().configuration);
     }
-    return stored.cluster != no_cluster && could_elect(stored, without) &&
-           (acted_by.cluster == no_cluster || could_elect(acted_by, without)) && could_elect(inside, without);
+    const auto none_or_elects = [&](const Configuration &c) { return c.cluster == no_cluster || could_elect(c, without); };
+    return stored.cluster != no_cluster && could_elect(stored, without) && none_or_elects(acted_by) &&
+           could_elect(inside, without) && none_or_elects(acted_by_inside);
 }
 
 World::Electorate World::electorate(const Configuration &c) {

@@ -158,9 +158,10 @@ constexpr Regression regressions[] = {
     {"CopyOfAPromotionByHandOnAFullDisk", 1465468},      // the same
     {"ShorterLeaseThatCannotBeSaved", 1772222},
     {"CandidateLosesItsVoteMeanwhile", 1924204},
-    {"LeaseMadeShorterAndLongerAgain", 1946156},        // the checker held a voter to the promise from before both
-    {"AnotherNumberUnnoticedAndTheStateLost", 2053242}, // the limit of I4: Postgres::finish_promotion
-    {"PutBackAndPromotedByHandAtOnce", 2135746},        // the limit of I4: Postgres::would_pass_for_primary
+    {"LeaseMadeShorterAndLongerAgain", 1946156},          // the checker held a voter to the promise from before both
+    {"AnotherNumberUnnoticedAndTheStateLost", 2053242},   // the limit of I4: Postgres::finish_promotion
+    {"PutBackAndPromotedByHandAtOnce", 2135746},          // the limit of I4: Postgres::would_pass_for_primary
+    {"ThoseLeftGoByTheRecordBeforeAFailedSave", 2237441}, // World::quorum_survives
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
