@@ -86,7 +86,9 @@ void Copies::wal_put_back(Host &host) {
 }
 
 void Copies::delayed(int from, int to, Time in) {
-    if (in + heartbeats_to_tell * world_.options.heartbeat >= patience())
+    const Options &o = world_.options;
+    const bool looks_silent = in + o.heartbeat >= std::max(3 * o.heartbeat, o.lease / 2); // a winner of that moment does not count on it
+    if (looks_silent || in + heartbeats_to_tell * o.heartbeat >= patience())
         apart_[from][to] = apart_[to][from] = std::max(apart_[from][to], world_.now() + in);
 }
 

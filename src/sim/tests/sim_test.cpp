@@ -162,6 +162,7 @@ constexpr Regression regressions[] = {
     {"AnotherNumberUnnoticedAndTheStateLost", 2053242},   // the limit of I4: Postgres::finish_promotion
     {"PutBackAndPromotedByHandAtOnce", 2135746},          // the limit of I4: Postgres::would_pass_for_primary
     {"ThoseLeftGoByTheRecordBeforeAFailedSave", 2237441}, // World::quorum_survives
+    {"VoterDelayedWhileAnotherIsElected", 2265187},       // Copies::delayed
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
