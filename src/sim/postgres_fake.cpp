@@ -327,7 +327,6 @@ void Postgres::rule_done(std::uint32_t version) {
     if (version != begun_version_) // the machine stood still, and both are due
         rule_begins(version);
     rules_ = {saved_rule};
-    applied_version_ = version;
     world().trace(host_,
                   "waits for " + std::to_string(saved_rule.needed) + " of " + std::to_string(wanted_.names.size()));
     release_waiters();
@@ -335,6 +334,7 @@ void Postgres::rule_done(std::uint32_t version) {
     host_.post([version](Host &host) -> Event {
         if (version != host.postgres.wanted_version_)
             return host.postgres.sample();
+        host.postgres.applied_version_ = version;
         return SyncInEffect{host.postgres.wanted_rule()};
     });
 }

@@ -163,6 +163,7 @@ constexpr Regression regressions[] = {
     {"PutBackAndPromotedByHandAtOnce", 2135746},          // the limit of I4: Postgres::would_pass_for_primary
     {"ThoseLeftGoByTheRecordBeforeAFailedSave", 2237441}, // World::quorum_survives
     {"VoterDelayedWhileAnotherIsElected", 2265187},       // Copies::delayed
+    {"MemoryCopiedWhileAnAnswerWasOnItsWay", 2373015},    // Postgres::rule_done
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
