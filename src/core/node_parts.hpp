@@ -121,7 +121,7 @@ struct Election {
     Instant due = never;
     Position elected_at;       // as told to those who were asked for their votes
     unsigned ballots_lost = 0; // in a row: the pause between them grows
-    unsigned refusals = 0;     // by the site's command, in a row: likewise
+    unsigned failures = 0;     // of its promotion, in a row: likewise
     Instant stands_again_at = long_ago;
     Timeline taken = Timeline::none;              // by somebody who archives where we do, see Sampled
     Instant winner_saves_until = long_ago;        // who was given the vote

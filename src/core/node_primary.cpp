@@ -495,7 +495,7 @@ void Node::Impl::promoted(const LocalState &state, const History &own) {
         stand_for_timeline();
         return;
     }
-    election.refusals = 0;
+    election.failures = 0;
     if (state.position.timeline != timeline_of(durable.term)) { // asked for in an earlier term, done late
         promotion_failed({"PostgreSQL opened on timeline " + std::to_string(raw(state.position.timeline))});
         return;
@@ -510,8 +510,9 @@ void Node::Impl::promoted(const LocalState &state, const History &own) {
 void Node::Impl::promotion_failed(const PromotionFailed &event) {
     if (role != Role::promoting)
         return;
-    if (event.refused) // others first: the next answer to this one will rarely be another, and each attempt takes a term
-        election.stands_again_at = now + lease() * (1 << std::min(election.refusals++, 3u));
+    if (event.refused || election.failures > 0) // others first: the next answer to this one will rarely be another, and each attempt takes a term
+        election.stands_again_at = now + lease() * (1 << std::min(election.failures, 3u));
+    ++election.failures;
     send_members(Resign{false});
     step_down("promotion failed: " + event.reason);
 }

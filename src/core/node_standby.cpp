@@ -136,7 +136,7 @@ void Node::Impl::meet_rival(const Message &message, const Heartbeat &heartbeat) 
 // I6: counts from now, the receipt; whatever was begun against this primary is over.
 void Node::Impl::promise(Duration asked) {
     campaign = {};
-    election.ballots_lost = election.refusals = 0;
+    election.ballots_lost = election.failures = 0;
     promised.over = false;
     election.ordered_until = long_ago;
     election.predecessor = NodeId::none;

@@ -329,6 +329,20 @@ TEST_F(Forced, AFurtherAttemptToOpenTakesOneTerm) {
     EXPECT_EQ(node->durable().term, next(forced));
 }
 
+// Each attempt takes a term, and 100,000 terms above its timeline no server can be promoted any more.
+TEST_F(Forced, PromotionsThatFailAtOnceAreTriedEverMoreSlowly) {
+    start();
+    now += seconds(3);
+    step(ForceFailover{});
+    const Term forced = node->durable().term;
+    for (const Instant end = now + seconds(60); now < end; now += milliseconds(50)) {
+        step(PromotionFailed{"could not create promote"});
+        step(Tick{});
+    }
+    EXPECT_GE(raw(node->durable().term), raw(forced) + 3);
+    EXPECT_LE(raw(node->durable().term), raw(forced) + 10);
+}
+
 // ---- the old primary ---------------------------------------------------------------------------------------
 
 // Where the loss of one voter is enough, the survivor tells the way on; what an election can mend needs none.
