@@ -64,6 +64,8 @@ void Checkers::started(Host &host, const DurableState &state) {
     stored.started = host.now();
     stored.configuration = state.configuration;
     stored.newest = std::max(stored.newest, state.configuration.version);
+    if (state.configuration.cluster != no_cluster) // its worker may have died while it saved this one
+        records_.try_emplace(state.configuration.version, state.configuration);
 }
 
 void Checkers::saved(Host &host, const DurableState &state) {

@@ -164,6 +164,7 @@ constexpr Regression regressions[] = {
     {"ThoseLeftGoByTheRecordBeforeAFailedSave", 2237441}, // World::quorum_survives
     {"VoterDelayedWhileAnotherIsElected", 2265187},       // Copies::delayed
     {"MemoryCopiedWhileAnAnswerWasOnItsWay", 2373015},    // Postgres::rule_done
+    {"RemovedByASaveInWhichThePrimaryDied", 2567153},     // the checker did not know that record
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
