@@ -141,6 +141,7 @@ private:
     void try_connect(std::uint32_t number);
     void connect_failed(bool refused);
     bool looks_alike(WalPoint theirs) const;
+    bool forced_on_hand_made(WalPoint theirs) const;
     bool would_pass_for_primary(Timeline next) const;
     void accept(int standby);
     void claim_falsely();

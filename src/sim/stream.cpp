@@ -61,6 +61,16 @@ bool Postgres::looks_alike(WalPoint theirs) const {
            (ours[before].end == Lsn::none || theirs.lsn <= raw(ours[before].end));
 }
 
+// An operator has forced a server that had been promoted by hand to this number: its timeline is part of the history now, and passes
+// for that of the primary who had the number (docs/protocol.md, the limit of I4).
+bool Postgres::forced_on_hand_made(WalPoint theirs) const {
+    const WalTree &tree = world().wal;
+    for (BranchId b = wal.branch; world().forced && b != no_branch; b = tree.branch(b).fork.branch)
+        if (tree.branch(b).by_hand && tree.branch(b).timeline == tree.branch(theirs.branch).timeline)
+            return true;
+    return false;
+}
+
 // Runs on the upstream: a standby asks for WAL from its own position on.
 void Postgres::accept(int standby) {
     Postgres &other = world().host(standby).postgres;
@@ -68,7 +78,7 @@ void Postgres::accept(int standby) {
     const Time pause = world().options.reconnect;
     // "Requested timeline is not in this server's history".  But PostgreSQL knows timelines by their numbers only, and takes
     // another server's for its own.  Who could not write down that it was promoted by hand is beyond help.
-    if (shared == 0 && (!looks_alike(other.wal) || !other.could_tell))
+    if (shared == 0 && (!looks_alike(other.wal) || !other.could_tell || forced_on_hand_made(other.wal)))
         return other.connect_later(pause);
     Sender &sender = senders_[static_cast<std::size_t>(standby)];
     const bool diverged = other.wal.lsn > shared;

@@ -165,6 +165,7 @@ constexpr Regression regressions[] = {
     {"VoterDelayedWhileAnotherIsElected", 2265187},       // Copies::delayed
     {"MemoryCopiedWhileAnAnswerWasOnItsWay", 2373015},    // Postgres::rule_done
     {"RemovedByASaveInWhichThePrimaryDied", 2567153},     // the checker did not know that record
+    {"ForcedAfterItsPromotionByHand", 2686285},           // the limit of I4: Postgres::forced_on_hand_made
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
