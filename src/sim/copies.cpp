@@ -12,6 +12,11 @@ namespace pg_ha::sim {
 namespace {
 constexpr int outages_counted = 3;    // a link that flaps is counted on ever later (docs/protocol.md, I9)
 constexpr int heartbeats_to_tell = 4; // from one report of news to the next, besides what the news itself takes
+
+// It could not save the record that admitted the other one, so it does not speak to it (docs/protocol.md, I10).
+bool could_not_learn_of(Host &host, const Host &other) {
+    return host.disk.last_save_failed && !host.driver()->durable().configuration.find(other.id());
+}
 } // namespace
 
 Time Copies::patience() const {
@@ -60,7 +65,7 @@ void Copies::look(Host &host) {
     const auto i = static_cast<std::size_t>(host.index);
     const bool up = runs(host);
     for (int other = 0; other < world_.options.hosts; other++)
-        if (!up || !runs(world_.host(other)) || !linked(host, world_.host(other)))
+        if (!up || !runs(world_.host(other)) || !linked(host, world_.host(other)) || could_not_learn_of(host, world_.host(other)))
             apart_[host.index][other] = apart_[other][host.index] = world_.now();
     Host *primary = world_.acting_primary();
     const bool well = primary == &host || (primary ? follows_well(host, *primary) : up);

@@ -29,6 +29,7 @@ bool Disk::save(const DurableState &state) {
         return false;
     const Options &options = world.options;
     const bool calm = !world.faults_on;
+    last_save_failed = true;
     if (!calm && world.now() < full_until)
         return false;
     const bool dies = !calm && world.random.chance(options.save_crashes);
@@ -50,6 +51,7 @@ bool Disk::save(const DurableState &state) {
     if (world.save_takes > 0)
         host_.stall(options.sabotage == Sabotage::saves_in_a_row ? 4 * world.save_takes : world.save_takes);
     write(state);
+    last_save_failed = false;
     host_.postgres.could_tell |= !host_.postgres.in_recovery;
     world.checkers.saved(host_, state);
     world.election.saved(host_, state);

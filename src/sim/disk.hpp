@@ -31,6 +31,7 @@ public:
     bool lose_newest_save(); // false: there is no older one
     void put_back(const DurableState &copy) { state_ = copy; }
     Time full_until = 0;
+    bool last_save_failed = false;
     const std::vector<NodeId> &lost_identities() const { return lost_; } // oldest first
     void restarted();                                                    // a new process reads the state
 

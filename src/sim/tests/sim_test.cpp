@@ -166,6 +166,7 @@ constexpr Regression regressions[] = {
     {"MemoryCopiedWhileAnAnswerWasOnItsWay", 2373015},    // Postgres::rule_done
     {"RemovedByASaveInWhichThePrimaryDied", 2567153},     // the checker did not know that record
     {"ForcedAfterItsPromotionByHand", 2686285},           // the limit of I4: Postgres::forced_on_hand_made
+    {"WinnerUnknownToAVoterThatCannotSave", 2770462},     // a limit, under I10
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
