@@ -233,28 +233,14 @@ void Postgres::stands_for(Term term) {
     host_.post([](Host &host) { return Promoted{host.postgres.local_state(), host.postgres.history()}; });
 }
 
-// It was put back to the very byte at which it began that timeline as primary, a moment ago: a standby still takes that primary for
-// alive.  A second timeline from there is beyond what anybody can tell (docs/protocol.md, I4).
-bool Postgres::would_pass_for_primary(Timeline next) const {
-    bool twin = false;
-    for (BranchId b = 0; b < world().wal.count(); b++)
-        twin |= world().wal.branch(b).timeline == next && world().wal.branch(b).fork == wal;
-    const auto lives = [](const MemberStatus &member) { return member.is_primary && member.liveness == Liveness::alive; };
-    for (int i = 0; twin && i < world().options.hosts; i++)
-        if (Host &other = world().host(i); other.postgres.receiver_.gate && other.postgres.receiver_.upstream == host_.index && other.driver())
-            if (std::ranges::any_of(other.driver()->status().members, lives))
-                return true;
-    return false;
-}
-
 // pg_ctl promote: the next number, whoever may have it too.
 bool Postgres::promote_by_hand() {
-    const Timeline next = static_cast<Timeline>(raw(world().wal.branch(wal.branch).timeline) + 1);
-    if (!follows() || would_pass_for_primary(next))
+    if (!follows())
         return false;
     world().trace(host_, "promoted by hand");
     drop_receiver();
     finish_senders();
+    const Timeline next = static_cast<Timeline>(raw(world().wal.branch(wal.branch).timeline) + 1);
     const BranchId branch = world().wal.create(next, wal, host_.index, world().now());
     world().wal.branch(branch).by_hand = true;
     wal = {branch, wal.lsn + 56};

@@ -142,7 +142,7 @@ private:
     void connect_failed(bool refused);
     bool looks_alike(WalPoint theirs) const;
     bool forced_on_hand_made(WalPoint theirs) const;
-    bool would_pass_for_primary(Timeline next) const;
+    bool passes_for_primary() const;
     void accept(int standby);
     void claim_falsely();
     void pump(int standby);

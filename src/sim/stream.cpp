@@ -61,6 +61,17 @@ bool Postgres::looks_alike(WalPoint theirs) const {
            (ours[before].end == Lsn::none || theirs.lsn <= raw(ours[before].end));
 }
 
+// It was put back to the very byte at which it began a timeline as primary, and promoted by hand.  A standby that comes for
+// the first of these cannot tell the second from it (docs/protocol.md, the limit of I4).
+bool Postgres::passes_for_primary() const {
+    const WalTree &tree = world().wal;
+    const Branch &own = tree.branch(wal.branch);
+    for (BranchId b = 0; own.by_hand && b < wal.branch; b++)
+        if (const Branch &first = tree.branch(b); first.writer == host_.index && first.timeline == own.timeline && first.fork == own.fork)
+            return true;
+    return false;
+}
+
 // An operator has forced a server that had been promoted by hand to this number: its timeline is part of the history now, and passes
 // for that of the primary who had the number (docs/protocol.md, the limit of I4).
 bool Postgres::forced_on_hand_made(WalPoint theirs) const {
@@ -76,6 +87,8 @@ void Postgres::accept(int standby) {
     Postgres &other = world().host(standby).postgres;
     const std::uint64_t shared = world().wal.shared_until(wal, other.wal.branch);
     const Time pause = world().options.reconnect;
+    if (passes_for_primary())
+        return other.connect_later(pause);
     // "Requested timeline is not in this server's history".  But PostgreSQL knows timelines by their numbers only, and takes
     // another server's for its own.  Who could not write down that it was promoted by hand is beyond help.
     if (shared == 0 && (!looks_alike(other.wal) || !other.could_tell || forced_on_hand_made(other.wal)))

@@ -517,6 +517,21 @@ TEST_F(Schedule, TheBoundOnLostWalOutlivesAnElectionThatFailed) {
     EXPECT_EQ(sent<VoteReply>()[0].refusal, Refusal::position_behind);
 }
 
+// The primary's server was restored, and may be promoted by hand next.  While the primary is heard, that is a copy elsewhere.
+TEST_F(Schedule, NoWalIsTakenFromWhereASilentPrimaryWasOnceAnotherAsksForAdmissionThere) {
+    start(2);
+    hear(1, 1, primary_heartbeat(1, 1));
+    ASSERT_EQ(all<OpenGate>().size(), 1u);
+    Member restored = disk.configuration.members[0];
+    restored.id = id(9);
+    out.clear();
+    hear(9, 0, JoinRequest{restored, 0});
+    EXPECT_TRUE(all<CloseGate>().empty());
+    now += milliseconds(1100);
+    hear(9, 0, JoinRequest{restored, 0});
+    EXPECT_EQ(all<CloseGate>().size(), 1u);
+}
+
 // Simulator seed 1924204.  As a primary without a vote it would take itself out of the sync set.
 TEST_F(Schedule, ACandidateThatIsShownARecordWithoutItsVoteGivesUp) {
     disk.configuration.members.push_back({id(4), "n4", MemberKind::data, true, {"h", 1}, {"h", 2}, 100});

@@ -160,13 +160,14 @@ constexpr Regression regressions[] = {
     {"CandidateLosesItsVoteMeanwhile", 1924204},
     {"LeaseMadeShorterAndLongerAgain", 1946156},          // the checker held a voter to the promise from before both
     {"AnotherNumberUnnoticedAndTheStateLost", 2053242},   // the limit of I4: Postgres::finish_promotion
-    {"PutBackAndPromotedByHandAtOnce", 2135746},          // the limit of I4: Postgres::would_pass_for_primary
+    {"PutBackAndPromotedByHandAtOnce", 2135746},          // the limit of I4: Postgres::passes_for_primary
     {"ThoseLeftGoByTheRecordBeforeAFailedSave", 2237441}, // World::quorum_survives
     {"VoterDelayedWhileAnotherIsElected", 2265187},       // Copies::delayed
     {"MemoryCopiedWhileAnAnswerWasOnItsWay", 2373015},    // Postgres::rule_done
     {"RemovedByASaveInWhichThePrimaryDied", 2567153},     // the checker did not know that record
     {"ForcedAfterItsPromotionByHand", 2686285},           // the limit of I4: Postgres::forced_on_hand_made
     {"WinnerUnknownToAVoterThatCannotSave", 2770462},     // a limit, under I10
+    {"WakesBesideASecondTimelineOfOneNumber", 2823179},   // the limit of I4: Postgres::passes_for_primary
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
