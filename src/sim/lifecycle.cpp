@@ -98,9 +98,10 @@ void Host::start_worker() {
         state.node_name = name;
         if (postgres.echo)
             state.by_hand = postgres.echo->by_hand;
-        postgres.unexplained = state.by_hand == Timeline::none && unknown != Timeline::none;
-        if (postgres.unexplained)
+        if (state.by_hand == Timeline::none) { // else it stays as explained as it was
+            postgres.unexplained = unknown != Timeline::none;
             state.by_hand = unknown;
+        }
         impostor = NodeId::none;
         world.trace(*this, "new identity");
     }

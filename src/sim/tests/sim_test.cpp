@@ -168,6 +168,7 @@ constexpr Regression regressions[] = {
     {"ForcedAfterItsPromotionByHand", 2686285},           // the limit of I4: Postgres::forced_on_hand_made
     {"WinnerUnknownToAVoterThatCannotSave", 2770462},     // a limit, under I10
     {"WakesBesideASecondTimelineOfOneNumber", 2823179},   // the limit of I4: Postgres::passes_for_primary
+    {"UnexplainedWalAndAnotherNewIdentity", 2841298},     // Host::start_worker
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
