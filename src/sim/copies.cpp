@@ -147,7 +147,8 @@ void Copies::last_check(Host &primary, std::uint64_t commit) {
     int voters = 0, able = 0, copies = 0;
     const Host *able_elsewhere = nullptr;
     bool reached_elsewhere = false;
-    bool undisturbed = true; // else nobody may know whose confirmation it is that does not get through (docs/protocol.md, Zones)
+    bool undisturbed = true;           // else nobody may know whose confirmation it is that does not get through (docs/protocol.md, Zones)
+    bool other_zone_disturbed = false; // the same: a standby of the primary's zone may be blamed with it
     for (int i = 0; i < world_.options.hosts; i++) {
         Host &host = world_.host(i);
         const DurableState *state = host.disk.usable();
@@ -159,6 +160,7 @@ void Copies::last_check(Host &primary, std::uint64_t commit) {
         const bool follows = host.postgres.in_recovery && runs(host) && !fenced && world_.now() - since >= time_to_catch_up(host);
         able += &host == &primary || follows;
         undisturbed &= &host == &primary || world_.now() - since >= time_for_steps();
+        other_zone_disturbed |= elsewhere(host, primary) && world_.now() - since < time_for_steps();
         if (follows && follows_well(host, primary) && elsewhere(host, primary)) // it may have ended since the last look
             able_elsewhere = &host;
     }
@@ -171,7 +173,7 @@ void Copies::last_check(Host &primary, std::uint64_t commit) {
         copies += has;
         reached_elsewhere |= has && elsewhere(world_.host(i), primary);
     }
-    if (copies < std::min(settled(voters) / 2 + 1, able))
+    if (copies < std::min(settled(voters) / 2 + 1, able) && !(other_zone_disturbed && copies >= 2))
         world_.unsafe("S14: " + primary.name + " answers a commit that " + std::to_string(copies) + " of " +
                       std::to_string(voters) + " voting servers have, although " + std::to_string(able) +
                       " live and reach each other");

@@ -169,6 +169,7 @@ constexpr Regression regressions[] = {
     {"WinnerUnknownToAVoterThatCannotSave", 2770462},     // a limit, under I10
     {"WakesBesideASecondTimelineOfOneNumber", 2823179},   // the limit of I4: Postgres::passes_for_primary
     {"UnexplainedWalAndAnotherNewIdentity", 2841298},     // Host::start_worker
+    {"BlamedTogetherWithTheOtherZone", 2870592},          // a limit, under Zones
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
