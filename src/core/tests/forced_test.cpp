@@ -156,41 +156,28 @@ TEST_F(Forced, AnOnlyVoterThatHearsOfALaterTermFromAStandbyRemembersIt) {
     }
 }
 
-// A failed save takes back that it stepped down, and it alone is a majority.
+// A failed save takes back that it stepped down, or that it gave its identity up.  And it alone is a majority.
 TEST_F(Forced, AnOnlyVoterThatCannotSaveAcknowledgesNothingBesideItsSuccessor) {
     be_the_old_primary();
-    start();
-    step(SyncInEffect{{{self}, 1}});
-    now += milliseconds(201);
-    step(Tick{});
-    receive(other, disk.term, reply(true));
-    ASSERT_GT(node->status(now).lease_until, now);
-    Heartbeat successor = heartbeat(other, Role::primary, {static_cast<Timeline>(3), static_cast<Lsn>(1000)});
-    successor.self.term = Term{64};
-    node->step(Received{{cluster, other, self, static_cast<Incarnation>(1), Term{64}, successor}}, now);
-    node->step(PersistFailed{}, now);
-    EXPECT_LE(node->status(now).lease_until, now);
-    now += milliseconds(300);
-    step(Tick{});
-    EXPECT_LE(node->status(now).lease_until, now);
-}
-
-// It cannot save that it gives its identity up, and so is the only voter again.
-TEST_F(Forced, AnOnlyVoterThatWasPutBackAndCannotSaveAcknowledgesNothingBesideItsSuccessor) {
-    be_the_old_primary();
-    start();
-    step(SyncInEffect{{{self}, 1}});
-    now += milliseconds(201);
-    step(Tick{});
-    receive(other, disk.term, reply(true));
-    ASSERT_GT(node->status(now).lease_until, now);
-    Heartbeat successor = heartbeat(other, Role::primary, {static_cast<Timeline>(3), static_cast<Lsn>(1000)});
-    successor.self.term = Term{64};
-    Message message{cluster, other, self, static_cast<Incarnation>(1), Term{64}, successor};
-    message.heard.saves = node->durable().saves + 5;
-    node->step(Received{message}, now);
-    node->step(PersistFailed{}, now);
-    EXPECT_LE(node->status(now).lease_until, now);
+    for (const bool put_back : {false, true}) {
+        SCOPED_TRACE(put_back ? "put back to an earlier time" : "only deposed");
+        start();
+        step(SyncInEffect{{{self}, 1}});
+        now += milliseconds(201);
+        step(Tick{});
+        receive(other, disk.term, reply(true));
+        ASSERT_GT(node->status(now).lease_until, now);
+        Heartbeat successor = heartbeat(other, Role::primary, {static_cast<Timeline>(3), static_cast<Lsn>(1000)});
+        successor.self.term = Term{64};
+        Message message{cluster, other, self, static_cast<Incarnation>(1), Term{64}, successor};
+        message.heard.saves = put_back ? node->durable().saves + 5 : 0;
+        node->step(Received{message}, now);
+        node->step(PersistFailed{}, now);
+        EXPECT_LE(node->status(now).lease_until, now);
+        now += milliseconds(300);
+        step(Tick{});
+        EXPECT_LE(node->status(now).lease_until, now);
+    }
 }
 
 TEST_F(Forced, AStateFileThatCannotBeWrittenLeavesEverythingAsItWas) {
