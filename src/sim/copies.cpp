@@ -17,6 +17,11 @@ constexpr int heartbeats_to_tell = 4; // from one report of news to the next, be
 bool could_not_learn_of(Host &host, const Host &other) {
     return host.disk.last_save_failed && !host.driver()->durable().configuration.find(other.id());
 }
+
+bool in_sync_set(Host &host, Host &primary) {
+    const DurableState *record = primary.disk.usable(), *state = host.disk.usable();
+    return record && state && contains(record->configuration.sync.set, state->self);
+}
 } // namespace
 
 Time Copies::patience() const {
@@ -61,21 +66,35 @@ bool Copies::full_disks_keep_record(Host &primary) const {
     return full > 0 && 2 * saving <= record->configuration.voter_count();
 }
 
+// It is outside of S and streams, but still lacks what the primary had a while ago: after a long absence that takes its time.
+bool Copies::works_off_backlog(Host &host, Host &primary) {
+    Mark &mark = marks_[static_cast<std::size_t>(host.index)];
+    if (host.postgres.wal.lsn >= mark.lsn || mark.lsn > primary.postgres.wal.lsn)
+        mark = {primary.postgres.wal.lsn, world_.now()};
+    return world_.now() - mark.at >= patience() && host.postgres.streaming() && !in_sync_set(host, primary);
+}
+
 void Copies::look(Host &host) {
     const auto i = static_cast<std::size_t>(host.index);
     const bool up = runs(host);
-    for (int other = 0; other < world_.options.hosts; other++)
-        if (!up || !runs(world_.host(other)) || !linked(host, world_.host(other)) || could_not_learn_of(host, world_.host(other)))
-            apart_[host.index][other] = apart_[other][host.index] = world_.now();
+    for (int other = 0; other < world_.options.hosts; other++) {
+        if (up && runs(world_.host(other)) && linked(host, world_.host(other)) && !could_not_learn_of(host, world_.host(other)))
+            continue;
+        apart_[host.index][other] = apart_[other][host.index] = world_.now();
+        if (!world_.network.open_both(Plane::replication, host.index, other) || world_.network.slowed(host.index, other))
+            hung_[host.index][other] = hung_[other][host.index] = world_.now();
+    }
     Host *primary = world_.acting_primary();
     const bool well = primary == &host || (primary ? follows_well(host, *primary) : up);
     // Where nobody leads nobody catches up: who had not done so yet begins anew with the next primary.
     const BranchId led = primary ? primary->postgres.wal.branch : no_branch;
     const bool same = std::exchange(led_[i], led) == led && primary;
-    if (!well || (!same && world_.now() - unwell_[i] < time_to_catch_up(host)))
+    if (!well || (primary && works_off_backlog(host, *primary)) || (!same && world_.now() - unwell_[i] < time_to_catch_up(host)))
         unwell_[i] = world_.now();
     const bool able = primary && primary != &host ? could_follow(host, *primary) : up; // the primary counts those before it voted, too
     outages_[i] += able_[i] && !able;
+    if (!able && primary && in_sync_set(host, *primary)) // from the start, perhaps, before it could ever follow
+        outages_[i] = std::max(outages_[i], 1);
     able_[i] = able;
 }
 
@@ -147,8 +166,8 @@ void Copies::last_check(Host &primary, std::uint64_t commit) {
     int voters = 0, able = 0, copies = 0;
     const Host *able_elsewhere = nullptr;
     bool reached_elsewhere = false;
-    bool undisturbed = true;           // else nobody may know whose confirmation it is that does not get through (docs/protocol.md, Zones)
-    bool other_zone_disturbed = false; // the same: a standby of the primary's zone may be blamed with it
+    bool undisturbed = true;      // else nobody may know whose confirmation it is that does not get through (docs/protocol.md, Zones)
+    bool other_zone_hung = false; // the same: a standby of the primary's zone may be blamed with it
     for (int i = 0; i < world_.options.hosts; i++) {
         Host &host = world_.host(i);
         const DurableState *state = host.disk.usable();
@@ -160,7 +179,7 @@ void Copies::last_check(Host &primary, std::uint64_t commit) {
         const bool follows = host.postgres.in_recovery && runs(host) && !fenced && world_.now() - since >= time_to_catch_up(host);
         able += &host == &primary || follows;
         undisturbed &= &host == &primary || world_.now() - since >= time_for_steps();
-        other_zone_disturbed |= elsewhere(host, primary) && world_.now() - since < time_for_steps();
+        other_zone_hung |= elsewhere(host, primary) && world_.now() - hung_[i][primary.index] < time_for_steps();
         if (follows && follows_well(host, primary) && elsewhere(host, primary)) // it may have ended since the last look
             able_elsewhere = &host;
     }
@@ -173,7 +192,7 @@ void Copies::last_check(Host &primary, std::uint64_t commit) {
         copies += has;
         reached_elsewhere |= has && elsewhere(world_.host(i), primary);
     }
-    if (copies < std::min(settled(voters) / 2 + 1, able) && !(other_zone_disturbed && copies >= 2))
+    if (copies < std::min(settled(voters) / 2 + 1, able) && !(other_zone_hung && copies >= 2))
         world_.unsafe("S14: " + primary.name + " answers a commit that " + std::to_string(copies) + " of " +
                       std::to_string(voters) + " voting servers have, although " + std::to_string(able) +
                       " live and reach each other");

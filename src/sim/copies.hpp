@@ -32,6 +32,7 @@ private:
     bool linked(const Host &a, const Host &b) const;
     bool could_follow(Host &host, Host &primary) const;
     bool follows_well(Host &host, Host &primary) const;
+    bool works_off_backlog(Host &host, Host &primary);
     bool voted(const Host &host, const Configuration &record) const;
     Time patience() const;
     Time time_for_steps() const;
@@ -39,8 +40,15 @@ private:
     int settled(int voters);
     bool elsewhere(const Host &host, const Host &primary) const;
 
+    struct Mark { // where the primary's WAL ended then; the next is set when the standby is there
+        std::uint64_t lsn = 0;
+        Time at = 0;
+    };
+
     World &world_;
+    std::array<Mark, hosts_max> marks_{};
     Time apart_[hosts_max][hosts_max] = {}; // when two hosts were last found unable to speak and stream to each other
+    Time hung_[hosts_max][hosts_max] = {};  // ... because of the network that carries their WAL
     std::array<Time, hosts_max> unwell_{};  // when a host was last found unable to follow the primary of that moment
     std::array<BranchId, hosts_max> led_{}; // and who that was
     std::array<int, hosts_max> outages_{};

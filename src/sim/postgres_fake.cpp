@@ -276,6 +276,11 @@ void Postgres::set_lease(Instant until) {
     lease_ = until;
 }
 
+// By its own clock the lease has run all the time.  But a machine that stands still can do nothing for commits that wait.
+void Postgres::lease_stood_still() {
+    leased_since_ = world().now();
+}
+
 void Postgres::settled() {
     if (host_.doomed())
         return;
