@@ -29,16 +29,21 @@ SyncRule Node::Impl::spread(const SyncRule &rule) const {
 }
 
 // A standby looks, too, as if it were the primary: once elected it has the rule already.  So the primary of now is away.  Who
-// was away counts again when he streams and has nearly all WAL: commits shall not wait while he catches up.
+// was away counts again when he streams and has nearly all WAL: commits shall not wait while he catches up.  But nobody is away
+// only because this worker has just started and has not met him yet.
 void Node::Impl::look_at_zones() {
     if (settings.zone.empty() || settings.kind == MemberKind::witness || !(role == Role::standby || acts()))
         return;
     std::erase_if(sync.away, [&](NodeId id) { return !configuration().find(id); });
+    const bool early = now - started < stream_patience();
     for (const Member &member : configuration().members) {
         const MemberTable::Row *row = peers.table.find(member.id);
+        if (early && (!row || row->report.id == NodeId::none))
+            continue;
         const auto watch = copies.streams.find(member.id);
         const bool lost = acts() && watch != copies.streams.end() && watch->second.lost();
-        if (lost || !row || !row->report.local.in_recovery || !peers.connected.contains(member.id) || now - row->news >= stream_patience())
+        const bool cut_off = !peers.connected.contains(member.id) && !(early && row->heard == long_ago);
+        if (lost || cut_off || !row || !row->report.local.in_recovery || now - row->news >= stream_patience())
             sync.away.insert(member.id);
         else if (row->report.local.streaming && near(row->report.local))
             sync.away.erase(member.id);

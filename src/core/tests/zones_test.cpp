@@ -121,6 +121,38 @@ TEST_F(Zones, AWorkerThatStartsLoosensNothingBeforeItKnowsWhoIsWhere) {
     EXPECT_EQ(newest_rule(), through_b);
 }
 
+// Seed 4318727.  The stream of n3 has ended with the crash, and its link is not up again yet.
+TEST_F(Zones, AWorkerThatStartsWaitsForAZoneOfWhichOnlyOthersTell) {
+    start_in("a");
+    MemberReport far = in_zone(3, "b");
+    far.local.streaming = false;
+    const auto told_by_n2 = [&] {
+        far.sequence = report(3, 1).sequence;
+        hear(2, 1, HeartbeatReply{now, true, node->durable().configuration.version, in_zone(2, "a"), {far}});
+    };
+    told_by_n2();
+    EXPECT_EQ(newest_rule(), through_b);
+    for (int i = 0; i < 21; i++) {
+        go_on(milliseconds(100), {});
+        told_by_n2();
+    }
+    EXPECT_TRUE(contains(newest_rule().set, id(2))) << "no longer than for a lost standby";
+}
+
+// Seed 3603368.  Nobody streams while there is no primary, and n2 may be elected next.
+TEST_F(Zones, AStandbyThatStartsDuringAnElectionCountsOnTheOtherZone) {
+    settings.zone = "a";
+    start(2);
+    sample();
+    for (const auto &[n, zone] : {std::pair{1u, "a"}, {3u, "b"}}) {
+        Heartbeat heartbeat;
+        heartbeat.self = in_zone(n, zone);
+        heartbeat.self.local.streaming = false;
+        hear(n, 1, heartbeat);
+    }
+    EXPECT_EQ(newest_rule(), (SyncRule{{id(2), id(3)}, 2}));
+}
+
 // n2 is elected, and has had the rule that it needs since it was a standby.
 TEST_F(Zones, AStandbyHasTheRuleThatItNeedsAsPrimary) {
     settings.zone = "a";
