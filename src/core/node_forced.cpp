@@ -114,9 +114,9 @@ void Node::Impl::force_failover() {
     shut_gate();
 }
 
-// Operators may force two nodes that do not hear each other.  Each member of a record has numbers of its own, so that they
-// never make two primaries of one term, and one timeline with two contents.  These lie as far apart as they can, since each
-// further attempt to open takes a term, and so does each election.
+// Operators may force two nodes that do not hear each other.  Each member of a record has numbers of its own, so that they begin
+// in different terms.  Each further attempt to open takes a term, and so does each election: one may still reach the number of the
+// other, and make one timeline with two contents.  So the numbers lie as far apart as they can.
 Term Node::Impl::forced_term() const {
     if (planted(Bug::forced_term_is_next))
         return next_term();

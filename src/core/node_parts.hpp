@@ -52,6 +52,7 @@ struct Promise {
     Instant until = long_ago;                            // no vote for another before this ...
     Duration length{0};                                  // (so long after the newest heartbeat)
     bool over = false;                                   // ... unless there is hard evidence
+    Version record;                                      // the newest that the primary has named; it may be missing here
     Resignation resigned;                                // the newest known
     Incarnation primary_incarnation = Incarnation::none; // of the newest heartbeat that was followed
     Instant clean_stop_until = never;                    // a clean stop under way: wait so long for the end of the stream

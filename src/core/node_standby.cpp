@@ -94,7 +94,8 @@ void Node::Impl::follow(const Message &message, const Heartbeat &heartbeat) {
         if (role == Role::joining)
             become(Role::standby, "admitted by " + name_of(message.from));
     }
-    if (heartbeat.configuration && heartbeat.configuration->version > configuration().version && (!rests_from_saving() || role == Role::joining))
+    promised.record = primary == message.from ? std::max(promised.record, heartbeat.config_version) : heartbeat.config_version;
+    if (heartbeat.configuration && heartbeat.configuration->version > configuration().version && (role == Role::joining || !puts_off(*heartbeat.configuration)))
         adopt_configuration(*heartbeat.configuration, true);
     if (role == Role::joining)
         become(Role::standby, "admitted by " + name_of(message.from));
@@ -183,7 +184,7 @@ void Node::Impl::deposed_by(const Message &message, Version shown) {
 
 // I8: the newest record that any member shows is the one to go on with.  Admission is the primary's business.
 void Node::Impl::consider_configuration(const Configuration &shown, Term shown_in) {
-    if (acts() || role == Role::joining || role == Role::passive || rests_from_saving() || shown.version <= configuration().version ||
+    if (acts() || role == Role::joining || role == Role::passive || puts_off(shown) || shown.version <= configuration().version ||
         shown.version.term > std::max(durable.term, shown_in))
         return;
     if (shown.version.term > durable.term)
@@ -191,6 +192,13 @@ void Node::Impl::consider_configuration(const Configuration &shown, Term shown_i
     else if (role == Role::candidate && shown.version.term == durable.term)
         lose_ballot("another node has won this term"); // old votes must not be counted by the winner's record
     adopt_configuration(shown, true);
+}
+
+// I6: a record with a shorter lease cuts a promise short, and the wait after a restart.  The primary reckons with that when it makes
+// such a record, but no more when it has made the next.  A worker that has heard no primary yet cannot know which is the newest.
+bool Node::Impl::puts_off(const Configuration &shown) const {
+    const bool outdated = promised.record == Version{} ? just_restarted() : shown.version < promised.record && now < promised.until;
+    return rests_from_saving() || (outdated && shown.lease < lease());
 }
 
 void Node::Impl::adopt_configuration(const Configuration &next, bool store) {

@@ -101,6 +101,52 @@ TEST_F(ClusterSettings, AVoterPromisesNoMoreThanARecordThatItCouldNotSave) {
     EXPECT_EQ(sent<HeartbeatReply>().back().promised, seconds(10));
 }
 
+// Seed 3932138.  The lease was shorter for a while, and is long again.  A voter that has missed both is shown the record in between.
+class LeaseWasShorter : public ClusterSettings {
+protected:
+    Heartbeat with_record_between(unsigned from) {
+        Heartbeat heartbeat = primary_heartbeat(from, 1);
+        heartbeat.primary = id(1);
+        heartbeat.configuration = three_voters();
+        heartbeat.configuration->version = heartbeat.config_version;
+        heartbeat.configuration->lease = milliseconds(500);
+        return heartbeat;
+    }
+    void promise_under_the_newest_record() {
+        start(2);
+        Heartbeat heartbeat = primary_heartbeat(1, 1);
+        heartbeat.config_version = {term(1), 3};
+        hear(1, 1, heartbeat);
+        ASSERT_EQ(sent<HeartbeatReply>().back().promised, seconds(2));
+    }
+    bool would_vote_after(Duration time) {
+        pass(time);
+        hear(3, 1, request(true, 2, local.position));
+        return sent<VoteReply>().back().granted;
+    }
+};
+
+TEST_F(LeaseWasShorter, ALateHeartbeatDoesNotCutThePromise) {
+    promise_under_the_newest_record();
+    hear(1, 1, with_record_between(1));
+    EXPECT_FALSE(would_vote_after(milliseconds(1900)));
+}
+
+TEST_F(LeaseWasShorter, NorDoesAnotherStandbyAndARestart) {
+    promise_under_the_newest_record();
+    hear(3, 1, with_record_between(3));
+    start(2);
+    hear(3, 1, with_record_between(3));
+    EXPECT_FALSE(would_vote_after(milliseconds(1900)));
+}
+
+TEST_F(LeaseWasShorter, TheRecordIsTakenOnceThePromiseIsOver) {
+    promise_under_the_newest_record();
+    pass(seconds(2));
+    hear(3, 1, with_record_between(3));
+    EXPECT_EQ(record().lease, milliseconds(500));
+}
+
 TEST_F(ClusterSettings, AWinnerKeepsWhatTheRecordSays) {
     settings.lease_duration = seconds(30);
     settings.min_sync_standbys = 2;

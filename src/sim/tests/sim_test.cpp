@@ -170,6 +170,12 @@ constexpr Regression regressions[] = {
     {"WakesBesideASecondTimelineOfOneNumber", 2823179},   // the limit of I4: Postgres::passes_for_primary
     {"UnexplainedWalAndAnotherNewIdentity", 2841298},     // Host::start_worker
     {"BlamedTogetherWithTheOtherZone", 2870592},          // a limit, under Zones
+    {"WorksOffALongBacklog", 3404168},                    // Copies::works_off_backlog
+    {"StartsDuringAnElectionInTwoZones", 3603368},        // Node::Impl::look_at_zones
+    {"CommitWaitsOnAMachineThatStandsStill", 3727058},    // Postgres::lease_stood_still
+    {"ShownAShorterLeaseThatIsOver", 3932138},            // Node::Impl::puts_off
+    {"RestartsBeforeTheOtherZoneIsLinked", 4318727},      // Node::Impl::look_at_zones
+    {"LostBeforeItCouldEverFollow", 4355893},             // Copies::look
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
