@@ -117,6 +117,7 @@ struct Node::Impl : Decisions {
     void follow_nobody();
     void deposed_by(const Message &message, Version shown);
     void consider_configuration(const Configuration &shown, Term shown_in);
+    Duration bound_for(const Heartbeat &heartbeat) const;
     bool puts_off(const Configuration &shown) const;
     void adopt_configuration(const Configuration &configuration, bool store);
     void shut_gate();

@@ -184,9 +184,11 @@ struct SyncSetting {
     SyncRule in_effect;
     bool known = false;
     std::optional<SyncRule> asked;
-    bool pending = false;            // the answer for `asked` is still to come
-    std::vector<SyncRule> under_way; // asked since the newest answer: some processes may wait for one of these by now
-    std::set<NodeId> away{};         // members that no commit reaches now: none waits for a zone because of them
+    bool pending = false;               // the answer for `asked` is still to come
+    std::vector<SyncRule> under_way;    // asked since the newest answer: some processes may wait for one of these by now
+    std::set<NodeId> away{};            // members that no commit reaches now: none waits for a zone because of them
+    Instant looked_at = long_ago;       // who that is
+    Instant listening_since = long_ago; // without a pause
 };
 
 // What this primary has asked of the others with its heartbeats, and what they have said.

@@ -61,13 +61,20 @@ void Node::Impl::on_heartbeat(const Message &message, const Heartbeat &heartbeat
     if (heartbeat.wants_reply && configuration().find(message.from)) {
         const bool follows = from_primary && primary == message.from && message.term == durable.term;
         const bool with_links = peers.rounds % rounds_between_link_reports == 0;
-        const Duration bound = std::clamp(promised.until - now, Duration{0}, saves.least_lease);
-        HeartbeatReply reply{heartbeat.sent, follows, configuration().version, own_report(with_links), {}, {}, bound};
+        HeartbeatReply reply{heartbeat.sent, follows, configuration().version, own_report(with_links), {}, {}, bound_for(heartbeat)};
         add_news(message.from, reply);
         send(message.from, std::move(reply));
         peers.answered_primary = peers.answered_primary || follows;
     }
     compare_configurations(message.from, heartbeat.config_version, heartbeat.wants_reply);
+}
+
+// How long the promise surely holds.  A record with a shorter lease cuts it: one that a failed save has left on disk, or the
+// primary's newest, once that is stored here.
+Duration Node::Impl::bound_for(const Heartbeat &heartbeat) const {
+    const std::optional<Configuration> &shown = heartbeat.configuration;
+    const bool still_to_store = shown && shown->version > configuration().version && shown->version >= promised.record && shown->lease > Duration{0};
+    return std::clamp(promised.until - now, Duration{0}, still_to_store ? std::min(shown->lease, saves.least_lease) : saves.least_lease);
 }
 
 // To one that was removed while it was away.  It is the primary's word that ends its membership, which may be a

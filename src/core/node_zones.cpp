@@ -4,6 +4,8 @@
 // election, knows nothing of zones.  Must never ask for less than the record, nor wait for a zone longer than for a lost standby.
 #include "node_impl.hpp"
 
+#include <utility>
+
 namespace pg_ha {
 
 // A worker that has just started does not loosen what commits wait for, only because nobody has told it yet where he is.
@@ -30,12 +32,15 @@ SyncRule Node::Impl::spread(const SyncRule &rule) const {
 
 // A standby looks, too, as if it were the primary: once elected it has the rule already.  So the primary of now is away.  Who
 // was away counts again when he streams and has nearly all WAL: commits shall not wait while he catches up.  But nobody is away
-// only because this worker has just started and has not met him yet.
+// only because this worker has just started, or has stood still.
 void Node::Impl::look_at_zones() {
+    const Duration patience = stream_patience();
+    if (std::exchange(sync.looked_at, now) < now - patience / 2)
+        sync.listening_since = now;
     if (settings.zone.empty() || settings.kind == MemberKind::witness || !(role == Role::standby || acts()))
         return;
     std::erase_if(sync.away, [&](NodeId id) { return !configuration().find(id); });
-    const bool early = now - started < stream_patience();
+    const bool early = now - started < patience;
     for (const Member &member : configuration().members) {
         const MemberTable::Row *row = peers.table.find(member.id);
         if (early && (!row || row->report.id == NodeId::none))
@@ -43,9 +48,9 @@ void Node::Impl::look_at_zones() {
         const auto watch = copies.streams.find(member.id);
         const bool lost = acts() && watch != copies.streams.end() && watch->second.lost();
         const bool cut_off = !peers.connected.contains(member.id) && !(early && row->heard == long_ago);
-        if (lost || cut_off || !row || !row->report.local.in_recovery || now - row->news >= stream_patience())
+        if (lost || cut_off || !row || !row->report.local.in_recovery || now - std::max(row->news, sync.listening_since) >= patience)
             sync.away.insert(member.id);
-        else if (row->report.local.streaming && near(row->report.local))
+        else if (now - row->news < patience && row->report.local.streaming && near(row->report.local))
             sync.away.erase(member.id);
     }
     apply_sync();

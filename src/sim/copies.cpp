@@ -69,7 +69,7 @@ bool Copies::full_disks_keep_record(Host &primary) const {
 // It is outside of S and streams, but still lacks what the primary had a while ago: after a long absence that takes its time.
 bool Copies::works_off_backlog(Host &host, Host &primary) {
     Mark &mark = marks_[static_cast<std::size_t>(host.index)];
-    if (host.postgres.wal.lsn >= mark.lsn || mark.lsn > primary.postgres.wal.lsn)
+    if (host.postgres.wal.lsn >= mark.lsn)
         mark = {primary.postgres.wal.lsn, world_.now()};
     return world_.now() - mark.at >= patience() && host.postgres.streaming() && !in_sync_set(host, primary);
 }
@@ -89,6 +89,8 @@ void Copies::look(Host &host) {
     // Where nobody leads nobody catches up: who had not done so yet begins anew with the next primary.
     const BranchId led = primary ? primary->postgres.wal.branch : no_branch;
     const bool same = std::exchange(led_[i], led) == led && primary;
+    if (!same)
+        marks_[i] = {};
     if (!well || (primary && works_off_backlog(host, *primary)) || (!same && world_.now() - unwell_[i] < time_to_catch_up(host)))
         unwell_[i] = world_.now();
     const bool able = primary && primary != &host ? could_follow(host, *primary) : up; // the primary counts those before it voted, too

@@ -49,8 +49,7 @@ void Host::freeze(Time duration) {
     world.after(duration, [this, clock_stands] {
         frozen = false;
         clock_stood_ += clock_stands;
-        if (clock_stands)
-            postgres.lease_stood_still();
+        postgres.clock_stood(clock_stands);
         world.trace(*this, clock_stands ? "machine goes on; its clock stood still, too" : "machine goes on");
         release_deferred();
     });

@@ -277,8 +277,10 @@ void Postgres::set_lease(Instant until) {
 }
 
 // By its own clock the lease has run all the time.  But a machine that stands still can do nothing for commits that wait.
-void Postgres::lease_stood_still() {
-    leased_since_ = world().now();
+void Postgres::clock_stood(Time time) {
+    leased_since_ += time;
+    for (Waiter &waiter : waiters_)
+        waiter.since += time;
 }
 
 void Postgres::settled() {

@@ -83,7 +83,7 @@ public:
 
     void begin_sessions();
     void freeze_in_commit(int step, Time duration); // the machine, as soon as a session has taken that step
-    void lease_stood_still();
+    void clock_stood(Time time);
     Time longest_wait() const; // of a commit for the standbys, while the lease runs
     const SyncRule &wanted_rule() const { return wanted_.rule; }
     void upstream_closed(int up, std::uint32_t connection);

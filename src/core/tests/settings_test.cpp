@@ -140,6 +140,15 @@ TEST_F(LeaseWasShorter, NorDoesAnotherStandbyAndARestart) {
     EXPECT_FALSE(would_vote_after(milliseconds(1900)));
 }
 
+// The answer may arrive when the lease is long again, and the voter has stored the short one meanwhile.
+TEST_F(LeaseWasShorter, WhoHasNotStoredItYetPromisesNoMoreThanItSays) {
+    start(2);
+    step(PersistFailed{});
+    hear(1, 1, with_record_between(1));
+    ASSERT_EQ(record().lease, seconds(2)) << "it rests from saving";
+    EXPECT_EQ(sent<HeartbeatReply>().back().promised, milliseconds(500));
+}
+
 TEST_F(LeaseWasShorter, TheRecordIsTakenOnceThePromiseIsOver) {
     promise_under_the_newest_record();
     pass(seconds(2));

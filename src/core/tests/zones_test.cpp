@@ -121,6 +121,26 @@ TEST_F(Zones, AWorkerThatStartsLoosensNothingBeforeItKnowsWhoIsWhere) {
     EXPECT_EQ(newest_rule(), through_b);
 }
 
+// What n3 has said meanwhile is still to be read.
+TEST_F(Zones, AWorkerThatStoodStillBlamesNoZoneForTheSilence) {
+    start_in("a");
+    go_on(seconds(3), {{2, "a"}, {3, "b"}});
+    now += seconds(3);
+    reply(2, "a");
+    EXPECT_EQ(newest_rule(), through_b);
+}
+
+TEST_F(Zones, NorDoesItWaitAgainForOneThatWasGone) {
+    start_in("a");
+    go_on(seconds(3), {{2, "a"}, {3, "b"}});
+    go_on(seconds(2), {{2, "a"}});
+    const SyncRule without_b = newest_rule();
+    ASSERT_TRUE(contains(without_b.set, id(2)));
+    now += seconds(3);
+    reply(2, "a");
+    EXPECT_EQ(newest_rule(), without_b);
+}
+
 // Seed 4318727.  The stream of n3 has ended with the crash, and its link is not up again yet.
 TEST_F(Zones, AWorkerThatStartsWaitsForAZoneOfWhichOnlyOthersTell) {
     start_in("a");

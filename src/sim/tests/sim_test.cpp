@@ -172,7 +172,7 @@ constexpr Regression regressions[] = {
     {"BlamedTogetherWithTheOtherZone", 2870592},          // a limit, under Zones
     {"WorksOffALongBacklog", 3404168},                    // Copies::works_off_backlog
     {"StartsDuringAnElectionInTwoZones", 3603368},        // Node::Impl::look_at_zones
-    {"CommitWaitsOnAMachineThatStandsStill", 3727058},    // Postgres::lease_stood_still
+    {"CommitWaitsOnAMachineThatStandsStill", 3727058},    // Postgres::clock_stood
     {"ShownAShorterLeaseThatIsOver", 3932138},            // Node::Impl::puts_off
     {"RestartsBeforeTheOtherZoneIsLinked", 4318727},      // Node::Impl::look_at_zones
     {"LostBeforeItCouldEverFollow", 4355893},             // Copies::look
