@@ -80,12 +80,10 @@ sub whole_again {
         return defined $primary && ($cluster->try_sql($primary, $whole))[1] eq 't';
     });
     return $primary unless $fault->{learned};
-    $cluster->until_true(120, "$primary has led for a minute", sub { lease($primary) < 2 });
+    $cluster->until_true(120, "$primary has led for a minute", sub { (PgHaHttp::lease_seconds($cluster, $primary) // 2) < 2 });
     sleep 2; # so long the others keep what they have promised before
     return $primary;
 }
-
-sub lease { return (PgHaHttp::ask($cluster, $_[0], '/metrics'))[1] =~ /^pg_ha_lease_seconds\{.*\} (\S+)$/m ? $1 : die 'no metric' }
 
 # The session may end with its server before it has the answer.
 sub PgHaCluster::hand_over {

@@ -78,7 +78,7 @@ sub judge {
 
 sub lease {
     my ($primary) = grep { $cluster->node($_)->{port} == $last{port} } $cluster->names;
-    return (PgHaHttp::ask($cluster, $primary, '/metrics'))[1] =~ /^pg_ha_lease_seconds\{.*\} (\S+)$/m ? $1 : '?';
+    return PgHaHttp::lease_seconds($cluster, $primary) // '?';
 }
 
 # Segments that TCP had to send again, of all servers: without any there was no bad link.

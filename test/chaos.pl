@@ -15,6 +15,7 @@ use Getopt::Long;
 use List::Util qw(sum0);
 use PgHaCluster;
 use PgHaFaults;
+use PgHaHttp;
 use PgHaLedger;
 use PgHaNetwork;
 use PgHaSubscriber;
@@ -25,7 +26,8 @@ use Time::HiRes qw(time sleep);
 
 my ($seed, $minutes, $servers, $witness, $synchronous, $only, $history) = (int(time) % 1_000_000, 3, 3, 0, 'on', '', '');
 my ($commit, $options, $results) = ('', '', '/dev/null');    # of the tree, and of scripts/chaos: to repeat this run
-GetOptions('seed=i' => \$seed, 'minutes=f' => \$minutes, 'nodes=i' => \$servers, 'witness' => \$witness, 'sync=s' => \$synchronous,
+my $learned;
+GetOptions('learned' => \$learned, 'seed=i' => \$seed, 'minutes=f' => \$minutes, 'nodes=i' => \$servers, 'witness' => \$witness, 'sync=s' => \$synchronous,
     'faults=s' => \$only, 'history=s' => \$history, 'commit=s' => \$commit, 'options=s' => \$options, 'results=s' => \$results) or exit 2;
 open my $results_file, '>>', $results or die "$results: $!\n";    # while this is still root
 $results_file->autoflush;
@@ -75,7 +77,8 @@ sub draw_phase {
 
 my $network = !defined PgHaNetwork->unavailable;
 srand $seed;
-my $lease = (0.6, 1, 1, 2)[ rand 4 ];
+my $lease = (0.6, 1, 1, 2)[ rand 4 ];    # faults last about so long, also where the cluster learns its own
+my $lease_setting = $learned ? 'auto' : $lease == int $lease ? "${lease}s" : 1000 * $lease . 'ms';
 my @kinds = $only ? split(/,/, $only) : PgHaFaults::kinds($network, $last_release);
 my @phases = map { draw_phase(2, @kinds) } 1 .. 4 * $minutes + 2;
 
@@ -83,7 +86,7 @@ my @phases = map { draw_phase(2, @kinds) } 1 .. 4 * $minutes + 2;
 
 my $begun = time;
 my (@findings, %count, %verdict, $cluster, $ledger, $faults, $subscriber);
-my ($phases_done, $slowest) = (0, 0);
+my ($phases_done, $phases_learned, $slowest) = (0, 0, 0);
 
 sub say_at { printf "%7.2f  %s\n", time - $begun, $_[0]; }
 sub finding {
@@ -193,6 +196,17 @@ sub wait_home {
     return $primary;
 }
 
+# A primary asks for less than the whole lease after its first minute, unless the stalls so far were too long for that.
+sub wait_learned {
+    my ($start, $seconds) = (time, 2);
+    until ($seconds < 2 || time - $start > 65) {
+        sleep 1;
+        $seconds = PgHaHttp::lease_seconds($cluster, $cluster->find_primary // next) // 2;
+    }
+    ++$phases_learned if $seconds < 2;
+    say_at("a silent primary is waited for $seconds s");
+}
+
 sub last_error {
     my ($name) = @_;
     my @errors = $cluster->log_text($name) =~ /((?:FATAL|PANIC|ERROR): .*)/g;
@@ -254,17 +268,19 @@ sub make_cluster {
     my $libraries = $ENV{PG_HA_BINDIR} =~ s{bin$}{lib}r;
     # PostgreSQL copies logical slots from 17 on.  Without synchronous commits a subscriber may have what is lost.
     my $subscribes = PgHaCluster::major() >= 17 && $synchronous eq 'on' && !$last_release;
-    $cluster = $class->new(nodes => [ @names, $guest ], more_ports => 1, segment_mb => 16, limit => 60 * $minutes + 1200, bindir => $ENV{PG_HA_BINDIR},
+    $cluster = $class->new(nodes => [ @names, $guest ], http => $learned, more_ports => 1, segment_mb => 16, limit => 60 * $minutes + 1200,
+        bindir => $ENV{PG_HA_BINDIR},
         files => [ 'slow_link', $witness ? 'pg_ha_witness' : () ], preload => "$libraries/broken_host.so:$libraries/slow_flush.so",
-        settings => sprintf("pg_ha.lease_duration = '%dms'\npg_ha.fence_wait = '300ms'\npg_ha.synchronous = %s\n"
-            . "max_wal_senders = 20\nlogging_collector = off\nmax_prepared_transactions = 20\n", 1000 * $lease, $synchronous)
+        settings => "pg_ha.lease_duration = '$lease_setting'\npg_ha.fence_wait = '300ms'\npg_ha.synchronous = $synchronous\n"
+            . "max_wal_senders = 20\nlogging_collector = off\nmax_prepared_transactions = 20\n"
             . ($subscribes ? $PgHaSubscriber::for_members : ''));
     $cluster->{order} = [ grep { $_ ne $guest } $cluster->names ];
-    $faults = PgHaFaults->new($cluster, lease => $lease, members => \@names, servers => [ @names[ 0 .. $servers - 1 ] ], guest => $guest, last_release => $last_release);
+    $faults = PgHaFaults->new($cluster, lease => $lease, lease_setting => $lease_setting, members => \@names, servers => [ @names[ 0 .. $servers - 1 ] ],
+        guest => $guest, last_release => $last_release);
     mix_versions() if $last_release;
     if ($witness) {
         $cluster->start_first;
-        add_witness($cluster, 'athens', lease_duration => sprintf '%dms', 1000 * $lease);
+        add_witness($cluster, 'athens', lease_duration => $learned ? undef : $lease_setting);
         start_witness($cluster, 'athens');
         for my $name (grep { $_ ne 'london' } $cluster->names) {
             $cluster->clone($name, 'london');
@@ -335,6 +351,7 @@ sub look_for_silence {
     finding("only $faults_done faults in $phases_done phases") if $faults_done < 3 * $phases_done;
     finding("only $verdict{acknowledged} rows were acknowledged") if $verdict{acknowledged} < 500 * $phases_done;
     finding("the clients of $_ did only $did{$_}") for grep { $did{$_} < 200 * $phases_done } sort keys %did;
+    finding('no storm met a lease that was learned') if $learned && !$phases_learned;
     my ($given, $obeyed) = @{ $faults->{orders} }{qw(given obeyed)};
     finding("none of $given orders was obeyed") if $given >= 5 && !$obeyed;
 }
@@ -347,6 +364,7 @@ sub all_phases {
     $ledger->wait(100, 'before');
     for my $phase (@phases) {
         last if time - $begun > 60 * $minutes;
+        wait_learned() if $learned;
         ++$phases_done;
         say_at("phase $phases_done" . ($phase->{supervised} ? ', ended servers are started again' : ''));
         storm($phase);
@@ -386,17 +404,18 @@ sub all_phases {
 sub result {
     my ($complete) = @_;
     my $line = sprintf qq({"seed": %d, "began": "%s", "minutes": %.1f, "complete": %d, "commit": "%s", "postgres": "%s", "options": "%s", )
-        . qq("phases": %d, "faults": %d, "kinds": {%s}, "slowest_home_s": %.1f, "orders_obeyed": %d, "subscriptions": %d, %s"findings": %d}\n),
+        . qq("phases": %d, "phases_learned": %d, "faults": %d, "kinds": {%s}, "slowest_home_s": %.1f, )
+        . qq("orders_given": %d, "orders_obeyed": %d, "subscriptions": %d, %s"findings": %d}\n),
         $seed, strftime('%F %T', localtime $begun), (time - $begun) / 60, $complete, $commit, $version, $options,
-        $phases_done, sum0(values %count), join(', ', map { qq("$_": $count{$_}) } sort keys %count), $slowest,
-        $faults ? $faults->{orders}{obeyed} : 0, $subscriber ? $subscriber->{subscriptions} : 0,
+        $phases_done, $phases_learned, sum0(values %count), join(', ', map { qq("$_": $count{$_}) } sort keys %count), $slowest,
+        $faults ? @{ $faults->{orders} }{qw(given obeyed)} : (0, 0), $subscriber ? $subscriber->{subscriptions} : 0,
         join('', map { defined $verdict{$_} ? qq("$_": $verdict{$_}, ) : '' }
             qw(acknowledged unknown timelines lost double_acks late_acks vanished refused_but_there)), scalar @findings;
     print $line;
     print $results_file $line;
 }
 
-printf "seed %d, %d servers%s, synchronous %s, lease %g s, %s\n", $seed, $servers, $witness ? ' and a witness' : '', $synchronous, $lease,
+printf "seed %d, %d servers%s, synchronous %s, lease %s, %s\n", $seed, $servers, $witness ? ' and a witness' : '', $synchronous, $lease_setting,
     ($network ? 'with broken links' : 'without broken links: these need root') . ($last_release ? ', two versions' : '');
 eval { make_cluster(); all_phases(); 1 } or finding('gave up: ' . ($@ =~ s/\n/; /gr));
 if ($faults) {

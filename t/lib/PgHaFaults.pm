@@ -53,7 +53,7 @@ my %faults = (
 # is an update that takes its time while servers are lost.
 my @between_versions = qw(kill_postmaster kill_everything freeze_node stop switchover update bulk wal);
 
-# lease: in seconds.  members: names, of which servers are no witnesses.  guest: a server that may come and go.
+# lease: in seconds; lease_setting: as ha_settings shows it.  members: names, of which servers are no witnesses.  guest: a server that may come and go.
 # last_release: its programs, where two versions are mixed.
 sub new {
     my ($class, $cluster, %options) = @_;

@@ -46,6 +46,7 @@ sub ask {
 }
 
 sub status { return (ask(@_))[0]; }
+sub lease_seconds { return (ask(@_, '/metrics'))[1] =~ /^pg_ha_lease_seconds\{.*\} (\S+)$/m ? $1 : undef; }
 sub document { return decode_json((ask(@_))[1]); }
 
 1;

@@ -139,8 +139,7 @@ sub cluster_setting {
 # What a storm has changed of them, as a part of a query.
 sub changed_settings {
     my ($self) = @_;
-    my $lease = $self->{lease} == int $self->{lease} ? "$self->{lease}s" : 1000 * $self->{lease} . 'ms';
-    return "ha_settings JOIN (VALUES ('lease_duration', '$lease'), ('heartbeat_interval', '200ms'), ('min_sync_standbys', '0'),"
+    return "ha_settings JOIN (VALUES ('lease_duration', '$self->{lease_setting}'), ('heartbeat_interval', '200ms'), ('min_sync_standbys', '0'),"
         . " ('retention_size', '10GB'), ('retention_time', '1d')) u (name, usual) USING (name) WHERE value <> usual";
 }
 
@@ -151,7 +150,7 @@ sub removal {
     my ($self, $name, $draw) = @_;
     return unless $self->is_up($name);
     $self->halt($name, 'fast');
-    my $pause = 2 * $self->{lease} + 0.5;
+    my $pause = 2 * ($self->{lease_setting} eq 'auto' ? 2 : $self->{lease}) + 0.5;
     return ("stop $name, to remove it", [ $pause, sub { (undef, $self->order([ 'remove', $name, $self->through_any ])) } ],
         $self->start_later($name, $pause + 2 + 5 * $draw->()));
 }

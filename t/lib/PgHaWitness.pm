@@ -23,7 +23,7 @@ sub witness_directory {
 sub add_witness {
     my ($cluster, $name, %override) = @_;
     my $dir = witness_directory($cluster, $name);
-    my ($last) = sort { $b <=> $a } map { $_->{peer_port} } values %{ $cluster->{nodes} };
+    my ($last) = sort { $b <=> $a } map { $_->{http_port} // $_->{peer_port} } values %{ $cluster->{nodes} };
     my $node = $cluster->{nodes}{$name} //= { name => $name, host => $cluster->host_of($name), peer_port => $last + 1, family => [] };
     $cluster->{order} = [ grep { $_ ne $name } $cluster->names ];
     mkdir $dir, 0755 or die "$dir: $!";
