@@ -71,7 +71,7 @@ my $whole = "SELECT c.failover_possible AND c.voters = $voters AND c.config_in_f
     . " AND (SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming') = " . ($cluster->names - 1) . ' FROM ha_cluster c';
 my $patience = 300;    # seconds; with many servers or clients a busy machine needs them
 my @steps;    # of each round
-my (@home, $rewound);    # ms until the old primary was a standby, of each round in which it had been away; how many of these needed a rewind
+my (@home, @rewound);    # ms until the old primary was a standby, of each round in which it had been away; those of them with a rewind
 
 sub whole_again {
     my $primary;    # a busy machine may elect another meanwhile
@@ -163,9 +163,10 @@ sub one_round {
     my $returns = time;
     $inject eq 'freeze' ? $cluster->thaw($old) : $inject eq 'hand_over' || $cluster->start($old);
     $cluster->bring_back($old, $new);
-    push @home, 1000 * (time - $returns) if $inject ne 'hand_over';
+    my $away = 1000 * (time - $returns);
+    push @home, $away if $inject ne 'hand_over';
     my $rewinds = $cluster->sql($old, "SELECT count(*) FROM ha_events WHERE reason LIKE 'rewound to%' AND at > to_timestamp($begun)");
-    $rewound += $rewinds > 0;
+    push @rewound, $away if $rewinds;
     printf STDERR "%s: round %d of %d: %s to %s, %.0f ms without writes%s\n", $fault->{what}, $round, $rounds, $old, $new, $ms,
         $rewinds ? ', old primary rewound' : '';
     return $ms;
@@ -312,7 +313,8 @@ for my $round (1 .. $rounds) {
         (map { $_ => 0 + $found->{$_} } qw(acknowledged lost double_acks late_acks)), cost => $cost,
         steps => { map { my $step = $_; $step => rounded(median(map { $_->{$step} } @steps)) } keys %{ $steps[0] // {} } },
         $client eq 'application' ? (first_tries => [ $ledger->first_tries ]) : (),
-        @home ? (home_ms => rounded(median(@home)), rewound => $rewound) : (),
+        @home ? (home_ms => rounded(median(@home)), rewound => scalar @rewound) : (),
+        @rewound ? (rewound_ms => rounded(median(@rewound))) : (),
     }), "\n";
 }
 print STDERR $err;

@@ -26,6 +26,7 @@ sub title {
 print head('fault', 'rounds', 'median', '99 %', 'worst', 'acknowledged rows', 'lost', 'two writers', 'old primary back after', 'reconnected at the first try');
 for my $run (@runs) {
     my $home = defined $run->{home_ms} ? ms($run->{home_ms}) . ($run->{rewound} ? ", $run->{rewound} times rewound" : '') : '';
+    $home .= ' in ' . ms($run->{rewound_ms}) if $home && $run->{rewound_ms};
     print row(title($run), $run->{n} < $run->{wanted} ? "$run->{n} of $run->{wanted}, incomplete" : $run->{n},
         map({ ms($run->{$_}) } qw(median_ms p99_ms max_ms)), map({ thousands($run->{$_} // '') } qw(acknowledged lost double_acks)), $home,
         join ' of ', @{ $run->{first_tries} // [] });
