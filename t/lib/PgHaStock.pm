@@ -8,7 +8,7 @@ use warnings;
 use Exporter 'import';
 use PgHaCluster;
 
-our @EXPORT = qw(start_stock fill_segment pgbench percentile quantile);
+our @EXPORT = qw(start_stock fill_segment pgbench pgbench_command percentile quantile);
 
 # Commits wait for one of the standbys, as pg_ha's do.
 sub start_stock {
@@ -37,12 +37,16 @@ sub fill_segment {
     $cluster->sql($primary, "SELECT pg_logical_emit_message(true, 'filler', repeat('x', $missing))") if $missing > 0;
 }
 
-# Answers what it has printed.
-sub pgbench {
+sub pgbench_command {
     my ($cluster, $primary, @options) = @_;
     my $node = $cluster->node($primary);
-    my ($status, $out, $err) = PgHaCluster::run_command(600, "$cluster->{bindir}/pgbench", '-h', $node->{host}, '-p', $node->{port},
-        qw(-U postgres), @options, 'postgres');
+    return ("$cluster->{bindir}/pgbench", '-h', $node->{host}, '-p', $node->{port}, qw(-U postgres), @options, 'postgres');
+}
+
+# Answers what it has printed.
+sub pgbench {
+    my ($cluster) = @_;
+    my ($status, $out, $err) = PgHaCluster::run_command(600, pgbench_command(@_));
     $cluster->give_up("pgbench failed: $err") if $status != 0;
     return $out;
 }
