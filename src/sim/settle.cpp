@@ -127,6 +127,8 @@ std::string World::member_obstacle(Host &h, Host &primary, const Status &truth) 
         return "does not stream from the primary: " + status.reason;
     if (h.postgres.hangs())
         return "its WAL stream hangs";
+    if (const MemberReport *told = primary.driver()->node().report(h.id()); !h.witness() && !(told && told->local.streaming))
+        return "the primary has not heard yet that it streams"; // and may still take it for lost
     return truth.configuration.find(h.id()) ? "" : "is not a member";
 }
 
