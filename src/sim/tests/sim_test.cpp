@@ -176,6 +176,7 @@ constexpr Regression regressions[] = {
     {"ShownAShorterLeaseThatIsOver", 3932138},            // Node::Impl::puts_off
     {"RestartsBeforeTheOtherZoneIsLinked", 4318727},      // Node::Impl::look_at_zones
     {"LostBeforeItCouldEverFollow", 4355893},             // Copies::look
+    {"StreamsAgainJustAsItIsTakenForLost", 5154527},      // World::member_obstacle
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
