@@ -130,15 +130,28 @@ TEST_F(Zones, AWorkerThatStoodStillBlamesNoZoneForTheSilence) {
     EXPECT_EQ(newest_rule(), through_b);
 }
 
-TEST_F(Zones, NorDoesItWaitAgainForOneThatWasGone) {
-    start_in("a");
-    go_on(seconds(3), {{2, "a"}, {3, "b"}});
-    go_on(seconds(2), {{2, "a"}});
-    const SyncRule without_b = newest_rule();
-    ASSERT_TRUE(contains(without_b.set, id(2)));
+// On a standby, where nothing but the silence tells that n3 is gone.  Its last report says that it streams.
+TEST_F(Zones, AWorkerThatStoodStillDoesNotCountOnAZoneThatWasGone) {
+    settings.zone = "a";
+    start(2);
+    const auto hear_primary = [&] {
+        Heartbeat heartbeat = primary_heartbeat(1, 1);
+        heartbeat.self.zone = "a";
+        heartbeat.self.local.in_recovery = false;
+        hear(1, 1, heartbeat);
+    };
+    Heartbeat last_of_n3;
+    last_of_n3.self = in_zone(3, "b");
+    hear(3, 1, last_of_n3);
+    for (int i = 0; i < 25; i++) {
+        hear_primary();
+        pass(milliseconds(100));
+    }
+    const SyncRule all_three{{id(1), id(2), id(3)}, 2};
+    ASSERT_EQ(newest_rule(), all_three);
     now += seconds(3);
-    reply(2, "a");
-    EXPECT_EQ(newest_rule(), without_b);
+    hear_primary();
+    EXPECT_EQ(newest_rule(), all_three);
 }
 
 // Seed 4318727.  The stream of n3 has ended with the crash, and its link is not up again yet.
