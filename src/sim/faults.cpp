@@ -171,6 +171,8 @@ void Faults::promote_by_hand(Host &host) {
 void Faults::cut_until(Time end, const Cut &cut) {
     world_.network.cut(static_cast<Plane>(cut.plane), cut.from, cut.to);
     cuts_.push_back(cut);
+    for (const int host : {cut.from, cut.to}) // it may be over before the next look, and yet a stream waits long for its next try
+        world_.copies.look(world_.host(host));
     if (world_.options.sabotage == Sabotage::never_heals)
         return;
     world_.at(end, [this, cut] {
