@@ -17,9 +17,10 @@ struct DurableState {
     Incarnation incarnation = Incarnation::none;
     Term term = Term::none;
     NodeId voted_for = NodeId::none;
-    Configuration configuration;       // cluster == no_cluster: never admitted
-    std::uint64_t saves = 0;           // number of this save: one more each time, over all starts
-    Timeline by_hand = Timeline::none; // from this one on our WAL is that of a promotion by hand, whatever its numbers
+    Configuration configuration;         // cluster == no_cluster: never admitted
+    std::uint64_t saves = 0;             // number of this save: one more each time, over all starts
+    Timeline by_hand = Timeline::none;   // from this one on our WAL is that of a promotion by hand, whatever its numbers
+    Timeline writes_on = Timeline::none; // what it was elected for; writable on any other, somebody has promoted it by hand
     bool operator==(const DurableState &) const = default;
 };
 

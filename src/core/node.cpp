@@ -54,12 +54,11 @@ Outputs Node::start(Instant now) {
     n.know_members();
     const bool alone = n.votes_alone() && n.elected();
     const bool own_term = n.elected() && n.local.position.timeline == timeline_of(n.durable.term);
-    if (!n.local.in_recovery && (own_term || n.local.position.timeline < timeline_of(n.durable.term)))
-        n.writes_on = n.saves.undo.decisions.writes_on = n.local.position.timeline;
     if (!n.local.in_recovery && (alone || own_term)) {
         // The worker restarted under a running primary, or a cluster of one: nobody else can have
         // been elected in this term.  The lease comes back only when a majority answers.
         n.enter_office();
+        n.durable.writes_on = n.saves.undo.durable.writes_on = n.local.position.timeline; // as a rule it says so already
         n.office->since = now;
         n.office->lease_since = n.configuration().version; // members may have older ones
         if (alone)                                         // nobody can have been elected meanwhile, but an operator may have forced somebody
@@ -385,6 +384,7 @@ void Node::Impl::bootstrap(const Bootstrap &event) {
     durable.term = std::max(durable.term, static_cast<Term>(raw(event.timeline)));
     durable.voted_for = durable.self;
     durable.by_hand = Timeline::none; // whoever has written what is here: the cluster begins with it
+    durable.writes_on = event.timeline;
     Configuration &c = durable.configuration;
     c.cluster = event.cluster;
     c.system_identifier = event.system_identifier;
@@ -403,7 +403,6 @@ void Node::Impl::bootstrap(const Bootstrap &event) {
     peers.stored_versions[durable.self] = c.version;
     become(Role::primary, "bootstrapped");
     office->opened_at = local.position.lsn;
-    writes_on = event.timeline;
     apply_sync();
     heartbeat_round();
     peers.heartbeat_due = now + heartbeat_interval();

@@ -453,7 +453,7 @@ void Node::Impl::lose_ballot(const std::string &why) {
 void Node::Impl::win(const std::string &how) {
     const Ballot won = campaign.ballot.value_or(Ballot{});
     durable.by_hand = Timeline::none; // what is here was elected
-    writes_on = timeline_of(durable.term);
+    durable.writes_on = timeline_of(durable.term);
     history.clear();
     peers.stored_versions.clear();
     election.ballots_lost = 0;

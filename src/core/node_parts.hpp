@@ -187,8 +187,8 @@ struct SyncSetting {
     bool pending = false;               // the answer for `asked` is still to come
     std::vector<SyncRule> under_way;    // asked since the newest answer: some processes may wait for one of these by now
     std::set<NodeId> away{};            // members that no commit reaches now: none waits for a zone because of them
-    Instant looked_at = long_ago;       // who that is
-    Instant listening_since = long_ago; // without a pause
+    Instant looked_at = long_ago;       // for those, in each step: also as a standby, unlike Copies
+    Instant listening_since = long_ago; // this worker has not stood still since then
 };
 
 // What this primary has asked of the others with its heartbeats, and what they have said.
@@ -221,9 +221,8 @@ struct Copies {
 // others may have been told before the save.  An event that comes only once must not be saved in the same step, or calls
 // remember(), as promoted() does.
 struct Decisions {
-    NodeId primary = NodeId::none;       // primary of durable.term, once known
-    Timeline writes_on = Timeline::none; // what it was elected for in this run: on any other somebody has promoted it by hand
-    Promise promised;                    // as standby
+    NodeId primary = NodeId::none; // primary of durable.term, once known
+    Promise promised;              // as standby
     Election election;
     std::optional<Office> office; // as primary
     Demotion demotion;

@@ -313,14 +313,14 @@ void Node::Impl::check_writable() {
     campaign.ballot.reset();
     become(Role::deposed, "PostgreSQL is writable but this node is not the elected primary: it restarts as standby");
     // I2: its WAL would pass for that of who was, is or will be the primary of that number, so it must not come with a vote.
-    if (local.position.timeline != writes_on)
+    if (local.position.timeline != durable.writes_on)
         disown_wal("PostgreSQL was promoted by hand: it restarts as standby, and joins anew");
 }
 
 // A server that waits for its admission, or was deposed, is writable on a timeline that nobody has elected.  Once it is a standby
 // again, nothing else tells that.
 void Node::Impl::note_promotion_by_hand() {
-    if (local.in_recovery || settings.kind == MemberKind::witness || local.position.timeline == writes_on || durable.by_hand != Timeline::none)
+    if (local.in_recovery || settings.kind == MemberKind::witness || local.position.timeline == durable.writes_on || durable.by_hand != Timeline::none)
         return;
     durable.by_hand = local.position.timeline;
     persist();

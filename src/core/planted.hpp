@@ -70,6 +70,7 @@ enum class Bug : std::uint8_t {
     pause_ignored,         // who is not told to stands although elections are paused
     // identity
     by_hand_forgotten,       // with its state a server forgets that its WAL is that of a promotion by hand
+    by_hand_unnoticed,       // a server that was promoted by hand, and has ended before it noted that, starts as who it was
     echo_ignored,            // a state is taken although the data directory has seen another
     stale_incarnation_heard, // what an old copy of a member says counts
     put_back_unnoticed,      // a server that was put back with its memory goes on as who it was

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The file is one block of 32 bytes, far below a sector, written in place: it is the old one or the new
+// The file is one block of 40 bytes, far below a sector, written in place: it is the old one or the new
 // one.  Should a disk tear it all the same, its checksum fails, and the node merely loses its vote.
 #include "state_echo.hpp"
 
@@ -26,10 +26,16 @@ struct Block {
     std::uint64_t saves = 0;
     std::uint32_t by_hand = 0;
     std::uint32_t checksum = 0; // CRC-32C of what stands before it
+    // Release 1.0 neither reads nor writes the rest.  What it leaves standing there fails the second checksum.
+    std::uint32_t writes_on = 0;
+    std::uint32_t whole_checksum = 0;
 };
-static_assert(sizeof(Block) == 32);
+constexpr std::size_t first_part = offsetof(Block, writes_on);
+static_assert(first_part == 32 && sizeof(Block) == 40);
 
 std::uint32_t checksum(const Block &block) { return crc32c(0, &block, offsetof(Block, checksum)); }
+// Goes on from the first: over bytes that end with their own checksum, a CRC is always the same.
+std::uint32_t whole_checksum(const Block &block) { return crc32c(block.checksum, &block.writes_on, sizeof(block.writes_on)); }
 
 } // namespace
 
@@ -41,6 +47,7 @@ const char *describe(StateCondition condition) {
     case StateCondition::foreign_data: return "the data directory was cloned, restored or rewound since it was saved";
     case StateCondition::old_state: return "it is an old copy: the data directory has seen a newer one";
     case StateCondition::old_data: return "the data directory is an old copy: its WAL may lack what this node confirmed";
+    case StateCondition::made_by_hand: return "the server was promoted by hand, or has run as a primary without pg_ha";
     }
     return "unknown";
 }
@@ -53,18 +60,37 @@ const char *advice(StateCondition condition) {
     case StateCondition::foreign_data:
         return "Nothing needs to be done if the data directory was replaced on purpose. Remove the file state in the state "
                "directory with it next time.";
+    case StateCondition::made_by_hand:
+        return "Nothing needs to be done. What it wrote is kept aside, and it follows the primary again. To change the primary, use pg_hactl switchover.";
     default:
         return "If this happens at each start, the state directory does not survive restarts.";
     }
 }
 
 Echo echo_of(const DurableState &state) {
-    return {state.self, state.saves, planted(Bug::by_hand_forgotten) ? Timeline::none : state.by_hand};
+    return {state.self, state.saves, planted(Bug::by_hand_forgotten) ? Timeline::none : state.by_hand, state.writes_on};
+}
+
+Echo echo_for_standby(Echo echo, Timeline timeline, bool wrote) {
+    if (!echo.writes_on || echo.writes_on == timeline)
+        return echo;
+    if (wrote && echo.by_hand == Timeline::none && !planted(Bug::by_hand_unnoticed))
+        return {NodeId::none, 0, timeline, Timeline::none};
+    echo.writes_on = Timeline::none; // that term is over, also if it never opened for it
+    return echo;
+}
+
+Timeline elected_timeline(const std::optional<Echo> &echo, NodeId self, Timeline written) {
+    if (!echo || !echo->writes_on)
+        return written;                                                                          // nothing tells otherwise
+    return echo->node == self || echo->writes_on == written ? *echo->writes_on : Timeline::none; // a clone has its primary's echo
 }
 
 StateCondition judge(const DurableState &state, const std::optional<Echo> &echo) {
     if (planted(Bug::echo_ignored))
         return StateCondition::valid;
+    if (echo && echo->node == NodeId::none)
+        return StateCondition::made_by_hand;
     if (!echo || echo->node != state.self)
         return StateCondition::foreign_data;
     if (state.saves < echo->saves)
@@ -80,18 +106,22 @@ std::optional<Echo> read_echo(const std::string &path) {
         fail("open file", path);
     const std::string bytes = read_up_to(fd.get(), sizeof(Block), path);
     Block block;
-    if (bytes.size() != sizeof(block))
+    if (bytes.size() < first_part)
         return std::nullopt;
-    std::memcpy(&block, bytes.data(), sizeof(block));
+    std::memcpy(&block, bytes.data(), bytes.size());
     if (block.magic != echo_magic || block.format != echo_format || block.checksum != checksum(block))
         return std::nullopt;
-    return Echo{static_cast<NodeId>(block.node), block.saves, static_cast<Timeline>(block.by_hand)};
+    Echo echo{static_cast<NodeId>(block.node), block.saves, static_cast<Timeline>(block.by_hand)};
+    if (bytes.size() == sizeof(block) && block.whole_checksum == whole_checksum(block))
+        echo.writes_on = static_cast<Timeline>(block.writes_on);
+    return echo;
 }
 
 bool write_echo(const std::string &path, const Echo &echo) {
-    Block block{echo_magic, echo_format, raw(echo.node), echo.saves, raw(echo.by_hand), 0};
+    Block block{echo_magic, echo_format, raw(echo.node), echo.saves, raw(echo.by_hand), 0, raw(echo.writes_on.value_or(Timeline::none)), 0};
     block.checksum = checksum(block);
-    const std::string_view bytes(reinterpret_cast<const char *>(&block), sizeof(block));
+    block.whole_checksum = whole_checksum(block);
+    const std::string_view bytes(reinterpret_cast<const char *>(&block), echo.writes_on ? sizeof(block) : first_part);
     const Fd fd(::open(path.c_str(), O_WRONLY | O_CLOEXEC));
     if (fd.get() >= 0)
         return write_at(fd.get(), bytes, 0) && ::fdatasync(fd.get()) == 0;

@@ -21,12 +21,20 @@ inline constexpr const char *echo_file_name = "pg_ha.echo";
 
 struct Echo {
     NodeId node = NodeId::none;
-    std::uint64_t saves = 0;           // of the newest state that was saved beside this directory
-    Timeline by_hand = Timeline::none; // as in DurableState: it is about the WAL here, and outlives a lost state
+    std::uint64_t saves = 0;             // of the newest state that was saved beside this directory
+    Timeline by_hand = Timeline::none;   // as in DurableState: it is about the WAL here, and outlives a lost state
+    std::optional<Timeline> writes_on{}; // likewise; release 1.0 does not say
     bool operator==(const Echo &) const = default;
 };
 
 Echo echo_of(const DurableState &state);
+
+// What the echo has to say before the server starts as a standby.  Its control file tells its timeline, and whether it was writable when
+// it ended; recovery wipes the latter out.  If it has written on a timeline for which it was not elected, the echo is nobody's.
+Echo echo_for_standby(Echo echo, Timeline timeline, bool wrote);
+
+// DurableState::writes_on, for a worker that starts as `self`.  `written`: the timeline, as long as the control file says "writable".
+Timeline elected_timeline(const std::optional<Echo> &echo, NodeId self, Timeline written);
 
 enum class StateCondition {
     valid,
@@ -35,6 +43,7 @@ enum class StateCondition {
     foreign_data, // the data directory has no echo, or another node's: it was cloned, restored or rewound
     old_state,    // the state directory is an old copy
     old_data,     // the data directory is an old copy
+    made_by_hand, // the server was writable without an election
 };
 // What is wrong, and what to do about it; for a log line.
 const char *describe(StateCondition condition);

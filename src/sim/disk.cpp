@@ -17,7 +17,7 @@ void Disk::write(const DurableState &state) {
 // As the state file does: an echo that a crash has left behind is brought up to date first.
 void Disk::write_state_only(const DurableState &state) {
     if (state_)
-        host_.postgres.echo = Echo{state_->self, state.saves - 1, state_->by_hand};
+        host_.postgres.echo = Echo{state_->self, state.saves - 1, state_->by_hand, host_.postgres.echo->writes_on};
     before_ = std::exchange(state_, state);
 }
 
@@ -52,7 +52,6 @@ bool Disk::save(const DurableState &state) {
         host_.stall(options.sabotage == Sabotage::saves_in_a_row ? 4 * world.save_takes : world.save_takes);
     write(state);
     last_save_failed = false;
-    host_.postgres.could_tell |= !host_.postgres.in_recovery;
     world.checkers.saved(host_, state);
     world.election.saved(host_, state);
     return true;

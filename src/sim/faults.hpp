@@ -41,7 +41,7 @@ private:
         std::optional<Echo> echo;
         WalPoint wal;
         StandbyRule rule;
-        bool could_tell;
+        bool wrote_last;
         std::shared_ptr<Driver> memory{};    // of its worker
         std::uint64_t reported = UINT64_MAX; // with its memory: the number of its newest report
     };

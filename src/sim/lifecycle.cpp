@@ -105,6 +105,7 @@ void Host::start_worker() {
         impostor = NodeId::none;
         world.trace(*this, "new identity");
     }
+    state.writes_on = elected_timeline(postgres.echo, state.self, postgres.wrote_last ? world.wal.position(postgres.wal).timeline : Timeline::none);
     if (state.self != impostor) // it had got another identity and died at once
         impostor = NodeId::none;
     newer = newer || (world.options.upgrades && world.random.chance(0.3));

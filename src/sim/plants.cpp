@@ -79,6 +79,7 @@ const std::vector<Plant> &plants() {
         in_core("forced_term_is_next", Bug::forced_term_is_next),
         in_core("pause_ignored", Bug::pause_ignored),
         in_core("by_hand_forgotten", Bug::by_hand_forgotten),
+        in_core("by_hand_unnoticed", Bug::by_hand_unnoticed),
         in_core("echo_ignored", Bug::echo_ignored),
         in_core("stale_incarnation_heard", Bug::stale_incarnation_heard),
         in_core("put_back_unnoticed", Bug::put_back_unnoticed),

@@ -35,7 +35,10 @@ void Postgres::start(bool as_standby) {
     rewind_.reset(); // one that has touched nothing was this postmaster's business only
     forget_shared_memory();
     postmaster = server_alive_ = backends_alive_ = true;
+    if (as_standby && echo) // the start gate
+        echo = echo_for_standby(*echo, world().wal.position(wal).timeline, wrote_last);
     in_recovery = as_standby;
+    wrote_last = !as_standby;
     visible_ = wal.lsn; // recovered
     position_known_ = !as_standby;
     const Time replay = world().random.below(2 * world().options.replay);
@@ -216,7 +219,7 @@ void Postgres::finish_promotion(Term term) {
     wal = {branch, wal.lsn + 56};               // end-of-recovery record
     inserted_ = visible_ = wal.lsn;
     in_recovery = false;
-    could_tell = could_tell && !other;
+    wrote_last = true;
     if (!other)
         world().checkers.promoted(host_);
     begin_sessions();
@@ -245,7 +248,8 @@ bool Postgres::promote_by_hand() {
     world().wal.branch(branch).by_hand = true;
     wal = {branch, wal.lsn + 56};
     inserted_ = visible_ = wal.lsn;
-    in_recovery = could_tell = false;
+    in_recovery = false;
+    wrote_last = true;
     begin_sessions();
     host_.sample();
     return true;

@@ -47,6 +47,7 @@ public:
     // -- data directory
     WalPoint wal;             // end of what is flushed
     std::optional<Echo> echo; // pg_ha.echo
+    bool wrote_last = false;  // pg_control: it is writable, or was when it ended
     StandbyRule saved_rule;   // postgresql.auto.conf
     bool half_rewound() const { return rewind_ && rewind_->reached.branch != no_branch; }
     bool rewinding() const { return server_alive_ && rewind_; }
@@ -55,7 +56,6 @@ public:
     // -- processes
     bool postmaster = false; // accepts connections, will restart children
     bool in_recovery = true;
-    bool could_tell = true;   // the state was saved since it was promoted by hand, or to another number
     bool unexplained = false; // its WAL is of later timelines than its state knew, though perhaps rightly
     bool alive() const { return server_alive_ || backends_alive_; }
     bool writable() const { return backends_alive_ && !in_recovery && !stopping_; }

@@ -90,8 +90,8 @@ void Postgres::accept(int standby) {
     if (passes_for_primary())
         return other.connect_later(pause);
     // "Requested timeline is not in this server's history".  But PostgreSQL knows timelines by their numbers only, and takes
-    // another server's for its own.  Who could not write down that it was promoted by hand is beyond help.
-    if (shared == 0 && (!looks_alike(other.wal) || !other.could_tell || forced_on_hand_made(other.wal)))
+    // another server's for its own.
+    if (shared == 0 && (!looks_alike(other.wal) || forced_on_hand_made(other.wal)))
         return other.connect_later(pause);
     Sender &sender = senders_[static_cast<std::size_t>(standby)];
     const bool diverged = other.wal.lsn > shared;

@@ -415,6 +415,20 @@ TEST_F(Identities, APromotionByHandIsNoticedBelowTheTermToo) {
     EXPECT_NE(disk.self, id(2));
 }
 
+// The worker was down meanwhile.  Only the state tells this server from one that has led term 2.
+TEST_F(Identities, AWorkerThatStartsUnderAnOldTimelineKnowsWhetherItWasElectedForIt) {
+    for (const bool elected : {true, false}) {
+        disk.term = term(4);
+        disk.writes_on = elected ? static_cast<Timeline>(2) : Timeline::none;
+        local.in_recovery = false;
+        local.position = position(2, 1100);
+        start(2);
+        EXPECT_EQ(role(), Role::deposed);
+        EXPECT_EQ(disk.self == id(2), elected);
+        EXPECT_EQ(raw(disk.by_hand), elected ? 0u : 2u);
+    }
+}
+
 // ---- numbers of timelines ----------------------------------------------------------------------------------
 
 // Nobody promoted it by hand: it keeps its vote, or of three voters, one of them dead, one is left.

@@ -42,6 +42,7 @@ protected:
         c.members = {{self, "n1", MemberKind::data, true, {"h", 1}, {"h", 2}, 100}};
         c.sync = {{self}, 1};
         disk = {self, "n1", Incarnation{2}, Term{3}, self, c};
+        disk.writes_on = Timeline{3};
         local = {false, true, {Timeline{3}, Lsn{1000}}, Lsn{1000}, false, 0};
     }
     Node make() { return Node(settings, disk, local, 1, now); }

@@ -199,7 +199,7 @@ public:
         return out;
     }
     DurableState state() {
-        return {id<NodeId>(), name(), id<Incarnation>(), id<Term>(), id<NodeId>(), configuration(), number(), id<Timeline>()};
+        return {id<NodeId>(), name(), id<Incarnation>(), id<Term>(), id<NodeId>(), configuration(), number(), id<Timeline>(), id<Timeline>()};
     }
 
 private:

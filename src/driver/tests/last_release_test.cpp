@@ -77,10 +77,11 @@ TEST_F(LastRelease, StateAndEchoAreReadAndWouldBeWrittenInTheSameBytes) {
         ASSERT_TRUE(file.save(state));
     }
     EXPECT_TRUE(content_of(last_release + "/state") == content_of(ours + "/state"));
-    // It ignores what stands in the place of by_hand.
+    // It ignores what stands in the place of by_hand, and behind its own bytes.
     const std::optional<Echo> theirs = read_echo(last_release + "/pg_ha.echo");
     ASSERT_TRUE(theirs);
-    EXPECT_EQ(read_echo(echo), (Echo{theirs->node, theirs->saves, state.by_hand}));
+    EXPECT_EQ(read_echo(echo), (Echo{theirs->node, theirs->saves, state.by_hand, state.writes_on}));
+    std::filesystem::remove(echo);
     ASSERT_TRUE(write_echo(echo, *theirs));
     EXPECT_EQ(content_of(last_release + "/pg_ha.echo"), content_of(echo));
 }

@@ -229,10 +229,10 @@ protected:
 TEST_F(EchoTest, EverySaveIsEchoed) {
     for (std::uint32_t term = 1; term <= 5; ++term) {
         save(term, term);
-        EXPECT_EQ((Echo{static_cast<NodeId>(11), term}), read_echo(echo_));
+        EXPECT_EQ(echo_of(state_of(term)), read_echo(echo_));
         EXPECT_EQ(StateCondition::valid, found());
     }
-    EXPECT_EQ(32u, fs::file_size(echo_));
+    EXPECT_EQ(40u, fs::file_size(echo_));
 }
 
 TEST_F(EchoTest, AnOldCopyOfEitherIsTold) {
@@ -255,7 +255,7 @@ TEST_F(EchoTest, AnOldCopyOfEitherIsTold) {
     file.set_aside();
     EXPECT_EQ(state, slurp(path_ + ".unusable"));
     EXPECT_TRUE(file.save(state_of(1)));
-    EXPECT_EQ((Echo{static_cast<NodeId>(11), 1}), read_echo(echo_));
+    EXPECT_EQ(echo_of(state_of(1)), read_echo(echo_));
 }
 
 TEST_F(EchoTest, ACrashBetweenStateAndEchoCostsNothing) {
@@ -265,7 +265,7 @@ TEST_F(EchoTest, ACrashBetweenStateAndEchoCostsNothing) {
     spill(echo_, echo);
     EXPECT_EQ(StateCondition::valid, found());
     save(4, 4); // and again
-    EXPECT_EQ((Echo{static_cast<NodeId>(11), 4}), read_echo(echo_));
+    EXPECT_EQ(echo_of(state_of(4)), read_echo(echo_));
     // The second crash comes between its two writes: the echo must have been brought up to 3 before.
     write_echo(echo_, {static_cast<NodeId>(11), 3});
     EXPECT_EQ(StateCondition::valid, found());
@@ -282,7 +282,10 @@ TEST_F(EchoTest, ADataDirectoryThatHasSeenAnotherNodeIsForeign) {
         std::string bad = echo;
         bad[byte] = static_cast<char>(bad[byte] ^ 1);
         spill(echo_, bad);
-        EXPECT_EQ(StateCondition::foreign_data, found()) << "byte " << byte;
+        if (byte < 32)
+            EXPECT_EQ(StateCondition::foreign_data, found()) << "byte " << byte;
+        else
+            EXPECT_FALSE(read_echo(echo_)->writes_on) << "byte " << byte;
     }
     spill(echo_, echo.substr(0, 31));
     EXPECT_EQ(StateCondition::foreign_data, found());
@@ -302,6 +305,62 @@ TEST_F(EchoTest, ALostStateDoesNotMakeWalThePrimarys) {
     EXPECT_EQ(read_echo(echo_)->by_hand, static_cast<Timeline>(2));
 }
 
+class EchoOfAWinner : public EchoTest {
+protected:
+    void SetUp() override {
+        EchoTest::SetUp();
+        state_.writes_on = static_cast<Timeline>(4);
+        ASSERT_TRUE(StateFile(directory_, echo_).save(state_));
+    }
+    Echo start_after(std::uint32_t timeline, bool wrote = true) {
+        EXPECT_TRUE(write_echo(echo_, echo_for_standby(*read_echo(echo_), static_cast<Timeline>(timeline), wrote)));
+        return *read_echo(echo_);
+    }
+    DurableState state_ = state_of(1);
+};
+
+TEST_F(EchoOfAWinner, APrimaryStaysWhoItIsHoweverOftenItIsStarted) {
+    for (const bool wrote : {true, false, true}) // the last time in single-user mode, to lower max_connections
+        EXPECT_EQ(start_after(4, wrote), echo_of(state_));
+    EXPECT_EQ(StateCondition::valid, found());
+    EXPECT_EQ(StateFile(directory_, echo_).loaded(), state_);
+}
+
+TEST_F(EchoOfAWinner, WritableOnAnotherTimelineItIsNobody) {
+    EXPECT_EQ(raw(start_after(3).by_hand), 3u);
+    EXPECT_EQ(StateCondition::made_by_hand, found());
+    EXPECT_EQ(raw(start_after(3, false).by_hand), 3u) << "also when recovery has changed the control file, and no worker has run";
+    EXPECT_EQ(StateCondition::made_by_hand, found());
+}
+
+TEST_F(EchoOfAWinner, AnElectionDoesNotCoverAPromotionAfterTheNextStart) {
+    start_after(3, false);
+    EXPECT_EQ(StateCondition::valid, found());
+    EXPECT_EQ(raw(start_after(4).by_hand), 4u);
+}
+
+TEST_F(EchoOfAWinner, WhoStandsForTheNumberOfItsTimelineKeepsItsVote) {
+    state_.by_hand = static_cast<Timeline>(5);
+    state_.saves++;
+    ASSERT_TRUE(StateFile(directory_, echo_).save(state_));
+    start_after(5);
+    EXPECT_EQ(StateCondition::valid, found());
+}
+
+TEST_F(EchoOfAWinner, ACloneWasNotElectedForThePrimarysTimeline) {
+    const Echo echo = start_after(4, false);
+    EXPECT_EQ(raw(elected_timeline(echo, state_.self, Timeline::none)), 4u);
+    EXPECT_EQ(elected_timeline(echo, static_cast<NodeId>(12), Timeline::none), Timeline::none);
+    EXPECT_EQ(raw(elected_timeline(echo, static_cast<NodeId>(12), static_cast<Timeline>(4))), 4u) << "the primary itself, which has lost its state";
+}
+
+// Release 1.0 writes the first 32 bytes only.  It may have been elected since.
+TEST_F(EchoOfAWinner, WhatRelease10HasLeftStandingSaysNothing) {
+    ASSERT_TRUE(write_echo(echo_, {state_.self, state_.saves + 1}));
+    ASSERT_EQ(40u, fs::file_size(echo_));
+    EXPECT_EQ(start_after(5), (Echo{state_.self, state_.saves + 1}));
+}
+
 TEST_F(EchoTest, ASaveThatCannotBeEchoedDoesNotCount) {
     save(1, 1);
     StateFile file(directory_, echo_);
@@ -310,7 +369,7 @@ TEST_F(EchoTest, ASaveThatCannotBeEchoedDoesNotCount) {
     EXPECT_FALSE(file.save(state_of(2)));
     fs::remove(echo_);
     EXPECT_TRUE(file.save(state_of(2))) << "the same one again";
-    EXPECT_EQ((Echo{static_cast<NodeId>(11), 2}), read_echo(echo_));
+    EXPECT_EQ(echo_of(state_of(2)), read_echo(echo_));
 }
 
 TEST_F(StateFileTest, CrashWhileTheFileIsMadeLeavesItMissing) {

@@ -15,8 +15,6 @@
 
 extern "C" {
 #include "access/xlog.h"
-#include "catalog/pg_control.h"
-#include "common/controldata_utils.h"
 #include "miscadmin.h"
 #include "access/twophase.h"
 #include "postmaster/postmaster.h"
@@ -52,15 +50,10 @@ DurableState fresh_state() {
     return state;
 }
 
-// As the control file has it: of the newest checkpoint, or of WAL replayed or written after it.
-Timeline timeline_of_wal() {
-    TimeLineID timeline = 0;
-    guarded([&timeline] {
-        bool checksum_ok = false;
-        const ControlFileData *control = get_controlfile(DataDir, &checksum_ok);
-        timeline = Max(control->checkPointCopy.ThisTimeLineID, control->minRecoveryPointTLI);
-    });
-    return static_cast<Timeline>(timeline);
+Timeline from_control_file(Timeline (*read)()) {
+    Timeline timeline = Timeline::none;
+    guarded([&timeline, read] { timeline = read(); });
+    return timeline;
 }
 
 Identity replaced_state(StateFile &file, const std::string &why, const char *hint = nullptr) {
@@ -143,7 +136,7 @@ Identity choose_identity(StateFile &file, const ClusterSecret &secret, const Set
         Identity fresh = replaced_state(file, "it knows terms up to " + std::to_string(raw(loaded.term)) +
                                                   ", but the server is on timeline " +
                                                   std::to_string(raw(newest_timeline())));
-        if (fresh.state.by_hand == Timeline::none && raw(timeline_of_wal()) > raw(loaded.term)) // not the mere history of somebody else's
+        if (fresh.state.by_hand == Timeline::none && raw(from_control_file(timeline_of_wal)) > raw(loaded.term)) // not the mere history of somebody else's
             fresh.state.by_hand = static_cast<Timeline>(raw(loaded.term) + 1);
         return fresh;
     }
@@ -157,5 +150,7 @@ Identity choose_identity(StateFile &file, const ClusterSecret &secret, const Set
         throw std::runtime_error(why);
     return {loaded, ""};
 }
+
+Timeline elected_timeline(NodeId self) { return elected_timeline(read_echo(echo_file_name), self, from_control_file(timeline_written)); }
 
 } // namespace pg_ha

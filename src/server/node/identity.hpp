@@ -22,6 +22,7 @@ struct Identity {
     std::string why_new; // empty: the state that was found goes on
 };
 Identity choose_identity(StateFile &file, const ClusterSecret &secret, const Settings &settings);
+Timeline elected_timeline(NodeId self); // by the files of this server
 
 std::uint64_t strong_random(); // never 0
 

@@ -134,6 +134,7 @@ void NodeWorker::start_membership() {
     if (bootstrap_)
         write_secret(unfinished_secret_file(), m.credentials.secret); // before anything is saved
     DurableState &state = m.identity.state;
+    state.writes_on = elected_timeline(state.self);
     if (rejoin_was_done())
         state.by_hand = Timeline::none; // that WAL is gone
     if (!begin_run(state, m.file))

@@ -37,6 +37,7 @@ constexpr Name names[] = {
     {"unflushed_not_counted", Bug::unflushed_not_counted},
     {"next_segment_asked", Bug::next_segment_asked},
     {"no_stand_in", Bug::no_stand_in},
+    {"by_hand_unnoticed", Bug::by_hand_unnoticed},
     {"echo_ignored", Bug::echo_ignored},
     {"settled_at_once", Bug::settled_at_once},
     {"lag_ignored", Bug::lag_ignored},

@@ -12,6 +12,7 @@
 
 #include "backend.hpp"
 #include "timeline_files.hpp"
+#include "verification.hpp"
 
 extern "C" {
 #include "postgres.h"
@@ -123,6 +124,16 @@ Timeline newest_timeline() {
         throw std::runtime_error(std::string("could not open pg_wal: ") + std::strerror(errno));
     return static_cast<Timeline>(newest_real > 0 ? newest_real : 1);
 }
+
+Timeline timeline_of_wal() {
+    bool valid = false;
+    ControlFileData *control = get_controlfile(DataDir, &valid);
+    const TimeLineID timeline = Max(control->checkPointCopy.ThisTimeLineID, control->minRecoveryPointTLI);
+    pfree(control);
+    return static_cast<Timeline>(timeline);
+}
+
+Timeline timeline_written() { return access(BACKUP_LABEL_FILE, F_OK) != 0 && wrote_last() ? timeline_of_wal() : Timeline::none; }
 
 const char *remove_stale_placeholders() {
     TimeLineID newest_real, newest;

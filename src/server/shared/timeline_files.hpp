@@ -31,4 +31,10 @@ void fill_placeholder(std::uint32_t number, std::uint32_t after);
 // The newest timeline that this data directory has a history of.
 Timeline newest_timeline();
 
+// By the control file: the timeline of the newest checkpoint, or of WAL replayed or written after it.  May raise.
+Timeline timeline_of_wal();
+
+// The same if the server is writable, or was when it ended; none for a standby or a base backup.  May raise.
+Timeline timeline_written();
+
 } // namespace pg_ha

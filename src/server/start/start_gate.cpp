@@ -9,6 +9,7 @@
 // nobody else can have been elected meanwhile.  Any doubt about that (no state, unreadable state,
 // another cluster's state) means standby.  An unreadable state directory stops the start: it is an
 // operator's mistake that a wrong identity would make worse.
+#include "driver/files.hpp"
 #include "driver/state_file.hpp"
 #include "core/planted.hpp"
 #include "net/runtime.hpp"
@@ -199,6 +200,22 @@ void slots_at_start() {
     pg_atomic_write_u32(&shared->slots_of_primary, of_primary);
 }
 
+// The node worker may have had no time, or no room on its disk, to note a promotion by hand.  Or pg_ha was not loaded.
+void echo_at_start() {
+    const Timeline timeline = timeline_of_wal();
+    const bool wrote = timeline_written() != Timeline::none;
+    const Failure failure = run_cpp([timeline, wrote] {
+        const std::optional<Echo> found = read_echo(echo_file_name);
+        if (!found)
+            return;
+        if (const Echo echo = echo_for_standby(*found, timeline, wrote); echo != found && !write_echo(echo_file_name, echo))
+            fail("write file", echo_file_name);
+    });
+    if (failure.failed)
+        ereport(FATAL, (errmsg("pg_ha: %s", failure.text), errdetail("It says on which timeline this server was elected."),
+                        errhint("Make sure that the server can write to its data directory, then start it again.")));
+}
+
 void start_gate() {
     require_readable_state_directory();
     pin_conninfo();
@@ -217,6 +234,7 @@ void start_gate() {
     const Failure failure = run_cpp([&reason] { reason = why_standby(); });
     if (!failure.failed && reason == nullptr)
         return;
+    echo_at_start();
     verification_at_start();
     if (run_cpp([] { pg_atomic_write_u32(&shared->fenced, was_fenced()); }).failed)
         pg_atomic_write_u32(&shared->fenced, 0); // what is wrong with its state the node worker says

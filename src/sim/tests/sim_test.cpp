@@ -154,12 +154,12 @@ constexpr Regression regressions[] = {
     {"RemovedMemberBelievesALaterPrimary", 1117396},
     {"OneStandbyLostAndTheOtherCannotSave", 1160934}, // commits have to wait then, and the checker did not know it
     {"ForcedServerReachesTheTermOfAnother", 1335001},
-    {"CopyFromBeforeAPromotionByHandWasNoted", 1446023}, // Faults::Copy
+    {"CopyFromBeforeAPromotionByHandWasNoted", 1446023}, // echo_for_standby
     {"CopyOfAPromotionByHandOnAFullDisk", 1465468},      // the same
     {"ShorterLeaseThatCannotBeSaved", 1772222},
     {"CandidateLosesItsVoteMeanwhile", 1924204},
     {"LeaseMadeShorterAndLongerAgain", 1946156},          // the checker held a voter to the promise from before both
-    {"AnotherNumberUnnoticedAndTheStateLost", 2053242},   // the limit of I4: Postgres::finish_promotion
+    {"AnotherNumberUnnoticedAndTheStateLost", 2053242},   // echo_for_standby
     {"PutBackAndPromotedByHandAtOnce", 2135746},          // the limit of I4: Postgres::passes_for_primary
     {"ThoseLeftGoByTheRecordBeforeAFailedSave", 2237441}, // World::quorum_survives
     {"VoterDelayedWhileAnotherIsElected", 2265187},       // Copies::delayed
@@ -177,6 +177,8 @@ constexpr Regression regressions[] = {
     {"RestartsBeforeTheOtherZoneIsLinked", 4318727},      // Node::Impl::look_at_zones
     {"LostBeforeItCouldEverFollow", 4355893},             // Copies::look
     {"StreamsAgainJustAsItIsTakenForLost", 5154527},      // World::member_obstacle
+    {"CutBetweenTwoLooks", 5435465},                      // Faults::cut_until
+    {"PromotedByHandOnAFullDiskAndKilled", 5448352},      // echo_for_standby
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
