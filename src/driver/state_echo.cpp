@@ -61,7 +61,7 @@ const char *advice(StateCondition condition) {
         return "Nothing needs to be done if the data directory was replaced on purpose. Remove the file state in the state "
                "directory with it next time.";
     case StateCondition::made_by_hand:
-        return "Nothing needs to be done. What it wrote is kept aside, and it follows the primary again. To change the primary, use pg_hactl switchover.";
+        return "It follows the primary again by itself, and what it wrote is undone. To keep that, stop it now and copy its data directory.";
     default:
         return "If this happens at each start, the state directory does not survive restarts.";
     }

@@ -212,8 +212,8 @@ void echo_at_start() {
             fail("write file", echo_file_name);
     });
     if (failure.failed)
-        ereport(FATAL, (errmsg("pg_ha: %s", failure.text), errdetail("It says on which timeline this server was elected."),
-                        errhint("Make sure that the server can write to its data directory, then start it again.")));
+        ereport(FATAL, (errmsg("pg_ha: %s", failure.text), errdetail("That file says for which timeline this server was elected."),
+                        errhint("Make sure that the server's user can read and write it, then start it again.")));
 }
 
 void start_gate() {
