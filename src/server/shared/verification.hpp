@@ -8,7 +8,7 @@
 namespace pg_ha {
 
 void verification_at_start(); // postmaster, before recovery
-bool wrote_last();            // postmaster, before recovery: by its control file the server was no standby
+bool wrote_last();            // by its control file the server was no standby; recovery soon changes that
 bool is_unverified();         // any process
 void verification_needed();   // node worker: its WAL is no part of its primary's history
 void verification_done();     // node worker
