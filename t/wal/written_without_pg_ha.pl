@@ -38,6 +38,22 @@ sub paris_returns {
     return $cluster;
 }
 
+# Recovery would change the control file, and with it all that tells of a promotion.
+sub refuses_unreadable_echo {
+    my ($cluster) = @_;
+    my $echo = $cluster->data('paris') . '/pg_ha.echo';
+    $cluster->stop('paris');
+    my $log = $cluster->log_size('paris');
+    chmod 0, $echo or die "chmod: $!";
+    $cluster->launch('paris');
+    $cluster->until_true(60, 'paris has ended', sub { !PgHaCluster::is_running($cluster->postmaster('paris')) });
+    like($cluster->log_text('paris', $log), qr/FATAL: .*pg_ha\.echo.*HINT:  Make sure that the server's user can read and write it/s,
+        'it does not start without reading its echo, and says what to do');
+    chmod 0600, $echo or die "chmod: $!";
+    $cluster->start('paris');
+    $cluster->wait_standby_of('paris', $cluster->wait_primary(qw(london rome)));
+}
+
 for my $end (qw(fast immediate)) {
     my $cluster = paris_returns($end);
     $cluster->wait_log('paris', qr/is not usable: the server was promoted by hand, or has run as a primary without pg_ha/, "$end stop: paris has no vote");
@@ -47,6 +63,7 @@ for my $end (qw(fast immediate)) {
     $cluster->wait_standby_of('paris', $primary, 120);
     $cluster->ledger->verify($primary);
     is($cluster->sql('paris', q{SELECT to_regclass('by_hand') IS NULL}), 't', 'paris is home, without what it wrote');
+    refuses_unreadable_echo($cluster) if $end eq 'fast';
     $cluster->end;
 }
 
