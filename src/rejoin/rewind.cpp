@@ -167,15 +167,22 @@ std::vector<std::string> Work::pg_rewind() const {
 }
 
 // Where replay has to begin if it begins with that checkpoint, which may be in an older segment.  The file is named,
-// or pg_waldump looks for the segment size in any file, perhaps in one that waits, empty, for its turn.
+// or pg_waldump looks for the segment size in any file, perhaps in one that waits, empty, for its turn.  Where this server was
+// promoted within that segment, only a later timeline may have it: with an archive the older file is called .partial.
 Lsn Work::redo_of(const Divergence &found, std::uint64_t segment_bytes) const {
     const Position &at = found.checkpoint;
-    const Ran ran = run({program("pg_waldump"), "-p", hidden() + "/pg_wal", "-t", std::to_string(raw(at.timeline)), "-s",
-                         to_string(at.lsn), "-n", "1", segment_name({at.timeline, raw(at.lsn) / segment_bytes}, segment_bytes)},
-                        Echo::off);
-    if (const std::optional<Lsn> redo = parse_redo(ran.output); ran.status == 0 && redo)
-        return *redo;
-    throw std::runtime_error("pg_waldump does not tell where replay begins: " + last_lines(ran.output));
+    const std::string wal = hidden() + "/pg_wal";
+    std::string why = "no segment has " + to_string(at);
+    for (const WalFile &file : wal_files_in(wal)) {
+        const std::optional<Segment> segment = parse_segment(file.name, segment_bytes);
+        if (!segment || segment->number != raw(at.lsn) / segment_bytes || segment->timeline < at.timeline)
+            continue;
+        const Ran ran = run({program("pg_waldump"), "-p", wal, "-s", to_string(at.lsn), "-n", "1", file.name}, Echo::off);
+        if (const std::optional<Lsn> redo = parse_redo(ran.output); ran.status == 0 && redo)
+            return *redo;
+        why = last_lines(ran.output);
+    }
+    throw std::runtime_error("pg_waldump does not tell where replay begins: " + why);
 }
 
 // A rewind that runs out of space half-way leaves a server that is down.  Much of what is copied takes the place of older
