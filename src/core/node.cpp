@@ -128,6 +128,12 @@ Instance Node::instance() const { return impl_->instance; }
 std::vector<Doubted> Node::doubts(Instant now) const { return impl_->doubts(now); }
 Liveness Node::liveness(NodeId member, Instant now) const { return impl_->liveness(member, now); }
 
+const Member *Node::winner() const {
+    const Impl &n = *impl_;
+    const MemberReport *told = n.role == Role::standby ? report(n.primary) : nullptr;
+    return told && told->role == Role::promoting ? n.configuration().find(n.primary) : nullptr;
+}
+
 const MemberReport *Node::report(NodeId member) const {
     const MemberTable::Row *row = impl_->peers.table.find(member);
     return row ? &row->report : nullptr;
@@ -185,10 +191,10 @@ void Node::Impl::receive(const Message &message) {
         const Message &m;
         void operator()(const Heartbeat &b) { n.on_heartbeat(m, b); }
         void operator()(const HeartbeatReply &b) { n.on_heartbeat_reply(m, b); }
-        void operator()(const VoteRequest &b) { n.on_vote_request(m, b); }
+        void operator()(const VoteRequest &b) { n.on_vote_request(m.from, b); }
         void operator()(const VoteReply &b) { n.on_vote_reply(m, b); }
         void operator()(const Resign &b) { n.on_resign(m, b); }
-        void operator()(const StandNow &) { n.stand_now(); }
+        void operator()(const StandNow &) { n.stand_now(m.term); }
         void operator()(const JoinRequest &b) { n.on_join(m, b); }
         void operator()(const Rejected &b) { n.on_rejected(m, b); }
         void operator()(const IndirectProbe &b) { n.on_indirect_probe(m, b); }

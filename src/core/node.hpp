@@ -44,6 +44,8 @@ public:
     // Whom a switchover without a target would choose; none: nobody.
     NodeId successor(Instant now) const;
     const DurableState &durable() const;
+    // Who has won this term and is being promoted, if that is another member; null: nobody.
+    const Member *winner() const;
     Instance instance() const;
     // Of clusters too large for a whole Status of each node.
     std::vector<Doubted> doubts(Instant now) const;

@@ -16,7 +16,7 @@ namespace {
 // Candidates stand in order of position and priority, this far apart.
 constexpr Duration stagger_on_evidence = milliseconds(15);
 constexpr std::int64_t clear_lead_bytes = 16 << 20; // one WAL segment
-constexpr Duration jitter_on_evidence = milliseconds(4);
+constexpr Duration jitter_on_evidence = milliseconds(1);
 constexpr Duration retry_on_evidence = milliseconds(25);
 constexpr Duration retry_at_most = milliseconds(500);
 constexpr unsigned ballots_given_way = 2;               // to a voter that is ahead; if it can't win, those who grant decide
@@ -210,26 +210,35 @@ bool Node::Impl::lags(Position position) const {
            raw(position.lsn) + settings.max_lag_on_failover < raw(following.position) && !planted(Bug::lag_ignored);
 }
 
-void Node::Impl::on_vote_request(const Message &message, const VoteRequest &request) {
+void Node::Impl::on_vote_request(NodeId candidate, const VoteRequest &request) {
     if (!acts() && primary_resigned(request.resigned))
-        note_resigned(request.resigned, false, "the primary resigned, says " + name_of(message.from));
-    Refusal refusal = refusal_before_gate(message.from, request);
-    if (refusal == Refusal::none && behind(request) && !overlooks_position_of(message.from))
+        note_resigned(request.resigned, false, "the primary resigned, says " + name_of(candidate));
+    Refusal refusal = refusal_before_gate(candidate, request);
+    if (refusal == Refusal::none && behind(request) && !overlooks_position_of(candidate))
         refusal = Refusal::position_behind;
     if (refusal == Refusal::position_behind)
         election.candidate_lacks_wal_until = now + lease() + stand_in_after; // it is given that time first
+    if (refusal == Refusal::promised && request.pre)
+        election.too_early = EarlyRequest{candidate, request, now};
     if (refusal != Refusal::none || request.pre) {
-        answer_vote(message.from, request, refusal);
+        answer_vote(candidate, request, refusal);
         if (refusal == Refusal::none && election.due != never) // let it try before standing oneself
             election.due = std::max(election.due, now + 2 * stagger_on_evidence);
         return;
     }
     if (acts()) // its lease has run out; nothing it acknowledges may come after the vote
-        step_down("votes for " + name_of(message.from) + " in term " + std::to_string(raw(request.term)));
-    campaign.vote = PendingVote{message.from, request};
+        step_down("votes for " + name_of(candidate) + " in term " + std::to_string(raw(request.term)));
+    campaign.vote = PendingVote{candidate, request};
     if (planted(Bug::vote_with_open_gate))
         return decide_vote();
     shut_gate();
+}
+
+// The candidate has seen the primary's end a moment sooner.  Its ballot is still open, and it would ask again only after a pause.
+void Node::Impl::answer_again() {
+    const std::optional<EarlyRequest> early = std::exchange(election.too_early, std::nullopt);
+    if (early && now - early->at < retry_on_evidence && configuration().find(early->candidate))
+        on_vote_request(early->candidate, early->request);
 }
 
 void Node::Impl::answer_vote(NodeId candidate, const VoteRequest &request, Refusal refusal) {

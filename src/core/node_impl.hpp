@@ -168,7 +168,8 @@ struct Node::Impl : Decisions {
     bool stands_for_its_timeline() const;
     void stand_for_timeline_again();
     void take_timeline();
-    void on_vote_request(const Message &message, const VoteRequest &request);
+    void on_vote_request(NodeId candidate, const VoteRequest &request);
+    void answer_again();
     Refusal refusal_before_gate(NodeId candidate, const VoteRequest &request) const;
     bool behind(const VoteRequest &request) const;
     bool lags(Position position) const;
@@ -224,7 +225,7 @@ struct Node::Impl : Decisions {
                                                                             : "failover_priority is 0";
     }
     void give_up_handover(const std::string &why);
-    void stand_now();
+    void stand_now(Term of_sender);
     bool order_stands(Instant at) const { return told.order.holds && at < election.ordered_until && !acts(); }
     void end_order(const std::string &why, NodeId ahead);
 

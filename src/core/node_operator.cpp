@@ -17,7 +17,7 @@ using std::chrono::seconds;
 
 namespace {
 constexpr Duration handover_within = seconds(3); // commits wait so long at the most
-constexpr Duration ask_successor_every = milliseconds(5);
+constexpr Duration ask_successor_first = milliseconds(1), ask_successor_every = milliseconds(5);
 constexpr int leases_between_handovers = 10;           // each attempt may cost as much as a switchover that is given up
 constexpr unsigned doublings_at_most = 5;              // of the time between them
 constexpr Duration wait_for_votes = milliseconds(250); // that of the old primary may be needed
@@ -243,7 +243,7 @@ void Node::Impl::begin_handover(NodeId to, const std::string &why) {
 void Node::Impl::ask_successor() {
     asked(office->handover->successor);
     send(office->handover->successor, make_heartbeat(office->handover->successor, true));
-    office->handover->ask_due = now + ask_successor_every;
+    office->handover->ask_due = now + std::clamp(now - office->handover->began, ask_successor_first, ask_successor_every);
 }
 
 // Nothing is acknowledged since the handover began.  Once the successor has said that it has, and has replayed, what was
@@ -296,7 +296,10 @@ void Node::Impl::end_order(const std::string &why, NodeId ahead) {
     note("order_ended", "an operator's order to stand has ended: " + why);
 }
 
-void Node::Impl::stand_now() {
+// A candidate that gives way has used up its term: to ask for that one would cost a ballot.
+void Node::Impl::stand_now(Term of_sender) {
+    if (role == Role::standby && of_sender > durable.term)
+        adopt_term(of_sender);
     if (role == Role::standby && !campaign.ballot && may_stand())
         election.due = now;
 }

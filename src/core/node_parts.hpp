@@ -117,6 +117,13 @@ struct Campaign {
     bool takes_over = false;          // an operator wants this node to lead
 };
 
+// For a pre-vote, refused because of the promise.
+struct EarlyRequest {
+    NodeId candidate;
+    VoteRequest request;
+    Instant at;
+};
+
 // Standing, voting, and orders to stand.
 struct Election {
     Instant due = never;
@@ -129,6 +136,7 @@ struct Election {
     Instant candidate_lacks_wal_until = long_ago; // one that was refused for this may ask again until then
     Instant ordered_until = long_ago;             // told to stand, by the primary that handed over or by an operator: also while paused
     NodeId predecessor = NodeId::none;            // it handed over to this node, and restarts now
+    std::optional<EarlyRequest> too_early;        // the last one
 };
 
 // The primary hands over: no commit is acknowledged any more, and the successor has all WAL soon.

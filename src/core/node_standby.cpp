@@ -422,6 +422,7 @@ void Node::Impl::void_promise(const std::string &why) {
     note("primary_lost", why);
     if (!campaign.ballot)
         schedule_election();
+    answer_again();
 }
 
 // ---- joining --------------------------------------------------------------------------------------------

@@ -604,3 +604,38 @@ TEST_F(Schedule, APrimaryThatAsksForNoPromiseHoldsNobodyBack) {
     hear(3, 1, request(true, 2, local.position));
     EXPECT_TRUE(sent<VoteReply>().back().granted);
 }
+
+// ---- no needless wait in an election ---------------------------------------------------------------------
+
+// The candidate would ask again only after a pause, and this node would stand meanwhile, whatever their priorities.
+TEST_F(Schedule, APreVoteThatCameAMomentTooEarlyIsGrantedAfterAll) {
+    start(3);
+    hear(1, 1, primary_heartbeat(1, 1));
+    hear(2, 1, request(true, 2, local.position));
+    ASSERT_EQ(sent<VoteReply>().back().refusal, Refusal::promised);
+    now += milliseconds(3);
+    hear(1, 1, Resign{false});
+    EXPECT_TRUE(sent<VoteReply>().back().granted);
+    EXPECT_TRUE(all<Persist>().empty());
+}
+
+// That candidate may be gone, and a grant makes this node wait for it.
+TEST_F(Schedule, APreVoteOfLongAgoIsNotAnsweredAgain) {
+    start(3);
+    hear(1, 1, primary_heartbeat(1, 1));
+    hear(2, 1, request(true, 2, local.position));
+    now += milliseconds(100);
+    hear(1, 1, Resign{false});
+    EXPECT_EQ(sent<VoteReply>().size(), 1u);
+}
+
+TEST_F(Schedule, WhoIsToldToStandByACandidateAsksForTheTermAfterThatOnes) {
+    start(3);
+    hear(1, 1, Resign{false});
+    hear(2, 2, request(false, 2, position(1, 500)));
+    ASSERT_EQ(sent<VoteReply>().back().refusal, Refusal::position_behind);
+    hear(2, 2, StandNow{});
+    pass(Duration{0});
+    ASSERT_FALSE(sent<VoteRequest>().empty());
+    EXPECT_EQ(sent<VoteRequest>().back().term, term(3));
+}
