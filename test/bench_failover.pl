@@ -19,7 +19,8 @@ use PgHaCtl;
 use PgHaHaproxy;
 use PgHaHttp;
 use PgHaLedger;
-use PgHaStock qw(fill_segment percentile);
+use PgHaNetwork;
+use PgHaStock qw(add_spare_segments fill_segment percentile);
 use Test::More;
 use Time::HiRes qw(clock_gettime time sleep);
 
@@ -40,9 +41,9 @@ my %faults = (
         settings => short_lease(500, 100) . "pg_ha.synchronous = off\n" },
 );
 sub short_lease { return "pg_ha.lease_duration = '$_[0]ms'\npg_ha.heartbeat_interval = '$_[1]ms'\n"; }
-my ($name, $client, $rounds, $servers, $sessions, $gb, $segment_mb) = ('kill_postmaster', 'everywhere', 100, 3, 0, 0, 16);
+my ($name, $client, $rounds, $servers, $sessions, $gb, $segment_mb, $spare, $distance) = ('kill_postmaster', 'everywhere', 100, 3, 0, 0, 16, 4, 0);
 GetOptions('fault=s' => \$name, 'client=s' => \$client, 'rounds=i' => \$rounds, 'servers=i' => \$servers, 'sessions=i' => \$sessions, 'data=i' => \$gb,
-    'segment=i' => \$segment_mb) or exit 2;
+    'segment=i' => \$segment_mb, 'spare=i' => \$spare, 'distance=i' => \$distance) or exit 2;
 my $fault = $faults{$name} or die "no fault is called $name; there are: @{[ sort keys %faults ]}\n";
 my $proxy = $client =~ /^haproxy/;
 $| = 1;
@@ -52,7 +53,8 @@ open my $quiet, '>', '/dev/null' or die $!;
 Test::More->builder->output($quiet);
 
 my @sites = ([qw(london paris rome), map { "server$_" } 4 .. $servers], $fault->{sites} ? [qw(bern oslo wien)] : ());
-my $cluster = PgHaCluster->new(http => $fault->{learned} || $proxy, more_ports => 2 * $proxy, files => ['crowd'],
+die '--distance: ', PgHaNetwork::unavailable(), "\n" if $distance && PgHaNetwork::unavailable();
+my $cluster = ($distance ? 'PgHaNetwork' : 'PgHaCluster')->new(http => $fault->{learned} || $proxy, more_ports => 2 * $proxy, files => [qw(crowd slow_link)],
     limit => 86_400, segment_mb => $segment_mb, nodes => [ map { @$_ } @sites ], settings => <<"END");
 max_wal_size = 4GB
 max_wal_senders = @{[ 10 + $servers ]}
@@ -142,6 +144,8 @@ sub one_round {
     my $old = whole_again();
     $cluster->poll($old, "SELECT count(*) >= $sessions FROM pg_stat_activity WHERE usename = 'app'", 't', "$sessions clients have sessions with $old", $patience);
     fill_segment($cluster, $old, ($round - 0.5) / $rounds);
+    add_spare_segments($cluster, $old, $spare);
+    $cluster->must_run(qw(sync -f), $cluster->dir);
     $ledger->start(@through);
     $ledger->wait(100, 'before the fault');
     # The fault shall not keep step with anything that happens regularly.
@@ -295,6 +299,9 @@ sub median { return percentile(0.5, @_); }
 sub rounded { return 0 + sprintf '%.2f', $_[0]; }
 
 start_servers();
+for my $from ($distance ? $cluster->names : ()) {
+    $cluster->delay_one_way($from, $_, $distance / 2) for grep { $_ ne $from } $cluster->names;
+}
 my $primary = whole_again();
 my $cost = cost($primary);
 add_table($primary) if $gb;
@@ -308,7 +315,7 @@ for my $round (1 .. $rounds) {
     ($status, $found, $err) = $ledger->count($cluster->wait_primary);
     print JSON::PP->new->canonical->encode({
         fault => $name, what => $fault->{what}, client => $client, servers => scalar $cluster->names, sessions => $sessions, gb => $gb,
-        segment_mb => $segment_mb, n => $round, wanted => $rounds,
+        segment_mb => $segment_mb, spare => $spare, distance_ms => $distance, n => $round, wanted => $rounds,
         median_ms => rounded(median(@ms)), p99_ms => rounded(percentile(0.99, @ms)), max_ms => rounded($ms[-1]),
         (map { $_ => 0 + $found->{$_} } qw(acknowledged lost double_acks late_acks)), cost => $cost,
         steps => { map { my $step = $_; $step => rounded(median(map { $_->{$step} } @steps)) } keys %{ $steps[0] // {} } },

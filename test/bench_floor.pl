@@ -17,8 +17,8 @@ use PgHaStock;
 use Test::More;
 use Time::HiRes qw(time);
 
-my ($rounds, $segment_mb) = (30, 16);
-GetOptions('rounds=i' => \$rounds, 'segment=i' => \$segment_mb) or exit 2;
+my ($rounds, $segment_mb, $spare) = (30, 16, 4);
+GetOptions('rounds=i' => \$rounds, 'segment=i' => \$segment_mb, 'spare=i' => \$spare) or exit 2;
 open my $quiet, '>', '/dev/null' or die $!;
 Test::More->builder->output($quiet);
 $| = 1;
@@ -32,6 +32,7 @@ sub ready_cluster {
     start_stock($cluster, $cluster->names);
     $cluster->sql('london', 'CREATE TABLE commits (id int)');
     fill_segment($cluster, 'london', $share);
+    add_spare_segments($cluster, 'london', $spare);
     my $end = $cluster->sql('london', 'SELECT pg_current_wal_flush_lsn()');
     $cluster->poll($_, "SELECT pg_last_wal_replay_lsn() >= '$end'", 't', "$_ has all WAL") for qw(paris rome);
     $cluster->sql('paris', $_) for q{ALTER SYSTEM SET synchronous_standby_names = 'rome'}, 'SELECT pg_reload_conf()';
@@ -67,6 +68,6 @@ for my $round (1 .. $rounds) {
     ($ms[ $round - 1 ], $open[ $round - 1 ]) = one_round($round);
     my ($median, $p99, $max) = map { 0 + sprintf '%.2f', percentile($_, @ms) } 0.5, 0.99, 1;
     print JSON::PP->new->canonical->encode({ fault => 'floor', what => sprintf('%s (open for writes after %.0f ms)', $what, percentile(0.5, @open)),
-        segment_mb => $segment_mb, n => $round, wanted => $rounds, median_ms => $median, p99_ms => $p99, max_ms => $max }), "\n";
+        segment_mb => $segment_mb, spare => $spare, n => $round, wanted => $rounds, median_ms => $median, p99_ms => $p99, max_ms => $max }), "\n";
 }
 done_testing();

@@ -20,7 +20,8 @@ sub title {
     my ($run) = @_;
     return join ', ', $run->{what}, @{ $client{ $run->{client} // 'everywhere' } }, ($run->{servers} // 3) == 3 ? () : "$run->{servers} servers",
         $run->{gb} ? "$run->{gb} GB" : (), $run->{sessions} ? thousands($run->{sessions}) . ' sessions' : (),
-        ($run->{segment_mb} // 16) == 16 ? () : "WAL segments of $run->{segment_mb} MB";
+        ($run->{segment_mb} // 16) == 16 ? () : "WAL segments of $run->{segment_mb} MB", ($run->{spare} // 4) == 4 ? () : "$run->{spare} spare segments",
+        $run->{distance_ms} ? "$run->{distance_ms} ms between the servers" : ();
 }
 
 print head('fault', 'rounds', 'median', '99 %', 'worst', 'acknowledged rows', 'lost', 'two writers', 'old primary back after', 'reconnected at the first try');

@@ -8,7 +8,7 @@ use warnings;
 use Exporter 'import';
 use PgHaCluster;
 
-our @EXPORT = qw(start_stock fill_segment pgbench pgbench_command percentile quantile);
+our @EXPORT = qw(start_stock fill_segment add_spare_segments pgbench pgbench_command percentile quantile);
 
 # Commits wait for one of the standbys, as pg_ha's do.
 sub start_stock {
@@ -35,6 +35,22 @@ sub fill_segment {
     my ($cluster, $primary, $share) = @_;
     my $missing = int($share * $cluster->{segment_mb} * 2**20) - $cluster->sql($primary, 'SELECT file_offset FROM pg_walfile_name_offset(pg_current_wal_lsn())');
     $cluster->sql($primary, "SELECT pg_logical_emit_message(true, 'filler', repeat('x', $missing))") if $missing > 0;
+}
+
+# A server that has run for a while has segments in store for the WAL to come, up to max_wal_size.  Gives each server so many.
+sub add_spare_segments {
+    my ($cluster, $primary, $count) = @_;
+    my $bytes = $cluster->{segment_mb} * 2**20;
+    my @files = split /\n/, $cluster->sql($primary, "SELECT pg_walfile_name(pg_current_wal_lsn() + $bytes.0 * i) FROM generate_series(1, $count) i");
+    my $zeros = "\0" x $bytes;
+    for my $wal (map { $cluster->data($_) . '/pg_wal' } $cluster->names) {
+        for my $file (grep { !-e "$wal/$_" } @files) {
+            PgHaCluster::write_file("$wal/spare", $zeros);
+            link "$wal/spare", "$wal/$file";    # unless PostgreSQL has made it meanwhile
+            unlink "$wal/spare";
+        }
+    }
+    return @files;
 }
 
 sub pgbench_command {
