@@ -208,6 +208,13 @@ std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal
     return set_aside(places, journal, diverged, wal(places), journal.fork, copy_file);
 }
 
+void remove_spare_segments(const Places &places, Position own, std::uint64_t segment_bytes) {
+    const std::uint64_t end = raw(own.lsn) / segment_bytes + 1; // as above
+    for (const std::string &name : entries(wal(places)))
+        if (const auto segment = parse_segment(name, segment_bytes); segment && segment->number > end)
+            remove_tree(wal(places) + "/" + name);
+}
+
 void put_back_saved_wal(const Places &places) {
     for (const std::string &name : entries(saved(places)))
         if (name != "pg_control")

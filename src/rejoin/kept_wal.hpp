@@ -40,6 +40,8 @@ std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal
                               const Divergence &found, Lsn redo);
 // The same for a clone, by what the core has told of the fork; nothing has to be run again then.
 std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal);
+// Those that wait for the WAL to come.  pg_rewind would remove them, but only after it has copied the source's.
+void remove_spare_segments(const Places &places, Position own, std::uint64_t segment_bytes);
 void put_back_saved_wal(const Places &places);
 // The source may have removed what lies between `redo` and the fork; we still have it.
 void add_older_wal(const Places &places, Position fork);

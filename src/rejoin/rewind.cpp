@@ -234,6 +234,7 @@ bool Work::save(std::string &why) {
         why = "pg_rewind cannot be used: " + last_lines(ran.output);
         return false;
     }
+    remove_spare_segments(places(), journal_.own, segment_bytes);
     require_room(ran.output);
     check_files(journal_);
     try {

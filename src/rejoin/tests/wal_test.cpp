@@ -168,6 +168,14 @@ TEST_F(KeptWalTest, FromWhereReplayBeginsToTheEnd) {
     EXPECT_EQ(range, tree(keep_diverged_wal(places_, journal_, mb, found, at(3 * mb + 100))).at("range.txt")) << "again";
 }
 
+TEST_F(KeptWalTest, SpareSegmentsMakeRoom) {
+    const auto before = tree(places_.hidden);
+    for (int number = 8; number <= 10; ++number)
+        spill(segment(1, number), "spare");
+    remove_spare_segments(places_, journal_.own, mb);
+    EXPECT_EQ(before, tree(places_.hidden));
+}
+
 TEST_F(KeptWalTest, WhatPgRewindOverwroteIsPutBack) {
     const Divergence found{{tl(1), at(5 * mb + 100)}, {tl(1), at(4 * mb + 100)}};
     const std::string aside = keep_diverged_wal(places_, journal_, mb, found, at(3 * mb + 100));
