@@ -21,6 +21,7 @@
 #include "shared/shmem.hpp"
 #include "start/start_gate.hpp"
 #include "session/statements.hpp"
+#include "stream/spare_segments.hpp"
 #include "stream/sync_rule.hpp"
 #include "shared/standing.hpp"
 #include "manager/waiting_commits.hpp"
@@ -115,6 +116,7 @@ void _PG_init(void) {
     warn_as_first_process();
     shmem_register_hooks(before_recovery);
     gate_install();
+    spare_segments_install();
     fence_install();
     cancelled_wait_install();
     statements_install();

@@ -221,11 +221,6 @@ void have_silence_noticed() {
         WalRcvRequestApplyReply();
 }
 
-Duration stream_silence() {
-    const uint64 since = pg_atomic_read_u64(&shared->stream_silent_since_ns), now = boot_now_ns();
-    return std::chrono::nanoseconds(since != 0 && now > since ? now - since : 0);
-}
-
 std::string standby_names(const ApplySync &sync) {
     if (sync.rule.quorum <= 1 || sync.names.empty() || planted(Bug::sync_not_waited))
         return "";
@@ -265,6 +260,12 @@ Sampled ServerControl::sample() {
             static_cast<Timeline>(pg_atomic_read_u32(&shared->taken_timeline)),
             refused ? newest_stream_error() : "",
             local.in_recovery ? stream_silence() : Duration{0}};
+}
+
+// A connection that was begun during a promotion has got no answer meanwhile, and should not have.
+Duration ServerControl::stream_silence() const {
+    const uint64 silent = pg_atomic_read_u64(&shared->stream_silent_since_ns), since = std::max(silent, opened_ns_), now = boot_now_ns();
+    return std::chrono::nanoseconds(silent != 0 && now > since && pg_atomic_read_u32(&shared->gate_term) != 0 ? now - since : 0);
 }
 
 // Up to where enough standbys of the rule in effect say that they have flushed.  A walsender has a priority
@@ -327,6 +328,20 @@ void ServerControl::reload() {
     open_gate(same);
 }
 
+std::string ServerControl::conninfo_to(const Endpoint &postgres) const {
+    return std::string(guc_replication_conninfo) + " host=" + quote_conninfo(postgres.host) + " port=" + std::to_string(postgres.port) +
+           " application_name=" + quote_conninfo(node_name_);
+}
+
+// The gate is opened once for each version, so a connection that has streamed before the gate was shut is over.
+void ServerControl::write_upstream(const std::string &conninfo) {
+    Conninfo text = {};
+    strlcpy(text, conninfo.c_str(), sizeof(text));
+    shared->upstream.write(text);
+    pg_memory_barrier();
+    conninfo_ = conninfo;
+}
+
 void ServerControl::open_gate(const OpenGate &upstream) {
     if (!upstream_ || upstream_->term != upstream.term)
         why_lost_.clear();
@@ -335,27 +350,25 @@ void ServerControl::open_gate(const OpenGate &upstream) {
     fresh_ = false;
     rejoin_.reset();
     verification_done(); // the core has compared our WAL with this primary's history
-    const std::string conninfo = std::string(guc_replication_conninfo) + " host=" + quote_conninfo(upstream.postgres.host) +
-                                 " port=" + std::to_string(upstream.postgres.port) +
-                                 " application_name=" + quote_conninfo(node_name_);
-    if (pg_atomic_read_u32(&shared->gate_term) != 0 && conninfo == conninfo_ && !upstream.anew) {
+    const std::string conninfo = conninfo_to(upstream.postgres);
+    const bool same = conninfo == conninfo_ && !upstream.anew;
+    if (pg_atomic_read_u32(&shared->gate_term) != 0 && same) {
         pg_atomic_write_u32(&shared->gate_term, raw(upstream.term));
         return; // the stream goes on
     }
     shut_gate();
     pg_atomic_write_u32(&shared->stream_lacks_wal, 0); // another primary may have what the last one had not
-    // Every opening gets a version of its own, so a connection made before the gate was shut is over.
-    Conninfo text = {};
-    strlcpy(text, conninfo.c_str(), sizeof(text));
-    shared->upstream.write(text);
-    pg_memory_barrier();
+    if (!same || pg_atomic_read_u32(&shared->expected_term) != raw(upstream.term))
+        write_upstream(conninfo);
     pg_atomic_write_u32(&shared->gate_term, raw(upstream.term));
-    conninfo_ = conninfo;
+    pg_memory_barrier();
+    pg_atomic_write_u32(&shared->expected_term, 0);
+    opened_ns_ = boot_now_ns();
     wake_walreceiver();
     changed_ = true;
 }
 
-// A dead primary's clients arrive here before the core takes it for gone.  Its closed link tells that sooner.
+// A dead primary's clients arrive here before the core takes it for gone.  Its closed link tells that sooner, or its resignation.
 void ServerControl::link_changed(NodeId peer, bool up) {
     if (upstream_ && upstream_->primary == peer && pg_atomic_read_u32(&shared->gate_term) != 0)
         pg_atomic_write_u64(&shared->primary_lost_ns, up ? 0 : boot_now_ns());
@@ -367,6 +380,17 @@ void ServerControl::expect_timeline(Timeline of_another) {
     pg_atomic_write_u32(&shared->expected_timeline, raw(of_another));
     if (of_another != Timeline::none)
         pg_atomic_write_u64(&shared->primary_lost_ns, 0); // the candidate holds new sessions, so this server need not
+    wake_walreceiver();
+}
+
+// Commits will wait for a standby.  So the walreceiver connects during the promotion, though the gate stays shut.
+void ServerControl::expect_primary(const Member *winner, Term term) {
+    const uint32 expected = winner && pg_atomic_read_u32(&shared->gate_term) == 0 ? raw(term) : 0;
+    if (pg_atomic_read_u32(&shared->expected_term) == expected)
+        return;
+    if (expected != 0)
+        write_upstream(conninfo_to(winner->postgres));
+    pg_atomic_write_u32(&shared->expected_term, expected);
     wake_walreceiver();
 }
 
@@ -576,7 +600,8 @@ void ServerControl::poll_walreceiver(Instant now) {
     }
     const pid_t pid = walreceiver_pid();
     const std::uint32_t held = pg_atomic_read_u32(&shared->gate_connected);
-    const bool wanted = pg_atomic_read_u32(&shared->gate_term) != 0 && held == shared->upstream.version();
+    const bool anybody = pg_atomic_read_u32(&shared->gate_term) != 0 || pg_atomic_read_u32(&shared->expected_term) != 0;
+    const bool wanted = anybody && held == shared->upstream.version();
     if (pid != 0 && held != 0 && !wanted) {
         stale_since_ = std::min(stale_since_, now);
         if (now - stale_since_ >= stale_patience)

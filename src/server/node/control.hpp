@@ -33,6 +33,7 @@ public:
     void reload();
     void link_changed(NodeId peer, bool up);
     void expect_timeline(Timeline of_another);
+    void expect_primary(const Member *winner, Term term); // null: nobody else is being promoted
     // What happened since the last call; ask whenever woken, and at next_poll().
     std::deque<Event> poll(Instant now);
     Instant next_poll() const;
@@ -60,11 +61,15 @@ private:
     void poll_archive();
     Lsn confirmed() const;
     void wake_walreceiver();
+    std::string conninfo_to(const Endpoint &postgres) const;
+    void write_upstream(const std::string &conninfo);
+    Duration stream_silence() const;
     void write_sync(const ApplySync &sync);
 
     std::string node_name_;
     std::string conninfo_;             // what Shared::upstream says
     std::optional<OpenGate> upstream_; // the last one asked for
+    std::uint64_t opened_ns_ = 0;      // when the gate was opened for that
     PromotionCommand command_;
     Promotion promotion_;
     std::deque<Event> answers_; // of calls that were answered at once

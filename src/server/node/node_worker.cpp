@@ -100,8 +100,11 @@ NodeWorker::NodeWorker(const WakeSources &sources)
 NetCallbacks NodeWorker::callbacks() {
     NetCallbacks calls;
     calls.received = [this](Message &&message) {
-        if (driver())
-            driver()->handle(Received{std::move(message)});
+        if (!driver())
+            return;
+        if (std::holds_alternative<Resign>(message.body)) // after a clean stop its link stays for a while
+            membership_->control.link_changed(message.from, false);
+        driver()->handle(Received{std::move(message)});
     };
     calls.link_up = [this](NodeId peer, const std::string &) {
         if (!driver())
@@ -196,6 +199,7 @@ void NodeWorker::work() {
     }
     if (const DurableState &state = node.durable(); state.voted_for != NodeId::none)
         membership_->control.expect_timeline(state.voted_for == state.self ? Timeline::none : timeline_of(state.term));
+    membership_->control.expect_primary(node.node().winner(), node.durable().term);
     keep_network_current();
     if (bootstrap_)
         finish_bootstrap();

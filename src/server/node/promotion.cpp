@@ -13,6 +13,7 @@
 #include "process.hpp"
 #include "shared/backend.hpp"
 #include "shared/compat.hpp"
+#include "shared/shmem.hpp"
 #include "shared/wake_sources.hpp"
 
 extern "C" {
@@ -119,6 +120,7 @@ std::string Promotion::start(Term term, Timeline replayed, Instant now) {
         return "this server is being stopped";
     if (const std::string error = write_placeholders(term, replayed); !error.empty())
         return error;
+    pg_atomic_write_u32(&shared->won_timeline, raw(term));
     if (const std::string error = create_empty(PROMOTE_SIGNAL_FILE, 0); !error.empty())
         return error;
     kill(PostmasterPid, SIGUSR1);

@@ -12,6 +12,7 @@ extern "C" {
 #include "pgstat.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
+#include "utils/snapmgr.h"
 #include "utils/wait_event.h"
 }
 
@@ -51,6 +52,7 @@ int fence_wait_left_ms() {
 
 // Each session takes the next free turn to wake up.  Two may take the same one, which does no harm.
 void nap() {
+    InvalidateCatalogSnapshot(); // at the door it is the only one, and the replay of a promotion would wait for it
     const uint64 now = boot_now_ns();
     const uint64 turn = std::clamp(pg_atomic_read_u64(&shared->last_look_ns) + between_looks_ns, now + ns_per_ms, now + nap_ns_max);
     pg_atomic_write_u64(&shared->last_look_ns, turn);

@@ -271,6 +271,12 @@ struct Shared {
     // This member has last voted for another one, which will begin this timeline if it wins; 0: it has not.
     // Writer: node worker.  Reader: walreceiver, while it waits.
     pg_atomic_uint32 expected_timeline;
+    // Another member has won this term and is being promoted, and `upstream` names it; 0: none is, or the gate is open.
+    // Writer: node worker, after `upstream`, and 0 after gate_term.  Reader: walreceiver, while it waits.
+    pg_atomic_uint32 expected_term;
+    // This member was elected for this timeline, and has asked PostgreSQL to begin it; 0: never.  Writer: node worker.
+    // Reader: startup process.
+    pg_atomic_uint32 won_timeline;
     // Process id of who copies failover slots from the primary; 0: nobody.  Writer: itself.  Reader: node worker.
     pg_atomic_uint32 slot_copier;
     // Connection string for the walreceiver.  Writer: node worker, only while gate_term is 0.  Reader: walreceiver in connect.

@@ -14,6 +14,7 @@
 #include "fork_segment.hpp"
 #include "core/planted.hpp"
 #include "shared/compat.hpp"
+#include "spare_segments.hpp"
 
 extern "C" {
 #include "access/timeline.h"
@@ -75,14 +76,13 @@ void copy_up_to(const char *from, int length) {
         errno = 0;
         if (pwrite(out, bytes, static_cast<size_t>(wanted), copied) != wanted)
             give_up("write", temporary);
+        pg_flush_data(out, copied, wanted); // the disk begins; it is waited for when the file gets its name
         copied += wanted;
     }
     pfree(bytes);
     errno = posix_fallocate(out, 0, wal_segment_size);
     if (errno != 0)
         give_up("allocate", temporary);
-    if (pg_fsync(out) != 0)
-        give_up("fsync", temporary);
     CloseTransientFile(in);
     if (CloseTransientFile(out) != 0)
         give_up("close", temporary);
@@ -112,7 +112,9 @@ void make_segment(const List *history, const TimeLineHistoryEntry *newest, XLogS
     }
 }
 
-// A segment is written from its start, so one that has this page has all before it.  A recycled one has other addresses.
+} // namespace
+
+// A recycled segment has other addresses.
 bool has_page(TimeLineID timeline, XLogRecPtr page) {
     XLogSegNo segment;
     XLByteToSeg(page, segment, wal_segment_size);
@@ -126,8 +128,6 @@ bool has_page(TimeLineID timeline, XLogRecPtr page) {
     CloseTransientFile(in);
     return whole && header.xlp_magic == XLOG_PAGE_MAGIC && header.xlp_pageaddr == page;
 }
-
-} // namespace
 
 // What was replayed stays as it is, so the copy can go on from there.
 void begin_fork_copy(TimeLineID expected) {
@@ -171,6 +171,8 @@ void make_fork_segments(TimeLineID timeline, XLogRecPtr start) {
         if (begins_within(newest, begin))
             make_segment(history, newest, segment, begin);
     }
+    if (list_length(history) > 1)
+        keep_spare_segments(static_cast<const TimeLineHistoryEntry *>(lsecond(history))->tli, timeline, newest->begin);
     list_free_deep(history);
 }
 

@@ -14,9 +14,12 @@ namespace pg_ha {
 void begin_fork_copy(TimeLineID expected);
 void drop_fork_copy(); // if it was not needed
 
-// Before WAL of this timeline is streamed from `start` on: the part before its fork is here, under its name.
-// May ereport(ERROR).
+// Before WAL of this timeline is streamed from `start` on: the part before its fork is here, under its name.  So are the spare
+// segments.  May ereport(ERROR).
 void make_fork_segments(TimeLineID timeline, XLogRecPtr start);
+
+// A segment is written from its start, so one that has this page has all before it.
+bool has_page(TimeLineID timeline, XLogRecPtr page);
 
 // Where a stream of this timeline can begin instead of at the start of this segment, because all before it lies here.
 XLogRecPtr resume_point(TimeLineID timeline, XLogRecPtr segment_start);

@@ -28,6 +28,7 @@ extern "C" {
 #include "access/timeline.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
+#include "access/xlogarchive.h"
 #include "access/xlogrecovery.h"
 #include "fmgr.h"
 #include "miscadmin.h"
@@ -66,6 +67,8 @@ WalReceiverFunctionsType wrapped;
 WalReceiverConn *connection = nullptr;
 uint32 connection_version = 0; // of Shared::upstream, that it was made for
 TimeLineID primary_timeline = 0;
+char *primary_system = nullptr;
+XLogRecPtr own_timeline_end = InvalidXLogRecPtr; // where the primary has left the timeline that is replayed here, if it has
 bool exit_callback_registered = false;
 uint64 idle_since = 0;           // BOOTTIME; 0: something has just come
 char first_segment[MAXFNAMELEN]; // name of the WAL file that the stream begins with
@@ -113,14 +116,23 @@ void leave(const char *why) {
 unsigned high(XLogRecPtr lsn) { return static_cast<uint32>(lsn >> 32); }
 unsigned low(XLogRecPtr lsn) { return static_cast<uint32>(lsn); }
 
-// The version that goes with the copied text, or 0.  The gate was open before and after.
-uint32 copy_upstream(Conninfo *conninfo) {
-    if (pg_atomic_read_u32(&shared->gate_term) == 0)
+bool gate_is_open() { return pg_atomic_read_u32(&shared->gate_term) != 0; }
+
+// To a primary, or to a server that is being promoted.  The one ends only after the other has begun.
+bool may_connect() {
+    const bool expected = pg_atomic_read_u32(&shared->expected_term) != 0;
+    pg_read_barrier();
+    return expected || gate_is_open();
+}
+
+// The version that goes with the copied text, or 0.  It was wanted before and after.
+uint32 copy_upstream(bool (*wanted)(), Conninfo *conninfo) {
+    if (!wanted())
         return 0;
     pg_read_barrier();
     const uint32 version = shared->upstream.read(conninfo);
     pg_read_barrier();
-    return pg_atomic_read_u32(&shared->gate_term) != 0 ? version : 0;
+    return wanted() ? version : 0;
 }
 
 // In a crash-restart cycle the postmaster may start workers once redo has begun, but looks only when it is asked
@@ -141,14 +153,27 @@ uint32 wait_for_upstream(Conninfo *conninfo) {
     for (;;) {
         ResetLatch(MyLatch);
         ProcessWalRcvInterrupts();
-        uint32 version = copy_upstream(conninfo);
+        if (segment_is_sound())
+            begin_fork_copy(pg_atomic_read_u32(&shared->expected_timeline));
+        uint32 version = copy_upstream(may_connect, conninfo);
         if (version != 0)
             return version;
         if (boot_now_ns() >= give_up)
             proc_exit(0); // recovery starts the next one
         have_node_worker_started();
-        if (segment_is_sound())
-            begin_fork_copy(pg_atomic_read_u32(&shared->expected_timeline));
+        (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, look_again_ms, PG_WAIT_EXTENSION);
+    }
+}
+
+// The process on the other side, TLS and the password are ready when the promotion ends.  Nothing is asked before the gate opens.
+void wait_for_gate() {
+    for (;;) {
+        ResetLatch(MyLatch);
+        ProcessWalRcvInterrupts();
+        if (connection_is_valid())
+            return;
+        if (!may_connect() || shared->upstream.version() != connection_version)
+            leave("another primary is to be followed");
         (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, look_again_ms, PG_WAIT_EXTENSION);
     }
 }
@@ -175,7 +200,7 @@ WalReceiverConn *connect_to_copy_slots(const ConnectRequest &request) {
     registered = true;
     pg_memory_barrier();
     WalReceiverConn *made = nullptr;
-    if (copy_upstream(&upstream) != 0)
+    if (copy_upstream(gate_is_open, &upstream) != 0)
         made = connect_by(stock.walrcv_connect, request, psprintf("%s dbname=postgres", upstream));
     else
         *request.error = pstrdup("this server follows no primary");
@@ -203,7 +228,29 @@ WalReceiverConn *gated_connect(const ConnectRequest &request) {
     pg_atomic_write_u32(&shared->gate_connected, connection_version);
     pg_atomic_write_u64(&shared->stream_silent_since_ns, boot_now_ns());
     connection = connect_by(stock.walrcv_connect, request, upstream);
+    if (connection)
+        wait_for_gate();
     return connection; // null: walreceiver raises an error with *err, and at_exit() counts it
+}
+
+// The history of the primary's timeline crosses the network once: after a failover commits wait for each question.
+void gated_read_history(WalReceiverConn *conn, TimeLineID timeline, char **name, char **content, int *length) {
+    if (conn != connection || timeline != primary_timeline)
+        return stock.walrcv_readtimelinehistoryfile(conn, timeline, name, content, length);
+    static struct {
+        TimeLineID timeline;
+        char *name, *content;
+        int length;
+    } kept;
+    if (kept.timeline != timeline) {
+        MemoryContext before = MemoryContextSwitchTo(TopMemoryContext);
+        stock.walrcv_readtimelinehistoryfile(conn, timeline, &kept.name, &kept.content, &kept.length);
+        MemoryContextSwitchTo(before);
+        kept.timeline = timeline;
+    }
+    *name = pstrdup(kept.name);
+    *content = static_cast<char *>(memcpy(palloc(static_cast<Size>(kept.length)), kept.content, static_cast<size_t>(kept.length)));
+    *length = kept.length;
 }
 
 // The end of each timeline before `primary_timeline`, oldest first, as the primary itself says.  Not as the
@@ -215,7 +262,7 @@ List *primary_history(WalReceiverConn *conn) {
         return ends;
     char *name, *content;
     int length;
-    stock.walrcv_readtimelinehistoryfile(conn, primary_timeline, &name, &content, &length);
+    gated_read_history(conn, primary_timeline, &name, &content, &length);
     char *text = pnstrdup(content, static_cast<Size>(length));
     char *rest = nullptr;
     for (char *line = strtok_r(text, "\n", &rest); line; line = strtok_r(nullptr, "\n", &rest)) {
@@ -266,18 +313,20 @@ void refuse_if_diverged(WalReceiverConn *conn) {
                         errdetail("WAL ends here at %X/%X on timeline %u; the primary left that timeline at %X/%X.",
                                   high(end), low(end), timeline, high(left->end), low(left->end)),
                         errhint("Rewind this server with pg_rewind, or clone it again.")));
+    own_timeline_end = left ? left->end : InvalidXLogRecPtr;
 }
 
+// Asked before each timeline that is streamed.  The primary of the term stays on its timeline for as long as a connection lives.
 template <typename... More> // that later versions ask for
 char *gated_identify_system(WalReceiverConn *conn, TimeLineID *primary_tli, More... more) {
-    if (conn == connection)
-        pg_atomic_write_u64(&shared->stream_silent_since_ns, boot_now_ns());
-    char *identifier = stock.walrcv_identify_system(conn, primary_tli, more...);
-    if (conn == connection) {
-        primary_timeline = *primary_tli;
-        refuse_if_diverged(conn);
-    }
-    return identifier;
+    if (conn != connection)
+        return stock.walrcv_identify_system(conn, primary_tli, more...);
+    pg_atomic_write_u64(&shared->stream_silent_since_ns, boot_now_ns());
+    if (!primary_system || primary_timeline != pg_atomic_read_u32(&shared->gate_term) || sizeof...(more) > 0)
+        primary_system = MemoryContextStrdup(TopMemoryContext, stock.walrcv_identify_system(conn, &primary_timeline, more...));
+    *primary_tli = primary_timeline;
+    refuse_if_diverged(conn);
+    return pstrdup(primary_system);
 }
 
 // The primary has spoken, or has nothing more to say.
@@ -297,6 +346,20 @@ XLogRecPtr segment_of_replay() {
 
 // Nobody else writes it.
 void note_piece() { pg_atomic_write_u32(&shared->stream_pieces, pg_atomic_read_u32(&shared->stream_pieces) + 1); }
+
+// After most failovers.  A stream of this timeline would take two round trips, and bring nothing.
+bool has_all_of(TimeLineID timeline) {
+    TimeLineID replayed;
+    return GetXLogReplayRecPtr(&replayed) == own_timeline_end && replayed == timeline && segment_is_sound();
+}
+
+// As the walreceiver does at the end of a stream.  Else this server would archive that fragment once it leads.
+void close_first_segment() {
+    if (XLogArchiveMode == ARCHIVE_MODE_ALWAYS)
+        XLogArchiveNotify(first_segment);
+    else
+        XLogArchiveForceDone(first_segment);
+}
 
 bool gated_startstreaming(WalReceiverConn *conn, const WalRcvStreamOptions *options) {
     if (conn != connection)
@@ -319,7 +382,10 @@ bool gated_startstreaming(WalReceiverConn *conn, const WalRcvStreamOptions *opti
     XLogSegNo segment;
     XLByteToSeg(from.startpoint, segment, wal_segment_size);
     XLogFileName(first_segment, from.proto.physical.startpointTLI, segment, wal_segment_size);
-    bool streaming = stock.walrcv_startstreaming(conn, &from);
+    const bool complete = from.startpoint < own_timeline_end && has_all_of(from.proto.physical.startpointTLI);
+    if (complete)
+        close_first_segment();
+    const bool streaming = !complete && stock.walrcv_startstreaming(conn, &from);
     silence_ends();
     if (streaming) {
         note_piece();
@@ -427,6 +493,7 @@ void gate_install() {
     wrapped.walrcv_connect = connect_entry<gated_connect>;
     wrapped.walrcv_disconnect = gated_disconnect;
     wrapped.walrcv_identify_system = gated_identify_system;
+    wrapped.walrcv_readtimelinehistoryfile = gated_read_history;
     wrapped.walrcv_startstreaming = gated_startstreaming;
     wrapped.walrcv_receive = gated_receive;
     wrapped.walrcv_send = gated_send;

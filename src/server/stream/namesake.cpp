@@ -11,7 +11,8 @@
 //
 // A copy of a server brings its cluster_name along, and streams by that name where nobody has given it another.  So a member's
 // name is also refused while that member cannot be meant: it is this server, or is not heard; or this server is a standby, from
-// which no member streams, and which would go on counting the connection once it is elected.
+// which no member streams, and which would go on counting the connection once it is elected.  Members connect to a server that is
+// being promoted, and wait here until that is over.
 #include "namesake.hpp"
 
 #include "shared/guc.hpp"
@@ -27,6 +28,7 @@ extern "C" {
 #include "storage/latch.h"
 #include "storage/spin.h"
 #include "utils/memutils.h"
+#include "utils/snapmgr.h"
 #include "utils/wait_event.h"
 }
 
@@ -39,7 +41,7 @@ namespace {
 constexpr uint64 ms = UINT64CONST(1000000);
 constexpr uint64 patience = 3000 * ms;          // and three heartbeats: one of them tells whether the member streams
 constexpr uint64 signal_again_after = 100 * ms; // the first may find it in the middle of a write that blocks
-constexpr long poll_ms = 5;
+constexpr long poll_ms = 1;                     // after a promotion commits wait for this
 
 // Process that streams under this name; 0: none.  One that copies a base backup confirms nothing.
 int find_streaming(const char *name) {
@@ -70,7 +72,10 @@ bool may_stream(const MemberRow *member) {
     return !member->self && !RecoveryInProgress() && strcmp(member->liveness, "alive") == 0;
 }
 
+bool is_being_promoted(const Snapshot *snapshot) { return strcmp(snapshot->role, "promoting") == 0; }
+
 void take_a_moment() {
+    InvalidateCatalogSnapshot(); // or the replay of a promotion waits for this process, which waits for the promotion
     (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, poll_ms, PG_WAIT_EXTENSION);
     ResetLatch(MyLatch);
     CHECK_FOR_INTERRUPTS();
@@ -84,7 +89,7 @@ void replace_namesake(const char *name) {
     uint64 signalled = 0;
     auto *snapshot = static_cast<Snapshot *>(MemoryContextAlloc(TopMemoryContext, sizeof(Snapshot)));
     for (const MemberRow *member; read_snapshot(snapshot) && (member = find_member(snapshot, name)) && !may_stream(member); take_a_moment())
-        if (boot_now_ns() >= give_up)
+        if (boot_now_ns() >= give_up && !is_being_promoted(snapshot))
             ereport(FATAL, (errcode(ERRCODE_OBJECT_IN_USE), errmsg("\"%s\" is the name of a member, which does not stream from here now", name),
                             errhint("Only that member may use it as its application_name. A copy of a server has its cluster_name: set another, or "
                                     "application_name in primary_conninfo.")));

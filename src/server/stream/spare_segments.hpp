@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The segments that a server has in store go with it to a new timeline: spare_segments.cpp.
+#pragma once
+
+extern "C" {
+#include "postgres.h"
+#include "access/xlogdefs.h"
+}
+
+namespace pg_ha {
+
+// For the end of this server's own recovery.
+void spare_segments_install();
+
+// Only where no other process writes WAL here.  PANICs if pg_wal cannot be flushed, as PostgreSQL does.
+void keep_spare_segments(TimeLineID left, TimeLineID begun, XLogRecPtr fork);
+
+} // namespace pg_ha
