@@ -8,13 +8,25 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use Test::More;
+use Time::HiRes qw(time);
 
 my $cluster = PgHaCluster->new(settings => "archive_mode = on\narchive_command = 'true'\n");
 $cluster->start_all;
 $cluster->sql('london', $_) for 'SELECT pg_switch_wal()', 'CHECKPOINT', 'INSERT INTO ledger VALUES (-1, 0)';
 $cluster->poll('paris', 'SELECT count(*) FROM ledger', 1, 'paris has all WAL');
 my $log = $cluster->log_size('paris');
-$cluster->must_run("$cluster->{bindir}/pg_ctl", '-D', $cluster->data('paris'), qw(promote -W));
-$cluster->wait_log('paris', qr/pg_ha_rejoin: (given_up|rewinding$)/m, 'paris is promoted by hand, and begins to rejoin', $log);
+
+# Its postmaster learns late of that promotion.  If it met the end of the worker first, it would never restart.
+my ($postmaster, $worker, $startup) = ($cluster->postmaster('paris'), map { $cluster->process('paris', $_) } 'pg_ha node', 'startup');
+kill 'STOP', $postmaster;
+PgHaCluster::write_file($cluster->data('paris') . '/promote', '');
+kill 'USR2', $startup;
+$cluster->wait_log('paris', qr/standby to deposed/, 'paris is promoted by hand', $log);
+my $since = time;
+$cluster->until_true(20, 'a second has passed, or the worker has ended', sub { time > $since + 1 || !PgHaCluster::is_running($worker) });
+ok(PgHaCluster::is_running($worker), 'its restart waits for the postmaster');
+kill 'CONT', $postmaster;
+
+$cluster->wait_log('paris', qr/pg_ha_rejoin: (given_up|rewinding$)/m, 'paris begins to rejoin', $log);
 unlike($cluster->log_text('paris', $log), qr/given_up/, 'its first attempt finds that checkpoint') and $cluster->wait_whole;
 done_testing();

@@ -17,6 +17,7 @@
 #include "archiver.hpp"
 #include "shared/guc.hpp"
 #include "shared/health.hpp"
+#include "process.hpp"
 #include "rejoin_turn.hpp"
 #include "start/rejoin.hpp"
 #include "snapshot.hpp"
@@ -47,7 +48,7 @@ namespace {
 constexpr Duration rejoin_retry = seconds(60); // where a person has to do something
 constexpr Duration rejoin_after_error = seconds(10);
 constexpr Duration primary_patience = seconds(5);
-constexpr Duration archiver_patience = seconds(5);
+constexpr Duration demotion_patience = seconds(5); // with PostgreSQL's other processes
 constexpr Duration last_words = milliseconds(20);
 constexpr Duration smart_stop_patience = seconds(1); // most sessions end at once, and then so does the server
 constexpr Duration hand_over_again = seconds(15);    // each attempt may cost commits a wait
@@ -66,6 +67,10 @@ bool shuts_out_standbys(const Status &status) {
     }
     return somebody && status.role == Role::primary;
 }
+
+// For the postmaster, which starts the WAL writer then.  If it meets a crash first and the end of the startup process after
+// that, it forgets the crash, and goes on without its processes.
+bool promotion_is_over() { return find_process(B_WAL_WRITER) != nullptr; }
 
 void fence_now() {
     end_lease();
@@ -405,7 +410,7 @@ void NodeWorker::demote_if_asked() {
     }
     if (must_not_demote())
         return;
-    if (!archiver_is_done() && runtime_.now() - demotion_since_ < archiver_patience) {
+    if (!(archiver_is_done() && promotion_is_over()) && runtime_.now() - demotion_since_ < demotion_patience) {
         retry_due_ = runtime_.now() + last_words;
         return;
     }
