@@ -74,6 +74,13 @@ bool Copies::works_off_backlog(Host &host, Host &primary) {
     return world_.now() - mark.at >= patience() && host.postgres.streaming() && !in_sync_set(host, primary);
 }
 
+// Commits were made to wait for it, and then it did not keep up.  That counts as a loss, though the record never named it.
+bool Copies::failed_to_enter(Host &host, Host *primary) {
+    const bool outside = primary && host.driver() && !in_sync_set(host, *primary);
+    const bool entering = outside && contains(primary->postgres.wanted_rule().set, host.id());
+    return std::exchange(entering_[static_cast<std::size_t>(host.index)], entering) && outside && !entering;
+}
+
 void Copies::look(Host &host) {
     const auto i = static_cast<std::size_t>(host.index);
     const bool up = runs(host);
@@ -94,8 +101,9 @@ void Copies::look(Host &host) {
     if (!well || (primary && works_off_backlog(host, *primary)) || (!same && world_.now() - unwell_[i] < time_to_catch_up(host)))
         unwell_[i] = world_.now();
     const bool able = primary && primary != &host ? could_follow(host, *primary) : up; // the primary counts those before it voted, too
-    outages_[i] += able_[i] && !able;
-    if (!able && primary && in_sync_set(host, *primary)) // from the start, perhaps, before it could ever follow
+    const bool failed = failed_to_enter(host, primary);
+    outages_[i] += able_[i] && (!able || failed);
+    if (failed || (!able && primary && in_sync_set(host, *primary))) // from the start, perhaps, before it could ever follow
         outages_[i] = std::max(outages_[i], 1);
     able_[i] = able;
 }

@@ -33,6 +33,7 @@ private:
     bool could_follow(Host &host, Host &primary) const;
     bool follows_well(Host &host, Host &primary) const;
     bool works_off_backlog(Host &host, Host &primary);
+    bool failed_to_enter(Host &host, Host *primary);
     bool voted(const Host &host, const Configuration &record) const;
     Time patience() const;
     Time time_for_steps() const;
@@ -53,6 +54,7 @@ private:
     std::array<BranchId, hosts_max> led_{}; // and who that was
     std::array<int, hosts_max> outages_{};
     std::array<bool, hosts_max> able_{};          // to follow, member or not
+    std::array<bool, hosts_max> entering_{};      // commits wait for it, and the record does not name it yet
     std::array<Time, hosts_max> stalled_until_{}; // by its disk
     std::array<Time, hosts_max> put_back_{};
     int voters_ = 0, fewest_voters_ = 0; // servers that vote, by the record; the fewest of late

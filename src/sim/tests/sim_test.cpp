@@ -179,6 +179,7 @@ constexpr Regression regressions[] = {
     {"StreamsAgainJustAsItIsTakenForLost", 5154527},      // World::member_obstacle
     {"CutBetweenTwoLooks", 5435465},                      // Faults::cut_until
     {"PromotedByHandOnAFullDiskAndKilled", 5448352},      // echo_for_standby
+    {"DidNotKeepUpWhileItEnteredTheSyncSet", 6205138},    // Copies::failed_to_enter
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};
