@@ -143,9 +143,13 @@ sub one_round {
     my ($round) = @_;
     my $old = whole_again();
     $cluster->poll($old, "SELECT count(*) >= $sessions FROM pg_stat_activity WHERE usename = 'app'", 't', "$sessions clients have sessions with $old", $patience);
+    $cluster->sql($old, 'SELECT pg_switch_wal()');    # or each timeline leaves a copy of one segment behind, and each rewind fetches them all
     fill_segment($cluster, $old, ($round - 0.5) / $rounds);
     add_spare_segments($cluster, $old, $spare);
     $cluster->must_run(qw(sync -f), $cluster->dir);
+    my $filled = $cluster->sql($old, 'SELECT pg_current_wal_flush_lsn()');    # over a distance that takes seconds, and commits may go on without them
+    $cluster->poll($old, "SELECT bool_and(flush_lsn >= '$filled') FROM pg_stat_replication", 't', 'the standbys have all that', $patience);
+    $old = whole_again();
     $ledger->start(@through);
     $ledger->wait(100, 'before the fault');
     # The fault shall not keep step with anything that happens regularly.
