@@ -263,8 +263,8 @@ struct Shared {
     // every backend, and the node worker, which takes them.
     pg_atomic_uint64 refused_commits;
 
-    // -- gate.  Writer of gate_term: node worker (0 = shut).  Reader: walreceiver before each send,
-    // receive and connect.  gate_sending: walreceiver sets 1, checks gate_term, sends, sets 0; the node
+    // -- gate.  Writer of gate_term: node worker (0 = shut).  Reader: walreceiver before each send
+    // and receive.  gate_sending: walreceiver sets 1, checks gate_term, sends, sets 0; the node
     // worker, after shutting, waits (bounded) until it is 0.
     pg_atomic_uint32 gate_term;
     pg_atomic_uint32 gate_sending;
