@@ -153,7 +153,7 @@ uint32 wait_for_upstream(Conninfo *conninfo) {
     for (;;) {
         ResetLatch(MyLatch);
         ProcessWalRcvInterrupts();
-        if (segment_is_sound())
+        if (segment_is_sound() && !gate_is_open()) // or each attempt that the primary refuses would make one
             begin_fork_copy(pg_atomic_read_u32(&shared->expected_timeline));
         uint32 version = copy_upstream(may_connect, conninfo);
         if (version != 0)
