@@ -64,6 +64,7 @@ enum class Bug : std::uint8_t {
     readers_vote,              // whose operator wants no vote of it, and no commit to wait for it, is a voter like any other
     zones_ignored,             // commits wait for any w of S, though all may be in one zone
     learner_counted,           // who does not vote, or no longer, makes a majority
+    minimum_not_kept,          // a standby that is replaced leaves the sync set although min_sync_standbys needs it
     // operators
     handover_without_wait, // a primary hands over before its successor has all its WAL
     forced_term_is_next,   // who is forced takes a term that the others may reach by elections
@@ -84,6 +85,8 @@ enum class Bug : std::uint8_t {
     unflushed_not_counted, // a voter tells its position while its walreceiver still flushes
     next_segment_asked,    // a stream begins where PostgreSQL wants it, not where replay ended
     fork_segment_streamed, // the part of a timeline's first segment before the fork comes from the primary
+    manual_promotion,      // pg_promote(), a promote file and promote_trigger_file promote a member
+    structs_grew,          // the server's structs in shared memory are larger than in the headers of the build
     // gossip: shown by gossip_scale, not by sim, whose clusters are too small for it
     no_indirect_probes,    // a member is suspected although others would reach it
     suspicion_not_refuted, // a member that is suspected says nothing
