@@ -218,7 +218,8 @@ endif()
 add_library(slow_flush MODULE test/slow_flush.cpp)
 add_library(wrong_clock MODULE test/wrong_clock.cpp)
 add_library(broken_host MODULE test/broken_host.cpp)
-set_target_properties(slow_flush wrong_clock broken_host PROPERTIES PREFIX "")
+add_library(crash_point MODULE test/crash_point.cpp)
+set_target_properties(slow_flush wrong_clock broken_host crash_point PROPERTIES PREFIX "")
 add_executable(slow_link EXCLUDE_FROM_ALL test/slow_link.cpp) # of scripts/chaos and scripts/soak-calm
 
 # Only so that compile_commands.json and clang-tidy know the server's sources; never built here.
