@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # For the PostgreSQL packages of postgresql.org (PGDG), one major version at a time:
-#     git archive --prefix=pg_ha-1.1/ -o ~/rpmbuild/SOURCES/pg_ha-1.1.tar.gz HEAD
+#     git archive --prefix=pg_ha-1.2/ -o ~/rpmbuild/SOURCES/pg_ha-1.2.tar.gz HEAD
 #     rpmbuild -bb --define 'pgmajor 17' rpm/pg_ha.spec
 # Was built with Debian's rpmbuild (--nodeps, and pginstdir of conda-forge's PostgreSQL 17), and never installed.
 %{!?pgmajor: %global pgmajor 17}
 %{!?pginstdir: %global pginstdir /usr/pgsql-%{pgmajor}}
 
 Name:          pg_ha_%{pgmajor}
-Version:       1.1
+Version:       1.2
 Release:       1%{?dist}
 Summary:       High availability inside PostgreSQL %{pgmajor}
 License:       PostgreSQL
