@@ -47,6 +47,15 @@ Position end_on(const Places &places, Timeline timeline, Position own) {
     throw std::runtime_error("timeline " + std::to_string(raw(timeline)) + " is no part of this server's history");
 }
 
+// A recycled segment still has the address of its earlier position in the header of its first page.
+bool holds_wal(const Places &places, Segment segment, std::uint64_t segment_bytes) {
+    constexpr std::streamoff address_offset = 8; // XLogPageHeaderData::xlp_pageaddr
+    std::ifstream in(wal(places) + "/" + segment_name(segment, segment_bytes), std::ios::binary);
+    std::uint64_t address = 0;
+    in.seekg(address_offset).read(reinterpret_cast<char *>(&address), sizeof address);
+    return in && address == segment.number * segment_bytes;
+}
+
 using Copier = void (*)(const std::string &from, const std::string &to);
 
 void copy_segments(const std::vector<std::string> &names, const std::string &from, const std::string &to,
@@ -128,7 +137,8 @@ std::optional<Lsn> parse_redo(const std::string &output) {
     return parse_lsn(output.substr(at + 6));
 }
 
-// Recovery appends behind the end: in the segment of the end, or in the one after it.
+// Recovery appends behind the end, or behind an incomplete record that follows it and may span many segments: in the last
+// segment with WAL, or in the one after it.
 void keep_tail(const Places &places, const ControlData &control, Position own) {
     if (exists(tail(places) + "/present"))
         return;
@@ -136,9 +146,12 @@ void keep_tail(const Places &places, const ControlData &control, Position own) {
     make_directory(tail(places), 0700);
     copy_file(control_file(places), tail(places) + "/pg_control");
     const Position end = end_on(places, control.recovery_timeline, own);
-    const std::uint64_t last = (raw(end.lsn) - 1) / control.segment_bytes;
+    const std::uint64_t first = (raw(end.lsn) - 1) / control.segment_bytes;
+    std::uint64_t last = first;
+    while (holds_wal(places, {end.timeline, last + 1}, control.segment_bytes))
+        last++;
     std::string present;
-    for (const std::uint64_t number : {last, last + 1}) {
+    for (std::uint64_t number = first; number <= last + 1; number++) {
         const std::string name = segment_name({end.timeline, number}, control.segment_bytes);
         const bool there = exists(wal(places) + "/" + name);
         present += name + (there ? " yes\n" : " no\n");
@@ -177,7 +190,7 @@ std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal
     std::vector<std::string> all, diverged;
     for (const std::string &name : entries(wal(places))) {
         const auto segment = parse_segment(name, segment_bytes);
-        if (is_history_file(name) || (segment && segment->number >= first && segment->number <= end))
+        if (is_history_file(name) || (segment && segment->number >= first && (segment->number <= end || holds_wal(places, *segment, segment_bytes))))
             all.push_back(name);
         if (segment && segment->number >= fork && segment->number <= last && segment->timeline >= found.fork.timeline)
             diverged.push_back(name);
@@ -211,7 +224,7 @@ std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal
 void remove_spare_segments(const Places &places, Position own, std::uint64_t segment_bytes) {
     const std::uint64_t end = raw(own.lsn) / segment_bytes + 1; // as above
     for (const std::string &name : entries(wal(places)))
-        if (const auto segment = parse_segment(name, segment_bytes); segment && segment->number > end)
+        if (const auto segment = parse_segment(name, segment_bytes); segment && segment->number > end && !holds_wal(places, *segment, segment_bytes))
             remove_tree(wal(places) + "/" + name);
 }
 

@@ -217,5 +217,26 @@ TEST_F(KeptWalTest, TheTailIsPutBackAsItWas) {
     EXPECT_EQ(before, tree(places_.hidden));
 }
 
+// The last complete record ends in segment 6, and an incomplete one reaches into segment 9.
+TEST_F(KeptWalTest, RecoveryAppendsBehindALongIncompleteRecord) {
+    const auto write_wal = [this](std::uint64_t number, const std::string &text) {
+        const std::uint64_t address = number * mb;
+        spill(segment(1, number), "8 bytes " + std::string(reinterpret_cast<const char *>(&address), sizeof address) + text);
+    };
+    for (std::uint64_t number = 7; number <= 9; ++number)
+        write_wal(number, "incomplete");
+    const auto before = tree(places_.hidden);
+    keep_tail(places_, {0, "in production", mb, tl(1)}, journal_.own);
+    write_wal(9, "the checkpoint begins");
+    write_wal(10, "and ends");
+    spill(segment(1, 11), "a recycled segment");
+    remove_spare_segments(places_, journal_.own, mb);
+    EXPECT_TRUE(fs::exists(segment(1, 10)));
+    keep_diverged_wal(places_, journal_, mb, {{tl(1), at(5 * mb + 100)}, {tl(1), at(4 * mb + 100)}}, at(3 * mb + 100));
+    EXPECT_TRUE(tree(places_.state + "/rejoin.wal").contains(segment_name({tl(1), 10}, mb))) << "a second pg_rewind reads it";
+    put_back_tail(places_);
+    EXPECT_EQ(before, tree(places_.hidden));
+}
+
 } // namespace
 } // namespace pg_ha::rejoin
