@@ -71,6 +71,31 @@ std::string why_given_up(const RetentionRow &row, bool gone, bool has_slot, cons
     return "";
 }
 
+std::uint64_t bytes_after(Lsn reached, const RetentionSight &sight) {
+    return sight.own.lsn > reached ? raw(sight.own.lsn) - raw(reached) : 0;
+}
+
+RetentionRow row_within(std::uint64_t limit_bytes, Lsn reached, const RetentionSight &sight) {
+    RetentionRow row;
+    row.from = reached;
+    row.bytes = bytes_after(reached, sight);
+    row.limit_bytes = limit_bytes;
+    const std::string behind = text_of_bytes(row.bytes) + " behind, limit " + text_of_bytes(row.limit_bytes);
+    if (sight.limits.bytes == 0) {
+        row.reason = switched_off;
+    } else if (row.bytes > row.limit_bytes) {
+        row.state = Retention::dropped;
+        row.from = static_cast<Lsn>((raw(sight.own.lsn) - row.limit_bytes + sight.segment_bytes - 1) /
+                                    sight.segment_bytes * sight.segment_bytes);
+        row.reason = behind + ": standbys keep the newest WAL only, so a failover leaves a gap";
+    } else {
+        row.state = Retention::following;
+        if (row.bytes > row.limit_bytes / 4 * 3)
+            row.reason = behind + ": beyond it a failover leaves a gap";
+    }
+    return row;
+}
+
 } // namespace
 
 const char *to_string(Retention state) {
@@ -92,24 +117,11 @@ Lsn archived_to(const std::vector<Position> &said, const RetentionSight &sight) 
 }
 
 RetentionRow outer_row(Lsn reached, const RetentionSight &sight) {
-    RetentionRow row;
-    row.from = reached;
-    row.bytes = sight.own.lsn > reached ? raw(sight.own.lsn) - raw(reached) : 0;
-    row.limit_bytes = limit_of(row.bytes, sight);
-    const std::string behind = text_of_bytes(row.bytes) + " behind, limit " + text_of_bytes(row.limit_bytes);
-    if (sight.limits.bytes == 0) {
-        row.reason = switched_off;
-    } else if (row.bytes > row.limit_bytes) {
-        row.state = Retention::dropped;
-        row.from = static_cast<Lsn>((raw(sight.own.lsn) - row.limit_bytes + sight.segment_bytes - 1) /
-                                    sight.segment_bytes * sight.segment_bytes);
-        row.reason = behind + ": standbys keep the newest WAL only, so a failover leaves a gap";
-    } else {
-        row.state = Retention::following;
-        if (row.bytes > row.limit_bytes / 4 * 3)
-            row.reason = behind + ": beyond it a failover leaves a gap";
-    }
-    return row;
+    return row_within(limit_of(bytes_after(reached, sight), sight), reached, sight);
+}
+
+RetentionRow archive_row(Lsn archived, const RetentionSight &sight) {
+    return row_within(sight.limits.bytes, archived, sight);
 }
 
 bool ends_within(Timeline timeline, Lsn segment_end, const History &history) {

@@ -81,9 +81,12 @@ struct RetentionDecision {
 // The archive.  What the archiver of a lost primary had not copied its successor copies, so every standby keeps it.
 // `said`: Outside::archived of whoever says something.  None: nobody does.
 Lsn archived_to(const std::vector<Position> &said, const RetentionSight &sight);
-// For the archive, or for somebody else outside the cluster who has everything up to `reached`.  Beyond the limit the newest
+// For somebody outside the cluster who has everything up to `reached`.  Beyond the limit the newest
 // WAL is still kept: `from` is later than `reached` then.
 RetentionRow outer_row(Lsn reached, const RetentionSight &sight);
+// The same for the archive. Only the configured limit counts, not the free disk space: PostgreSQL also fills its disk rather
+// than remove unarchived WAL, because no re-clone can fix a gap in the archive.
+RetentionRow archive_row(Lsn archived, const RetentionSight &sight);
 // Its own WAL of this timeline is whole: no part of the next one's first segment, nor later.
 bool ends_within(Timeline timeline, Lsn segment_end, const History &history);
 

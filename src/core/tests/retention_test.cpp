@@ -271,6 +271,16 @@ TEST(Retention, BeyondTheLimitTheNewestWalIsKeptForWhoIsNoMember) {
     EXPECT_EQ(outer_row(lsn(45), behind).state, Retention::none);
 }
 
+TEST(Retention, AFullDiskDoesNotCostTheArchiveItsWal) {
+    RetentionSight s = sight();
+    s.free_bytes = 0;
+    EXPECT_EQ(outer_row(lsn(20), s).state, Retention::dropped);
+    EXPECT_EQ(archive_row(lsn(20), s).state, Retention::following);
+    EXPECT_EQ(archive_row(lsn(20), s).from, lsn(20));
+    s.own.lsn = lsn(130, 8);
+    EXPECT_EQ(archive_row(lsn(20), s).from, lsn(31)) << "the configured limit still holds";
+}
+
 TEST(Retention, ASegmentInWhichATimelineWasLeftIsNotWholeOnIt) {
     const History history = {until(1, lsn(30, 5)), until(4, Lsn::none)};
     EXPECT_TRUE(ends_within(Timeline{1}, lsn(30), history));

@@ -27,11 +27,16 @@
 #include "shared/slots.hpp"
 #include "shared/timeline_files.hpp"
 #include "shared/verification.hpp"
+#include "stream/archive_hold.hpp"
+#include "stream/last_segment.hpp"
+#include "stream/stray_segments.hpp"
 
 extern "C" {
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogarchive.h"
+#include "catalog/pg_control.h"
+#include "common/controldata_utils.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 }
@@ -259,9 +264,7 @@ bool marks_are_own() {
            access((std::string("pg_replslot/") + archive_slot).c_str(), F_OK) != 0;
 }
 
-} // namespace
-
-void archive_at_start() {
+void say_what_was_archived() {
     const Failure failure = run_cpp([] {
         if (!XLogArchivingActive() || XLogArchivingAlways())
             return;
@@ -275,6 +278,41 @@ void archive_at_start() {
     });
     if (failure.failed)
         ereport(LOG, (errmsg("pg_ha: cannot tell what this server has archived: %s", failure.text)));
+}
+
+// Recovery that finds no record after a shutdown checkpoint calls no resource manager, so it can end in a promotion without
+// end_of_replay() in spare_segments.cpp. If replay does begin, this is undone there.
+void prepare_promotion_without_replay() {
+    bool valid = false;
+    ControlFileData *control = get_controlfile(DataDir, &valid);
+    if (valid && control->checkPointCopy.redo == control->checkPoint) {
+        constexpr XLogRecPtr record_bytes = MAXALIGN(SizeOfXLogRecord + SizeOfXLogRecordDataHeaderShort + sizeof(CheckPoint));
+        keep_last_segment_name(control->checkPointCopy.ThisTimeLineID, control->checkPoint + record_bytes);
+        hold_wal_archiving();
+    }
+    pfree(control);
+}
+
+} // namespace
+
+void archive_at_start() {
+    release_wal_archiving(); // left by a crash, or copied by pg_rewind
+    const Failure failure = run_cpp([] {
+        const Timeline newest = newest_timeline();
+        Timeline own = Timeline::none;
+        guarded([&own] { own = timeline_of_wal(); });
+        History known = history_of(newest);
+        for (const TimelineEnd &entry : history_of(own)) // the newest history may be a foreign one
+            known.push_back(entry);
+        guarded([&known, newest] {
+            discard_segments_outside(known);
+            forget_kept_segment_names(raw(newest));
+        });
+    });
+    if (failure.failed)
+        ereport(LOG, (errmsg("pg_ha: could not clean up pg_wal after an interrupted promotion: %s", failure.text)));
+    say_what_was_archived();
+    prepare_promotion_without_replay();
 }
 
 void note_standby() {
@@ -330,7 +368,7 @@ ArchiveReport keep_archive_whole(const Snapshot &snapshot, const RetentionSight 
             keep_until_told(sight);
         return report;
     }
-    report.row = outer_row(archived, sight);
+    report.row = archive_row(archived, sight);
     report.row->slot = archive_slot;
     if (report.alarm.empty() && report.row->state != Retention::none && !report.row->reason.empty())
         report.alarm = "the archive lacks so much WAL that a failover may leave a gap in it: see ha_slots";

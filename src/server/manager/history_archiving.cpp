@@ -5,8 +5,9 @@
 // have the numbers that a forced failover skips.  So the primary archives one for each: that of the timeline after the
 // gap, since what came before is the same.
 //
-// The order is: the timeline itself, then downwards.  Whoever counts meanwhile finds no new number or all of them; in
-// between he would take a timeline for the newest that has no WAL, and not find the way back from it.
+// The lowest missing number of a gap goes last.  Whoever counts meanwhile finds no new number or all of them; in
+// between he would take a timeline for the newest that has no WAL, and not find the way back from it.  WAL is held back
+// until all histories are archived (archive_hold.cpp): a restore would not find it, and still report success.
 //
 // A primary may have died before it was through, even before the history of its own timeline was archived.  Its
 // successor makes up for that.  That one timeline is complete says nothing of those before it, where primaries followed
@@ -15,13 +16,15 @@
 //
 // The archive may have a number already, of a restored copy that archives there, or of a primary that died so early
 // that nobody here knows of it.  Many an archive_command refuses a second copy, and PostgreSQL would try that for ever,
-// before any WAL.  So a file that was refused twice, while another was taken in between, counts as archived.
+// before any WAL.  So restore_command is asked again after each failure.  Without one, a file that was refused twice,
+// while another was taken in between, counts as archived; only for that test is WAL let through early.
 #include "history_archiving.hpp"
 
 #include "archive_question.hpp"
 #include "shared/entry.hpp"
 #include "shared/shmem.hpp"
 #include "shared/timeline_files.hpp"
+#include "stream/archive_hold.hpp"
 
 extern "C" {
 #include "access/timeline.h"
@@ -34,6 +37,8 @@ extern "C" {
 
 #include <algorithm>
 #include <unistd.h>
+#include <utility>
+#include <vector>
 
 namespace pg_ha {
 
@@ -46,20 +51,23 @@ enum class State { begin,
                    next,
                    asked,
                    offered,
+                   asked_again,
                    withdrawn };
 
 struct Gap {
     TimeLineID primary = 0; // this server's own timeline: what is done for an older one is void
     TimeLineID after = 0;   // the timeline after the gap; 0: all is archived
     TimeLineID first = 0;   // the lowest number of the gap
-    TimeLineID number = 0;  // under way
+    TimeLineID number = 0;  // being looked up
     State state = State::begin;
     bool can_ask = false;  // restore_command knows
     bool missing = false;  // something was, in this gap
     int complete = 0;      // timelines in a row of which nothing was
-    bool refused = false;  // this number, once
     TimestampTz since = 0; // offered or withdrawn
     bool told = false;     // that its own history is not taken
+
+    std::vector<TimeLineID> owed; // the numbers of this gap that the archive lacks, highest first
+    TimeLineID refused = 0;       // the last number that the archiver has failed on
 
     std::pair<TimeLineID, XLogRecPtr> archived; // WAL up to there, when this server began to lead
 } gap;
@@ -112,28 +120,26 @@ void begin_gap_before(TimeLineID timeline) {
     gap.state = State::next;
 }
 
-void next_number() {
-    gap.number--;
-    gap.refused = false;
-    gap.state = State::next;
+// The usual failover skips no number, and follows a timeline of which WAL, and so each earlier history, is archived.
+bool only_own_history_is_missing() {
+    List *history = readTimeLineHistory(gap.primary); // newest first
+    const auto *parent = list_length(history) < 2 ? nullptr : static_cast<const TimeLineHistoryEntry *>(lsecond(history));
+    const bool only = !parent || (parent->tli + 1 == gap.primary && (parent->tli == 1 || has_archived_wal(parent->tli, parent->begin)));
+    list_free_deep(history);
+    return only;
 }
 
-long offer() {
-    const Failure failure = run_cpp([] { fill_placeholder(gap.number, gap.after); });
-    if (failure.failed) {
-        ereport(LOG,
-                (errmsg("pg_ha: the history of timeline %u cannot be archived yet: %s", gap.number, failure.text)));
-        return idle_ms;
-    }
-    char name[MAXFNAMELEN];
-    TLHistoryFileName(name, gap.number);
-    drop_status(gap.number, ".done"); // of a copy that came from another server
-    XLogArchiveNotify(name);
-    gap.missing = true;
-    gap.state = State::offered;
-    gap.since = GetCurrentTimestamp();
-    return archive_poll_ms;
+long next_number(bool owed) {
+    if (owed && run_cpp([] { gap.owed.push_back(gap.number); }).failed)
+        return idle_ms; // out of memory: the same number again
+    gap.missing = gap.missing || owed;
+    gap.number--;
+    gap.state = State::next;
+    return 0;
 }
+
+// The archiver takes the lowest number first, so that one is offered only when it is the last.
+std::size_t offered_count() { return std::max<std::size_t>(gap.owed.size() - 1, 1); }
 
 long finish_gap() {
     gap.complete = gap.missing ? 0 : gap.complete + 1;
@@ -144,28 +150,43 @@ long finish_gap() {
     return 0;
 }
 
+long offer() {
+    if (gap.owed.empty())
+        return finish_gap();
+    hold_wal_archiving();
+    for (std::size_t i = 0; i < offered_count(); i++) {
+        const TimeLineID number = gap.owed[i];
+        if (const Failure failure = run_cpp([number] { fill_placeholder(number, gap.after); }); failure.failed) {
+            ereport(LOG, (errmsg("pg_ha: the history of timeline %u cannot be archived yet: %s", number, failure.text)));
+            gap.state = State::next;
+            return idle_ms;
+        }
+    }
+    gap.state = State::offered;
+    gap.since = GetCurrentTimestamp();
+    for (std::size_t i = 0; i < offered_count(); i++) {
+        char name[MAXFNAMELEN];
+        TLHistoryFileName(name, gap.owed[i]);
+        drop_status(gap.owed[i], ".done"); // of a copy that came from another server
+        XLogArchiveNotify(name);
+    }
+    return archive_poll_ms;
+}
+
 long look_at_number() {
     if (gap.number < gap.first)
-        return finish_gap();
+        return offer();
     if (gap.can_ask) {
         if (archive_ask(gap.number))
             gap.state = State::asked;
         return archive_poll_ms;
     }
-    if (gap.after != gap.primary || !has_status(gap.number, ".done"))
-        return offer();
-    next_number();
-    return 0;
+    return next_number(gap.after != gap.primary || !has_status(gap.number, ".done"));
 }
 
 long look_at_answer() {
     const ArchiveAnswer answer = archive_answer();
-    if (answer == ArchiveAnswer::pending)
-        return archive_poll_ms;
-    if (answer == ArchiveAnswer::no)
-        return offer();
-    next_number();
-    return 0;
+    return answer == ArchiveAnswer::pending ? archive_poll_ms : next_number(answer == ArchiveAnswer::no);
 }
 
 // Where this server's own history is found, restore_command and archive_command are about the same archive.
@@ -211,25 +232,55 @@ long wait_for_own_history() {
     return slow_poll_ms;
 }
 
+// Takes the offer back, and notes which numbers were archived. The lowest number stays owed unless it was offered.
+void withdraw() {
+    const auto offered = gap.owed.begin() + static_cast<std::ptrdiff_t>(offered_count());
+    std::for_each(gap.owed.begin(), offered, [](TimeLineID number) { drop_status(number, ".ready"); });
+    gap.owed.erase(std::remove_if(gap.owed.begin(), offered, [](TimeLineID number) { return has_status(number, ".done"); }), offered);
+}
+
+long skip_refused() {
+    ereport(LOG, (errmsg("pg_ha: the archive refuses the history of timeline %u, as if it had one already", gap.refused)));
+    std::erase(gap.owed, gap.refused);
+    if (gap.can_ask || gap.after == gap.primary)
+        return offer();
+    gap.after = 0; // it most likely has the others, too
+    return 0;
+}
+
+long look_at_second_answer() {
+    const ArchiveAnswer answer = archive_answer();
+    if (answer == ArchiveAnswer::yes) {
+        withdraw();
+        return skip_refused();
+    }
+    if (answer == ArchiveAnswer::no) { // the archiver keeps trying
+        gap.state = State::offered;
+        gap.since = GetCurrentTimestamp();
+    }
+    return archive_poll_ms;
+}
+
 long look_at_archiver() {
-    if (has_status(gap.number, ".done")) {
-        next_number();
-        return 0;
+    // In the archiver's order, so this is the number that it works on.
+    const auto pending = std::find_if(gap.owed.rend() - static_cast<std::ptrdiff_t>(offered_count()), gap.owed.rend(),
+                                      [](TimeLineID number) { return !has_status(number, ".done"); });
+    if (pending == gap.owed.rend()) {
+        withdraw();
+        return offer();
     }
-    if (gap.state == State::withdrawn)
-        return archiver()->last_archived_timestamp > gap.since ? offer() : slow_poll_ms;
-    if (!failed_last(gap.number, gap.since))
+    if (!failed_last(*pending, gap.since))
         return archive_poll_ms;
-    drop_status(gap.number, ".ready");
-    if (gap.refused) {
-        ereport(LOG, (errmsg("pg_ha: the archive refuses the history of timeline %u, as if it had one already",
-                             gap.number)));
-        next_number();
-        if (gap.after != gap.primary) // and then it most likely has the others
-            gap.after = 0;
-        return 0;
+    const bool again = std::exchange(gap.refused, *pending) == *pending;
+    if (gap.can_ask) {
+        if (archive_ask(gap.refused))
+            gap.state = State::asked_again;
+        return archive_poll_ms;
     }
-    gap.refused = true;
+    withdraw();
+    if (again)
+        return skip_refused();
+    release_wal_archiving();
     gap.state = State::withdrawn;
     gap.since = GetCurrentTimestamp();
     return slow_poll_ms;
@@ -239,17 +290,25 @@ long look_at_archiver() {
 
 // Of a server that is no member the numbers in between are none of ours: they are of earlier restores, perhaps.
 long archive_histories() {
-    if (pg_atomic_read_u32(&shared->armed) == 0 || RecoveryInProgress() || !XLogArchivingActive())
+    if (RecoveryInProgress() || !XLogArchivingActive())
         return idle_ms;
+    if (pg_atomic_read_u32(&shared->armed) == 0) {
+        release_wal_archiving();
+        return idle_ms;
+    }
     const TimeLineID primary = GetWALInsertionTimeLine();
     if (gap.primary !=
         primary) { // the first look since this server was promoted, which it never is twice in one process
         gap = {};
         gap.primary = gap.after = primary;
         note_archived_wal();
+        if (only_own_history_is_missing())
+            release_wal_archiving();
     }
-    if (gap.after == 0)
+    if (gap.after == 0) {
+        release_wal_archiving();
         return idle_ms;
+    }
     if (gap.state == State::begin && has_status(primary, ".ready"))
         return wait_for_own_history();
     switch (gap.state) {
@@ -260,8 +319,11 @@ long archive_histories() {
     case State::asked:
         return look_at_answer();
     case State::offered:
-    case State::withdrawn:
         return look_at_archiver();
+    case State::asked_again:
+        return look_at_second_answer();
+    case State::withdrawn:
+        return archiver()->last_archived_timestamp > gap.since ? offer() : slow_poll_ms;
     }
     return idle_ms;
 }

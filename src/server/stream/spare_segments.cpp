@@ -6,11 +6,15 @@
 //
 // Here all get their new names just before, with one wait for the disk.  So PostgreSQL finds nothing to remove, and need not fill
 // new ones with zeros while commits wait.  Must never rename a segment that holds WAL of its own place, or replace a file.
+// If the new timeline is abandoned, stray_segments.cpp removes the renamed files.
 //
 // Runs in the startup process and in the walreceiver.  No object here has a destructor.
 #include "spare_segments.hpp"
+#include "archive_hold.hpp"
 #include "fork_segment.hpp"
+#include "last_segment.hpp"
 #include "shared/shmem.hpp"
+#include "stray_segments.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -26,7 +30,18 @@ namespace pg_ha {
 
 namespace {
 
+void (*earlier_startup)() = nullptr;
 void (*earlier_cleanup)() = nullptr;
+
+// Undoes what archive_at_start() has prepared for a promotion without replay.
+void start_of_replay() {
+    if (earlier_startup)
+        earlier_startup();
+    TimeLineID timeline;
+    (void)GetXLogReplayRecPtr(&timeline);
+    forget_kept_segment_names(timeline);
+    release_wal_archiving();
+}
 
 // The last record is replayed, and the walreceiver has ended.  Not for a promotion by hand: if that breaks off, another server
 // gets the number, and its timeline would find files here that are not its own.
@@ -35,13 +50,21 @@ void end_of_replay() {
         earlier_cleanup();
     TimeLineID replayed;
     const XLogRecPtr end = GetXLogReplayRecPtr(&replayed);
-    if (const TimeLineID won = pg_atomic_read_u32(&shared->won_timeline); won > replayed && PromoteIsTriggered())
-        keep_spare_segments(replayed, won, end);
+    const TimeLineID won = pg_atomic_read_u32(&shared->won_timeline);
+    if (won <= replayed || !PromoteIsTriggered())
+        return;
+    keep_spare_segments(replayed, won, end);
+    keep_last_segment_name(replayed, end);
+    if (won > 2) // no history file comes before that of timeline 2
+        hold_wal_archiving();
 }
 
 } // namespace
 
 void spare_segments_install() {
+    archive_hold_install();
+    earlier_startup = RmgrTable[RM_XLOG_ID].rm_startup;
+    RmgrTable[RM_XLOG_ID].rm_startup = start_of_replay;
     earlier_cleanup = RmgrTable[RM_XLOG_ID].rm_cleanup;
     RmgrTable[RM_XLOG_ID].rm_cleanup = end_of_replay;
 }
@@ -49,6 +72,7 @@ void spare_segments_install() {
 // WAL has no gaps, so behind a segment without any there is none.  Where the first one has some, such as half a record, all are left
 // to PostgreSQL.  So is whatever cannot be renamed.
 void keep_spare_segments(TimeLineID left, TimeLineID begun, XLogRecPtr fork) {
+    discard_segments_between(left, begun);
     const XLogSegNo first = (fork - 1) / static_cast<XLogRecPtr>(wal_segment_size) + 1;
     if (has_page(left, first * static_cast<XLogRecPtr>(wal_segment_size)))
         return;
