@@ -12,7 +12,7 @@ use PgHaStock;
 use Test::More;
 
 # With "always" a server archives whatever its next restartpoint finds without a mark. Each server has its own archive.
-my $cluster = PgHaCrash->new(settings => <<'END');
+my $cluster = PgHaCrash->new(limit => 600, settings => <<'END');
 fsync = on
 wal_keep_size = 0
 archive_mode = always
@@ -110,12 +110,20 @@ for my $step (
     [ 'before the history file exists', before => 'rename', path => '*/pg_wal/*.history' ],
 ) {
     my ($what, @point) = @$step;
-    my ($winner) = prepare();
+    my ($winner, $follower) = prepare();
+    my $next = $cluster->sql($primary, 'SELECT right(pg_walfile_name(pg_current_wal_lsn() + 1048576), 16)');
     $cluster->arm_crash($winner, process => 'startup', @point);
     die_ahead();
     $cluster->crash($winner);
+
+    # A standby that is not restarted removes such files when it follows the next timeline.
+    my $stray = sprintf '%s/pg_wal/%08X%s', $cluster->data($follower),
+        $cluster->sql($follower, 'SELECT term FROM ha_cluster'), $next;
+    PgHaCluster::write_file($stray, "\0" x 2**20);
     $cluster->start($primary);
-    $cluster->wait_primary($primary);
+    $cluster->wait_standby_of($follower, $cluster->wait_primary($primary));
+    $cluster->sql($primary, 'INSERT INTO ledger VALUES (' . ++$rows . ', 0)');
+    ok(!-e $stray, "$follower has removed a segment of the skipped timeline");
     $cluster->start($winner);
     check($winner, "the winner dies $what");
 }
