@@ -17,7 +17,9 @@ $cluster->init('london');
 
 # -- PostgreSQL is a minor release on which no lease would ever begin: it refuses to start, or it would look healthy until the first commit
 SKIP: {
-    my $needed = { 15 => 13, 16 => 9, 17 => 5 }->{$major} or skip "every release of PostgreSQL $major will do", 2;
+    # The packages depend on the minor releases in this file, so the module must require the same ones.
+    my ($needed) = PgHaCluster::from_tree('debian/minor_versions') =~ /^$major $major\.(\d+)$/m
+        or skip "every release of PostgreSQL $major will do", 2;
     my $one_before = $needed - 1;
     $cluster->write_node_settings('london', 'shared_preload_libraries' => "'$dir/older_server.so, pg_ha'");
     $cluster->launch('london');

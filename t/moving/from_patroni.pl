@@ -61,8 +61,11 @@ END_OF_FILE
 
 sub patronictl {
     my ($command, @arguments) = @_;
-    my $pid = $cluster->start_program('patronictl', '/usr/bin/patronictl', '-c', "$dir/london.yml", $command, 'demo', @arguments);
+    my $succeeded = "$dir/patronictl.succeeded";
+    my $pid = $cluster->start_program('patronictl', 'sh', '-c', '"$@" && touch "$0"', $succeeded,
+        '/usr/bin/patronictl', '-c', "$dir/london.yml", $command, 'demo', @arguments);
     $cluster->until_true(120, "patronictl $command ends", sub { !PgHaCluster::is_running($pid) });    # reaps servers, too
+    unlink $succeeded or $cluster->give_up("patronictl $command failed\n" . PgHaCluster::read_file("$dir/patronictl.log"));
 }
 
 # Patroni starts the servers, so only their files tell the process, which ends with the test.
@@ -167,7 +170,7 @@ for my $name ($new, $third) {
 # -- a planned switchover
 
 whole($new);
-patronictl('switchover', '--master', $new, '--candidate', $third, '--force');
+patronictl('switchover', '--leader', $new, '--candidate', $third, '--force');
 is(primary_but($new), $third, "Patroni switches over to $third");
 whole($third);
 my $row = observed_one_more($third, 2);

@@ -11,6 +11,8 @@ use PgHaMoving;
 use Test::More;
 
 plan skip_all => 'there is no pg_autoctl' if !-x '/usr/bin/pg_autoctl';
+chomp(my $sharedir = `"${\PgHaCluster::default_bindir()}/pg_config" --sharedir`);
+plan skip_all => 'pg_auto_failover is not installed for this PostgreSQL' if !-e "$sharedir/extension/pgautofailover.control";
 
 my $moving = PgHaMoving->new('AutoFailover', 'From pg_auto_failover');
 my ($cluster, $theirs) = ($moving->cluster, $moving->tool);
