@@ -98,6 +98,7 @@ void make_copy(NewServer &server, CloneTarget &target, const CloneOptions &optio
     target.begin(places);
     double seconds = 0;
     const rejoin::Amount copied = copy(server.source, options, target, seconds);
+    write_secret_into_copy(server, target.copy());
     write_settings(target.copy(), server);
     target.bring_out();
     target.finish();

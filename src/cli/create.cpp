@@ -135,7 +135,7 @@ bool create_cluster(const CreateOptions &options, const LocalServer &server) {
     const Steps steps(options.dry_run);
     check_may_control(server);
     warn_of_state(server, options.settings);
-    bool member = rejoin::exists(server.state_directory() + "/secret");
+    bool member = rejoin::exists(server.secret_file());
     if (!member)
         check_is_no_standby(server);
     if (!server.exists())

@@ -135,7 +135,7 @@ void check_running(const LocalServer &server, Report &report) {
     const auto cluster = schema ? here.try_ask("SELECT * FROM " + *schema + "ha_cluster") : std::nullopt;
     if (!cluster || cluster->text(0, "role") == "passive") {
         report.look("cluster", "this server is a member");
-        if (!cluster && rejoin::exists(server.state_directory() + "/secret") && !here.only_observes())
+        if (!cluster && rejoin::exists(server.secret_file()) && !here.only_observes())
             return report.find("cluster", "", "the extension pg_ha is gone from the database postgres; the cluster goes on without it",
                                "On the primary: CREATE EXTENSION pg_ha.");
         const std::string why = cluster                ? "takes no part: " + cluster->text(0, "reason")

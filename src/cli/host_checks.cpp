@@ -95,8 +95,7 @@ void check_certificate(const LocalServer &server, const std::string &secret, Rep
 }
 
 void check_state(const LocalServer &server, Report &report) {
-    const std::string directory = server.state_directory(), set = server.setting("pg_ha.secret_file").value_or("");
-    const std::string secret = set.empty() ? directory + "/secret" : set;
+    const std::string directory = server.state_directory(), secret = server.secret_file();
     report.look("state", "the state directory is private and lasting");
     if (!rejoin::exists(directory))
         return report.find("state", "", "the state directory " + directory + " is missing",
@@ -119,6 +118,11 @@ void check_state(const LocalServer &server, Report &report) {
                     rejoin::exists(secret) ? "chown it to the server's user and chmod 600 " + secret + "; if it is damaged, copy it from another member. Then reload."
                                            : "Copy it from the same place of another member, with owner and mode 600, and restart this server.");
     }
+    if (secret.starts_with(server.directory + "/"))
+        report.note("the cluster's secret is inside the data directory, so every backup contains it: " + secret);
+    if (const std::string former = server.directory + "/pg_ha.secret"; former != secret && rejoin::exists(former) && rejoin::exists(secret))
+        report.find("secret", "", former + " is not used: the cluster's secret is in " + secret,
+                    "To change the secret, write it to " + secret + " on every member. Then remove the unused file.");
     check_certificate(server, secret, report);
 }
 

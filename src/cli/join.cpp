@@ -200,7 +200,7 @@ bool done_before(const LocalServer &server) {
         return false;
     if (!is_running(server))
         return rejoin::exists(server.directory + "/PG_VERSION") && rejoin::exists(server.directory + "/standby.signal") &&
-               rejoin::exists(server.state_directory() + "/secret");
+               rejoin::exists(server.secret_file());
     Session session(server.conninfo());
     if (!is_member(session))
         return false;

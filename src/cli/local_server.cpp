@@ -115,6 +115,11 @@ std::string LocalServer::state_directory() const {
     return set.empty() ? directory + ".pg_ha" : set;
 }
 
+std::string LocalServer::secret_file() const {
+    const std::string set = setting("pg_ha.secret_file").value_or("");
+    return set.empty() ? state_directory() + "/secret" : set;
+}
+
 Conninfo LocalServer::conninfo() const {
     const std::string sockets = setting("unix_socket_directories").value_or("");
     Conninfo conninfo;

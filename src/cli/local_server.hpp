@@ -24,6 +24,7 @@ struct LocalServer {
     std::string unit() const;                                          // of systemd; empty: none that we know
     std::optional<std::string> setting(const std::string &name) const; // as its files have it; nothing: not set there
     std::string state_directory() const;
+    std::string secret_file() const;
     Conninfo conninfo() const; // through its socket, as the superuser of the same name as the user
 };
 

@@ -71,6 +71,7 @@ NewSecret find_secret(NewServer &server) {
     NewSecret found;
     const std::string set = server.settings.get("pg_ha.secret_file").value_or("");
     found.path = set.empty() ? state_directory_of(server) + "/secret" : set;
+    found.in_copy = !server.options.restored && found.path.starts_with(server.options.directory + "/");
     Session &source = *server.source.session;
     const std::string &given = server.options.secret_file, &text = server.options.secret;
     if (!given.empty() || !text.empty()) {
@@ -88,17 +89,30 @@ NewSecret find_secret(NewServer &server) {
         found.to_write.reset();
     } else if (!found.to_write) {
         found.to_write = ask_for_secret(source);
-        if (!found.to_write)
+        if (!found.to_write && !found.in_copy)
             tell_how_to_get_it(source);
     }
     return found;
 }
 
 void write_secret(const NewSecret &secret, const std::string &state_directory) {
-    if (!secret.to_write)
+    if (!secret.to_write || secret.in_copy)
         return;
     make_state_directory(state_directory);
     pg_ha::write_secret(secret.path, *secret.to_write);
+}
+
+void write_secret_into_copy(NewServer &server, const std::string &copy) {
+    const NewSecret &secret = server.secret;
+    if (!secret.in_copy)
+        return;
+    const std::string path = copy + secret.path.substr(server.options.directory.size());
+    if (secret.to_write) {
+        rejoin::remove_tree(path);
+        pg_ha::write_secret(path, *secret.to_write);
+    } else if (!rejoin::exists(path)) {
+        tell_how_to_get_it(*server.source.session);
+    }
 }
 
 } // namespace pg_ha::cli

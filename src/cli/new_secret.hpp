@@ -16,12 +16,15 @@ class Session;
 
 struct NewSecret {
     std::string path;
-    std::optional<ClusterSecret> to_write; // nothing: it is there already
+    std::optional<ClusterSecret> to_write; // nothing: it is there already, or comes with the copy
+    bool in_copy = false;                  // pg_ha.secret_file is inside the data directory that is being cloned
 };
 // Nothing if the role may not read it.
 std::optional<ClusterSecret> ask_for_secret(Session &member);
 // Writes nothing.  Throws Failure.
 NewSecret find_secret(NewServer &server);
 void write_secret(const NewSecret &secret, const std::string &state_directory);
+// If the secret belongs inside the data directory: puts it into the finished copy.  Throws Failure if there is none.
+void write_secret_into_copy(NewServer &server, const std::string &copy);
 
 } // namespace pg_ha::cli

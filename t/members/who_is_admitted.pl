@@ -166,10 +166,11 @@ back_up();
 my ($found) = (PgHaCluster::run_command(60, 'grep', '-rla', $key, $data))[1];
 is($found, '', 'no file of a base backup has the secret');
 
-# -- a backup is restored with the production servers' configuration, while the server whose name it has is down
+# -- a backup is restored at an address that is not in pg_ha.peers, while the server whose name it has is down
+my %elsewhere = ('pg_ha.peers' => "'" . join(', ', map { '127.0.0.1:' . $cluster->node($_)->{peer_port} } @members) . "'");
 my $rome = identity('rome');
 $cluster->stop('rome', 'fast');
-stranger_is_called(q{'rome'});
+$cluster->write_node_settings('stranger', 'pg_ha.node_name' => q{'rome'}, %elsewhere);
 $cluster->start('stranger');
 sub by_itself {
     my ($what) = @_;
@@ -202,10 +203,11 @@ $cluster->stop('stranger', 'immediate');
 # -- a backup of an older version has the secret in it
 back_up();
 $cluster->must_run(qw(install -m 600), $cluster->secret('london'), "$data/pg_ha.secret");
-$cluster->write_node_settings('stranger');
+$cluster->write_node_settings('stranger', %elsewhere);
 $cluster->start('stranger');
 by_itself('an older backup');
 ok(!-e "$data/pg_ha.secret", '... without the secret that came with it');
+like($cluster->log_text('stranger', $own), qr/WARNING:  pg_ha: removed ".*pg_ha.secret"/, '... and its log says so');
 throw_away();
 
 # -- a copy with the secret does not take the place of a member that is down, until an operator says that this one is gone

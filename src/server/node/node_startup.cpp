@@ -78,7 +78,7 @@ std::string NodeWorker::why_passive() const {
     const Standing found = standing();
     if (found == Standing::cut_off)
         return std::string("this server is a member of a cluster, but the cluster's secret is not in \"") +
-               secret_file() + "\": it goes on when it is there";
+               secret_file() + "\": it goes on when it is there; if the file is lost or this is a base backup, copy it from a member";
     if (found != Standing::member)
         return "no cluster yet: run SELECT ha_bootstrap() here, or clone this server from a member with pg_hactl clone";
     if (!RecoveryInProgress() && read_state(state_directory(), echo_file_name).condition != StateCondition::valid)
@@ -127,7 +127,7 @@ void NodeWorker::start_membership() {
     if (bootstrap_)
         require_undone();
     else
-        move_secret_out();
+        settle_secret();
     const CredentialFiles files = credential_files();
     membership_ = std::make_unique<Membership>(bootstrap_ ? Credentials{make_secret(), read_certificate(files)} : read_credentials(files));
     Membership &m = *membership_;

@@ -151,7 +151,7 @@ bool check_state_directory(char **value, void **, GucSource) {
     return true;
 }
 
-bool check_private_file(char **value, void **, GucSource) {
+bool check_absolute_path(char **value, void **, GucSource) {
     if ((*value)[0] == '\0')
         return true;
     if (!is_absolute_path(*value)) {
@@ -159,6 +159,12 @@ bool check_private_file(char **value, void **, GucSource) {
         return false;
     }
     canonicalize_path(*value);
+    return true;
+}
+
+bool check_private_file(char **value, void **extra, GucSource source) {
+    if (!check_absolute_path(value, extra, source))
+        return false;
     if (DataDir && path_is_prefix_of_path(DataDir, *value)) {
         GUC_check_errdetail("Every backup would contain it there, and every role that may replicate could read it.");
         GUC_check_errhint("Move the file out of the data directory, or leave the setting empty.");
@@ -230,7 +236,7 @@ void define_identity() {
                                "", PGC_POSTMASTER, GUC_SUPERUSER_ONLY, check_state_directory, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.secret_file", "The cluster's secret, made by ha_bootstrap().",
                                "Empty means the file secret in pg_ha.state_directory.", &guc_secret_file, "",
-                               PGC_POSTMASTER, GUC_SUPERUSER_ONLY, check_private_file, nullptr, nullptr);
+                               PGC_POSTMASTER, GUC_SUPERUSER_ONLY, check_absolute_path, nullptr, nullptr);
 }
 
 void define_network() {
@@ -404,8 +410,13 @@ void guc_define() {
         strlcpy(secret_file_path, guc_secret_file, sizeof(secret_file_path));
     else
         snprintf(secret_file_path, sizeof(secret_file_path), "%s/secret", state_directory_path);
+    if (secret_is_in_data_directory())
+        ereport(WARNING, (errmsg("pg_ha.secret_file \"%s\" is inside the data directory", secret_file_path),
+                          errdetail("Every backup contains the cluster's secret, and every role that may replicate can read it."),
+                          errhint("Move the file out of the data directory, unless new members are to get it from pg_basebackup.")));
 }
 
+bool secret_is_in_data_directory() { return DataDir && path_is_prefix_of_path(DataDir, secret_file_path); }
 const char *state_directory() { return state_directory_path; }
 const char *secret_file() { return secret_file_path; }
 const char *guc_missing() { return find_missing().what; }

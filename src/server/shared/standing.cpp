@@ -5,16 +5,20 @@
 // ordinary server would open for writes beside the new one.
 //
 // Every backup has the echo, too.  It is told by what PostgreSQL finds in it at its first start, and only then: where
-// to begin recovery.  No member that was a primary has that.
+// to begin recovery.  No member that was a primary has that.  A backup at a member's address is treated as a member
+// without its secret while the other members run: clients would write to it.
 #include "driver/files.hpp"
 #include "driver/state_file.hpp"
 #include "net/runtime.hpp"
 
+#include "entry.hpp"
 #include "guc.hpp"
+#include "member_addresses.hpp"
 #include "standing.hpp"
 
 extern "C" {
 #include "access/xlog.h"
+#include "access/xlogrecovery.h"
 #include "common/file_perm.h"
 #include "miscadmin.h"
 #include "utils/guc.h"
@@ -73,6 +77,24 @@ const char *state_file() {
     return path;
 }
 
+const char *default_secret_file() {
+    static char path[MAXPGPATH];
+    snprintf(path, sizeof(path), "%s/secret", state_directory());
+    return path;
+}
+
+// Release 1.1 ignored a pg_ha.secret_file inside the data directory, and used the default instead.
+bool has_secret_only_at_default() {
+    return secret_is_in_data_directory() && !may_exist(secret_file()) && access(default_secret_file(), F_OK) == 0;
+}
+
+// False also if one of the files cannot be read.
+bool former_secret_is_in_use() {
+    bool same = false;
+    (void)run_cpp([&same] { same = text_of(read_secret(former_secret_file)) == text_of(read_secret(secret_file())); });
+    return same;
+}
+
 // The versions before wrote synchronous_standby_names there: commits would wait for that cluster's members for ever.
 void remove_sync_rule() {
     std::ifstream in(PG_AUTOCONF_FILENAME);
@@ -105,8 +127,29 @@ const char *undo_bootstrap() {
     return remove_durably({state_file(), echo_file_name, unfinished_secret_file()});
 }
 
+bool is_restore() {
+    return may_exist(RECOVERY_SIGNAL_FILE) || (recoveryTarget != RECOVERY_TARGET_UNSET && may_exist(BACKUP_LABEL_FILE));
+}
+
+// The postmaster decides once, and its children inherit the result.
+const char *why_copy_must_not_open() {
+    static bool decided = false;
+    static char reason[640] = "";
+    if (!std::exchange(decided, true) && (is_restore() || !may_exist(STANDBY_SIGNAL_FILE))) {
+        MembersFound found;
+        if (const Failure failure = run_cpp([&found] { found = probe_other_members(); }); failure.failed)
+            snprintf(reason, sizeof(reason), "The other members could not be checked: %s.", failure.text);
+        else if (found.state == OtherMembers::running)
+            snprintf(reason, sizeof(reason), "The member at %s is running.", found.address);
+        // A restore is deliberate, and after a disaster the other hosts no longer exist.
+        else if (found.state == OtherMembers::unknown && !is_restore())
+            snprintf(reason, sizeof(reason), "The member at %s is unreachable, and may be running.", found.address);
+    }
+    return reason[0] != '\0' ? reason : nullptr;
+}
+
 Standing standing() {
-    if (may_exist(secret_file()))
+    if (may_exist(secret_file()) || has_secret_only_at_default())
         return Standing::member;
     if (access(unfinished_secret_file(), F_OK) == 0)
         return Standing::alone;
@@ -119,8 +162,10 @@ Standing standing() {
         return Standing::cut_off;
     if (!may_exist(echo_file_name) && !has_former_secret())
         return Standing::alone;
-    return copy ? Standing::copied : Standing::cut_off;
+    return copy && !why_copy_must_not_open() ? Standing::copied : Standing::cut_off;
 }
+
+bool is_unopened_copy() { return is_copy() && !may_exist(state_file()); }
 
 bool has_traces_of_cluster() {
     for (const char *path : {echo_file_name, former_secret_file, secret_file(), state_file()})
@@ -129,7 +174,12 @@ bool has_traces_of_cluster() {
     return false;
 }
 
-void move_secret_out() {
+void settle_secret() {
+    if (has_secret_only_at_default()) {
+        write_secret(secret_file(), read_secret(default_secret_file()));
+        ereport(LOG, (errmsg("pg_ha: copied the cluster's secret from \"%s\" to \"%s\", which pg_ha.secret_file names",
+                             default_secret_file(), secret_file())));
+    }
     if (!has_former_secret())
         return;
     if (!may_exist(secret_file())) {
@@ -139,14 +189,30 @@ void move_secret_out() {
         make_state_directory(state_directory());
         write_secret(secret_file(), read_secret(former_secret_file));
     }
+    if (!former_secret_is_in_use())
+        return;
     if (remove_durably({former_secret_file}))
         fail("remove file", former_secret_file);
+    ereport(LOG, (errmsg("pg_ha: moved the cluster's secret from \"%s/%s\" to \"%s\"", DataDir, former_secret_file, secret_file()),
+                  errhint("Earlier backups contain this secret. Change it: see \"The secret\" in docs/operations.md.")));
+}
+
+void warn_of_unused_secret() {
+    if (has_former_secret() && may_exist(secret_file()) && !former_secret_is_in_use())
+        ereport(WARNING, (errmsg("pg_ha: \"%s/%s\" is not used, and differs from the cluster's secret in \"%s\"", DataDir,
+                                 former_secret_file, secret_file()),
+                          errhint("To change the secret, write it to \"%s\" on every member. Otherwise remove the unused file.",
+                                  secret_file())));
 }
 
 void forget_former_cluster() {
     remove_sync_rule();
-    if (const char *path = remove_durably({former_secret_file, echo_file_name}))
+    const bool had_secret = access(former_secret_file, F_OK) == 0;
+    if (const char *path = remove_durably({former_secret_file, members_file_name, echo_file_name}))
         fail("remove file", path);
+    if (had_secret)
+        ereport(WARNING, (errmsg("pg_ha: removed \"%s/%s\"", DataDir, former_secret_file),
+                          errdetail("It was a copy of the secret of the cluster that this backup was taken from.")));
 }
 
 } // namespace pg_ha

@@ -8,15 +8,24 @@ namespace pg_ha {
 enum class Standing {
     alone,   // in no cluster: an ordinary server
     member,  // the secret of its cluster is there, or cannot be looked at
-    cut_off, // a member whose secret is not to be found: never writable
+    cut_off, // a member whose secret is not to be found, or a backup that clients would take for one: never writable
     copied,  // a backup or clone of a member, without secret and state of its own: an ordinary server, once it knows
 };
 Standing standing();
+// A backup or clone at its first start.
+bool is_unopened_copy();
+// The backup is set up to recover from an archive, or to a recovery target.
+bool is_restore();
+// For an unopened copy without a secret: a sentence that says why it must not open for writes, or null if it may.
+const char *why_copy_must_not_open();
 // There are clear traces of a cluster.  For a server that another tool rules: what cannot be looked at is none.
 bool has_traces_of_cluster();
 
-// The versions before kept the secret in the data directory.  Moves it out; throws std::runtime_error.
-void move_secret_out();
+// Brings the secret to secret_file() from where release 1.0 or 1.1 kept it.  It never removes a file that has another
+// secret.  Throws std::runtime_error.
+void settle_secret();
+// Logs a WARNING if the data directory has a pg_ha.secret that differs from the secret in use.
+void warn_of_unused_secret();
 // Of a copy: what it says of a cluster is true of the server that it was taken from.  Throws std::runtime_error.
 void forget_former_cluster();
 

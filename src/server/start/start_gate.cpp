@@ -116,9 +116,27 @@ void tell_cut_off() {
             (errmsg("pg_ha: this server is a member of a cluster, but the cluster's secret is not in \"%s\"", secret_file()),
              errdetail("It stays read-only until the secret is there."),
              errhint("Mount the file system, move the state directory along with the data, or correct pg_ha.secret_file. "
+                     "If the file is lost, copy it from a member. "
                      "If this is a copy of a member that is to live by "
                      "itself, remove %s, standby.signal and \"%s\", then start it again.",
                      echo_file_name, state_directory())));
+}
+
+// Clients that list all hosts would write to this copy, and the cluster would never get those rows.  A restore is not
+// started at all, because it would be promoted at its recovery target.  It stays unchanged for the next attempt.
+void hold_copy_at_member_address() {
+    if (is_restore())
+        ereport(FATAL, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                        errmsg("pg_ha: a restored backup must not open for writes at a member's address"),
+                        errdetail("%s", why_copy_must_not_open()),
+                        errhint("To make it a member, run pg_hactl clone --restored. To restore the whole cluster, stop the other "
+                                "members first. To run it as a separate server anyway, remove %s from the data directory.",
+                                echo_file_name)));
+    ereport(WARNING, (errmsg("pg_ha: this base backup is at a member's address, so it stays read-only"),
+                      errdetail("%s", why_copy_must_not_open()),
+                      errhint("To make it a member, copy the cluster's secret from a member to \"%s\". To run it as a separate "
+                              "server, stop it and remove %s and standby.signal from the data directory.",
+                              secret_file(), echo_file_name)));
 }
 
 void leave_former_cluster() {
@@ -141,7 +159,9 @@ bool is_member() {
     const Standing found = standing();
     if (found == Standing::copied)
         leave_former_cluster();
-    if (found == Standing::cut_off)
+    if (found == Standing::cut_off && is_unopened_copy())
+        hold_copy_at_member_address();
+    else if (found == Standing::cut_off)
         tell_cut_off();
     return found == Standing::member || found == Standing::cut_off;
 }
@@ -224,9 +244,10 @@ void start_gate() {
     if (const char *error = remove_stale_placeholders())
         ereport(FATAL, (errcode_for_file_access(), errmsg("%s: %m", error)));
 
-    const Failure unmoved = run_cpp(move_secret_out);
+    const Failure unmoved = run_cpp(settle_secret);
     if (unmoved.failed) // the node worker tries again
-        ereport(LOG, (errmsg("pg_ha: the cluster's secret stays in the data directory: %s", unmoved.text)));
+        ereport(LOG, (errmsg("pg_ha: the cluster's secret could not be moved: %s", unmoved.text)));
+    warn_of_unused_secret();
 
     if (planted(Bug::start_gate_open))
         return;
