@@ -240,7 +240,7 @@ build_targets() {
 
 # ---- the last release ----------------------------------------------------------------------------
 
-last_release=05fe419
+last_release=a8de541
 
 # stage_release COMMIT DIR: builds a release once, below build/old, and stages it as this tree is staged.
 stage_release() {

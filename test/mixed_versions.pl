@@ -2,8 +2,8 @@
 #
 # A rolling update from the last release to this tree, and the way back, under a writing client: standbys first, a
 # switchover, the old primary.  In the middle of each, while both versions run, the primary dies and comes home by a
-# rewind.  No row is lost, every server keeps its identity and its vote, and nothing crashes.  What the last release would
-# forget of the record is not set beside it; and a record that has it does no harm when that release comes back.
+# rewind.  No row is lost, every server keeps its identity and its vote, and nothing crashes.  What release 1.0 would
+# forget of the record is not set beside it; and a record that has it does no harm when the old release comes back.
 #
 # Started by scripts/mixed-versions, which has both versions built.
 use strict;
@@ -18,14 +18,16 @@ use Test::More;
 my %bindir = (old => $ENV{PG_HA_OLD_BINDIR}, new => $ENV{PG_HA_BINDIR});
 die "start scripts/mixed-versions\n" if grep { !$_ } values %bindir;
 
+my ($old_release) = `$bindir{old}/pg_hactl --version` =~ /(\d+\.\d+)$/ or die "the old pg_hactl reports no version\n";
+
 my $cluster = PgHaCluster->new(limit => 900);
 my %runs;
 
 sub set_version {
     my ($name, $version) = @_;
     my $node = $cluster->node($name);
-    # The last release does not find the secret by itself where this one has moved it.
-    my @moved = $version eq 'old' && -e $cluster->secret($name) ? ('-c', 'pg_ha.secret_file=' . $cluster->secret($name)) : ();
+    # Release 1.0 does not find the secret by itself where this one has moved it.
+    my @moved = $version eq 'old' && $old_release eq '1.0' && -e $cluster->secret($name) ? ('-c', 'pg_ha.secret_file=' . $cluster->secret($name)) : ();
     $node->{command} = [ "$bindir{$version}/postgres", '-D', $node->{data}, @moved ];
     $runs{$name} = $version;
 }
@@ -33,8 +35,6 @@ sub set_version {
 sub change {
     my ($name, $version) = @_;
     $cluster->stop($name);
-    # The last release looks for the secret in the data directory, out of which this one has moved it.
-    $cluster->write_node_settings($name, 'pg_ha.secret_file' => "'" . $cluster->state_directory($name) . "/secret'") if $version eq 'old';
     set_version($name, $version);
     $cluster->start($name);
     my $primary = $cluster->wait_home($name);
@@ -94,7 +94,7 @@ sub set_for_cluster {
 sub refuses_what_would_be_forgotten {
     my ($old) = @_;
     my $primary = $cluster->wait_whole;
-    return if $runs{$primary} ne 'new' || $runs{$old} ne 'old';
+    return if $old_release ne '1.0' || $runs{$primary} ne 'new' || $runs{$old} ne 'old';
     like(set_for_cluster($primary, 'min_sync_standbys', 1), qr/runs release 1.0, which would forget it/, "$primary does not set what $old would forget");
     like(set_for_cluster($primary, 'lease_duration', '3s'), qr/lease_duration = 3s in the whole cluster/, 'but a lease');
 }
@@ -131,7 +131,7 @@ is($cluster->sql($primary, 'SELECT count(ha_members::text) FROM ha_members'), 3,
 pg_hactl_understands('with the new interface');
 is($cluster->sql($cluster->wait_whole, q{SELECT ha_set('min_sync_standbys', '1')}), 'min_sync_standbys = 1 in the whole cluster', 'now it is set');
 
-$cluster->sql($cluster->wait_whole, 'DROP EXTENSION pg_ha; CREATE EXTENSION pg_ha VERSION "1.0"');
+$cluster->sql($cluster->wait_whole, qq{DROP EXTENSION pg_ha; CREATE EXTENSION pg_ha VERSION "$old_release"});
 change_all('old');
 same_members($before, 'taken back');
 $primary = $cluster->wait_whole;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Members of the last release and of this one live in one cluster while it is updated, and again if the update is taken
-// back.  test/1.0 holds what that release itself has written.  New fields may come, but what it says and stores has to
+// back.  test/1.0 and test/1.1 hold what those releases have written.  New fields may come, but what one says and stores has to
 // be read and written here as it does it: then it can do the same with ours, which it reads as far as it knows.
 #include "driver/codec.hpp"
 #include "driver/rejoin_journal.hpp"
@@ -14,6 +14,7 @@
 
 #include <filesystem>
 #include <fstream>
+#include <set>
 #include <unistd.h>
 
 namespace pg_ha {
@@ -22,6 +23,7 @@ namespace {
 namespace fs = std::filesystem;
 
 const std::string last_release = PG_HA_SOURCE_DIR "/test/1.0";
+const std::string release_1_1 = PG_HA_SOURCE_DIR "/test/1.1";
 
 std::string content_of(const std::string &path) {
     std::ifstream in(path, std::ios::binary);
@@ -89,6 +91,45 @@ TEST_F(LastRelease, StateAndEchoAreReadAndWouldBeWrittenInTheSameBytes) {
 TEST_F(LastRelease, TheJournalOfARewindIsRead) {
     EXPECT_EQ(RejoinPhase::done, read_rejoin_journal(last_release).phase);
     EXPECT_EQ("rewound to timeline 7 of paris", read_rejoin_journal(last_release).text);
+}
+
+TEST_F(LastRelease, EachMessageOf1_1IsDecodedAndEncodedToTheSameBytes) {
+    std::ifstream frames(release_1_1 + "/frames");
+    std::set<std::size_t> kinds;
+    for (std::string line; std::getline(frames, line);) {
+        const std::string bytes = from_hex(line);
+        const std::optional<Message> message = decode_message(bytes);
+        ASSERT_TRUE(message) << line;
+        kinds.insert(message->body.index());
+        EXPECT_EQ(bytes, encode(*message)) << line;
+    }
+    EXPECT_EQ(10u, kinds.size());
+}
+
+// The files are those of a real server that was rewound after a failover.
+TEST_F(LastRelease, StateAndEchoOf1_1AreReadCompletely) {
+    const StateView view = read_state(release_1_1, release_1_1 + "/pg_ha.echo");
+    ASSERT_EQ(StateCondition::valid, view.condition);
+    const Configuration &configuration = view.state.configuration;
+    EXPECT_EQ("london", view.state.node_name);
+    EXPECT_EQ(3u, configuration.members.size());
+    EXPECT_TRUE(configuration.lease_learned);
+    EXPECT_EQ(Duration{std::chrono::milliseconds(100)}, configuration.heartbeat_interval);
+    EXPECT_EQ(20 * 1024, configuration.retention_mb);
+    EXPECT_EQ(12 * 3600, configuration.retention_s);
+    EXPECT_EQ((std::map<std::string, std::string>{{"paris", "bad disk"}}), configuration.fences);
+    EXPECT_NE(std::string::npos, content_of(release_1_1 + "/state").find(encode(view.state))) << "a field was lost or added";
+
+    const std::optional<Echo> echo = read_echo(release_1_1 + "/pg_ha.echo");
+    ASSERT_TRUE(echo);
+    EXPECT_EQ(view.state.self, echo->node);
+    EXPECT_EQ(view.state.saves, echo->saves);
+    EXPECT_TRUE(echo->writes_on);
+}
+
+TEST_F(LastRelease, TheJournalOf1_1IsRead) {
+    EXPECT_EQ(RejoinPhase::done, read_rejoin_journal(release_1_1).phase);
+    EXPECT_TRUE(read_rejoin_journal(release_1_1).text.starts_with("rewound to rome's history"));
 }
 
 // Our successors will record more than we know.  Two members that pass it on must not have two records of one version.
