@@ -32,29 +32,52 @@ bool may_count(const Configuration &current, const Member &member, const Members
     return second && !planted(Bug::pair_without_copies);
 }
 
-// S shall be all data voters that stay and are not lost; nothing in asynchronous mode.  Of the lost members of
-// S so many stay that min_sync_standbys is kept: then commits wait for them, or for others to come in.
+// Whether this identity in S will never confirm a commit again.  It may have left the members already.
+bool is_gone(const Configuration &current, const MembershipFacts &facts, NodeId id) {
+    return facts.replaced.contains(id) || !current.find(id);
+}
+
+bool can_confirm(const Configuration &current, const MembershipFacts &facts, NodeId id) {
+    return !is_gone(current, facts, id) && !facts.lost.contains(id);
+}
+
+// The identities that stay in S only because min_sync_standbys needs them, whatever else would take them out.  Commits
+// wait for them, or for others to come in.  Those that can confirm are preferred, then those that may come back.
+std::vector<NodeId> held_for_minimum(const Configuration &current, const MembershipFacts &facts) {
+    std::vector<NodeId> held, gone;
+    std::size_t counted = 0;
+    for (NodeId id : current.sync.set) {
+        if (is_gone(current, facts, id))
+            gone.push_back(id);
+        else if (facts.lost.contains(id) || !may_count(current, *current.find(id), facts))
+            held.push_back(id);
+        else
+            ++counted;
+    }
+    const std::size_t minimum = facts.min_sync_standbys + 1U;
+    std::ranges::stable_partition(held, [&](NodeId id) { return can_confirm(current, facts, id); });
+    held.resize(std::min(held.size(), minimum - std::min(minimum, counted)));
+    // An identity that is gone answers no election, so it stays only where it keeps w from falling.
+    for (NodeId id : gone)
+        if (counted + held.size() < std::min<std::size_t>(minimum, current.sync.quorum) && !planted(Bug::minimum_not_kept))
+            held.push_back(id);
+    return held;
+}
+
+// S shall be all data voters that stay and are not lost, and those that are held; nothing in asynchronous mode.  Beside
+// a single voter no learner can get a vote while a held learner is in S, so a learner may take the place of a held one.
 std::vector<NodeId> wanted_set(const Configuration &current, const MembershipFacts &facts) {
-    std::vector<NodeId> set, lost;
+    std::vector<NodeId> set;
     if (!facts.synchronous)
         return set;
-    std::size_t counted = 0;
+    const std::vector<NodeId> held = held_for_minimum(current, facts);
     for (const Member &member : current.members) {
-        if (!may_count(current, member, facts) || facts.replaced.contains(member.id))
-            continue;
-        const bool counts = contains(current.sync.set, member.id);
-        if (!facts.lost.contains(member.id)) {
+        const bool relieves = !held.empty() && current.voter_count() == 1 && member.kind == MemberKind::data &&
+                              !facts.readers.contains(member.id);
+        if ((may_count(current, member, facts) || relieves) && can_confirm(current, facts, member.id))
             set.push_back(member.id);
-            counted += counts;
-        } else if (counts) {
-            lost.push_back(member.id);
-        }
     }
-    for (NodeId id : lost)
-        if (counted < facts.min_sync_standbys + 1u) {
-            set.push_back(id);
-            ++counted;
-        }
+    set.insert(set.end(), held.begin(), held.end());
     return set;
 }
 
@@ -93,14 +116,30 @@ std::optional<SyncStep> sync_step_alone(const Configuration &current, const Memb
 
 // One at a time.  First who will never come back: if the primary died now, an election might have to ask it.  Last who
 // streams: it is taken for lost because somebody's confirmations do not get through, and nobody knows whose.
-NodeId who_leaves(const SyncRule &rule, const std::vector<NodeId> &wanted, const MembershipFacts &facts) {
-    const auto certainty = [&](NodeId id) { return facts.replaced.contains(id) ? 3 : facts.caught_up.contains(id) ? 1
+NodeId who_leaves(const Configuration &current, const std::vector<NodeId> &wanted, const MembershipFacts &facts) {
+    const auto certainty = [&](NodeId id) { return is_gone(current, facts, id) ? 3 : facts.caught_up.contains(id) ? 1
                                                                                                                   : 2; };
     NodeId leaving = NodeId::none;
-    for (NodeId id : rule.set)
+    for (NodeId id : current.sync.set)
         if (!contains(wanted, id) && (leaving == NodeId::none || certainty(id) > certainty(leaving)))
             leaving = id;
     return leaving;
+}
+
+// Whether w is all of S before and after the next step.  It is not while a held member is exchanged: the successor
+// enters first, with the same w, so that no commit in between has fewer copies.
+bool steps_alone(const Configuration &current, const std::vector<NodeId> &wanted, const MembershipFacts &facts) {
+    const SyncRule &rule = current.sync;
+    const bool all_stay = std::ranges::all_of(rule.set, [&](NodeId id) { return contains(wanted, id); });
+    const bool exchanging = rule.quorum > 1 && rule.quorum < rule.set.size() && !all_stay;
+    return current.voter_count() == 1 && !exchanging && held_for_minimum(current, facts).empty();
+}
+
+// Whether w members of S besides `leaving` can confirm.  A step that takes it out and keeps w waits for them, and would
+// hold up all later steps, such as the admission of the standby that ends the wait.
+bool is_spare(const Configuration &current, const MembershipFacts &facts, NodeId leaving) {
+    const auto others = std::ranges::count_if(current.sync.set, [&](NodeId id) { return id != leaving && can_confirm(current, facts, id); });
+    return others >= current.sync.quorum;
 }
 
 std::optional<SyncStep> sync_step(const Configuration &current, const MembershipFacts &facts) {
@@ -126,7 +165,7 @@ std::optional<SyncStep> sync_step(const Configuration &current, const Membership
         step.reason = "synchronous mode begins";
         return step;
     }
-    if (current.voter_count() == 1)
+    if (steps_alone(current, wanted, facts))
         return sync_step_alone(current, facts);
     const auto staying = static_cast<std::size_t>(
         std::count_if(now.set.begin(), now.set.end(), [&](NodeId id) { return contains(wanted, id); }));
@@ -165,8 +204,8 @@ std::optional<SyncStep> sync_step(const Configuration &current, const Membership
         step.reason = "write quorum lowered to " + std::to_string(next.quorum);
     }
     // Where w falls, one member leaves in the same step: with it in S, one more would have to answer an election.
-    const NodeId leaving = who_leaves(now, wanted, facts);
-    if (leaving != NodeId::none && !(fewer && facts.caught_up.contains(leaving))) {
+    const NodeId leaving = who_leaves(current, wanted, facts);
+    if (leaving != NodeId::none && (fewer ? !facts.caught_up.contains(leaving) : is_spare(current, facts, leaving))) {
         const Member *member = current.find(leaving);
         step.reason += (fewer ? ", sync set loses " : "sync set loses ") + (member ? member->name : std::string("a removed member")) + why_lost(facts, leaving);
         if (!fewer)
@@ -185,10 +224,11 @@ std::optional<SyncStep> sync_step(const Configuration &current, const Membership
     return std::nullopt;
 }
 
+// An identity that S could not let go stays in S without being a member: its name is free for the successor.
 std::optional<MembershipStep> removal_step(const Configuration &current, const MembershipFacts &facts) {
     for (NodeId id : facts.replaced) {
         const Member *member = current.find(id);
-        if (!member || id == facts.self || contains(current.sync.set, id))
+        if (!member || id == facts.self)
             continue;
         MembershipStep step{current, false,
                             member->name + (facts.unwanted.contains(id) ? " is removed by an operator"
@@ -214,7 +254,8 @@ std::optional<MembershipStep> admission_step(const Configuration &current, const
             step.reason = changed.name + " has a new address or priority";
             return step;
         }
-        if (current.find(applicant.name) || members.size() >= facts.members_max)
+        // A removed identity that is still in S lacks the commits that its successor has confirmed under its name.
+        if (current.find(applicant.name) || members.size() >= facts.members_max || contains(current.sync.set, id))
             continue;
         Member learner = applicant;
         learner.voter = false;

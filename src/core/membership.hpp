@@ -25,12 +25,12 @@ struct MembershipFacts {
     std::optional<bool> paused;          // as an operator wants it
     SettingsWanted settings;             // the same
     std::vector<FenceWanted> fences;     // the same
-    std::set<NodeId> readers;            // members other than the primary that shall not vote, nor be in S
+    std::set<NodeId> readers;            // members other than the primary that shall not vote, nor enter S
     std::map<NodeId, Member> applicants; // nodes that asked for admission, or members whose addresses changed
     std::set<NodeId> ready;              // of them, those that commits may be made to wait for
     std::map<NodeId, std::string> lost;  // members that commits shall not wait for: not heard, or not streaming, for a while, or fenced: why
     bool synchronous = true;
-    unsigned min_sync_standbys = 0; // S keeps so many besides the primary, lost or not; w counts them
+    unsigned min_sync_standbys = 0; // S keeps so many besides the primary, even lost or removed ones; w counts them
     std::size_t members_max = pg_ha::members_max;
 };
 

@@ -5,6 +5,7 @@
 #include "node_impl.hpp"
 
 #include <algorithm>
+#include <utility>
 
 namespace pg_ha {
 
@@ -75,25 +76,36 @@ std::string Node::Impl::why_lost(NodeId id) const {
            std::to_string(tenths / 10) + "." + std::to_string(tenths % 10) + " s";
 }
 
-// Members of S that are lost and yet stay: by the operator's word commits wait for them.
+// Members of S that are lost or removed, and yet stay: by the operator's word commits wait for them.
 void Node::Impl::note_waiting() {
+    if (office->lease_until <= now) { // commits neither wait for standbys nor continue; the fence reports that
+        copies.commits_wait = false;
+        return;
+    }
     std::size_t well = 0;
     std::string lost;
     for (NodeId id : configuration().sync.set) {
         auto watch = copies.streams.find(id);
         if (id == durable.self || (watch != copies.streams.end() && !watch->second.lost()))
             ++well;
-        else
+        else if (configuration().find(id))
             lost += (lost.empty() ? "" : ", ") + name_of(id) + " is " + why_lost(id);
+        else
+            lost += std::string(lost.empty() ? "" : ", ") + "no standby has caught up in place of a replaced or removed one";
     }
-    const bool wait = min_sync_standbys() > 0 && well < configuration().sync.quorum && !lost.empty() &&
-                      office->lease_until > now;
-    if (wait == copies.commits_wait)
+    const bool enough = well > min_sync_standbys();
+    const bool wait = !enough && well < configuration().sync.quorum && !lost.empty();
+    if (!wait && !copies.commits_wait)
         return;
-    copies.commits_wait = wait;
-    reason = wait ? "commits wait: min_sync_standbys = " + std::to_string(min_sync_standbys()) + ", and " + lost
-                  : "commits go on: enough standbys stream again";
-    note(wait ? "commits_wait" : "commits_go_on", reason);
+    const std::string setting = "min_sync_standbys = " + std::to_string(min_sync_standbys());
+    if (wait)
+        reason = "commits wait: " + setting + ", and " + lost;
+    else if (min_sync_standbys() == 0)
+        reason = "commits go on: " + setting;
+    else
+        reason = enough ? "commits go on: enough standbys stream again" : "commits go on with fewer standbys than " + setting;
+    if (std::exchange(copies.commits_wait, wait) != wait)
+        note(wait ? "commits_wait" : "commits_go_on", reason);
 }
 
 // S8: a promoted standby has WAL that nobody may have acknowledged.  Who reads it there must not see it

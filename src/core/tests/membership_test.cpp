@@ -407,7 +407,7 @@ TEST(LostMembers, AreKeptAsFarAsTheOperatorDemands) {
     Configuration c = ready(3);
     MembershipFacts facts = seen_by_first(c, {2, 3});
     facts.min_sync_standbys = 1;
-    EXPECT_EQ(settle(c, facts).sync, (SyncRule{{id(1), id(2)}, 2}));
+    EXPECT_EQ(settle(c, facts).sync, c.sync) << "either of them may end the wait";
     facts = seen_by_first(c, {3});
     facts.min_sync_standbys = 2;
     EXPECT_EQ(settle(c, seen_by_first(c, {3})).sync.quorum, 2);
@@ -447,10 +447,142 @@ TEST(LostMembers, RandomLossesAndReturnsKeepEveryStepSafe) {
             facts.min_sync_standbys = min_sync_standbys;
             c = settle(c, facts);
             EXPECT_TRUE(contains(c.sync.set, id(1)));
-            EXPECT_GE(c.sync.quorum, majority(c.sync.set.size()));
+            const auto confirming = std::ranges::count_if(c.sync.set, [&](NodeId n) { return !facts.lost.contains(n); });
+            const bool commits_wait = min_sync_standbys > 0 && confirming < c.sync.quorum; // then the lost ones stay
+            EXPECT_TRUE(commits_wait || c.sync.quorum >= majority(c.sync.set.size()));
             EXPECT_GE(c.sync.set.size(), std::min(min_sync_standbys + 1, data_nodes));
         }
     }
+}
+
+// ---- min_sync_standbys while members change ------------------------------------------------------------------
+
+namespace {
+
+// Applies steps until none is left.  Commits never have fewer copies than the minimum, and no step waits for
+// standbys that cannot confirm.
+Configuration settle_with_minimum(Configuration c, MembershipFacts facts) {
+    facts.ready = facts.caught_up;
+    const Configuration end = settle(c, facts);
+    for (int i = 0; i < 100 && c != end; ++i) {
+        const MembershipStep step = next_step(c, facts).value();
+        c = step.next;
+        EXPECT_GT(c.sync.quorum, facts.min_sync_standbys) << step.reason;
+        const auto confirming = std::ranges::count_if(c.sync.set, [&](NodeId n) { return facts.caught_up.contains(n); });
+        EXPECT_TRUE(!step.postgres_first || confirming >= c.sync.quorum) << step.reason;
+    }
+    return end;
+}
+
+// Identity 9 asks for the name of n2, and does not stream yet.
+MembershipFacts replacing_n2(const Configuration &c, unsigned minimum, std::set<unsigned> lost = {2}) {
+    MembershipFacts facts = seen_by_first(c, std::move(lost));
+    facts.min_sync_standbys = minimum;
+    facts.replaced = {id(2)};
+    facts.applicants[id(9)] = data(9, false);
+    facts.applicants[id(9)].name = "n2";
+    return facts;
+}
+
+// What a primary knows later, also one that has restarted: only the record says that n2 was replaced.
+MembershipFacts afterwards(const Configuration &c, unsigned minimum, std::set<unsigned> lost = {}) {
+    MembershipFacts facts = seen_by_first(c, std::move(lost));
+    facts.min_sync_standbys = minimum;
+    return facts;
+}
+
+} // namespace
+
+TEST(Minimum, HoldsWhileAStandbyIsReplaced) {
+    Configuration pair = ready(2);
+    pair.members[1].voter = false;
+    for (Configuration c : {pair, ready(2, 1), ready(3), ready(3, 2), ready(5)}) {
+        SCOPED_TRACE(std::to_string(c.sync.set.size()) + " servers, " + std::to_string(c.voter_count()) + " voters");
+        c.sync.quorum = static_cast<std::uint16_t>(c.sync.set.size());
+        const unsigned minimum = c.sync.quorum - 1U;
+        const Configuration before = c;
+        c = settle_with_minimum(c, replacing_n2(c, minimum));
+        EXPECT_TRUE(c.find(id(9)) && !c.find(id(2))) << "the successor is admitted";
+        EXPECT_EQ(c.sync, before.sync);
+        c = settle_with_minimum(c, afterwards(c, minimum, {9}));
+        EXPECT_EQ(c.sync, before.sync);
+        c = settle_with_minimum(c, afterwards(c, minimum));
+        EXPECT_TRUE(contains(c.sync.set, id(9)) && !contains(c.sync.set, id(2)));
+        EXPECT_EQ(c.sync.quorum, c.sync.set.size());
+        EXPECT_EQ(c.voter_count(), before.voter_count());
+    }
+}
+
+TEST(Minimum, ZeroEndsTheWaitAtEachStepOfAReplacement) {
+    Configuration c = settle_with_minimum(ready(2, 1), replacing_n2(ready(2, 1), 1));
+    MembershipFacts facts = afterwards(c, 1);
+    facts.ready = facts.caught_up;
+    while (const auto step = next_step(c, facts)) {
+        EXPECT_EQ(settle(c, afterwards(c, 0, {9})).sync, (SyncRule{{id(1)}, 1})) << "before: " << step->reason;
+        c = step->next;
+    }
+}
+
+// n3 votes but receives no WAL, so n2 cannot leave S: no two members are known to have every commit.
+TEST(Minimum, ASuccessorIsAdmittedWhileNoStandbyConfirms) {
+    Configuration c = settle_with_minimum(ready(3), replacing_n2(ready(3), 1, {2, 3}));
+    ASSERT_TRUE(c.find(id(9)));
+    EXPECT_EQ(settle_with_minimum(c, afterwards(c, 1, {3})).sync, (SyncRule{{id(1), id(9)}, 2}));
+}
+
+TEST(Minimum, AReplacedIdentityThatIsNotNeededLeavesAtOnce) {
+    EXPECT_EQ(settle_with_minimum(ready(3), replacing_n2(ready(3), 1)).sync, (SyncRule{{id(1), id(3)}, 2}));
+    Configuration c = ready(2, 1);
+    c.sync.quorum = 1; // no commit waits for n2, but each election would
+    EXPECT_EQ(settle(c, replacing_n2(c, 1)).sync, (SyncRule{{id(1)}, 1}));
+}
+
+// Each removal was accepted while the other standby was still in S.
+TEST(Minimum, HoldsWhenAnOperatorRemovesAllStandbys) {
+    MembershipFacts facts = afterwards(ready(3, 2), 1, {2, 3});
+    facts.replaced = facts.unwanted = {id(2), id(3)};
+    const Configuration c = settle_with_minimum(ready(3, 2), facts);
+    EXPECT_FALSE(c.find(id(2)) || c.find(id(3)));
+    EXPECT_EQ(c.sync.quorum, 2);
+}
+
+TEST(Minimum, ARemovedIdentityIsNotAdmittedWhileItIsInTheSyncSet) {
+    MembershipFacts facts = replacing_n2(ready(2, 1), 1);
+    facts.applicants.clear();
+    const Configuration c = settle_with_minimum(ready(2, 1), facts);
+    facts = afterwards(c, 1);
+    facts.applicants[id(2)] = data(2, false);
+    EXPECT_FALSE(next_step(c, facts));
+}
+
+TEST(Minimum, AReadReplicaStaysUntilAnotherStandbyHasCaughtUp) {
+    Configuration pair = ready(2);
+    pair.members[1].voter = false;
+    for (Configuration c : {pair, ready(2, 1)}) {
+        MembershipFacts facts = afterwards(c, 1);
+        facts.readers = {id(2)};
+        c = settle_with_minimum(c, facts);
+        EXPECT_EQ(c.sync, (SyncRule{{id(1), id(2)}, 2}));
+        for (const unsigned n : {8U, 9U}) {
+            facts.applicants[id(n)] = data(n, false);
+            facts.caught_up.insert(id(n));
+        }
+        EXPECT_EQ(settle_with_minimum(c, facts).sync, (SyncRule{{id(1), id(8), id(9)}, 2}));
+    }
+}
+
+TEST(Minimum, AStandbyOfAnotherNameTakesThePlaceOfALostLearner) {
+    Configuration c = alone();
+    c.members = {data(1, true), data(2, false), data(3, false)};
+    c.sync = {{id(1), id(2)}, 2};
+    EXPECT_EQ(settle_with_minimum(c, afterwards(c, 1, {2})).sync, (SyncRule{{id(1), id(3)}, 2}));
+}
+
+TEST(Minimum, TheFirstRuleOfATermKeepsARemovedIdentity) {
+    Configuration c = ready(3);
+    c.sync.quorum = 3;
+    c = settle_with_minimum(c, replacing_n2(c, 2));
+    EXPECT_EQ(first_rule(c, id(3), {id(1)}, {id(1)}, 2), c.sync);
 }
 
 // ---- a winner's first rule ------------------------------------------------------------------------------------

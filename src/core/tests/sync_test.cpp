@@ -297,6 +297,41 @@ TEST_F(Sync, StreamsThatHangDoNotLookWellUnderANewRule) {
         EXPECT_EQ(note.reason.find("given up"), std::string::npos) << note.reason;
 }
 
+TEST_F(Sync, TheReasonForWaitingCommitsIsTrueWhileAStandbyIsReplaced) {
+    settings.min_sync_standbys = 1;
+    disk.configuration.members[2].kind = MemberKind::witness;
+    disk.configuration.sync = {{id(1), id(2)}, 2};
+    start_as_primary();
+    const auto witness_answers = [&] {
+        for (int i = 0; i < 50; ++i) {
+            pass(milliseconds(200));
+            answer(3, 1);
+            step(SyncInEffect{node->durable().configuration.sync});
+        }
+        return node->status(now).reason;
+    };
+    const auto notes = [&](const std::string &code) { return std::ranges::count(all<Note>(), code, &Note::code); };
+    EXPECT_TRUE(witness_answers().starts_with("commits wait: min_sync_standbys = 1, and n2 is not heard"));
+    pass(seconds(10));
+    ASSERT_FALSE(has_lease());
+    EXPECT_TRUE(witness_answers().starts_with("commits wait: "));
+
+    JoinRequest request;
+    request.self = disk.configuration.members[1];
+    request.self.id = id(9);
+    hear(9, 1, request);
+    EXPECT_EQ(witness_answers(), "commits wait: min_sync_standbys = 1, and no standby has caught up in place of a replaced or removed one");
+    EXPECT_TRUE(disk.configuration.find(id(9)));
+    EXPECT_EQ(disk.configuration.sync.quorum, 2);
+    EXPECT_EQ(notes("commits_go_on"), 0);
+
+    settings.min_sync_standbys = 0;
+    node->reconfigure(settings);
+    EXPECT_EQ(witness_answers(), "commits go on: min_sync_standbys = 0");
+    EXPECT_EQ(disk.configuration.sync, (SyncRule{{id(1)}, 1}));
+    EXPECT_EQ(notes("commits_go_on"), 1);
+}
+
 // ---- lost and found -------------------------------------------------------------------------------------------
 
 // 3 s down, 5 s up, for five minutes: each time that it is counted when its link breaks, commits stall.

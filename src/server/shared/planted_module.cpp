@@ -41,6 +41,9 @@ constexpr Name names[] = {
     {"echo_ignored", Bug::echo_ignored},
     {"settled_at_once", Bug::settled_at_once},
     {"lag_ignored", Bug::lag_ignored},
+    {"minimum_not_kept", Bug::minimum_not_kept},
+    {"manual_promotion", Bug::manual_promotion},
+    {"structs_grew", Bug::structs_grew},
 };
 
 } // namespace
