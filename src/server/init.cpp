@@ -15,6 +15,8 @@
 #include "shared/guc.hpp"
 #include "shared/planted_module.hpp"
 #include "start/early_workers.hpp"
+#include "start/layout_check.hpp"
+#include "start/promotion_guard.hpp"
 #include "start/recovery_limits.hpp"
 #include "start/rejoin.hpp"
 #include "shared/restore_command.hpp"
@@ -111,6 +113,7 @@ void _PG_init(void) {
     if (only_observes())
         return register_worker("pg_ha observer", "pg_ha_observer_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_ConsistentState);
     require_server_version();
+    layout_check_install();
     rejoin_at_start();
     recovery_limits_at_start();
     warn_as_first_process();
@@ -126,6 +129,7 @@ void _PG_init(void) {
     restore_command_install();
     failover_slots_install();
     early_workers_install();
+    promotion_guard_install();
     // The node worker votes from the first moment of recovery on; the manager needs a database.
     register_worker("pg_ha node", "pg_ha_node_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_PostmasterStart);
     register_worker("pg_ha manager", "pg_ha_manager_main", BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION,

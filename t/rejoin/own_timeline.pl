@@ -10,7 +10,12 @@ use PgHaCluster;
 use Test::More;
 use Time::HiRes qw(time);
 
-my $cluster = PgHaCluster->new(settings => "archive_mode = on\narchive_command = 'true'\n");
+# A member ignores a promote file, so an injected bug lets it through.
+my $planted = $ENV{PG_HA_PLANTED_BINDIR} // '';
+plan(skip_all => 'needs the module of `make planted-module`, as scripts/test has it') unless -x "$planted/postgres";
+local $ENV{PG_HA_PLANTED_BUG} = 'manual_promotion';
+
+my $cluster = PgHaCluster->new(bindir => $planted, settings => "archive_mode = on\narchive_command = 'true'\n");
 $cluster->start_all;
 $cluster->sql('london', $_) for 'SELECT pg_switch_wal()', 'CHECKPOINT', 'INSERT INTO ledger VALUES (-1, 0)';
 $cluster->poll('paris', 'SELECT count(*) FROM ledger', 1, 'paris has all WAL');

@@ -3,6 +3,8 @@
 # A standby is promoted by hand, past pg_ha: it takes the number that the next elected primary's timeline
 # will have.  What it wrote is on nobody else, so it must never be taken for a copy of that primary: no
 # stream, no acknowledgement, and no commit lost.  And it comes home by itself, whatever was elected meanwhile.
+#
+# A member ignores pg_ctl promote, so an injected bug lets it through.  This is the second line of defence, for a recovery target.
 use strict;
 use warnings;
 use FindBin;
@@ -12,11 +14,15 @@ use PgHaScenes;
 use Test::More;
 use Time::HiRes qw(sleep);
 
+my $planted = $ENV{PG_HA_PLANTED_BINDIR} // '';
+plan(skip_all => 'needs the module of `make planted-module`, as scripts/test has it') unless -x "$planted/postgres";
+local $ENV{PG_HA_PLANTED_BUG} = 'manual_promotion';
+
 my ($cluster, $obstacle, $primary);
 
 # Paris is promoted by hand, and loses its vote to oslo.  Two of the others elect a primary without knowing of it.  Answers the number of that one's timeline.
 sub promote_and_elect {
-    $cluster = PgHaCluster->new(nodes => [qw(london paris rome oslo)], settings => "pg_ha.lease_duration = '1s'\npg_ha.fence_wait = '300ms'\n");
+    $cluster = PgHaCluster->new(bindir => $planted, nodes => [qw(london paris rome oslo)], settings => "pg_ha.lease_duration = '1s'\npg_ha.fence_wait = '300ms'\n");
     $cluster->start_first;
     for my $name (qw(paris rome oslo)) {
         $cluster->clone($name, 'london');

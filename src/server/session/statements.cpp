@@ -13,6 +13,7 @@
 //    at most, until the sync set has what it would see (shared->settled); then it is refused with HA006.
 //  - ALTER SYSTEM may not touch synchronous_standby_names: sync_rule.cpp would keep the value out, but
 //    only with a line in the log.
+//  - pg_promote() is refused on a standby: promotion_guard.cpp would ignore the request, but the caller would wait.
 //
 // Reads of system catalogs are never refused: planning has read them already, and people who look for
 // the reason need them.  In recovery PostgreSQL itself refuses writes; here they are refused a moment before,
@@ -20,26 +21,33 @@
 #include "statements.hpp"
 
 #include "admission.hpp"
+#include "core/planted.hpp"
 #include "shared/compat.hpp"
 #include "shared/errcodes.hpp"
 #include "fence.hpp"
 #include "shared/guc.hpp"
+#include "shared/manual_promotion.hpp"
 #include "shared/refusal.hpp"
 #include "shared/shmem.hpp"
 
 extern "C" {
+#include "access/htup_details.h"
 #include "access/parallel.h"
 #include "access/transam.h"
 #include "access/xlog.h"
 #include "catalog/objectaccess.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_language.h"
+#include "catalog/pg_proc.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
 #include "tcop/utility.h"
+#include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
+#include "utils/syscache.h"
 }
 
 namespace pg_ha {
@@ -175,11 +183,39 @@ bool shows_without_commit(Oid function) {
     }
 }
 
+// True for pg_promote(), and for a function that CREATE FUNCTION ... LANGUAGE internal has bound to the same code.
+bool promotes(Oid function) {
+    if (function < FirstNormalObjectId)
+        return function == F_PG_PROMOTE;
+    HeapTuple row = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
+    if (!HeapTupleIsValid(row))
+        return false;
+    bool same_code = false;
+    if (reinterpret_cast<Form_pg_proc>(GETSTRUCT(row))->prolang == INTERNALlanguageId) {
+        bool is_null = false;
+        const Datum symbol = SysCacheGetAttr(PROCOID, row, Anum_pg_proc_prosrc, &is_null);
+        same_code = !is_null && strcmp(TextDatumGetCString(symbol), "pg_promote") == 0;
+    }
+    ReleaseSysCache(row);
+    return same_code;
+}
+
+void refuse_promotion() {
+    ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                    errmsg("cannot execute pg_promote() on a member of a pg_ha cluster"),
+                    errdetail("A member becomes the primary only through pg_ha."),
+                    errhint("%s", manual_promotion_hint)));
+}
+
 // PostgreSQL asks here whenever an expression that calls the function is made ready to run.
 void object_access(ObjectAccessType access, Oid catalog, Oid object, int sub_object, void *argument) {
     if (earlier_access_hook)
         earlier_access_hook(access, catalog, object, sub_object, argument);
-    if (access != OAT_FUNCTION_EXECUTE || !shows_without_commit(object) || !applies())
+    if (access != OAT_FUNCTION_EXECUTE)
+        return;
+    if (is_standby() && promotes(object) && !planted(Bug::manual_promotion))
+        refuse_promotion();
+    if (!shows_without_commit(object) || !applies())
         return;
     if (!lease_holds())
         fence_check(psprintf("execute %s()", get_func_name(object)));

@@ -1,0 +1,12 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Stops the start of a server whose structs differ from the headers that pg_ha was built with (docs/internals.md).
+#pragma once
+
+namespace pg_ha {
+
+// From _PG_init, after pg_ha's settings are defined and before anything else uses those structs. Checks what can be
+// known then, and the rest when shared memory is set up.
+void layout_check_install();
+
+} // namespace pg_ha

@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A member that is promoted manually loses its identity and its vote, and its new timeline can stop the working
+// primary. So the startup process of a member ignores pg_ctl promote, a "promote" file and promote_trigger_file.
+// It must never lose a request of the node worker.
+//
+// Recovery ends when the startup process has received SIGUSR2 and finds the file. A handler in front of PostgreSQL's
+// passes the signal on only while the node worker has asked for a promotion.
+//
+// Everything but the installation of the two hooks runs in the startup process. No object here has a destructor.
+#include "promotion_guard.hpp"
+
+#include "core/planted.hpp"
+#include "shared/compat.hpp"
+#include "shared/manual_promotion.hpp"
+#include "shared/shmem.hpp"
+
+extern "C" {
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "common/file_perm.h"
+#include "miscadmin.h"
+#include "postmaster/startup.h"
+#include "utils/elog.h"
+}
+
+#include <cerrno>
+#include <csignal>
+#include <fcntl.h>
+#include <unistd.h>
+
+namespace pg_ha {
+
+namespace {
+
+emit_log_hook_type earlier_log_hook = nullptr;
+void (*earlier_redo_start)() = nullptr;
+struct sigaction postgres_action;
+char ignored_message[512];
+
+bool is_cluster_member() { return pg_atomic_read_u32(&shared->armed) != 0; }
+
+bool node_worker_promotes() { return pg_atomic_read_u32(&shared->won_timeline) != 0; }
+
+// ---- the promote file ----------------------------------------------------------------------------------
+
+// Removes a request that is not the node worker's. Returns true if the request has to be honored. Signal-safe.
+bool screen_request() {
+    if (!is_cluster_member() || node_worker_promotes())
+        return true;
+    ResetPromoteSignaled(); // left by a promotion that was given up, or by a signal before the handler was installed
+    if (unlink(PROMOTE_SIGNAL_FILE) != 0)
+        return false;
+    pg_memory_barrier();
+    if (node_worker_promotes()) { // it has begun since the first check, so the file may have been its own
+        const int fd = open(PROMOTE_SIGNAL_FILE, O_WRONLY | O_CREAT, pg_file_create_mode);
+        if (fd >= 0)
+            close(fd);
+        return true;
+    }
+    // A signal handler cannot use ereport(). The line reaches the log as the output of restore_command does.
+    [[maybe_unused]] const ssize_t written = write(STDERR_FILENO, ignored_message, strlen(ignored_message));
+    return false;
+}
+
+void on_promote_signal(int number, siginfo_t *info, void *context) {
+    const int saved_errno = errno;
+    if (screen_request()) {
+        if ((postgres_action.sa_flags & SA_SIGINFO) != 0)
+            postgres_action.sa_sigaction(number, info, context);
+        else
+            postgres_action.sa_handler(number);
+    }
+    errno = saved_errno;
+}
+
+void guard_signal() {
+    snprintf(ignored_message, sizeof(ignored_message),
+             "LOG:  pg_ha: ignoring a promote request: a member becomes the primary only through pg_ha\nHINT:  %s\n",
+             manual_promotion_hint);
+    sigaction(SIGUSR2, nullptr, &postgres_action);
+    struct sigaction guard = postgres_action;
+    guard.sa_flags |= SA_SIGINFO;
+    guard.sa_sigaction = on_promote_signal;
+    sigaction(SIGUSR2, &guard, nullptr);
+    // A file may be left from before a crash restart, or PostgreSQL's handler may have had the signal already.
+    if (IsPromoteSignaled() || access(PROMOTE_SIGNAL_FILE, F_OK) == 0)
+        (void)raise(SIGUSR2);
+}
+
+// ---- promote_trigger_file, which PostgreSQL 15 has -----------------------------------------------------
+
+char **trigger_file_of_recovery = nullptr;
+char *trigger_file_configured = nullptr; // belongs to guc.c
+
+// Called at each reload while the configuration has the setting.
+void assign_trigger_file(const char *value, void *) {
+    const bool ignored = is_cluster_member();
+    *trigger_file_of_recovery = ignored ? nullptr : const_cast<char *>(value);
+    if (ignored && value != nullptr && value[0] != '\0')
+        ereport(LOG, (errmsg("pg_ha: ignoring promote_trigger_file: a member becomes the primary only through pg_ha"),
+                      errhint("Remove the setting. %s", manual_promotion_hint)));
+}
+
+// From now on guc.c assigns to a variable of ours, and the assign hook decides what recovery reads.
+void guard_trigger_file() {
+    config_generic *setting = find_setting("promote_trigger_file");
+    if (setting == nullptr)
+        return;
+    config_string *text = as_text(setting);
+    trigger_file_of_recovery = text->variable;
+    trigger_file_configured = *text->variable;
+    text->variable = &trigger_file_configured;
+    text->assign_hook = assign_trigger_file;
+    assign_trigger_file(trigger_file_configured, nullptr);
+}
+
+// ---- the first moment in the startup process -----------------------------------------------------------
+
+void guard_startup_process() {
+    static bool guarded_already = false;
+    if (guarded_already || !AmStartupProcess() || planted(Bug::manual_promotion))
+        return;
+    guarded_already = true;
+    guard_signal();
+    guard_trigger_file();
+}
+
+// The startup process logs the state of the control file before it reads any WAL. No other hook runs that early: after
+// a clean shutdown it waits for WAL, and can be promoted, before redo starts. A message below LOG may come before
+// PostgreSQL has installed its signal handlers.
+void at_log_message(ErrorData *message) {
+    if (message->elevel == LOG)
+        guard_startup_process();
+    if (earlier_log_hook)
+        earlier_log_hook(message);
+}
+
+// With log_min_messages = fatal or panic no message comes.
+void at_redo_start() {
+    guard_startup_process();
+    if (earlier_redo_start)
+        earlier_redo_start();
+}
+
+} // namespace
+
+void promotion_guard_install() {
+    earlier_log_hook = emit_log_hook;
+    emit_log_hook = at_log_message;
+    earlier_redo_start = RmgrTable[RM_XLOG_ID].rm_startup;
+    RmgrTable[RM_XLOG_ID].rm_startup = at_redo_start;
+}
+
+} // namespace pg_ha

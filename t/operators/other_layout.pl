@@ -1,0 +1,36 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# A minor release of PostgreSQL appends fields to structs in shared memory; an injected bug makes them look larger.
+# pg_ha refuses to start because of the arrays, and does not complain about a single struct.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use PgHaCluster;
+use Test::More;
+
+my $planted = $ENV{PG_HA_PLANTED_BINDIR} // '';
+plan(skip_all => 'needs the module of `make planted-module`, as scripts/test has it') unless -x "$planted/postgres";
+
+my $cluster = PgHaCluster->new(nodes => ['london'], bindir => $planted);
+$cluster->init('london');
+{
+    local $ENV{PG_HA_PLANTED_BUG} = 'structs_grew';
+    $cluster->launch('london');
+}
+$cluster->until_true(60, 'the server has ended', sub { !PgHaCluster::is_running($cluster->postmaster('london')) });
+my $log = $cluster->log_text('london');
+like($log, qr/FATAL:  pg_ha was built for a different memory layout/, 'the start is refused');
+like($log, qr/DETAIL:  The layout differs in: walsenders, replication slots, processes\. /, 'for the arrays only');
+like($log, qr/HINT:  .*rebuild pg_ha/, 'with a hint');
+unlike($log, qr/database system was shut down/, 'before recovery');
+
+# -- the sizes of the arrays depend on settings, and none of their values is a reason to refuse
+for my $size (0, 1, 37) {
+    my @settings = qw(max_wal_senders max_replication_slots max_prepared_transactions);
+    $cluster->write_node_settings('london', max_connections => 20 + $size, map { $_ => $size } @settings);
+    $cluster->start('london');
+    is($cluster->sql('london', 'SHOW max_replication_slots'), $size, "the server starts with arrays of $size");
+    $cluster->stop('london');
+}
+done_testing();
