@@ -68,6 +68,10 @@ ok(-e "$data/backup_label" && -e "$data/recovery.signal" && !-e "$data/standby.s
 unlink "$data/pg_ha.echo" or die "unlink: $!";
 starts_writable('detached by an operator');
 
+# -- pg_hactl create sets no pg_ha.peers, so only the file pg_ha.members has the addresses
+restore('pg_ha.peers' => q{''});
+starts_read_only('without pg_ha.peers');
+
 # -- a backup of an earlier release has only pg_ha.peers
 restore();
 unlink "$data/pg_ha.members";

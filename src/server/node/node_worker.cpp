@@ -198,6 +198,8 @@ void NodeWorker::work() {
         node.tick(); // samples as well
         hand_over_if_useless();
         look_for_missing_wal();
+        if (!bootstrap_)
+            membership_->files.update(node, membership_->settings, now);
         manager_seen_ = manager_seen_ || shared->manager_latch;
         if (manager_seen_ && !shared->manager_latch)
             remind_postmaster();

@@ -5,6 +5,7 @@
 
 #include "driver/driver.hpp"
 #include "driver/cluster_watch.hpp"
+#include "configuration_files.hpp"
 #include "control.hpp"
 #include "desk.hpp"
 #include "identity.hpp"
@@ -38,6 +39,7 @@ private:
         Identity identity;
         ServerControl control;
         ClusterWatch watch;
+        ConfigurationFiles files;
         std::optional<Driver> driver;
         std::string peers;               // pg_ha.peers as the network knows it
         NodeId opened_as = NodeId::none; // the identity it shows there

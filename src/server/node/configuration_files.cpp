@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The cluster's lease follows a change of pg_ha.lease_duration, unless ha_set() has given it another value.  The
+// configuration does not record who set the lease.  So each server stores its setting and the cluster's lease while
+// the two match.  If it later finds a new setting and the same lease, the setting was changed and takes effect.
+#include "driver/files.hpp"
+
+#include "configuration_files.hpp"
+#include "shared/guc.hpp"
+#include "shared/member_addresses.hpp"
+
+extern "C" {
+#include "common/file_perm.h"
+}
+
+#include <fstream>
+#include <sys/stat.h>
+
+namespace pg_ha {
+
+namespace {
+
+constexpr Duration write_retry_interval = std::chrono::seconds(30);
+constexpr Duration lease_retry_interval = std::chrono::seconds(1);
+
+std::string lease_text(Duration lease, bool learned) {
+    return learned ? "auto" : std::to_string(lease / std::chrono::milliseconds(1)) + "ms";
+}
+
+} // namespace
+
+CachedFile::CachedFile(std::string path) : path_(std::move(path)) {
+    std::ifstream file(path_);
+    std::getline(file, text_, '\0');
+}
+
+void CachedFile::store(const std::string &text, Instant now) {
+    if (text == text_ && (!unwritten_ || now < retry_due_))
+        return;
+    text_ = text;
+    const Fd file(create_durably(path_, text_));
+    unwritten_ = file.get() < 0 || fchmod(file.get(), pg_file_create_mode) != 0;
+    retry_due_ = now + write_retry_interval;
+    if (unwritten_)
+        ereport(LOG, (errmsg("pg_ha: could not write file \"%s\": %m", path_.c_str())));
+}
+
+ConfigurationFiles::ConfigurationFiles()
+    : members_(members_file_name), lease_(std::string(state_directory()) + "/lease_setting") {}
+
+void ConfigurationFiles::update(Driver &driver, const Settings &settings, Instant now) {
+    const Configuration &configuration = driver.durable().configuration;
+    if (configuration.members.empty()) // not admitted yet
+        return;
+    members_.store(members_file_text(configuration), now);
+    follow_lease_setting(driver, settings, now);
+}
+
+void ConfigurationFiles::follow_lease_setting(Driver &driver, const Settings &settings, Instant now) {
+    const Configuration &configuration = driver.durable().configuration;
+    const std::string own = lease_text(settings.lease_duration, settings.lease_learned);
+    const std::string cluster = lease_text(configuration.lease, configuration.lease_learned);
+    const std::string cluster_line = "cluster " + cluster + "\n";
+    const std::string both_lines = cluster_line + "setting " + own + "\n";
+
+    const bool setting_changed =
+        own != cluster && lease_.text().starts_with(cluster_line) && lease_.text() != both_lines;
+    if (!setting_changed) {
+        // The default, auto, also matches the fixed 2 s of a cluster that release 1.0 created.
+        const bool matches =
+            own == cluster || (settings.lease_learned && settings.lease_duration == configuration.lease);
+        lease_.store(matches ? both_lines : "", now);
+        return;
+    }
+    if (now < lease_retry_due_)
+        return;
+    lease_retry_due_ = now + lease_retry_interval;
+    if (driver.status().role != Role::primary)
+        return;
+    const SettingsWanted wanted{.lease = settings.lease_duration, .lease_learned = settings.lease_learned};
+    const std::string refusal = driver.obey(wanted);
+    if (!refusal.empty() && !std::exchange(refusal_logged_, true))
+        ereport(LOG, (errmsg("pg_ha: the cluster cannot use pg_ha.lease_duration = %s yet: %s", own.c_str(),
+                             refusal.c_str())));
+}
+
+} // namespace pg_ha
