@@ -105,6 +105,7 @@ format: ## clang-format over our sources
 
 lint: $(BUILD)/build.ninja ## layout, dependency rule, exported symbols
 	scripts/check-layout
+	scripts/lint
 	scripts/check-dependencies
 	scripts/check-references
 	if [ -e pg_ha.so ]; then scripts/check-exports pg_ha.so; fi

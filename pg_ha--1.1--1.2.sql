@@ -5,3 +5,8 @@
    earlier version: that overrides the user's choice, and pg_dump then omits the user's own grants on that object. */
 
 \echo Use "ALTER EXTENSION pg_ha UPDATE" to load this file. \quit
+
+CREATE FUNCTION ha_rejoin(accept_data_loss boolean DEFAULT false) RETURNS text
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_rejoin(boolean) IS 'rewind or re-clone this member although the primary lacks commits that it has';
+REVOKE ALL ON FUNCTION ha_rejoin(boolean) FROM PUBLIC;

@@ -46,6 +46,7 @@ SELECT ha_failover();
 SELECT ha_switchover();
 SELECT ha_pause();
 SELECT ha_resume();
+SELECT ha_rejoin();
 SELECT ha_remove_member('x');
 SELECT ha_switchover_check();
 SELECT ha_fence('x');

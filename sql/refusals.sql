@@ -17,6 +17,7 @@ SELECT ha_failover('nobody', true);
 SELECT ha_switchover();
 SELECT ha_pause();
 SELECT ha_resume();
+SELECT ha_rejoin();
 SELECT ha_remove_member('x');
 SELECT ha_switchover_check();
 SELECT ha_fence('x');

@@ -73,7 +73,8 @@ struct StillPostgres final : PostgresControl {
     void open_gate(const OpenGate &) override { local.streaming = true; }
     void set_lease(Instant until) override { has_lease = until != long_ago; }
     void settled() override {}
-    void promote(Term) override {}
+    void promote(const Promote &) override {}
+    void store_evidence(const CommitEvidence &) override {}
     void rejoin(const Rejoin &) override {}
     void demote(const std::string &) override {}
     void apply_sync(const ApplySync &sync) override { answers.push_back(SyncInEffect{sync.rule}); }

@@ -100,8 +100,12 @@ struct RemoveMember {
     NodeId member;
 };                      // of the primary: one that is gone for good
 struct StandByOrder {}; // of a standby of a paused cluster without a primary
+
+// Standby only: rewind or re-clone it although that discards acknowledged commits (I13).
+struct AcceptRejoin {};
+
 // SettingsWanted, FenceWanted: of the primary, for all members.
-using Command = std::variant<Switchover, SetPaused, RemoveMember, StandByOrder, SettingsWanted, FenceWanted>;
+using Command = std::variant<Switchover, SetPaused, RemoveMember, StandByOrder, SettingsWanted, FenceWanted, AcceptRejoin>;
 
 using Event = std::variant<Tick, Received, Sampled, GateClosed, PersistFailed, LinkUp, PeerGone, StreamEnded, Promoted,
                            PromotionFailed, ShuttingDown, SyncInEffect, Bootstrap, ForceFailover, Command>;
@@ -135,6 +139,17 @@ struct Settled {};
 // Leave recovery on timeline = term.  Answered by Promoted or PromotionFailed; at once if that has happened.
 struct Promote {
     Term term;
+
+    // The position that won the votes. The promotion fails unless replay reaches the last complete record
+    // before it (I12).
+    Position replay_to{};
+
+    // No election has proved that this server has every commit, so the WAL archive may have more.
+    bool consult_archive = false;
+};
+// Store this with the WAL. It comes back in LocalState.
+struct StoreEvidence {
+    CommitEvidence evidence;
 };
 // PostgreSQL is writable here although another term has begun (or it was promoted by hand): turn it
 // into a standby in place (standby.signal, then a crash-restart cycle).  The process ends.
@@ -181,8 +196,8 @@ struct Answered {
     std::string obstacle;
 };
 
-using Output =
-    std::variant<Send, Persist, CloseGate, OpenGate, SetLease, Settled, Promote, Demote, Rejoin, ApplySync, SetPeers, Note, Trace, Answered>;
+using Output = std::variant<Send, Persist, CloseGate, OpenGate, SetLease, Settled, Promote, Demote, Rejoin, ApplySync,
+                            SetPeers, Note, Trace, Answered, StoreEvidence>;
 using Outputs = std::vector<Output>;
 
 } // namespace pg_ha

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "invariants.hpp"
 #include "quorum.hpp"
+#include "wal_safety.hpp"
 
 #include <cstdio>
 #include <cstdlib>
@@ -50,6 +51,20 @@ void check_state(const CoreView &view) {
         require(view.gate_term == durable.term && view.primary != NodeId::none && view.primary != durable.self,
                 "I3: the gate is open only for the primary of the stored term");
     require(durable.configuration.version.term <= durable.term, "I8: no configuration from a term not yet known");
+}
+
+// The server checks I12 itself, at the end of replay: only it can recognize an incomplete record.
+void check_outputs(const WalView &wal, const Outputs &outputs) {
+    for (const Output &output : outputs) {
+        if (std::holds_alternative<Rejoin>(output))
+            require(!wal.must_be_kept, "I13: no rejoin discards acknowledged commits unless an operator accepts it");
+        const auto *send = std::get_if<Send>(&output);
+        if (!send || !wal_is_damaged(wal.local))
+            continue;
+        require(!std::holds_alternative<VoteRequest>(send->body), "I11: a member with damaged WAL is no candidate");
+        if (const auto *reply = std::get_if<VoteReply>(&send->body))
+            require(reply->position.lsn == Lsn::none, "I11: a member with damaged WAL claims no WAL with its vote");
+    }
 }
 
 void check_step(const Progress &a, const DurableState &b) {

@@ -21,6 +21,12 @@ struct CoreView {
     bool sync_known = false;
 };
 
+// What the invariants on WAL look at, together with the outputs of a step.
+struct WalView {
+    const LocalState &local;
+    bool must_be_kept = false; // there is evidence that the primary lacks acknowledged commits
+};
+
 // What of the durable state must not go back in a step.
 struct Progress {
     explicit Progress(const DurableState &state)
@@ -40,6 +46,7 @@ using InvariantHandler = void (*)(const char *text);
 void set_invariant_handler(InvariantHandler handler);
 
 void check_state(const CoreView &view);
+void check_outputs(const WalView &wal, const Outputs &outputs);
 void check_step(const Progress &before, const DurableState &after);
 
 } // namespace pg_ha

@@ -24,6 +24,17 @@ enum class Role : std::uint8_t {
 };
 const char *to_string(Role role);
 
+// What a member knows about commits in its WAL (I13). It is stored with the WAL; a rewind or a re-clone removes it.
+struct CommitEvidence {
+    // The end of the newest commit known to be acknowledged with a copy on a standby.
+    Position acknowledged;
+
+    // The timeline of the newest forced failover in the history of this WAL.
+    Timeline forced = Timeline::none;
+
+    bool operator==(const CommitEvidence &) const = default;
+};
+
 // What PostgreSQL on this node looks like.  Sampled by the adapter.
 struct LocalState {
     bool in_recovery = true;
@@ -36,6 +47,17 @@ struct LocalState {
     bool opening = false;   // leaves recovery, for this term or an earlier one; not told to others
     Position needed;        // how far they need it, where its WAL does not reach that yet; not told to others
     bool fresh = false;     // rewound to a later timeline, and has streamed nothing since; not told to others
+
+    // The WAL is damaged: the member has reported WAL up to here and can read it only up to `position` (I11).
+    // The LSN is end_of_timeline if the member does not know how much it has lost.
+    Position lost{};
+
+    // The WAL ends here with an incomplete record, which `position` does not count. Not sent in reports.
+    Position incomplete_to{};
+
+    // Sent with a primary's heartbeats, not in reports.
+    CommitEvidence evidence{};
+
     bool operator==(const LocalState &) const = default;
 };
 
@@ -119,6 +141,7 @@ struct Heartbeat {
     MemberReport self;
     std::vector<MemberReport> table; // a few other rows: news first, then in turn
     std::vector<Rumour> rumours;     // large clusters only
+    CommitEvidence evidence{};       // primary only
 };
 
 struct HeartbeatReply {
@@ -156,6 +179,7 @@ struct VoteRequest {
     Position position;
     Resignation resigned; // the newest that the sender knows of
     Version config_version;
+    Position incomplete_to{}; // see LocalState
 };
 
 enum class Refusal : std::uint8_t {

@@ -65,6 +65,8 @@ Outputs Node::start(Instant now) {
             for (const Member &member : n.configuration().members)
                 if (member.id != n.durable.self)
                     n.contact.unasked.insert(member.id);
+        if (n.local.evidence.forced != Timeline::none)
+            n.contact.unheard = n.contact.unasked;
         n.become(Role::primary, n.contact.unasked.empty() ? "resumes its term"
                                                           : "resumes its term when the other members have answered, or after one lease");
         n.office->opened_at = n.local.position.lsn;
@@ -94,12 +96,14 @@ Outputs Node::step(const Event &event, Instant now) {
         n.remember();
     }
     n.dispatch(event);
+    n.report_damage();
     n.look_at_zones();
     n.consider_settled();
     n.consider_handover();
     if (!std::holds_alternative<PersistFailed>(event))
         check_step(before, n.durable);
     check_state(n.view());
+    check_outputs({n.local, n.keep_reason() != KeepReason::none}, n.out);
     return std::move(n.out);
 }
 
@@ -305,6 +309,11 @@ void Node::Impl::remember() {
 
 // ---- small helpers ---------------------------------------------------------------------------------
 
+void Node::Impl::send(NodeId to, Body body) {
+    if (!listens_first())
+        out.emplace_back(Send{to, std::move(body), durable.term});
+}
+
 void Node::Impl::send_members(const Body &body) {
     for (const Member &member : configuration().members)
         if (member.id != durable.self)
@@ -425,6 +434,8 @@ void Node::Impl::sampled(const Sampled &seen) {
     election.taken = seen.taken;
     if (!seen.history.empty())
         history = seen.history;
+    if (role == Role::primary)
+        correct_forced_timeline();
     if (local.streaming)
         promised.stream_ended = false; // it goes on, on the next timeline; the end seen before was that of the last one
     // Commits of the old rule end here at the latest: looked at after the new one came into effect.

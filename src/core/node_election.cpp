@@ -32,7 +32,7 @@ constexpr Duration vote_wait_least = milliseconds(250); // covers a slow fdatasy
 bool Node::Impl::may_stand() const {
     return role == Role::standby && is_voter() && !passed_over() && !out_of_play() && settings.kind == MemberKind::data &&
            (may_lead() || stands_in(now) || now < election.ordered_until || leads_through_pause()) && local.in_recovery &&
-           local.promotable && (!local.opening || planted(Bug::stands_while_opening)) &&
+           local.promotable && !wal_is_damaged(local) && (!local.opening || planted(Bug::stands_while_opening)) &&
            (local.position_known || planted(Bug::restarted_believed)) &&
            (!has_unelected_wal() || stands_for_its_timeline()) &&
            raw(local.position.timeline) <= raw(durable.term) && !lags(local.position) &&
@@ -65,7 +65,8 @@ bool Node::Impl::stands_in(Instant at) const {
 // Another one that could stand now.
 bool Node::Impl::is_rival(const Member &member) const {
     return member.id != durable.self && member.id != primary && member.voter && member.kind == MemberKind::data && configuration().may_lead(member) &&
-           liveness(member.id, now) == Liveness::alive && peers.table.find(member.id)->report.local.in_recovery;
+           liveness(member.id, now) == Liveness::alive && peers.table.find(member.id)->report.local.in_recovery &&
+           !wal_is_damaged(peers.table.find(member.id)->report.local);
 }
 
 // How many other voters should stand before this one, as far as is known.
@@ -137,7 +138,7 @@ void Node::Impl::stand() {
     const Duration patience = std::min(std::max(retry_on_evidence * (1 << std::min(election.ballots_lost, 8u)), majority_rtt() * 3 / 2), vote_wait());
     campaign.ballot = Ballot{true, next_term(), {durable.self}, now + (promised.over ? patience : vote_wait())};
     trace("asks for pre-votes for term " + std::to_string(raw(campaign.ballot->term)) + " at " + to_string(local.position));
-    VoteRequest request{true, campaign.ballot->term, local.position, promised.resigned, configuration().version};
+    VoteRequest request{true, campaign.ballot->term, local.position, promised.resigned, configuration().version, local.incomplete_to};
     for (const Member &member : configuration().members)
         if (member.voter && member.id != durable.self)
             send(member.id, request);
@@ -191,14 +192,21 @@ bool Node::Impl::behind(const VoteRequest &request) const {
 // of a server with WAL that it was not elected for: where its own ends without that, nothing here tells.
 bool Node::Impl::votes_blind(Position candidate) const {
     const bool incomplete = local.needed.timeline != Timeline::none && local.position < local.needed;
-    return out_of_play() || (has_unelected_wal() && candidate.timeline < durable.by_hand) ||
+    return out_of_play() || wal_is_damaged(local) || (has_unelected_wal() && candidate.timeline < durable.by_hand) ||
            (incomplete && (candidate < local.position || local.position.timeline != local.needed.timeline));
 }
 
 // The WAL that its vote speaks for; none: none.  Who was rewound and has not streamed since has confirmed nothing of that
 // timeline, and whoever has WAL of it has every commit before.  So there this vote tells as much as any.  But it is never
 // taken for a holder of what the candidate has, or its next vote would have to speak for that.
-Position Node::Impl::vouched(Position candidate) const {
+//
+// The same holds for a member with damaged WAL, if the candidate has all that the member ever reported (I11).
+Position Node::Impl::vouched(const VoteRequest &request) const {
+    const Position candidate = request.position;
+    if (wal_is_damaged(local)) {
+        const bool counts = !out_of_play() && !has_unelected_wal() && vote_covers_lost_wal(local, std::max(candidate, request.incomplete_to));
+        return counts ? Position{local.lost.timeline, Lsn::none} : Position{};
+    }
     const Timeline newest = std::max(local.position.timeline, local.needed.timeline);
     if (local.fresh && !local.promotable && candidate.timeline >= newest)
         return {newest, Lsn::none};
@@ -246,7 +254,7 @@ void Node::Impl::answer_vote(NodeId candidate, const VoteRequest &request, Refus
           " of term " + std::to_string(raw(request.term)) + " to " + name_of(candidate) +
           (refusal == Refusal::none ? "" : std::string(": ") + to_string(refusal)) + " (candidate at " +
           to_string(request.position) + ", here " + to_string(local.position) + ")");
-    VoteReply reply{request.pre, request.term, refusal == Refusal::none, refusal, vouched(request.position), std::nullopt};
+    VoteReply reply{request.pre, request.term, refusal == Refusal::none, refusal, vouched(request), std::nullopt};
     if (request.config_version < configuration().version)
         reply.configuration = configuration();
     send(candidate, reply);
@@ -284,7 +292,7 @@ void Node::Impl::ask_for_votes(Term term, Position at) {
     const Duration patience = vote_wait() * (1 << std::min(election.ballots_lost / 2, 3u));
     campaign.ballot = Ballot{false, durable.term, {durable.self}, now + patience + jitter(vote_wait() / 2)};
     trace("stands for term " + std::to_string(raw(durable.term)) + " at " + to_string(at));
-    VoteRequest request{false, durable.term, at, promised.resigned, configuration().version};
+    VoteRequest request{false, durable.term, at, promised.resigned, configuration().version, local.incomplete_to};
     for (const Member &member : configuration().members)
         if (member.voter && member.id != durable.self)
             send(member.id, request);
@@ -347,6 +355,7 @@ void Node::Impl::decide_vote() {
         return; // it has given up its identity, and with that its vote
     durable.term = vote.request.term;
     durable.voted_for = vote.candidate;
+    election.last_vote = {vote.request.term, vote.request.position};
     follow_nobody();
     campaign.ballot.reset();
     if (!planted(Bug::vote_not_stored))
@@ -423,6 +432,8 @@ void Node::Impl::count_ballot() {
         return;
     if (!is_voter()) // by a record that it was shown meanwhile; every step of a primary counts on its own vote
         return lose_ballot("this node votes no more");
+    if (wal_is_damaged(local)) // found since it asked
+        return lose_ballot(damage_text());
     std::set<NodeId> knowing = campaign.ballot->granted;
     for (NodeId id : campaign.ballot->blind)
         knowing.erase(id);
@@ -433,7 +444,7 @@ void Node::Impl::count_ballot() {
     else if (has_unelected_wal())
         take_timeline();
     else
-        win("elected");
+        win("elected", !configuration().sync.set.empty());
 }
 
 void Node::Impl::lose_ballot(const std::string &why) {
@@ -459,7 +470,7 @@ void Node::Impl::lose_ballot(const std::string &why) {
     trace("pre-vote or vote lost: " + why);
 }
 
-void Node::Impl::win(const std::string &how) {
+void Node::Impl::win(const std::string &how, bool has_all_commits) {
     const Ballot won = campaign.ballot.value_or(Ballot{});
     durable.by_hand = Timeline::none; // what is here was elected
     durable.writes_on = timeline_of(durable.term);
@@ -476,7 +487,8 @@ void Node::Impl::win(const std::string &how) {
     note_own_settings();
     apply_sync();
     const Term stock = static_cast<Term>(raw(local.position.timeline) + 1);
-    out.push_back(Promote{planted(Bug::timeline_reused) ? stock : durable.term});
+    const Position replay_to = planted(Bug::replay_not_awaited) ? Position{} : election.elected_at;
+    out.push_back(Promote{planted(Bug::timeline_reused) ? stock : durable.term, replay_to, !has_all_commits});
 }
 
 } // namespace pg_ha

@@ -59,7 +59,7 @@ std::string Node::Impl::forced_obstacle(Instant at) const {
             continue;
         const bool data = member.kind == MemberKind::data;
         const bool ahead = data && theirs.position_known && theirs.position > local.position && !configuration().out_of_play(member);
-        const bool incomplete = !theirs.promotable && theirs.replayed >= theirs.position.lsn; // its data files need WAL that is gone
+        const bool incomplete = wal_is_damaged(theirs) || (!theirs.promotable && theirs.replayed >= theirs.position.lsn); // it needs WAL that is gone
         if (ahead && !incomplete)
             return member.name + " has more WAL (up to " + to_string(theirs.position) + ", here up to " +
                    to_string(local.position) + "): let that one take over";
@@ -67,9 +67,9 @@ std::string Node::Impl::forced_obstacle(Instant at) const {
             able.insert(member.id);
         if (able.contains(member.id) && !ahead)
             knowing.insert(member.id);
-        candidate |= data && able.contains(member.id) && member.voter && configuration().may_lead(member);
+        candidate |= data && able.contains(member.id) && member.voter && configuration().may_lead(member) && !wal_is_damaged(theirs);
     }
-    if (candidate && has_majority(configuration(), able) && know_commits(configuration(), knowing))
+    if (candidate && has_majority(configuration(), able) && know_commits(configuration(), sure_of_commits(knowing)))
         return configuration().paused ? "elections are paused, and nothing has to be lost: call ha_failover() without accept_data_loss"
                                       : "the voters that are here can elect a primary by themselves";
     return "";
@@ -88,13 +88,16 @@ std::string Node::Impl::forced_price() const {
     const SyncRule &sync = configuration().sync;
     // Who was away meanwhile does not know by which record its primary went on.
     const bool was_there = following.position != Lsn::none;
-    const bool has_all = was_there && contains(sync.set, durable.self) && sync.quorum >= sync.set.size() && configuration().synchronous;
+    const bool has_all = was_there && contains(sync.set, durable.self) && sync.quorum >= sync.set.size() && configuration().synchronous &&
+                         !wal_is_damaged(local);
     std::string price = has_all ? "this node has every acknowledged commit, as far as it knows (configuration " +
                                       std::to_string(raw(configuration().version.term)) + "." +
                                       std::to_string(configuration().version.index) + ")"
                                 : "acknowledged commits after " + to_string(local.position) + " are lost";
     if (!has_all && following.position > local.position.lsn)
         price += ", of which there are some: a primary was last known to be at " + to_string(following.position);
+    if (wal_is_damaged(local))
+        price += "; " + damage_text() + (local.needed.lsn == end_of_timeline ? ", and its data files may be inconsistent" : "");
     std::string others;
     for (const Member &member : configuration().members)
         if (member.kind == MemberKind::data && member.id != durable.self)
@@ -146,7 +149,8 @@ void Node::Impl::take_over() {
     for (Member &member : record.members)
         member.voter = member.id == durable.self;
     record.sync = record.synchronous ? SyncRule{{durable.self}, 1} : SyncRule{};
-    win("took over by force");
+    win("took over by force", false);
+    store_evidence({{}, timeline_of(durable.term)}); // after the save, which may fail
 }
 
 } // namespace pg_ha

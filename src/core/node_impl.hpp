@@ -4,6 +4,7 @@
 //   node.cpp           entry, dispatch, deadlines, invariants
 //   node_standby.cpp   following a primary, the gate, joining, evidence that a primary is gone
 //   node_stream.cpp    its own WAL stream, as a standby
+//   node_wal.cpp       damaged WAL, and WAL that must not be discarded
 //   node_election.cpp  standing, voting, winning
 //   node_forced.cpp    leading because an operator says so
 //   node_operator.cpp  switchover, pause, removal of a member
@@ -20,6 +21,7 @@
 #include "node_parts.hpp"
 #include "planted.hpp"
 #include "quorum.hpp"
+#include "wal_safety.hpp"
 
 #include <algorithm>
 
@@ -62,7 +64,7 @@ struct Node::Impl : Decisions {
     Instant next_deadline() const;
     CoreView view() const;
     void remember();
-    void send(NodeId to, Body body) { out.emplace_back(Send{to, std::move(body), durable.term}); }
+    void send(NodeId to, Body body);
     void send_members(const Body &body);
     void persist();
     void resave();
@@ -90,7 +92,7 @@ struct Node::Impl : Decisions {
     // By the record of now, which this node may be late to hear of.
     bool is_fenced() const { return configuration().fences.contains(settings.node_name); }
     bool votes_blind(Position candidate) const;
-    Position vouched(Position candidate) const;
+    Position vouched(const VoteRequest &request) const;
     bool out_of_play() const {
         const Member *self = configuration().find(durable.self);
         return self && configuration().out_of_play(*self);
@@ -145,6 +147,18 @@ struct Node::Impl : Decisions {
     bool has_unelected_wal() const { return local.in_recovery && promoted_by_hand(); }
     Member own_member() const;
 
+    // node_wal.cpp
+    std::string damage_text() const;
+    void report_damage();
+    void store_evidence(const CommitEvidence &evidence);
+    void correct_forced_timeline();
+    KeepReason keep_reason() const;
+    bool refuses_rejoin();
+    std::string obstacle_to(const AcceptRejoin &command, Instant at) const;
+    void accept_rejoin();
+    bool listens_first() const;
+    bool yields_to_forced_primary(const Message &message, const Heartbeat &heartbeat);
+
     // node_election.cpp
     bool may_stand() const;
     // Who wins a term records its own configuration before anything else.  To have stood for it is not enough.
@@ -186,7 +200,7 @@ struct Node::Impl : Decisions {
     void count_ballot();
     bool can_still_win() const;
     void lose_ballot(const std::string &why);
-    void win(const std::string &how);
+    void win(const std::string &how, bool has_all_commits);
 
     // node_forced.cpp
     std::string own_obstacle_to_force(Instant at) const;
@@ -321,6 +335,7 @@ struct Node::Impl : Decisions {
     void warn_of_parameters(Status &status) const;
     void tell_readers(Status &status) const;
     void tell_fences(Status &status) const;
+    std::set<NodeId> sure_of_commits(const std::set<NodeId> &voters) const;
     std::string lacks_for_election(Instant at) const;
     std::string reason_now(Instant at) const;
     std::string way_on_alone(Instant at, const std::string &before_that) const;

@@ -67,6 +67,8 @@ std::string Node::Impl::cannot_succeed(const Member &member, Instant at) const {
         return "lags " + std::to_string(raw(local.position.lsn) - raw(theirs.position.lsn)) + " bytes behind";
     if (raw(theirs.replayed) + near_bytes < raw(local.position.lsn))
         return "has " + std::to_string(raw(local.position.lsn) - raw(theirs.replayed)) + " bytes of WAL to replay";
+    if (wal_is_damaged(theirs))
+        return "has damaged WAL";
     if (!theirs.promotable)
         return "has not replayed what its data files need";
     if (configuration().synchronous && !contains(configuration().sync.set, member.id))
@@ -174,6 +176,8 @@ std::string Node::Impl::obstacle_to(const StandByOrder &, Instant at) const {
         return "this node may not become the primary";
     if (passed_over())
         return "an operator has made another server the primary; if it is gone for good, SELECT ha_failover(accept_data_loss => true) here";
+    if (wal_is_damaged(local))
+        return damage_text();
     if (!local.position_known || !local.promotable)
         return "this node has not replayed its own WAL";
     if (local.opening)
@@ -222,6 +226,8 @@ void Node::Impl::obey(const Command &command) {
         advance_configuration();
     } else if (const auto *settings = std::get_if<SettingsWanted>(&command)) {
         want_settings(*settings);
+    } else if (std::holds_alternative<AcceptRejoin>(command)) {
+        accept_rejoin();
     } else {
         told.order = {true, "", NodeId::none};
         election.ordered_until = now + order_holds;

@@ -63,8 +63,10 @@ struct Promise {
 // Where our WAL ends, if that is no part of the primary's history.
 struct Divergence {
     Position at;
-    Instant since = never;     // it stands there
-    bool rejoin_asked = false; // of this primary
+    Instant since = never;      // it stands there
+    bool rejoin_asked = false;  // of this primary
+    bool refused = false;       // the rejoin would discard acknowledged commits (I13)
+    bool loss_accepted = false; // an operator has allowed that
 };
 
 // The primary's history, the gate to its WAL, and where ours is another.
@@ -76,6 +78,7 @@ struct Following {
     bool gate_shutting = false; // asked for; until GateClosed the position may be older than what was received
     NodeId gate_primary = NodeId::none;
     Divergence divergence;
+    Timeline forced = Timeline::none; // the newest forced failover in `history`
 };
 
 // The WAL stream to this standby: it hangs, or the primary refuses it.
@@ -124,6 +127,12 @@ struct EarlyRequest {
     Instant at;
 };
 
+// A vote that this node has granted, and the position that the candidate claimed.
+struct Vote {
+    Term term = Term::none;
+    Position position{};
+};
+
 // Standing, voting, and orders to stand.
 struct Election {
     Instant due = never;
@@ -137,6 +146,7 @@ struct Election {
     Instant ordered_until = long_ago;             // told to stand, by the primary that handed over or by an operator: also while paused
     NodeId predecessor = NodeId::none;            // it handed over to this node, and restarts now
     std::optional<EarlyRequest> too_early;        // the last one
+    Vote last_vote;
 };
 
 // The primary hands over: no commit is acknowledged any more, and the successor has all WAL soon.
@@ -162,6 +172,7 @@ struct Told {
     OrderStatus order; // to stand, by an operator, who waits for what comes of it
     std::string waits; // for whom
     Term waits_in = Term::none;
+    bool damage = false; // of its WAL
 };
 
 // Leading, or about to.  Made on election, gone on stepping down.
@@ -207,6 +218,7 @@ struct Contact {
     LeaseTracker leases;
     LeaseTracker heard;       // like leases, but also of heartbeats that asked for no promise
     std::set<NodeId> unasked; // the only voter restarted: members that may have been made primary meanwhile
+    std::set<NodeId> unheard; // a forced primary restarted: members that have sent no heartbeat yet
     std::map<NodeId, Member> applicants;
     std::set<NodeId> replaced; // by applicants of the same name
 };

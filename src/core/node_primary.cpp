@@ -56,6 +56,7 @@ Heartbeat Node::Impl::make_heartbeat(NodeId to, bool asks) {
     if (role == Role::primary) {
         heartbeat.history = history;
         heartbeat.history_confirmed = local.position.lsn;
+        heartbeat.evidence = local.evidence;
     }
     heartbeat.self = own_report(peers.rounds % rounds_between_link_reports == 0);
     add_news(to, heartbeat);
@@ -502,6 +503,7 @@ void Node::Impl::promoted(const LocalState &state, const History &own) {
     }
     become(Role::primary, "open for writes on timeline " + std::to_string(raw(state.position.timeline)));
     office->opened_at = state.position.lsn;
+    correct_forced_timeline();
     remember(); // PostgreSQL says this only once, and the first change of the record may fail to be saved
     heartbeat_round();
     peers.heartbeat_due = now + heartbeat_interval();

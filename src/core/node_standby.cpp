@@ -27,6 +27,8 @@ void Node::Impl::on_heartbeat(const Message &message, const Heartbeat &heartbeat
     const bool from_primary = heartbeat.primary == message.from;
     if (from_primary && acts() && message.term == durable.term)
         return meet_rival(message, heartbeat);
+    if (yields_to_forced_primary(message, heartbeat))
+        return;
     const bool known = configuration().find(message.from) != nullptr;
     const bool admits_us = heartbeat.configuration && heartbeat.configuration->find(durable.self) &&
                            heartbeat.configuration->version > configuration().version;
@@ -120,10 +122,12 @@ void Node::Impl::follow(const Message &message, const Heartbeat &heartbeat) {
     hear_primary();
     if (!heartbeat.asks_nothing)
         promise(heartbeat.promise);
-    if (!heartbeat.history.empty())
+    if (!heartbeat.history.empty()) {
         following.history = heartbeat.history;
-    else if (planted(Bug::rejoin_by_any_history))
+        following.forced = heartbeat.evidence.forced;
+    } else if (planted(Bug::rejoin_by_any_history)) {
         following.history = {{timeline_of(message.term), Lsn::none}};
+    }
     if (heartbeat.history_confirmed != Lsn::none) {
         following.position = heartbeat.history_confirmed;
         following.position_term = message.term;
@@ -132,6 +136,8 @@ void Node::Impl::follow(const Message &message, const Heartbeat &heartbeat) {
         schedule_election();
     check_writable();
     consider_gate();
+    if (following.gate_open && !heartbeat.history.empty())
+        store_evidence(evidence_following(local.evidence, heartbeat.evidence, heartbeat.history));
 }
 
 // Elections never make two primaries of one term (I1).  But an operator may have forced one, and the others have held so many
@@ -239,8 +245,10 @@ void Node::Impl::consider_gate() {
     if (following.gate_open && following.gate_primary == primary)
         return;
     if (data_ahead() && !planted(Bug::diverged_streams)) {
-        reason = "its data files need WAL up to " + to_string(local.needed) + " that " + name_of(primary) +
-                 " does not have: it has to be cloned anew, once the others are a majority without it";
+        reason = (local.needed.lsn == end_of_timeline
+                      ? "its data files may need WAL that is damaged here"
+                      : "its data files need WAL up to " + to_string(local.needed) + " that " + name_of(primary) + " does not have") +
+                 ": it has to be cloned anew, once the others are a majority without it";
         consider_rejoin();
         return;
     }
@@ -286,14 +294,17 @@ void Node::Impl::consider_rejoin() {
     // Cloned from the primary of a later term than this one's, which does not know yet that it is over.
     if (raw(local.position.timeline) > raw(durable.term) && !promoted_by_hand())
         return;
+    if (refuses_rejoin())
+        return;
     following.divergence.rejoin_asked = true;
     // Below by_hand the numbers mean the same here and there; pg_rewind compares them, too.
     const bool numbers_shared = promoted_by_hand() && following.history.back().timeline >= durable.by_hand;
     const bool ahead = data_ahead();
-    const Position &end = ahead ? local.needed : local.position;
+    const Position &end = ahead && local.needed.lsn != end_of_timeline ? local.needed : local.position;
     const Position fork = numbers_shared ? Position{} : fork_of(end, following.history);
     const std::string where = numbers_shared
                                   ? "whose timelines from " + std::to_string(raw(durable.by_hand)) + " on are others"
+                              : ahead && local.needed.lsn == end_of_timeline ? "and " + damage_text()
                               : fork.timeline == Timeline::none
                                   ? "which was never on timeline " + std::to_string(raw(end.timeline))
                                   : "which left that history at " + to_string(fork) + ", " +

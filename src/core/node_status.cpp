@@ -178,9 +178,10 @@ std::string Node::Impl::failover_obstacle(Instant at) const {
                                                      : LocalState{};
         const bool alive = self || liveness(member.id, at) == Liveness::alive;
         const bool witness = member.kind == MemberKind::witness;
-        if (!alive || cannot_save(member, at) || (!witness && !(state.position_known && state.in_recovery))) {
+        if (!alive || cannot_save(member, at) || wal_is_damaged(state) || (!witness && !(state.position_known && state.in_recovery))) {
             missing += (missing.empty() ? "" : ", ") + member.name +
                        (!alive ? " (not heard)" : cannot_save(member, at) ? " (cannot save its state)"
+                                              : wal_is_damaged(state)     ? " (damaged WAL)"
                                                                           : " (not ready)");
             continue;
         }
@@ -206,6 +207,20 @@ std::string Node::Impl::failover_obstacle(Instant at) const {
     return "";
 }
 
+// Those of these voters whose votes would count toward the sync set (I11). Empty if none of them could be elected.
+std::set<NodeId> Node::Impl::sure_of_commits(const std::set<NodeId> &voters) const {
+    const auto state_of = [&](NodeId id) -> const LocalState & { return id == durable.self ? local : peers.table.find(id)->report.local; };
+    std::optional<Position> best;
+    for (NodeId id : voters)
+        if (configuration().is_voter(id) && configuration().find(id)->kind == MemberKind::data && !wal_is_damaged(state_of(id)))
+            best = std::max({best.value_or(Position{}), state_of(id).position, state_of(id).incomplete_to});
+    std::set<NodeId> sure;
+    for (NodeId id : voters)
+        if (best && vote_covers_lost_wal(state_of(id), *best))
+            sure.insert(id);
+    return sure;
+}
+
 // Whom an election lacks, among those whom this node hears; empty: it can be held.
 std::string Node::Impl::lacks_for_election(Instant at) const {
     if (passed_over())
@@ -213,22 +228,27 @@ std::string Node::Impl::lacks_for_election(Instant at) const {
                "; if it is gone for good, SELECT ha_failover(accept_data_loss => true) here";
     std::set<NodeId> able;
     bool somebody = settings.kind == MemberKind::data && (may_lead() || may_stand()); // who may lead
-    std::string ruled_out;
+    std::string ruled_out, damaged;
     for (const Member &member : configuration().members) {
         const bool self = member.id == durable.self;
         const MemberTable::Row *row = peers.table.find(member.id);
         const LocalState &state = self ? local : row ? row->report.local
                                                      : LocalState{};
         const bool data = member.kind == MemberKind::data;
-        if ((!self && liveness(member.id, at) != Liveness::alive) || cannot_save(member, at) || (data && !(state.position_known && state.in_recovery)))
+        if ((!self && (!row || liveness(member.id, at) != Liveness::alive)) || cannot_save(member, at) || (data && !(state.position_known && state.in_recovery)))
             continue;
         able.insert(member.id);
+        if (wal_is_damaged(state))
+            damaged += (damaged.empty() ? "" : ", ") + member.name;
         somebody |= data && !self && configuration().may_lead(member);
         if (data)
             ruled_out += (ruled_out.empty() ? "" : ", ") + member.name;
     }
     const bool enough_voters = has_majority(configuration(), able);
     const std::string fence = configuration().fences.empty() ? "" : "a fence or ";
+    if (const std::set<NodeId> sure = sure_of_commits(able); enough_voters && !damaged.empty() && (sure.empty() || !know_commits(configuration(), sure)))
+        return "there is no primary: damaged WAL on " + damaged + ", and no reachable voter is sure to have every commit; " +
+               "see docs/damaged-wal.md";
     if (enough_voters && wins_election(configuration(), able))
         return somebody ? "" : "there is no primary: nobody who is heard may lead, because of " + fence + "failover_priority 0: " + ruled_out;
     std::string missing;
@@ -251,7 +271,11 @@ std::string Node::Impl::reason_now(Instant at) const {
     if (role == Role::standby && primary != NodeId::none && (promised.over || at >= promised.until))
         if (const std::string way_on = way_on_alone(at, ""); !way_on.empty())
             return "there is no primary: " + name_of(primary) + " is not heard" + way_on;
-    return role == Role::standby && !has_primary(at) && !told.waits.empty() ? told.waits : reason;
+    if (role == Role::standby && !has_primary(at) && !told.waits.empty())
+        return told.waits;
+    if (role == Role::standby && wal_is_damaged(local) && following.gate_open)
+        return damage_text() + ": fetches it again from " + name_of(primary);
+    return reason;
 }
 
 // Fewer than three voters elect nobody when one of them is gone: only a person can go on, and know whether it is.

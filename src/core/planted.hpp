@@ -30,6 +30,10 @@ enum class Bug : std::uint8_t {
     timeline_reused,        // the next timeline is chosen as stock PostgreSQL chooses it, not by term
     number_not_claimed,     // who was promoted to another number than its term is taken for promoted by hand
     archive_ignored,        // the next timeline has a number that the WAL archive has already from somebody else
+    damage_ignored,         // a member with damaged WAL votes and stands with what is left
+    damaged_voter_vouches,  // its vote counts toward the sync set for a candidate that lacks what it has lost
+    replay_not_awaited,     // a winner opens wherever replay ends
+    evidence_ignored,       // a diverged member is rewound although the primary lacks acknowledged commits
     // time
     lease_from_receipt,      // the lease counts from the answer's receipt
     lease_without_promise,   // answers to heartbeats that asked for no promise count
@@ -83,6 +87,7 @@ enum class Bug : std::uint8_t {
     gate_not_shut,         // the core asks for it, the walreceiver goes on
     start_gate_open,       // a member starts as what it was, not as a standby
     unflushed_not_counted, // a voter tells its position while its walreceiver still flushes
+    archive_unchecked,     // a segment from the archive replaces the local one, whatever it contains
     next_segment_asked,    // a stream begins where PostgreSQL wants it, not where replay ended
     fork_segment_streamed, // the part of a timeline's first segment before the fork comes from the primary
     manual_promotion,      // pg_promote(), a promote file and promote_trigger_file promote a member

@@ -51,6 +51,9 @@ struct Position {
     auto operator<=>(const Position &) const = default;
 };
 
+// Later than every LSN on a timeline.
+inline constexpr Lsn end_of_timeline = static_cast<Lsn>(UINT64_MAX);
+
 // Which cluster a frame or a state file belongs to.  128 random bits, made by ha_bootstrap().
 struct ClusterId {
     std::uint64_t high = 0;

@@ -155,6 +155,9 @@ void put(wire::Message &message, const Heartbeat &in) {
         }
     }
     out.set_history_confirmed(raw(in.history_confirmed));
+    out.set_acknowledged_timeline(raw(in.evidence.acknowledged.timeline));
+    out.set_acknowledged_lsn(raw(in.evidence.acknowledged.lsn));
+    out.set_forced_timeline(raw(in.evidence.forced));
     put(*out.mutable_self(), in.self);
     put_news(out, in.table, in.rumours);
     put_outside(out);
@@ -176,6 +179,8 @@ bool get(const wire::Heartbeat &in, Heartbeat &out) {
         out.history.push_back(
             {static_cast<Timeline>(in.history().timeline(i)), static_cast<Lsn>(in.history().end(i))});
     out.history_confirmed = static_cast<Lsn>(in.history_confirmed());
+    out.evidence.acknowledged = {static_cast<Timeline>(in.acknowledged_timeline()), static_cast<Lsn>(in.acknowledged_lsn())};
+    out.evidence.forced = static_cast<Timeline>(in.forced_timeline());
     return get(in.self(), out.self) && get_news(in, out.table, out.rumours) && hear_outside(in, out.self.id);
 }
 
@@ -207,6 +212,8 @@ void put(wire::Message &message, const VoteRequest &in) {
     out.set_term(raw(in.term));
     out.set_position_timeline(raw(in.position.timeline));
     out.set_position_lsn(raw(in.position.lsn));
+    out.set_incomplete_timeline(raw(in.incomplete_to.timeline));
+    out.set_incomplete_lsn(raw(in.incomplete_to.lsn));
     out.set_resigned(raw(in.resigned.term));
     out.set_resigned_incarnation(raw(in.resigned.incarnation));
     out.set_config_version_term(raw(in.config_version.term));
@@ -217,6 +224,7 @@ bool get(const wire::VoteRequest &in, VoteRequest &out) {
     out.pre = in.pre();
     out.term = static_cast<Term>(in.term());
     out.position = {static_cast<Timeline>(in.position_timeline()), static_cast<Lsn>(in.position_lsn())};
+    out.incomplete_to = {static_cast<Timeline>(in.incomplete_timeline()), static_cast<Lsn>(in.incomplete_lsn())};
     out.resigned = {static_cast<Term>(in.resigned()), static_cast<Incarnation>(in.resigned_incarnation())};
     out.config_version = {static_cast<Term>(in.config_version_term()), in.config_version_index()};
     return true;

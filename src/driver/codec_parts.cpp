@@ -258,6 +258,8 @@ void put(wire::MemberReport &out, const MemberReport &in) {
     out.set_zone(in.zone);
     out.set_two_zones(in.two_zones);
     out.set_cannot_save(in.cannot_save);
+    out.set_lost_timeline(raw(in.local.lost.timeline));
+    out.set_lost_lsn(raw(in.local.lost.lsn));
     const std::string_view reason = shortened(in.reason);
     out.set_reason(reason.data(), reason.size());
     if (in.parameters != RecoveryParameters{})
@@ -308,6 +310,7 @@ bool get(const wire::MemberReport &in, MemberReport &out) {
     out.keeps_record = in.keeps_record();
     out.two_zones = in.two_zones();
     out.cannot_save = in.cannot_save();
+    out.local.lost = {static_cast<Timeline>(in.lost_timeline()), static_cast<Lsn>(in.lost_lsn())};
     out.reason = in.reason();
     return !in.has_links() || get(in.links(), out.links);
 }

@@ -124,7 +124,8 @@ void Driver::perform(Outputs outputs) {
         bool operator()(const OpenGate &o) { return d.ports_.postgres.open_gate(o), true; }
         bool operator()(const SetLease &o) { return d.ports_.postgres.set_lease(o.until), true; }
         bool operator()(const Settled &) { return d.ports_.postgres.settled(), true; }
-        bool operator()(const Promote &o) { return d.ports_.postgres.promote(o.term), true; }
+        bool operator()(const Promote &o) { return d.ports_.postgres.promote(o), true; }
+        bool operator()(const StoreEvidence &o) { return d.ports_.postgres.store_evidence(o.evidence), true; }
         bool operator()(const Demote &o) { return d.ports_.postgres.demote(o.reason), true; }
         bool operator()(const Rejoin &o) { return d.ports_.postgres.rejoin(o), true; }
         bool operator()(const ApplySync &o) { return d.ports_.postgres.apply_sync(o), true; }

@@ -40,8 +40,9 @@ public:
     virtual Sampled sample() = 0;
     virtual void open_gate(const OpenGate &upstream) = 0;
     virtual void set_lease(Instant until) = 0;
-    virtual void settled() = 0;          // sessions need not be held any more
-    virtual void promote(Term term) = 0; // answer comes as an event
+    virtual void settled() = 0;                     // sessions need not be held any more
+    virtual void promote(const Promote &order) = 0; // answer comes as an event
+    virtual void store_evidence(const CommitEvidence &evidence) = 0;
     // Fence, write standby.signal, provoke the crash-restart cycle.  May end this process.
     virtual void demote(const std::string &reason) = 0;
     // Have PostgreSQL rewound to this primary's history before it starts again.  May end this process.

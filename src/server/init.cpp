@@ -25,6 +25,7 @@
 #include "session/statements.hpp"
 #include "stream/spare_segments.hpp"
 #include "stream/sync_rule.hpp"
+#include "stream/wal_check.hpp"
 #include "shared/standing.hpp"
 #include "manager/waiting_commits.hpp"
 
@@ -65,7 +66,7 @@ void require_server_version() {
             (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
              errmsg("pg_ha needs PostgreSQL %d.%d or a later minor release", server_version_min / 10000,
                     server_version_min % 10000),
-             errdetail("This server is PostgreSQL %d.%d. With it, no primary would ever be allowed to commit.",
+             errdetail("This server is PostgreSQL %d.%d. With it, commits or parallel queries would fail.",
                        running / 10000, running % 10000),
              errhint("Install the newest minor release of PostgreSQL %d on this host, then start the server again.",
                      server_version_min / 10000)));
@@ -130,6 +131,7 @@ void _PG_init(void) {
     failover_slots_install();
     early_workers_install();
     promotion_guard_install();
+    wal_check_install();
     // The node worker votes from the first moment of recovery on; the manager needs a database.
     register_worker("pg_ha node", "pg_ha_node_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_PostmasterStart);
     register_worker("pg_ha manager", "pg_ha_manager_main", BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION,

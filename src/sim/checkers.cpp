@@ -4,6 +4,8 @@
 #include "checkers.hpp"
 #include "world.hpp"
 
+#include "core/wal_safety.hpp"
+
 #include <algorithm>
 #include <utility>
 
@@ -103,7 +105,7 @@ void Checkers::handed_over(Host &host, NodeId successor) {
     for (int i = 0; i < world_.options.hosts; i++) {
         const Host &other = world_.host(i);
         if (other.id() == successor && other.impostor == NodeId::none && acknowledged != 0 &&
-            !world_.wal.contains(other.postgres.wal, {own.branch, acknowledged}))
+            !other.postgres.answers_for({own.branch, acknowledged}))
             world_.unsafe("S4: " + host.name + " hands over to " + other.name + ", which lacks a commit acknowledged at " +
                           to_string(world_.wal.position({own.branch, acknowledged})));
     }
@@ -251,7 +253,7 @@ bool Checkers::elects_only_with(NodeId member, WalPoint commit) {
         if (std::find(lost.begin(), lost.end(), member) != lost.end())
             return true;
         if (host.disk.state() && host.disk.state()->self == member)
-            return host.disk.usable() && host.impostor == NodeId::none && world_.wal.contains(host.postgres.wal, commit);
+            return host.disk.usable() && host.impostor == NodeId::none && host.postgres.answers_for(commit);
     }
     return true;
 }
@@ -272,7 +274,8 @@ void Checkers::vote_sent(Host &host, const Stored &stored, const Message &messag
     const Position position = host.witness() ? Position{} : world_.wal.position(host.postgres.wal);
     const DurableState *state = host.disk.usable();
     const bool may_say_nothing = reply.position == Position{} && (stored.configuration.fences.contains(host.name) || (state && state->by_hand != Timeline::none));
-    if (host.postgres.in_recovery && reply.position != position && !may_say_nothing)
+    const bool claims_no_wal = reply.position.lsn == Lsn::none && host.postgres.has_lost_wal();
+    if (host.postgres.in_recovery && reply.position != position && !may_say_nothing && !claims_no_wal)
         world_.unsafe("S6: " + host.name + " reports " + to_string(reply.position) + " with its vote, but has " +
                       to_string(position));
     if (host.postgres.streaming())
@@ -464,6 +467,14 @@ void Checkers::rejoin_asked(Host &host, const Rejoin &rejoin) {
     if (const Stored *stored = stored_of(host, host.id()); stored && rejoin.term != stored->term)
         world_.unsafe("S6: " + host.name + " wants to be rewound to the primary of term " + text(rejoin.term) +
                       " in term " + text(stored->term));
+    const BranchId forced = host.postgres.files.forced_branch;
+    const Host &primary = world_.host(rejoin.postgres.port - postgres_port_base);
+    if (!std::exchange(host.loss_accepted, false) && forced != no_branch && wal.branch(forced).acknowledged != 0 &&
+        wal.shared_until(host.postgres.wal, forced) != 0 && wal.branch(primary.postgres.wal.branch).timeline == rejoin.timeline &&
+        !history_includes(wal.history(primary.postgres.wal), wal.branch(forced).timeline))
+        world_.unsafe("S16: " + host.name + " discards the commits of its forced failover for " + primary.name + ", which never had them");
+    if (rejoin.data_ahead && host.postgres.has_lost_wal())
+        return;
     // A copy put back from before its server had won the term of that timeline: it takes that WAL for its own.
     if (rejoin.numbers_shared && (wal.branch(host.postgres.wal.branch).writer == host.index || host.postgres.unexplained))
         return;
@@ -479,6 +490,11 @@ void Checkers::rejoin_asked(Host &host, const Rejoin &rejoin) {
     if (!begun)
         world_.unsafe("S10: " + host.name + " wants to be rewound to timeline " + std::to_string(raw(rejoin.timeline)) +
                       ", which nobody has begun");
+}
+
+void Checkers::rejoin_refused(Host &host) {
+    if (!world_.forced)
+        world_.unsafe("S16: " + host.name + " keeps its data, although every primary was elected with all commits");
 }
 
 // What a member held of acknowledged commits it must hold afterwards: others may have counted it.

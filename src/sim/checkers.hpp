@@ -5,7 +5,8 @@
 // primary per term, S2 one acknowledger, S3 leases never overlap, S4 no acknowledged loss, S6 a vote
 // cuts the WAL, S7 whoever elects sees every commit, S8 what was read stays, S9 timeline = term,
 // S12 one change at a time, L3 nobody raises the term unasked, S5 asynchronous mode loses no more than
-// max_lag, S11 a fence stays shut, S13 who was put back to an earlier time has no vote.
+// max_lag, S11 a fence stays shut, S13 who was put back to an earlier time has no vote, S16 a member keeps its
+// data when, and only when, its primary lacks commits whose loss no operator has accepted.
 #pragma once
 
 #include "options.hpp"
@@ -45,6 +46,7 @@ public:
     void told_to_stand(NodeId id) { told_to_stand_.insert(id); }
     void forced(Host &host, const DurableState &state);
     void rejoin_asked(Host &host, const Rejoin &rejoin);
+    void rejoin_refused(Host &host);
     void rewound(Host &host, WalPoint before, WalPoint after);
     void opened(Host &host, bool half_rewound);
     void flushed(Host &host, WalPoint before, WalPoint after);

@@ -42,7 +42,7 @@ bool Copies::linked(const Host &a, const Host &b) const {
 }
 
 bool Copies::could_follow(Host &host, Host &primary) const {
-    return runs(host) && runs(primary) && linked(host, primary) &&
+    return runs(host) && runs(primary) && linked(host, primary) && !host.postgres.has_lost_wal() &&
            world_.wal.contains({primary.postgres.wal.branch, UINT64_MAX}, host.postgres.wal);
 }
 
@@ -197,7 +197,7 @@ void Copies::last_check(Host &primary, std::uint64_t commit) {
         // What was confirmed before an older copy was put back is on its way to the primary for a moment.
         const Time put_back = put_back_[static_cast<std::size_t>(i)];
         const bool confirmed = put_back != 0 && world_.now() - put_back < world_.options.heartbeat;
-        const bool has = (confirmed || world_.wal.contains(world_.host(i).postgres.wal, {primary.postgres.wal.branch, commit})) &&
+        const bool has = (confirmed || world_.host(i).postgres.answers_for({primary.postgres.wal.branch, commit})) &&
                          voted(world_.host(i), record->configuration);
         copies += has;
         reached_elsewhere |= has && elsewhere(world_.host(i), primary);

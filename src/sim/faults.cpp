@@ -73,6 +73,8 @@ void Faults::strike(Fault fault) {
     Host &host = victim();
     if (fault >= Fault::partition && fault <= Fault::slow_link)
         return strike_network(fault, host);
+    if (fault >= Fault::wal_damaged)
+        return strike_wal(fault, host);
     if (fault == Fault::stream_cut)
         return cut_streams(host);
     if (fault == Fault::slow_flush) {
@@ -135,6 +137,28 @@ void Faults::strike_process(Fault fault, Host &host) {
         return;
     }
     restart_later(host);
+}
+
+// In a few seeds any number of servers are hit: the cluster may stop then, but must not lose a commit.
+void Faults::strike_wal(Fault fault, Host &host) {
+    if (host.witness() || host.postgres.wal.branch == no_branch)
+        return;
+    const auto records = static_cast<std::uint64_t>(world_.random.magnitude(1, fault == Fault::wal_missing ? 500 : 20));
+    const std::uint64_t bytes = records * world_.options.record_bytes;
+    if (fault == Fault::archive_hangs) {
+        world_.archive_hangs_until = world_.now() + duration();
+    } else if (fault == Fault::archive_damaged) {
+        world_.archive_bad_from = host.postgres.wal.lsn - bytes;
+    } else if (!host.postgres.rewinding() && !host.postgres.half_rewound() &&
+               (world_.options.damage_anywhere || world_.can_lose_identity(host))) {
+        host.postgres.damage_wal(bytes);
+    }
+    // The cases that matter: the primary dies before the damage is found, or the server restarts with it.
+    if (Host *primary = world_.acting_primary(); primary && fault != Fault::archive_hangs && world_.random.chance(0.5))
+        if (Host &next = fault == Fault::wal_truncated ? host : *primary; next.powered && !next.down()) {
+            next.power_off();
+            restart_later(next);
+        }
 }
 
 void Faults::lose_state(Host &host) {
@@ -248,7 +272,7 @@ void Faults::end() {
     for (int a = 0; a < world_.options.hosts; a++)
         for (int b = 0; b < world_.options.hosts; b++)
             world_.network.slow(a, b, 0);
-    world_.flush_stalls_until = 0;
+    world_.flush_stalls_until = world_.archive_hangs_until = 0;
     for (int i = 0; i < world_.options.hosts; i++)
         world_.host(i).disk.full_until = 0;
 }

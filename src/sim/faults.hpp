@@ -42,6 +42,7 @@ private:
         WalPoint wal;
         StandbyRule rule;
         bool wrote_last;
+        WalFiles files;
         std::shared_ptr<Driver> memory{};    // of its worker
         std::uint64_t reported = UINT64_MAX; // with its memory: the number of its newest report
     };
@@ -52,6 +53,7 @@ private:
     void strike_process(Fault fault, Host &host);
     void cut_streams(Host &host);
     void strike_network(Fault fault, Host &host);
+    void strike_wal(Fault fault, Host &host);
     void lose_state(Host &host);
     void tear_state(Host &host);
     void promote_by_hand(Host &host);

@@ -29,7 +29,8 @@ public:
     void open_gate(const OpenGate &) override {}
     void set_lease(Instant) override {}
     void settled() override {}
-    void promote(Term) override {}
+    void promote(const Promote &) override {}
+    void store_evidence(const CommitEvidence &) override {}
     void demote(const std::string &) override {}
     void rejoin(const Rejoin &) override {}
     void apply_sync(const ApplySync &) override {}
@@ -65,6 +66,8 @@ public:
     NodeId impostor = NodeId::none;
     bool known_by_peers_only = false; // no echo tells
     bool impostor_started = false;    // once already
+    Term forced_in = Term::none;      // an operator has made it the primary of this term
+    bool loss_accepted = false;       // an operator has allowed its next rejoin
     bool newer = false;               // of a later version
 
     // -- what the present run of its worker was told by others themselves: how far each was when it spoke

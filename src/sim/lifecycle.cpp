@@ -188,6 +188,7 @@ void Host::kill_orphans() {
 void Host::power_off() {
     world.trace(*this, "power lost");
     powered = false;
+    postgres.files.may_be_low = true;
     driver_.reset();
     end_lane(Lane::worker);
     world.network.powered_off(index);

@@ -36,6 +36,7 @@ void Operators::give(Host &host, const Command &command) {
         std::string operator()(const StandByOrder &) const { return "to stand"; }
         std::string operator()(const SettingsWanted &c) const { return "to set " + settings_changed({}, with({}, c)); }
         std::string operator()(const FenceWanted &c) const { return (c.reason ? "to fence " : "to end the fence of ") + c.member; }
+        std::string operator()(const AcceptRejoin &) const { return "to rejoin, whatever is lost"; }
     };
     const std::string why = host.driver()->obstacle(command);
     world_.trace(host, "an operator orders it " + std::visit(Names{}, command) + (why.empty() ? "" : ", in vain: " + why));
@@ -78,8 +79,10 @@ void Operators::force(Host &host) {
     world_.forced = true;
     world_.checkers.told_to_stand(host.id());
     host.handle(ForceFailover{});
-    if (host.driver() && host.driver()->status().role == Role::promoting)
+    if (host.driver() && host.driver()->status().role == Role::promoting) {
+        host.forced_in = host.driver()->durable().term;
         world_.checkers.forced(host, host.driver()->durable());
+    }
 }
 
 // For a while, or until the server starts again.
@@ -216,6 +219,10 @@ void Operators::look(int index) {
     } else if (!world_.faults_on && !host.powered && !host.restarting) {
         host.start();
     }
+    if (world_.forced && usable(host) && host.driver()->obstacle(AcceptRejoin{}).empty()) {
+        host.loss_accepted = true;
+        give(host, AcceptRejoin{});
+    }
     if (!world_.faults_on && host.down() && !host.restarting)
         host.start();
     if (!world_.faults_on) {
@@ -241,7 +248,7 @@ Host *Operators::source_for(Host &host) {
 
 // pg_basebackup takes WAL, settings and echo of its source; the state directory lies outside.
 void Operators::copy(Host &host, Host &source) {
-    host.postgres.wal = source.postgres.wal;
+    host.postgres.replace_wal(source.postgres.wal);
     host.postgres.saved_rule = source.postgres.saved_rule;
     host.postgres.echo = source.postgres.echo;
     world_.election.cloned(host, source);

@@ -60,6 +60,16 @@ const char *to_string(Fault fault) {
         return "hand_promotion";
     case Fault::memory_put_back:
         return "memory_put_back";
+    case Fault::wal_damaged:
+        return "wal_damaged";
+    case Fault::wal_truncated:
+        return "wal_truncated";
+    case Fault::wal_missing:
+        return "wal_missing";
+    case Fault::archive_damaged:
+        return "archive_damaged";
+    case Fault::archive_hangs:
+        return "archive_hangs";
     }
     return "?";
 }
@@ -144,10 +154,27 @@ void draw_rare(Options &o) {
         o.promote = r.magnitude(o.lease, 4 * o.lease);
 }
 
+void draw_wal_faults(Options &o) {
+    Random r(o.seed ^ 0xC2B2AE3D27D4EB4Full); // of its own, as above
+    if (r.chance(0.6))
+        return;
+    for (int i = static_cast<int>(Fault::wal_damaged); i <= static_cast<int>(Fault::archive_hangs); i++)
+        if (r.chance(0.4))
+            o.fault_every[static_cast<std::size_t>(i)] = r.magnitude(3 * o.lease, 30 * o.lease);
+    o.damage_anywhere = r.chance(0.01);
+    o.has_archive = r.chance(0.5);
+    o.long_records = r.chance(0.5);
+    if (o.long_records) { // they come in several pieces, as fast as the clients write
+        const auto written = static_cast<double>(o.record_bytes / 2 + 64) * o.sessions / static_cast<double>(o.think);
+        o.chunk = std::max(o.record_bytes / 4, static_cast<std::uint64_t>(3 * written * static_cast<double>(o.delay + o.jitter + o.flush)));
+    }
+}
+
 // Whoever loses the most advanced node's identity or WAL has to say how much may be lost: beyond any automatism.
 void bound_loss(Options &o) {
     for (const Fault fault : {Fault::state_loss, Fault::state_torn, Fault::state_put_back, Fault::data_put_back,
-                              Fault::machine_put_back, Fault::hand_promotion, Fault::memory_put_back})
+                              Fault::machine_put_back, Fault::hand_promotion, Fault::memory_put_back, Fault::wal_damaged,
+                              Fault::wal_truncated, Fault::wal_missing})
         if (!o.synchronous && o.fault_every[static_cast<std::size_t>(fault)] > 0)
             o.max_lag = 16 << 20;
 }
@@ -192,6 +219,7 @@ Options draw_options(std::uint64_t seed) {
     Random snapshots(seed ^ 0x8CB92BA72F3D8DD7ull); // of its own, as above
     if (snapshots.chance(0.15))
         o.fault_every[static_cast<std::size_t>(Fault::memory_put_back)] = snapshots.magnitude(o.lease, 8 * o.lease);
+    draw_wal_faults(o);
     bound_loss(o);
     Random last_choice(seed ^ 0x9E6C63D0876A9A47ull); // of its own, as above
     if (const int data = o.hosts - o.witnesses; data > 1 && last_choice.chance(0.15))

@@ -45,8 +45,13 @@ enum class Fault : std::uint8_t {
     machine_put_back,
     hand_promotion,  // pg_ctl promote
     memory_put_back, // as machine_put_back, and its processes go on as they were
+    wal_damaged,     // a bad byte in recent WAL
+    wal_truncated,   // the same, often with a power cut of that server
+    wal_missing,     // a whole segment
+    archive_damaged,
+    archive_hangs,
 };
-inline constexpr int fault_count = static_cast<int>(Fault::memory_put_back) + 1;
+inline constexpr int fault_count = static_cast<int>(Fault::archive_hangs) + 1;
 const char *to_string(Fault fault);
 
 // Defects of the fakes, switched on one at a time (plants.hpp): each must make a checker fire, or the
@@ -64,6 +69,7 @@ enum class Sabotage : std::uint8_t {
     released_on_demotion,      // ... those that still wait when their server lost its term
     never_heals,               // partitions outlive the end of the faults
     saves_in_a_row,            // what a node saves every few minutes takes as long as four saves
+    blocked_replay_promotes,   // a standby whose recovery waits at a segment's first page stands, and opens where replay is
 };
 
 struct Options {
@@ -120,6 +126,9 @@ struct Options {
     Time reconnect = 50 * millisecond; // walreceiver's next attempt
     Time replay = 100 * millisecond;   // start until the local WAL is used up
     std::uint64_t chunk = 1 << 20;     // WAL sent at once
+    bool long_records = false;         // a standby gives up a record of which it has only a part
+    bool damage_anywhere = false;      // also where no election can be won afterwards
+    bool has_archive = false;          // members restore lost WAL from it
     double save_fails = 0;
     double save_crashes = 0; // the process dies in the middle of a save
     double save_stalls = 0;

@@ -43,6 +43,11 @@ const std::vector<Plant> &plants() {
         in_core("timeline_reused", Bug::timeline_reused),
         in_core("archive_ignored", Bug::archive_ignored),
         in_core("number_not_claimed", Bug::number_not_claimed),
+        in_core("damage_ignored", Bug::damage_ignored),
+        in_core("damaged_voter_vouches", Bug::damaged_voter_vouches),
+        in_core("replay_not_awaited", Bug::replay_not_awaited),
+        in_core("evidence_ignored", Bug::evidence_ignored),
+        in_core("archive_unchecked", Bug::archive_unchecked),
         in_core("lease_from_receipt", Bug::lease_from_receipt),
         in_core("lease_without_promise", Bug::lease_without_promise),
         in_core("longer_lease_at_once", Bug::longer_lease_at_once),
@@ -96,6 +101,7 @@ const std::vector<Plant> &plants() {
         in_fakes("released_on_demotion", Sabotage::released_on_demotion),
         in_fakes("never_heals", Sabotage::never_heals),
         in_fakes("saves_in_a_row", Sabotage::saves_in_a_row),
+        in_fakes("blocked_replay_promotes", Sabotage::blocked_replay_promotes),
     };
     return all;
 }

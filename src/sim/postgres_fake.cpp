@@ -24,6 +24,7 @@ void Postgres::forget_shared_memory() {
     wanted_version_++;
     stopping_ = promoting_ = false;
     foreign_ = Timeline::none;
+    blocked_at_ = {};
     inserted_ = wal.lsn; // what was not flushed is gone
 }
 
@@ -32,6 +33,9 @@ void Postgres::start(bool as_standby) {
     world().copies.interrupted(host_);
     if (as_standby)
         world().election.started(host_);
+    as_standby = as_standby || files.damaged_at || has_lost_wal(); // the start gate reads an only voter's WAL
+    if (as_standby && planted(Bug::archive_unchecked))
+        restore_unchecked();
     rewind_.reset(); // one that has touched nothing was this postmaster's business only
     forget_shared_memory();
     postmaster = server_alive_ = backends_alive_ = true;
@@ -43,6 +47,8 @@ void Postgres::start(bool as_standby) {
     position_known_ = !as_standby;
     const Time replay = world().random.below(2 * world().options.replay);
     world().on(host_, Lane::server, replay, [this] {
+        if (in_recovery && !position_known_ && !host_.witness()) // a resumed one may stream by now
+            read_local_wal();
         position_known_ = true;
         if (!in_recovery)
             begin_sessions();
@@ -96,6 +102,7 @@ void Postgres::stop_clean() {
     host_.end_lane(Lane::backend);
     if (!in_recovery) {
         wal.lsn = inserted_ = inserted_ + 104; // shutdown checkpoint
+        world().wal.add_record(wal);
         finish_senders();
     }
     const Time most = in_recovery ? 10 * millisecond : world().options.lease;
@@ -123,11 +130,14 @@ LocalState Postgres::local_state() const {
     state.replayed = state.position.lsn;
     state.opening = opening();
     state.streaming = in_recovery && receiver_.connected;
+    describe_wal(state);
     return state;
 }
 
 Sampled Postgres::sample() {
     archive_seen_ = world().archived_by_copies;
+    if (position_known_)
+        raise_watermark();
     return {local_state(), history(), confirmed(), foreign_, {}, archive_seen_, {}, silence()};
 }
 
@@ -159,6 +169,13 @@ LocalState Postgres::close_gate() {
         drop_receiver();
         world().election.gate_changed(host_);
     }
+    if (position_known_)
+        raise_watermark();
+    if (world().options.long_records)
+        world().on(host_, Lane::server, world().random.below(world().options.reconnect), [this] {
+            if (follows() && !receiver_.gate && !files.damaged_at)
+                read_local_wal();
+        });
     return local_state();
 }
 
@@ -181,9 +198,10 @@ void Postgres::open_gate(const OpenGate &upstream) {
 
 // ---- promotion ---------------------------------------------------------------------------------------
 
-void Postgres::promote(Term term) {
+void Postgres::promote(const Promote &order) {
     if (host_.doomed())
         return;
+    const Term term = order.term;
     world().checkers.promotion_asked(host_, term);
     world().election.promotion_asked(host_);
     if (promoting_ || !server_alive_)
@@ -192,7 +210,9 @@ void Postgres::promote(Term term) {
         return stands_for(term);
     promoting_ = true;
     const Options &o = world().options;
-    const Time takes = o.promote / 2 + world().random.exponential(o.promote / 2);
+    promotion_needs_ = order.replay_to;
+    const Time archive_wait = order.consult_archive ? std::clamp<Time>(world().archive_hangs_until - world().now(), 0, o.lease) : 0;
+    const Time takes = o.promote / 2 + world().random.exponential(o.promote / 2) + archive_wait;
     world().on(host_, Lane::server, takes, [this, term] { finish_promotion(term); });
 }
 
@@ -210,6 +230,12 @@ void Postgres::finish_promotion(Term term) {
         return;
     }
     drop_receiver();
+    if (!replay_for_promotion()) {
+        host_.sample();
+        host_.post([](Host &) { return PromotionFailed{"replay ends before the position that won the votes"}; });
+        connect_later(world().options.reconnect);
+        return;
+    }
     world().election.opens(host_);
     finish_senders(); // cascading standbys reach the end of the old timeline
     const bool other =
@@ -217,6 +243,10 @@ void Postgres::finish_promotion(Term term) {
     const BranchId branch = world().wal.create(timeline_of(other ? next(term) : term), wal, host_.index, world().now());
     world().wal.branch(branch).by_hand = other; // so far nobody has elected it
     wal = {branch, wal.lsn + 56};               // end-of-recovery record
+    world().wal.add_record(wal);
+    blocked_at_ = {};
+    if (term == host_.forced_in)
+        files.forced_branch = branch;
     inserted_ = visible_ = wal.lsn;
     in_recovery = false;
     wrote_last = true;
@@ -240,13 +270,17 @@ void Postgres::stands_for(Term term) {
 bool Postgres::promote_by_hand() {
     if (!follows())
         return false;
+    if (files.damaged_at || has_lost_wal() || replay_is_blocked())
+        return false;
     world().trace(host_, "promoted by hand");
     drop_receiver();
+    read_local_wal();
     finish_senders();
     const Timeline next = static_cast<Timeline>(raw(world().wal.branch(wal.branch).timeline) + 1);
     const BranchId branch = world().wal.create(next, wal, host_.index, world().now());
     world().wal.branch(branch).by_hand = true;
     wal = {branch, wal.lsn + 56};
+    world().wal.add_record(wal);
     inserted_ = visible_ = wal.lsn;
     in_recovery = false;
     wrote_last = true;
@@ -311,7 +345,8 @@ void Postgres::rule_begins(std::uint32_t version) {
         return;
     StandbyRule rule{0, wanted_.rule.quorum - 1};
     for (const std::string &member : wanted_.names)
-        rule.hosts |= 1u << (member[1] - '1');
+        if (!member.starts_with("node ")) // a removed identity, which has no stream
+            rule.hosts |= 1u << (member[1] - '1');
     saved_rule = rule;
     rules_.push_back(rule);
     begun_version_ = version;
@@ -340,6 +375,8 @@ void Postgres::note(const Note &note) {
     if (host_.doomed())
         return;
     host_.role_seen = note.to;
+    if (std::string_view(note.code) == "rejoin_refused")
+        world().checkers.rejoin_refused(host_);
     world().election.became(host_, note.to);
     world().trace(host_, std::string("NOTE ") + to_string(note.from) + " -> " + to_string(note.to) + " " +
                              to_string(note.position) + ": " + note.reason);

@@ -26,6 +26,25 @@ struct StandbyRule {
     bool operator==(const StandbyRule &) const = default;
 };
 
+// What lies in pg_wal besides the end of WAL.
+struct WalFiles {
+    // The watermark file.
+    WalPoint mark{};
+    bool as_primary = false;
+    bool may_be_low = false;
+    CommitEvidence evidence{};
+
+    // Recovery will not get past this LSN, and has not come to it yet.
+    std::optional<std::uint64_t> damaged_at{};
+
+    // Recovery has found damage: the WAL ends before the watermark, or did.
+    bool lost = false;
+
+    // Known to the checkers only.
+    bool damaged_by_fault = false;
+    BranchId forced_branch = no_branch; // this server began it when an operator forced it
+};
+
 class Postgres final : public PostgresControl {
 public:
     explicit Postgres(Host &host) : host_(host) {}
@@ -37,7 +56,8 @@ public:
     void open_gate(const OpenGate &upstream) override;
     void set_lease(Instant until) override;
     void settled() override;
-    void promote(Term term) override;
+    void promote(const Promote &order) override;
+    void store_evidence(const CommitEvidence &evidence) override;
     void demote(const std::string &reason) override;
     void rejoin(const Rejoin &rejoin) override;
     void apply_sync(const ApplySync &sync) override;
@@ -49,6 +69,11 @@ public:
     std::optional<Echo> echo; // pg_ha.echo
     bool wrote_last = false;  // pg_control: it is writable, or was when it ended
     StandbyRule saved_rule;   // postgresql.auto.conf
+    WalFiles files;
+    void replace_wal(WalPoint copied); // by a rewind or a clone
+    void damage_wal(std::uint64_t bytes_before_watermark);
+    bool has_lost_wal() const;
+    bool answers_for(WalPoint commit) const; // it has the commit, or knows that it has lost it
     bool half_rewound() const { return rewind_ && rewind_->reached.branch != no_branch; }
     bool rewinding() const { return server_alive_ && rewind_; }
     void run_helper(); // in place of recovery: the server is up for nobody meanwhile
@@ -132,6 +157,17 @@ private:
     };
 
     World &world() const;
+    // damage.cpp
+    void raise_watermark();
+    void describe_wal(LocalState &state) const;
+    WalPoint replayable() const;
+    void read_local_wal();
+    void give_up_incomplete_record();
+    bool replay_is_blocked() const;
+    void restart_if_blocked();
+    void restore_later();
+    void restore_unchecked();
+    bool replay_for_promotion();
     // rewind.cpp
     Host *rewind_source() const;
     void begin_rewind();
@@ -197,6 +233,9 @@ private:
     ApplySync wanted_;
     std::uint32_t wanted_version_ = 0, begun_version_ = 0, applied_version_ = 0;
     std::optional<Rewind> rewind_;
+    Position promotion_needs_;
+    WalPoint blocked_at_;             // on a new timeline from here, recovery reads nothing ...
+    std::uint64_t blocked_until_ = 0; // ... until WAL passes this
     Receiver receiver_;
     unsigned streams_remade_ = 0; // hanging ones, by the core
     std::array<Sender, hosts_max> senders_;

@@ -40,6 +40,7 @@ void Faults::put_back(Fault fault, Host &host) {
     if (fault != Fault::state_put_back) {
         host.postgres.echo = copy->echo;
         host.postgres.wal = copy->wal;
+        host.postgres.files = copy->files;
         host.postgres.wrote_last = copy->wrote_last;
         world_.copies.wal_put_back(host);
         host.postgres.saved_rule = copy->rule;
@@ -52,7 +53,7 @@ void Faults::put_back(Fault fault, Host &host) {
 
 // With its memory only while it is a standby: what a primary's sessions and walsenders remember the fakes cannot copy.
 Faults::Copy Faults::copy_of(Fault fault, Host &host) const {
-    Copy copy{*host.disk.usable(), host.postgres.echo, host.postgres.wal, host.postgres.saved_rule, host.postgres.wrote_last};
+    Copy copy{*host.disk.usable(), host.postgres.echo, host.postgres.wal, host.postgres.saved_rule, host.postgres.wrote_last, host.postgres.files};
     if (fault == Fault::memory_put_back && host.postgres.idle()) {
         copy.memory = std::make_shared<Driver>(*host.driver());
         copy.reported = host.reported;

@@ -68,7 +68,7 @@ void Postgres::finish_rewind() {
     world().trace(host_, (continues ? "was rewound from " : "was cloned from ") + source->name);
     world().checkers.rewound(host_, wal, source->postgres.wal);
     world().election.wal_changes(host_);
-    wal = source->postgres.wal;
+    replace_wal(source->postgres.wal);
     correct_state(*source);
     world().election.cloned(host_, *source);
     rewind_.reset();

@@ -62,6 +62,7 @@ void Postgres::insert(int session) {
 void Postgres::flush_commit(int session, std::uint64_t lsn) {
     if (lsn > wal.lsn) {
         wal.lsn = lsn;
+        world().wal.add_record(wal);
         if (server_alive_)
             pump_all();
     }
@@ -132,6 +133,9 @@ void Postgres::last_check(int session, std::uint64_t lsn) {
     if (!may_answer || !released(lsn))
         return next_write(session, world().options.think);
     const WalPoint commit{wal.branch, lsn};
+    raise_watermark();
+    if (std::ranges::all_of(rules_, [](const StandbyRule &rule) { return rule.needed > 0; }))
+        files.evidence.acknowledged = std::max(files.evidence.acknowledged, world().wal.position(commit));
     world().checkers.lease_checked(host_);
     world().copies.last_check(host_, lsn);
     world().election.passed_last_check(host_, lsn, rules_);

@@ -121,6 +121,8 @@ void Postgres::accept(int standby) {
               .false_claim = diverged,
               .connection = sender.connection + 1,
               .sent = other.wal.lsn};
+    if (other.has_lost_wal() && world().wal.position(other.files.mark).timeline > world().wal.position(wal).timeline)
+        other.files.mark = other.wal; // as src/server/stream/wal_check.cpp
     Receiver &receiver = other.receiver_;
     receiver.connected = true;
     receiver.connection = sender.connection;
@@ -288,6 +290,7 @@ void Postgres::flushed(Chunk chunk) {
         world().checkers.flushed(host_, wal, chunk.end);
         wal = chunk.end;
         inserted_ = wal.lsn;
+        restart_if_blocked();
     }
     acknowledge(wal.lsn);
     pump_all(); // cascading standbys
@@ -295,6 +298,7 @@ void Postgres::flushed(Chunk chunk) {
 
 void Postgres::acknowledge(std::uint64_t lsn) {
     last_streamed = world().now();
+    raise_watermark();
     const int up = receiver_.upstream, standby = host_.index;
     const std::uint32_t connection = receiver_.connection;
     Time &fifo = world().host(up).postgres.senders_[static_cast<std::size_t>(standby)].acknowledgement_fifo;

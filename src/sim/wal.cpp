@@ -29,6 +29,21 @@ WalPoint WalTree::at(WalPoint head, std::uint64_t lsn) const {
     return {b, wanted};
 }
 
+void WalTree::add_record(WalPoint end) {
+    std::vector<std::uint64_t> &ends = branch(end.branch).record_ends;
+    if (ends.empty() || ends.back() < end.lsn)
+        ends.push_back(end.lsn);
+}
+
+std::uint64_t WalTree::record_before(WalPoint head, std::uint64_t lsn) const {
+    const WalPoint point = at(head, lsn);
+    const Branch &own = branch(point.branch);
+    const auto after = std::ranges::upper_bound(own.record_ends, point.lsn);
+    if (after != own.record_ends.begin())
+        return *std::prev(after);
+    return own.record_ends.empty() || own.fork.branch == no_branch ? point.lsn : own.fork.lsn;
+}
+
 History WalTree::history(WalPoint head) const {
     History history;
     history.reserve(branches_.size());

@@ -25,8 +25,9 @@ struct Branch {
     int writer = -1;                // host that was promoted
     std::uint64_t acknowledged = 0; // end of the newest commit a client got success for
     std::int64_t promoted_at = 0;
-    bool by_hand = false;   // nobody has elected its writer
-    std::uint64_t seen = 0; // the newest that a session has read here
+    bool by_hand = false;                     // nobody has elected its writer
+    std::uint64_t seen = 0;                   // the newest that a session has read here
+    std::vector<std::uint64_t> record_ends{}; // ascending
 };
 
 class WalTree {
@@ -45,6 +46,10 @@ public:
     bool contains(WalPoint head, WalPoint point) const;
     // The point at `lsn` (at most head.lsn) on the way to head.
     WalPoint at(WalPoint head, std::uint64_t lsn) const;
+    // The writer has flushed a record that ends here.
+    void add_record(WalPoint end);
+    // The end of the last complete record at or before `lsn`, on the way to head.
+    std::uint64_t record_before(WalPoint head, std::uint64_t lsn) const;
     Position position(WalPoint point) const { return {branch(point.branch).timeline, static_cast<Lsn>(point.lsn)}; }
     History history(WalPoint head) const;
 

@@ -44,7 +44,7 @@ void World::violation(Outcome outcome, const std::string &text) {
 // term and a timeline, a fence holds, and in the end the cluster is whole.
 void World::unsafe(const std::string &text) {
     const std::string promise = text.substr(0, text.find(':'));
-    if (!forced || promise == "S1" || promise == "S6" || promise == "S9" || promise == "S11")
+    if (!forced || promise == "S1" || promise == "S6" || promise == "S9" || promise == "S11" || promise == "S16")
         violation(Outcome::unsafe, text);
 }
 
@@ -116,6 +116,7 @@ BranchId World::first_branch() {
     for (std::uint32_t number = 1; number <= options.first_timeline; number++)
         newest = wal.create(static_cast<Timeline>(number), newest == no_branch ? WalPoint{} : WalPoint{newest, first_lsn / 2 + number}, -1, 0);
     wal.branch(newest).writer = 0;
+    wal.add_record({newest, first_lsn});
     return newest;
 }
 
@@ -213,6 +214,10 @@ bool World::could_elect(const Configuration &c, HostSet without) const {
             continue;
         if (state->by_hand != Timeline::none && wal.branch(h->postgres.wal.branch).timeline >= state->by_hand) {
             voters += c.is_voter(id); // but it says nothing of commits, and does not stand
+            continue;
+        }
+        if (h->postgres.files.damaged_by_fault && (h->postgres.files.damaged_at || h->postgres.has_lost_wal())) {
+            voters += c.is_voter(id); // but it may say nothing of commits, and does not stand
             continue;
         }
         const bool may_lead = options.priority[static_cast<std::size_t>(h->index)] > 0 || c.voter_count() == 1;

@@ -72,6 +72,8 @@ public:
     bool forced = false; // an operator has accepted a loss
     Time flush_stalls_until = 0;
     Time save_takes = 0;
+    Time archive_hangs_until = 0;
+    std::uint64_t archive_bad_from = 0;           // the archived segment with this LSN is damaged; 0: none is
     Timeline archived_by_copies = Timeline::none; // the newest; see Faults::restore_copy
 
     Host &host(int index) { return *hosts_[static_cast<std::size_t>(index)]; }

@@ -29,7 +29,8 @@ public:
     void open_gate(const OpenGate &) override {}
     void set_lease(Instant) override {}
     void settled() override {}
-    void promote(Term) override {}
+    void promote(const Promote &) override {}
+    void store_evidence(const CommitEvidence &) override {}
     void demote(const std::string &) override {}
     void rejoin(const Rejoin &) override {}
     void apply_sync(const ApplySync &) override {}

@@ -108,6 +108,7 @@ for my $step (
     [ 'before the directory is flushed', before => 'fsync', path => '*/pg_wal' ],
     [ 'after the directory is flushed', after => 'fsync', path => '*/pg_wal' ],
     [ 'before the history file exists', before => 'rename', path => '*/pg_wal/*.history' ],
+    [ 'after the history file exists', after => 'rename', path => '*/pg_wal/*.history' ],
 ) {
     my ($what, @point) = @$step;
     my ($winner, $follower) = prepare();
@@ -151,13 +152,7 @@ die_ahead();
 $cluster->crash($follower, $winner);
 $cluster->start($_) for $follower, $primary;
 $cluster->wait_primary($primary);
-
-# Recovery keeps the abandoned timeline as its target until it starts again with the newer history.
-my $history = sprintf '%s/pg_wal/%08X.history', $cluster->data($follower),
-    $cluster->sql($primary, 'SELECT timeline FROM ha_members WHERE is_self');
-$cluster->until_true(60, "$follower has the newest history", sub { -e $history });
-$cluster->stop($follower);
-$cluster->start($follower);
+$cluster->wait_standby_of($follower, $primary);
 $cluster->start($winner);
 check($follower, 'the new timeline is abandoned');
 

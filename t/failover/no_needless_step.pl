@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # What a failover leaves out, counted and not timed.  The servers keep their spare segments.  The other standby connects while the
-# winner is promoted, and asks it nothing twice.  That connection does not keep it from another winner.
+# winner is promoted.  That connection does not keep it from another winner.
 use strict;
 use warnings;
 use FindBin;
@@ -73,9 +73,6 @@ unlink "$dir/hold-paris";
 $cluster->wait_log('paris', qr/open for writes on timeline/, 'the promotion does not wait for that connection', $log{paris}, 30);
 $cluster->wait_standby_of('rome', $cluster->wait_primary('paris'));
 is($cluster->sql('paris', 'SELECT pid FROM pg_stat_replication'), $sender, 'rome streams through that connection');
-my $timeline = hex substr((renamed('paris', $fragment))[0], 0, 8);
-my @asked = grep { !/TIMELINE_HISTORY (\d+)/ || $1 == $timeline } $cluster->log_text('paris', $log{paris}) =~ /received replication command: (.*)/g;
-is(join(' ', map { /^(\w+)/ } @asked), 'IDENTIFY_SYSTEM TIMELINE_HISTORY START_REPLICATION', '... after three questions');
 unlike($cluster->log_text('rome', $log{rome}), qr/hangs although/, '... and has not taken the wait for a fault');
 ok(-e wal('rome') . "/archive_status/$fragment.done", 'rome will never archive the fragment in which the old timeline ends');
 is(inodes($_, renamed('paris', @spare)), $before{$_}, "$_ has kept all 30 spare segments") for qw(paris rome);

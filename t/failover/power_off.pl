@@ -98,6 +98,7 @@ make_stale($cluster->data($new) . '/global/pg_control');
 like($cluster->must_run("$cluster->{bindir}/pg_controldata", $cluster->data($new)), qr{state: +in production.*Minimum recovery ending location: +\d+/0*[1-9A-F]}s,
     "the control file of $new names a point of its recovery");
 # Recovery opens as soon as it has passed that point.  It gets the last segment when we let it.
+$cluster->write_node_settings($new, recovery_prefetch => 'off');    # or it waits for that segment while it reads ahead
 $cluster->hold_recovery($new, $segment);
 $log = $cluster->log_size($new);
 $cluster->start($new);

@@ -11,7 +11,7 @@ package PgHaCluster;
 use strict;
 use warnings;
 use Cwd qw(abs_path);
-use Fcntl qw(:flock);
+use Fcntl qw(:flock F_WRLCK);
 use File::Basename qw(dirname);
 use File::Copy qw(copy);
 use File::Path qw(remove_tree);
@@ -594,16 +594,27 @@ sub halted_rewind {
     return $pid;
 }
 
-# From its next start on this node reads none of its own WAL, and doesn't know what it has, until released.
-# Recovery asks restore_command first.  With a segment: it reads all before that.
+# Until released, and for 45 s at most, each process that opens a WAL segment of this node waits: a write lease is held on
+# it.  So after a start the node doesn't know what it has.  With a file's name only that one is held.
 sub hold_recovery {
-    my ($self, $name, $segment) = @_;
-    write_file("$self->{dir}/hold-$name", '');
-    my $held = $segment ? "test %f = $segment &&" : '';
-    $self->write_node_settings($name, restore_command => "'while $held test -e \"$self->{dir}/hold-$name\"; do sleep 0.05; done; false'");
+    my ($self, $name, $file) = @_;
+    my $wal = $self->data($name) . '/pg_wal';
+    my ($set_lease, $held) = (1024, "$self->{dir}/hold-$name");    # F_SETLEASE
+    $self->node($name)->{holder} = $self->start_program("hold-$name", sub {
+        $SIG{IO} = 'IGNORE';
+        my @open;
+        for my $path ($file ? "$wal/$file" : grep { m{/[0-9A-F]{24}$} } glob "$wal/*") {
+            open $open[@open], '<', $path or POSIX::_exit(1);
+            fcntl $open[-1], $set_lease, F_WRLCK or POSIX::_exit(1);
+        }
+        write_file($held, '');
+        sleep 1 while 1;
+    });
+    $self->until_true(20, "the WAL of $name is held", sub { -e $held });
 }
 sub release_recovery {
     my ($self, $name) = @_;
+    kill 'KILL', delete $self->node($name)->{holder};
     unlink "$self->{dir}/hold-$name" or die "unlink: $!";
 }
 

@@ -139,7 +139,7 @@ $cluster->forget_kept_standbys($primary);
 $cluster->sql($primary, 'SELECT pg_reload_conf()');
 
 # The primary is lost, and rewound to the next, which has rows in its memory only and is killed before the old one has
-# replayed anything.  Returns the old one, the next one, who is left, where the old one's log began, and whether the rows stayed
+# streamed anything.  Returns the old one, the next one, who is left, where the old one's log began, and whether the rows stayed
 # in memory.  With $ahead the old one gets some of that WAL, and the third server none.
 my $unflushed = 'SELECT pg_current_wal_flush_lsn() < pg_current_wal_insert_lsn()';
 sub lose_two {
@@ -161,17 +161,17 @@ sub lose_two {
     $cluster->sql($new, "SET synchronous_commit = off; INSERT INTO filler SELECT -n, repeat('x', 100) FROM generate_series(1, 200) n");
     is($cluster->sql($new, $unflushed), 't', "$new has WAL that is on no disk");
 
-    my $hold = "$cluster->{dir}/hold-replay";
-    PgHaCluster::write_file($hold, '');
-    $cluster->write_node_settings($old, restore_command =>
-        "'while test -e $hold && test backup_label -nt $hold -o backup_label.old -nt $hold; do sleep 0.05; done; false'");
+    my $hba = $cluster->data($new) . '/pg_hba.conf';    # the old one can be rewound, but cannot stream
+    my $rules = PgHaCluster::read_file($hba);
+    PgHaCluster::write_file($hba, "host replication all all reject\n$rules");
+    kill 'HUP', $cluster->postmaster($new);
     my $log = $cluster->log_size($old);
     $cluster->launch($old);
     $cluster->wait_log($old, qr/pg_ha_rejoin: done: rewound to $new/, "$old is rewound", $log);
     $cluster->wait_log($old, qr/starting as a standby.*starting as a standby/s, 'and starts again', $log);
     my $still = $cluster->sql($new, $unflushed);
     $cluster->kill_everything($new);
-    unlink $hold or die "unlink: $!";
+    PgHaCluster::write_file($hba, $rules);
     is($cluster->wait_primary($old, $third), $third, "$third is elected: $old cannot be promoted yet");
     $cluster->forget_kept_standbys($_) for $old, $new;
     return ($old, $new, $third, $log, $still);

@@ -29,20 +29,15 @@ sub received {
     return $said =~ /bytes_received:(\d+)/ ? $1 : die "ss does not know rome's stream\n";
 }
 
-# -- nothing breaks, and the promotion lasts until rome is seen to make use of that time
+# -- nothing breaks
 my $copy = $cluster->data('rome') . '/pg_wal/xlogtemp.pg_ha';
-$cluster->write_node_settings('paris', 'pg_ha.promotion_command' => "'until stat -c %i $copy >$cluster->{dir}/inode; do sleep 0.05; done'");
-kill 'HUP', $cluster->postmaster('paris');
 break_stream_before_fork($cluster, $primary, sub { });
 everybody_streams();
-$cluster->write_node_settings('paris');
-kill 'HUP', $cluster->postmaster('paris');
 my ($end, $file, $length) = split /\|/, $cluster->sql($primary, 'SELECT * FROM pg_current_wal_flush_lsn() lsn, pg_walfile_name_offset(lsn)');
 $cluster->poll('rome', "SELECT pg_last_wal_replay_lsn() >= '$end'", 't', 'rome has caught up');
 cmp_ok(received(), '<', $length / 10, "of the $length bytes in that segment rome has not fetched a tenth again");
 my $sum = "SELECT md5(pg_read_binary_file('pg_wal/$file', 0, $length))";
 is($cluster->sql('rome', $sum), $cluster->sql($primary, $sum), 'and yet it has them all');
-is((stat $cluster->data('rome') . "/pg_wal/$file")[1] . "\n", PgHaCluster::read_file("$cluster->{dir}/inode"), 'in the copy that it began during the promotion');
 
 # -- after a start rome does not trust its newest segment: an fsync may have failed
 $cluster->stop('rome');

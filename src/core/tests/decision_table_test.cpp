@@ -214,6 +214,7 @@ void add_own_events(std::vector<Happening> &list) {
     plain("SetPaused", Command{SetPaused{true}});
     plain("RemoveMember n4", Command{RemoveMember{id(learner)}});
     plain("StandByOrder", Command{StandByOrder{}});
+    plain("AcceptRejoin", Command{AcceptRejoin{}});
     plain("SyncInEffect: as recorded", SyncInEffect{configuration(first_term).sync});
     plain("SyncInEffect: w = 1", SyncInEffect{{{id(1), id(2), id(3)}, 1}});
     plain("Bootstrap", Bootstrap{cluster, 77, static_cast<Timeline>(1)});
@@ -344,6 +345,7 @@ std::string name_of(const Output &output) {
         std::string operator()(const SetLease &o) const { return o.until == long_ago ? "fence" : "lease"; }
         std::string operator()(const Settled &) const { return "settled"; }
         std::string operator()(const Promote &) const { return "promote"; }
+        std::string operator()(const StoreEvidence &) const { return "store evidence"; }
         std::string operator()(const Demote &) const { return "demote"; }
         std::string operator()(const Rejoin &o) const { return "rejoin n" + std::to_string(raw(o.primary)); }
         std::string operator()(const ApplySync &) const { return "apply sync"; }

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "archive_question.hpp"
 
-#include "shared/backend.hpp"
-#include "shared/entry.hpp"
 #include "shared/restore_command.hpp"
 #include "shared/shell.hpp"
 #include "shared/shmem.hpp"
@@ -10,7 +8,6 @@
 extern "C" {
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
-#include "common/archive.h"
 #include "storage/ipc.h"
 }
 
@@ -41,8 +38,7 @@ void archive_forget() {
 }
 
 bool archive_can_be_asked() {
-    const char *command = restore_command_configured();
-    return command != nullptr && command[0] != '\0';
+    return has_restore_command();
 }
 
 bool archive_ask(TimeLineID timeline) {
@@ -53,18 +49,9 @@ bool archive_ask(TimeLineID timeline) {
         before_shmem_exit(end_question_at_exit, 0);
     registered = true;
     (void)unlink(answer_file);
-    char history[MAXFNAMELEN], oldest[MAXFNAMELEN];
+    char history[MAXFNAMELEN];
     TLHistoryFileName(history, timeline);
-    XLogFileName(oldest, 0, 0, wal_segment_size); // %r: nothing in the archive may be removed
-    // One that PostgreSQL refuses, such as for a stray %, brings nothing.
-    const Failure refused = run_cpp([&] {
-        guarded([&] {
-            char *command = BuildRestoreCommand(restore_command_configured(), answer_file, history, oldest);
-            asked = run_shell(command);
-            pfree(command);
-        });
-    });
-    (void)refused;
+    asked = start_restore_command(history, answer_file);
     give_up = boot_now_ns() + limit_ns;
     return true;
 }

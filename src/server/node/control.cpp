@@ -11,23 +11,21 @@
 #include "shared/backend.hpp"
 #include "driver/conninfo_value.hpp"
 #include "driver/outside.hpp"
-#include "driver/replay_delay.hpp"
 #include "core/planted.hpp"
 #include "shared/compat.hpp"
 #include "shared/guc.hpp"
-#include "shared/restore_command.hpp"
 #include "shared/shmem.hpp"
 #include "shared/events.hpp"
+#include "local_state.hpp"
 #include "snapshot.hpp"
 #include "shared/stream_error.hpp"
 #include "shared/verification.hpp"
+#include "shared/watermark.hpp"
 
 extern "C" {
 #include "access/timeline.h"
 #include "access/xlog.h"
 #include "access/xlogrecovery.h"
-#include "catalog/pg_control.h"
-#include "common/controldata_utils.h"
 #include "miscadmin.h"
 #include "replication/walreceiver.h"
 #include "replication/walsender_private.h"
@@ -97,70 +95,6 @@ pid_t walreceiver_pid() {
     const pid_t pid = WalRcv->pid;
     SpinLockRelease(&WalRcv->mutex);
     return pid;
-}
-
-// After a rewind or a base backup the data files are newer than some of the WAL; promoted before that is replayed,
-// the startup process ends the server ("WAL ends before consistent recovery point", xlogrecovery.c).  The control
-// file tells how far; once reached, it stays so for the life of this process.
-void look_for_consistency(XLogRecPtr replayed, LocalState *local) {
-    static bool reached = false;
-    local->promotable = reached;
-    if (reached)
-        return;
-    bool crc_ok = false;
-    ControlFileData *control = nullptr;
-    try {
-        if (!XLogRecPtrIsInvalid(replayed)) // the startup process has read the backup's label
-            guarded([&] { control = get_controlfile(DataDir, &crc_ok); });
-    } catch (const BackendError &) {
-    }
-    if (control && crc_ok) {
-        reached = !control->backupEndRequired && XLogRecPtrIsInvalid(control->backupStartPoint) &&
-                  replayed >= control->minRecoveryPoint;
-        if (replayed < control->minRecoveryPoint)
-            local->needed = {static_cast<Timeline>(control->minRecoveryPointTLI), static_cast<Lsn>(control->minRecoveryPoint)};
-    } else {
-        local->position_known = false; // it is looked at again with the next sample
-    }
-    if (control)
-        pfree(control);
-    local->promotable = reached;
-}
-
-// But for the control file, nothing that is called in here can raise: it reads shared memory under spinlocks.
-LocalState look_at_server() {
-    LocalState local;
-    local.in_recovery = RecoveryInProgress();
-    if (!local.in_recovery) {
-        TimeLineID timeline = 0;
-        const XLogRecPtr flushed = GetFlushRecPtr(&timeline);
-        local.position = {static_cast<Timeline>(timeline), static_cast<Lsn>(flushed)};
-        local.position_known = true;
-        local.replayed = local.position.lsn;
-        return local;
-    }
-    // Read before the positions: if it still says settled, nothing was acknowledged beyond replay.
-    const bool settled = pg_atomic_read_u32(&shared->wal_settled) != 0;
-    pg_memory_barrier();
-    TimeLineID received_timeline = 0, replayed_timeline = 0;
-    const XLogRecPtr received = GetWalRcvFlushRecPtr(nullptr, &received_timeline);
-    const XLogRecPtr replayed = GetXLogReplayRecPtr(&replayed_timeline);
-    local.replayed = static_cast<Lsn>(replayed);
-    // Recovery has asked for a walreceiver, so it has used up the WAL that lies here.
-    local.position_known = !XLogRecPtrIsInvalid(received);
-    // Half a record may have been received beyond the replayed end.  It is no commit, and the next
-    // primary may write something else there; once recovery has given it up it does not count.
-    if (received > replayed && !settled)
-        local.position = {static_cast<Timeline>(received_timeline), static_cast<Lsn>(received)};
-    else
-        local.position = {static_cast<Timeline>(replayed_timeline), static_cast<Lsn>(replayed)};
-    look_for_consistency(replayed, &local);
-    local.streaming = pg_atomic_read_u32(&shared->stream_active) != 0;
-    local.opening = PromoteIsTriggered(); // whoever asked for it, this worker or the one before it
-    static ReplayDelay delay;
-    const Duration behind = delay.look(static_cast<Lsn>(settled ? replayed : received), local.replayed, Instant{std::chrono::nanoseconds(boot_now_ns())});
-    local.replay_lag_ms = static_cast<std::uint32_t>(std::chrono::duration_cast<milliseconds>(behind).count());
-    return local;
 }
 
 struct HistoryCopy {
@@ -235,13 +169,13 @@ std::string standby_names(const ApplySync &sync) {
 ServerControl::ServerControl(std::string node_name) : node_name_(std::move(node_name)) {
     failed_seen_ = pg_atomic_read_u32(&shared->streams_failed);
     finished_seen_ = pg_atomic_read_u32(&shared->streams_finished);
-    restore_command_needed(true);
+    pg_atomic_write_u32(&shared->archive_unneeded, 0);
 }
 
 // Asked is as good as begun: the startup process sees it at its next look.
 LocalState ServerControl::look() const {
     LocalState local = look_at_server();
-    local.opening = local.in_recovery && (local.opening || promotion_.running());
+    local.opening = local.in_recovery && (local.opening || promotion_.triggered());
     local.promotable = local.promotable && !stops_; // a promotion would keep PostgreSQL from ever ending
     local.fresh = fresh_;
     return local;
@@ -374,13 +308,10 @@ void ServerControl::link_changed(NodeId peer, bool up) {
         pg_atomic_write_u64(&shared->primary_lost_ns, up ? 0 : boot_now_ns());
 }
 
-void ServerControl::expect_timeline(Timeline of_another) {
-    if (pg_atomic_read_u32(&shared->expected_timeline) == raw(of_another))
-        return;
-    pg_atomic_write_u32(&shared->expected_timeline, raw(of_another));
-    if (of_another != Timeline::none)
-        pg_atomic_write_u64(&shared->primary_lost_ns, 0); // the candidate holds new sessions, so this server need not
-    wake_walreceiver();
+// The candidate holds new sessions, so this server need not.
+void ServerControl::voted_for_another(Term term) {
+    if (std::exchange(voted_in_, term) != term)
+        pg_atomic_write_u64(&shared->primary_lost_ns, 0);
 }
 
 // Commits will wait for a standby.  So the walreceiver connects during the promotion, though the gate stays shut.
@@ -414,25 +345,31 @@ void ServerControl::settled() {
                          static_cast<long long>(std::chrono::duration_cast<milliseconds>(held).count()))));
 }
 
-void ServerControl::promote(Term term) {
+void ServerControl::promote(const Promote &order) {
     if (!RecoveryInProgress()) {
         answers_.push_back(Promoted{look(), history()});
         return;
     }
+    promotion_order_ = order;
     if (guc_promotion_command[0] == '\0')
-        return begin_promotion(term);
-    command_.start(term, why_lost_);
+        return begin_promotion();
+    command_.start(order.term, why_lost_);
 }
 
-void ServerControl::begin_promotion(Term term) {
-    poll_archive(); // the rule may have changed just now
-    TimeLineID replayed = 0;
-    (void)GetXLogReplayRecPtr(&replayed);
-    const std::string error = promotion_.start(term, static_cast<Timeline>(replayed),
-                                               Instant(std::chrono::nanoseconds(boot_now_ns())));
-    if (!error.empty())
-        answers_.push_back(PromotionFailed{error});
+void ServerControl::begin_promotion() {
+    const Instant now{std::chrono::nanoseconds(boot_now_ns())};
+    promotion_.start(promotion_order_, now);
+    poll_promotion(now, answers_);
     changed_ = true;
+}
+
+void ServerControl::store_evidence(const CommitEvidence &evidence) {
+    change_wal_state([&evidence](WalState &state) {
+        state.mark.acknowledged = to_wal_position(evidence.acknowledged);
+        state.mark.forced = raw(evidence.forced);
+    });
+    if (pg_atomic_read_u32(&shared->gate_term) == 0)
+        WalRcvRequestApplyReply(); // wakes the walreceiver, which writes the file; one that streams does so anyway
 }
 
 void ServerControl::demote(const std::string &reason) {
@@ -482,8 +419,12 @@ void ServerControl::note(const Note &note) {
         primary_lost_ = why_lost_ = note.reason;
         pg_atomic_write_u64(&shared->primary_lost_ns, boot_now_ns());
     }
-    if (note.to != Role::promoting)
+    if (std::string_view(note.code) == "rejoin_refused")
+        verification_needed();
+    if (note.to != Role::promoting) {
         command_.call_off();
+        promotion_.call_off();
+    }
     changed_ = true;
 }
 
@@ -514,7 +455,7 @@ std::deque<Event> ServerControl::poll(Instant now) {
 void ServerControl::poll_command(Instant now, std::deque<Event> &events) {
     const PromotionCommand::Answer answer = command_.poll(now);
     if (answer == PromotionCommand::Answer::yes)
-        begin_promotion(command_.term());
+        begin_promotion();
     if (answer == PromotionCommand::Answer::no)
         events.push_back(PromotionFailed{command_.refusal(), true});
 }
@@ -573,13 +514,11 @@ void ServerControl::poll_settling(Instant now, std::deque<Event> &events) {
 // Who streams in synchronous mode has every acknowledged commit, or can't be elected.  In asynchronous mode, and after
 // a forced failover, the archive may have commits that nobody else has.
 void ServerControl::poll_archive() {
-    const bool streams = !archive_needed_ || pg_atomic_read_u32(&shared->stream_active) != 0;
-    const bool needed = !RecoveryInProgress() || !streams || pg_atomic_read_u32(&shared->sync_quorum) <= 1 ||
-                        pg_atomic_read_u32(&shared->stream_lacks_wal) != 0;
-    if (needed == archive_needed_)
-        return;
-    archive_needed_ = needed;
-    restore_command_needed(needed);
+    const bool was_unneeded = pg_atomic_read_u32(&shared->archive_unneeded) != 0;
+    const bool streamed = was_unneeded || pg_atomic_read_u32(&shared->stream_active) != 0;
+    const bool unneeded = streamed && pg_atomic_read_u32(&shared->sync_quorum) > 1 && !wal_state().is_damaged(replay_position()) &&
+                          pg_atomic_read_u32(&shared->stream_lacks_wal) == 0;
+    pg_atomic_write_u32(&shared->archive_unneeded, unneeded);
 }
 
 // The gate has changed: end a walreceiver of before, start or wake the one of now.
@@ -599,6 +538,11 @@ void ServerControl::poll_walreceiver(Instant now) {
         return;
     }
     const pid_t pid = walreceiver_pid();
+    if (pg_atomic_read_u32(&shared->restored_by) != 0) { // recovery has to read that segment, and ask for the next
+        WakeupRecovery();
+        nudge_at_ = now + nudge_first;
+        return;
+    }
     const std::uint32_t held = pg_atomic_read_u32(&shared->gate_connected);
     const bool anybody = pg_atomic_read_u32(&shared->gate_term) != 0 || pg_atomic_read_u32(&shared->expected_term) != 0;
     const bool wanted = anybody && held == shared->upstream.version();

@@ -23,7 +23,8 @@ public:
     void open_gate(const OpenGate &upstream) override;
     void set_lease(Instant until) override;
     void settled() override;
-    void promote(Term term) override;
+    void promote(const Promote &order) override;
+    void store_evidence(const CommitEvidence &evidence) override;
     void demote(const std::string &reason) override;
     void rejoin(const Rejoin &rejoin) override;
     void apply_sync(const ApplySync &sync) override;
@@ -32,7 +33,7 @@ public:
 
     void reload();
     void link_changed(NodeId peer, bool up);
-    void expect_timeline(Timeline of_another);
+    void voted_for_another(Term term);
     void expect_primary(const Member *winner, Term term); // null: nobody else is being promoted
     // What happened since the last call; ask whenever woken, and at next_poll().
     std::deque<Event> poll(Instant now);
@@ -51,7 +52,7 @@ public:
 private:
     LocalState look() const;
     History history(); // empty unless PostgreSQL is writable
-    void begin_promotion(Term term);
+    void begin_promotion();
     void poll_command(Instant now, std::deque<Event> &events);
     void poll_promotion(Instant now, std::deque<Event> &events);
     void poll_streams(std::deque<Event> &events);
@@ -70,7 +71,9 @@ private:
     std::string conninfo_;             // what Shared::upstream says
     std::optional<OpenGate> upstream_; // the last one asked for
     std::uint64_t opened_ns_ = 0;      // when the gate was opened for that
+    Term voted_in_ = Term::none;       // for another member, most recently
     PromotionCommand command_;
+    Promote promotion_order_{};
     Promotion promotion_;
     std::deque<Event> answers_; // of calls that were answered at once
     std::string demotion_;
@@ -89,8 +92,6 @@ private:
 
     Instant settling_since_ = never; // writable, and sessions are held
     Instant settle_at_ = never;      // the next look at the walsenders
-
-    bool archive_needed_ = true; // by recovery, for WAL
 
     std::uint32_t failed_seen_ = 0;
     std::uint32_t finished_seen_ = 0;

@@ -22,7 +22,7 @@ constexpr std::uint32_t refusals_that_count = 2;
 
 std::string why_not_cloned(const Status &status) {
     const auto self = std::find_if(status.members.begin(), status.members.end(), [](const MemberStatus &m) { return m.self; });
-    if (const char *command = restore_command_configured(); command != nullptr && command[0] != '\0')
+    if (has_restore_command())
         return "restore_command is set";
     if (self != status.members.end() && self->in_sync_set)
         return "it belongs to the sync set";

@@ -49,6 +49,7 @@ constexpr Duration rejoin_retry = seconds(60); // where a person has to do somet
 constexpr Duration rejoin_after_error = seconds(10);
 constexpr Duration primary_patience = seconds(5);
 constexpr Duration demotion_patience = seconds(5); // with PostgreSQL's other processes
+constexpr Duration slow_restore_after = seconds(2);
 constexpr Duration last_words = milliseconds(20);
 constexpr Duration smart_stop_patience = seconds(1); // most sessions end at once, and then so does the server
 constexpr Duration hand_over_again = seconds(15);    // each attempt may cost commits a wait
@@ -204,8 +205,8 @@ void NodeWorker::work() {
         if (manager_seen_ && !shared->manager_latch)
             remind_postmaster();
     }
-    if (const DurableState &state = node.durable(); state.voted_for != NodeId::none)
-        membership_->control.expect_timeline(state.voted_for == state.self ? Timeline::none : timeline_of(state.term));
+    if (const DurableState &state = node.durable(); state.voted_for != NodeId::none && state.voted_for != state.self)
+        membership_->control.voted_for_another(state.term);
     membership_->control.expect_primary(node.node().winner(), node.durable().term);
     keep_network_current();
     if (bootstrap_)
@@ -215,6 +216,8 @@ void NodeWorker::work() {
         write_status();
     demote_if_asked();
     rejoin_if_asked();
+    if (driver())
+        restart_if_replay_is_stuck();
 }
 
 namespace {
@@ -235,6 +238,11 @@ std::string links_by_secret(const std::vector<std::string> &names) {
     for (const std::string &name : names)
         list += (list.empty() ? "" : ", ") + name;
     return list.empty() ? "" : "links by the secret, not by certificates: " + list;
+}
+
+std::string slow_restore() {
+    const uint64 since = pg_atomic_read_u64(&shared->restoring_since_ns);
+    return since != 0 && std::chrono::nanoseconds(boot_now_ns() - since) > slow_restore_after ? "waits for restore_command" : "";
 }
 
 bool somebody_is_away(const Status &status) {
@@ -261,6 +269,8 @@ void NodeWorker::write_status() {
         if (Text alarm; shared->slots_alarm.read(&alarm))
             add_to_reason(status, alarm);
         add_to_reason(status, missing_wal_);
+        add_to_reason(status, replay_problem_);
+        add_to_reason(status, slow_restore());
         add_to_reason(status, links_by_secret(runtime_.without_certificate()));
         look_for_rejoins(somebody_is_away(status));
         raise_alarm(status.alarm);
@@ -468,6 +478,11 @@ void NodeWorker::rejoin_if_asked() {
         return;
     }
     ereport(LOG, (errmsg("pg_ha: restarting in place %s", what.c_str())));
+    restart_in_place();
+}
+
+// The postmaster takes this exit for a crash, and restarts all processes.
+void NodeWorker::restart_in_place() {
     fence_now();
     runtime_.flush(last_words);
     _exit(exit_crash);

@@ -57,6 +57,9 @@ private:
     bool must_not_demote();
     void demote_if_asked();
     void rejoin_if_asked();
+    [[noreturn]] void restart_in_place();
+    std::string why_replay_is_stuck(); // replay_restart.cpp
+    void restart_if_replay_is_stuck();
     void write_status();
     // node_events.cpp
     Note note_now(const char *code, const std::string &text);
@@ -99,6 +102,8 @@ private:
     std::string missing_wal_;          // for people; empty: it gets WAL, or has not gone without for long enough
     std::optional<Rejoin> clone_;      // what it does about it
     std::string clone_because_;
+    Instant blocked_since_ = never; // recovery waits for a page that may not come for long
+    std::string replay_problem_;    // for people; empty: none
     Instant stopping_since_ = never;
     Instant lonely_since_ = never;
     Instant hand_over_due_{};   // not tried again before

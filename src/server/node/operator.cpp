@@ -21,6 +21,8 @@ std::optional<Command> command_of(Ask what, NodeId target) {
         return RemoveMember{target};
     case Ask::stand:
         return StandByOrder{};
+    case Ask::accept_rejoin:
+        return AcceptRejoin{};
     default:
         return std::nullopt;
     }
@@ -72,6 +74,10 @@ void NodeWorker::answer_operator() {
         return answer_failover(asked);
     if (asked.what == Ask::fence || asked.what == Ask::unfence)
         return answer(asked, fence_wanted(asked));
+    if (asked.what == Ask::rejoin_check) {
+        const std::string obstacle = driver()->obstacle(AcceptRejoin{});
+        return answer_request(asked.request, obstacle.empty() ? Said::priced : Said::refused, "", obstacle.c_str());
+    }
     if (asked.what == Ask::setting)
         return answer(asked, settings_wanted(asked.target));
     const bool names_member = asked.target[0] != '\0';
@@ -87,6 +93,8 @@ void NodeWorker::answer_operator() {
 
 void NodeWorker::answer(const Asked &asked, const Command &command) {
     const std::string obstacle = driver()->obey(command);
+    if (obstacle.empty() && std::holds_alternative<AcceptRejoin>(command)) // the restart would end the session before it answers
+        rejoin_due_ = runtime_.now() + retry_every;
     if (obstacle.empty())
         write_status(); // who waits looks at it as soon as it has the answer
     answer_request(asked.request, obstacle.empty() ? Said::begun : Said::refused, "", obstacle.c_str());

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Promotion from the node worker: the promote file and SIGUSR1 to the postmaster, as pg_ctl does,
-// then a look at shared memory every millisecond.
+// then a look at shared memory every millisecond.  The file is made only when replay has reached the position that
+// won the votes (I12): PostgreSQL would take the first unreadable record for the end of WAL.
 //
 // The new timeline must get the number of the term, so that two winners that never met cannot use
 // the same one.  PostgreSQL takes the first number without a history file; empty files for the
@@ -10,11 +11,14 @@
 // in the archive (restore_command.cpp), where somebody else may have the number.
 #include "promotion.hpp"
 
+#include "local_state.hpp"
 #include "process.hpp"
 #include "shared/backend.hpp"
 #include "shared/compat.hpp"
+#include "shared/restore_command.hpp"
 #include "shared/shmem.hpp"
 #include "shared/wake_sources.hpp"
+#include "shared/watermark.hpp"
 
 extern "C" {
 #include "postgres.h"
@@ -23,6 +27,7 @@ extern "C" {
 #include "access/xlogrecovery.h"
 #include "common/file_perm.h"
 #include "miscadmin.h"
+#include "replication/walreceiver.h"
 #include "utils/wait_event.h"
 }
 
@@ -37,7 +42,8 @@ namespace pg_ha {
 namespace {
 
 constexpr Duration give_up_after = std::chrono::seconds(60);
-constexpr uint32 wait_for_buffer = 0x04000000U; // the class of wait events that each major version calls something else
+constexpr Duration archive_timeout = std::chrono::seconds(10); // without progress of replay
+constexpr uint32 wait_for_buffer = 0x04000000U;                // the class of wait events that each major version calls something else
 constexpr Duration signal_every = std::chrono::milliseconds(50);
 constexpr Duration patience_with_queries = std::chrono::milliseconds(250);
 constexpr Duration patience_when_known = std::chrono::milliseconds(20); // one query at a time was in the way
@@ -93,6 +99,12 @@ bool replay_waits_for_sessions() {
            kind == PG_WAIT_LOCK || kind == wait_for_buffer;
 }
 
+// Only the trigger ends recovery_min_apply_delay. The startup process then checks I12 itself.
+bool replay_waits_for_trigger() {
+    const PGPROC *startup = find_process(B_STARTUP);
+    return startup && startup->wait_event_info == WAIT_EVENT_RECOVERY_APPLY_DELAY;
+}
+
 // All that runs here, as recovery itself does with what is in its way for longer than max_standby_streaming_delay.  Who is
 // still at the door has no database yet, and waits for this very promotion.
 void end_queries(bool with_sessions) {
@@ -113,23 +125,76 @@ void end_queries(bool with_sessions) {
 
 } // namespace
 
-std::string Promotion::start(Term term, Timeline replayed, Instant now) {
+void Promotion::start(const Promote &order, Instant now) {
+    order_ = order;
+    running_ = true;
+    triggered_ = archive_asked_ = false;
+    deadline_ = now + give_up_after;
+    failure_.clear();
+    replayed_ = Lsn::none;
+    ending_since_ = never;
+}
+
+void Promotion::call_off() {
+    running_ = running_ && triggered_;
+    // Otherwise the walreceiver would go on waiting for the archive although there is a primary.
+    pg_atomic_write_u32(&shared->archive_answered, pg_atomic_read_u32(&shared->archive_asked));
+}
+
+Promotion::Outcome Promotion::fail(std::string why) {
+    running_ = false;
+    failure_ = std::move(why);
+    return Outcome::failed;
+}
+
+Promotion::Outcome Promotion::prepare(Instant now) {
+    if (GetRecoveryPauseState() != RECOVERY_NOT_PAUSED) // as any promotion does
+        guarded([] { SetRecoveryPause(false); });
+    // In this order: the result of the check is valid for the replay position that is read after it.
+    const bool checked = pg_atomic_read_u32(&shared->wal_settled) != 0;
+    const WalPosition complete_to = wal_state().complete_to;
+    const WalPosition target = to_wal_position(order_.replay_to);
+    const bool reached = replay_position() >= target || (checked && complete_to >= target);
+    if (!reached && checked)
+        return fail(replay_fell_short_text);
+    if (!(reached && archive_is_exhausted(now)) && !replay_waits_for_trigger())
+        return Outcome::pending;
+    const std::string error = trigger(now);
+    return error.empty() ? Outcome::pending : fail(error);
+}
+
+bool Promotion::archive_is_exhausted(Instant now) {
+    if (!order_.consult_archive || !has_restore_command())
+        return true;
+    if (!std::exchange(archive_asked_, true)) {
+        pg_atomic_fetch_add_u32(&shared->archive_asked, 1);
+        WalRcvRequestApplyReply(); // wakes it
+    }
+    if (pg_atomic_read_u32(&shared->archive_answered) == pg_atomic_read_u32(&shared->archive_asked))
+        return true;
+    if (now - progress_at_ < archive_timeout)
+        return false;
+    ereport(WARNING, (errmsg("pg_ha: promoting without the WAL archive: restore_command does not answer")));
+    return true;
+}
+
+// Failure text, or empty when PostgreSQL was asked to leave recovery.
+std::string Promotion::trigger(Instant now) {
+    const Term term = order_.term;
+    const auto replayed = static_cast<Timeline>(replay_position().timeline);
     if (raw(term) <= raw(replayed))
         return "term " + std::to_string(raw(term)) + " is not above timeline " + std::to_string(raw(replayed));
     if (postmaster_stops())
         return "this server is being stopped";
     if (const std::string error = write_placeholders(term, replayed); !error.empty())
         return error;
+    change_wal_state([this](WalState &state) { state.promotion_needs = to_wal_position(order_.replay_to); });
     pg_atomic_write_u32(&shared->won_timeline, raw(term));
     if (const std::string error = create_empty(PROMOTE_SIGNAL_FILE, 0); !error.empty())
         return error;
     kill(PostmasterPid, SIGUSR1);
-    running_ = true;
-    deadline_ = now + give_up_after;
+    triggered_ = true;
     signal_again_ = now + signal_every;
-    failure_.clear();
-    replayed_ = Lsn::none;
-    ending_since_ = never;
     return "";
 }
 
@@ -139,7 +204,7 @@ void Promotion::look_at_replay(Instant now) {
     const auto replayed = static_cast<Lsn>(GetXLogReplayRecPtr(nullptr));
     if (replayed != replayed_) {
         replayed_ = replayed;
-        replayed_at_ = now;
+        replayed_at_ = progress_at_ = now;
     }
     if (PromoteIsTriggered() || now - replayed_at_ < (ending_since_ == never ? patience_with_queries : patience_when_known))
         return;
@@ -159,12 +224,16 @@ Promotion::Outcome Promotion::poll(Instant now) {
         return Outcome::done;
     }
     if (now >= deadline_) {
-        running_ = false;
         unlink(PROMOTE_SIGNAL_FILE);
-        failure_ = "PostgreSQL did not leave recovery within 60 s";
-        return Outcome::failed;
+        if (const PGPROC *startup = find_process(B_STARTUP); startup && triggered_ && !PromoteIsTriggered()) {
+            pg_atomic_write_u32(&shared->won_timeline, 0);
+            kill(startup->pid, SIGUSR2); // promotion_guard.cpp then clears the request
+        }
+        return fail("PostgreSQL did not leave recovery within 60 s");
     }
     look_at_replay(now);
+    if (!triggered_)
+        return prepare(now);
     if (PromoteIsTriggered())
         WakeupRecovery(); // it may have gone to sleep before its last look for WAL
     // The postmaster ignores the signal in some states; recovery removes the file once it has seen it.

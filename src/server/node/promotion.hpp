@@ -7,11 +7,15 @@
 
 namespace pg_ha {
 
+inline constexpr char replay_fell_short_text[] = "replay ends before the position that won the votes";
+
 class Promotion {
 public:
-    // Failure text, or empty when PostgreSQL was asked to leave recovery.
-    std::string start(Term term, Timeline replayed, Instant now);
+    void start(const Promote &order, Instant now);
+    // Has no effect once PostgreSQL was asked to leave recovery.
+    void call_off();
     bool running() const { return running_; }
+    bool triggered() const { return running_ && triggered_; }
     // Done when PostgreSQL is writable: the caller then reads where it is.  Failed: with the reason.
     enum class Outcome { pending,
                          done,
@@ -20,14 +24,22 @@ public:
     const std::string &failure() const { return failure_; }
 
 private:
+    Outcome fail(std::string why);
+    Outcome prepare(Instant now);
+    bool archive_is_exhausted(Instant now);
+    std::string trigger(Instant now);
     void look_at_replay(Instant now);
 
+    Promote order_{};
     bool running_ = false;
+    bool triggered_ = false; // PostgreSQL was asked to leave recovery
+    bool archive_asked_ = false;
     Instant deadline_{};
     Instant signal_again_{};
     std::string failure_;
     Lsn replayed_ = Lsn::none; // so far, and since when no further
     Instant replayed_at_{};
+    Instant progress_at_{};
     Instant ending_since_ = never; // queries that are in the way
 };
 

@@ -25,6 +25,7 @@
 #include "shared/guc.hpp"
 #include "shared/refusal.hpp"
 #include "shared/shmem.hpp"
+#include "shared/watermark.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -123,6 +124,8 @@ void count_confirmed() {
 // `end`: up to where the quorum must have confirmed; invalid: nothing to confirm.
 void check_after(bool commit, const char *what, XLogRecPtr end) {
     bool unconfirmed = !XLogRecPtrIsInvalid(end) && standbys_wanted() && confirmed_by_quorum(commit) < end;
+    if (!unconfirmed && !RecoveryInProgress()) // it may wait for the disk, so it comes before the last check of the lease
+        watermark_cover_commit(end, !XLogRecPtrIsInvalid(end) && standbys_wanted() && lease_holds());
     bool answered = !unconfirmed && (lease_holds() || lease_returns());
     bool let_go = end_wait_guard();
     if (answered)

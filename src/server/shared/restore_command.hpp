@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// What a member's recovery asks the archive for.  See restore_command.cpp.
+// Who runs restore_command on a member.  See restore_command.cpp.
 #pragma once
+
+#include <sys/types.h>
 
 namespace pg_ha {
 
@@ -10,8 +12,9 @@ void restore_command_of_member(); // postmaster, before recovery: from here on b
 
 // What the configuration says; null or empty: there is no archive to ask.
 const char *restore_command_configured();
+bool has_restore_command();
 
-// Node worker: does recovery need the archive's WAL?  No: it isn't asked.
-void restore_command_needed(bool needed);
+// Starts restore_command in the background, as run_shell() does. Returns its process ID, or 0 if it could not be started.
+pid_t start_restore_command(const char *file, const char *target);
 
 } // namespace pg_ha

@@ -14,6 +14,7 @@ extern "C" {
 #include "replication/syncrep.h"
 #include "replication/walsender_private.h"
 #include "storage/ipc.h"
+#include "storage/lwlock.h"
 #include "storage/shmem.h"
 }
 
@@ -34,6 +35,7 @@ void request_memory() {
     if (earlier_request_hook)
         earlier_request_hook();
     RequestAddinShmemSpace(MAXALIGN(sizeof(Shared)));
+    RequestNamedLWLockTranche(watermark_tranche, 1);
 }
 
 void startup_memory() {

@@ -10,9 +10,11 @@ extern "C" {
 #include "access/xlogdefs.h"
 #include "port/atomics.h"
 #include "storage/latch.h"
+#include "storage/spin.h"
 }
 
 #include "versioned.hpp"
+#include "wal_state.hpp"
 
 namespace pg_ha {
 
@@ -82,6 +84,8 @@ enum ClusterSetting { setting_lease_duration,
                       cluster_settings };
 constexpr int32 setting_not_set = INT32_MIN;
 constexpr int32 lease_auto = -1;
+
+inline constexpr char watermark_tranche[] = "pg_ha_watermark";
 
 constexpr long idle_ms = 60000; // how long a worker without work sleeps: its latch wakes it
 
@@ -205,7 +209,9 @@ enum class Ask : uint32 { nothing = 0,
                           fence = 9,   // the member, a blank and the reason
                           unfence = 10,
                           successor = 11,
-                          bootstrap = 12 };
+                          bootstrap = 12,
+                          rejoin_check = 13,
+                          accept_rejoin = 14 };
 enum class Said : uint32 { pending = 0,
                            begun = 1, // of ha_bootstrap(): done
                            refused = 2,
@@ -268,9 +274,6 @@ struct Shared {
     // worker, after shutting, waits (bounded) until it is 0.
     pg_atomic_uint32 gate_term;
     pg_atomic_uint32 gate_sending;
-    // This member has last voted for another one, which will begin this timeline if it wins; 0: it has not.
-    // Writer: node worker.  Reader: walreceiver, while it waits.
-    pg_atomic_uint32 expected_timeline;
     // Another member has won this term and is being promoted, and `upstream` names it; 0: none is, or the gate is open.
     // Writer: node worker, after `upstream`, and 0 after gate_term.  Reader: walreceiver, while it waits.
     pg_atomic_uint32 expected_term;
@@ -300,9 +303,31 @@ struct Shared {
     pg_atomic_uint32 segment_rewritten;
     // What ended the last walreceiver.  Writer: walreceiver.  Reader: node worker.
     Versioned<StreamError> stream_error;
-    // 1: local WAL is replayed to its end and nothing was received since, so the replay position alone is
-    // this node's position.  Writer: walreceiver, 1 when it is started, 0 before it starts streaming.
+    // 1: local WAL is replayed to its end and was checked, and nothing was received since.  Writer: walreceiver, 1 when it is started, 0 before it starts streaming.
     pg_atomic_uint32 wal_settled;
+
+    // -- the watermark and what recovery can read. All access is by watermark.hpp.
+    slock_t wal_state_lock;
+    WalState wal_state;
+    uint64 watermark_writeback_ns; // both under the LWLock of watermark_tranche
+    bool watermark_write_failed;
+    // 1: a promotion was triggered, and replay has ended before the position that won the votes.
+    // Writer: startup process. Reader: node worker.
+    pg_atomic_uint32 replay_fell_short;
+    // A timeline that recovery may have chosen as its target, and that the primary's history lacks; 0: none.
+    // Writer: walreceiver. Reader: node worker.
+    pg_atomic_uint32 abandoned_target;
+
+    // -- restores from the WAL archive, which the walreceiver runs.
+    // 1: this standby has all that the archive could give it. Writer: node worker.
+    pg_atomic_uint32 archive_unneeded;
+    // The node worker raises `asked` before a promotion. The walreceiver copies it when the archive has no more,
+    // the node worker when the promotion is over.
+    pg_atomic_uint32 archive_asked, archive_answered;
+    // The walreceiver that has restored a segment and exits; the next one writes 0.
+    pg_atomic_uint32 restored_by;
+    // Since when restore_command runs (BOOTTIME); 0: it does not. Writer: walreceiver.
+    pg_atomic_uint64 restoring_since_ns;
 
     // -- node worker's latch.  Writer: node worker at start and exit (null).  Others: SetLatch only.
     Latch *volatile node_latch;

@@ -195,7 +195,8 @@ int complete_histories() {
         fail("open", path_of(newest));
     const std::string whole = read_up_to(newest_file.get(), history_bytes_max, path_of(newest));
     int made = 0;
-    for (TimeLineID timeline = newest > histories_max ? newest - histories_max : 2; timeline < newest; timeline++) {
+    // Downwards, so that recovery, which counts upwards, finds none of the new timelines or all of them.
+    for (TimeLineID timeline = newest - 1; timeline >= 2 && newest - timeline <= histories_max; timeline--) {
         if (access(path_of(timeline).c_str(), F_OK) == 0)
             continue;
         const Fd file(create_durably(path_of(timeline), history_before(whole, timeline)));

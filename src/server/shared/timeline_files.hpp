@@ -17,7 +17,7 @@ const char *remove_stale_placeholders();
 // raise.
 const char *remove_foreign_histories();
 
-// Before recovery starts: makes the files that are missing before the newest history.  How many.  Throws what
+// Before recovery or a stream starts: makes the files that are missing before the newest history.  How many.  Throws what
 // std::runtime_error says if it can't; calls nothing of PostgreSQL that raises.
 int complete_histories();
 

@@ -28,6 +28,8 @@
 #include "start_gate.hpp"
 #include "shared/timeline_files.hpp"
 #include "shared/verification.hpp"
+#include "shared/watermark.hpp"
+#include "stream/wal_check.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -253,6 +255,8 @@ void start_gate() {
         return;
     const char *reason = nullptr;
     const Failure failure = run_cpp([&reason] { reason = why_standby(); });
+    if (!failure.failed && reason == nullptr && access(STANDBY_SIGNAL_FILE, F_OK) != 0 && crashed_with_damaged_wal())
+        reason = "its WAL is damaged, and crash recovery would drop acknowledged commits";
     if (!failure.failed && reason == nullptr)
         return;
     echo_at_start();
@@ -288,6 +292,7 @@ void before_recovery() {
     ++cycles;
     rejoin_register_callback();
     load_events();
+    watermark_load();
     if (!is_member())
         return;
     if (cycles > 1)

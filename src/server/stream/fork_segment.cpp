@@ -8,7 +8,7 @@
 //
 // Here that part is copied before the stream begins; the file appears under its name when it is whole and durable.
 // So the stream can leave that part out.  Otherwise all commits would wait until it has crossed the network twice,
-// once for each timeline.  Most of the copy is made while the new primary is promoted.  Must never touch a file that exists.
+// once for each timeline.  Must never touch a file that exists.
 //
 // Runs in the walreceiver, where ereport(ERROR) ends the process.  No object here has a destructor.
 #include "fork_segment.hpp"
@@ -37,10 +37,6 @@ namespace {
 constexpr int chunk = 1 << 20;
 constexpr const char *temporary = XLOGDIR "/xlogtemp.pg_ha"; // after a crash, startup removes what has such a name
 
-// What that file holds: so many bytes from the start of this segment.
-char copied_from[MAXPGPATH];
-int copied = 0;
-
 bool exists(const char *path) {
     struct stat status;
     return stat(path, &status) == 0;
@@ -57,17 +53,15 @@ bool exists(const char *path) {
 // The first `length` bytes; zeros up to the end of the segment, which are not written but only set aside: after a failover
 // commits wait for this.
 void copy_up_to(const char *from, int length) {
-    if (strcmp(from, copied_from) != 0 || copied > length)
-        drop_fork_copy();
-    strlcpy(copied_from, from, sizeof(copied_from));
+    drop_fork_copy();
     const int in = OpenTransientFile(from, O_RDONLY | PG_BINARY);
     if (in < 0)
         give_up("open", from);
-    const int out = OpenTransientFile(temporary, O_RDWR | PG_BINARY | (copied == 0 ? O_CREAT | O_EXCL : 0));
+    const int out = OpenTransientFile(temporary, O_RDWR | PG_BINARY | O_CREAT | O_EXCL);
     if (out < 0)
         give_up("open", temporary);
     auto *bytes = static_cast<char *>(palloc(chunk));
-    while (copied < length) {
+    for (int copied = 0; copied < length;) {
         ProcessWalRcvInterrupts(); // this server may be the one to be promoted after all
         errno = 0;
         const int wanted = Min(chunk, length - copied);
@@ -107,7 +101,6 @@ void make_segment(const List *history, const TimeLineHistoryEntry *newest, XLogS
             continue;
         copy_up_to(source, static_cast<int>(newest->begin - segment_start));
         (void)durable_rename(temporary, path, ERROR);
-        drop_fork_copy();
         return;
     }
 }
@@ -129,25 +122,8 @@ bool has_page(TimeLineID timeline, XLogRecPtr page) {
     return whole && header.xlp_magic == XLOG_PAGE_MAGIC && header.xlp_pageaddr == page;
 }
 
-// What was replayed stays as it is, so the copy can go on from there.
-void begin_fork_copy(TimeLineID expected) {
-    TimeLineID timeline;
-    const XLogRecPtr end = GetXLogReplayRecPtr(&timeline);
-    if (expected <= timeline || copied > 0)
-        return;
-    const XLogRecPtr start = end - XLogSegmentOffset(end, wal_segment_size);
-    const XLogRecPtr page = resume_point(timeline, start);
-    if (page == start)
-        return;
-    char source[MAXPGPATH];
-    XLogFilePath(source, timeline, start / wal_segment_size, wal_segment_size);
-    copy_up_to(source, static_cast<int>(page - start));
-}
-
 void drop_fork_copy() {
     (void)unlink(temporary);
-    copied_from[0] = '\0';
-    copied = 0;
 }
 
 // The page with the last byte that was replayed comes again.  A walreceiver that got nothing of a timeline would not mark

@@ -10,9 +10,7 @@ extern "C" {
 
 namespace pg_ha {
 
-// Begins the copy for make_fork_segments(), unless replay has reached this timeline already.  May ereport(ERROR).
-void begin_fork_copy(TimeLineID expected);
-void drop_fork_copy(); // if it was not needed
+void drop_fork_copy(); // one that was interrupted
 
 // Before WAL of this timeline is streamed from `start` on: the part before its fork is here, under its name.  So are the spare
 // segments.  May ereport(ERROR).

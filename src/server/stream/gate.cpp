@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The WAL gate, walreceiver's side.  Our table of WalReceiverFunctions stands before libpq's: a
+// The WAL gate, walreceiver's side.  Our entries in WalReceiverFunctions stand before libpq's: a
 // walreceiver of a member connects only where the node worker says, and acknowledges nothing once
 // the gate is shut.  That freezes this node's position before it votes, without waiting for replay
 // or for a process to end.  The node worker's side is control.cpp.
@@ -14,37 +14,40 @@
 // destructor, so that is safe anywhere.  Connections of subscriptions are publisher.cpp's.  On a server that is no
 // member everything passes through untouched.
 #include "gate.hpp"
-#include "driver/timeline_history.hpp"
 #include "core/planted.hpp"
 #include "shared/compat.hpp"
+#include "archive_restore.hpp"
 #include "failover_slots.hpp"
 #include "fork_segment.hpp"
 #include "publisher.hpp"
 #include "shared/guc.hpp"
 #include "shared/shmem.hpp"
 #include "shared/stream_error.hpp"
+#include "shared/watermark.hpp"
+#include "upstream_history.hpp"
+#include "wal_check.hpp"
 
 extern "C" {
-#include "access/timeline.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
-#include "access/xlogarchive.h"
 #include "access/xlogrecovery.h"
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "port/pg_bswap.h"
 #include "replication/logicalworker.h"
 #include "replication/walreceiver.h"
 #include "storage/ipc.h"
 #include "storage/pmsignal.h"
 #include "utils/memutils.h"
 #include "utils/wait_event.h"
+
+extern XLogRecPtr WalRcvIdentifySystemLsn __attribute__((weak)); // only newer minor releases have it
 }
 
 // walreceiver.h names the members of the table by macros as well.
 #undef walrcv_connect
 #undef walrcv_disconnect
 #undef walrcv_identify_system
-#undef walrcv_readtimelinehistoryfile
 #undef walrcv_startstreaming
 #undef walrcv_receive
 #undef walrcv_send
@@ -61,20 +64,18 @@ constexpr uint64 patience_ns = UINT64CONST(30000000000);
 constexpr long look_again_ms = 1000;
 
 WalReceiverFunctionsType stock;
-WalReceiverFunctionsType wrapped;
 
 // This process' one physical connection.
 WalReceiverConn *connection = nullptr;
 uint32 connection_version = 0; // of Shared::upstream, that it was made for
-TimeLineID primary_timeline = 0;
-char *primary_system = nullptr;
-XLogRecPtr own_timeline_end = InvalidXLogRecPtr; // where the primary has left the timeline that is replayed here, if it has
+TimeLineID stream_timeline = 0;
 bool exit_callback_registered = false;
 uint64 idle_since = 0;           // BOOTTIME; 0: something has just come
 char first_segment[MAXFNAMELEN]; // name of the WAL file that the stream begins with
 
 // The last status that was sent, with its last byte so that the primary answers.  Begins with 0: there was none.
 constexpr int status_bytes = 34;
+constexpr int status_flush_offset = 9;
 char last_status[status_bytes];
 
 bool is_member() { return pg_atomic_read_u32(&shared->armed) != 0; }
@@ -104,17 +105,16 @@ void at_exit(int, Datum) {
     pg_atomic_write_u64(&shared->stream_silent_since_ns, 0);
     if (connection_is_valid())
         count(&shared->streams_failed);
+    forget_unreplayed_stream();
     wake_node_worker();
     drop_fork_copy();
+    cancel_restore();
 }
 
 void leave(const char *why) {
     ereport(LOG, (errmsg("pg_ha: walreceiver ends: %s", why)));
     proc_exit(1);
 }
-
-unsigned high(XLogRecPtr lsn) { return static_cast<uint32>(lsn >> 32); }
-unsigned low(XLogRecPtr lsn) { return static_cast<uint32>(lsn); }
 
 bool gate_is_open() { return pg_atomic_read_u32(&shared->gate_term) != 0; }
 
@@ -153,8 +153,9 @@ uint32 wait_for_upstream(Conninfo *conninfo) {
     for (;;) {
         ResetLatch(MyLatch);
         ProcessWalRcvInterrupts();
-        if (segment_is_sound() && !gate_is_open()) // or each attempt that the primary refuses would make one
-            begin_fork_copy(pg_atomic_read_u32(&shared->expected_timeline));
+        watermark_store();
+        if (restore_from_archive(may_connect))
+            proc_exit(0); // recovery reads pg_wal again
         uint32 version = copy_upstream(may_connect, conninfo);
         if (version != 0)
             return version;
@@ -222,6 +223,8 @@ WalReceiverConn *gated_connect(const ConnectRequest &request) {
     }
     exit_callback_registered = true;
     // Recovery asks for a walreceiver only after it has replayed all WAL that lies here.
+    pg_atomic_write_u32(&shared->restored_by, 0);
+    check_local_wal();
     pg_atomic_write_u32(&shared->wal_settled, 1);
     wake_node_worker();
     connection_version = wait_for_upstream(&upstream);
@@ -233,107 +236,38 @@ WalReceiverConn *gated_connect(const ConnectRequest &request) {
     return connection; // null: walreceiver raises an error with *err, and at_exit() counts it
 }
 
-// The history of the primary's timeline crosses the network once: after a failover commits wait for each question.
-void gated_read_history(WalReceiverConn *conn, TimeLineID timeline, char **name, char **content, int *length) {
-    if (conn != connection || timeline != primary_timeline)
-        return stock.walrcv_readtimelinehistoryfile(conn, timeline, name, content, length);
-    static struct {
-        TimeLineID timeline;
-        char *name, *content;
-        int length;
-    } kept;
-    if (kept.timeline != timeline) {
-        MemoryContext before = MemoryContextSwitchTo(TopMemoryContext);
-        stock.walrcv_readtimelinehistoryfile(conn, timeline, &kept.name, &kept.content, &kept.length);
-        MemoryContextSwitchTo(before);
-        kept.timeline = timeline;
-    }
-    *name = pstrdup(kept.name);
-    *content = static_cast<char *>(memcpy(palloc(static_cast<Size>(kept.length)), kept.content, static_cast<size_t>(kept.length)));
-    *length = kept.length;
-}
-
-// The end of each timeline before `primary_timeline`, oldest first, as the primary itself says.  Not as the
-// file of that number here says: a standby promoted by hand has made one of its own, under a number that
-// the next elected primary uses, too.
-List *primary_history(WalReceiverConn *conn) {
-    List *ends = NIL;
-    if (primary_timeline <= 1)
-        return ends;
-    char *name, *content;
-    int length;
-    gated_read_history(conn, primary_timeline, &name, &content, &length);
-    char *text = pnstrdup(content, static_cast<Size>(length));
-    char *rest = nullptr;
-    for (char *line = strtok_r(text, "\n", &rest); line; line = strtok_r(nullptr, "\n", &rest)) {
-        const std::optional<HistoryLine> read = parse_history_line(line);
-        if (!read)
-            continue;
-        auto *entry = static_cast<TimeLineHistoryEntry *>(palloc0(sizeof(TimeLineHistoryEntry)));
-        entry->tli = raw(read->timeline);
-        entry->end = raw(read->end);
-        ends = lappend(ends, entry);
-    }
-    return ends;
-}
-
-// Walreceiver fetches the primary's history files next.  Recovery reads what lies in pg_wal and would end the
-// server over a history that does not contain its own, so this is decided before.
-void refuse_if_diverged(WalReceiverConn *conn) {
-    TimeLineID timeline;
-    XLogRecPtr end = GetXLogReplayRecPtr(&timeline);
-    if (primary_timeline == 0 || planted(Bug::diverged_streams))
-        return;
-    // Nobody is elected on a timeline above the term.  To follow who was promoted by hand would make a second one.
-    const uint32 term = pg_atomic_read_u32(&shared->gate_term);
-    if (term != 0 && primary_timeline > term)
-        ereport(FATAL, (errmsg("pg_ha: the primary of term %u is on timeline %u", term, primary_timeline),
-                        errdetail("It was promoted by hand, or has been elected again and this server does not know yet.")));
-    List *theirs = primary_history(conn);
-    List *ours = readTimeLineHistory(timeline); // newest first, its head is the timeline itself
-    int before = list_length(ours) - 1;
-    bool shared_history = list_length(theirs) >= before;
-    for (int i = 0; i < before && shared_history; i++) {
-        const auto *mine = static_cast<const TimeLineHistoryEntry *>(list_nth(ours, before - i));
-        const auto *other = static_cast<const TimeLineHistoryEntry *>(list_nth(theirs, i));
-        shared_history = mine->tli == other->tli && mine->end == other->end;
-    }
-    const TimeLineHistoryEntry *left = nullptr; // where the primary left our timeline; null: it is on it
-    if (shared_history && list_length(theirs) > before)
-        left = static_cast<const TimeLineHistoryEntry *>(list_nth(theirs, before));
-    if (!shared_history || (left ? left->tli : primary_timeline) != timeline) {
-        if (primary_timeline == term) // that was elected; another server may have been met in its place
-            pg_atomic_write_u32(&shared->foreign_timeline, timeline);
-        ereport(FATAL, (errmsg("pg_ha: timeline %u of this server is no part of the primary's history", timeline),
-                        errdetail("The primary is on timeline %u.", primary_timeline),
-                        errhint("Rewind this server with pg_rewind, or clone it again.")));
-    }
-    if (left && end > left->end)
-        ereport(FATAL, (errmsg("pg_ha: this server has WAL that the primary does not have"),
-                        errdetail("WAL ends here at %X/%X on timeline %u; the primary left that timeline at %X/%X.",
-                                  high(end), low(end), timeline, high(left->end), low(left->end)),
-                        errhint("Rewind this server with pg_rewind, or clone it again.")));
-    own_timeline_end = left ? left->end : InvalidXLogRecPtr;
-}
-
-// Asked before each timeline that is streamed.  The primary of the term stays on its timeline for as long as a connection lives.
-template <typename... More> // that later versions ask for
-char *gated_identify_system(WalReceiverConn *conn, TimeLineID *primary_tli, More... more) {
-    if (conn != connection)
-        return stock.walrcv_identify_system(conn, primary_tli, more...);
-    pg_atomic_write_u64(&shared->stream_silent_since_ns, boot_now_ns());
-    if (!primary_system || primary_timeline != pg_atomic_read_u32(&shared->gate_term) || sizeof...(more) > 0)
-        primary_system = MemoryContextStrdup(TopMemoryContext, stock.walrcv_identify_system(conn, &primary_timeline, more...));
-    *primary_tli = primary_timeline;
-    refuse_if_diverged(conn);
-    return pstrdup(primary_system);
-}
-
 // The primary has spoken, or has nothing more to say.
 void silence_ends() {
     idle_since = 0;
     if (pg_atomic_read_u64(&shared->stream_silent_since_ns) != 0)
         pg_atomic_write_u64(&shared->stream_silent_since_ns, 0);
+}
+
+// Newer releases wait while the start that recovery has asked for is ahead of the primary's WAL. The stream begins
+// earlier than that (see segment_of_replay()), and commits may wait for it.
+template <typename... More> void hide_primary_position(More... lsn) {
+    if (&WalRcvIdentifySystemLsn != nullptr)
+        WalRcvIdentifySystemLsn = InvalidXLogRecPtr;
+    ((*lsn = InvalidXLogRecPtr), ...);
+}
+
+// Asked before each timeline that is streamed.
+template <typename... More> // that later versions ask for
+char *gated_identify_system(WalReceiverConn *conn, TimeLineID *primary_tli, More... more) {
+    if (conn != connection)
+        return stock.walrcv_identify_system(conn, primary_tli, more...);
+    pg_atomic_write_u64(&shared->stream_silent_since_ns, boot_now_ns());
+    char *system = stock.walrcv_identify_system(conn, primary_tli, more...);
+    hide_primary_position(more...);
+    const char *history = fetch_upstream_history(conn, *primary_tli);
+    silence_ends(); // the local disk may be slow
+    refuse_if_diverged(*primary_tli, history);
+    if (strtoull(system, nullptr, 10) == GetSystemIdentifier()) { // PostgreSQL refuses any other server next
+        install_upstream_history(*primary_tli, history);
+        forget_later_timelines(*primary_tli);
+    }
+    pg_atomic_write_u64(&shared->stream_silent_since_ns, boot_now_ns());
+    return system;
 }
 
 // PostgreSQL asks for the segment with the page that it wants next.  If the record to be read began in the
@@ -347,20 +281,6 @@ XLogRecPtr segment_of_replay() {
 // Nobody else writes it.
 void note_piece() { pg_atomic_write_u32(&shared->stream_pieces, pg_atomic_read_u32(&shared->stream_pieces) + 1); }
 
-// After most failovers.  A stream of this timeline would take two round trips, and bring nothing.
-bool has_all_of(TimeLineID timeline) {
-    TimeLineID replayed;
-    return GetXLogReplayRecPtr(&replayed) == own_timeline_end && replayed == timeline && segment_is_sound();
-}
-
-// As the walreceiver does at the end of a stream.  Else this server would archive that fragment once it leads.
-void close_first_segment() {
-    if (XLogArchiveMode == ARCHIVE_MODE_ALWAYS)
-        XLogArchiveNotify(first_segment);
-    else
-        XLogArchiveForceDone(first_segment);
-}
-
 bool gated_startstreaming(WalReceiverConn *conn, const WalRcvStreamOptions *options) {
     if (conn != connection)
         return stock.walrcv_startstreaming(conn, options);
@@ -371,21 +291,18 @@ bool gated_startstreaming(WalReceiverConn *conn, const WalRcvStreamOptions *opti
     if (!connection_is_valid())
         leave("another primary is to be followed");
     WalRcvStreamOptions from = *options;
-    if (!planted(Bug::next_segment_asked))
+    stream_timeline = from.proto.physical.startpointTLI;
+    note_stream_start({stream_timeline, from.startpoint});
+    if (!XLogRecPtrIsInvalid(GetXLogReplayRecPtr(nullptr)) && !planted(Bug::next_segment_asked))
         from.startpoint = Min(from.startpoint, segment_of_replay());
     from.slotname = nullptr; // members stream without slots (retention.cpp); the setting is for failover slots
     make_fork_segments(from.proto.physical.startpointTLI, from.startpoint);
-    if (from.proto.physical.startpointTLI == primary_timeline)
-        drop_fork_copy();
     if (segment_is_sound() && !planted(Bug::diverged_streams))
         from.startpoint = resume_point(from.proto.physical.startpointTLI, from.startpoint);
     XLogSegNo segment;
     XLByteToSeg(from.startpoint, segment, wal_segment_size);
     XLogFileName(first_segment, from.proto.physical.startpointTLI, segment, wal_segment_size);
-    const bool complete = from.startpoint < own_timeline_end && has_all_of(from.proto.physical.startpointTLI);
-    if (complete)
-        close_first_segment();
-    const bool streaming = !complete && stock.walrcv_startstreaming(conn, &from);
+    const bool streaming = stock.walrcv_startstreaming(conn, &from);
     silence_ends();
     if (streaming) {
         note_piece();
@@ -428,6 +345,15 @@ int receive_or_note(WalReceiverConn *conn, char **buffer, pgsocket *wait_fd) {
 void gated_send(WalReceiverConn *conn, const char *buffer, int nbytes) {
     if (conn != connection)
         return is_subscriber() ? send_to_publisher(stock, conn, buffer, nbytes) : stock.walrcv_send(conn, buffer, nbytes);
+    const bool is_status = nbytes == status_bytes && buffer[0] == 'r';
+    if (is_status) {
+        uint64 flushed = 0;
+        memcpy(&flushed, buffer + status_flush_offset, sizeof(flushed));
+        note_acknowledgement({stream_timeline, pg_ntoh64(flushed)});
+    } else if (buffer[0] == 'r') { // it would acknowledge WAL that the watermark does not cover
+        ereport(FATAL, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg("pg_ha: standby status message has %d bytes, not %d", nbytes, status_bytes),
+                        errhint("Install a release of pg_ha that supports this release of PostgreSQL.")));
+    }
     pg_atomic_write_u32(&shared->gate_sending, 1);
     pg_memory_barrier();
     if (!connection_is_valid())
@@ -435,7 +361,7 @@ void gated_send(WalReceiverConn *conn, const char *buffer, int nbytes) {
     stock.walrcv_send(conn, buffer, nbytes); // an ERROR ends the process, and at_exit() clears gate_sending
     pg_memory_barrier();
     pg_atomic_write_u32(&shared->gate_sending, 0);
-    if (nbytes == status_bytes && buffer[0] == 'r') {
+    if (is_status) {
         memmove(last_status, buffer, status_bytes);
         last_status[status_bytes - 1] = 1;
     }
@@ -484,20 +410,18 @@ void gated_disconnect(WalReceiverConn *conn) {
 } // namespace
 
 void gate_install() {
-    // Once loaded here, walreceiver's own load_file() is a no-op and leaves our table in place.
+    // Once loaded here, walreceiver's own load_file() is a no-op and leaves our entries in place.
     load_file("libpqwalreceiver", false);
     if (WalReceiverFunctions == nullptr)
         elog(ERROR, "libpqwalreceiver did not initialize correctly");
     stock = *WalReceiverFunctions;
-    wrapped = stock;
-    wrapped.walrcv_connect = connect_entry<gated_connect>;
-    wrapped.walrcv_disconnect = gated_disconnect;
-    wrapped.walrcv_identify_system = gated_identify_system;
-    wrapped.walrcv_readtimelinehistoryfile = gated_read_history;
-    wrapped.walrcv_startstreaming = gated_startstreaming;
-    wrapped.walrcv_receive = gated_receive;
-    wrapped.walrcv_send = gated_send;
-    WalReceiverFunctions = &wrapped;
+    // Changed in place: a minor release may append entries that our copy of the table lacks.
+    WalReceiverFunctions->walrcv_connect = connect_entry<gated_connect>;
+    WalReceiverFunctions->walrcv_disconnect = gated_disconnect;
+    WalReceiverFunctions->walrcv_identify_system = gated_identify_system;
+    WalReceiverFunctions->walrcv_startstreaming = gated_startstreaming;
+    WalReceiverFunctions->walrcv_receive = gated_receive;
+    WalReceiverFunctions->walrcv_send = gated_send;
 }
 
 } // namespace pg_ha

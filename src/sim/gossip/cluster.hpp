@@ -69,7 +69,8 @@ private:
     void open_gate(const OpenGate &) override {}
     void set_lease(Instant until) override { lease_until_ = until; }
     void settled() override {}
-    void promote(Term) override {}
+    void promote(const Promote &) override {}
+    void store_evidence(const CommitEvidence &) override {}
     void rejoin(const Rejoin &) override {}
     void demote(const std::string &) override {}
     void apply_sync(const ApplySync &sync) override;

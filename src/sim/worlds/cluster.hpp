@@ -41,7 +41,8 @@ private:
     void open_gate(const OpenGate &upstream) override;
     void set_lease(Instant until) override { lease_until_ = until; }
     void settled() override {}
-    void promote(Term term) override;
+    void promote(const Promote &order) override;
+    void store_evidence(const CommitEvidence &) override {}
     void demote(const std::string &reason) override;
     void rejoin(const Rejoin &) override {} // nobody writes here, so nobody diverges
     void apply_sync(const ApplySync &sync) override;

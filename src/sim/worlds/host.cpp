@@ -66,7 +66,8 @@ Sampled Host::sample() {
 
 void Host::open_gate(const OpenGate &upstream) { upstream_ = upstream.primary; }
 
-void Host::promote(Term term) {
+void Host::promote(const Promote &order) {
+    const Term term = order.term;
     Promoted done{local_, history_};
     done.local.in_recovery = done.local.streaming = false;
     done.local.position = {timeline_of(term), static_cast<Lsn>(raw(local_.position.lsn) + 0x80)};

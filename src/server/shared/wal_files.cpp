@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Distinguishes the two reasons why WAL can end before a position that was flushed: an incomplete last record,
+// which every busy primary may leave, and damage. No object here has a destructor.
+#include "wal_files.hpp"
+
+extern "C" {
+#include "access/timeline.h"
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "access/xlogreader.h"
+}
+
+#include <fcntl.h>
+#include <unistd.h>
+
+namespace pg_ha {
+
+namespace {
+
+bool read_wal(TimeLineID timeline, XLogRecPtr at, void *into, size_t size) {
+    XLogSegNo segment = 0;
+    XLByteToSeg(at, segment, wal_segment_size);
+    char path[MAXPGPATH];
+    XLogFilePath(path, timeline, segment, wal_segment_size);
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    const ssize_t got = pread(fd, into, size, static_cast<off_t>(XLogSegmentOffset(at, wal_segment_size)));
+    close(fd);
+    return got == static_cast<ssize_t>(size);
+}
+
+uint64 page_header_size(XLogRecPtr page) {
+    return XLogSegmentOffset(page, wal_segment_size) == 0 ? SizeOfXLogLongPHD : SizeOfXLogShortPHD;
+}
+
+// The newest timeline that reaches into a segment has the file with all of it.
+int read_page_of_history(XLogReaderState *reader, XLogRecPtr page, int, XLogRecPtr, char *into) {
+    const XLogRecPtr last_of_segment = page - XLogSegmentOffset(page, wal_segment_size) + wal_segment_size - 1;
+    const TimeLineID timeline = tliOfPointInHistory(last_of_segment, static_cast<List *>(reader->private_data));
+    return read_wal(timeline, page, into, XLOG_BLCKSZ) ? XLOG_BLCKSZ : -1;
+}
+
+} // namespace
+
+// The record's length says that it ends after `upto`, and the header of the last page before `upto` has to agree.
+// So a damaged length does not pass for an incomplete record.
+bool is_incomplete_record(XLogRecPtr record, WalPosition upto) {
+    if (record % XLOG_BLCKSZ == 0)
+        record += page_header_size(record);
+    if (upto.lsn <= record)
+        return true;
+    uint32 length = 0; // its first field, which never crosses a page
+    if (!read_wal(upto.timeline, record, &length, sizeof(length)) || length < SizeOfXLogRecord)
+        return false;
+
+    const XLogRecPtr last_page = (upto.lsn - 1) / XLOG_BLCKSZ * XLOG_BLCKSZ;
+    XLogRecPtr at = record;
+    uint64 left = length;
+    while (at < last_page) {
+        const uint64 space = XLOG_BLCKSZ - at % XLOG_BLCKSZ;
+        if (left <= space)
+            return false;
+        left -= space;
+        at += space + page_header_size(at + space);
+    }
+    if (at + left <= upto.lsn)
+        return false;
+    if (at == record) // PostgreSQL flushes up to the end of a record or of a page
+        return upto.lsn % XLOG_BLCKSZ == 0;
+    XLogPageHeaderData header = {};
+    return read_wal(upto.timeline, last_page, &header, sizeof(header)) && header.xlp_magic == XLOG_PAGE_MAGIC &&
+           header.xlp_pageaddr == last_page && (header.xlp_info & XLP_FIRST_IS_CONTRECORD) != 0 &&
+           header.xlp_rem_len == left;
+}
+
+bool replay_is_complete(WalPosition replayed, WalPosition upto) {
+    return replayed >= upto || (!XLogRecPtrIsInvalid(replayed.lsn) && is_incomplete_record(replayed.lsn, upto));
+}
+
+XLogRecPtr end_of_valid_wal(XLogRecPtr start, WalPosition upto) {
+    List *history = readTimeLineHistory(upto.timeline);
+    XLogReaderRoutine routine = {};
+    routine.page_read = read_page_of_history;
+    XLogReaderState *reader = XLogReaderAllocate(wal_segment_size, nullptr, &routine, history);
+    if (reader == nullptr)
+        ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
+    XLogBeginRead(reader, start);
+    XLogRecPtr end = start;
+    char *error = nullptr;
+    while (end < upto.lsn && XLogReadRecord(reader, &error) != nullptr)
+        end = reader->EndRecPtr;
+    XLogReaderFree(reader);
+    list_free_deep(history);
+    return end;
+}
+
+} // namespace pg_ha

@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Questions about the segments in pg_wal. An unreadable file counts as missing WAL.
+#pragma once
+
+#include "shmem.hpp"
+
+namespace pg_ha {
+
+// True if the WAL from `record` to `upto` is the beginning of one record, which is therefore no commit.
+// Raises no error.
+bool is_incomplete_record(XLogRecPtr record, WalPosition upto);
+
+// True if recovery, which has read all it can up to `replayed`, has every complete record before `upto`.
+bool replay_is_complete(WalPosition replayed, WalPosition upto);
+
+// Reads and verifies records from `start` on, without replaying them, until it passes `upto` or fails.
+// Returns the end of the last valid record. May ereport(ERROR).
+XLogRecPtr end_of_valid_wal(XLogRecPtr start, WalPosition upto);
+
+} // namespace pg_ha

@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Compares the WAL that recovery can read with the WAL that this member has claimed (I11, I12).
+//
+// Recovery starts a walreceiver only when it has replayed all that it can read in pg_wal. So each new walreceiver
+// compares the replay position with the watermark, and the node worker reports the result. The startup process
+// compares once more before it creates a timeline.
+//
+// No object here has a destructor.
+#include "wal_check.hpp"
+
+#include "shared/timeline_files.hpp"
+#include "shared/wal_files.hpp"
+#include "shared/watermark.hpp"
+
+extern "C" {
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "access/xlogrecovery.h"
+#include "catalog/pg_control.h"
+#include "common/controldata_utils.h"
+#include "miscadmin.h"
+#include "postmaster/startup.h"
+#include "replication/walreceiver.h"
+}
+
+#include <algorithm>
+
+namespace pg_ha {
+
+namespace {
+
+constexpr long restart_poll_us = 10000;
+
+void (*next_cleanup)() = nullptr;
+
+// Where replay stood when the stream was requested. PostgreSQL reports that much as flushed before any WAL comes.
+XLogRecPtr stream_floor = InvalidXLogRecPtr;
+
+// The node worker triggers a promotion only after replay is complete, unless replay waits for the trigger itself,
+// as on a delayed standby. A triggered promotion cannot be cancelled, so the server has to restart.
+void check_end_of_replay() {
+    if (PromoteIsTriggered() && !replay_is_complete(replay_position(), wal_state().promotion_needs)) {
+        pg_atomic_write_u32(&shared->replay_fell_short, 1);
+        for (;;) {
+            if (Latch *latch = shared->node_latch)
+                SetLatch(latch);
+#if PG_VERSION_NUM >= 180000
+            ProcessStartupProcInterrupts();
+#else
+            HandleStartupProcInterrupts();
+#endif
+            pg_usleep(restart_poll_us);
+        }
+    }
+    if (next_cleanup)
+        next_cleanup();
+}
+
+} // namespace
+
+void wal_check_install() {
+    next_cleanup = RmgrTable[RM_XLOG_ID].rm_cleanup;
+    RmgrTable[RM_XLOG_ID].rm_cleanup = check_end_of_replay;
+}
+
+void check_local_wal() {
+    const WalPosition replayed = replay_position();
+    const WalState before = wal_state();
+    if (before.replay_is_blocked(replayed))
+        return; // recovery has not tried to read what was streamed
+    const bool complete = replay_is_complete(replayed, before.mark.reported);
+    WalPosition readable = replayed;
+    if (XLogRecPtrIsInvalid(replayed.lsn)) { // even the checkpoint has to be streamed
+        SpinLockAcquire(&WalRcv->mutex);
+        readable = {WalRcv->receiveStartTLI, WalRcv->receiveStart};
+        SpinLockRelease(&WalRcv->mutex);
+    }
+    change_wal_state([&](WalState &state) {
+        state.checked = true;
+        state.checked_at = replayed.lsn;
+        state.readable = readable;
+        state.lost = complete ? WalPosition{} : before.mark.reported;
+        state.complete_to = complete ? before.mark.reported : WalPosition{};
+        if (complete) {
+            state.mark.reported = std::max(state.mark.reported, readable);
+            state.mark.as_primary = state.mark.may_be_low = false;
+        }
+    });
+    watermark_store();
+}
+
+// A member follows a lower timeline only under a new identity, which has acknowledged nothing. It could never
+// stream up to a watermark on a higher timeline.
+void forget_later_timelines(TimeLineID primary_timeline) {
+    change_wal_state([primary_timeline](WalState &state) {
+        if (state.mark.reported.timeline <= primary_timeline)
+            return;
+        state.mark.reported = state.readable;
+        state.lost = state.complete_to = {};
+    });
+}
+
+// Recovery that waits for the first page of a segment retries that page until it comes. It does not return to the
+// beginning of the record, not even when a new timeline has replaced that record.
+void note_stream_start(WalPosition requested) {
+    const WalPosition replayed = replay_position();
+    stream_floor = replayed.lsn;
+    const bool blocked =
+        !XLogRecPtrIsInvalid(replayed.lsn) && requested.timeline > replayed.timeline && requested.lsn > replayed.lsn;
+    change_wal_state([&](WalState &state) {
+        state.blocked_at = blocked ? replayed.lsn : InvalidXLogRecPtr;
+        state.blocked_until = requested.lsn;
+    });
+}
+
+void note_acknowledgement(WalPosition flushed) {
+    if (flushed.lsn > stream_floor) {
+        watermark_raise(flushed, false);
+        change_wal_state([flushed](WalState &state) { state.readable = std::max(state.readable, flushed); });
+    }
+    watermark_store();
+}
+
+// PostgreSQL remembers how far earlier walreceivers have flushed. With damaged WAL below that position, recovery
+// would read the same bad record and stop each new walreceiver before it streams, or PANIC on a missing segment.
+// Without a start position, the next request for a stream resets the flush position.
+void forget_unreplayed_stream() {
+    const XLogRecPtr replayed = replay_position().lsn;
+    const XLogRecPtr written = GetWalRcvWriteRecPtr();
+    SpinLockAcquire(&WalRcv->mutex);
+    if (replayed < std::max(written, WalRcv->flushedUpto))
+        WalRcv->receiveStart = InvalidXLogRecPtr;
+    SpinLockRelease(&WalRcv->mutex);
+}
+
+bool crashed_with_damaged_wal() {
+    const WalPosition reported = wal_state().mark.reported;
+    bool valid = false;
+    ControlFileData *control = get_controlfile(DataDir, &valid);
+    const bool crashed = valid && control->state != DB_SHUTDOWNED;
+    const XLogRecPtr redo = control->checkPointCopy.redo;
+    pfree(control);
+    if (!crashed || reported.timeline != raw(timeline_of_wal()) || reported.lsn <= redo)
+        return false;
+    return !replay_is_complete({reported.timeline, end_of_valid_wal(redo, reported)}, reported);
+}
+
+} // namespace pg_ha

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Compares the WAL that recovery can read with the WAL that this member has claimed. See wal_check.cpp.
+#pragma once
+
+#include "shared/shmem.hpp"
+
+namespace pg_ha {
+
+// From _PG_init, after everything else that runs at the end of replay: this check has to run first.
+void wal_check_install();
+
+// A walreceiver, when it starts.
+void check_local_wal();
+
+// A walreceiver that is about to follow a primary on this timeline.
+void forget_later_timelines(TimeLineID primary_timeline);
+
+// A walreceiver, before it requests a stream for which recovery has asked from `requested` on.
+void note_stream_start(WalPosition requested);
+
+// A walreceiver, before it sends this flush position to the primary.
+void note_acknowledgement(WalPosition flushed);
+
+// A walreceiver, when it exits.
+void forget_unreplayed_stream();
+
+// Postmaster: true if the WAL of a server that crashed as a primary ends before its watermark.
+bool crashed_with_damaged_wal();
+
+} // namespace pg_ha

@@ -1,0 +1,115 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# A member's WAL is damaged while the member is down. It notices that at its start, and its vote does not elect a
+# candidate that lacks what it had acknowledged.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use PgHaCluster;
+use PgHaNegative;
+use PgHaScenes;
+use PgHaWal qw(commit_rows flip_byte own_reason rows_on segment_at wait_flushed);
+use Test::More;
+
+my $settings = "pg_ha.lease_duration = '1s'\nbgwriter_lru_maxpages = 0\ncheckpoint_timeout = '1h'\n";
+
+# Rome alone acknowledges some commits, and loses them. The primary stays down.
+sub lose_second_copy {
+    my ($cluster, $ledger) = @_;
+    commit_rows($cluster, 'london', 10);
+    wait_flushed($cluster, 'london', qw(paris rome));
+    $cluster->keep_standbys('london');
+    $cluster->hold_stream('london', 'paris');
+    my $place = commit_rows($cluster, 'london', 10);
+    $ledger->wait(50, 'that paris lacks') if $ledger;
+    $cluster->power_off;
+    flip_byte($cluster, 'rome', $place);
+    $cluster->start($_) for qw(paris rome);
+    return;
+}
+
+my $cluster = PgHaCluster->new(settings => $settings);
+$cluster->start_all;
+
+subtest 'the only standby with a commit loses it, and the primary is down' => sub {
+    lose_second_copy($cluster);
+    $cluster->poll($_, 'SELECT failover_reason FROM ha_cluster', qr/no primary: damaged WAL on rome/,
+        "$_ names the cause", 20) for qw(paris rome);
+    $cluster->until_true(30, 'a forced failover is offered',
+        sub { ($cluster->try_sql('paris', 'SELECT ha_failover()'))[2] =~ /no failover without data loss/ });
+    is(promoted_within($cluster, 3, qw(paris rome)), undef, 'no standby is elected');
+    $cluster->start('london');
+    is(rows_on($cluster, $cluster->wait_whole(120)), 20, 'the old primary brings every row back');
+    $cluster->poll('rome', 'SELECT count(*) FROM acked', 20, 'and rome has them again');
+};
+
+subtest 'the primary crashes, and its WAL is damaged' => sub {
+    my $old = $cluster->wait_whole;
+    my $place = commit_rows($cluster, $old, 10);
+    $cluster->kill_everything($old);
+    flip_byte($cluster, $old, $place);
+    my $new = $cluster->wait_primary;
+    my $log = $cluster->log_size($old);
+    $cluster->launch($old);
+    $cluster->wait_log($old, qr/pg_ha_rejoin: done: cloned anew/,
+        'it is re-cloned, since its data files may be newer than its WAL', $log, 120);
+    $cluster->poll($old, 'SELECT count(*) FROM acked', 30, 'and has every row');
+};
+
+subtest 'a standby cannot read its checkpoint' => sub {
+    my $primary = $cluster->wait_whole(120);
+    my ($standby) = grep { $_ ne $primary } $cluster->names;
+    $cluster->sql($primary, 'CHECKPOINT');
+    commit_rows($cluster, $primary, 10);
+    $cluster->poll($standby, 'SELECT count(*) FROM acked', 40, "$standby has replayed the checkpoint");
+    $cluster->sql($standby, 'CHECKPOINT');
+    my $checkpoint = $cluster->sql($standby, 'SELECT checkpoint_lsn FROM pg_control_checkpoint()');
+    $cluster->stop($standby);
+    flip_byte($cluster, $standby, segment_at($cluster, $primary, $checkpoint));
+    $cluster->launch($standby);
+    $cluster->poll($standby, 'SELECT count(*) FROM acked', 40, 'it streams the checkpoint, and opens');
+};
+$cluster->end;
+
+# The only voter needs no election, and would write other WAL in the place of what its standby has.
+subtest 'the primary of two servers' => sub {
+    $cluster = PgHaCluster->new(nodes => [qw(london paris)], settings => $settings);
+    $cluster->start_first;
+    $cluster->clone('paris', 'london');
+    $cluster->start('paris');
+    $cluster->poll('london', 'SELECT write_quorum FROM ha_cluster', 2, 'commits wait for paris');
+    commit_rows($cluster, 'london', 10);
+    $cluster->kill_everything('london');
+    $cluster->start('london');
+    is($cluster->sql('london', 'SELECT pg_is_in_recovery()'), 'f', 'with sound WAL it opens after a crash');
+    $cluster->poll('london', 'SELECT ha_is_primary()', 't', 'as the primary');
+    $cluster->wait_standby_of('paris', 'london');
+    my $place = commit_rows($cluster, 'london', 10);
+    wait_flushed($cluster, 'london', 'paris');
+    $cluster->kill_everything('london');
+    flip_byte($cluster, 'london', $place);
+    $cluster->start('london');
+    is($cluster->sql('london', 'SELECT pg_is_in_recovery()'), 't', 'with damaged WAL it stays read-only');
+    $cluster->poll('london', own_reason(), qr/damaged WAL on london/, 'and names the cause');
+    $cluster->until_true(60, 'paris is forced',
+        sub { ($cluster->try_sql('paris', 'SELECT ha_failover(accept_data_loss => true)', 90))[0] == 0 });
+    is(rows_on($cluster, 'paris'), 20, 'the standby has every row');
+    $cluster->end;
+};
+
+negative_control(
+    without => 'damage_ignored',
+    finds => 'lost',
+    settings => $settings,
+    scenario => sub {
+        my ($control, $ledger) = @_;
+        $ledger->stop;
+        $control->sql('london', 'CREATE TABLE acked (id bigserial)');
+        wait_flushed($control, 'london', qw(paris rome));
+        $ledger->start;
+        lose_second_copy($control, $ledger);
+        return $control->wait_primary(qw(paris rome));
+    },
+);
+done_testing();
