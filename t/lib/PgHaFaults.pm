@@ -4,16 +4,17 @@
 # the name of a node and a source of numbers drawn beforehand, does its work without waiting for anything, and answers
 # a text and what follows later: [seconds, sub], which answers the same.  No text: it cannot happen now, or needs no words.
 #
-# It must never damage a data directory, accept a loss, or signal a process that the cluster did not start.
+# It must never damage a data directory (but see PgHaWalFaults.pm), accept a loss, or signal a process that the cluster did not start.
 package PgHaFaults;
 
 use strict;
 use warnings;
 use PgHaCluster;
 use PgHaOperators qw(pick);
+use PgHaWalFaults;
 use POSIX ();
 
-our @ISA = ('PgHaOperators');
+our @ISA = ('PgHaOperators', 'PgHaWalFaults');
 
 # Weights: how often, against each other.  on: primary (whoever acknowledged last), or any node.  A kind is a method.
 my %faults = (
@@ -47,6 +48,10 @@ my %faults = (
     no_fork => { weight => 2, on => 'any' },
     clock_jumps => { weight => 2, on => 'any' },
     everybody => { weight => 2, on => 'primary' },
+    crash_with_wal_loss => { weight => 10, on => 'any' },
+    damage_unreplayed_wal => { weight => 14, on => 'any' },
+    bad_archive => { weight => 6, on => 'any' },
+    die_in_long_record => { weight => 4, on => 'primary' },
 );
 
 # Where two versions are mixed.  The last release does not survive all of the others: much was found since.  What has to work
@@ -402,6 +407,7 @@ sub mend {
     $self->unblock($_) for keys %{ $self->{cuts} };
     $self->plug_in($_) for keys %{ $self->{cables} };
     kill 'TERM', $self->running_orders;
+    delete $self->{wal_damaged};
     for my $name (@{ $self->{members} }, $self->{guest}) {
         kill 'CONT', $self->processes($name);
         next if $self->is_witness($name);
