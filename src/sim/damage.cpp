@@ -54,7 +54,10 @@ void Postgres::describe_wal(LocalState &state) const {
     } else if (mark > state.position) {
         state.incomplete_to = mark;
     }
-    state.replayed = static_cast<Lsn>(replayable().lsn);
+    const WalPoint readable = replayable();
+    state.replayed = static_cast<Lsn>(readable.lsn);
+    if (world().options.long_records) // replay never includes an incomplete record
+        state.replayed = static_cast<Lsn>(world().wal.record_before(readable, readable.lsn));
     state.promotable = !replay_is_blocked() || world().options.sabotage == Sabotage::blocked_replay_promotes;
 }
 
@@ -130,8 +133,14 @@ bool Postgres::replay_is_blocked() const {
 void Postgres::restart_if_blocked() {
     if (!replay_is_blocked())
         return;
+    // The case that matters: a second failover while this standby has commits that it cannot replay.
+    if (world().faults_on && world().random.chance(0.2))
+        world().on(host_, Lane::server, world().random.magnitude(1, world().options.lease / 4), [this] {
+            if (Host *primary = world().acting_primary(); primary && primary != &host_ && world().faults_on)
+                world().faults.power_off(*primary);
+        });
     world().on(host_, Lane::server, world().options.lease / 2, [this] {
-        if (replay_is_blocked() && follows())
+        if (replay_is_blocked() && follows() && world().options.sabotage != Sabotage::blocked_replay_promotes)
             host_.crash_restart(false, true);
     });
 }

@@ -155,10 +155,14 @@ void Faults::strike_wal(Fault fault, Host &host) {
     }
     // The cases that matter: the primary dies before the damage is found, or the server restarts with it.
     if (Host *primary = world_.acting_primary(); primary && fault != Fault::archive_hangs && world_.random.chance(0.5))
-        if (Host &next = fault == Fault::wal_truncated ? host : *primary; next.powered && !next.down()) {
-            next.power_off();
-            restart_later(next);
-        }
+        power_off(fault == Fault::wal_truncated ? host : *primary);
+}
+
+void Faults::power_off(Host &host) {
+    if (!host.powered || host.down())
+        return;
+    host.power_off();
+    restart_later(host);
 }
 
 void Faults::lose_state(Host &host) {

@@ -28,6 +28,7 @@ public:
     void begin();
     void end();                                              // heal everything; what is down is started
     void restart_later(Host &host);                          // after a drawn time
+    void power_off(Host &host);                              // and restarts it later
     void memory_lost(const Host &restarted);                 // its worker starts and knows nothing of the others' runs
     bool overtakes(Host &host, NodeId identity, Heard copy); // then it is taken away
 
