@@ -55,7 +55,7 @@ struct LocalState {
     // The WAL ends here with an incomplete record, which `position` does not count. Not sent in reports.
     Position incomplete_to{};
 
-    // Sent with a primary's heartbeats, not in reports.
+    // Sent with a primary's heartbeats. Reports have only `acknowledged`.
     CommitEvidence evidence{};
 
     bool operator==(const LocalState &) const = default;

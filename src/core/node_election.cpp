@@ -35,7 +35,7 @@ bool Node::Impl::may_stand() const {
            local.promotable && !wal_is_damaged(local) && (!local.opening || planted(Bug::stands_while_opening)) &&
            (local.position_known || planted(Bug::restarted_believed)) &&
            (!has_unelected_wal() || stands_for_its_timeline()) &&
-           raw(local.position.timeline) <= raw(durable.term) && !lags(local.position) &&
+           raw(local.position.timeline) <= raw(durable.term) && !lags(local.position) && !lacks_known_commit(local.position, durable.self) &&
            (!configuration().paused || leads_through_pause() || now < election.ordered_until || planted(Bug::pause_ignored));
 }
 
@@ -182,7 +182,9 @@ Refusal Node::Impl::refusal_before_gate(NodeId candidate, const VoteRequest &req
 
 // In asynchronous mode nobody else's position protects commits; the candidate may at most miss what
 // the operator allows of the primary's last known position.
-bool Node::Impl::behind(const VoteRequest &request) const {
+bool Node::Impl::behind(NodeId candidate, const VoteRequest &request) const {
+    if (lacks_known_commit(request.position, durable.self) || would_miscount_vote(candidate, request))
+        return true;
     if (planted(Bug::lsn_without_timeline))
         return request.position.lsn < local.position.lsn;
     return (request.position < local.position && !has_unelected_wal() && !votes_blind(request.position)) || lags(request.position);
@@ -222,7 +224,7 @@ void Node::Impl::on_vote_request(NodeId candidate, const VoteRequest &request) {
     if (!acts() && primary_resigned(request.resigned))
         note_resigned(request.resigned, false, "the primary resigned, says " + name_of(candidate));
     Refusal refusal = refusal_before_gate(candidate, request);
-    if (refusal == Refusal::none && behind(request) && !overlooks_position_of(candidate))
+    if (refusal == Refusal::none && behind(candidate, request) && !overlooks_position_of(candidate))
         refusal = Refusal::position_behind;
     if (refusal == Refusal::position_behind)
         election.candidate_lacks_wal_until = now + lease() + stand_in_after; // it is given that time first
@@ -342,7 +344,7 @@ void Node::Impl::decide_vote() {
     campaign.vote.reset();
     if (vote.request.term < durable.term)
         return;
-    if (behind(vote.request) && !overlooks_position_of(vote.candidate)) {
+    if (behind(vote.candidate, vote.request) && !overlooks_position_of(vote.candidate)) {
         answer_vote(vote.candidate, vote.request, Refusal::position_behind);
         return;
     }

@@ -148,6 +148,11 @@ struct Node::Impl : Decisions {
     Member own_member() const;
 
     // node_wal.cpp
+    const LocalState &state_of(NodeId id) const;
+    bool lacks_known_commit(Position candidate, NodeId voter) const;
+    bool would_miscount_vote(NodeId candidate, const VoteRequest &request) const;
+    std::set<NodeId> sure_of_commits(const std::set<NodeId> &voters) const;
+    std::string wal_obstacle(const std::set<NodeId> &voters, Instant at) const;
     std::string damage_text() const;
     void report_damage();
     void store_evidence(const CommitEvidence &evidence);
@@ -185,7 +190,7 @@ struct Node::Impl : Decisions {
     void on_vote_request(NodeId candidate, const VoteRequest &request);
     void answer_again();
     Refusal refusal_before_gate(NodeId candidate, const VoteRequest &request) const;
-    bool behind(const VoteRequest &request) const;
+    bool behind(NodeId candidate, const VoteRequest &request) const;
     bool lags(Position position) const;
     bool just_restarted() const {
         return promised.until == long_ago && now < started + lease() && !planted(Bug::restarted_votes_at_once);
@@ -335,7 +340,6 @@ struct Node::Impl : Decisions {
     void warn_of_parameters(Status &status) const;
     void tell_readers(Status &status) const;
     void tell_fences(Status &status) const;
-    std::set<NodeId> sure_of_commits(const std::set<NodeId> &voters) const;
     std::string lacks_for_election(Instant at) const;
     std::string reason_now(Instant at) const;
     std::string way_on_alone(Instant at, const std::string &before_that) const;

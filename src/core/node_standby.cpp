@@ -242,8 +242,13 @@ void Node::Impl::consider_gate() {
             reason = "reads its own WAL to the end before it follows " + name_of(primary);
         return;
     }
-    if (following.gate_open && following.gate_primary == primary)
+    if (following.gate_open && following.gate_primary == primary) {
+        // Once damaged WAL is repaired, recovery may read older local WAL behind it, and so pass the fork.
+        if (local.position.timeline < following.history.back().timeline && !descends_from(local.position, following.history) &&
+            !planted(Bug::diverged_streams))
+            shut_gate();
         return;
+    }
     if (data_ahead() && !planted(Bug::diverged_streams)) {
         reason = (local.needed.lsn == end_of_timeline
                       ? "its data files may need WAL that is damaged here"

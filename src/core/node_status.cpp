@@ -207,20 +207,6 @@ std::string Node::Impl::failover_obstacle(Instant at) const {
     return "";
 }
 
-// Those of these voters whose votes would count toward the sync set (I11). Empty if none of them could be elected.
-std::set<NodeId> Node::Impl::sure_of_commits(const std::set<NodeId> &voters) const {
-    const auto state_of = [&](NodeId id) -> const LocalState & { return id == durable.self ? local : peers.table.find(id)->report.local; };
-    std::optional<Position> best;
-    for (NodeId id : voters)
-        if (configuration().is_voter(id) && configuration().find(id)->kind == MemberKind::data && !wal_is_damaged(state_of(id)))
-            best = std::max({best.value_or(Position{}), state_of(id).position, state_of(id).incomplete_to});
-    std::set<NodeId> sure;
-    for (NodeId id : voters)
-        if (best && vote_covers_lost_wal(state_of(id), *best))
-            sure.insert(id);
-    return sure;
-}
-
 // Whom an election lacks, among those whom this node hears; empty: it can be held.
 std::string Node::Impl::lacks_for_election(Instant at) const {
     if (passed_over())
@@ -228,7 +214,7 @@ std::string Node::Impl::lacks_for_election(Instant at) const {
                "; if it is gone for good, SELECT ha_failover(accept_data_loss => true) here";
     std::set<NodeId> able;
     bool somebody = settings.kind == MemberKind::data && (may_lead() || may_stand()); // who may lead
-    std::string ruled_out, damaged;
+    std::string ruled_out;
     for (const Member &member : configuration().members) {
         const bool self = member.id == durable.self;
         const MemberTable::Row *row = peers.table.find(member.id);
@@ -238,17 +224,14 @@ std::string Node::Impl::lacks_for_election(Instant at) const {
         if ((!self && (!row || liveness(member.id, at) != Liveness::alive)) || cannot_save(member, at) || (data && !(state.position_known && state.in_recovery)))
             continue;
         able.insert(member.id);
-        if (wal_is_damaged(state))
-            damaged += (damaged.empty() ? "" : ", ") + member.name;
         somebody |= data && !self && configuration().may_lead(member);
         if (data)
             ruled_out += (ruled_out.empty() ? "" : ", ") + member.name;
     }
     const bool enough_voters = has_majority(configuration(), able);
     const std::string fence = configuration().fences.empty() ? "" : "a fence or ";
-    if (const std::set<NodeId> sure = sure_of_commits(able); enough_voters && !damaged.empty() && (sure.empty() || !know_commits(configuration(), sure)))
-        return "there is no primary: damaged WAL on " + damaged + ", and no reachable voter is sure to have every commit; " +
-               "see docs/damaged-wal.md";
+    if (const std::string obstacle = wal_obstacle(able, at); enough_voters && !obstacle.empty())
+        return "there is no primary: " + obstacle;
     if (enough_voters && wins_election(configuration(), able))
         return somebody ? "" : "there is no primary: nobody who is heard may lead, because of " + fence + "failover_priority 0: " + ruled_out;
     std::string missing;
@@ -259,7 +242,7 @@ std::string Node::Impl::lacks_for_election(Instant at) const {
                                                                                                          : "");
     return (enough_voters ? "there is no primary: nobody who is heard is sure to have every commit: missing "
                           : "there is no primary, and no majority of the voters: missing ") +
-           missing + way_on_alone(at, "");
+           (missing.empty() ? "members that were removed" : missing) + way_on_alone(at, "");
 }
 
 // `reason` is of the last decision; of a silence that leads to none people are told, too.

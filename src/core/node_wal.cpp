@@ -7,8 +7,7 @@
 namespace pg_ha {
 
 namespace {
-const char *const how_to_choose = "to discard them run ha_rejoin(accept_data_loss => true) here, "
-                                  "to keep them see docs/damaged-wal.md";
+const char *const how_to_choose = "see docs/damaged-wal.md, or discard them with ha_rejoin()";
 } // namespace
 
 std::string Node::Impl::damage_text() const {
@@ -23,8 +22,63 @@ void Node::Impl::report_damage() {
     told.damage = damaged;
     if (damaged)
         note("wal_damaged", damage_text() + ": it cannot be elected until it has fetched that WAL again");
-    else
+    else if (local.in_recovery && !acts()) // a forced failover ends the damage without a repair
         note("wal_repaired", "its WAL is complete again, up to " + to_string(local.position));
+}
+
+const LocalState &Node::Impl::state_of(NodeId id) const {
+    return id == durable.self ? local : peers.table.find(id)->report.local;
+}
+
+// A voter may know of a commit that it does not have. That catches a loss of WAL that the holder has not noticed.
+bool Node::Impl::lacks_known_commit(Position candidate, NodeId voter) const {
+    return configuration().synchronous && candidate < state_of(voter).evidence.acknowledged &&
+           !planted(Bug::evidence_ignored);
+}
+
+// Release 1.0 counts every granted vote toward the sync set, including one that vouches for nothing.
+bool Node::Impl::would_miscount_vote(NodeId candidate, const VoteRequest &request) const {
+    const MemberTable::Row *row = peers.table.find(candidate);
+    return !vote_covers_lost_wal(local, request.position) && row && row->report.id != NodeId::none &&
+           !row->report.keeps_record;
+}
+
+// Those of these voters whose votes would count toward the sync set (I11). Empty if none of them could be elected.
+std::set<NodeId> Node::Impl::sure_of_commits(const std::set<NodeId> &voters) const {
+    std::optional<Position> best;
+    for (const NodeId id : voters)
+        if (configuration().is_voter(id) && configuration().find(id)->kind == MemberKind::data &&
+            !wal_is_damaged(state_of(id)))
+            best = std::max({best.value_or(Position{}), state_of(id).position, state_of(id).incomplete_to});
+    std::set<NodeId> sure;
+    if (!best || std::ranges::any_of(voters, [&](NodeId id) { return lacks_known_commit(*best, id); }))
+        return sure;
+    for (const NodeId id : voters)
+        if (vote_covers_lost_wal(state_of(id), *best))
+            sure.insert(id);
+    return sure;
+}
+
+// Why these voters cannot elect a primary although they would with sound WAL. Empty if WAL is no obstacle.
+std::string Node::Impl::wal_obstacle(const std::set<NodeId> &voters, Instant at) const {
+    const std::set<NodeId> sure = sure_of_commits(voters);
+    if (!know_commits(configuration(), voters) || (!sure.empty() && know_commits(configuration(), sure)))
+        return "";
+    std::string damaged;
+    Position newest;
+    Position commit;
+    for (const NodeId id : voters) {
+        newest = std::max(newest, state_of(id).position);
+        commit = std::max(commit, state_of(id).evidence.acknowledged);
+        if (wal_is_damaged(state_of(id)))
+            damaged += (damaged.empty() ? "" : ", ") + name_of(id);
+    }
+    if (!damaged.empty())
+        return "damaged WAL on " + damaged + " may hide commits; see docs/damaged-wal.md";
+    // Right after the primary's failure, reports may be older than its last heartbeat.
+    if (newest < commit && at > promised.until + lease())
+        return "no reachable voter has the acknowledged commit at " + to_string(commit) + "; see docs/damaged-wal.md";
+    return "";
 }
 
 void Node::Impl::store_evidence(const CommitEvidence &evidence) {
@@ -52,8 +106,8 @@ KeepReason Node::Impl::keep_reason() const {
 bool Node::Impl::refuses_rejoin() {
     // The candidate claimed this WAL when it asked for the vote, and then opened without it.
     const Vote &vote = election.last_vote;
-    const bool claimed = vote.term == durable.term && vote.position.timeline == local.position.timeline &&
-                         local.position <= vote.position;
+    const bool claimed = vote.term == durable.term && durable.voted_for == primary &&
+                         vote.position.timeline == local.position.timeline && local.position <= vote.position;
     if (claimed && !promoted_by_hand() && !descends_from(local.position, following.history))
         store_evidence({std::max(local.evidence.acknowledged, local.position), local.evidence.forced});
 

@@ -260,6 +260,8 @@ void put(wire::MemberReport &out, const MemberReport &in) {
     out.set_cannot_save(in.cannot_save);
     out.set_lost_timeline(raw(in.local.lost.timeline));
     out.set_lost_lsn(raw(in.local.lost.lsn));
+    out.set_acknowledged_timeline(raw(in.local.evidence.acknowledged.timeline));
+    out.set_acknowledged_lsn(raw(in.local.evidence.acknowledged.lsn));
     const std::string_view reason = shortened(in.reason);
     out.set_reason(reason.data(), reason.size());
     if (in.parameters != RecoveryParameters{})
@@ -311,6 +313,7 @@ bool get(const wire::MemberReport &in, MemberReport &out) {
     out.two_zones = in.two_zones();
     out.cannot_save = in.cannot_save();
     out.local.lost = {static_cast<Timeline>(in.lost_timeline()), static_cast<Lsn>(in.lost_lsn())};
+    out.local.evidence.acknowledged = {static_cast<Timeline>(in.acknowledged_timeline()), static_cast<Lsn>(in.acknowledged_lsn())};
     out.reason = in.reason();
     return !in.has_links() || get(in.links(), out.links);
 }

@@ -8,7 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaArchive;
 use PgHaCluster;
-use PgHaWal qw(commit_rows flip_byte own_reason rows_on wait_flushed);
+use PgHaWal qw(commit_rows flip_byte own_reason rows_on segment_at wait_flushed);
 use Test::More;
 
 sub start_cluster {
@@ -82,6 +82,32 @@ subtest 'a sound archive repairs a standby that has no primary' => sub {
     $cluster->launch($_) for $standby, $other;
     is(rows_on($cluster, $cluster->wait_primary($standby, $other)), $rows += 20, 'both standbys had lost rows');
     $cluster->start($old);
+};
+
+# Recovery requests the redo point while it looks for the checkpoint record.
+subtest 'a base backup without WAL, whose checkpoint ends in a later segment' => sub {
+    my $primary = $cluster->wait_whole(120);
+    my ($standby) = grep { $_ ne $primary } $cluster->names;
+    my ($data, $node) = ($cluster->data($standby), $cluster->node($primary));
+    $cluster->stop($standby);
+    $cluster->must_run('rm', '-r', $data);
+    $cluster->sql($primary, $_) for 'CHECKPOINT', 'CREATE TABLE dirty AS SELECT generate_series(1, 20000)';
+    open my $backup, '-|', "$cluster->{bindir}/pg_basebackup", '-D', $data, '-h', $node->{host}, '-p', $node->{port},
+        qw(-U postgres -X none -c spread --no-sync) or die "pg_basebackup: $!\n";
+    $cluster->poll($primary, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'CheckpointWriteDelay'}, 1,
+        'the checkpoint has begun');
+    $cluster->sql($primary, $_) for (q{SELECT pg_create_restore_point('x'), pg_switch_wal()}) x 3, 'CHECKPOINT';
+    ok(close $backup, 'the backup is taken');
+    my @segments = map { segment_at($cluster, $primary, $_)->{file} }
+        PgHaCluster::read_file("$data/backup_label") =~ /LOCATION: (\S+)/g;
+    isnt($segments[0], $segments[1], 'the redo point and the checkpoint record are in different segments');
+    $archive->wait_for($primary);
+    $cluster->stop($_, 'immediate') for grep { $_ ne $standby } $cluster->names;
+    $cluster->write_node_settings($standby);
+    PgHaCluster::write_file("$data/standby.signal", '');
+    $cluster->launch($standby);
+    $cluster->poll($standby, 'SELECT count(*) FROM dirty', 20000, 'it opens without a primary');
+    $cluster->start($_) for grep { $_ ne $standby } $cluster->names;
 };
 
 ok(survives_zeros($cluster, $archive), 'a bad file does not even replace a damaged segment');

@@ -12,8 +12,8 @@ use PgHaScenes;
 use Test::More;
 
 # The primary dies within a record that goes over the ends of WAL segments, so the next timeline begins in the midst of a
-# segment of which the standbys have more.  PostgreSQL asks for the segment that it lacks, on the new timeline, never gets the one
-# before, and PANICs.  Answers the new primary, its follower, and what was seen.
+# segment of which the standbys have more.  PostgreSQL asks for the segment that it lacks, on the new timeline, and so acknowledges WAL
+# behind a gap.  Answers the new primary, its follower, and what was seen.
 sub follow_beyond_record {
     my ($cluster) = @_;
     my $bytes = die_within_a_record($cluster);
@@ -24,7 +24,11 @@ sub follow_beyond_record {
     $cluster->until_true(60, "$follower has it, or has ended", sub {    # it streams for a moment before it ends
         ($cluster->try_sql($follower, "SELECT pg_last_wal_replay_lsn() >= '$end'"))[1] eq 't' || $cluster->log_text($follower) =~ /PANIC/;
     });
-    return ($new, follower => $follower, bytes => $bytes, panics => scalar(() = $cluster->log_text($follower) =~ /PANIC/g));
+    my $timeline = $cluster->sql($new, 'SELECT timeline FROM ha_members WHERE is_self');
+    my ($fork) = PgHaCluster::read_file($cluster->data($new) . sprintf('/pg_wal/%08X.history', $timeline)) =~ /^1\t(\S+)/m;
+    my ($start) = $cluster->log_text($new) =~ /START_REPLICATION (\S+) TIMELINE/;
+    my $gaps = $cluster->sql($new, "SELECT ('$start'::pg_lsn > '$fork')::int");
+    return ($new, follower => $follower, bytes => $bytes, gaps => $gaps);
 }
 
 # The new timeline goes on beyond where the old one ended.
@@ -50,6 +54,7 @@ $ledger->start;
 $ledger->wait(50, 'before the long record');
 my ($new, %seen) = follow_beyond_record($cluster);
 cmp_ok($seen{bytes}, '>', 2 << 20, 'both standbys have more of it than a segment');
+is($seen{gaps}, 0, "the stream of the new timeline begins before the fork");
 $ledger->wait(50, "from $new", $new);
 $cluster->start('london');
 ok(!$cluster->bring_back('london', $new), 'london follows without being rewound');
@@ -137,7 +142,7 @@ $cluster->end;
 # Where PostgreSQL chooses the segment at which a stream begins.
 negative_control(
     without => 'next_segment_asked',
-    finds => 'panics',
+    finds => 'gaps',
     scenario => \&follow_beyond_record,
 );
 done_testing();

@@ -63,6 +63,25 @@ TEST_F(DamagedWal, VouchesForNoCandidateOfItsTimelineIfTheWatermarkMayBeLow) {
     EXPECT_EQ(reply_to(request(false, 2, position(1, 900000))).position, Position{});
 }
 
+TEST_F(DamagedWal, RefusesACandidateThatWouldCountItsVoteInFull) {
+    start_damaged();
+    MemberReport of_1_0 = report(3, 1);
+    of_1_0.keeps_record = false;
+    Heartbeat heartbeat;
+    heartbeat.self = of_1_0;
+    hear(3, 1, heartbeat);
+    EXPECT_FALSE(reply_to(request(false, 2, position(1, 1999))).granted);
+    EXPECT_TRUE(reply_to(request(false, 2, position(1, 2000))).granted);
+}
+
+TEST_F(DamagedWal, AKnownCommitThatNoVoterHasStopsTheElection) {
+    local.evidence.acknowledged = position(1, 2000);
+    start_damaged({});
+    EXPECT_TRUE(sent<VoteRequest>().empty());
+    EXPECT_FALSE(reply_to(request(false, 2, position(1, 1999))).granted);
+    EXPECT_TRUE(reply_to(request(false, 2, position(1, 2000))).granted);
+}
+
 TEST_F(DamagedWal, AWinnerHasToReplayUpToThePositionThatWonTheVotes) {
     start(2);
     while (sent<VoteRequest>().empty())
@@ -97,6 +116,20 @@ TEST_F(KeptWal, UnacknowledgedWalIsRewound) {
     follow_with(position(1, 1000), 2, history);
     EXPECT_EQ(all<Rejoin>().size(), 1U);
     EXPECT_FALSE(node->obstacle(AcceptRejoin{}, now).empty());
+}
+
+TEST_F(KeptWal, WalThatAppearsBeyondTheForkAfterARepairIsRewound) {
+    follow_with(position(1, 400), 2, history);
+    ASSERT_EQ(all<OpenGate>().size(), 1U);
+    local.position = position(1, 1000);
+    local.replayed = local.position.lsn;
+    Heartbeat heartbeat = primary_heartbeat(1, 2);
+    heartbeat.history = history;
+    for (int i = 0; i < 10; i++) {
+        hear(1, 2, heartbeat);
+        pass(milliseconds(200));
+    }
+    EXPECT_EQ(all<Rejoin>().size(), 1U);
 }
 
 TEST_F(KeptWal, AnAcknowledgedCommitIsKeptUntilAnOperatorAcceptsItsLoss) {

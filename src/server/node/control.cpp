@@ -177,7 +177,7 @@ LocalState ServerControl::look() const {
     LocalState local = look_at_server();
     local.opening = local.in_recovery && (local.opening || promotion_.triggered());
     local.promotable = local.promotable && !stops_; // a promotion would keep PostgreSQL from ever ending
-    local.fresh = fresh_;
+    local.fresh = fresh_ && pg_atomic_read_u32(&shared->has_streamed) == 0;
     return local;
 }
 
@@ -281,7 +281,6 @@ void ServerControl::open_gate(const OpenGate &upstream) {
         why_lost_.clear();
     upstream_ = upstream;
     pg_atomic_write_u64(&shared->primary_lost_ns, 0);
-    fresh_ = false;
     rejoin_.reset();
     verification_done(); // the core has compared our WAL with this primary's history
     const std::string conninfo = conninfo_to(upstream.postgres);

@@ -45,7 +45,7 @@ public:
     // Once after this server took its primary for gone: why.
     std::string take_primary_lost() { return std::exchange(primary_lost_, ""); }
     void postmaster_is_stopping() { stops_ = true; }
-    void now_fresh() { fresh_ = !upstream_; } // see LocalState
+    void now_fresh() { fresh_ = true; } // see LocalState
     // True once after something that status readers should see at once.
     bool take_changed();
 
@@ -80,7 +80,7 @@ private:
     std::optional<Rejoin> rejoin_;
     bool changed_ = true;
     bool stops_ = false;
-    bool fresh_ = false; // until the gate opens
+    bool fresh_ = false; // counts until the first stream
     std::string primary_lost_;
     std::string why_lost_; // the last one, until the primary of a later term is followed
 

@@ -157,8 +157,12 @@ Promotion::Outcome Promotion::prepare(Instant now) {
     const bool reached = replay_position() >= target || (checked && complete_to >= target);
     if (!reached && checked)
         return fail(replay_fell_short_text);
-    if (!(reached && archive_is_exhausted(now)) && !replay_waits_for_trigger())
-        return Outcome::pending;
+    if (!(reached && archive_is_exhausted(now))) {
+        if (!replay_waits_for_trigger())
+            return Outcome::pending;
+        if (order_.consult_archive && has_restore_command())
+            ereport(WARNING, (errmsg("pg_ha: promoting without the WAL archive: recovery_min_apply_delay is set")));
+    }
     const std::string error = trigger(now);
     return error.empty() ? Outcome::pending : fail(error);
 }

@@ -301,6 +301,9 @@ struct Shared {
     pg_atomic_uint32 stream_lacks_wal;
     // 1: a stream has come from the start of a segment up to where replay is.  Writer and reader: walreceiver.
     pg_atomic_uint32 segment_rewritten;
+
+    // A walreceiver has requested a stream since the server started.
+    pg_atomic_uint32 has_streamed;
     // What ended the last walreceiver.  Writer: walreceiver.  Reader: node worker.
     Versioned<StreamError> stream_error;
     // 1: local WAL is replayed to its end and was checked, and nothing was received since.  Writer: walreceiver, 1 when it is started, 0 before it starts streaming.

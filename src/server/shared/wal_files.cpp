@@ -96,4 +96,13 @@ XLogRecPtr end_of_valid_wal(XLogRecPtr start, WalPosition upto) {
     return end;
 }
 
+ssize_t read_start_of(const char *path, void *into, size_t size) {
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return -1;
+    const ssize_t got = read(fd, into, size);
+    close(fd);
+    return got;
+}
+
 } // namespace pg_ha

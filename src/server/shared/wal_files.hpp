@@ -18,4 +18,7 @@ bool replay_is_complete(WalPosition replayed, WalPosition upto);
 // Returns the end of the last valid record. May ereport(ERROR).
 XLogRecPtr end_of_valid_wal(XLogRecPtr start, WalPosition upto);
 
+// Returns the number of bytes read, or -1 with errno set.
+ssize_t read_start_of(const char *path, void *into, size_t size);
+
 } // namespace pg_ha

@@ -12,6 +12,8 @@
 // or a rewind brings other WAL and a backup_label, and the file is removed then.
 #include "watermark.hpp"
 
+#include "wal_files.hpp"
+
 #include "driver/files.hpp"
 
 extern "C" {
@@ -53,15 +55,6 @@ static_assert(sizeof(WatermarkBlock) == 48);
 uint32 this_boot = 0; // set in the postmaster
 
 uint32 checksum_of(const WatermarkBlock &block) { return crc32c(0, &block, offsetof(WatermarkBlock, checksum)); }
-
-ssize_t read_start_of(const char *path, void *into, size_t size) {
-    const int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return -1;
-    const ssize_t got = read(fd, into, size);
-    close(fd);
-    return got;
-}
 
 uint32 read_boot() {
     char id[64];
@@ -178,7 +171,7 @@ void watermark_cover_commit(XLogRecPtr end, bool replicated) {
             if (replicated && state.mark.acknowledged < commit)
                 state.mark.acknowledged = commit;
             covered = state.stored.reported.timeline == commit.timeline && state.stored.reported >= commit &&
-                      state.stored.forced == state.mark.forced;
+                      state.stored.forced == state.mark.forced && (!replicated || state.stored.acknowledged >= commit);
         });
         if (covered)
             return;

@@ -15,6 +15,7 @@
 #include "shared/compat.hpp"
 #include "shared/restore_command.hpp"
 #include "shared/shell.hpp"
+#include "shared/wal_files.hpp"
 #include "shared/watermark.hpp"
 
 extern "C" {
@@ -22,6 +23,8 @@ extern "C" {
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogarchive.h"
+#include "catalog/pg_control.h"
+#include "common/controldata_utils.h"
 #include "miscadmin.h"
 #include "replication/walreceiver.h"
 #include "storage/fd.h"
@@ -164,6 +167,34 @@ bool restore_segment(XLogSegNo segment, List *history, bool (*can_stream)()) {
     return true;
 }
 
+// The checkpoint record that recovery reads first.
+XLogRecPtr first_checkpoint() {
+    char label[MAXPGPATH] = "";
+    (void)read_start_of(BACKUP_LABEL_FILE, label, sizeof(label) - 1);
+    uint32 high = 0;
+    uint32 low = 0;
+    const char *line = strstr(label, "\nCHECKPOINT LOCATION:");
+    // NOLINTNEXTLINE(cert-err34-c): as PostgreSQL reads it
+    if (line && sscanf(line, "\nCHECKPOINT LOCATION: %X/%X", &high, &low) == 2)
+        return static_cast<XLogRecPtr>(high) << 32 | low;
+    bool valid = false;
+    ControlFileData *control = get_controlfile(DataDir, &valid);
+    const XLogRecPtr checkpoint = control->checkPoint;
+    pfree(control);
+    return checkpoint;
+}
+
+// Before replay begins, recovery reads the checkpoint record and then the record at the redo point, but it always
+// requests the redo point. Either record may continue in the next segment.
+bool restore_first_records(XLogSegNo of_redo, List *history, bool (*can_stream)()) {
+    const XLogSegNo of_checkpoint = first_checkpoint() / static_cast<XLogRecPtr>(wal_segment_size);
+    bool restored = false;
+    for (const XLogSegNo segment : {of_checkpoint, of_redo, of_checkpoint + 1, of_redo + 1})
+        if (archive_is_wanted(can_stream) && restore_segment(segment, history, can_stream))
+            restored = true;
+    return restored;
+}
+
 // Recovery waits for the last of these segments. The record that it reads may begin in an earlier one.
 bool restore_next_segment(bool (*can_stream)()) {
     SpinLockAcquire(&WalRcv->mutex);
@@ -173,13 +204,15 @@ bool restore_next_segment(bool (*can_stream)()) {
     if (wal_state().replay_is_blocked(replayed))
         return false;
     const XLogSegNo last = requested.lsn / static_cast<XLogRecPtr>(wal_segment_size);
-    const XLogSegNo of_replay = replayed.lsn / static_cast<XLogRecPtr>(wal_segment_size);
-    const XLogSegNo first = of_replay == 0 ? last : std::min(of_replay, last);
+    const XLogSegNo first = std::min(replayed.lsn / static_cast<XLogRecPtr>(wal_segment_size), last);
     snprintf(restored_path, sizeof(restored_path), XLOGDIR "/xlogtemp.pg_ha.%d", MyProcPid);
     List *history = readTimeLineHistory(findNewestTimeLine(requested.timeline));
     bool restored = false;
-    for (XLogSegNo segment = last + 1; !restored && segment > first && archive_is_wanted(can_stream); segment--)
-        restored = restore_segment(segment - 1, history, can_stream);
+    if (XLogRecPtrIsInvalid(replayed.lsn))
+        restored = restore_first_records(last, history, can_stream);
+    else
+        for (XLogSegNo segment = last + 1; !restored && segment > first && archive_is_wanted(can_stream); segment--)
+            restored = restore_segment(segment - 1, history, can_stream);
     list_free_deep(history);
     (void)unlink(restored_path);
     return restored;
@@ -190,15 +223,17 @@ bool restore_next_segment(bool (*can_stream)()) {
 // Each walreceiver tries once, and once more for each promotion.
 bool restore_from_archive(bool (*can_stream)()) {
     static bool tried = false;
-    if ((tried && !promotion_asks()) || !archive_is_wanted(can_stream))
-        return false;
-    tried = true;
-    const uint32 asked = pg_atomic_read_u32(&shared->archive_asked);
-    if (has_restore_command() && restore_next_segment(can_stream)) {
-        pg_atomic_write_u32(&shared->restored_by, static_cast<uint32>(MyProcPid));
-        return true;
+    while ((!tried || promotion_asks()) && archive_is_wanted(can_stream)) {
+        tried = true;
+        uint32 answered = pg_atomic_read_u32(&shared->archive_answered);
+        const uint32 asked = pg_atomic_read_u32(&shared->archive_asked);
+        if (has_restore_command() && restore_next_segment(can_stream)) {
+            pg_atomic_write_u32(&shared->restored_by, static_cast<uint32>(MyProcPid));
+            return true;
+        }
+        // The node worker answers too, when it cancels a promotion.
+        (void)pg_atomic_compare_exchange_u32(&shared->archive_answered, &answered, asked);
     }
-    pg_atomic_write_u32(&shared->archive_answered, asked);
     return false;
 }
 

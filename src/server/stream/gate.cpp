@@ -272,7 +272,7 @@ char *gated_identify_system(WalReceiverConn *conn, TimeLineID *primary_tli, More
 
 // PostgreSQL asks for the segment with the page that it wants next.  If the record to be read began in the
 // segment before, and the primary left our timeline there, nobody would ever fetch that segment of the
-// primary's timeline, and recovery would PANIC for the want of it.
+// primary's timeline, and this member would acknowledge WAL behind a gap.
 XLogRecPtr segment_of_replay() {
     XLogRecPtr end = GetXLogReplayRecPtr(nullptr);
     return end - XLogSegmentOffset(end, wal_segment_size);
@@ -287,6 +287,7 @@ bool gated_startstreaming(WalReceiverConn *conn, const WalRcvStreamOptions *opti
     // From here on WAL may arrive.  Cleared before the gate is looked at: whoever shuts the gate and
     // then still reads "settled" knows that nothing was acknowledged since.
     pg_atomic_write_u32(&shared->wal_settled, 0);
+    pg_atomic_write_u32(&shared->has_streamed, 1);
     pg_memory_barrier();
     if (!connection_is_valid())
         leave("another primary is to be followed");
