@@ -96,10 +96,11 @@ sub damage_unreplayed_wal {
 }
 
 # All servers get a restore_command that hangs, or that delivers zeros after none or some of a segment's bytes.
+# It hangs for less than the 20 s after which the command of a killed process would count as an orphan.
 sub bad_archive {
     my ($self, undef, $draw) = @_;
     my $size = $self->segment_bytes;
-    my $command = pick($draw->(), 'sleep 3600', "truncate -s $size %p",
+    my $command = pick($draw->(), 'sleep 19', "truncate -s $size %p",
         "head -c 20000 pg_wal/%f >%p; truncate -s $size %p");
     return $self->change('restore_command', "'case %f in *.history) exit 1;; esac; $command'", 4 + 12 * $draw->(),
         @{ $self->{servers} });

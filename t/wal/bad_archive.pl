@@ -70,7 +70,10 @@ subtest 'restore_command hangs' => sub {
     $cluster->power_off;
     $cluster->launch($old);
     $cluster->poll($old, own_reason(), qr/waits for restore_command/, 'a member without a primary reports it', 20);
-    $cluster->launch($_) for grep { $_ ne $old } $cluster->names;
+    $cluster->stop($old, 'immediate');
+    my $data = $cluster->data($old);
+    is(scalar(grep { (readlink($_) // '') eq $data } glob '/proc/[0-9]*/cwd'), 0, 'the command ends with the server');
+    $cluster->launch($_) for $cluster->names;
     $cluster->switch_over($cluster->wait_whole(30));
     is(rows_on($cluster, $cluster->wait_whole(30)), $rows, 'elections and switchovers go on');
     $archive->answer_after(0);

@@ -54,6 +54,7 @@ void ask(const std::string &name) {
     running = run_shell(command);
     if (running == 0)
         throw std::runtime_error("could not run restore_command");
+    end_shell_on_quit(running);
     asked_for = name;
 }
 

@@ -72,6 +72,7 @@ pid_t start_restore_command(const char *file, const char *target) {
         char *command = nullptr;
         guarded([&] { command = BuildRestoreCommand(configured, target, file, oldest); });
         pid = run_shell(command);
+        end_shell_on_quit(pid);
         pfree(command);
     });
     return pid;

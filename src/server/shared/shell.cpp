@@ -7,6 +7,7 @@
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
+#include <utility>
 
 namespace pg_ha {
 
@@ -27,6 +28,24 @@ std::vector<char *> environment(const std::vector<std::string> &variables) {
             all.push_back(*old);
     all.push_back(nullptr);
     return all;
+}
+
+// The manager runs two at a time.
+volatile sig_atomic_t shells[2];
+struct sigaction next_quit_action;
+
+// Only a child that has not been collected is sure to own its process ID.
+bool is_our_child(pid_t pid) {
+    siginfo_t state = {};
+    return pid != 0 && waitid(P_PID, static_cast<id_t>(pid), &state, WEXITED | WNOHANG | WNOWAIT) == 0;
+}
+
+void end_shells_and_quit(int signal) {
+    for (const pid_t pid : shells)
+        if (is_our_child(pid))
+            end_shell(pid);
+    sigaction(signal, &next_quit_action, nullptr);
+    (void)raise(signal); // delivered when this handler returns
 }
 
 } // namespace
@@ -71,6 +90,16 @@ void end_shell(pid_t pid) {
             usleep(end_look_us);
     }
     (void)prctl(PR_SET_CHILD_SUBREAPER, 0);
+}
+
+void end_shell_on_quit(pid_t pid) {
+    static bool installed = false;
+    if (!std::exchange(installed, true)) {
+        struct sigaction action = {};
+        action.sa_handler = end_shells_and_quit;
+        sigaction(SIGQUIT, &action, &next_quit_action);
+    }
+    shells[is_our_child(shells[0]) ? 1 : 0] = pid;
 }
 
 } // namespace pg_ha

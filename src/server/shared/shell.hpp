@@ -14,5 +14,7 @@ namespace pg_ha {
 pid_t run_shell(char *command, const std::vector<std::string> &variables = {}, int output = -1);
 // All of its group, by force; before the worker exits at the latest.
 void end_shell(pid_t pid);
+// SIGQUIT ends a server process without its exit callbacks. This makes it end the shell's group first.
+void end_shell_on_quit(pid_t pid);
 
 } // namespace pg_ha
