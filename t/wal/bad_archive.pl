@@ -94,12 +94,13 @@ subtest 'a base backup without WAL, whose checkpoint ends in a later segment' =>
     my ($data, $node) = ($cluster->data($standby), $cluster->node($primary));
     $cluster->stop($standby);
     $cluster->must_run('rm', '-r', $data);
-    $cluster->sql($primary, $_) for 'CHECKPOINT', 'CREATE TABLE dirty AS SELECT generate_series(1, 20000)';
+    $cluster->sql($primary, $_) for 'CHECKPOINT', 'CREATE TABLE dirty AS SELECT generate_series(1, 5000) n';
     open my $backup, '-|', "$cluster->{bindir}/pg_basebackup", '-D', $data, '-h', $node->{host}, '-p', $node->{port},
         qw(-U postgres -X none -c spread --no-sync) or die "pg_basebackup: $!\n";
-    $cluster->poll($primary, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'CheckpointWriteDelay'}, 1,
-        'the checkpoint has begun');
-    $cluster->sql($primary, $_) for (q{SELECT pg_create_restore_point('x'), pg_switch_wal()}) x 3, 'CHECKPOINT';
+    $cluster->until_true(120, 'the checkpoint of the backup has ended', sub {
+        $cluster->sql($primary, 'UPDATE dirty SET n = n WHERE n % 200 = 0; SELECT pg_switch_wal()');
+        return -e "$data/backup_label";
+    });
     ok(close $backup, 'the backup is taken');
     my @segments = map { segment_at($cluster, $primary, $_)->{file} }
         PgHaCluster::read_file("$data/backup_label") =~ /LOCATION: (\S+)/g;
@@ -109,7 +110,7 @@ subtest 'a base backup without WAL, whose checkpoint ends in a later segment' =>
     $cluster->write_node_settings($standby);
     PgHaCluster::write_file("$data/standby.signal", '');
     $cluster->launch($standby);
-    $cluster->poll($standby, 'SELECT count(*) FROM dirty', 20000, 'it opens without a primary');
+    $cluster->poll($standby, 'SELECT count(*) FROM dirty', 5000, 'it opens without a primary');
     $cluster->start($_) for grep { $_ ne $standby } $cluster->names;
 };
 
