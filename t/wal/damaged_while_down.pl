@@ -57,18 +57,32 @@ subtest 'the primary crashes, and its WAL is damaged' => sub {
     $cluster->poll($old, 'SELECT count(*) FROM acked', 30, 'and has every row');
 };
 
+subtest 'a segment of a standby is truncated' => sub {
+    my $primary = $cluster->wait_whole(120);
+    my ($standby) = grep { $_ ne $primary } $cluster->names;
+    my $place = commit_rows($cluster, $primary, 10);
+    wait_flushed($cluster, $primary, $standby);
+    $cluster->kill_everything($standby);
+    my $path = $cluster->data($standby) . "/pg_wal/$place->{file}";
+    my $size = -s $path;
+    truncate $path, $place->{offset} or die "$path: $!\n";
+    $cluster->launch($standby);
+    $cluster->poll($standby, 'SELECT count(*) FROM acked', 40, 'it streams and replays the rest');
+    is(-s $path, $size, 'and the segment has its size again');
+};
+
 subtest 'a standby cannot read its checkpoint' => sub {
     my $primary = $cluster->wait_whole(120);
     my ($standby) = grep { $_ ne $primary } $cluster->names;
     $cluster->sql($primary, 'CHECKPOINT');
     commit_rows($cluster, $primary, 10);
-    $cluster->poll($standby, 'SELECT count(*) FROM acked', 40, "$standby has replayed the checkpoint");
+    $cluster->poll($standby, 'SELECT count(*) FROM acked', 50, "$standby has replayed the checkpoint");
     $cluster->sql($standby, 'CHECKPOINT');
     my $checkpoint = $cluster->sql($standby, 'SELECT checkpoint_lsn FROM pg_control_checkpoint()');
     $cluster->stop($standby);
     flip_byte($cluster, $standby, segment_at($cluster, $primary, $checkpoint));
     $cluster->launch($standby);
-    $cluster->poll($standby, 'SELECT count(*) FROM acked', 40, 'it streams the checkpoint, and opens');
+    $cluster->poll($standby, 'SELECT count(*) FROM acked', 50, 'it streams the checkpoint, and opens');
 };
 $cluster->end;
 

@@ -297,6 +297,7 @@ bool gated_startstreaming(WalReceiverConn *conn, const WalRcvStreamOptions *opti
     if (!XLogRecPtrIsInvalid(GetXLogReplayRecPtr(nullptr)) && !planted(Bug::next_segment_asked))
         from.startpoint = Min(from.startpoint, segment_of_replay());
     from.slotname = nullptr; // members stream without slots (retention.cpp); the setting is for failover slots
+    extend_truncated_segments(stream_timeline, from.startpoint, options->startpoint);
     make_fork_segments(from.proto.physical.startpointTLI, from.startpoint);
     if (segment_is_sound() && !planted(Bug::diverged_streams))
         from.startpoint = resume_point(from.proto.physical.startpointTLI, from.startpoint);

@@ -25,6 +25,8 @@ extern "C" {
 }
 
 #include <algorithm>
+#include <sys/stat.h>
+#include <unistd.h>
 
 namespace pg_ha {
 
@@ -132,6 +134,18 @@ void forget_unreplayed_stream() {
     if (replayed < std::max(written, WalRcv->flushedUpto))
         WalRcv->receiveStart = InvalidXLogRecPtr;
     SpinLockRelease(&WalRcv->mutex);
+}
+
+// A walreceiver writes into an existing segment whatever its size, and recovery reads only whole pages.
+void extend_truncated_segments(TimeLineID timeline, XLogRecPtr first, XLogRecPtr last) {
+    const auto size = static_cast<XLogRecPtr>(wal_segment_size);
+    for (XLogSegNo segment = first / size; segment <= last / size; segment++) {
+        char path[MAXPGPATH];
+        XLogFilePath(path, timeline, segment, wal_segment_size);
+        struct stat file = {};
+        if (stat(path, &file) == 0 && file.st_size < wal_segment_size && truncate(path, wal_segment_size) != 0)
+            ereport(ERROR, (errcode_for_file_access(), errmsg("pg_ha: could not extend file \"%s\": %m", path)));
+    }
 }
 
 bool crashed_with_damaged_wal() {

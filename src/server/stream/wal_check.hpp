@@ -25,6 +25,9 @@ void note_acknowledgement(WalPosition flushed);
 // A walreceiver, when it exits.
 void forget_unreplayed_stream();
 
+// Before a stream, for the segments from where it begins to the one that recovery waits for.
+void extend_truncated_segments(TimeLineID timeline, XLogRecPtr first, XLogRecPtr last);
+
 // Postmaster: true if the WAL of a server that crashed as a primary ends before its watermark.
 bool crashed_with_damaged_wal();
 
