@@ -71,18 +71,34 @@ subtest 'a segment of a standby is truncated' => sub {
     is(-s $path, $size, 'and the segment has its size again');
 };
 
+subtest 'the first segment of a timeline is damaged before the fork' => sub {
+    my $old = $cluster->wait_whole(120);
+    my $place = commit_rows($cluster, $old, 10);
+    $cluster->switch_over($old);
+    my $new = $cluster->wait_whole(120);
+    my ($standby) = grep { $_ ne $old && $_ ne $new } $cluster->names;
+    my $after = commit_rows($cluster, $new, 10);
+    is(substr($after->{file}, 8), substr($place->{file}, 8), 'both timelines have that segment');
+    wait_flushed($cluster, $new, $standby);
+    $cluster->kill_everything($standby);
+    flip_byte($cluster, $standby, { %$place, file => $after->{file} });
+    $cluster->launch($standby);
+    $cluster->poll($standby, 'SELECT count(*) FROM acked', 60, 'the standby starts, and streams that segment again');
+    ok(-e $cluster->data($standby) . "/pg_wal/$after->{file}.damaged", 'the damaged file is kept');
+};
+
 subtest 'a standby cannot read its checkpoint' => sub {
     my $primary = $cluster->wait_whole(120);
     my ($standby) = grep { $_ ne $primary } $cluster->names;
     $cluster->sql($primary, 'CHECKPOINT');
     commit_rows($cluster, $primary, 10);
-    $cluster->poll($standby, 'SELECT count(*) FROM acked', 50, "$standby has replayed the checkpoint");
+    $cluster->poll($standby, 'SELECT count(*) FROM acked', 70, "$standby has replayed the checkpoint");
     $cluster->sql($standby, 'CHECKPOINT');
     my $checkpoint = $cluster->sql($standby, 'SELECT checkpoint_lsn FROM pg_control_checkpoint()');
     $cluster->stop($standby);
     flip_byte($cluster, $standby, segment_at($cluster, $primary, $checkpoint));
     $cluster->launch($standby);
-    $cluster->poll($standby, 'SELECT count(*) FROM acked', 50, 'it streams the checkpoint, and opens');
+    $cluster->poll($standby, 'SELECT count(*) FROM acked', 70, 'it streams the checkpoint, and opens');
 };
 $cluster->end;
 

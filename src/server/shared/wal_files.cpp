@@ -35,11 +35,25 @@ uint64 page_header_size(XLogRecPtr page) {
     return XLogSegmentOffset(page, wal_segment_size) == 0 ? SizeOfXLogLongPHD : SizeOfXLogShortPHD;
 }
 
-// The newest timeline that reaches into a segment has the file with all of it.
+struct WalScan {
+    List *history;
+    ValidWal result;
+};
+
+// Like recovery, this reads the file of the newest timeline that reaches into the segment and has one.
 int read_page_of_history(XLogReaderState *reader, XLogRecPtr page, int, XLogRecPtr, char *into) {
-    const XLogRecPtr last_of_segment = page - XLogSegmentOffset(page, wal_segment_size) + wal_segment_size - 1;
-    const TimeLineID timeline = tliOfPointInHistory(last_of_segment, static_cast<List *>(reader->private_data));
-    return read_wal(timeline, page, into, XLOG_BLCKSZ) ? XLOG_BLCKSZ : -1;
+    auto *scan = static_cast<WalScan *>(reader->private_data);
+    const XLogSegNo segment = page / static_cast<XLogRecPtr>(wal_segment_size);
+    for (int i = 0; i < list_length(scan->history); i++) {
+        const auto *entry = static_cast<const TimeLineHistoryEntry *>(list_nth(scan->history, i));
+        char path[MAXPGPATH];
+        XLogFilePath(path, entry->tli, segment, wal_segment_size);
+        if (entry->begin / static_cast<XLogRecPtr>(wal_segment_size) > segment || access(path, F_OK) != 0)
+            continue;
+        scan->result.last_page = {entry->tli, page};
+        return read_wal(entry->tli, page, into, XLOG_BLCKSZ) ? XLOG_BLCKSZ : -1;
+    }
+    return -1;
 }
 
 } // namespace
@@ -79,21 +93,20 @@ bool replay_is_complete(WalPosition replayed, WalPosition upto) {
     return replayed >= upto || (!XLogRecPtrIsInvalid(replayed.lsn) && is_incomplete_record(replayed.lsn, upto));
 }
 
-XLogRecPtr end_of_valid_wal(XLogRecPtr start, WalPosition upto) {
-    List *history = readTimeLineHistory(upto.timeline);
+ValidWal scan_wal(XLogRecPtr start, WalPosition upto) {
+    WalScan scan = {readTimeLineHistory(upto.timeline), {start, {}}};
     XLogReaderRoutine routine = {};
     routine.page_read = read_page_of_history;
-    XLogReaderState *reader = XLogReaderAllocate(wal_segment_size, nullptr, &routine, history);
+    XLogReaderState *reader = XLogReaderAllocate(wal_segment_size, nullptr, &routine, &scan);
     if (reader == nullptr)
         ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
     XLogBeginRead(reader, start);
-    XLogRecPtr end = start;
     char *error = nullptr;
-    while (end < upto.lsn && XLogReadRecord(reader, &error) != nullptr)
-        end = reader->EndRecPtr;
+    while (scan.result.end < upto.lsn && XLogReadRecord(reader, &error) != nullptr)
+        scan.result.end = reader->EndRecPtr;
     XLogReaderFree(reader);
-    list_free_deep(history);
-    return end;
+    list_free_deep(scan.history);
+    return scan.result;
 }
 
 ssize_t read_start_of(const char *path, void *into, size_t size) {

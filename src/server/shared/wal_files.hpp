@@ -14,9 +14,14 @@ bool is_incomplete_record(XLogRecPtr record, WalPosition upto);
 // True if recovery, which has read all it can up to `replayed`, has every complete record before `upto`.
 bool replay_is_complete(WalPosition replayed, WalPosition upto);
 
+struct ValidWal {
+    XLogRecPtr end;        // of the last valid record
+    WalPosition last_page; // that was read, with the timeline of its file
+};
+
 // Reads and verifies records from `start` on, without replaying them, until it passes `upto` or fails.
-// Returns the end of the last valid record. May ereport(ERROR).
-XLogRecPtr end_of_valid_wal(XLogRecPtr start, WalPosition upto);
+// May ereport(ERROR).
+ValidWal scan_wal(XLogRecPtr start, WalPosition upto);
 
 // Returns the number of bytes read, or -1 with errno set.
 ssize_t read_start_of(const char *path, void *into, size_t size);

@@ -279,6 +279,7 @@ void start_gate() {
                         errhint("Make sure that the server can write to pg_wal, then start it again.")));
     if (made > 0)
         ereport(LOG, (errmsg("pg_ha: %d missing timeline history files were made from the newest one", made)));
+    set_aside_damaged_fork_segments();
     ereport(LOG, (errmsg("pg_ha: starting as a standby: %s", failure.failed ? failure.text : reason),
                   was_standby ? 0 : errdetail("standby.signal was created.")));
 }

@@ -14,6 +14,7 @@
 #include "shared/watermark.hpp"
 
 extern "C" {
+#include "access/timeline.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogrecovery.h"
@@ -22,6 +23,7 @@ extern "C" {
 #include "miscadmin.h"
 #include "postmaster/startup.h"
 #include "replication/walreceiver.h"
+#include "storage/fd.h"
 }
 
 #include <algorithm>
@@ -148,6 +150,33 @@ void extend_truncated_segments(TimeLineID timeline, XLogRecPtr first, XLogRecPtr
     }
 }
 
+// The first segment of a timeline begins with WAL of the timeline before. If recovery fails in that part, it cannot
+// return to the older timeline and ends the server, at every start. Without the file it streams both.
+void set_aside_damaged_fork_segments() {
+    const TimeLineID newest = wal_state().mark.reported.timeline;
+    if (newest <= 1)
+        return;
+    bool valid = false;
+    ControlFileData *control = get_controlfile(DataDir, &valid);
+    const XLogRecPtr redo = control->checkPointCopy.redo;
+    pfree(control);
+    List *history = readTimeLineHistory(newest);
+    const XLogRecPtr fork = static_cast<const TimeLineHistoryEntry *>(linitial(history))->begin;
+    while (valid && redo < fork) {
+        const ValidWal wal = scan_wal(redo, {newest, fork});
+        if (wal.last_page.timeline <= tliOfPointInHistory(wal.end, history))
+            break;
+        char path[MAXPGPATH];
+        XLogFilePath(path, wal.last_page.timeline, wal.last_page.lsn / static_cast<XLogRecPtr>(wal_segment_size),
+                     wal_segment_size);
+        const char *aside = psprintf("%s.damaged", path);
+        (void)durable_rename(path, aside, FATAL);
+        ereport(WARNING, (errmsg("pg_ha: renamed damaged WAL file \"%s\" to \"%s\"", path, aside),
+                          errhint("Check the disk. Remove the file when this server streams again.")));
+    }
+    list_free_deep(history);
+}
+
 bool crashed_with_damaged_wal() {
     const WalPosition reported = wal_state().mark.reported;
     bool valid = false;
@@ -157,7 +186,7 @@ bool crashed_with_damaged_wal() {
     pfree(control);
     if (!crashed || reported.timeline != raw(timeline_of_wal()) || reported.lsn <= redo)
         return false;
-    return !replay_is_complete({reported.timeline, end_of_valid_wal(redo, reported)}, reported);
+    return !replay_is_complete({reported.timeline, scan_wal(redo, reported).end}, reported);
 }
 
 } // namespace pg_ha

@@ -28,6 +28,9 @@ void forget_unreplayed_stream();
 // Before a stream, for the segments from where it begins to the one that recovery waits for.
 void extend_truncated_segments(TimeLineID timeline, XLogRecPtr first, XLogRecPtr last);
 
+// Postmaster, before a standby starts.
+void set_aside_damaged_fork_segments();
+
 // Postmaster: true if the WAL of a server that crashed as a primary ends before its watermark.
 bool crashed_with_damaged_wal();
 
