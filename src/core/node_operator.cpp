@@ -199,7 +199,7 @@ std::string Node::Impl::obstacle_to(const StandByOrder &, Instant at) const {
         if (member.id == durable.self || !row || liveness(member.id, at) != Liveness::alive)
             continue;
         if (member.voter && member.kind == MemberKind::data && row->report.local.position_known && row->report.local.position > local.position &&
-            !configuration().out_of_play(member))
+            !configuration().out_of_play(member) && !wal_is_damaged(row->report.local))
             return member.name + " has more WAL: call it there";
         able.insert(member.id);
     }

@@ -103,6 +103,7 @@ void Postgres::read_local_wal() {
         world().copies.interrupted(host_);
         restore_later();
     } else if (world().options.long_records) {
+        files.lost = has_lost_wal(); // earlier damage may have been repaired
         give_up_incomplete_record();
     }
     inserted_ = wal.lsn;

@@ -60,9 +60,9 @@ void Postgres::insert(int session) {
 }
 
 void Postgres::flush_commit(int session, std::uint64_t lsn) {
+    world().wal.add_record({wal.branch, lsn}); // a later commit's flush may have included it
     if (lsn > wal.lsn) {
         wal.lsn = lsn;
-        world().wal.add_record(wal);
         if (server_alive_)
             pump_all();
     }

@@ -31,8 +31,8 @@ WalPoint WalTree::at(WalPoint head, std::uint64_t lsn) const {
 
 void WalTree::add_record(WalPoint end) {
     std::vector<std::uint64_t> &ends = branch(end.branch).record_ends;
-    if (ends.empty() || ends.back() < end.lsn)
-        ends.push_back(end.lsn);
+    if (const auto place = std::ranges::lower_bound(ends, end.lsn); place == ends.end() || *place != end.lsn)
+        ends.insert(place, end.lsn);
 }
 
 std::uint64_t WalTree::record_before(WalPoint head, std::uint64_t lsn) const {

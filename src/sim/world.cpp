@@ -223,7 +223,7 @@ bool World::could_elect(const Configuration &c, HostSet without) const {
         const bool may_lead = options.priority[static_cast<std::size_t>(h->index)] > 0 || c.voter_count() == 1;
         voters += c.is_voter(id);
         server |= c.is_voter(id) && !h->witness() && may_lead && !c.fences.contains(h->name);
-        counted += std::find(c.sync.set.begin(), c.sync.set.end(), id) != c.sync.set.end();
+        counted += c.is_voter(id) && std::find(c.sync.set.begin(), c.sync.set.end(), id) != c.sync.set.end(); // learners are not asked
     }
     return server && 2 * voters > c.voter_count() && (c.sync.set.empty() || counted + c.sync.quorum > c.sync.set.size());
 }
