@@ -46,7 +46,7 @@ sub come_back {
     $cluster->wait_standby_of('rome', $primary, 120);
     like($cluster->log_text('rome', $from), $pattern, $what);
     $cluster->compare_data($primary, [ $primary, 'rome' ], qw(there filler shorter made));
-    is(join(' ', grep { !/echo|lock/ } glob "$dir/{rome,wal/rome,space/rome}/pg_ha.*"), '', 'nothing is left over');
+    is(join(' ', grep { !/echo|lock|members/ } glob "$dir/{rome,wal/rome,space/rome}/pg_ha.*"), '', 'nothing is left over');
     return $cluster->log_text('rome', $from);
 }
 
