@@ -31,8 +31,10 @@ sub negative_control {
 sub compare_runs {
     my ($bindir, %control) = @_;
     my $found = {};
+    # Voters also refuse a candidate that lacks a known commit, which would hide many a missing rule.
+    my $bugs = $control{without} . ($control{finds} eq 'lost' ? ',evidence_ignored' : '');
     for my $round (1 .. $control{rounds} // 6) {
-        $found = one_run($bindir, $control{without}, %control);
+        $found = one_run($bindir, $bugs, %control);
         last if $found->{ $control{finds} };
     }
     cmp_ok($found->{ $control{finds} }, '>', 0, "with $control{without} the ledger finds: $control{finds}");

@@ -129,7 +129,7 @@ subtest 'the primary of two servers' => sub {
 };
 
 negative_control(
-    without => 'damage_ignored,evidence_ignored',
+    without => 'damage_ignored',
     finds => 'lost',
     settings => $settings,
     scenario => sub {
