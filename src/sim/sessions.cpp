@@ -55,12 +55,12 @@ void Postgres::insert(int session) {
     inserted_ +=
         64 + static_cast<std::uint64_t>(world().random.below(static_cast<std::int64_t>(world().options.record_bytes)));
     const std::uint64_t lsn = inserted_;
+    world().wal.add_record({wal.branch, lsn}); // a later commit's flush may include it
     world().on(host_, Lane::backend, world().flush_time(), [this, session, lsn] { flush_commit(session, lsn); });
     took_step(1);
 }
 
 void Postgres::flush_commit(int session, std::uint64_t lsn) {
-    world().wal.add_record({wal.branch, lsn}); // a later commit's flush may have included it
     if (lsn > wal.lsn) {
         wal.lsn = lsn;
         if (server_alive_)

@@ -180,7 +180,7 @@ constexpr Regression regressions[] = {
     {"CutBetweenTwoLooks", 5435465},                      // Faults::cut_until
     {"PromotedByHandOnAFullDiskAndKilled", 5448352},      // echo_for_standby
     {"DidNotKeepUpWhileItEnteredTheSyncSet", 6205138},    // Copies::failed_to_enter
-    {"CommitFlushedByALaterOne", 6303670},                // Postgres::flush_commit
+    {"CommitFlushedByALaterOne", 6303670},                // Postgres::insert
     {"OnlyVoterDamagedWhileAStandbyIsReplaced", 6309618}, // World::could_elect
     {"PausedAndTheNewestStandbyIsDamaged", 6313355},      // Node::Impl::obstacle_to
     {"RepairedAndThenAnIncompleteRecord", 6319362},       // Postgres::read_local_wal
