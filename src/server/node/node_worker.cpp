@@ -18,8 +18,6 @@
 #include "shared/guc.hpp"
 #include "shared/health.hpp"
 #include "process.hpp"
-#include "rejoin_turn.hpp"
-#include "start/rejoin.hpp"
 #include "snapshot.hpp"
 #include "start/start_gate.hpp"
 
@@ -45,8 +43,6 @@ using std::chrono::seconds;
 
 namespace {
 
-constexpr Duration rejoin_retry = seconds(60); // where a person has to do something
-constexpr Duration rejoin_after_error = seconds(10);
 constexpr Duration primary_patience = seconds(5);
 constexpr Duration demotion_patience = seconds(5); // with PostgreSQL's other processes
 constexpr Duration slow_restore_after = seconds(2);
@@ -436,49 +432,6 @@ void NodeWorker::demote_if_asked() {
     ereport(LOG, (errmsg("pg_ha: restarting as a standby: %s", membership_->control.demotion().c_str()),
                   restart_after_crash ? 0 : errhint("restart_after_crash is off, so this server ends now. Start it: it starts as a standby.")));
     _exit(exit_crash);
-}
-
-// The cycle that follows runs the helper before recovery begins (rejoin_postmaster.cpp).
-void NodeWorker::rejoin_if_asked() {
-    const Instant now = runtime_.now();
-    if (!driver() || !(membership_->control.wanted_rejoin() || clone_)) {
-        rejoin_wanted_since_ = never;
-        return;
-    }
-    if (rejoin_wanted_since_ == never)
-        rejoin_wanted_since_ = now;
-    if (rejoin_due_ != never && now < rejoin_due_)
-        return;
-    rejoin_due_ = now + retry_every;
-    const Status status = driver()->status();
-    const bool needed = !majority_without_self(status);
-    const std::optional<Rejoin> &asked = membership_->control.wanted_rejoin();
-    if ((needed && (!asked || asked->data_ahead)) || postmaster_stops() || !has_its_turn(status, now - rejoin_wanted_since_))
-        return;
-    const bool rewind = asked.has_value();
-    const Rejoin &wanted = rewind ? *asked : *clone_;
-    const std::string clone = !rewind ? clone_because_ : wanted.data_ahead ? "its data files need WAL that was lost with a primary"
-                                                                           : "";
-    const std::string what = clone.empty() ? "to be rewound to the history of " + wanted.primary_name : "to be cloned anew: " + clone;
-    try {
-        const Duration pause = rejoin_pause(!rewind);
-        rejoin_due_ = now + std::max<Duration>(pause, retry_every);
-        if (pause > Duration{0} || (needed && rejoin_kept_vote())) // each attempt costs the primary its majority for a moment
-            return;
-        rejoin_request(wanted, driver()->durable().configuration, driver()->durable().self, clone, needed);
-    } catch (const std::runtime_error &error) {
-        ereport(LOG, (errmsg("pg_ha: cannot be %s: %s", clone.empty() ? "rewound" : "cloned anew", error.what())));
-        rejoin_due_ = now + rejoin_after_error;
-        return;
-    }
-    if (!restart_after_crash) {
-        ereport(LOG, (errmsg("pg_ha: this server has %s", what.c_str()),
-                      errhint("restart_after_crash is off, so restart the server: it is done before recovery begins.")));
-        rejoin_due_ = now + rejoin_retry;
-        return;
-    }
-    ereport(LOG, (errmsg("pg_ha: restarting in place %s", what.c_str())));
-    restart_in_place();
 }
 
 // The postmaster takes this exit for a crash, and restarts all processes.
