@@ -1,0 +1,225 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# A cluster for gray failures: faults of one host that leave its pg_ha worker running. Each server has its own network
+# namespace (PgHaNetwork), file systems, extension files and locales. Every fault but abort_disk() can be repaired.
+#
+#     use PgHaMounts;    # before the other modules
+#     use PgHaGray;
+#     my $why_not = PgHaGray::unavailable();
+#     plan(skip_all => $why_not) if $why_not;
+#     my $cluster = PgHaGray->new;
+#
+# A server has three ext4 file systems: 'data' (the data directory), 'wal' (pg_wal) and 'space' (mounted at
+# tablespace_location). Its state directory and its log are on none of them. Create a tablespace after start_all.
+package PgHaGray;
+
+use strict;
+use warnings;
+use parent -norequire, 'PgHaNetwork';
+use PgHaCluster;
+use PgHaNetwork;
+use PgHaRoot;
+
+my %disk_mb = (data => 300, wal => 400, space => 16);    # sparse files
+my $locale = 'en_ZZ.utf8';
+
+# Why these tests cannot run here, or undef.
+sub unavailable {
+    return 'needs root and a mount namespace' if $> != 0 || !$ENV{PG_HA_MOUNTS};
+    my $image = "$ENV{PG_HA_TMP}/try.img";
+    my ($status, undef, $error) = PgHaCluster::run_command(30, qw(unshare --mount sh -ec),
+        'truncate -s 4M "$0"; mkfs.ext4 -q "$0"; mount -o loop "$0" /mnt; test -d /usr/lib/locale/C.utf8', $image);
+    unlink $image;
+    return $status == 0 ? PgHaNetwork::unavailable() : "needs ext4 on loop devices and the locale C.utf8: $error";
+}
+
+# ---- set-up ----
+
+sub as_root {
+    my ($self, @command) = @_;
+    my ($status, $out, $error) = $self->{root}->run(60, @command);
+    die "@command: $error\n" if $status != 0;
+    return $out;
+}
+
+# Where the test sees a server's file system.
+sub disk {
+    my ($self, $name, $disk) = @_;
+    die "no disk is called $disk\n" unless $disk_mb{$disk};
+    return $disk eq 'data' ? "$self->{dir}/$name" : "$self->{dir}/$name.$disk";
+}
+sub tablespace_location { return "$_[0]{dir}/space"; }
+
+# A locale that each server has until hide_locale(), and that the machine lacks.
+sub locale { return $locale; }
+
+# The directories of which each server sees its own copy.
+sub private_directories {
+    my ($self) = @_;
+    $self->{private} //= do {
+        my @options = qw(--bindir --sharedir --pkglibdir);
+        my (undef, $paths) = PgHaCluster::run_command(10, "$self->{bindir}/pg_config", @options);
+        my ($bin, $share, $lib) = split /\n/, $paths;
+        my $stage = $self->{bindir} =~ s{\Q$bin\E$}{}r;    # pg_config is a link to the installed program
+        +{ extension => "$stage$share/extension", lib => "$stage$lib", locale => '/usr/lib/locale' };
+    };
+    return %{ $self->{private} };
+}
+sub private_copy { return "$_[0]{dir}/$_[1].$_[2]"; }
+
+sub before_root_is_dropped {
+    my ($self) = @_;
+    my @disks = map { my $name = $_; map { $self->disk($name, $_) } keys %disk_mb } $self->names;
+
+    # Processes that wait for a frozen file system cannot be killed, so it is thawed however the test ends.
+    $self->{thawer} = PgHaRoot->new(sub { PgHaCluster::run_command(20, qw(fsfreeze --unfreeze), $_) for @disks });
+    $self->SUPER::before_root_is_dropped;
+    mkdir $self->tablespace_location or die "mkdir: $!\n";
+    my %private = $self->private_directories;
+    for my $name ($self->names) {
+        $self->as_root(qw(sh -ec), <<'END', $self->disk($name, $_), $disk_mb{$_}) for keys %disk_mb;
+truncate -s "$1M" "$0.img"
+mkfs.ext4 -q -m 0 -b 4096 -O ^has_journal -E nodiscard "$0.img"
+mkdir "$0"
+mount -o loop,noinit_itable "$0.img" "$0"
+rmdir "$0/lost+found"
+chown postgres: "$0"
+chmod 700 "$0"
+END
+        $self->as_root(qw(sh -ec), 'mkdir "$1"; cp -al "$0/." "$1" || cp -a --remove-destination "$0/." "$1"',
+            $private{$_}, $self->private_copy($name, $_)) for qw(extension lib);
+        $self->as_root(qw(sh -ec), 'mkdir "$1"; cp -a "$0/C.utf8" "$1"; cp -a "$0/C.utf8" "$1/$2"',
+            $private{locale}, $self->private_copy($name, 'locale'), $locale);
+    }
+    return;
+}
+
+sub move_wal {
+    my ($self, $name) = @_;
+    my ($link, $target) = ($self->data($name) . '/pg_wal', $self->disk($name, 'wal') . '/pg_wal');
+    $self->must_run('mv', $link, $target);
+    symlink $target, $link or die "symlink: $!\n";
+    return;
+}
+
+sub init {
+    my ($self, $name) = @_;
+    $self->SUPER::init($name);
+    return $self->move_wal($name);
+}
+
+sub clone {
+    my ($self, $name, $from) = @_;
+    $self->SUPER::clone($name, $from);
+    return $self->move_wal($name);
+}
+
+# "ip netns exec" gives the server a mount namespace, too.
+sub spawn {
+    my ($self, $node) = @_;
+    my $name = $node->{name};
+    my %private = $self->private_directories;
+    my @mounts = ($self->disk($name, 'space'), $self->tablespace_location,
+        map { ($self->private_copy($name, $_), $private{$_}) } sort keys %private);
+    my $script = 'while [ "$1" != -- ]; do mount --bind "$1" "$2"; shift 2; done; shift; exec "$@"';
+    return $self->spawn_as_root($node, qw(ip netns exec), $self->namespace($name), qw(sh -ec), $script, 'sh', @mounts,
+        '--', @PgHaNetwork::as_postgres, $self->server_command($node));
+}
+
+sub kill_all_nodes {
+    my ($self) = @_;
+    $self->{thawer}->run(20, qw(fsfreeze --unfreeze), $_) for keys %{ delete $self->{frozen_disks} // {} };
+    return $self->SUPER::kill_all_nodes;
+}
+
+# ---- disks ----
+
+# Leaves $left_kb free, or nothing.
+sub fill_disk {
+    my ($self, $name, $disk, $left_kb) = @_;
+    $self->as_root(qw(sh -c), <<'END', $self->disk($name, $disk), $left_kb // 0);
+sync -f "$0"
+free=$(df -k --output=avail "$0" | tail -n 1)
+fallocate -l "$((free - $1))K" "$0/pgsql_tmp.ballast"
+[ "$1" != 0 ] || cat /dev/zero >>"$0/pgsql_tmp.ballast"
+test -s "$0/pgsql_tmp.ballast"
+END
+    return;
+}
+
+sub free_disk {
+    my ($self, $name, $disk) = @_;
+    return $self->as_root('rm', $self->disk($name, $disk) . '/pgsql_tmp.ballast');
+}
+
+# Every write waits, and its process cannot be killed. Reads continue.
+sub freeze_disk {
+    my ($self, $name, $disk) = @_;
+    $self->{frozen_disks}{ $self->disk($name, $disk) } = 1;
+    return $self->as_root(qw(fsfreeze --freeze), $self->disk($name, $disk));
+}
+
+sub thaw_disk {
+    my ($self, $name, $disk) = @_;
+    delete $self->{frozen_disks}{ $self->disk($name, $disk) };
+    return $self->as_root(qw(fsfreeze --unfreeze), $self->disk($name, $disk));
+}
+
+# $mode is 'ro' or 'rw'. Linux refuses 'ro' while a file is open for writing, so this suits an unused tablespace.
+sub remount_disk {
+    my ($self, $name, $disk, $mode) = @_;
+    my @command = (qw(mount -o), "remount,$mode", $self->disk($name, $disk));
+    return $self->until_true(20, "@command succeeds", sub { ($self->{root}->run(20, @command))[0] == 0 });
+}
+
+# What ext4 does after an I/O error: all writes fail, also to open files, for the rest of the test.
+sub abort_disk {
+    my ($self, $name, $disk) = @_;
+    return $self->as_root(qw(mount -o), 'remount,abort', $self->disk($name, $disk));
+}
+
+# ---- installed software ----
+
+sub hide_file {
+    my ($self, $name, $directory, $file) = @_;
+    my $path = $self->private_copy($name, $directory) . "/$file";
+    $self->as_root('mv', $path, "$path-hidden");
+    push @{ $self->{hidden}{$name} }, $path;
+    return;
+}
+
+sub hide_extension { return $_[0]->hide_file($_[1], 'extension', "$_[2].control"); }
+sub hide_library { return $_[0]->hide_file($_[1], 'lib', "$_[2].so"); }
+sub hide_locale { return $_[0]->hide_file($_[1], 'locale', $locale); }
+
+# Undoes all three for this server.
+sub restore_files {
+    my ($self, $name) = @_;
+    $self->as_root('mv', "$_-hidden", $_) for @{ delete $self->{hidden}{$name} // [] };
+    return;
+}
+
+# ---- connections ----
+
+# A firewall drops new connections from other hosts, the test included, to the server's PostgreSQL port. Established
+# connections continue. heal() repairs it.
+sub block_port {
+    my ($self, $name) = @_;
+    my $node = $self->node($name);
+    my $sockets = $self->as_root(qw(ip netns exec), $self->namespace($name), qw(ss -Htn state established),
+        "sport = :$node->{port}");
+    my @kept = map { /(\S+):(\d+)\s*$/ ? [ 'from', $1, 'sport', $2, qw(lookup main) ] : () } split /\n/, $sockets;
+    for my $rule (@kept, ['blackhole']) {
+        my $preference = 100 + ++$self->{cuts};
+        $self->ip('-n', $self->{router}, qw(rule add pref), $preference, 'to', $node->{host}, qw(ipproto tcp dport),
+            $node->{port}, @$rule);
+        push @{ $self->{cut} }, $preference;
+    }
+    return;
+}
+
+# Only the postmaster stops. Its workers and sessions continue.
+sub hang_postmaster { return kill 'STOP', $_[0]->postmaster($_[1]); }
+sub resume_postmaster { return kill 'CONT', $_[0]->postmaster($_[1]); }
+
+1;
