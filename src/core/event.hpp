@@ -43,6 +43,8 @@ struct Sampled {
     Timeline taken = Timeline::none;
     std::string stream_error{};
     Duration silence{0}; // of a primary that was asked for an answer through the WAL stream, or for a connection
+    Probes probes{};
+    ReplayProgress replay{};
 };
 struct GateClosed {
     LocalState local;
@@ -69,6 +71,10 @@ struct Promoted {
 struct PromotionFailed {
     std::string reason;
     bool refused = false; // by a command of the site, which may let another server lead
+};
+// Answer to AppendWal: the chunk is written, and the next one would begin here.
+struct WalAppended {
+    Position end;
 };
 // This server goes down.  clean: fast or smart stop; otherwise crash, immediate stop, dead postmaster.
 struct ShuttingDown {
@@ -108,7 +114,7 @@ struct AcceptRejoin {};
 using Command = std::variant<Switchover, SetPaused, RemoveMember, StandByOrder, SettingsWanted, FenceWanted, AcceptRejoin>;
 
 using Event = std::variant<Tick, Received, Sampled, GateClosed, PersistFailed, LinkUp, PeerGone, StreamEnded, Promoted,
-                           PromotionFailed, ShuttingDown, SyncInEffect, Bootstrap, ForceFailover, Command>;
+                           PromotionFailed, ShuttingDown, SyncInEffect, Bootstrap, ForceFailover, Command, WalAppended>;
 
 // ---- outputs -----------------------------------------------------------------------------------
 
@@ -146,6 +152,20 @@ struct Promote {
 
     // No election has proved that this server has every commit, so the WAL archive may have more.
     bool consult_archive = false;
+
+    // The promotion fails if it makes no progress for this long.
+    Duration stall_timeout = std::chrono::seconds(60);
+};
+// Send this member a WalChunk with local WAL that begins at `from` and ends at `end` at the latest.
+struct SendWal {
+    NodeId to;
+    Term term;
+    Position from;
+    Lsn end;
+};
+// Write another standby's WAL behind the local WAL. After the last chunk, flush it and let recovery replay it.
+struct AppendWal {
+    WalChunk chunk;
 };
 // Store this with the WAL. It comes back in LocalState.
 struct StoreEvidence {
@@ -197,7 +217,7 @@ struct Answered {
 };
 
 using Output = std::variant<Send, Persist, CloseGate, OpenGate, SetLease, Settled, Promote, Demote, Rejoin, ApplySync,
-                            SetPeers, Note, Trace, Answered, StoreEvidence>;
+                            SetPeers, Note, Trace, Answered, StoreEvidence, SendWal, AppendWal>;
 using Outputs = std::vector<Output>;
 
 } // namespace pg_ha

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "configuration.hpp"
+#include "fitness.hpp"
 #include "recovery_parameters.hpp"
 
 #include <variant>
@@ -122,6 +123,13 @@ struct MemberReport {
     std::string zone{};              // where it is; <= 63 bytes
     bool two_zones = false;          // primary only: each commit reaches another zone than its own
     bool cannot_save = false;        // its state: it can neither vote nor be elected
+
+    // Its verdict on itself. Absent from a witness, and from releases before 1.2.
+    std::optional<Fitness> fitness{};
+
+    // Its connection probes of other members.
+    std::vector<ConnectionProbe> connections{};
+
     bool operator==(const MemberReport &) const = default;
 };
 
@@ -216,6 +224,19 @@ struct Resign {
 // "Your WAL is ahead of mine: stand yourself, now."
 struct StandNow {};
 
+// A fit candidate asks a voter that is ahead, but unfit or slow, for the WAL that follows `from` on that timeline.
+struct WalRequest {
+    Position from;
+};
+
+// The answer. The bytes begin at `from`, and the sender's WAL ends at `end`. No bytes: the sender cannot read that WAL.
+struct WalChunk {
+    Position from;
+    Lsn end = Lsn::none;
+    std::string bytes;
+};
+inline constexpr std::size_t wal_chunk_bytes_max = std::size_t{56} * 1024; // one frame
+
 // A node that is no member asks the primary for admission as learner.
 struct JoinRequest {
     Member self;
@@ -240,7 +261,7 @@ struct Rejected {
 };
 
 using Body = std::variant<Heartbeat, HeartbeatReply, VoteRequest, VoteReply, Resign, StandNow, JoinRequest, Rejected,
-                          IndirectProbe, IndirectReply>;
+                          IndirectProbe, IndirectReply, WalRequest, WalChunk>;
 
 // How far a run of another node has come, as far as is known.  Both numbers only grow.
 struct Heard {

@@ -52,6 +52,7 @@ Outputs Node::start(Instant now) {
     }
     n.out.push_back(SetPeers{n.configuration().members});
     n.know_members();
+    n.judge_self({}, {});
     const bool alone = n.votes_alone() && n.elected();
     const bool own_term = n.elected() && n.local.position.timeline == timeline_of(n.durable.term);
     if (!n.local.in_recovery && (alone || own_term)) {
@@ -129,6 +130,7 @@ NodeId Node::successor(Instant now) const { return impl_->best_successor(now); }
 Status Node::status(Instant now) const { return impl_->status(now); }
 const DurableState &Node::durable() const { return impl_->durable; }
 Instance Node::instance() const { return impl_->instance; }
+const Fitness &Node::fitness() const { return impl_->health.own; }
 std::vector<Doubted> Node::doubts(Instant now) const { return impl_->doubts(now); }
 Liveness Node::liveness(NodeId member, Instant now) const { return impl_->liveness(member, now); }
 
@@ -171,6 +173,7 @@ void Node::Impl::dispatch(const Event &event) {
         void operator()(const Bootstrap &e) { n.bootstrap(e); }
         void operator()(const ForceFailover &) { n.force_failover(); }
         void operator()(const Command &e) { n.obey(e); }
+        void operator()(const WalAppended &e) { n.wal_appended(e.end); }
     };
     if (role == Role::stopping)
         return; // it has resigned; nothing it says or does counts any more
@@ -203,6 +206,8 @@ void Node::Impl::receive(const Message &message) {
         void operator()(const Rejected &b) { n.on_rejected(m, b); }
         void operator()(const IndirectProbe &b) { n.on_indirect_probe(m, b); }
         void operator()(const IndirectReply &b) { n.on_indirect_reply(b); }
+        void operator()(const WalRequest &b) { n.on_wal_request(m.from, b); }
+        void operator()(const WalChunk &b) { n.on_wal_chunk(m.from, b); }
     };
     const bool any_sender = std::holds_alternative<JoinRequest>(message.body) ||
                             std::holds_alternative<Rejected>(message.body) ||
@@ -257,7 +262,9 @@ void Node::Impl::tick() {
     if (acts() && office->handover && now >= office->handover->ask_due)
         ask_successor();
     if (role == Role::primary && !may_lead() && now >= office->stand_in.due)
-        end_stand_in();
+        hand_over_unasked("because its " + why_not_to_lead());
+    consider_stepping_down();
+    consider_faster_rival();
     if (role == Role::deposed && !demotion.asked && now >= demotion.due) { // not in the step that deposed it: its vote leaves first
         demotion.asked = true;
         out.push_back(Demote{reason});
@@ -425,6 +432,7 @@ void Node::Impl::bootstrap(const Bootstrap &event) {
 
 void Node::Impl::sampled(const Sampled &seen) {
     local = seen.local;
+    judge_self(seen.probes, seen.replay);
     if (acts() && office->handover && !office->handover->needs)
         office->handover->needs = local.position.lsn; // the lease was over before: whatever was answered ends here
     if (seen.confirmed != copies.confirmed || seen.confirmed >= local.position.lsn)
@@ -450,6 +458,7 @@ void Node::Impl::sampled(const Sampled &seen) {
             disown_wal("its timeline " + std::to_string(raw(seen.foreign)) + " is not the primary's of that number");
         if (!local.streaming)
             consider_evidence();
+        consider_relay();
         consider_gate();
         if (election.due == never && !campaign.ballot)
             schedule_election();

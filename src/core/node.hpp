@@ -47,6 +47,7 @@ public:
     // Who has won this term and is being promoted, if that is another member; null: nobody.
     const Member *winner() const;
     Instance instance() const;
+    const Fitness &fitness() const;
     // Of clusters too large for a whole Status of each node.
     std::vector<Doubted> doubts(Instant now) const;
     Liveness liveness(NodeId member, Instant now) const;

@@ -21,7 +21,6 @@ constexpr Duration retry_on_evidence = milliseconds(25);
 constexpr Duration retry_at_most = milliseconds(500);
 constexpr unsigned ballots_given_way = 2;               // to a voter that is ahead; if it can't win, those who grant decide
 constexpr unsigned ballots_for_timeline = 8;            // then it gives its WAL up
-constexpr std::uint64_t much_to_replay = 64 << 20;      // bytes; some half a second
 constexpr Duration stand_in_after = milliseconds(500);  // those that may lead for good have tried by then
 constexpr Duration after_the_vote = milliseconds(20);   // who asked for the switchover shall still hear of it
 constexpr Duration vote_wait_least = milliseconds(250); // covers a slow fdatasync on the voters
@@ -30,6 +29,8 @@ constexpr Duration vote_wait_least = milliseconds(250); // covers a slow fdatasy
 // ---- standing -----------------------------------------------------------------------------------------
 
 bool Node::Impl::may_stand() const {
+    if (health.own.candidacy == Candidacy::impossible && !verdict_is_overridden())
+        return false;
     return role == Role::standby && is_voter() && !passed_over() && !out_of_play() && settings.kind == MemberKind::data &&
            (may_lead() || stands_in(now) || now < election.ordered_until || leads_through_pause()) && local.in_recovery &&
            local.promotable && !wal_is_damaged(local) && (!local.opening || planted(Bug::stands_while_opening)) &&
@@ -73,7 +74,7 @@ bool Node::Impl::is_rival(const Member &member) const {
 std::size_t Node::Impl::rank() const {
     std::size_t better = 0;
     for (const Member &member : configuration().members) {
-        if (!is_rival(member))
+        if (!is_rival(member) || !fitness_of(member.id).can_be_promoted())
             continue;
         const MemberReport &report = peers.table.find(member.id)->report;
         // Their position is up to a heartbeat old and ours is not: only a clear lead counts, or each
@@ -88,13 +89,6 @@ std::size_t Node::Impl::rank() const {
     return better;
 }
 
-// PostgreSQL replays all its WAL before it opens.  On a standby with long reports that may be gigabytes.
-bool Node::Impl::others_open_sooner() const {
-    return std::ranges::any_of(configuration().members, [&](const Member &member) {
-        return is_rival(member) && raw(peers.table.find(member.id)->report.local.replayed) > raw(local.replayed) + much_to_replay;
-    });
-}
-
 void Node::Impl::schedule_election() {
     if (!may_stand()) {
         election.due = never;
@@ -105,7 +99,7 @@ void Node::Impl::schedule_election() {
     Instant earliest = promised.over ? now : std::max(promised.until, now);
     if (!promised.over && promised.until == long_ago) // restarted: an earlier promise may still bind us
         earliest = std::max(earliest, started + lease());
-    if (!may_lead() || others_open_sooner())
+    if (!may_lead())
         earliest += stand_in_after;
     earliest = std::max(earliest, refused_until());
     election.due = earliest + step * static_cast<std::int64_t>(rank()) + jitter(chance);
@@ -126,10 +120,14 @@ Duration Node::Impl::vote_wait() const {
 Instant Node::Impl::refused_until() const { return now < election.ordered_until ? long_ago : election.stands_again_at; }
 
 void Node::Impl::stand() {
-    if (!may_stand() || campaign.ballot)
+    if (!may_stand() || campaign.ballot || campaign.relay)
         return;
     if ((!promised.over && (now < promised.until || just_restarted())) || now < refused_until()) {
         schedule_election();
+        return;
+    }
+    if (const Instant deferred = defers_until(); now < deferred) {
+        election.due = std::min(deferred, now + heartbeat_interval()); // the verdicts may change meanwhile
         return;
     }
     if (planted(Bug::no_prevote) || stands_for_its_timeline()) // that term has begun already
@@ -187,7 +185,8 @@ bool Node::Impl::behind(NodeId candidate, const VoteRequest &request) const {
         return true;
     if (planted(Bug::lsn_without_timeline))
         return request.position.lsn < local.position.lsn;
-    return (request.position < local.position && !has_unelected_wal() && !votes_blind(request.position)) || lags(request.position);
+    const Position theirs = complete_up_to(request.position, request.incomplete_to);
+    return (theirs < local.position && !has_unelected_wal() && !votes_blind(request.position)) || lags(request.position);
 }
 
 // Who can't lead with the WAL that it has keeps nobody from leading with less.  But its vote then says nothing of commits (I5).  Nor does that
@@ -360,6 +359,8 @@ void Node::Impl::decide_vote() {
     election.last_vote = {vote.request.term, vote.request.position};
     follow_nobody();
     campaign.ballot.reset();
+    campaign.relay.reset(); // WAL that the winner lacks would have to be rewound
+    election.relay_again_at = now + 2 * vote_wait();
     if (!planted(Bug::vote_not_stored))
         persist();
     answer_vote(vote.candidate, vote.request, Refusal::none);
@@ -398,13 +399,15 @@ void Node::Impl::on_vote_reply(const Message &message, const VoteReply &reply) {
         return;
     }
     const bool behind = reply.refusal == Refusal::position_behind, ahead = behind && reply.position > local.position;
+    const Member *voter = configuration().find(message.from);
+    if (ahead && voter && fetches_wal_of(*voter, reply.position))
+        return lose_ballot(name_of(message.from) + " is ahead");
     if (ahead && order_stands(now) && election.ballots_lost > 0) { // at first it may be half a record, which recovery gives up
         end_order(name_of(message.from) + " has more WAL (up to " + to_string(reply.position) + ", here up to " +
                       to_string(local.position) + ")",
                   message.from);
         return lose_ballot(name_of(message.from) + " is ahead");
     }
-    const Member *voter = configuration().find(message.from);
     if (ahead && voter && configuration().may_lead(*voter)) {
         if (!campaign.ballot->passed_on) // one only: two that are told at the same moment split the votes
             send(message.from, StandNow{});
@@ -490,7 +493,7 @@ void Node::Impl::win(const std::string &how, bool has_all_commits) {
     apply_sync();
     const Term stock = static_cast<Term>(raw(local.position.timeline) + 1);
     const Position replay_to = planted(Bug::replay_not_awaited) ? Position{} : election.elected_at;
-    out.push_back(Promote{planted(Bug::timeline_reused) ? stock : durable.term, replay_to, !has_all_commits});
+    out.push_back(Promote{planted(Bug::timeline_reused) ? stock : durable.term, replay_to, !has_all_commits, stall_timeout()});
 }
 
 } // namespace pg_ha

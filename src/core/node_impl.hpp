@@ -6,6 +6,8 @@
 //   node_stream.cpp    its own WAL stream, as a standby
 //   node_wal.cpp       damaged WAL, and WAL that must not be discarded
 //   node_election.cpp  standing, voting, winning
+//   node_fitness.cpp   which member can serve or be promoted
+//   node_relay.cpp     WAL from a voter that is ahead, but unfit or slow
 //   node_forced.cpp    leading because an operator says so
 //   node_operator.cpp  switchover, pause, removal of a member
 //   node_settings.cpp  settings of the cluster, and this node's own that differ
@@ -48,6 +50,7 @@ struct Node::Impl : Decisions {
     Following following; // as standby
     OwnStream stream;
     Campaign campaign;
+    Health health;
     Told told;
     SyncSetting sync;
     Contact contact; // as primary; kept on stepping down, since that may be undone
@@ -176,7 +179,6 @@ struct Node::Impl : Decisions {
     bool leads_through_pause() const { return configuration().paused && configuration().recorded_by == durable.self; }
     bool is_rival(const Member &member) const;
     std::size_t rank() const;
-    bool others_open_sooner() const;
     Duration vote_wait() const;
     void schedule_election();
     Instant refused_until() const;
@@ -206,6 +208,33 @@ struct Node::Impl : Decisions {
     bool can_still_win() const;
     void lose_ballot(const std::string &why);
     void win(const std::string &how, bool has_all_commits);
+
+    // node_fitness.cpp
+    void judge_self(const Probes &probes, ReplayProgress replay);
+    void report_defects();
+    Fitness fitness_of(NodeId id) const;
+    const Member *best_fit_rival() const;
+    bool verdict_is_overridden() const;
+    Instant defers_until() const;
+    Duration stall_timeout() const;
+    void consider_faster_rival();
+    bool can_switch_timeline(NodeId id) const;
+    std::vector<const Member *> possible_successors(Instant at) const;
+    std::string why_no_fit_successor(Instant at) const;
+    Duration expected_promotion_time(Instant at) const;
+    void consider_stepping_down();
+
+    // node_relay.cpp
+    bool lacks_primary() const;
+    bool wal_can_be_relayed() const;
+    Position complete_position() const;
+    bool fetches_wal_of(const Member &donor, Position theirs);
+    void request_wal(Position from);
+    void consider_relay();
+    void give_up_relay();
+    void on_wal_chunk(NodeId donor, const WalChunk &chunk);
+    void wal_appended(Position end);
+    void on_wal_request(NodeId receiver, const WalRequest &request);
 
     // node_forced.cpp
     std::string own_obstacle_to_force(Instant at) const;
@@ -238,7 +267,7 @@ struct Node::Impl : Decisions {
     void ask_successor();
     void begin_handover(NodeId to, const std::string &why);
     void consider_handover();
-    void end_stand_in();
+    void hand_over_unasked(const std::string &why);
     std::string why_not_to_lead() const {
         return is_fenced() ? "operator has fenced it" : settings.reads_only ? "pg_ha.voter is off"
                                                                             : "failover_priority is 0";
@@ -340,6 +369,7 @@ struct Node::Impl : Decisions {
     void warn_of_parameters(Status &status) const;
     void tell_readers(Status &status) const;
     void tell_fences(Status &status) const;
+    void mark_former_primaries(Status &status) const;
     std::string lacks_for_election(Instant at) const;
     std::string reason_now(Instant at) const;
     std::string way_on_alone(Instant at, const std::string &before_that) const;

@@ -71,6 +71,8 @@ std::string Node::Impl::cannot_succeed(const Member &member, Instant at) const {
         return "has damaged WAL";
     if (!theirs.promotable)
         return "has not replayed what its data files need";
+    if (const Fitness fitness = fitness_of(member.id); !fitness.can_be_promoted())
+        return fitness.detail;
     if (configuration().synchronous && !contains(configuration().sync.set, member.id))
         return "is not in the sync set yet";
     if (const std::string why = why_cannot_follow(settings.parameters, row->report.parameters); !why.empty())
@@ -199,7 +201,7 @@ std::string Node::Impl::obstacle_to(const StandByOrder &, Instant at) const {
         if (member.id == durable.self || !row || liveness(member.id, at) != Liveness::alive)
             continue;
         if (member.voter && member.kind == MemberKind::data && row->report.local.position_known && row->report.local.position > local.position &&
-            !configuration().out_of_play(member) && !wal_is_damaged(row->report.local))
+            !configuration().out_of_play(member) && fitness_of(member.id).can_be_promoted())
             return member.name + " has more WAL: call it there";
         able.insert(member.id);
     }
@@ -287,12 +289,12 @@ void Node::Impl::give_up_handover(const std::string &why) {
 // Who has priority 0 and leads all the same, because nobody else had its WAL, or an operator forced it or has changed the
 // setting since, does so until another can.  One that never has replayed all, because of a long query, say, shall not cost
 // commits a wait again and again: ever more seldom, and with another one first if there is one.
-void Node::Impl::end_stand_in() {
+void Node::Impl::hand_over_unasked(const std::string &why) {
     if (configuration().paused || !obstacle(Switchover{}, now).empty())
         return;
     office->stand_in.due = now + leases_between_handovers * lease() * (1 << std::min(office->stand_in.begun++, doublings_at_most));
     office->stand_in.last = best_successor(now, office->stand_in.last);
-    begin_handover(office->stand_in.last, "because its " + why_not_to_lead());
+    begin_handover(office->stand_in.last, why);
 }
 
 // What it compared was up to a heartbeat old.  An election later, when nobody waits for it any more, would surprise.
@@ -306,8 +308,10 @@ void Node::Impl::end_order(const std::string &why, NodeId ahead) {
 void Node::Impl::stand_now(Term of_sender) {
     if (role == Role::standby && of_sender > durable.term)
         adopt_term(of_sender);
-    if (role == Role::standby && !campaign.ballot && may_stand())
+    if (role == Role::standby && !campaign.ballot && may_stand()) {
         election.due = now;
+        election.invited_until = now + lease();
+    }
 }
 
 } // namespace pg_ha

@@ -79,6 +79,7 @@ struct Following {
     NodeId gate_primary = NodeId::none;
     Divergence divergence;
     Timeline forced = Timeline::none; // the newest forced failover in `history`
+    RecoveryParameters limits{};      // of the newest primary that has opened for writes
 };
 
 // The WAL stream to this standby: it hangs, or the primary refuses it.
@@ -111,6 +112,21 @@ struct Ballot {
     bool passed_on = false;   // another that is ahead has been told to stand
 };
 
+// This node fetches WAL from a voter that is ahead (node_relay.cpp).
+struct Relay {
+    NodeId donor = NodeId::none;
+
+    // Where the newest chunk begins, and whether it is still to come.
+    Position next{};
+    bool requested = false;
+
+    // The end of the donor's WAL, once a chunk has come.
+    Position end{};
+
+    bool donor_lacks_primary = false;
+    Instant deadline = never;
+};
+
 // An election under way, of this node or of one that asks for its vote.  Each new term ends it.
 struct Campaign {
     std::optional<Ballot> ballot{};
@@ -118,6 +134,7 @@ struct Campaign {
     std::optional<PendingVote> vote{};
     std::optional<Term> stands_for{}; // a majority would vote in that term
     bool takes_over = false;          // an operator wants this node to lead
+    std::optional<Relay> relay{};
 };
 
 // For a pre-vote, refused because of the promise.
@@ -147,6 +164,24 @@ struct Election {
     NodeId predecessor = NodeId::none;            // it handed over to this node, and restarts now
     std::optional<EarlyRequest> too_early;        // the last one
     Vote last_vote;
+    Instant invited_until = long_ago;       // a candidate has found that only this node can win
+    Instant receiver_wins_until = long_ago; // another member is fetching this node's WAL in order to stand
+    Instant relay_again_at = long_ago;
+};
+
+// This node's verdict on itself (node_fitness.cpp).
+struct Health {
+    Fitness own;
+
+    // Its probes of other members.
+    std::vector<ConnectionProbe> connections;
+
+    // Since when it cannot serve clients.
+    Instant unserved_since = never;
+
+    // The defects that events have reported, and when it last had one.
+    std::uint32_t reported = 0;
+    Instant defect_seen = long_ago;
 };
 
 // The primary hands over: no commit is acknowledged any more, and the successor has all WAL soon.
@@ -160,7 +195,7 @@ struct Handover {
     bool answered = false; // since it began: it was there a moment ago
 };
 
-// With priority 0 it leads no longer than it must, and hands over because of that.
+// With priority 0, or unfit, it leads no longer than it must, and hands over because of that.
 struct StandIn {
     Instant due = long_ago;     // not again before this
     unsigned begun = 0;         // so often, in this term

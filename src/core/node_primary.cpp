@@ -34,6 +34,9 @@ MemberReport Node::Impl::own_report(bool with_links) {
     report.zone = settings.zone;
     report.two_zones = two_zones();
     report.cannot_save = saves.doubtful;
+    if (settings.kind == MemberKind::data)
+        report.fitness = health.own;
+    report.connections = health.connections;
     if (role == Role::primary)
         report.rejoins = copies.rejoins;
     if (with_links)
@@ -235,6 +238,8 @@ bool Node::Impl::will_follow(const Member &member, const Ballot &won) const {
     if (!member.voter || member.kind != MemberKind::data || member.id == election.predecessor)
         return false;
     const MemberTable::Row *row = peers.table.find(member.id);
+    if (row && !can_switch_timeline(member.id))
+        return false;
     const bool heard = row && row->report.local.in_recovery && peers.connected.contains(member.id) &&
                        liveness(member.id, now) == Liveness::alive && !planted(Bug::late_voters_left_out);
     return contains(configuration().sync.set, member.id) ? heard || won.granted.contains(member.id)
@@ -497,6 +502,7 @@ void Node::Impl::promoted(const LocalState &state, const History &own) {
         return;
     }
     election.failures = 0;
+    following.limits = {};
     if (state.position.timeline != timeline_of(durable.term)) { // asked for in an earlier term, done late
         promotion_failed({"PostgreSQL opened on timeline " + std::to_string(raw(state.position.timeline))});
         return;

@@ -125,6 +125,8 @@ void Node::Impl::follow(const Message &message, const Heartbeat &heartbeat) {
     if (!heartbeat.history.empty()) {
         following.history = heartbeat.history;
         following.forced = heartbeat.evidence.forced;
+        following.limits = heartbeat.self.parameters;
+        election.failures = 0; // not earlier: a winner may fail just as this node did
     } else if (planted(Bug::rejoin_by_any_history)) {
         following.history = {{timeline_of(message.term), Lsn::none}};
     }
@@ -150,7 +152,7 @@ void Node::Impl::meet_rival(const Message &message, const Heartbeat &heartbeat) 
 // I6: counts from now, the receipt; whatever was begun against this primary is over.
 void Node::Impl::promise(Duration asked) {
     campaign = {};
-    election.ballots_lost = election.failures = 0;
+    election.ballots_lost = 0;
     promised.over = false;
     election.ordered_until = long_ago;
     election.predecessor = NodeId::none;
@@ -234,7 +236,7 @@ void Node::Impl::shut_gate() {
 
 // I4: stream only from the primary of the stored term, and only when our WAL is part of its history.
 void Node::Impl::consider_gate() {
-    if (role != Role::standby || campaign.ballot || following.gate_shutting || settings.kind == MemberKind::witness ||
+    if (role != Role::standby || campaign.ballot || campaign.relay || following.gate_shutting || settings.kind == MemberKind::witness ||
         primary == NodeId::none || primary == durable.self || following.history.empty() || !local.in_recovery)
         return;
     if (!local.position_known) {
@@ -258,7 +260,10 @@ void Node::Impl::consider_gate() {
         return;
     }
     if ((promoted_by_hand() || !descends_from(local.position, following.history)) && !planted(Bug::diverged_streams)) {
-        reason = "has WAL up to " + to_string(local.position) + " that " + name_of(primary) + " does not have: it has to be rewound";
+        // The excess may be an incomplete record, which recovery gives up when it gets there.
+        const bool undecided = !promoted_by_hand() && descends_from({local.position.timeline, local.replayed}, following.history);
+        reason = undecided ? "has to replay its WAL before it can follow " + name_of(primary)
+                           : "has WAL up to " + to_string(local.position) + " that " + name_of(primary) + " does not have: it has to be rewound";
         consider_rejoin();
         return;
     }

@@ -61,10 +61,13 @@ Status Node::Impl::status(Instant at) const {
             row.lag_ms = row.report.local.replay_lag_ms;
         if (row.liveness == Liveness::alive)
             heard.insert(member.id);
+        if (row.liveness == Liveness::alive && member.kind == MemberKind::data)
+            row.fitness = fitness_of(member.id);
         status.members.push_back(std::move(row));
     }
     std::sort(status.members.begin(), status.members.end(),
               [](const MemberStatus &a, const MemberStatus &b) { return a.member.name < b.member.name; });
+    mark_former_primaries(status);
     tell_rejoins(status);
     warn_of_parameters(status);
     tell_readers(status);
@@ -74,7 +77,26 @@ Status Node::Impl::status(Instant at) const {
     status.quorum = !configuration().members.empty() && has_majority(configuration(), heard);
     status.failover_reason = failover_obstacle(at);
     status.failover_possible = status.failover_reason.empty();
+    if (status.failover_possible)
+        status.failover_time = status.silence_tolerated + expected_promotion_time(at);
     return status;
+}
+
+// The last report of a primary that has died still claims the role. It has lost it to the winner of a later term.
+void Node::Impl::mark_former_primaries(Status &status) const {
+    Term newest = Term::none;
+    const auto leads = [](const MemberStatus &row) { return row.report.role == Role::primary || row.report.role == Role::promoting; };
+    for (const MemberStatus &row : status.members)
+        if (leads(row))
+            newest = std::max(newest, row.report.term);
+    for (MemberStatus &row : status.members) {
+        if (row.self || !leads(row) || row.report.term == newest)
+            continue;
+        row.report.role = Role::deposed;
+        row.report.reason = "was elected in term " + std::to_string(raw(row.report.term)) + ", and has not reported since it was replaced";
+        row.liveness = std::max(row.liveness, Liveness::suspect);
+        row.fitness.reset();
+    }
 }
 
 // A member that is down while its helper works says nothing itself.
@@ -204,7 +226,7 @@ std::string Node::Impl::failover_obstacle(Instant at) const {
         return "no other node is sure to have every commit: " + outside_sync_set(would_vote);
     if (!somebody)
         return "no voter that may become primary receives WAL";
-    return "";
+    return why_no_fit_successor(at);
 }
 
 // Whom an election lacks, among those whom this node hears; empty: it can be held.
@@ -214,7 +236,8 @@ std::string Node::Impl::lacks_for_election(Instant at) const {
                "; if it is gone for good, SELECT ha_failover(accept_data_loss => true) here";
     std::set<NodeId> able;
     bool somebody = settings.kind == MemberKind::data && (may_lead() || may_stand()); // who may lead
-    std::string ruled_out;
+    std::string ruled_out, unfit;
+    bool promotable = false;
     for (const Member &member : configuration().members) {
         const bool self = member.id == durable.self;
         const MemberTable::Row *row = peers.table.find(member.id);
@@ -225,13 +248,20 @@ std::string Node::Impl::lacks_for_election(Instant at) const {
             continue;
         able.insert(member.id);
         somebody |= data && !self && configuration().may_lead(member);
-        if (data)
-            ruled_out += (ruled_out.empty() ? "" : ", ") + member.name;
+        if (!data)
+            continue;
+        ruled_out += (ruled_out.empty() ? "" : ", ") + member.name;
+        if (const Fitness fitness = fitness_of(member.id); fitness.candidacy == Candidacy::impossible)
+            unfit += (unfit.empty() ? "" : "; ") + member.name + " " + fitness.detail;
+        else
+            promotable |= member.voter;
     }
     const bool enough_voters = has_majority(configuration(), able);
     const std::string fence = configuration().fences.empty() ? "" : "a fence or ";
     if (const std::string obstacle = wal_obstacle(able, at); enough_voters && !obstacle.empty())
         return "there is no primary: " + obstacle;
+    if (enough_voters && !promotable && !unfit.empty() && !votes_alone())
+        return "there is no primary: no reachable voter can be promoted: " + unfit;
     if (enough_voters && wins_election(configuration(), able))
         return somebody ? "" : "there is no primary: nobody who is heard may lead, because of " + fence + "failover_priority 0: " + ruled_out;
     std::string missing;

@@ -51,6 +51,8 @@ void Node::Impl::consider_stream() {
     const Duration patience = answer_due() * (1 << std::min(stream.remade, doublings_max));
     if (stream.silence < patience || now - stream.primary_heard_since < answer_due())
         return;
+    if (now - stream.primary_heard > stream.silence / 2)
+        return; // its heartbeats may have ended together with the stream
     if (stream.remade++ == 0)
         note("stream_hangs", "the WAL stream from " + name_of(primary) + " hangs although its heartbeats arrive: it is made anew");
     make_stream_anew();

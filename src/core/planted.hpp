@@ -73,6 +73,10 @@ enum class Bug : std::uint8_t {
     handover_without_wait, // a primary hands over before its successor has all its WAL
     forced_term_is_next,   // who is forced takes a term that the others may reach by elections
     pause_ignored,         // who is not told to stands although elections are paused
+    // fitness
+    verdict_ignored,         // an unfit or slow member stands like any other, and an unfit primary stays
+    wal_not_relayed,         // a fit standby does not fetch the WAL that an unfit one has
+    unfit_successor_counted, // failover_possible counts a standby that cannot be promoted
     // identity
     by_hand_forgotten,       // with its state a server forgets that its WAL is that of a promotion by hand
     by_hand_unnoticed,       // a server that was promoted by hand, and has ended before it noted that, starts as who it was

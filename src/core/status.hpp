@@ -18,6 +18,9 @@ struct MemberStatus {
     std::int64_t lag_bytes = -1; // behind the primary's flush position; -1: unknown
     std::int64_t lag_ms = -1;    // so long ago the WAL came that it replays next; -1: unknown, or it is not alive
     Duration last_heard{-1};     // since the last direct message; negative: never
+
+    // Absent for a witness, and for a member that is not alive.
+    std::optional<Fitness> fitness{};
 };
 
 // A member that a node does not hold to be alive.
@@ -54,6 +57,9 @@ struct Status {
     std::string alarm;                 // which member this server could not follow, and why; empty: it can follow all
     bool cannot_follow = false;        // that member is the primary
     std::vector<MemberStatus> members; // by name
+
+    // The expected write downtime if the primary's host failed now. Absent unless failover_possible.
+    std::optional<Duration> failover_time{};
 };
 
 // What ForceFailover would meet now.

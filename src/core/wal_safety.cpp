@@ -27,6 +27,10 @@ bool vote_covers_lost_wal(const LocalState &voter, Position candidate) {
     return !wal_is_damaged(voter) || candidate >= voter.lost || planted(Bug::damaged_voter_vouches);
 }
 
+Position complete_up_to(Position position, Position incomplete_to) {
+    return incomplete_to.timeline == position.timeline ? std::max(position, incomplete_to) : position;
+}
+
 bool history_includes(const History &history, Timeline timeline) {
     return predates(history, timeline) || std::ranges::find(history, timeline, &TimelineEnd::timeline) != history.end();
 }

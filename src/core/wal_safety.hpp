@@ -15,6 +15,9 @@ bool wal_is_damaged(const LocalState &state);
 // The candidate has every complete WAL record up to `candidate`.
 bool vote_covers_lost_wal(const LocalState &voter, Position candidate);
 
+// The position before which a member has every complete record. It may have given up a last incomplete one.
+Position complete_up_to(Position position, Position incomplete_to);
+
 // True if the timeline is in the history, or is older than what a truncated history still lists.
 bool history_includes(const History &history, Timeline timeline);
 

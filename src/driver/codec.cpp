@@ -309,13 +309,38 @@ bool get(const wire::IndirectReply &in, IndirectReply &out) {
     return true;
 }
 
+void put(wire::Message &message, const WalRequest &in) {
+    message.mutable_wal_request()->set_timeline(raw(in.from.timeline));
+    message.mutable_wal_request()->set_lsn(raw(in.from.lsn));
+}
+
+bool get(const wire::WalRequest &in, WalRequest &out) {
+    out.from = {static_cast<Timeline>(in.timeline()), static_cast<Lsn>(in.lsn())};
+    return true;
+}
+
+void put(wire::Message &message, const WalChunk &in) {
+    wire::WalChunk &out = *message.mutable_wal_chunk();
+    out.set_timeline(raw(in.from.timeline));
+    out.set_lsn(raw(in.from.lsn));
+    out.set_end(raw(in.end));
+    out.set_wal(in.bytes);
+}
+
+bool get(const wire::WalChunk &in, WalChunk &out) {
+    if (in.wal().size() > wal_chunk_bytes_max || in.end() < in.lsn() || in.wal().size() > in.end() - in.lsn())
+        return false;
+    out = {{static_cast<Timeline>(in.timeline()), static_cast<Lsn>(in.lsn())}, static_cast<Lsn>(in.end()), in.wal()};
+    return true;
+}
+
 // Decode in place: a heartbeat is too large to be built first and moved into the variant.
 template <typename T, typename Wire> bool get_body(const Wire &in, Body &out) { return get(in, out.emplace<T>()); }
 
 bool get_body(const wire::Message &in, Body &out) {
     const int bodies = in.has_heartbeat() + in.has_heartbeat_reply() + in.has_vote_request() + in.has_vote_reply() +
                        in.has_resign() + in.has_stand_now() + in.has_join_request() + in.has_rejected() +
-                       in.has_indirect_probe() + in.has_indirect_reply();
+                       in.has_indirect_probe() + in.has_indirect_reply() + in.has_wal_request() + in.has_wal_chunk();
     if (bodies != 1) // none: a body that only newer members know
         return false;
     if (in.has_heartbeat())
@@ -336,6 +361,10 @@ bool get_body(const wire::Message &in, Body &out) {
         return get_body<Rejected>(in.rejected(), out);
     if (in.has_indirect_probe())
         return get_body<IndirectProbe>(in.indirect_probe(), out);
+    if (in.has_wal_request())
+        return get_body<WalRequest>(in.wal_request(), out);
+    if (in.has_wal_chunk())
+        return get_body<WalChunk>(in.wal_chunk(), out);
     return get_body<IndirectReply>(in.indirect_reply(), out);
 }
 

@@ -224,6 +224,34 @@ bool get(const wire::Rejoins &in, std::vector<RejoinSeen> &out) {
     return true;
 }
 
+void put(wire::Fitness &out, const Fitness &in) {
+    out.set_defects(in.defects);
+    out.set_detail(in.detail);
+    out.set_cannot_serve(!in.can_serve);
+    out.set_candidacy(static_cast<std::uint32_t>(in.candidacy));
+    out.set_promotion_ms(static_cast<std::uint32_t>(std::min<std::int64_t>(in.promotion_time / std::chrono::milliseconds(1), UINT32_MAX)));
+}
+
+bool get(const wire::Fitness &in, Fitness &out) {
+    if (in.detail().size() > fitness_detail_max)
+        return false;
+    out.defects = in.defects();
+    out.detail = in.detail();
+    out.can_serve = !in.cannot_serve();
+    out.promotion_time = std::chrono::milliseconds(in.promotion_ms());
+    return decode_enum(in.candidacy(), Candidacy::impossible, out.candidacy);
+}
+
+bool get_connections(const wire::MemberReport &in, std::vector<ConnectionProbe> &out) {
+    if (in.answered_size() + in.unanswered_size() > static_cast<int>(connection_probes_max))
+        return false;
+    for (const std::uint64_t member : in.answered())
+        out.push_back({static_cast<NodeId>(member), true});
+    for (const std::uint64_t member : in.unanswered())
+        out.push_back({static_cast<NodeId>(member), false});
+    return true;
+}
+
 // A later version may know more of them.
 bool get_parameters(const wire::MemberReport &in, RecoveryParameters &out) {
     const std::size_t count = static_cast<std::size_t>(in.parameters_size());
@@ -274,6 +302,10 @@ void put(wire::MemberReport &out, const MemberReport &in) {
         rejoins.add_percent(rejoin.percent);
         rejoins.add_total_mb(rejoin.total_mb);
     }
+    if (in.fitness)
+        put(*out.mutable_fitness(), *in.fitness);
+    for (const ConnectionProbe &probe : in.connections)
+        (probe.answered ? out.mutable_answered() : out.mutable_unanswered())->Add(raw(probe.member));
     if (in.links.empty())
         return;
     wire::Links &links = *out.mutable_links();
@@ -293,6 +325,8 @@ void put(wire::MemberReport &out, const MemberReport &in) {
 bool get(const wire::MemberReport &in, MemberReport &out) {
     if (in.reason().size() > reason_bytes_max || !decode_enum(in.role(), Role::stopping, out.role) ||
         !get_parameters(in, out.parameters) || !decode_name(in.zone(), out.zone) || (in.has_rejoins() && !get(in.rejoins(), out.rejoins)))
+        return false;
+    if ((in.has_fitness() && !get(in.fitness(), out.fitness.emplace())) || !get_connections(in, out.connections))
         return false;
     out.id = static_cast<NodeId>(in.id());
     out.incarnation = static_cast<Incarnation>(in.incarnation());

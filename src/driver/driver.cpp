@@ -43,7 +43,7 @@ bool asks_position(const Received &received) {
 bool wants_sample(const Event &event) {
     if (const auto *received = std::get_if<Received>(&event))
         return (std::holds_alternative<VoteRequest>(received->message.body) && !planted(Bug::position_before_gate)) ||
-               asks_position(*received);
+               std::holds_alternative<WalRequest>(received->message.body) || asks_position(*received);
     return std::holds_alternative<Tick>(event) || std::holds_alternative<StreamEnded>(event) ||
            std::holds_alternative<SyncInEffect>(event) || // what was acknowledged before ends at most here
            std::holds_alternative<PeerGone>(event) || std::holds_alternative<ForceFailover>(event) ||
@@ -111,6 +111,12 @@ void Driver::perform(Outputs outputs) {
             d.ports_.transport.send({d.cluster_, state.self, o.to, state.incarnation, o.term, std::move(o.body), d.node_.instance(), saves, d.node_.heard_of(o.to)});
             return true;
         }
+        bool operator()(const SendWal &o) {
+            const std::size_t bytes = std::min<std::uint64_t>(raw(o.end) - raw(o.from.lsn), wal_chunk_bytes_max);
+            Send chunk{o.to, WalChunk{o.from, o.end, d.ports_.postgres.read_wal(o.from, bytes)}, o.term};
+            return (*this)(chunk);
+        }
+        bool operator()(const AppendWal &o) { return d.ports_.postgres.append_wal(o.chunk), true; }
         bool operator()(const Persist &o) {
             if (d.ports_.store.save(o.state) || planted(Bug::send_after_failed_save)) {
                 saves = o.state.saves;

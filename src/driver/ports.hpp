@@ -50,6 +50,10 @@ public:
     virtual void apply_sync(const ApplySync &sync) = 0; // answer comes as an event
     virtual void note(const Note &note) = 0;
     virtual void trace(const std::string &line) = 0;
+
+    // WAL relay; a member without WAL takes no part. read_wal() returns at most that many bytes, and none if it fails.
+    virtual std::string read_wal(Position /*from*/, std::size_t /*bytes*/) { return {}; }
+    virtual void append_wal(const WalChunk & /*chunk*/) {} // answer comes as an event
 };
 
 struct Ports {

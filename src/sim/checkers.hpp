@@ -30,6 +30,8 @@ struct Statistics {
     std::uint64_t overlaps = 0;     // asynchronous: answers after a later primary's, machine paused in between
     std::uint64_t lost = 0;         // asynchronous: promotions that lost acknowledged commits
     std::uint64_t rewinds = 0;
+    std::uint64_t relayed = 0;     // times that a standby fetched another standby's WAL
+    std::uint64_t predictions = 0; // of the failover time, checked
     std::uint64_t liveness_skipped = 0;
     Time longest_wait = 0; // of a commit for the standbys, while the lease ran
     Time virtual_time = 0;

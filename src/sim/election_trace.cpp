@@ -16,7 +16,7 @@ Options options_of_model(Options options) {
     options.long_records = false;
     options.judged = false; // the model is the judge
     for (const Fault fault : {Fault::state_loss, Fault::state_torn, Fault::state_put_back, Fault::data_put_back,
-                              Fault::machine_put_back, Fault::memory_put_back, Fault::hand_promotion, Fault::wal_damaged,
+                              Fault::machine_put_back, Fault::memory_put_back, Fault::hand_promotion, Fault::gray, Fault::wal_damaged,
                               Fault::wal_truncated, Fault::wal_missing})
         options.fault_every[static_cast<std::size_t>(fault)] = 0;
     options.copies_every = options.force_every = options.wishes_every = options.fences_every = 0;

@@ -73,6 +73,8 @@ void Faults::strike(Fault fault) {
     Host &host = victim();
     if (fault >= Fault::partition && fault <= Fault::slow_link)
         return strike_network(fault, host);
+    if (fault == Fault::gray)
+        return strike_gray(host);
     if (fault >= Fault::wal_damaged)
         return strike_wal(fault, host);
     if (fault == Fault::stream_cut)
@@ -278,7 +280,7 @@ void Faults::end() {
             world_.network.slow(a, b, 0);
     world_.flush_stalls_until = world_.archive_hangs_until = 0;
     for (int i = 0; i < world_.options.hosts; i++)
-        world_.host(i).disk.full_until = 0;
+        world_.host(i).disk.full_until = world_.host(i).postgres.gray.until = 0;
 }
 
 } // namespace pg_ha::sim

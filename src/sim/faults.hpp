@@ -55,6 +55,7 @@ private:
     void cut_streams(Host &host);
     void strike_network(Fault fault, Host &host);
     void strike_wal(Fault fault, Host &host);
+    void strike_gray(Host &host); // gray.cpp
     void lose_state(Host &host);
     void tear_state(Host &host);
     void promote_by_hand(Host &host);

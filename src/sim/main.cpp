@@ -155,6 +155,8 @@ int run(const Arguments &arguments) {
     std::printf("late answers %llu; rewinds %llu; asynchronous: overlaps %llu, promotions that lost commits %llu\n",
                 static_cast<unsigned long long>(t.late_answers), static_cast<unsigned long long>(t.rewinds), static_cast<unsigned long long>(t.overlaps),
                 static_cast<unsigned long long>(t.lost));
+    std::printf("WAL relays %llu, predicted failover times checked %llu\n", static_cast<unsigned long long>(t.relayed),
+                static_cast<unsigned long long>(t.predictions));
     std::printf("clusters that the faults left beyond help, so not judged by whether they come back: %llu, %.2f %%\n",
                 static_cast<unsigned long long>(t.liveness_skipped),
                 100.0 * static_cast<double>(t.liveness_skipped) / static_cast<double>(std::max<std::uint64_t>(result.seeds, 1)));

@@ -70,6 +70,8 @@ const char *to_string(Fault fault) {
         return "archive_damaged";
     case Fault::archive_hangs:
         return "archive_hangs";
+    case Fault::gray:
+        return "gray";
     }
     return "?";
 }
@@ -161,7 +163,7 @@ void draw_wal_faults(Options &o) {
     for (int i = static_cast<int>(Fault::wal_damaged); i <= static_cast<int>(Fault::archive_hangs); i++)
         if (r.chance(0.4))
             o.fault_every[static_cast<std::size_t>(i)] = r.magnitude(3 * o.lease, 30 * o.lease);
-    o.damage_anywhere = r.chance(0.01);
+    o.damage_anywhere = r.chance(0.005);
     o.has_archive = r.chance(0.5);
     o.long_records = r.chance(0.5);
     if (o.long_records) { // they come in several pieces, as fast as the clients write
@@ -220,6 +222,9 @@ Options draw_options(std::uint64_t seed) {
     if (snapshots.chance(0.15))
         o.fault_every[static_cast<std::size_t>(Fault::memory_put_back)] = snapshots.magnitude(o.lease, 8 * o.lease);
     draw_wal_faults(o);
+    Random gray(seed ^ 0xBE5466CF34E90C6Cull); // of its own, as above
+    if (gray.chance(0.25))
+        o.fault_every[static_cast<std::size_t>(Fault::gray)] = gray.magnitude(o.lease, 10 * o.lease);
     bound_loss(o);
     Random last_choice(seed ^ 0x9E6C63D0876A9A47ull); // of its own, as above
     if (const int data = o.hosts - o.witnesses; data > 1 && last_choice.chance(0.15))

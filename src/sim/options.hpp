@@ -50,8 +50,9 @@ enum class Fault : std::uint8_t {
     wal_missing,     // a whole segment
     archive_damaged,
     archive_hangs,
+    gray, // the worker runs, but the server is slow, serves no clients or cannot be promoted
 };
-inline constexpr int fault_count = static_cast<int>(Fault::archive_hangs) + 1;
+inline constexpr int fault_count = static_cast<int>(Fault::gray) + 1;
 const char *to_string(Fault fault);
 
 // Defects of the fakes, switched on one at a time (plants.hpp): each must make a checker fire, or the

@@ -89,6 +89,9 @@ const std::vector<Plant> &plants() {
         in_core("stale_incarnation_heard", Bug::stale_incarnation_heard),
         in_core("put_back_unnoticed", Bug::put_back_unnoticed),
         in_core("lag_ignored", Bug::lag_ignored),
+        in_core("verdict_ignored", Bug::verdict_ignored),
+        in_core("wal_not_relayed", Bug::wal_not_relayed),
+        in_core("unfit_successor_counted", Bug::unfit_successor_counted),
 #endif
         in_fakes("gate_stays_open", Sabotage::gate_stays_open),
         in_fakes("votes_forgotten", Sabotage::votes_forgotten),

@@ -25,6 +25,7 @@ void Postgres::forget_shared_memory() {
     stopping_ = promoting_ = false;
     foreign_ = Timeline::none;
     blocked_at_ = {};
+    held_.reset();
     inserted_ = wal.lsn; // what was not flushed is gone
 }
 
@@ -138,7 +139,9 @@ Sampled Postgres::sample() {
     archive_seen_ = world().archived_by_copies;
     if (position_known_)
         raise_watermark();
-    return {local_state(), history(), confirmed(), foreign_, {}, archive_seen_, {}, silence()};
+    Sampled seen{local_state(), history(), confirmed(), foreign_, {}, archive_seen_, {}, silence()};
+    add_evidence(seen);
+    return seen;
 }
 
 History Postgres::history() const {
@@ -204,8 +207,12 @@ void Postgres::promote(const Promote &order) {
     const Term term = order.term;
     world().checkers.promotion_asked(host_, term);
     world().election.promotion_asked(host_);
-    if (promoting_ || !server_alive_)
-        return;
+    if (!promoting_ && server_alive_ && !promotion_is_held(order))
+        begin_promotion(order);
+}
+
+void Postgres::begin_promotion(const Promote &order) {
+    const Term term = order.term;
     if (!in_recovery)
         return stands_for(term);
     promoting_ = true;
@@ -375,6 +382,8 @@ void Postgres::note(const Note &note) {
     if (host_.doomed())
         return;
     host_.role_seen = note.to;
+    if (note.to != Role::promoting)
+        held_.reset();
     if (std::string_view(note.code) == "rejoin_refused")
         world().checkers.rejoin_refused(host_);
     world().election.became(host_, note.to);

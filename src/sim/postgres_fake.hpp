@@ -45,6 +45,20 @@ struct WalFiles {
     BranchId forced_branch = no_branch; // this server began it when an operator forced it
 };
 
+// A gray failure of one server (gray.cpp).
+struct Gray {
+    enum class Kind : std::uint8_t { none,
+                                     missing_extension,
+                                     read_only,
+                                     slow_replay,
+                                     promotion_hangs };
+    Kind kind = Kind::none;
+    Time backlog = 0; // of slow replay
+    Time until = 0;
+
+    static Gray draw(Random &random, Time lease);
+};
+
 class Postgres final : public PostgresControl {
 public:
     explicit Postgres(Host &host) : host_(host) {}
@@ -63,6 +77,8 @@ public:
     void apply_sync(const ApplySync &sync) override;
     void note(const Note &note) override;
     void trace(const std::string &line) override;
+    std::string read_wal(Position from, std::size_t bytes) override;
+    void append_wal(const WalChunk &chunk) override;
 
     // -- data directory
     WalPoint wal;             // end of what is flushed
@@ -79,6 +95,7 @@ public:
     void run_helper(); // in place of recovery: the server is up for nobody meanwhile
 
     // -- processes
+    Gray gray;
     bool postmaster = false; // accepts connections, will restart children
     bool in_recovery = true;
     bool unexplained = false; // its WAL is of later timelines than its state knew, though perhaps rightly
@@ -168,6 +185,11 @@ private:
     void restore_later();
     void restore_unchecked();
     bool replay_for_promotion();
+    // gray.cpp
+    bool suffers(Gray::Kind kind) const;
+    void add_evidence(Sampled &sample) const;
+    bool promotion_is_held(const Promote &order);
+    void continue_held_promotion();
     // rewind.cpp
     Host *rewind_source() const;
     void begin_rewind();
@@ -197,6 +219,7 @@ private:
     void end_of_copy(int standby);
     void disconnected(int standby, std::uint32_t connection);
     // postgres_fake.cpp
+    void begin_promotion(const Promote &order);
     void finish_promotion(Term term);
     void stands_for(Term term);
     void finish_stop();
@@ -234,6 +257,8 @@ private:
     std::uint32_t wanted_version_ = 0, begun_version_ = 0, applied_version_ = 0;
     std::optional<Rewind> rewind_;
     Position promotion_needs_;
+    std::optional<Promote> held_; // by a gray failure, until this time at the latest:
+    Time held_until_ = 0;
     WalPoint blocked_at_;             // on a new timeline from here, recovery reads nothing ...
     std::uint64_t blocked_until_ = 0; // ... until WAL passes this
     Receiver receiver_;

@@ -28,6 +28,8 @@ void add(Statistics &total, const Statistics &one) {
     total.overlaps += one.overlaps;
     total.lost += one.lost;
     total.rewinds += one.rewinds;
+    total.relayed += one.relayed;
+    total.predictions += one.predictions;
     total.liveness_skipped += one.liveness_skipped;
     total.virtual_time += one.virtual_time;
 }

@@ -264,6 +264,8 @@ void World::liveness_phase() {
         violation(Outcome::stuck, "L4: the primary changes although nothing happens");
     else if (const std::string why = obstacle(true); !why.empty())
         violation(Outcome::stuck, "L7: a whole cluster falls apart by itself: " + why);
+    else if (!events_) // the model has no WAL relay
+        check_prediction();
 }
 
 } // namespace pg_ha::sim

@@ -55,6 +55,8 @@ std::string describe(const Body &body) {
         }
         std::string operator()(const Resign &b) { return b.clean ? "resigns, clean stop" : "resigns"; }
         std::string operator()(const StandNow &) { return "stand now"; }
+        std::string operator()(const WalRequest &b) { return "asks for WAL from " + to_string(b.from); }
+        std::string operator()(const WalChunk &b) { return "relays " + std::to_string(b.bytes.size()) + " bytes of WAL"; }
         std::string operator()(const JoinRequest &) { return "asks for admission"; }
         std::string operator()(const Rejected &b) { return std::string("rejects: ") + to_string(b.why); }
         std::string operator()(const IndirectProbe &b) { return "asks for an indirect probe of " + std::to_string(raw(b.target) % 10000); }

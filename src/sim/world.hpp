@@ -114,6 +114,7 @@ private:
     void run_until(Time end);
     void dispatch(Scheduler::Slot slot);
     void liveness_phase();
+    void check_prediction(); // gray.cpp
     void demand_no_standbys();
     bool settles_within(Time limit, bool wholly);
     std::string obstacle(bool wholly);

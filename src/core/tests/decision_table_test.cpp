@@ -327,7 +327,7 @@ std::string name_of(const Output &output) {
         std::string operator()(const Send &o) const {
             static const char *const bodies[] = {"Heartbeat", "HeartbeatReply", "VoteRequest", "VoteReply",
                                                  "Resign", "StandNow", "JoinRequest", "Rejected",
-                                                 "IndirectProbe", "IndirectReply"};
+                                                 "IndirectProbe", "IndirectReply", "WalRequest", "WalChunk"};
             std::string text = std::string("send ") + bodies[o.body.index()];
             if (const auto *reply = std::get_if<HeartbeatReply>(&o.body))
                 text += reply->follows ? " (follows)" : "";
@@ -346,6 +346,8 @@ std::string name_of(const Output &output) {
         std::string operator()(const Settled &) const { return "settled"; }
         std::string operator()(const Promote &) const { return "promote"; }
         std::string operator()(const StoreEvidence &) const { return "store evidence"; }
+        std::string operator()(const SendWal &) const { return "send WAL"; }
+        std::string operator()(const AppendWal &) const { return "append WAL"; }
         std::string operator()(const Demote &) const { return "demote"; }
         std::string operator()(const Rejoin &o) const { return "rejoin n" + std::to_string(raw(o.primary)); }
         std::string operator()(const ApplySync &) const { return "apply sync"; }

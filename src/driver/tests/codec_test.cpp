@@ -129,6 +129,10 @@ public:
         out.zone = flag() ? "zone-" + std::to_string(below(100)) : "";
         out.two_zones = flag();
         out.cannot_save = flag();
+        if (flag())
+            out.fitness = {number32(), any_bytes(fitness_detail_max), flag(), static_cast<Candidacy>(below(3)), std::chrono::milliseconds(number32())};
+        if (flag())
+            out.connections = {{id<NodeId>(), true}, {id<NodeId>(), false}};
         return out;
     }
     std::vector<Rumour> rumours() {
@@ -156,7 +160,7 @@ public:
         return out;
     }
     Body body() {
-        switch (below(10)) {
+        switch (below(12)) {
         case 0:
             return heartbeat();
         case 1: {
@@ -183,6 +187,10 @@ public:
             return IndirectProbe{id<NodeId>()};
         case 8:
             return IndirectReply{id<NodeId>(), flag()};
+        case 9:
+            return WalRequest{position()};
+        case 10:
+            return WalChunk{{id<Timeline>(), static_cast<Lsn>(number32())}, static_cast<Lsn>(std::uint64_t{1} << 40), any_bytes(300)};
         default:
             return Rejected{static_cast<Rejection>(below(6)), id<Incarnation>(), static_cast<Instance>(number32())};
         }
@@ -248,6 +256,13 @@ void expect_same(const Message &expected, const Message &actual) {
     if (const auto *reply = std::get_if<IndirectReply>(&expected.body)) {
         EXPECT_EQ(reply->target, std::get<IndirectReply>(actual.body).target);
         EXPECT_EQ(reply->reached, std::get<IndirectReply>(actual.body).reached);
+    }
+    if (const auto *request = std::get_if<WalRequest>(&expected.body)) {
+        EXPECT_EQ(request->from, std::get<WalRequest>(actual.body).from);
+    }
+    if (const auto *chunk = std::get_if<WalChunk>(&expected.body)) {
+        const auto &other = std::get<WalChunk>(actual.body);
+        EXPECT_TRUE(chunk->from == other.from && chunk->end == other.end && chunk->bytes == other.bytes);
     }
     if (const auto *request = std::get_if<VoteRequest>(&expected.body)) {
         const auto &other = std::get<VoteRequest>(actual.body);
@@ -319,6 +334,8 @@ TEST(Codec, LargestMessageFitsAFrame) {
     report.links.assign(members_max, {static_cast<NodeId>(~std::uint64_t(0)), 1000000, 60000, 100000});
     report.parameters.fill(~0U);
     report.rejoins.assign(rejoins_max, {static_cast<NodeId>(~std::uint64_t(0)), true, 100, ~0U});
+    report.fitness = {~0U, std::string(fitness_detail_max, 'd'), false, Candidacy::impossible, std::chrono::hours(24)};
+    report.connections.assign(connection_probes_max, {static_cast<NodeId>(~std::uint64_t(0)), true});
     heartbeat.configuration = configuration;
     heartbeat.history.assign(history_entries_max, {static_cast<Timeline>(~0U), static_cast<Lsn>(1)});
     heartbeat.self = report;

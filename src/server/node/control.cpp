@@ -193,7 +193,9 @@ Sampled ServerControl::sample() {
             rejoins_seen(),
             static_cast<Timeline>(pg_atomic_read_u32(&shared->taken_timeline)),
             refused ? newest_stream_error() : "",
-            local.in_recovery ? stream_silence() : Duration{0}};
+            local.in_recovery ? stream_silence() : Duration{0},
+            {},
+            measure_replay(local)};
 }
 
 // A connection that was begun during a promotion has got no answer meanwhile, and should not have.
@@ -282,6 +284,7 @@ void ServerControl::open_gate(const OpenGate &upstream) {
     upstream_ = upstream;
     pg_atomic_write_u64(&shared->primary_lost_ns, 0);
     rejoin_.reset();
+    withdraw_relayed_wal();
     verification_done(); // the core has compared our WAL with this primary's history
     const std::string conninfo = conninfo_to(upstream.postgres);
     const bool same = conninfo == conninfo_ && !upstream.anew;
@@ -349,6 +352,7 @@ void ServerControl::promote(const Promote &order) {
         answers_.push_back(Promoted{look(), history()});
         return;
     }
+    withdraw_relayed_wal();
     promotion_order_ = order;
     if (guc_promotion_command[0] == '\0')
         return begin_promotion();
@@ -446,6 +450,7 @@ std::deque<Event> ServerControl::poll(Instant now) {
     poll_streams(events);
     poll_sync(events);
     poll_archive();
+    poll_relay(events);
     poll_walreceiver(now);
     poll_settling(now, events);
     return events;

@@ -30,6 +30,8 @@ public:
     void apply_sync(const ApplySync &sync) override;
     void note(const Note &note) override;
     void trace(const std::string &line) override;
+    std::string read_wal(Position from, std::size_t bytes) override; // wal_relay.cpp
+    void append_wal(const WalChunk &chunk) override;
 
     void reload();
     void link_changed(NodeId peer, bool up);
@@ -60,6 +62,8 @@ private:
     void poll_walreceiver(Instant now);
     void poll_settling(Instant now, std::deque<Event> &events);
     void poll_archive();
+    static void poll_relay(std::deque<Event> &events);
+    static void withdraw_relayed_wal();
     Lsn confirmed() const;
     void wake_walreceiver();
     std::string conninfo_to(const Endpoint &postgres) const;

@@ -96,6 +96,8 @@ Settings make_settings(const ClusterSecret &secret) {
                            static_cast<std::uint32_t>(max_wal_senders), static_cast<std::uint32_t>(max_prepared_xacts),
                            static_cast<std::uint32_t>(max_locks_per_xact)};
     settings.tracing = guc_trace;
+    settings.unfit_timeout = std::chrono::seconds(guc_unfit_primary_timeout_s);
+    settings.disk_timeout = std::chrono::seconds(guc_wal_stall_timeout_s);
     return settings;
 }
 

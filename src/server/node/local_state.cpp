@@ -9,6 +9,7 @@
 #include "driver/replay_delay.hpp"
 #include "shared/backend.hpp"
 #include "shared/watermark.hpp"
+#include "startup_process.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -108,6 +109,16 @@ LocalState look_at_server() {
     if (local.position_known)
         watermark_raise(to_wal_position(local.position), !local.in_recovery);
     return local;
+}
+
+ReplayProgress measure_replay(const LocalState &local) {
+    static ReplayMeter meter;
+    if (!local.in_recovery || !local.position_known)
+        return {};
+    const Instant now{std::chrono::nanoseconds(boot_now_ns())};
+    ReplayProgress progress = meter.observe(local.position.lsn, local.replayed, startup_activity(now), now);
+    progress.paused = GetRecoveryPauseState() != RECOVERY_NOT_PAUSED;
+    return progress;
 }
 
 } // namespace pg_ha

@@ -14,4 +14,7 @@ inline WalPosition to_wal_position(Position at) { return {raw(at.timeline), raw(
 // Also raises the watermark to the position that it returns.
 LocalState look_at_server();
 
+// `local` is what look_at_server() has just returned.
+ReplayProgress measure_replay(const LocalState &local);
+
 } // namespace pg_ha

@@ -16,7 +16,6 @@
 
 #include "archiver.hpp"
 #include "shared/guc.hpp"
-#include "shared/health.hpp"
 #include "process.hpp"
 #include "snapshot.hpp"
 #include "start/start_gate.hpp"
@@ -355,8 +354,6 @@ void NodeWorker::shut_down(bool clean) {
 
 // A smart stop refuses new clients at once and then waits, for hours perhaps, for those that are there.  So that
 // somebody takes writes meanwhile, this server hands over and stays as it is, fenced, until the last session has left.
-//
-// Where the disk of pg_wal does not answer, commits wait for it, and the standbys have all that is on it.
 void NodeWorker::hand_over_if_useless() {
     const Instant now = runtime_.now();
     if (stopping_since_ == never && postmaster_stops()) {
@@ -366,15 +363,11 @@ void NodeWorker::hand_over_if_useless() {
     if (RecoveryInProgress())
         return;
     stop_at_once_if_lonely();
-    const char *why = nullptr;
-    if (stopping_since_ != never && now - stopping_since_ >= smart_stop_patience)
-        why = "a smart stop waits for sessions";
-    else if (guc_wal_stall_timeout_s != 0 && wal_stalls_for_s() >= guc_wal_stall_timeout_s)
-        why = "the disk of pg_wal does not answer";
-    if (!why || now < hand_over_due_ || driver()->durable().configuration.paused || !driver()->obstacle(Switchover{}).empty())
+    if (stopping_since_ == never || now - stopping_since_ < smart_stop_patience || now < hand_over_due_ ||
+        driver()->durable().configuration.paused || !driver()->obstacle(Switchover{}).empty())
         return;
     hand_over_due_ = now + hand_over_again;
-    ereport(LOG, (errmsg("pg_ha: %s: another server takes over meanwhile", why)));
+    ereport(LOG, (errmsg("pg_ha: a smart stop waits for sessions: another server takes over meanwhile")));
     driver()->handle(Switchover{});
 }
 
@@ -412,7 +405,8 @@ void NodeWorker::demote_if_asked() {
         return;
     fence_now();
     runtime_.flush(last_words);
-    if (postmaster_stops()) { // a crash now would be all that comes of it
+    // A postmaster that stops or hangs would not restart this worker, and its vote would be gone.
+    if (postmaster_stops() || driver()->node().fitness().has(Defect::postmaster_hangs)) {
         retry_due_ = runtime_.now() + retry_every;
         return;
     }

@@ -19,6 +19,7 @@
 #include "shared/shmem.hpp"
 #include "shared/wake_sources.hpp"
 #include "shared/watermark.hpp"
+#include "startup_process.hpp"
 
 extern "C" {
 #include "postgres.h"
@@ -28,7 +29,6 @@ extern "C" {
 #include "common/file_perm.h"
 #include "miscadmin.h"
 #include "replication/walreceiver.h"
-#include "utils/wait_event.h"
 }
 
 #include <cerrno>
@@ -41,9 +41,8 @@ namespace pg_ha {
 
 namespace {
 
-constexpr Duration give_up_after = std::chrono::seconds(60);
+constexpr Duration give_up_after = std::chrono::seconds(60);   // without progress of replay, however busy recovery is
 constexpr Duration archive_timeout = std::chrono::seconds(10); // without progress of replay
-constexpr uint32 wait_for_buffer = 0x04000000U;                // the class of wait events that each major version calls something else
 constexpr Duration signal_every = std::chrono::milliseconds(50);
 constexpr Duration patience_with_queries = std::chrono::milliseconds(250);
 constexpr Duration patience_when_known = std::chrono::milliseconds(20); // one query at a time was in the way
@@ -91,20 +90,6 @@ std::string write_placeholders(Term term, Timeline replayed) {
     return any ? sync_directory(XLOGDIR) : "";
 }
 
-// Not for a disk, or an archive.
-bool replay_waits_for_sessions() {
-    const PGPROC *startup = find_process(B_STARTUP);
-    const uint32 event = startup ? startup->wait_event_info : 0, kind = event & 0xFF000000U;
-    return event == WAIT_EVENT_RECOVERY_CONFLICT_SNAPSHOT || event == WAIT_EVENT_RECOVERY_CONFLICT_TABLESPACE ||
-           kind == PG_WAIT_LOCK || kind == wait_for_buffer;
-}
-
-// Only the trigger ends recovery_min_apply_delay. The startup process then checks I12 itself.
-bool replay_waits_for_trigger() {
-    const PGPROC *startup = find_process(B_STARTUP);
-    return startup && startup->wait_event_info == WAIT_EVENT_RECOVERY_APPLY_DELAY;
-}
-
 // All that runs here, as recovery itself does with what is in its way for longer than max_standby_streaming_delay.  Who is
 // still at the door has no database yet, and waits for this very promotion.
 void end_queries(bool with_sessions) {
@@ -129,7 +114,7 @@ void Promotion::start(const Promote &order, Instant now) {
     order_ = order;
     running_ = true;
     triggered_ = archive_asked_ = false;
-    deadline_ = now + give_up_after;
+    progress_at_ = active_at_ = now;
     failure_.clear();
     replayed_ = Lsn::none;
     ending_since_ = never;
@@ -158,7 +143,9 @@ Promotion::Outcome Promotion::prepare(Instant now) {
     if (!reached && checked)
         return fail(replay_fell_short_text);
     if (!(reached && archive_is_exhausted(now))) {
-        if (!replay_waits_for_trigger())
+        if (reached)
+            active_at_ = now;            // the archive has a timeout of its own
+        if (!replay_waits_for_trigger()) // the startup process then checks I12 itself
             return Outcome::pending;
         if (order_.consult_archive && has_restore_command())
             ereport(WARNING, (errmsg("pg_ha: promoting without the WAL archive: recovery_min_apply_delay is set")));
@@ -208,7 +195,7 @@ void Promotion::look_at_replay(Instant now) {
     const auto replayed = static_cast<Lsn>(GetXLogReplayRecPtr(nullptr));
     if (replayed != replayed_) {
         replayed_ = replayed;
-        replayed_at_ = progress_at_ = now;
+        replayed_at_ = progress_at_ = active_at_ = now;
     }
     if (PromoteIsTriggered() || now - replayed_at_ < (ending_since_ == never ? patience_with_queries : patience_when_known))
         return;
@@ -227,15 +214,17 @@ Promotion::Outcome Promotion::poll(Instant now) {
         running_ = false;
         return Outcome::done;
     }
-    if (now >= deadline_) {
+    look_at_replay(now);
+    if (startup_activity(now) == StartupActivity::busy)
+        active_at_ = now;
+    if (now - active_at_ >= order_.stall_timeout || now - progress_at_ >= give_up_after) {
         unlink(PROMOTE_SIGNAL_FILE);
         if (const PGPROC *startup = find_process(B_STARTUP); startup && triggered_ && !PromoteIsTriggered()) {
             pg_atomic_write_u32(&shared->won_timeline, 0);
             kill(startup->pid, SIGUSR2); // promotion_guard.cpp then clears the request
         }
-        return fail("PostgreSQL did not leave recovery within 60 s");
+        return fail("PostgreSQL made no progress for " + std::to_string((now - progress_at_) / std::chrono::seconds(1)) + " s");
     }
-    look_at_replay(now);
     if (!triggered_)
         return prepare(now);
     if (PromoteIsTriggered())

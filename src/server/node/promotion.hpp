@@ -34,12 +34,12 @@ private:
     bool running_ = false;
     bool triggered_ = false; // PostgreSQL was asked to leave recovery
     bool archive_asked_ = false;
-    Instant deadline_{};
     Instant signal_again_{};
     std::string failure_;
     Lsn replayed_ = Lsn::none; // so far, and since when no further
     Instant replayed_at_{};
     Instant progress_at_{};
+    Instant active_at_{};          // replay advanced, or recovery used the CPU
     Instant ending_since_ = never; // queries that are in the way
 };
 

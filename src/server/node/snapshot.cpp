@@ -24,6 +24,23 @@ Outside outside_of(const MemberStatus &member) {
     return member.self ? outside_board().own() : outside_board().said_by(member.member.id);
 }
 
+void fill_verdict(const MemberStatus &from, MemberRow *row) {
+    const LocalState &local = from.report.local;
+    const bool replays = from.lag_bytes >= 0 && local.replayed != Lsn::none;
+    const uint64 backlog = raw(local.position.lsn) - std::min(raw(local.replayed), raw(local.position.lsn));
+    row->replay_lag_bytes = replays ? from.lag_bytes + static_cast<int64>(backlog) : -1;
+    row->promotion_ms = -1;
+    if (!from.fitness)
+        return;
+    row->has_verdict = true;
+    row->can_serve = from.fitness->can_serve;
+    row->can_be_promoted = local.in_recovery && from.fitness->can_be_promoted();
+    put(row->defects, defect_codes(*from.fitness));
+    put(row->defect_detail, from.fitness->detail);
+    if (local.in_recovery)
+        row->promotion_ms = milliseconds_of(from.fitness->promotion_time);
+}
+
 void fill_member(const MemberStatus &from, MemberRow *row) {
     const LocalState &local = from.report.local;
     row->id = raw(from.member.id);
@@ -54,6 +71,7 @@ void fill_member(const MemberStatus &from, MemberRow *row) {
     row->last_heard_ms = from.self ? 0 : milliseconds_of(from.last_heard);
     put(row->reason, from.report.reason);
     put(row->zone, from.report.zone);
+    fill_verdict(from, row);
     const Outside outside = outside_of(from);
     row->archived_timeline = raw(outside.archived.timeline);
     row->archived_lsn = raw(outside.archived.lsn);
@@ -162,6 +180,7 @@ void fill_snapshot(const Status &status, Instant now, Snapshot *out) {
     out->voters = static_cast<int32>(status.configuration.voter_count());
     out->write_quorum = status.configuration.sync.quorum;
     out->silence_ms = static_cast<int32>(milliseconds_of(status.silence_tolerated));
+    out->failover_ms = status.failover_time ? milliseconds_of(*status.failover_time) : -1;
     out->taken_ns = static_cast<uint64>(now.time_since_epoch().count());
     put(out->failover_reason, status.failover_reason);
     put(out->reason, status.reason);
@@ -191,6 +210,7 @@ void fill_passive_snapshot(const std::string &node_name, std::uint64_t system_id
     put(out->reason, reason);
     fill_settings({}, out->settings);
     out->synchronous = false;
+    out->failover_ms = -1;
     out->taken_ns = boot_now_ns();
 }
 

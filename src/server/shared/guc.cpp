@@ -57,6 +57,7 @@ char *guc_http_address = nullptr;
 bool guc_http_ssl = false;
 char *guc_tags = nullptr;
 int guc_wal_stall_timeout_s = 0;
+int guc_unfit_primary_timeout_s = 0;
 char *guc_hook_command = nullptr;
 char *guc_promotion_command = nullptr;
 int guc_promotion_command_timeout_s = 0;
@@ -305,9 +306,12 @@ void define_policy() {
                              "Off: it only streams and answers queries.", &guc_voter, true, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.zone", "Where this server is, such as a data centre: commits reach two zones while two are alive.",
                                "Empty: nobody has said, and commits do not wait for a zone.", &guc_zone, "", PGC_SIGHUP, 0, check_zone, nullptr, nullptr);
-    DefineCustomIntVariable("pg_ha.wal_stall_timeout", "How long a primary waits for the disk of pg_wal before it hands over.",
-                            "0: as long as it takes.", &guc_wal_stall_timeout_s, 30, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_S,
+    DefineCustomIntVariable("pg_ha.wal_stall_timeout", "How long a primary may report a hanging disk before it switches over.",
+                            "0: as long as it takes.", &guc_wal_stall_timeout_s, 10, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_S,
                             nullptr, nullptr, nullptr);
+    DefineCustomIntVariable("pg_ha.unfit_primary_timeout", "How long a primary may be unable to serve clients before it switches over.",
+                            "0 disables this switchover. pg_ha.wal_stall_timeout applies to a hanging disk.", &guc_unfit_primary_timeout_s, 8, 0,
+                            INT_MAX, PGC_SIGHUP, GUC_UNIT_S, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.trace", "Writes every decision of the protocol to the server log.", nullptr,
                              &guc_trace, false, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
 }

@@ -13,6 +13,7 @@ extern "C" {
 #include "storage/spin.h"
 }
 
+#include "relay_mailbox.hpp"
 #include "versioned.hpp"
 #include "wal_state.hpp"
 
@@ -54,6 +55,13 @@ struct MemberRow {
     int64 last_heard_ms; // -1 never, 0 self
     char reason[ha_text_bytes];
     char zone[ha_name_bytes]; // empty: not said
+
+    // The member's Fitness (core/fitness.hpp). A witness and a member that is not alive have none.
+    bool has_verdict, can_serve, can_be_promoted;
+    char defects[ha_text_bytes]; // codes, separated by commas; empty: none
+    char defect_detail[ha_text_bytes];
+    int64 promotion_ms;     // -1: not a standby, or no verdict
+    int64 replay_lag_bytes; // the primary's WAL that it has not replayed; -1: unknown
 };
 
 struct LinkRow {
@@ -106,6 +114,7 @@ struct Snapshot {
     int32 voters, write_quorum;
     int32 commit_zones; // that each commit is in; 0: the primary has not said where it is
     int32 silence_ms;   // so long a primary may be silent
+    int64 failover_ms;  // expected write downtime if the primary's host failed now; -1: no failover is possible
     uint64 taken_ns;    // BOOTTIME of the snapshot: readers add its age to ages
     char failover_reason[ha_text_bytes];
     char reason[ha_text_bytes];
@@ -327,10 +336,12 @@ struct Shared {
     // The node worker raises `asked` before a promotion. The walreceiver copies it when the archive has no more,
     // the node worker when the promotion is over.
     pg_atomic_uint32 archive_asked, archive_answered;
-    // The walreceiver that has restored a segment and exits; the next one writes 0.
+    // The walreceiver that has restored a segment, or appended relayed WAL, and exits; the next one writes 0.
     pg_atomic_uint32 restored_by;
     // Since when restore_command runs (BOOTTIME); 0: it does not. Writer: walreceiver.
     pg_atomic_uint64 restoring_since_ns;
+
+    RelayMailbox relay;
 
     // -- node worker's latch.  Writer: node worker at start and exit (null).  Others: SetLatch only.
     Latch *volatile node_latch;

@@ -18,19 +18,6 @@ namespace pg_ha {
 
 namespace {
 
-bool read_wal(TimeLineID timeline, XLogRecPtr at, void *into, size_t size) {
-    XLogSegNo segment = 0;
-    XLByteToSeg(at, segment, wal_segment_size);
-    char path[MAXPGPATH];
-    XLogFilePath(path, timeline, segment, wal_segment_size);
-    const int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return false;
-    const ssize_t got = pread(fd, into, size, static_cast<off_t>(XLogSegmentOffset(at, wal_segment_size)));
-    close(fd);
-    return got == static_cast<ssize_t>(size);
-}
-
 uint64 page_header_size(XLogRecPtr page) {
     return XLogSegmentOffset(page, wal_segment_size) == 0 ? SizeOfXLogLongPHD : SizeOfXLogShortPHD;
 }
@@ -51,12 +38,25 @@ int read_page_of_history(XLogReaderState *reader, XLogRecPtr page, int, XLogRecP
         if (entry->begin / static_cast<XLogRecPtr>(wal_segment_size) > segment || access(path, F_OK) != 0)
             continue;
         scan->result.last_page = {entry->tli, page};
-        return read_wal(entry->tli, page, into, XLOG_BLCKSZ) ? XLOG_BLCKSZ : -1;
+        return read_wal_file({entry->tli, page}, into, XLOG_BLCKSZ) ? XLOG_BLCKSZ : -1;
     }
     return -1;
 }
 
 } // namespace
+
+bool read_wal_file(WalPosition at, void *into, size_t size) {
+    XLogSegNo segment = 0;
+    XLByteToSeg(at.lsn, segment, wal_segment_size);
+    char path[MAXPGPATH];
+    XLogFilePath(path, at.timeline, segment, wal_segment_size);
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    const ssize_t got = pread(fd, into, size, static_cast<off_t>(XLogSegmentOffset(at.lsn, wal_segment_size)));
+    close(fd);
+    return got == static_cast<ssize_t>(size);
+}
 
 // The record's length says that it ends after `upto`, and the header of the last page before `upto` has to agree.
 // So a damaged length does not pass for an incomplete record.
@@ -66,7 +66,7 @@ bool is_incomplete_record(XLogRecPtr record, WalPosition upto) {
     if (upto.lsn <= record)
         return true;
     uint32 length = 0; // its first field, which never crosses a page
-    if (!read_wal(upto.timeline, record, &length, sizeof(length)) || length < SizeOfXLogRecord)
+    if (!read_wal_file({upto.timeline, record}, &length, sizeof(length)) || length < SizeOfXLogRecord)
         return false;
 
     const XLogRecPtr last_page = (upto.lsn - 1) / XLOG_BLCKSZ * XLOG_BLCKSZ;
@@ -84,7 +84,7 @@ bool is_incomplete_record(XLogRecPtr record, WalPosition upto) {
     if (at == record) // PostgreSQL flushes up to the end of a record or of a page
         return upto.lsn % XLOG_BLCKSZ == 0;
     XLogPageHeaderData header = {};
-    return read_wal(upto.timeline, last_page, &header, sizeof(header)) && header.xlp_magic == XLOG_PAGE_MAGIC &&
+    return read_wal_file({upto.timeline, last_page}, &header, sizeof(header)) && header.xlp_magic == XLOG_PAGE_MAGIC &&
            header.xlp_pageaddr == last_page && (header.xlp_info & XLP_FIRST_IS_CONTRECORD) != 0 &&
            header.xlp_rem_len == left;
 }

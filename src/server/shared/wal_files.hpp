@@ -7,6 +7,9 @@
 
 namespace pg_ha {
 
+// Reads bytes that lie within one segment. False unless all of them were read.
+bool read_wal_file(WalPosition at, void *into, size_t size);
+
 // True if the WAL from `record` to `upto` is the beginning of one record, which is therefore no commit.
 // Raises no error.
 bool is_incomplete_record(XLogRecPtr record, WalPosition upto);

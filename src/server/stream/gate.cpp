@@ -20,6 +20,7 @@
 #include "failover_slots.hpp"
 #include "fork_segment.hpp"
 #include "publisher.hpp"
+#include "relayed_wal.hpp"
 #include "shared/guc.hpp"
 #include "shared/shmem.hpp"
 #include "shared/stream_error.hpp"
@@ -109,6 +110,7 @@ void at_exit(int, Datum) {
     wake_node_worker();
     drop_fork_copy();
     cancel_restore();
+    release_relay_mailbox();
 }
 
 void leave(const char *why) {
@@ -154,7 +156,7 @@ uint32 wait_for_upstream(Conninfo *conninfo) {
         ResetLatch(MyLatch);
         ProcessWalRcvInterrupts();
         watermark_store();
-        if (restore_from_archive(may_connect))
+        if (append_relayed_wal() || restore_from_archive(may_connect))
             proc_exit(0); // recovery reads pg_wal again
         uint32 version = copy_upstream(may_connect, conninfo);
         if (version != 0)

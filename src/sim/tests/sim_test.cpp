@@ -184,6 +184,8 @@ constexpr Regression regressions[] = {
     {"OnlyVoterDamagedWhileAStandbyIsReplaced", 6309618}, // World::could_elect
     {"PausedAndTheNewestStandbyIsDamaged", 6313355},      // Node::Impl::obstacle_to
     {"RepairedAndThenAnIncompleteRecord", 6319362},       // Postgres::read_local_wal
+    {"RecordInsertedBeforeItIsFlushed", 6329250},         // Postgres::insert
+    {"RecordInsertedBeforeItIsFlushedToo", 6395385},      // likewise
 };
 
 class Regressions : public testing::TestWithParam<Regression> {};

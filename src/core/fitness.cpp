@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "fitness.hpp"
+
+#include <algorithm>
+#include <array>
+
+namespace pg_ha {
+
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+
+constexpr Duration replay_stall_timeout = seconds(3);
+constexpr Duration slow_replay = seconds(10);
+constexpr Duration promotion_without_backlog = milliseconds(200);
+constexpr Duration clear_advantage = milliseconds(500);
+constexpr std::uint64_t assumed_bytes_per_ms = 128 << 10;
+
+struct Rule {
+    Defect defect;
+    const char *code;
+    bool can_serve;
+    Candidacy candidacy;
+};
+
+// Most serious first. A cause comes before its symptoms.
+constexpr std::array rules = {
+    Rule{Defect::postmaster_hangs, "postmaster_hangs", false, Candidacy::impossible},
+    Rule{Defect::write_failed, "write_failed", false, Candidacy::impossible},
+    Rule{Defect::disk_hangs, "disk_hangs", false, Candidacy::impossible},
+    Rule{Defect::limits_too_low, "limits_too_low", false, Candidacy::last_resort},
+    Rule{Defect::wal_damaged, "wal_damaged", true, Candidacy::impossible},
+    Rule{Defect::replay_stalled, "replay_stalled", false, Candidacy::last_resort},
+    Rule{Defect::unreachable, "unreachable", false, Candidacy::last_resort},
+    Rule{Defect::disk_full, "disk_full", true, Candidacy::last_resort},
+    Rule{Defect::state_file_failed, "state_file_failed", true, Candidacy::last_resort},
+    Rule{Defect::missing_extension, "missing_extension", false, Candidacy::last_resort},
+    Rule{Defect::missing_locale, "missing_locale", false, Candidacy::last_resort},
+    Rule{Defect::not_ready, "not_ready", true, Candidacy::impossible},
+    Rule{Defect::promotion_failed, "promotion_failed", true, Candidacy::last_resort},
+    Rule{Defect::replay_paused, "replay_paused", true, Candidacy::fit},
+    Rule{Defect::replay_slow, "replay_slow", true, Candidacy::fit},
+};
+
+// One peer that gets through proves that the address works, and a host may be unable to reach its own public address.
+const char *connection_problem(const FitnessEvidence &evidence) {
+    if (evidence.peers_answered > 0 || evidence.probes.overloaded)
+        return nullptr;
+    if (!evidence.answers_itself.value_or(true))
+        return "accepts no connections at its advertised address: check listen_addresses";
+    if (evidence.peers_unanswered > 0)
+        return "accepts no connections from other members: check the firewall";
+    return nullptr;
+}
+
+void add_standby_findings(const FitnessEvidence &evidence, std::vector<Finding> &findings) {
+    if (!evidence.low_limits.empty())
+        findings.push_back({Defect::limits_too_low, "has lower limits than the primary: " + evidence.low_limits});
+    if (evidence.wal_damaged)
+        findings.push_back({Defect::wal_damaged, "has damaged WAL"});
+    if (!evidence.ready)
+        findings.push_back({Defect::not_ready, "has not replayed its local WAL or is not consistent yet"});
+    if (evidence.replay.stalled_for >= replay_stall_timeout)
+        findings.push_back({Defect::replay_stalled, "has WAL to replay, but replay does not advance"});
+    if (evidence.replay.paused)
+        findings.push_back({Defect::replay_paused, "has paused replay"});
+    if (!evidence.may_lead)
+        return;
+    if (evidence.promotion_failed)
+        findings.push_back({Defect::promotion_failed, "did not complete its last promotion"});
+    if (evidence.replay.backlog >= slow_replay)
+        findings.push_back({Defect::replay_slow, "needs more than 10 s to replay its WAL"});
+}
+
+} // namespace
+
+Fitness assess(const FitnessEvidence &evidence) {
+    std::vector<Finding> findings = evidence.probes.findings;
+    const bool hangs = std::ranges::count(findings, Defect::postmaster_hangs, &Finding::defect) > 0;
+    if (const char *problem = connection_problem(evidence); problem && !hangs)
+        findings.push_back({Defect::unreachable, problem});
+    if (evidence.state_file_failed)
+        findings.push_back({Defect::state_file_failed, "cannot write its state file"});
+
+    Fitness fitness;
+    if (evidence.standby) {
+        add_standby_findings(evidence, findings);
+        fitness.promotion_time = promotion_without_backlog + evidence.replay.backlog;
+    }
+    if (findings.empty())
+        return fitness;
+    for (const Rule &rule : rules) {
+        const auto found = std::ranges::find(findings, rule.defect, &Finding::defect);
+        if (found == findings.end())
+            continue;
+        if (fitness.defects == 0)
+            fitness.detail = found->detail.substr(0, fitness_detail_max);
+        fitness.defects |= 1U << static_cast<unsigned>(rule.defect);
+        fitness.can_serve = fitness.can_serve && rule.can_serve;
+        fitness.candidacy = std::max(fitness.candidacy, rule.candidacy);
+    }
+    return fitness;
+}
+
+std::string defect_codes(const Fitness &fitness) {
+    std::string codes;
+    for (const Rule &rule : rules)
+        if (fitness.has(rule.defect))
+            codes += (codes.empty() ? "" : ",") + std::string(rule.code);
+    if (fitness.defects >> rules.size() != 0)
+        codes += codes.empty() ? "other" : ",other";
+    return codes;
+}
+
+Duration assumed_replay_time(std::uint64_t bytes) {
+    return milliseconds(static_cast<std::int64_t>(std::min<std::uint64_t>(bytes / assumed_bytes_per_ms, INT32_MAX)));
+}
+
+bool opens_much_sooner(const Fitness &one, const Fitness &other) {
+    return one.promotion_time * 3 / 2 + clear_advantage < other.promotion_time;
+}
+
+} // namespace pg_ha

@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The verdict on a member: whether it serves clients, whether it could be promoted, and how long that would take.
+//
+// The server collects the evidence, each member judges itself with assess(), and heartbeats carry the result.
+// Elections and every status output read that one result. A verdict affects availability only, never safety.
+#pragma once
+
+#include "types.hpp"
+
+#include <optional>
+#include <vector>
+
+namespace pg_ha {
+
+// The numbers are bit positions on the wire, so new reasons go at the end. docs/health.md lists the codes.
+enum class Defect : std::uint8_t {
+    postmaster_hangs,
+    unreachable,
+    write_failed,
+    disk_hangs,
+    disk_full,
+    replay_stalled,
+    limits_too_low,
+    missing_extension,
+    missing_locale,
+    state_file_failed,
+    wal_damaged,
+    not_ready,
+    promotion_failed,
+    replay_slow,
+    replay_paused,
+};
+
+// A defect that a probe has found.
+struct Finding {
+    Defect defect = Defect::postmaster_hangs;
+
+    // A phrase without a subject, such as: cannot write to "pg_wal": No space left on device
+    std::string detail;
+
+    bool operator==(const Finding &) const = default;
+};
+
+// The newest result of a new connection to a member's advertised PostgreSQL address.
+struct ConnectionProbe {
+    NodeId member = NodeId::none;
+    bool answered = false;
+
+    bool operator==(const ConnectionProbe &) const = default;
+};
+inline constexpr std::size_t connection_probes_max = 8;
+
+// What the server's probes have measured.
+struct Probes {
+    // postmaster_hangs, write_failed, disk_hangs, disk_full, missing_extension and missing_locale.
+    std::vector<Finding> findings{};
+
+    // To this member itself and to other data nodes. A member without a result yet is absent.
+    std::vector<ConnectionProbe> connections{};
+
+    // The postmaster is running but cannot keep up with new connections, so a probe's timeout proves nothing.
+    bool overloaded = false;
+};
+
+// What a standby has measured about its replay.
+struct ReplayProgress {
+    // The expected time to replay all WAL that has been received.
+    Duration backlog{0};
+
+    // How long replay has not advanced although it has WAL, not counting waits that a promotion would end.
+    Duration stalled_for{0};
+
+    bool paused = false;
+};
+
+// Everything that the verdict depends on.
+struct FitnessEvidence {
+    const Probes &probes;
+    ReplayProgress replay{};
+    bool standby = false;
+
+    // Its settings allow it to become the primary.
+    bool may_lead = false;
+
+    // How many reachable peers have, and have not, got an answer from its advertised address.
+    unsigned peers_answered = 0;
+    unsigned peers_unanswered = 0;
+
+    // The result of its own connection to that address, if there is one.
+    std::optional<bool> answers_itself{};
+
+    // Which of its limits are below the primary's. Empty if none is.
+    std::string low_limits{};
+
+    bool state_file_failed = false;
+    bool wal_damaged = false;
+
+    // It is consistent and has replayed its local WAL since it started.
+    bool ready = true;
+
+    // It won an election and has neither opened for writes nor followed a later primary since.
+    bool promotion_failed = false;
+};
+
+enum class Candidacy : std::uint8_t {
+    fit,
+    last_resort, // it would open, but serve some clients badly: it stands only if no fit member is elected
+    impossible,  // a promotion would hang or crash it
+};
+
+inline constexpr std::size_t fitness_detail_max = 160;
+
+struct Fitness {
+    // One bit for each Defect. Bits that a later release sets are kept.
+    std::uint32_t defects = 0;
+
+    // Describes the most serious defect.
+    std::string detail{};
+
+    bool can_serve = true;
+    Candidacy candidacy = Candidacy::fit;
+
+    // The expected time from winning an election to accepting writes.
+    Duration promotion_time{0};
+
+    bool has(Defect defect) const { return (defects >> static_cast<unsigned>(defect) & 1U) != 0; }
+    bool can_be_promoted() const { return candidacy == Candidacy::fit; }
+    bool operator==(const Fitness &) const = default;
+};
+
+Fitness assess(const FitnessEvidence &evidence);
+
+// The codes of its defects, most serious first, separated by commas.
+std::string defect_codes(const Fitness &fitness);
+
+// The time to replay this much WAL where the rate has not been measured.
+Duration assumed_replay_time(std::uint64_t bytes);
+
+// True if `one` would open so much sooner than `other` that fetching WAL from `other` pays.
+bool opens_much_sooner(const Fitness &one, const Fitness &other);
+
+} // namespace pg_ha

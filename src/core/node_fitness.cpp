@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// How a node uses the verdicts of fitness.hpp: it judges itself, lets a better candidate go first, predicts the next
+// failover, and gives up the primary's role when it serves no clients.
+#include "node_impl.hpp"
+
+namespace pg_ha {
+
+namespace {
+
+using std::chrono::seconds;
+
+// An unfit or slow member lets a better candidate try for this long at most.
+constexpr int leases_for_better_candidate = 5;
+
+constexpr Duration promotion_stall_timeout = seconds(3);
+constexpr unsigned stall_timeout_doublings_max = 4;
+
+constexpr std::uint32_t bit(Defect defect) { return 1U << static_cast<unsigned>(defect); }
+
+// Each is part of every start or failover, or has events of its own.
+constexpr std::uint32_t defects_without_event =
+    bit(Defect::not_ready) | bit(Defect::promotion_failed) | bit(Defect::wal_damaged) | bit(Defect::state_file_failed);
+
+// The evidence that heartbeats of every release carry.
+FitnessEvidence evidence_from(const LocalState &state, const Probes &probes) {
+    FitnessEvidence evidence{probes};
+    evidence.standby = state.in_recovery;
+    evidence.wal_damaged = wal_is_damaged(state);
+    evidence.ready = state.position_known && state.promotable;
+    if (state.position.lsn > state.replayed && state.replayed != Lsn::none)
+        evidence.replay.backlog = assumed_replay_time(raw(state.position.lsn) - raw(state.replayed));
+    return evidence;
+}
+
+} // namespace
+
+// ---- this node's verdict ------------------------------------------------------------------------------
+
+void Node::Impl::judge_self(const Probes &probes, ReplayProgress replay) {
+    if (settings.kind == MemberKind::witness)
+        return;
+    FitnessEvidence evidence = evidence_from(local, probes);
+    replay.backlog = std::max(replay.backlog, evidence.replay.backlog);
+    evidence.replay = replay;
+    evidence.may_lead = may_lead();
+    evidence.state_file_failed = saves.doubtful;
+    evidence.low_limits = why_cannot_follow(settings.parameters, following.limits);
+    // The state file names the timeline that this node was last elected for, so a restart does not clear this.
+    evidence.promotion_failed = evidence.ready && !acts() && local.position.timeline < durable.writes_on &&
+                                durable.writes_on <= timeline_of(durable.term);
+
+    health.connections.clear();
+    for (const ConnectionProbe &probe : probes.connections)
+        if (probe.member == durable.self)
+            evidence.answers_itself = probe.answered;
+        else if (health.connections.size() < connection_probes_max)
+            health.connections.push_back(probe);
+    for (const Member &member : configuration().members)
+        if (const MemberTable::Row *row = peers.table.find(member.id))
+            for (const ConnectionProbe &probe : row->report.connections)
+                if (probe.member == durable.self && liveness(member.id, now) == Liveness::alive)
+                    ++(probe.answered ? evidence.peers_answered : evidence.peers_unanswered);
+
+    health.own = assess(evidence);
+    health.unserved_since = health.own.can_serve ? never : std::min(health.unserved_since, now);
+    report_defects();
+}
+
+// One event for each new defect, and one when all have been gone for a lease, so that flapping fills no log.
+void Node::Impl::report_defects() {
+    const std::uint32_t defects = health.own.defects & ~defects_without_event;
+    if (defects != 0)
+        health.defect_seen = now;
+    if ((defects & ~health.reported) != 0) {
+        health.reported |= defects;
+        note("unfit", "this server " + health.own.detail + " (" + defect_codes(health.own) + ")");
+    } else if (health.reported != 0 && now - health.defect_seen >= lease()) {
+        note("fit", "resolved: " + defect_codes({.defects = std::exchange(health.reported, 0)}));
+    }
+}
+
+// The member must be this node or have a row. A release before 1.2 sends no verdict.
+Fitness Node::Impl::fitness_of(NodeId id) const {
+    if (id == durable.self)
+        return health.own;
+    const MemberReport &report = peers.table.find(id)->report;
+    return report.fitness ? *report.fitness : assess(evidence_from(report.local, {}));
+}
+
+// ---- elections ----------------------------------------------------------------------------------------
+
+// The fit voter that would open soonest and has, or can fetch, this node's WAL. Null if there is none.
+const Member *Node::Impl::best_fit_rival() const {
+    const Member *best = nullptr;
+    for (const Member &member : configuration().members) {
+        if (!is_rival(member) || !fitness_of(member.id).can_be_promoted() ||
+            state_of(member.id).position.timeline < local.position.timeline)
+            continue;
+        if (!best || fitness_of(member.id).promotion_time < fitness_of(best->id).promotion_time)
+            best = &member;
+    }
+    return best;
+}
+
+// No other node can replace the only voter, and an operator's choice overrides the verdict.
+bool Node::Impl::verdict_is_overridden() const {
+    return votes_alone() || now < election.ordered_until || stands_for_its_timeline() ||
+           planted(Bug::verdict_ignored);
+}
+
+// Until then an unfit or slow node leaves the election to others.
+Instant Node::Impl::defers_until() const {
+    if (verdict_is_overridden() || now < election.invited_until)
+        return long_ago;
+    if (now < election.receiver_wins_until && !health.own.can_be_promoted())
+        return election.receiver_wins_until;
+    const Instant primary_lost = promised.until == long_ago ? started + lease() : promised.until;
+    const Duration longest = leases_for_better_candidate * lease();
+    const Member *rival = best_fit_rival();
+    if (!health.own.can_be_promoted())
+        return primary_lost + (rival ? longest : lease());
+    if (!rival || !opens_much_sooner(fitness_of(rival->id), health.own))
+        return long_ago;
+    return primary_lost + std::min(longest, health.own.promotion_time - fitness_of(rival->id).promotion_time);
+}
+
+// Giving up early helps only if another member can take over. A slow host gets more time at each attempt.
+Duration Node::Impl::stall_timeout() const {
+    if (votes_alone() || !best_fit_rival() || planted(Bug::verdict_ignored))
+        return Promote{}.stall_timeout;
+    return promotion_stall_timeout * (1 << std::min(election.failures, stall_timeout_doublings_max));
+}
+
+// The winner still has much to replay, and a member without a backlog has come back, such as the old primary.
+void Node::Impl::consider_faster_rival() {
+    if (role != Role::promoting || local.opening || election.failures > 0 || votes_alone() || configuration().paused)
+        return;
+    const Member *rival = best_fit_rival();
+    if (!rival)
+        return;
+    Fitness theirs = fitness_of(rival->id);
+    theirs.promotion_time += lease(); // for another election
+    if (opens_much_sooner(theirs, health.own))
+        promotion_failed({rival->name + " will open sooner"});
+}
+
+// False if commits would only wait for this standby until it is dropped from the sync set.
+bool Node::Impl::can_switch_timeline(NodeId id) const {
+    const Fitness fitness = fitness_of(id);
+    return !fitness.has(Defect::postmaster_hangs) && !fitness.has(Defect::write_failed) &&
+           !fitness.has(Defect::replay_stalled) && fitness.promotion_time < seconds(1) + stream_patience();
+}
+
+// ---- the next failover --------------------------------------------------------------------------------
+
+// The voters that receive WAL and may become the primary, fit or not.
+std::vector<const Member *> Node::Impl::possible_successors(Instant at) const {
+    std::vector<const Member *> found;
+    for (const Member &member : configuration().members) {
+        const bool alive = member.id == durable.self || liveness(member.id, at) == Liveness::alive;
+        if (alive && member.voter && member.id != primary && member.kind == MemberKind::data &&
+            configuration().may_lead(member) && state_of(member.id).streaming)
+            found.push_back(&member);
+    }
+    return found;
+}
+
+// Empty if one of them is fit.
+std::string Node::Impl::why_no_fit_successor(Instant at) const {
+    std::string reasons;
+    for (const Member *member : possible_successors(at)) {
+        const Fitness fitness = fitness_of(member->id);
+        if (fitness.can_be_promoted() || planted(Bug::unfit_successor_counted))
+            return "";
+        reasons += (reasons.empty() ? "" : "; ") + member->name + " " + fitness.detail;
+    }
+    return "no standby is fit to be promoted: " + reasons;
+}
+
+// Priority decides among those that are not much slower than the fastest, so the slowest of them counts.
+Duration Node::Impl::expected_promotion_time(Instant at) const {
+    std::vector<Fitness> fit;
+    for (const Member *member : possible_successors(at))
+        if (Fitness fitness = fitness_of(member->id); fitness.can_be_promoted())
+            fit.push_back(std::move(fitness));
+    Duration time{0};
+    for (const Fitness &one : fit)
+        if (std::ranges::none_of(fit, [&](const Fitness &other) { return opens_much_sooner(other, one); }))
+            time = std::max(time, one.promotion_time);
+    return time;
+}
+
+// ---- a primary that serves no clients -----------------------------------------------------------------
+
+void Node::Impl::consider_stepping_down() {
+    if (role != Role::primary || health.own.can_serve || now < office->stand_in.due || planted(Bug::verdict_ignored))
+        return;
+    const Duration timeout = health.own.has(Defect::disk_hangs) ? settings.disk_timeout : settings.unfit_timeout;
+    if (timeout > Duration{0} && now - std::max(health.unserved_since, office->since) >= timeout)
+        hand_over_unasked("because this server " + health.own.detail);
+}
+
+} // namespace pg_ha
