@@ -10,3 +10,31 @@ CREATE FUNCTION ha_rejoin(accept_data_loss boolean DEFAULT false) RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_rejoin(boolean) IS 'rewind or re-clone this member although the primary lacks commits that it has';
 REVOKE ALL ON FUNCTION ha_rejoin(boolean) FROM PUBLIC;
+
+CREATE FUNCTION ha_fitness_status(
+    OUT name text, OUT can_serve boolean, OUT can_be_promoted boolean, OUT reasons text[], OUT detail text,
+    OUT promotion_time interval, OUT received_lag_bytes bigint, OUT replay_lag_bytes bigint) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 5;
+COMMENT ON FUNCTION ha_fitness_status() IS 'The rows of the view ha_fitness';
+REVOKE ALL ON FUNCTION ha_fitness_status() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION ha_fitness_status() TO pg_monitor;
+
+CREATE VIEW ha_fitness AS SELECT * FROM ha_fitness_status();
+COMMENT ON VIEW ha_fitness IS 'Whether each member can serve clients and be promoted; nulls if it has no verdict';
+COMMENT ON COLUMN ha_fitness.reasons IS 'The codes of its defects, most serious first; empty: it has none';
+COMMENT ON COLUMN ha_fitness.detail IS 'Describes the most serious defect';
+COMMENT ON COLUMN ha_fitness.promotion_time IS 'Expected time from winning an election to accepting writes';
+COMMENT ON COLUMN ha_fitness.received_lag_bytes IS 'WAL of the primary that the member has not received';
+COMMENT ON COLUMN ha_fitness.replay_lag_bytes IS 'WAL of the primary that the member has not replayed';
+REVOKE ALL ON ha_fitness FROM PUBLIC;
+GRANT SELECT ON ha_fitness TO pg_monitor;
+
+-- No DDL command adds an OUT parameter.  This way the function keeps its OID, its grants and the views on it.
+UPDATE pg_catalog.pg_proc
+SET proargnames = pg_catalog.array_cat(proargnames, '{expected_failover_time}'::pg_catalog.text[]),
+    proargmodes = pg_catalog.array_cat(proargmodes, '{o}'::pg_catalog."char"[]),
+    proallargtypes = pg_catalog.array_cat(proallargtypes, '{interval}'::pg_catalog.regtype[]::pg_catalog.oid[])
+WHERE oid OPERATOR(pg_catalog.=) 'ha_cluster_status()'::pg_catalog.regprocedure;
+CREATE OR REPLACE VIEW ha_cluster AS SELECT * FROM ha_cluster_status();
+COMMENT ON COLUMN ha_cluster.expected_failover_time IS
+    'Expected write downtime if the primary''s host failed now; null: no failover is possible';

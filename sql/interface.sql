@@ -24,6 +24,7 @@ WHERE refclassid = 'pg_extension'::regclass AND refobjid = (SELECT oid FROM pg_e
 \d ha_slots
 \d ha_health
 \d ha_settings
+\d ha_fitness
 
 -- Everything has a comment.
 SELECT pg_describe_object(classid, objid, 0) AS without_comment
@@ -44,6 +45,8 @@ SELECT ha_is_primary();
 SELECT * FROM ha_primary();
 SELECT count(*) FROM ha_links;
 SELECT count(*) FROM ha_slots;
+SELECT count(*) FROM ha_fitness;
+SELECT expected_failover_time FROM ha_cluster;
 
 -- The fence does not apply: writing, notifying and preparing are stock.
 CREATE TABLE written (id integer PRIMARY KEY);

@@ -13,6 +13,7 @@
 extern "C" {
 #include "access/htup_details.h"
 #include "access/xlog.h"
+#include "catalog/pg_collation.h"
 #include "datatype/timestamp.h"
 #include "fmgr.h"
 #include "funcapi.h"
@@ -23,6 +24,7 @@ extern "C" {
 #include "utils/tuplestore.h"
 }
 
+#include <algorithm>
 #include <cmath>
 
 extern "C" {
@@ -32,6 +34,7 @@ PG_FUNCTION_INFO_V1(ha_link_status);
 PG_FUNCTION_INFO_V1(ha_event_log);
 PG_FUNCTION_INFO_V1(ha_slot_status);
 PG_FUNCTION_INFO_V1(ha_health_status);
+PG_FUNCTION_INFO_V1(ha_fitness_status);
 PG_FUNCTION_INFO_V1(ha_is_primary);
 PG_FUNCTION_INFO_V1(ha_primary);
 PGDLLEXPORT Datum ha_status(PG_FUNCTION_ARGS);
@@ -40,6 +43,7 @@ PGDLLEXPORT Datum ha_link_status(PG_FUNCTION_ARGS);
 PGDLLEXPORT Datum ha_event_log(PG_FUNCTION_ARGS);
 PGDLLEXPORT Datum ha_slot_status(PG_FUNCTION_ARGS);
 PGDLLEXPORT Datum ha_health_status(PG_FUNCTION_ARGS);
+PGDLLEXPORT Datum ha_fitness_status(PG_FUNCTION_ARGS);
 PGDLLEXPORT Datum ha_is_primary(PG_FUNCTION_ARGS);
 PGDLLEXPORT Datum ha_primary(PG_FUNCTION_ARGS);
 }
@@ -251,6 +255,41 @@ void add_member(Row *row, const Look *seen, const MemberRow *member) {
     add_bool(row, member->fenced);
 }
 
+// The last verdict of a node worker that has stopped reporting may be wrong by now.
+bool has_verdict(const Look *seen, const MemberRow *member) {
+    return member->has_verdict && !seen->silent;
+}
+
+void add_fitness(Row *row, const Look *seen, const MemberRow *member) {
+    add_text(row, member->name);
+    if (!has_verdict(seen, member))
+        return; // fit() adds the nulls
+    add_bool(row, member->can_serve);
+    add_bool(row, member->can_be_promoted);
+    add(row, DirectFunctionCall2Coll(text_to_array, C_COLLATION_OID, CStringGetTextDatum(member->defects), CStringGetTextDatum(",")));
+    add_text(row, member->defect_detail);
+    add_interval_us(row, member->promotion_ms * 1000);
+    add_bigint_unless_negative(row, member->lag_bytes);
+    add_bigint_unless_negative(row, member->replay_lag_bytes);
+}
+
+// The row of ha_health with this server's verdict.  It does not depend on the events worker, which a disk can block.
+void add_own_defects(Row *row, const Look *seen) {
+    add_text(row, "defects");
+    for (int i = 0; i < seen->snapshot->member_count; i++) {
+        const MemberRow *member = &seen->snapshot->members[i];
+        if (!member->self || !has_verdict(seen, member))
+            continue;
+        const char *codes = member->defects;
+        const long count = codes[0] == '\0' ? 0 : 1 + std::count(codes, codes + strlen(codes), ',');
+        add(row, Float8GetDatum(static_cast<double>(count)));
+        if (count > 0) {
+            add_text(row, psprintf("this server %s (%s)", member->defect_detail, codes));
+            add_text(row, "Run \"pg_hactl doctor\" on any member: it has a hint for each defect.");
+        }
+    }
+}
+
 void add_slot(Row *row, const SlotRow *slot, int32 limit_time_s) {
     uint64 now = boot_now_ns();
     int64 away_us = slot->away_since_ns == 0 ? -1 : static_cast<int64>((now - Min(now, slot->away_since_ns)) / 1000);
@@ -310,6 +349,7 @@ void add_cluster(Row *row, const Look *seen) {
         add_null(row);
     else
         add_int(row, snapshot->commit_zones);
+    add_interval_us(row, failover ? snapshot->failover_ms * 1000 : -1);
 }
 
 } // namespace
@@ -406,6 +446,21 @@ Datum ha_health_status(PG_FUNCTION_ARGS) {
             add(&row, Float8GetDatum(check.value));
         add_text(&row, check.problem);
         add_text(&row, check.hint);
+        put_row(reinterpret_cast<ReturnSetInfo *>(fcinfo->resultinfo), &row);
+    }
+    Look seen = look();
+    Row row = {};
+    add_own_defects(&row, &seen);
+    put_row(reinterpret_cast<ReturnSetInfo *>(fcinfo->resultinfo), &row);
+    return static_cast<Datum>(0);
+}
+
+Datum ha_fitness_status(PG_FUNCTION_ARGS) {
+    Look seen = look();
+    InitMaterializedSRF(fcinfo, 0);
+    for (int i = 0; i < seen.snapshot->member_count; i++) {
+        Row row = {};
+        add_fitness(&row, &seen, &seen.snapshot->members[i]);
         put_row(reinterpret_cast<ReturnSetInfo *>(fcinfo->resultinfo), &row);
     }
     return static_cast<Datum>(0);

@@ -105,8 +105,10 @@ void make_readable(char *text) {
 bool read_snapshot(Snapshot *out) {
     if (!read_part(out, sizeof(Snapshot)))
         return false;
-    for (int i = 0; i < out->member_count; i++)
+    for (int i = 0; i < out->member_count; i++) {
         make_readable(out->members[i].reason);
+        make_readable(out->members[i].defect_detail);
+    }
     return true;
 }
 
