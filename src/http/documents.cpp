@@ -70,7 +70,7 @@ Json replication_json(const HttpView &view) {
     Json rows = Json::array();
     for (const HttpMember &member : view.members) {
         const SyncKind kind = sync_kind(view, member);
-        if (member.streaming && !member.self)
+        if (member.streaming && !member.self && member.liveness != "unreachable")
             rows.push_back({{"application_name", member.name},
                             {"client_addr", member.host},
                             {"state", "streaming"},
@@ -85,6 +85,18 @@ void add_sync(Json &json, SyncKind kind) {
         json[kind == SyncKind::every ? "sync_standby" : "quorum_standby"] = true;
 }
 
+// Null if the member has none, or if the node worker has stopped reporting.
+Json verdict_json(const HttpView &view, const HttpMember *member) {
+    if (!view.known || member == nullptr || !member->verdict)
+        return nullptr;
+    const HttpVerdict &verdict = *member->verdict;
+    return {{"can_serve", verdict.can_serve},
+            {"can_be_promoted", verdict.can_be_promoted},
+            {"reasons", verdict.reasons},
+            {"detail", verdict.detail},
+            {"promotion_ms", verdict.promotion_ms}};
+}
+
 Json own_json(const HttpView &view) {
     return {{"version", library_version},
             {"known", view.known},
@@ -95,6 +107,8 @@ Json own_json(const HttpView &view) {
             {"quorum", view.quorum && view.known},
             {"failover_possible", view.failover_possible && view.known},
             {"failover_reason", view.failover_reason},
+            {"expected_failover_ms", view.known ? view.failover_ms : -1},
+            {"verdict", verdict_json(view, view.first(&HttpMember::self))},
             {"reason", view.reason}};
 }
 
@@ -134,6 +148,8 @@ Json member_json(const HttpView &view, const HttpMember &member) {
     json["timeline"] = member.timeline;
     if (member.self && !view.tags.empty())
         json["tags"] = tags_json(view.tags);
+    if (member.self && view.pending_restart)
+        json["pending_restart"] = true;
     if (member.primary)
         return json;
     const HttpMember *primary = view.first(&HttpMember::primary);
@@ -167,7 +183,9 @@ Json overview_member(const HttpView &view, const HttpMember &m) {
                  {"lsn", to_string(static_cast<Lsn>(m.received))},
                  {"replayed_lsn", to_string(static_cast<Lsn>(m.replayed))},
                  {"lag_bytes", m.lag_bytes},
+                 {"replay_lag_bytes", m.replay_lag_bytes},
                  {"lag_ms", m.lag_ms},
+                 {"verdict", verdict_json(view, &m)},
                  {"last_heard_ms", m.last_heard_ms},
                  {"host", m.host},
                  {"port", m.port},

@@ -19,8 +19,19 @@ std::string parameter(const Query &query, const char *name) {
     return it == query.end() ? std::string() : it->second;
 }
 
+// This server's last verdict counts even if the node worker has stopped reporting since.  Null: it has none.
+const HttpVerdict *own_verdict(const HttpView &view) {
+    const HttpMember *self = view.first(&HttpMember::self);
+    return self != nullptr && self->verdict ? &*self->verdict : nullptr;
+}
+
+bool can_serve(const HttpView &view) {
+    const HttpVerdict *verdict = own_verdict(view);
+    return verdict == nullptr || verdict->can_serve;
+}
+
 bool is_up(const HttpView &view) {
-    return view.state == ServerState::running;
+    return view.state == ServerState::running && can_serve(view);
 }
 
 // How much WAL of the primary this server has not replayed, or not received.  0 where there is no primary to compare
@@ -45,7 +56,7 @@ bool tags_match(const Query &query, const Tags &tags) {
 }
 
 bool is_primary(const Query &, const HttpView &view) {
-    return view.leads;
+    return view.leads && can_serve(view);
 }
 
 bool takes_reads(const Query &query, const HttpView &view) {
@@ -72,7 +83,7 @@ bool is_async(const Query &query, const HttpView &view) {
 }
 
 template <bool (*standby)(const Query &, const HttpView &)> bool or_primary(const Query &query, const HttpView &view) {
-    return view.leads ? tags_match(query, view.tags) : standby(query, view);
+    return view.leads ? can_serve(view) && tags_match(query, view.tags) : standby(query, view);
 }
 
 bool never(const Query &, const HttpView &) {
@@ -83,13 +94,16 @@ bool is_running(const Query &query, const HttpView &view) {
     return is_up(view) && tags_match(query, view.tags);
 }
 
+// A failed liveness probe restarts the server.  That ends a hang of the postmaster, but fixes no disk or firewall.
 bool lives(const Query &, const HttpView &view) {
-    return view.paused || view.lives;
+    const HttpVerdict *verdict = own_verdict(view);
+    const bool hangs = verdict != nullptr && std::ranges::count(verdict->reasons, "postmaster_hangs") > 0;
+    return view.paused || (view.lives && !hangs);
 }
 
 bool is_ready(const Query &query, const HttpView &view) {
     if (view.leads)
-        return true;
+        return can_serve(view);
     const std::uint64_t lag_max = parse_size(parameter(query, "lag")).value_or(view.lag_max);
     return is_up(view) && view.readable && view.known && replication_state(view) == "streaming" &&
            behind(view, parameter(query, "mode") == "write") <= lag_max;
@@ -119,6 +133,7 @@ constexpr Question questions[] = {
     {"/async", is_async},
     {"/asynchronous", is_async},
     {"/health", is_running},
+    {"/healthz", is_running},
     {"/liveness", lives},
     {"/readiness", is_ready},
 };

@@ -138,6 +138,10 @@ constexpr Metric metrics[] = {
      [](const HttpView &v) { return v.known ? v.primary_name.empty() : unknown; }},
     {"patroni_failsafe_mode_is_active", "gauge", "Always 0: there is no store that could be lost.",
      [](const HttpView &) -> double { return 0; }},
+    {"patroni_failsafe_mode_enabled", "gauge", "Always 0: there is no failsafe mode.",
+     [](const HttpView &) -> double { return 0; }},
+    {"patroni_failsafe_member", "gauge", "Always 0: there is no failsafe mode.",
+     [](const HttpView &) -> double { return 0; }},
     {"patroni_postgres_timeline", "gauge", "Timeline of this server.",
      [](const HttpView &v) -> double { return self(v).timeline; }},
     {"patroni_dcs_last_seen", "gauge", "When this server last heard a majority of the voters, in seconds since 1970.",
@@ -161,6 +165,8 @@ constexpr Metric metrics[] = {
      [](const HttpView &v) -> double { return v.quorum && v.known; }},
     {"pg_ha_failover_possible", "gauge", "1 if another server would take over if the primary died now.",
      [](const HttpView &v) -> double { return v.failover_possible && v.known; }},
+    {"pg_ha_expected_failover_seconds", "gauge", "Expected write downtime if the primary's host failed now.",
+     [](const HttpView &v) { return v.known && v.failover_ms >= 0 ? static_cast<double>(v.failover_ms) / 1e3 : unknown; }},
     {"pg_ha_voters", "gauge", "Members that vote.", [](const HttpView &v) -> double { return v.voters; }},
     {"pg_ha_write_quorum", "gauge", "Members that must have a commit before it is acknowledged, the primary counted.",
      [](const HttpView &v) -> double { return v.write_quorum; }},
@@ -202,6 +208,14 @@ constexpr MemberMetric member_metrics[] = {
      [](const HttpMember &m) -> double { return m.fenced; }},
     {"pg_ha_member_lag_bytes", "WAL of the primary that the member has not received.",
      [](const HttpMember &m) { return m.witness || m.lag_bytes < 0 ? unknown : static_cast<double>(m.lag_bytes); }},
+    {"pg_ha_member_replay_lag_bytes", "WAL of the primary that the living member has not replayed.",
+     [](const HttpMember &m) { return m.replay_lag_bytes < 0 ? unknown : static_cast<double>(m.replay_lag_bytes); }},
+    {"pg_ha_member_can_serve", "1 if clients can use the living member.",
+     [](const HttpMember &m) -> double { return m.verdict ? m.verdict->can_serve : unknown; }},
+    {"pg_ha_member_can_be_promoted", "1 if no defect stands against a promotion of the living standby.",
+     [](const HttpMember &m) -> double { return m.verdict && m.in_recovery ? m.verdict->can_be_promoted : unknown; }},
+    {"pg_ha_member_promotion_seconds", "Expected time from an election of the living standby until it accepts writes.",
+     [](const HttpMember &m) { return m.verdict ? seconds(m.verdict->promotion_ms) : unknown; }},
     {"pg_ha_member_lag_seconds", "How long ago the WAL came that the living member replays next.",
      [](const HttpMember &m) { return m.witness ? unknown : seconds(m.lag_ms); }},
     {"pg_ha_member_last_heard_seconds", "Since this server last heard the member.",
@@ -241,6 +255,18 @@ void add_family(Text &text, const Metrics &family, const Things &things, Labels 
     }
 }
 
+std::string member_labels(const HttpMember &member) {
+    return label("member", member.name) + (member.zone.empty() ? "" : label("zone", member.zone));
+}
+
+void add_defects(Text &text, const HttpView &view) {
+    text.begin("pg_ha_member_defect", "gauge", "1 for each defect that the living member has.");
+    for (const HttpMember &member : view.members)
+        if (member.verdict)
+            for (const std::string &reason : member.verdict->reasons)
+                text.add(1, member_labels(member) + label("reason", reason));
+}
+
 } // namespace
 
 // Nothing before this server knows its cluster: alerts would take its scope for a cluster without a primary.
@@ -253,7 +279,8 @@ std::string metrics_text(const HttpView &view) {
         text.add(metric.value(view));
     }
     if (view.known) { // old news would hide from alerts what other servers see
-        add_family(text, member_metrics, view.members, [](const HttpMember &m) { return label("member", m.name) + (m.zone.empty() ? "" : label("zone", m.zone)); });
+        add_family(text, member_metrics, view.members, member_labels);
+        add_defects(text, view);
         add_family(text, link_metrics, view.links, [](const HttpLink &l) { return label("member", l.to); });
     }
     add_family(text, slot_metrics, view.kept_wal, [](const HttpKeptWal &k) {

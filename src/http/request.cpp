@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "request.hpp"
 
+#include "tags.hpp"
+
 #include <algorithm>
 #include <charconv>
+#include <cmath>
 
 namespace pg_ha {
 
@@ -64,16 +67,22 @@ std::optional<HttpRequest> parse_target(std::string_view target) {
 }
 
 std::optional<std::uint64_t> parse_size(const std::string &text) {
-    std::uint64_t number = 0;
-    const char *end = text.data() + text.size();
-    const auto [rest, error] = std::from_chars(text.data(), end, number);
-    if (error != std::errc())
+    std::string_view digits = trimmed(text);
+    const bool is_hexadecimal = digits.starts_with("0x") || digits.starts_with("0X");
+    digits.remove_prefix(is_hexadecimal ? 2 : 0);
+    double number = 0;
+    const char *end = digits.data() + digits.size();
+    const auto [rest, error] =
+        std::from_chars(digits.data(), end, number, is_hexadecimal ? std::chars_format::hex : std::chars_format::general);
+    if (error != std::errc() || !std::isfinite(number) || number < 0)
         return std::nullopt;
-    const std::string_view unit(rest, static_cast<std::size_t>(end - rest));
+    const std::string_view unit = trimmed({rest, static_cast<std::size_t>(end - rest)});
     int shift = 0;
-    for (const std::string_view known : {"", "kB", "MB", "GB", "TB"}) {
-        if (unit == known || (shift == 0 && unit == "B"))
-            return number > (UINT64_MAX >> shift) ? UINT64_MAX : number << shift;
+    for (const std::string_view known : {"B", "kB", "MB", "GB", "TB"}) {
+        if (unit == known || unit.empty()) {
+            const double bytes = std::round(std::ldexp(number, shift));
+            return bytes >= 0x1p64 ? UINT64_MAX : static_cast<std::uint64_t>(bytes);
+        }
         shift += 10;
     }
     return std::nullopt;

@@ -18,7 +18,7 @@ struct HttpRequest {
 
 std::optional<HttpRequest> parse_target(std::string_view target); // nothing: malformed
 
-// "1048576", "16kB", "64MB", "1GB", "1TB".
+// "1048576", "16kB", "1.5MB", "1 GB", "1e6", "0x400": the spellings that Patroni accepts.
 std::optional<std::uint64_t> parse_size(const std::string &text);
 
 } // namespace pg_ha

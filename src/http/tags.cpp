@@ -10,13 +10,6 @@ namespace {
 constexpr std::string_view blanks = " \t\n";
 constexpr std::string_view name_characters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-";
 
-std::string_view trimmed(std::string_view text) {
-    const std::size_t first = text.find_first_not_of(blanks);
-    if (first == std::string_view::npos)
-        return {};
-    return text.substr(first, text.find_last_not_of(blanks) - first + 1);
-}
-
 std::optional<Tag> parse_tag(std::string_view text) {
     const std::size_t equals = text.find('=');
     Tag tag{std::string(trimmed(text.substr(0, equals))), "true"};
@@ -28,6 +21,13 @@ std::optional<Tag> parse_tag(std::string_view text) {
 }
 
 } // namespace
+
+std::string_view trimmed(std::string_view text) {
+    const std::size_t first = text.find_first_not_of(blanks);
+    if (first == std::string_view::npos)
+        return {};
+    return text.substr(first, text.find_last_not_of(blanks) - first + 1);
+}
 
 std::optional<Tags> parse_tags(std::string_view text) {
     Tags tags;

@@ -10,6 +10,8 @@
 
 namespace pg_ha {
 
+std::string_view trimmed(std::string_view text); // without blanks at either end
+
 // A name alone means "true".  Nothing if the text is malformed.
 std::optional<Tags> parse_tags(std::string_view text);
 const std::string *find_tag(const Tags &tags, std::string_view name); // null: there is none

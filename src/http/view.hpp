@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -21,6 +22,15 @@ enum class ServerState { starting,
                          running,
                          stopping }; // running: it takes connections
 
+// A member's verdict, as in ha_fitness.
+struct HttpVerdict {
+    bool can_serve = true;
+    bool can_be_promoted = false;
+    std::vector<std::string> reasons{}; // the codes of its defects, most serious first
+    std::string detail{};               // describes the first of them
+    std::int64_t promotion_ms = -1;     // -1: it is not a standby
+};
+
 struct HttpMember {
     std::string name, role, liveness, reason, host, zone;
     std::uint16_t port = 0;
@@ -34,6 +44,12 @@ struct HttpMember {
     std::int64_t lag_bytes = -1;              // -1: unknown, as the next two
     std::int64_t lag_ms = -1;
     std::int64_t last_heard_ms = -1;
+
+    // Absent for a witness and for a member that is not alive.
+    std::optional<HttpVerdict> verdict;
+
+    // The primary's WAL that it has not replayed; lag_bytes is what it has not received.  -1: unknown.
+    std::int64_t replay_lag_bytes = -1;
 };
 
 struct HttpLink { // from this server
@@ -75,6 +91,7 @@ struct HttpView {
     std::uint64_t system_identifier = 0;
     std::uint32_t term = 0;
     bool quorum = false, synchronous = false, paused = false, failover_possible = false;
+    std::int64_t failover_ms = -1; // expected write downtime if the primary's host failed now; -1: no failover is possible
     std::uint32_t voters = 0, write_quorum = 0;
     int commit_zones = 0;         // 0: not known
     std::int64_t quorum_seen = 0; // seconds since 1970; 0: never

@@ -66,6 +66,38 @@ TEST(Answer, StatusOfAStandby) {
     EXPECT_EQ(json["patroni"]["scope"], "orders");
 }
 
+TEST(Answer, DocumentsCarryTheVerdict) {
+    HttpView view = standby_view();
+    view.failover_ms = 2500;
+    view.members[1].verdict = HttpVerdict{true, true, {"replay_paused"}, "has paused replay", 300};
+    view.members[1].replay_lag_bytes = 7000;
+    const Json verdict = Json::parse(R"({"can_serve": true, "can_be_promoted": true, "reasons": ["replay_paused"],
+                                         "detail": "has paused replay", "promotion_ms": 300})");
+    EXPECT_EQ(document(view, "/replica")["pg_ha"]["verdict"], verdict);
+    const Json overview = document(view, "/pg_ha");
+    EXPECT_EQ(overview["expected_failover_ms"], 2500);
+    EXPECT_EQ(overview["members"][1]["verdict"], verdict);
+    EXPECT_EQ(overview["members"][1]["replay_lag_bytes"], 7000);
+    EXPECT_EQ(overview["members"][2]["verdict"], nullptr);
+    view.known = false;
+    EXPECT_EQ(document(view, "/pg_ha")["members"][1]["verdict"], nullptr);
+    EXPECT_EQ(document(view, "/pg_ha")["expected_failover_ms"], -1);
+}
+
+TEST(Answer, AnUnreachableStandbyDoesNotStream) {
+    HttpView view = primary_view();
+    view.members[2].liveness = "unreachable";
+    EXPECT_EQ(document(view, "/patroni")["replication"].size(), 1u);
+}
+
+TEST(Answer, TheClusterShowsTheOwnPendingRestart) {
+    HttpView view = standby_view();
+    view.pending_restart = true;
+    const Json members = document(view, "/cluster")["members"];
+    EXPECT_FALSE(members[0].contains("pending_restart"));
+    EXPECT_EQ(members[1]["pending_restart"], true);
+}
+
 TEST(Answer, TheCluster) {
     HttpView view = standby_view();
     view.members[0].http_port = 8008;

@@ -65,6 +65,7 @@ TEST(Health, LagCountsWhatWasNotReplayed) {
     view.members[1].replayed = 8976; // 1 kB behind
     EXPECT_EQ(yes(view, "?lag=1024"), "/replica /read-only /quorum /read-only-quorum /health /liveness /readiness");
     EXPECT_EQ(yes(view, "?lag=1kB"), of_standby);
+    EXPECT_EQ(yes(view, "?lag=0.9+kB"), "/health /liveness");
     EXPECT_EQ(yes(view, "?lag=1023"), "/health /liveness");
     EXPECT_EQ(yes(view, "?lag=1023&mode=write"), "/health /liveness /readiness");
     EXPECT_EQ(yes(view), "/replica /read-only /quorum /read-only-quorum /health /liveness"); // lag_max is 1000
@@ -104,6 +105,37 @@ TEST(Health, AHangingWorkerIsNotAliveUnlessPaused) {
     EXPECT_FALSE(health(*parse_target("/liveness"), view).value());
     view.paused = true;
     EXPECT_TRUE(health(*parse_target("/liveness"), view).value());
+}
+
+TEST(Health, AServerThatCannotServeGetsNoClients) {
+    HttpView primary = primary_view(), standby = standby_view();
+    primary.members[0].verdict = standby.members[1].verdict = HttpVerdict{false, false, {"write_failed"}};
+    EXPECT_EQ(yes(primary), "/liveness");
+    EXPECT_EQ(yes(standby), "/liveness");
+    standby.known = false;
+    EXPECT_EQ(yes(standby), "/liveness") << "the last verdict counts";
+}
+
+TEST(Health, OnlyItsOwnAbilityToServeCounts) {
+    HttpView view = standby_view();
+    view.members[0].verdict = HttpVerdict{false, false, {"postmaster_hangs"}};
+    view.members[1].verdict = HttpVerdict{true, false, {"disk_full"}};
+    EXPECT_EQ(yes(view), of_standby);
+}
+
+TEST(Health, AHangingPostmasterIsNotAliveUnlessPaused) {
+    HttpView view = primary_view();
+    view.members[0].verdict = HttpVerdict{false, false, {"postmaster_hangs", "disk_full"}};
+    EXPECT_EQ(yes(view), "");
+    view.paused = true;
+    EXPECT_EQ(yes(view), "/liveness");
+}
+
+TEST(Health, HealthzIsHealth) {
+    HttpView view = standby_view();
+    EXPECT_EQ(health(*parse_target("/healthz"), view), true);
+    view.state = ServerState::starting;
+    EXPECT_EQ(health(*parse_target("/healthz"), view), false);
 }
 
 TEST(Health, AServerThatStartsOrStops) {

@@ -55,8 +55,30 @@ TEST(Metrics, OfMembersSayOnlyWhatCanBeWrong) {
             << name << " is the primary, lost, or a witness: it need not stream";
 }
 
+TEST(Metrics, OfVerdicts) {
+    HttpView view = primary_view();
+    view.failover_ms = 2500;
+    view.members[0].verdict = HttpVerdict{};
+    view.members[1].verdict = HttpVerdict{false, false, {"replay_stalled", "replay_slow"}, "", 12500};
+    view.members[1].replay_lag_bytes = 7000;
+    expect_line(view, R"(pg_ha_expected_failover_seconds{scope="c1",name="london"} 2.5)");
+    expect_line(view, R"(pg_ha_member_can_serve{scope="c1",name="london",member="london"} 1)");
+    expect_line(view, R"(pg_ha_member_can_serve{scope="c1",name="london",member="paris"} 0)");
+    expect_line(view, R"(pg_ha_member_can_be_promoted{scope="c1",name="london",member="paris"} 0)");
+    expect_line(view, R"(pg_ha_member_defect{scope="c1",name="london",member="paris",reason="replay_stalled"} 1)");
+    expect_line(view, R"(pg_ha_member_defect{scope="c1",name="london",member="paris",reason="replay_slow"} 1)");
+    expect_line(view, R"(pg_ha_member_promotion_seconds{scope="c1",name="london",member="paris"} 12.5)");
+    expect_line(view, R"(pg_ha_member_replay_lag_bytes{scope="c1",name="london",member="paris"} 7000)");
+    EXPECT_EQ(metrics_text(view).find(R"(can_be_promoted{scope="c1",name="london",member="london")"), std::string::npos);
+    view.known = false;
+    EXPECT_EQ(metrics_text(view).find("\npg_ha_member_defect{"), std::string::npos);
+    EXPECT_EQ(metrics_text(view).find("\npg_ha_expected_failover_seconds{"), std::string::npos);
+}
+
 TEST(Metrics, WhatIsNotKnownIsLeftOut) {
     const std::string text = metrics_text(standby_view());
+    EXPECT_EQ(text.find("\npg_ha_member_can_serve{"), std::string::npos);
+    EXPECT_EQ(text.find("\npg_ha_expected_failover_seconds{"), std::string::npos);
     EXPECT_EQ(text.find("\npg_ha_member_lag_bytes{"), std::string::npos);
     EXPECT_EQ(text.find("\npg_ha_unarchived_wal_bytes{"), std::string::npos);
 }

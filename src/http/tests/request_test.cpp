@@ -29,8 +29,15 @@ TEST(Request, Sizes) {
     EXPECT_EQ(parse_size("64MB"), 64u << 20);
     EXPECT_EQ(parse_size("2TB"), 2ull << 40);
     EXPECT_EQ(parse_size("18446744073709551615TB"), UINT64_MAX);
-    for (const char *text : {"", "kB", "-1", "1 MB", "1mb", "1.5MB", "99999999999999999999"})
+    for (const char *text : {"", " ", "kB", "-1", "1mb", "1 M B", "1 1", "1.5.5MB", ".", "0x", "inf", "nan", "1e999"})
         EXPECT_FALSE(parse_size(text)) << text;
+}
+
+TEST(Request, SizesWithFractionsAndBlanks) {
+    for (const char *text : {"1.5MB", "1.5 MB", " 1536 kB ", "1572864.2", "15e-1MB", "0x600kB"})
+        EXPECT_EQ(parse_size(text), 1572864u) << text;
+    EXPECT_EQ(parse_size(".5kB"), 512u);
+    EXPECT_EQ(parse_size("99999999999999999999"), UINT64_MAX);
 }
 
 TEST(Tags, ListsOfNamesAndValues) {

@@ -10,6 +10,7 @@
 #include "shared/health.hpp"
 #include "shared/guc.hpp"
 #include "http/tags.hpp"
+#include "net/addresses.hpp"
 #include "shared/restore_command.hpp"
 #include "shared/verification.hpp"
 #include "shared/wake_sources.hpp"
@@ -42,6 +43,10 @@ bool is(const char *text, const char *what) {
     return std::strcmp(text, what) == 0;
 }
 
+HttpVerdict verdict_of(const MemberRow &row) {
+    return {row.can_serve, row.can_be_promoted, split_list(row.defects), row.defect_detail, row.promotion_ms};
+}
+
 HttpMember member_of(const MemberRow &row) {
     HttpMember member;
     member.name = row.name;
@@ -67,6 +72,10 @@ HttpMember member_of(const MemberRow &row) {
     member.lag_bytes = row.lag_bytes;
     member.lag_ms = row.lag_ms;
     member.last_heard_ms = row.last_heard_ms;
+    if (row.has_verdict) {
+        member.verdict = verdict_of(row);
+        member.replay_lag_bytes = row.replay_lag_bytes;
+    }
     return member;
 }
 
@@ -135,6 +144,7 @@ void ServerView::copy_cluster() {
             view_.settings[setting_names[setting]] = from.settings[setting];
     view_.paused = from.paused;
     view_.failover_possible = from.failover_possible;
+    view_.failover_ms = from.failover_ms;
     view_.voters = static_cast<std::uint32_t>(from.voters);
     view_.write_quorum = static_cast<std::uint32_t>(from.write_quorum);
     view_.commit_zones = from.commit_zones;
