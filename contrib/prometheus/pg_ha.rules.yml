@@ -60,6 +60,33 @@ groups:
           summary: "{{ $labels.member }} of {{ $labels.scope }} lives, but does not stream from the primary"
           description: "reason in ha_members says why."
 
+      - alert: PgHaPrimaryCannotServe
+        # A primary with a fit standby steps down sooner than this.
+        expr: >
+          max by (scope, member) (pg_ha_member_can_serve) == 0
+          and on (scope, member) label_replace(patroni_primary == 1, "member", "$1", "name", "(.*)")
+        for: 75s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.member }}, the primary of {{ $labels.scope }}, cannot serve clients"
+          description: "pg_hactl doctor has the reason and a hint."
+
+      - alert: PgHaMemberDefect
+        expr: max by (scope, member, reason) (pg_ha_member_defect) == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} of {{ $labels.scope }} has the defect {{ $labels.reason }}"
+          description: "ha_fitness has the details, and pg_hactl doctor has a hint."
+
+      - alert: PgHaSlowFailover
+        expr: max by (scope) (pg_ha_expected_failover_seconds > pg_ha_lease_seconds + 10)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A failover in {{ $labels.scope }} would take {{ $value | humanizeDuration }}"
+          description: "ha_fitness shows the replay lag and promotion time of each standby."
+
       # A standby with recovery_min_apply_delay needs a limit of its own: {member!="db4"}.
       - alert: PgHaLag
         expr: pg_ha_member_lag_seconds > 60 and on (scope, name) patroni_primary == 1

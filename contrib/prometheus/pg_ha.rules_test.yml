@@ -124,6 +124,50 @@ tests:
               description: failover_reason in ha_cluster says why.
       - {eval_time: 20m, alertname: PgHaNoFailover}
 
+  - name: a standby cannot serve, and later the primary
+    interval: 15s
+    input_series:
+      - {series: 'patroni_primary{scope="c",name="a"}', values: '1x60'}
+      - {series: 'patroni_primary{scope="c",name="b"}', values: '0x60'}
+      - {series: 'pg_ha_member_can_serve{scope="c",name="a",member="a"}', values: '1x20 0x40'}
+      - {series: 'pg_ha_member_can_serve{scope="c",name="a",member="b"}', values: '0x60'}
+      - {series: 'pg_ha_member_defect{scope="c",name="a",member="b",reason="replay_stalled"}', values: '1x60'}
+      - {series: 'pg_ha_member_defect{scope="c",name="b",member="b",reason="replay_stalled"}', values: '1x60'}
+      - {series: 'pg_ha_member_defect{scope="c",name="a",member="d",reason="not_ready"}', values: '_x12 1x4 stale'}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: PgHaPrimaryCannotServe}
+      - eval_time: 7m
+        alertname: PgHaPrimaryCannotServe
+        exp_alerts:
+          - exp_labels: {severity: critical, scope: c, member: a}
+            exp_annotations:
+              summary: a, the primary of c, cannot serve clients
+              description: pg_hactl doctor has the reason and a hint.
+      - eval_time: 4m
+        alertname: PgHaMemberDefect
+        exp_alerts:
+          - exp_labels: {severity: warning, scope: c, member: b, reason: replay_stalled}
+            exp_annotations:
+              summary: b of c has the defect replay_stalled
+              description: ha_fitness has the details, and pg_hactl doctor has a hint.
+
+  - name: a failover is slow because of replay, and not because of a long lease
+    interval: 15s
+    input_series:
+      - {series: 'pg_ha_expected_failover_seconds{scope="c",name="a"}', values: '41x40'}
+      - {series: 'pg_ha_lease_seconds{scope="c",name="a"}', values: '2x40'}
+      - {series: 'pg_ha_expected_failover_seconds{scope="d",name="a"}', values: '41x40'}
+      - {series: 'pg_ha_lease_seconds{scope="d",name="a"}', values: '40x40'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: PgHaSlowFailover}
+      - eval_time: 6m
+        alertname: PgHaSlowFailover
+        exp_alerts:
+          - exp_labels: {severity: warning, scope: c}
+            exp_annotations:
+              summary: A failover in c would take 41s
+              description: ha_fitness shows the replay lag and promotion time of each standby.
+
   - name: everything else that can be wrong
     interval: 15s
     input_series:
