@@ -176,6 +176,18 @@ set_tests_properties(sim PROPERTIES COST 20 ENVIRONMENT "GTEST_TOTAL_SHARDS=2;GT
 set_tests_properties(sim_1 PROPERTIES COST 20 ENVIRONMENT "GTEST_TOTAL_SHARDS=2;GTEST_SHARD_INDEX=1")
 target_compile_options(sim_tests PRIVATE -O1) # it runs for long, with whatever inline functions the tests were compiled with
 
+# The parts of the server's probes that need no PostgreSQL.
+file(GLOB probes_tests_sources CONFIGURE_DEPENDS src/server/probes/tests/*.cpp)
+foreach(part connection_probes postmaster_watch process_state requirements sockets storage)
+  list(APPEND probes_tests_sources src/server/probes/${part}.cpp)
+endforeach()
+add_executable(probes_tests ${probes_tests_sources})
+set_target_properties(probes_tests PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
+target_include_directories(probes_tests PRIVATE src/server)
+target_link_libraries(probes_tests pg_ha_driver GTest::gtest GTest::gtest_main Threads::Threads)
+target_compile_options(probes_tests PRIVATE -O0 -Wno-subobject-linkage)
+add_test(NAME probes COMMAND probes_tests)
+
 # All that reads strangers' bytes: what was ever found runs as a test; scripts/fuzz looks for more, with clang.
 if(TARGET pg_ha_cli AND TARGET pg_ha_http)
   add_library(fuzz_parsers STATIC test/fuzz/parsers.cpp)

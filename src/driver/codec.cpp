@@ -88,6 +88,8 @@ template <typename Wire> void put_outside(Wire &heartbeat) {
     out.set_archived_lsn(raw(own.archived.lsn));
     out.set_slots_known(own.slots.has_value());
     out.set_http_port(own.http_port);
+    if (own.requirements)
+        out.set_requirements(*own.requirements);
     if (own.slots)
         for (const OuterSlot &slot : *own.slots) {
             out.add_slot_name(slot.name);
@@ -101,6 +103,8 @@ bool get(const wire::Outside &in, Outside &out) {
         return false;
     out.archived = {static_cast<Timeline>(in.archived_timeline()), static_cast<Lsn>(in.archived_lsn())};
     out.http_port = static_cast<std::uint16_t>(in.http_port());
+    if (in.has_requirements() && in.requirements().size() <= requirements_bytes_max)
+        out.requirements = in.requirements();
     if (in.slots_known())
         out.slots.emplace(static_cast<std::size_t>(count));
     for (int i = 0; i < count && out.slots; ++i) {

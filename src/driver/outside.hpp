@@ -11,12 +11,18 @@
 
 namespace pg_ha {
 
+inline constexpr std::size_t requirements_bytes_max = 2047;
+
 struct Outside {
     // All WAL before it is in the archive, by what this member's own archiver has done.  It writes, or was a primary
     // when it went down.  Timeline none: it says nothing.
     Position archived;
     std::optional<std::vector<OuterSlot>> slots; // of a member that writes; nothing: not known
     std::uint16_t http_port = 0;                 // 0: it has none
+
+    // Primary only: the extensions and locales that its databases use (server/probes/requirements.hpp).
+    std::optional<std::string> requirements{};
+
     bool operator==(const Outside &) const = default;
 };
 

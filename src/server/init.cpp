@@ -28,6 +28,8 @@
 #include "stream/wal_check.hpp"
 #include "shared/standing.hpp"
 #include "manager/waiting_commits.hpp"
+#include "probes/catalog_scan.hpp"
+#include "probes/probe_log.hpp"
 
 extern "C" {
 #include "fmgr.h"
@@ -132,6 +134,8 @@ void _PG_init(void) {
     early_workers_install();
     promotion_guard_install();
     wal_check_install();
+    probe_log_install();
+    catalog_changes_install();
     // The node worker votes from the first moment of recovery on; the manager needs a database.
     register_worker("pg_ha node", "pg_ha_node_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_PostmasterStart);
     register_worker("pg_ha manager", "pg_ha_manager_main", BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION,

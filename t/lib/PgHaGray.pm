@@ -140,9 +140,11 @@ sub fill_disk {
     $self->as_root(qw(sh -c), <<'END', $self->disk($name, $disk), $left_kb // 0);
 sync -f "$0"
 free=$(df -k --output=avail "$0" | tail -n 1)
-fallocate -l "$((free - $1))K" "$0/pgsql_tmp.ballast"
-[ "$1" != 0 ] || cat /dev/zero >>"$0/pgsql_tmp.ballast"
-test -s "$0/pgsql_tmp.ballast"
+ballast=$0/pgsql_tmp.ballast
+touch "$ballast"
+fallocate -o "$(stat -c %s "$ballast")" -l "$((free - $1))K" "$ballast"
+[ "$1" != 0 ] || dd if=/dev/zero bs=4k oflag=dsync >>"$ballast"
+test -s "$ballast"
 END
     return;
 }

@@ -436,6 +436,11 @@ TEST(Codec, WhatAMemberTellsOfItsSurroundingsIsKept) {
     EXPECT_EQ(heard(told), told);
     EXPECT_EQ(heard({}), (Outside{told.archived, std::nullopt})) << "what is in the archive stays there";
     EXPECT_EQ(heard({{}, std::vector<OuterSlot>{}}).slots, std::vector<OuterSlot>{}) << "none is not unknown";
+    for (const std::size_t size : {std::size_t{0}, requirements_bytes_max, requirements_bytes_max + 1}) {
+        Outside needs;
+        needs.requirements = std::string(size, 'e');
+        EXPECT_EQ(heard(needs).requirements, size <= requirements_bytes_max ? needs.requirements : std::nullopt);
+    }
     EXPECT_EQ(heard({{}, std::vector<OuterSlot>(outer_slots_max, {"x", Lsn{1}})}).slots->size(), outer_slots_max);
 }
 

@@ -19,6 +19,7 @@
 #include "archive_watch.hpp"
 #include "shared/compat.hpp"
 #include "history_archiving.hpp"
+#include "probes/catalog_scan.hpp"
 #include "rejoin_watch.hpp"
 #include "retention.hpp"
 #include "shared/shmem.hpp"
@@ -260,6 +261,7 @@ void pg_ha_manager_main(Datum) {
         timeout = std::min(timeout, end_waiting_commits());
         timeout = std::min(timeout, watch_archive());
         timeout = std::min(timeout, archive_histories());
+        timeout = std::min(timeout, scan_catalogs());
         if (!shared->node_latch) {
             remind_postmaster();
             timeout = std::min(timeout, node_missing_ms);

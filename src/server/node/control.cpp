@@ -127,11 +127,13 @@ std::vector<RejoinSeen> rejoins_seen() {
 }
 
 // What the manager worker has found out, for the other members.
-Outside look_outside() {
+Outside look_outside(const Prober &prober) {
     Outside seen;
     seen.archived = {static_cast<Timeline>(pg_atomic_read_u32(&shared->archived_timeline)),
                      static_cast<Lsn>(pg_atomic_read_u64(&shared->archived_lsn))};
     seen.http_port = static_cast<std::uint16_t>(guc_http_port);
+    if (!RecoveryInProgress())
+        seen.requirements = prober.requirements_met();
     OuterSlotTable table;
     if (RecoveryInProgress() || !shared->outer_slots.read(&table) || !table.known)
         return seen;
@@ -182,7 +184,7 @@ LocalState ServerControl::look() const {
 }
 
 Sampled ServerControl::sample() {
-    outside_board().tell(look_outside());
+    outside_board().tell(look_outside(prober_));
     const LocalState local = look();
     // Missing WAL is the subject of missing_wal.cpp.
     const bool refused = local.in_recovery && !local.streaming && pg_atomic_read_u32(&shared->stream_lacks_wal) == 0;
@@ -194,7 +196,7 @@ Sampled ServerControl::sample() {
             static_cast<Timeline>(pg_atomic_read_u32(&shared->taken_timeline)),
             refused ? newest_stream_error() : "",
             local.in_recovery ? stream_silence() : Duration{0},
-            {},
+            prober_.results(local.in_recovery),
             measure_replay(local)};
 }
 

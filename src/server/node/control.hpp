@@ -5,6 +5,7 @@
 #pragma once
 
 #include "driver/ports.hpp"
+#include "probes/prober.hpp"
 #include "promotion.hpp"
 #include "promotion_command.hpp"
 
@@ -47,6 +48,7 @@ public:
     // Once after this server took its primary for gone: why.
     std::string take_primary_lost() { return std::exchange(primary_lost_, ""); }
     void postmaster_is_stopping() { stops_ = true; }
+    void update_probes(const Status &status) { prober_.update(status, stops_); }
     void now_fresh() { fresh_ = true; } // see LocalState
     // True once after something that status readers should see at once.
     bool take_changed();
@@ -76,6 +78,7 @@ private:
     std::optional<OpenGate> upstream_; // the last one asked for
     std::uint64_t opened_ns_ = 0;      // when the gate was opened for that
     Term voted_in_ = Term::none;       // for another member, most recently
+    Prober prober_;
     PromotionCommand command_;
     Promote promotion_order_{};
     Promotion promotion_;

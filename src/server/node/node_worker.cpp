@@ -261,6 +261,7 @@ void NodeWorker::write_status() {
     const Instant now = runtime_.now();
     if (driver()) {
         Status status = driver()->status();
+        membership_->control.update_probes(status);
         if (Text alarm; shared->slots_alarm.read(&alarm))
             add_to_reason(status, alarm);
         add_to_reason(status, missing_wal_);

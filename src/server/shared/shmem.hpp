@@ -203,6 +203,23 @@ struct RejoinTable {
     RejoinRow rows[rejoin_rows_max];
 };
 
+// ---- probes ------------------------------------------------------------------------------------
+
+struct ProbeSource {
+    uint32 length;    // 0: the probe has no connection
+    char address[28]; // a sockaddr_in or a sockaddr_in6
+};
+
+using RequirementList = char[2048]; // see probes/requirements.hpp
+
+struct ScannedDatabase {
+    Oid database;
+    RequirementList requirements;
+};
+
+// Databases share these bits, so a change in one may cause a needless scan of another.
+inline uint64 database_bit(Oid database) { return UINT64CONST(1) << (database % 64); }
+
 // ---- what operators ask -------------------------------------------------------------------------
 
 // With it comes `target`: the name of a member, unless something else stands here.
@@ -391,6 +408,17 @@ struct Shared {
 
     // -- health.  Writer: events worker.  Readers: read_health().
     Versioned<HealthTable> health;
+
+    // -- probes.
+    // Where the postmaster probe connects from. Writer: its thread in the node worker. Readers: new backends.
+    Versioned<ProbeSource> probe_source;
+    // The database_bit() of each database that needs a catalog scan. Writers: sessions; the manager worker clears it.
+    pg_atomic_uint64 databases_changed;
+    // The newest scanner and its result. Writer: that scanner.
+    pg_atomic_uint32 scanner_pid;
+    Versioned<ScannedDatabase> scanned_database;
+    // What all databases need. Writer: a primary's manager worker. Reader: node worker.
+    Versioned<RequirementList> requirements;
 
     // -- events: ring, writer: node worker; slot number written 0, then row, then number.  It begins with those of
     // earlier starts, from the postmaster.

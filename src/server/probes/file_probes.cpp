@@ -1,0 +1,221 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "file_probes.hpp"
+
+#include "process_state.hpp"
+#include "requirements.hpp"
+#include "shared/child.hpp"
+#include "shared/entry.hpp"
+#include "shared/shmem.hpp"
+#include "storage.hpp"
+
+extern "C" {
+#include "access/xlog.h"
+#include "catalog/catversion.h"
+#include "common/relpath.h"
+#include "miscadmin.h"
+#include "storage/pg_shmem.h"
+#include "utils/guc.h"
+#include "utils/ps_status.h"
+}
+
+#include <algorithm>
+#include <csignal>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <system_error>
+#include <thread>
+#include <unistd.h>
+
+namespace pg_ha {
+
+// Memory that only the node worker and this child share.
+struct FileProbeExchange {
+    struct Request {
+        RequirementList requirements;
+        char library_path[MAXPGPATH];
+        char control_path[MAXPGPATH];
+    };
+
+    // One for each kind of defect is enough for the verdict.
+    struct Findings {
+        int count;
+        Defect defects[2];
+        Text details[2];
+    };
+
+    struct Results {
+        Findings storage;
+        Findings software;
+        bool requirements_checked;
+        RequirementList requirements_met;
+    };
+
+    Versioned<Request> request; // Writer: node worker
+    Versioned<Results> results; // Writer: child
+    Versioned<Text> access;     // The place that the child is accessing, or empty. Writer: child
+};
+
+namespace {
+
+constexpr auto storage_interval = std::chrono::milliseconds(800);
+constexpr unsigned rounds_per_requirement_check = 2;
+
+#ifdef USE_ICU
+constexpr bool built_with_icu = true;
+#else
+constexpr bool built_with_icu = false;
+#endif
+
+FileProbeExchange::Findings pack_findings(const std::vector<Finding> &findings) {
+    FileProbeExchange::Findings packed = {};
+    for (const Finding &finding : findings) {
+        const bool known = std::count(packed.defects, packed.defects + packed.count, finding.defect) > 0;
+        if (known || packed.count == static_cast<int>(std::size(packed.defects)))
+            continue;
+        packed.defects[packed.count] = finding.defect;
+        strlcpy(packed.details[packed.count++], finding.detail.c_str(), sizeof(Text));
+    }
+    return packed;
+}
+
+std::vector<Finding> unpack_findings(const FileProbeExchange::Findings &packed) {
+    std::vector<Finding> findings;
+    findings.reserve(packed.count);
+    for (int i = 0; i < packed.count; i++)
+        findings.push_back({packed.defects[i], packed.details[i]});
+    return findings;
+}
+
+[[noreturn]] void probe_files_forever(FileProbeExchange &exchange) {
+    const auto entering = [&exchange](const std::string &place) {
+        Text text = {};
+        strlcpy(text, place.c_str(), sizeof(text));
+        exchange.access.write(text);
+    };
+    char share_directory[MAXPGPATH];
+    get_share_path(my_exec_path, share_directory);
+    StorageProbe storage({".", TABLESPACE_VERSION_DIRECTORY, static_cast<std::uint64_t>(wal_segment_size)});
+    RequirementChecker checker;
+    FileProbeExchange::Request request = {};
+    FileProbeExchange::Results results = {};
+    std::uint32_t checked_version = 0;
+    for (unsigned round = 0;; round++) {
+        results.storage = pack_findings(storage.run(entering));
+        entering("");
+        const std::uint32_t version = exchange.request.read(&request);
+        if (version != 0 && (version != checked_version || round % rounds_per_requirement_check == 0)) {
+            const Installation installation = {pkglib_path, share_directory, request.library_path, request.control_path,
+                                               built_with_icu};
+            const RequirementCheck check = checker.check(request.requirements, installation);
+            results.software = pack_findings(check.findings);
+            results.requirements_checked = true;
+            strlcpy(results.requirements_met, check.present.c_str(), sizeof(results.requirements_met));
+            checked_version = version;
+        }
+        exchange.results.write(results);
+        std::this_thread::sleep_for(storage_interval);
+    }
+}
+
+// It exits with status 0 in any case: a postmaster that has adopted it would take another status for a crash.
+[[noreturn]] void run_probe_child(FileProbeExchange &exchange, pid_t worker) {
+    forget_parent(worker);
+    close_range(0, ~0U, 0);
+    PGSharedMemoryDetach();
+    init_ps_display("pg_ha probes");
+    (void)run_cpp([&exchange] { probe_files_forever(exchange); });
+    _exit(0);
+}
+
+// Raises nothing, because the setting may be missing and no privilege is checked.
+const char *search_path_setting(const char *name) {
+    const char *value = GetConfigOption(name, true, false);
+    return value != nullptr ? value : "";
+}
+
+} // namespace
+
+FileProbes::FileProbes() {
+    void *memory = mmap(nullptr, sizeof(FileProbeExchange), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (memory == MAP_FAILED)
+        throw std::system_error(errno, std::generic_category(), "could not map memory");
+    exchange_ = static_cast<FileProbeExchange *>(memory);
+    const pid_t worker = getpid();
+    child_ = fork();
+    if (child_ == 0)
+        run_probe_child(*exchange_, worker);
+    if (child_ < 0) {
+        const int error = errno;
+        munmap(exchange_, sizeof(FileProbeExchange));
+        throw std::system_error(error, std::generic_category(), "could not fork");
+    }
+}
+
+FileProbes::~FileProbes() {
+    if (child_ > 0)
+        kill(child_, SIGQUIT);
+    munmap(exchange_, sizeof(FileProbeExchange));
+}
+
+bool FileProbes::update(const std::optional<std::string> &requirements, Duration elapsed) {
+    if (waitpid(child_, nullptr, WNOHANG) != 0) {
+        child_ = 0;
+        return false;
+    }
+    if (requirements)
+        send_request(*requirements);
+    collect_results();
+    watch_disk_access(elapsed);
+    return true;
+}
+
+void FileProbes::send_request(const std::string &requirements) {
+    const char *library_path = search_path_setting("dynamic_library_path");
+    const char *control_path = search_path_setting("extension_control_path");
+    std::string text = requirements + '\0' + library_path + '\0' + control_path;
+    if (text == request_)
+        return;
+    request_ = std::move(text);
+    FileProbeExchange::Request request = {};
+    strlcpy(request.requirements, requirements.c_str(), sizeof(request.requirements));
+    strlcpy(request.library_path, library_path, sizeof(request.library_path));
+    strlcpy(request.control_path, control_path, sizeof(request.control_path));
+    exchange_->request.write(request);
+}
+
+// An odd version means that the child is writing. A read would wait for it.
+void FileProbes::collect_results() {
+    FileProbeExchange::Results results;
+    const std::uint32_t version = exchange_->results.version();
+    if (version == results_version_ || version % 2 != 0 || exchange_->results.read(&results) == 0)
+        return;
+    results_version_ = version;
+    storage_findings_ = unpack_findings(results.storage);
+    missing_software_ = unpack_findings(results.software);
+    if (results.requirements_checked)
+        requirements_met_ = results.requirements_met;
+}
+
+void FileProbes::watch_disk_access(Duration elapsed) {
+    if (const std::uint32_t version = exchange_->access.version(); version != access_version_) {
+        Text place = {};
+        access_version_ = version % 2 == 0 ? exchange_->access.read(&place) : 0;
+        place_ = access_version_ != 0 ? place : "";
+        access_time_ = Duration{0};
+        return;
+    }
+    if (place_.empty())
+        return;
+    // A child that waits for a CPU says nothing about the disk.
+    if (read_process_state(child_).value_or(ProcessState{}).activity != Activity::runnable)
+        access_time_ += elapsed;
+}
+
+std::vector<Finding> FileProbes::storage_findings() const {
+    std::vector<Finding> findings = storage_findings_;
+    if (access_time_ >= disk_timeout)
+        findings.push_back({Defect::disk_hangs, "cannot write to " + place_ + ": the disk does not respond"});
+    return findings;
+}
+
+} // namespace pg_ha

@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Runs the probes that access files in the process "pg_ha probes", a child of the node worker.
+//
+// A thread that waits for a disk cannot be killed, and would keep the node worker, and so the server, from stopping.
+// The child has none of the server's shared memory or descriptors, and no process ever waits for it.
+#pragma once
+
+#include "core/fitness.hpp"
+
+#include <sys/types.h>
+
+namespace pg_ha {
+
+struct FileProbeExchange;
+
+class FileProbes {
+public:
+    FileProbes(); // throws std::system_error if there is no process or no memory
+    ~FileProbes();
+    FileProbes(const FileProbes &) = delete;
+    FileProbes &operator=(const FileProbes &) = delete;
+
+    // Passes on the list of requirements, and collects the results. Returns false if the child has ended.
+    bool update(const std::optional<std::string> &requirements, Duration elapsed);
+
+    std::vector<Finding> storage_findings() const;
+    const std::vector<Finding> &missing_software() const { return missing_software_; }
+
+    // The requirements that this host meets. Nothing until the child has checked a list.
+    const std::optional<std::string> &requirements_met() const { return requirements_met_; }
+
+private:
+    void send_request(const std::string &requirements);
+    void collect_results();
+    void watch_disk_access(Duration elapsed);
+
+    FileProbeExchange *exchange_;
+    pid_t child_ = 0;
+    std::string request_;
+    std::uint32_t results_version_ = 0;
+    std::uint32_t access_version_ = 0;
+    std::string place_; // that the child is accessing, if any
+    Duration access_time_{0};
+    std::vector<Finding> storage_findings_;
+    std::vector<Finding> missing_software_;
+    std::optional<std::string> requirements_met_;
+};
+
+// A write that takes longer is reported as disk_hangs.
+inline constexpr std::chrono::seconds disk_timeout{3};
+
+} // namespace pg_ha

@@ -1,0 +1,15 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Keeps the postmaster probe out of the server log, where log_connections would record each of its connections.
+#pragma once
+
+#include "sockets.hpp"
+
+namespace pg_ha {
+
+void probe_log_install();
+
+// Publishes the source address of the probe's connection. It only writes to shared memory, so a thread may call it.
+void announce_probe_source(const SocketAddress &source);
+
+} // namespace pg_ha

@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "prober.hpp"
+
+#include "driver/outside.hpp"
+#include "probe_log.hpp"
+#include "shared/health.hpp"
+
+extern "C" {
+#include "access/xlog.h"
+#include "access/xlogrecovery.h"
+#include "miscadmin.h"
+#include "postmaster/postmaster.h"
+#include "utils/pidfile.h"
+}
+
+#include <algorithm>
+#include <fstream>
+#include <system_error>
+
+namespace pg_ha {
+
+namespace {
+
+static_assert(sizeof(RequirementList) == requirements_bytes_max + 1);
+
+constexpr Duration restart_delay = std::chrono::seconds(2);
+
+// A longer gap between two updates may be a pause of the whole host, which must not count against a disk.
+constexpr Duration longest_update_gap = std::chrono::seconds(1);
+
+// The lock file names the first of listen_addresses that the postmaster could bind. Empty if there is none.
+std::string postmaster_host() {
+    std::ifstream lock_file("postmaster.pid");
+    std::string host;
+    for (int line = 1; line <= LOCK_FILE_LINE_LISTEN_ADDR; line++)
+        if (!std::getline(lock_file, host))
+            return "";
+    if (host == "*" || host == "0.0.0.0")
+        return "127.0.0.1";
+    return host == "::" ? "::1" : host;
+}
+
+} // namespace
+
+// Nothing here can raise: the calls into PostgreSQL read shared memory.
+void Prober::update(const Status &status, bool stopping) {
+    const Instant now{std::chrono::nanoseconds(boot_now_ns())};
+    const Duration elapsed = std::min(now - std::exchange(updated_, now), longest_update_gap);
+    if (stopping || (RecoveryInProgress() && !HotStandbyActive())) {
+        files_.reset();
+        postmaster_.reset();
+        addresses_.clear();
+        wal_stalls_ = false;
+        return;
+    }
+    const std::vector<ProbeTarget> targets = choose_probe_targets(status.members);
+    addresses_.remove_if([&](const AddressEntry &entry) { return std::ranges::count(targets, entry.target) == 0; });
+    update_requirements(status);
+    if (files_ && !files_->update(requirements_, elapsed)) {
+        files_.reset();
+        retry_at_ = now + restart_delay;
+    }
+    wal_stalls_ = std::chrono::duration<double>(wal_stalls_for_s()) >= disk_timeout;
+    if (now < retry_at_)
+        return;
+    try {
+        start_missing_probes(targets);
+    } catch (const std::system_error &) {
+        retry_at_ = now + restart_delay; // the host has no process or thread to spare, which is no finding
+    }
+}
+
+void Prober::start_missing_probes(const std::vector<ProbeTarget> &targets) {
+    if (!files_)
+        files_.emplace();
+    if (!postmaster_)
+        postmaster_.emplace(PostmasterPid, Endpoint{postmaster_host(), static_cast<std::uint16_t>(PostPortNumber)},
+                            announce_probe_source);
+    for (const ProbeTarget &target : targets)
+        if (std::ranges::count(addresses_, target, &AddressEntry::target) == 0)
+            addresses_.emplace_back(target);
+}
+
+void Prober::update_requirements(const Status &status) {
+    if (RecoveryInProgress()) {
+        if (std::optional<std::string> list = outside_board().said_by(status.primary).requirements)
+            requirements_ = std::move(list);
+        return;
+    }
+    RequirementList list;
+    const std::uint32_t version = shared->requirements.version();
+    if (version == requirements_version_ || version % 2 != 0 || shared->requirements.read(&list) == 0)
+        return;
+    requirements_version_ = version;
+    requirements_ = list;
+}
+
+Probes Prober::results(bool standby) const {
+    Probes probes;
+    if (files_) {
+        probes.findings = files_->storage_findings();
+        if (standby)
+            std::ranges::copy(files_->missing_software(), std::back_inserter(probes.findings));
+    }
+    if (wal_stalls_)
+        probes.findings.push_back({Defect::disk_hangs, "cannot flush WAL: the disk does not respond"});
+    const PostmasterHealth health = postmaster_ ? postmaster_->health() : PostmasterHealth::normal;
+    if (health == PostmasterHealth::hangs)
+        probes.findings.push_back({Defect::postmaster_hangs, "accepts no connections: its postmaster hangs"});
+    probes.overloaded = health == PostmasterHealth::overloaded;
+    for (const AddressEntry &entry : addresses_)
+        if (const std::optional<bool> answered = entry.probe.answered())
+            probes.connections.push_back({entry.target.member, *answered});
+    return probes;
+}
+
+std::optional<std::string> Prober::requirements_met() const {
+    return files_ ? files_->requirements_met() : std::nullopt;
+}
+
+} // namespace pg_ha

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Checks that the file systems of a data directory take a write and have free space. It never flushes, and leaves no
+// file that a backup could see. Every call may hang together with a disk.
+#pragma once
+
+#include "core/fitness.hpp"
+
+#include <functional>
+
+namespace pg_ha {
+
+struct StorageLayout {
+    std::string data_directory;
+
+    // The directory of this PostgreSQL version in each tablespace.
+    std::string tablespace_subdirectory;
+
+    std::uint64_t wal_segment_bytes = 0;
+};
+
+class StorageProbe {
+public:
+    // Called before each access to a disk, with a phrase that names the place.
+    using Entering = std::function<void(const std::string &place)>;
+
+    explicit StorageProbe(StorageLayout layout) : layout_(std::move(layout)) {}
+
+    // Returns the findings that this run and the one before it have in common. So a tablespace that is being dropped
+    // and a file system that is full for a moment are not reported.
+    std::vector<Finding> run(const Entering &entering);
+
+private:
+    StorageLayout layout_;
+    std::vector<std::pair<std::string, Defect>> earlier_; // by directory
+};
+
+} // namespace pg_ha

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "probes/requirements.hpp"
+#include "probes/storage.hpp"
+
+#include <gtest/gtest.h>
+
+#include <array>
+#include <filesystem>
+#include <fstream>
+#include <sys/resource.h>
+
+namespace pg_ha {
+namespace {
+
+namespace fs = std::filesystem;
+
+struct ProbedFiles : testing::Test {
+    void SetUp() override {
+        ASSERT_NE(mkdtemp(root.data()), nullptr);
+        for (const char *name : {"base", "pg_wal", "pg_tblspc", "space/PG_1", "lib", "more", "extension"})
+            fs::create_directories(root + "/" + name);
+        fs::create_directory_symlink(root + "/space", root + "/pg_tblspc/16384");
+    }
+    void TearDown() override { fs::remove_all(root); }
+
+    StorageProbe storage(std::uint64_t segment = 1) const { return StorageProbe({root, "PG_1", segment}); }
+    static std::vector<Finding> run(StorageProbe &probe) {
+        return probe.run([](const std::string &) {});
+    }
+
+    std::string root = testing::TempDir() + "probes-XXXXXX";
+};
+
+TEST_F(ProbedFiles, AVanishedTablespaceIsReportedUnlessItIsBeingDropped) {
+    StorageProbe probe = storage();
+    fs::remove(root + "/space/PG_1");
+    EXPECT_TRUE(run(probe).empty());
+    const std::string detail = "cannot write to the tablespace in \"" + root + "/space\": No such file or directory";
+    EXPECT_EQ(run(probe), (std::vector<Finding>{{Defect::write_failed, detail}}));
+    fs::remove(root + "/pg_tblspc/16384");
+    EXPECT_TRUE(run(probe).empty());
+    EXPECT_TRUE(fs::is_empty(root + "/base"));
+}
+
+TEST_F(ProbedFiles, WalNeedsSpaceForTwoSegments) {
+    StorageProbe probe = storage(fs::space(root).capacity);
+    run(probe);
+    EXPECT_EQ(run(probe).at(0).defect, Defect::disk_full);
+}
+
+TEST_F(ProbedFiles, ALackOfDescriptorsIsNoFinding) {
+    StorageProbe probe = storage();
+    rlimit limit{};
+    ASSERT_EQ(getrlimit(RLIMIT_NOFILE, &limit), 0);
+    const rlimit none{0, limit.rlim_max};
+    ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &none), 0);
+    run(probe);
+    const std::vector<Finding> findings = run(probe);
+    ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &limit), 0);
+    EXPECT_TRUE(findings.empty());
+}
+
+TEST_F(ProbedFiles, SoftwareIsFoundWherePostgresqlLooksForIt) {
+    for (const char *name : {"/lib/a.so", "/more/b.so", "/extension/a.control"})
+        std::ofstream(root + name).put('\n');
+    const std::string present = "ea\nl$libdir/a\nla.so\nlb\nl" + root + "/more/b\ncPOSIX\ni\nzfuture\n";
+    const Installation installation = {root + "/lib", root, root + "/more", "", true};
+    const RequirementCheck check = RequirementChecker().check(present + "eb\nlc\ncno_SUCH.locale\n", installation);
+    EXPECT_EQ(check.present, present);
+    const std::vector<Finding> expected = {
+        {Defect::missing_extension, "lacks the extension \"b\", which a database uses"},
+        {Defect::missing_locale, "lacks the locale \"no_SUCH.locale\", which a database uses"},
+    };
+    EXPECT_EQ(check.findings, expected);
+    EXPECT_EQ(RequirementChecker().check("i\n", {}).findings.at(0).defect, Defect::missing_locale);
+}
+
+TEST(RequirementList, HasWholeEntriesOnceAndStaysWithinItsSize) {
+    std::array<char, 11> list{};
+    add_requirement(list, Requirement::locale, "C");
+    add_requirement(list, Requirement::extension, "a\nb");
+    add_requirements(list, "eab\neab\nlab\neab2\nea\ni\n");
+    EXPECT_STREQ(list.data(), "eab\nlab\ni\n");
+}
+
+} // namespace
+} // namespace pg_ha
