@@ -8,7 +8,7 @@ _pg_hactl() {
     if [ "$COMP_CWORD" = 1 ]; then
         words=$("$command" --help 2>/dev/null | sed -nE 's/^  pg_hactl ([a-z]+) .*/\1/p')
     elif [[ $before = --to || (${COMP_WORDS[1]} =~ ^(remove|fence|unfence)$ && $word != -*) ]]; then
-        words=$("$command" status --json 2>/dev/null | grep -oE '"name": ?"[^"]+"' | cut -d '"' -f 4)
+        words=$("$command" status --json 2>/dev/null | grep -oE '"name": ?"[^"]+"' | cut -d '"' -f 4 | sort -u)
     elif [[ $word = -* ]]; then
         words=$("$command" "${COMP_WORDS[1]}" --help 2>/dev/null | grep -oE '^  (-[a-zA-Z] \[ )?--[a-z-]+' | grep -oE -e '--[a-z-]+')
     fi

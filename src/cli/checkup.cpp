@@ -255,6 +255,15 @@ void check_zones(const std::vector<PlacedMember> &members, Report &report) {
                         "Put a voter into a third zone, in place of one there: a witness is enough.");
 }
 
+void check_verdicts(const Verdicts &verdicts, Report &report) {
+    if (!verdicts.unavailable.empty())
+        return report.note("Members' defects were not checked: " + verdicts.unavailable + ".");
+    report.look("fitness", "no member reports a defect");
+    for (const DefectiveMember &member : defective_members(verdicts))
+        for (const std::string &code : member.codes)
+            report.find("fitness", member.name, code == member.codes.front() ? member.text : "also has the defect " + code, hint_for_defect(code));
+}
+
 void check_servers(const std::vector<ServerFacts> &servers, Report &report) {
     if (servers.empty())
         return;

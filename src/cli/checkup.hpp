@@ -4,6 +4,7 @@
 #pragma once
 
 #include "member_settings.hpp"
+#include "verdicts.hpp"
 
 #include <map>
 #include <string>
@@ -60,6 +61,9 @@ struct PlacedMember {
 };
 // Nothing where nobody has a zone.
 void check_zones(const std::vector<PlacedMember> &members, Report &report);
+
+// One finding for each defect of each member.
+void check_verdicts(const Verdicts &verdicts, Report &report);
 
 void check_servers(const std::vector<ServerFacts> &servers, Report &report);
 

@@ -51,7 +51,7 @@ Command parse_status(const std::vector<std::string> &arguments, StatusMode mode)
     options::options_description known("Options");
     known.add_options()("dbname,d", options::value(&conninfo)->value_name("CONNINFO"),
                         "any members, e.g. \"host=db1,db2,db3 user=postgres\"; the environment's by default")(
-        "json", options::bool_switch(&command.options.json), "one JSON object, with all columns of ha_cluster and ha_members");
+        "json", options::bool_switch(&command.options.json), "one JSON object, with all columns of ha_cluster, ha_members and ha_fitness");
     if (watch)
         known.add_options()("interval,n", options::value(&command.options.interval)->value_name("SECONDS"),
                             "between two looks (default: 2)")(

@@ -11,6 +11,7 @@
 #include "session.hpp"
 #include "setup.hpp"
 #include "status.hpp"
+#include "table.hpp"
 
 #include <chrono>
 #include <cstdlib>
@@ -93,7 +94,7 @@ void visit_members(const Answer &members, const Conninfo &login, std::vector<Ser
         conninfo.set_server(member.postgres.host, std::to_string(member.postgres.port));
         try {
             Session(conninfo, Session::Kind::replication).command("IDENTIFY_SYSTEM");
-            Session session(conninfo);
+            Session session(conninfo, Session::Kind::brief);
             servers.push_back(ask_server(member.name, session, login));
         } catch (const Failure &failure) {
             report.find("access", member.name, failure.what(),
@@ -102,9 +103,22 @@ void visit_members(const Answer &members, const Conninfo &login, std::vector<Ser
     }
 }
 
+// Such as "; receive / replay lag: db2 0 bytes / 14 kB".  Empty if no lag is known.
+std::string lags_in(const View &view) {
+    std::string lags;
+    for (std::size_t row = 0; row < view.members.rows(); row++) {
+        const std::string name = view.members.text(row, "name"), replay_lag = replay_lag_of(view.verdicts, name);
+        if (!replay_lag.empty() && !view.members.is_true(row, "is_primary"))
+            lags += (lags.empty() ? "; receive / replay lag: " : ", ") + name + " " + format_bytes(number(view.members.text(row, "lag_bytes"))) + " / " + replay_lag;
+    }
+    return lags;
+}
+
 void check_cluster(const View &view, Report &report) {
-    report.look("streaming", "every standby gets WAL");
-    report.look("failover", "another server would take over now");
+    const std::string time = expected_failover_time(view.verdicts);
+    check_verdicts(view.verdicts, report);
+    report.look("streaming", "every standby gets WAL" + lags_in(view));
+    report.look("failover", "another server would take over now" + (time.empty() ? "" : ", in about " + time));
     report.look("fence", "no member is out of play");
     for (std::size_t row = 0; row < view.members.rows(); row++) {
         const std::string reason = view.members.text(row, "reason"), hint = hint_for(reason);
@@ -126,11 +140,12 @@ void check_cluster(const View &view, Report &report) {
     report.find("failover", "", "not possible: " + reason,
                 !hint.empty()                                            ? hint
                 : reason.find("needs three voters") != std::string::npos ? "On another host: pg_hactl join " + view.asked + "; or run a witness."
+                : !defective_members(view.verdicts).empty()              ? "Fix the defects above, and start any member that is down."
                                                                          : "Start who is missing; docs/troubleshooting.md explains this text.");
 }
 
 void check_running(const LocalServer &server, Report &report) {
-    Session here(server.conninfo());
+    Session here(server.conninfo(), Session::Kind::brief);
     const auto schema = here.schema();
     const auto cluster = schema ? here.try_ask("SELECT * FROM " + *schema + "ha_cluster") : std::nullopt;
     if (!cluster || cluster->text(0, "role") == "passive") {

@@ -145,7 +145,7 @@ int run_drill(const DrillOptions &options) {
     interrupt(options, client, hand_over_to(first));
     client.stop();
     for (const auto &[text, count] : client.errors())
-        std::cout << "the client got " << count << " times: " << text << std::endl;
+        std::cout << "the client got " << count << (count == 1 ? " time: " : " times: ") << text << std::endl;
     const std::uint64_t missing = compare(options, client);
     std::cout << (missing == 0 ? "passed: nothing was lost" : "FAILED: acknowledged rows are missing") << std::endl;
     return missing == 0 ? exit_done : exit_failed;

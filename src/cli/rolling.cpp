@@ -104,7 +104,7 @@ View wait_until_whole(const RollingOptions &options, const Server *restarted = n
         if (Clock::now() >= end)
             throw Failure((restarted ? restarted->name + " did not come back" : "the cluster is not whole") +
                               " within " + std::to_string(options.patience) + " s: " + obstacle,
-                          std::string(restarted ? "The others go on. See that server's log, and start it. " : "") +
+                          std::string(restarted ? "The others go on. See that server's log, and start it. " : "\"pg_hactl doctor\" has hints. ") +
                               go_on);
         if (obstacle != said)
             std::cout << "  waiting: " << obstacle << std::endl;

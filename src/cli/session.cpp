@@ -3,11 +3,14 @@
 
 #include "account.hpp"
 #include "failure.hpp"
+#include "rejoin/process.hpp"
 
 #include <libpq-fe.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cstdlib>
+#include <poll.h>
 
 namespace pg_ha::cli {
 
@@ -19,6 +22,17 @@ std::string trimmed(std::string text) {
     text.erase(text.find_last_not_of('\n') + 1);
     return text;
 }
+
+// In seconds, wherever libpq has found it; 0: none.
+int connect_timeout_of(PGconn *connection) {
+    const std::unique_ptr<PQconninfoOption, void (*)(PQconninfoOption *)> options(::PQconninfo(connection), ::PQconninfoFree);
+    for (const PQconninfoOption *option = options.get(); option && option->keyword; option++)
+        if (option->val && std::string_view(option->keyword) == "connect_timeout")
+            return std::max(std::atoi(option->val), 0);
+    return 0;
+}
+
+constexpr const char *hint_for_a_hang = "The server hangs or is overloaded. \"pg_hactl status\" on another member may say why.";
 
 } // namespace
 
@@ -34,8 +48,9 @@ std::string hint_for(const std::string &error) {
     if (error.find("must be superuser or replication role") != std::string::npos ||
         error.find("permission denied to start WAL sender") != std::string::npos) // from 16 on
         return "Give the role the right: ALTER ROLE ... REPLICATION.";
-    if (error.find("Connection refused") != std::string::npos || error.find("timeout expired") != std::string::npos ||
-        error.find("No route to host") != std::string::npos)
+    if (error.find("timeout expired") != std::string::npos)
+        return "The server hangs, its host is down, or a firewall drops packets. \"pg_hactl status\" on another member may say which.";
+    if (error.find("Connection refused") != std::string::npos || error.find("No route to host") != std::string::npos)
         return "If it runs: its port has to be open in the firewall, and its listen_addresses to include this address.";
     return "";
 }
@@ -87,6 +102,8 @@ Session::Session(Conninfo conninfo, Kind kind) : conninfo_(std::move(conninfo)),
     conninfo_.set_server(::PQhost(connection_.get()), ::PQport(connection_.get()));
     if (kind == Kind::replication)
         return;
+    if (kind == Kind::brief)
+        answer_timeout_s_ = connect_timeout_of(connection_.get());
     // What a site sets for all sessions: a standby answers no query of a serializable transaction.
     ask("SET default_transaction_isolation = 'read committed'");
     // Nobody else's functions may answer; and a server that hangs must not hold us for ever.
@@ -96,13 +113,32 @@ Session::Session(Conninfo conninfo, Kind kind) : conninfo_(std::move(conninfo)),
 
 Session::~Session() = default;
 
+// Returns when PQgetResult() would not block, or at once in a session without a timeout.
+void Session::await_result() const {
+    const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(answer_timeout_s_);
+    while (answer_timeout_s_ > 0 && ::PQisBusy(connection_.get())) {
+        rejoin::leave_if_stopped();
+        pollfd socket{::PQsocket(connection_.get()), POLLIN, 0};
+        if (::poll(&socket, 1, 100) != 1 && std::chrono::steady_clock::now() >= end)
+            throw Failure(server() + ": no answer to a query within " + std::to_string(answer_timeout_s_) + " s", hint_for_a_hang, exit_unreachable);
+        if (!::PQconsumeInput(connection_.get()))
+            throw Failure(server() + ": " + trimmed(::PQerrorMessage(connection_.get())), "", exit_unreachable);
+    }
+}
+
 Answer Session::ask(const std::string &query, const std::vector<std::string> &parameters) {
     std::vector<const char *> values;
     for (const std::string &parameter : parameters)
         values.push_back(parameter.c_str());
-    const Result result(::PQexecParams(connection_.get(), query.c_str(), static_cast<int>(values.size()), nullptr,
-                                       values.data(), nullptr, nullptr, 0),
-                        ::PQclear);
+    Result result(nullptr, ::PQclear);
+    if (::PQsendQueryParams(connection_.get(), query.c_str(), static_cast<int>(values.size()), nullptr, values.data(), nullptr, nullptr, 0))
+        while (::PQstatus(connection_.get()) == CONNECTION_OK) {
+            await_result();
+            PGresult *next = ::PQgetResult(connection_.get());
+            if (next == nullptr)
+                break;
+            result.reset(next);
+        }
     if (::PQresultStatus(result.get()) == PGRES_TUPLES_OK || ::PQresultStatus(result.get()) == PGRES_COMMAND_OK)
         return Answer(result.get());
     if (::PQstatus(connection_.get()) != CONNECTION_OK)

@@ -42,8 +42,10 @@ std::string hint_for(const std::string &error);
 class Session {
 public:
     // Both throw Failure with status exit_unreachable.  A session for replication takes replication
-    // commands instead of SQL.
+    // commands instead of SQL.  A brief session is for status queries: each answer has to arrive within the
+    // connect timeout, so that a server that hangs does not hold the caller.
     enum class Kind { sql,
+                      brief,
                       replication };
     explicit Session(Conninfo conninfo, Kind kind = Kind::sql);
     ~Session();
@@ -69,6 +71,9 @@ public:
     bool only_observes();          // pg_ha.mode = observe
 
 private:
+    void await_result() const; // throws Failure
+
+    int answer_timeout_s_ = 0; // 0: none
     Conninfo conninfo_;
     std::unique_ptr<pg_conn, void (*)(pg_conn *)> connection_;
 };

@@ -17,6 +17,7 @@ namespace {
 using Clock = std::chrono::steady_clock;
 constexpr auto start_patience = std::chrono::minutes(10); // a large server has much to recover
 constexpr auto silence = std::chrono::seconds(5);
+constexpr auto defects_may_pass = std::chrono::seconds(3); // such as not_ready, just after a start
 
 std::string errors_in(Session &server, const std::string &rows) {
     const auto answer = server.try_ask("SELECT pg_catalog.string_agg(" + rows);
@@ -104,16 +105,23 @@ void wait_and_show(const LocalServer &server, const std::string &what, const Eno
     std::string why, said;
     const Conninfo conninfo = server.conninfo();
     const auto begun = Clock::now();
+    auto enough_since = Clock::time_point::max();
     while (Clock::now() < begun + start_patience) {
         rejoin::leave_if_stopped();
         try {
             const View view = look(conninfo);
+            const std::vector<DefectiveMember> defective = defective_members(view.verdicts);
             if (enough(view.cluster, view.members)) {
-                std::cout << "\n"
-                          << format_status(view, judge(view)) << std::flush;
-                return;
+                enough_since = std::min(enough_since, Clock::now());
+                if (defective.empty() || Clock::now() - enough_since >= defects_may_pass) {
+                    std::cout << "\n"
+                              << format_status(view, judge(view)) << std::flush;
+                    return;
+                }
             }
             why = view.cluster.text(0, "reason");
+            for (const DefectiveMember &member : defective)
+                why += "; " + member.name + " " + member.text;
         } catch (const Failure &failure) {
             why = failure.what();
         }

@@ -45,18 +45,70 @@ std::string address_of(const Answer &members, std::size_t row) {
            members.text(row, witness ? "peer_port" : "postgres_port");
 }
 
-std::string format_members(const Answer &members) {
+bool is_alive(const Answer &members, std::size_t row) { return members.text(row, "liveness") == "alive"; }
+
+// A server before release 1.2 passes on the last role that it has heard, so it may list the primaries of two terms.
+std::string role_of(const Answer &members, std::size_t row) {
+    const std::string role = members.text(row, "role");
+    for (std::size_t other = 0; role == "primary" && other < members.rows(); other++)
+        if (members.text(other, "role") == "primary" && number(members.text(other, "term")) > number(members.text(row, "term")))
+            return "deposed";
+    return role;
+}
+
+// The name of the elected member, if it is alive and has this role.  Otherwise empty.
+std::string elected_as(const Answer &members, const std::string &role) {
+    for (std::size_t row = 0; row < members.rows(); row++)
+        if (members.is_true(row, "is_primary") && is_alive(members, row) && role_of(members, row) == role)
+            return members.text(row, "name");
+    return "";
+}
+
+std::string format_members(const View &view) {
+    const Answer &members = view.members;
     std::vector<std::vector<std::string>> rows = {
-        {"NAME", "ADDRESS", "ROLE", "LIVENESS", "VOTE", "STREAMS", "TIMELINE", "LSN", "LAG"}};
+        {"NAME", "ADDRESS", "ROLE", "LIVENESS", "VOTE", "STREAMS", "TIMELINE", "LSN", "RECEIVE LAG", "REPLAY LAG"}};
     for (std::size_t row = 0; row < members.rows(); row++) {
+        const std::string name = members.text(row, "name");
         const bool witness = members.text(row, "kind") == "witness";
-        rows.push_back({members.text(row, "name"), address_of(members, row),
-                        witness ? "witness" : members.text(row, "role"), members.text(row, "liveness"),
-                        vote_of(members, row), witness ? "" : members.is_true(row, "streaming") ? "yes"
-                                                                                                : "no",
-                        members.text(row, "timeline"), members.text(row, "lsn"), lag_of(members, row)});
+        const std::string role = is_alive(members, row) ? role_of(members, row) : "unknown";
+        const bool follows = !witness && is_alive(members, row) && !members.is_true(row, "is_primary") && role != "deposed";
+        const std::string streams = members.is_true(row, "streaming") ? "yes" : "no";
+        rows.push_back({name, address_of(members, row), witness ? "witness" : role, members.text(row, "liveness"), vote_of(members, row),
+                        follows ? streams : "", members.text(row, "timeline"), members.text(row, "lsn"),
+                        follows ? lag_of(members, row) : "", follows ? replay_lag_of(view.verdicts, name) : ""});
     }
     return format_table(rows);
+}
+
+// The progress of a rejoin is current although its member is down: the primary reports it.
+std::string note_of(const Answer &members, std::size_t row) {
+    const std::string reason = members.text(row, "reason");
+    const bool current = is_alive(members, row) ? role_of(members, row) != "deposed" : reason.starts_with("is being ");
+    return current || reason.empty() ? reason : "last known: " + reason;
+}
+
+std::string counted(const std::string &count, const std::string &noun) { return count + " " + noun + (count == "1" ? "" : "s"); }
+
+std::string format_summary(const View &view, const Health &health) {
+    const Answer &c = view.cluster;
+    std::string text = std::string(word_for(health.status)) + ": ";
+    if (health.status != exit_no_primary)
+        text += "primary " + elected_as(view.members, "primary") + ", ";
+    text += "term " + c.text(0, "term") + ", " + counted(c.text(0, "voters"), "voter") + ", " + counted(c.text(0, "members"), "member");
+    if (const auto sync_set = c.get(0, "sync_set"))
+        text += ", write quorum " + c.text(0, "write_quorum") + " of " + *sync_set;
+    return text + zones_of(c) + " (asked " + view.asked + ")\n";
+}
+
+std::string format_troubles(const View &view) {
+    std::string text;
+    for (std::size_t row = 0; row < view.troubles.rows(); row++)
+        if (view.troubles.text(row, "check") != "defects" || !view.verdicts.unavailable.empty()) // else it is among the problems
+            text += "  " + view.asked + " has a problem: " + view.troubles.text(row, "problem") + ". " + view.troubles.text(row, "hint") + "\n";
+    if (!view.verdicts.unavailable.empty())
+        text += "  Members' defects and replay lag are not shown: " + view.verdicts.unavailable + ".\n";
+    return text;
 }
 
 std::string format_details(const Answer &members) {
@@ -66,7 +118,7 @@ std::string format_details(const Answer &members) {
         for (const std::string &column : members.columns())
             if (const auto value = members.get(row, column); value && !value->empty() && !shown_columns.contains(column))
                 line += (line.empty() ? "" : ", ") + column + " " + *value;
-        if (const std::string reason = members.text(row, "reason"); !reason.empty())
+        if (const std::string reason = note_of(members, row); !reason.empty())
             line = reason + (line.empty() ? "" : "; ") + line;
         if (!line.empty())
             text += "  " + members.text(row, "name") + ": " + line + "\n";
@@ -75,7 +127,7 @@ std::string format_details(const Answer &members) {
 }
 
 View look_at_one(const Conninfo &conninfo) {
-    Session session(conninfo);
+    Session session(conninfo, Session::Kind::brief);
     const std::string schema = session.required_schema();
     View view;
     view.cluster = session.ask("SELECT * FROM " + schema + "ha_cluster");
@@ -83,10 +135,11 @@ View look_at_one(const Conninfo &conninfo) {
     view.cluster_json = session.value("SELECT pg_catalog.row_to_json(c) FROM " + schema + "ha_cluster c");
     view.members_json = session.value("SELECT coalesce(pg_catalog.json_agg(m), '[]') FROM " + schema + "ha_members m");
     const std::string troubles = "FROM " + schema + "ha_health h WHERE problem IS NOT NULL";
-    if (auto found = session.try_ask("SELECT problem, hint " + troubles)) { // not of release 1.0
+    if (auto found = session.try_ask("SELECT \"check\", problem, hint " + troubles)) { // not of release 1.0
         view.troubles = std::move(*found);
         view.troubles_json = session.value("SELECT coalesce(pg_catalog.json_agg(h), '[]') " + troubles);
     }
+    view.verdicts = read_verdicts(session, schema, view.cluster);
     view.asked = view.cluster.text(0, "node_name");
     return view;
 }
@@ -138,11 +191,9 @@ Health judge(const View &view) {
         health.status = exit_no_primary;
     };
     const Answer &cluster = view.cluster, &members = view.members;
-    bool primary = false;
     for (std::size_t row = 0; row < members.rows(); row++) {
         const std::string name = members.text(row, "name"), liveness = members.text(row, "liveness");
         const bool is_primary = members.is_true(row, "is_primary");
-        primary = primary || (is_primary && liveness == "alive");
         if (members.is_true(row, "fenced"))
             degraded(name + " is fenced by an operator");
         if (liveness != "alive")
@@ -150,7 +201,11 @@ Health judge(const View &view) {
         else if (members.text(row, "kind") != "witness" && !is_primary && !members.is_true(row, "streaming"))
             degraded(name + " does not stream");
     }
-    if (!primary)
+    for (const DefectiveMember &member : defective_members(view.verdicts))
+        degraded(member.name + " " + member.text);
+    if (const std::string winner = elected_as(members, "promoting"); !winner.empty())
+        headless(winner + " is elected, but its promotion is not complete");
+    else if (elected_as(members, "primary").empty())
         headless("no primary is known to " + view.asked);
     if (!cluster.is_true(0, "quorum"))
         headless(view.asked + " does not hear a majority of the voters");
@@ -176,19 +231,14 @@ const char *word_for(ExitStatus health) {
 }
 
 std::string format_status(const View &view, const Health &health) {
-    const Answer &c = view.cluster;
-    std::string text = std::string(word_for(health.status)) + ": primary " +
-                       c.get(0, "primary_name").value_or("unknown") + ", term " + c.text(0, "term") + ", " +
-                       c.text(0, "voters") + " voters, " + c.text(0, "members") + " members, write quorum " +
-                       c.get(0, "write_quorum").value_or("unknown") + " of " + c.get(0, "sync_set").value_or("unknown") + zones_of(c) +
-                       " (asked " + view.asked + ")\n";
+    std::string text = format_summary(view, health);
     for (const std::string &problem : health.problems)
         text += "  ! " + problem + "\n";
-    text += "\n" + format_members(view.members);
-    if (const std::string details = format_details(view.members); !details.empty())
-        text += "\n" + details;
-    for (std::size_t row = 0; row < view.troubles.rows(); row++)
-        text += (row == 0 ? "\n  " : "  ") + view.asked + " has a problem: " + view.troubles.text(row, "problem") + ". " + view.troubles.text(row, "hint") + "\n";
+    if (const std::string time = expected_failover_time(view.verdicts); !time.empty())
+        text += "  expected failover time: " + time + "\n";
+    for (const std::string &part : {format_members(view), format_details(view.members), format_troubles(view)})
+        if (!part.empty())
+            text += "\n" + part;
     return text;
 }
 
@@ -198,7 +248,8 @@ std::string format_json(const View &view, const Health &health) {
         problems += (problems.empty() ? "" : ", ") + quote_json(problem);
     return "{\"health\": \"" + std::string(word_for(health.status)) + "\", \"asked\": " + quote_json(view.asked) +
            ", \"problems\": [" + problems + "], \"cluster\": " + view.cluster_json + ", \"members\": " +
-           view.members_json + ", \"troubles\": " + (view.troubles_json.empty() ? "[]" : view.troubles_json) + "}\n";
+           view.members_json + ", \"troubles\": " + (view.troubles_json.empty() ? "[]" : view.troubles_json) +
+           ", \"fitness\": " + view.verdicts.json + "}\n";
 }
 
 // A cut-off member answers, too; so the others are asked as long as nobody knows of a primary.

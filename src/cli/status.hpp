@@ -8,6 +8,7 @@
 
 #include "failure.hpp"
 #include "session.hpp"
+#include "verdicts.hpp"
 
 #include <string>
 #include <vector>
@@ -18,6 +19,7 @@ struct View {
     Answer cluster{{}, {}};  // one row of ha_cluster
     Answer members{{}, {}};  // rows of ha_members
     Answer troubles{{}, {}}; // rows of ha_health with a problem: of the member that was asked
+    Verdicts verdicts;
     std::string cluster_json, members_json, troubles_json;
     std::string asked; // name of the member
 };

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Whether a cluster is called healthy.  What could not be read never is.
+#include "cli/checkup.hpp"
 #include "cli/clone_source.hpp"
+#include "cli/rolling.hpp"
 #include "cli/status.hpp"
+#include "core/fitness.hpp"
 
 #include <gtest/gtest.h>
 
@@ -46,7 +49,92 @@ ExitStatus cluster_with(const std::string &column, Cell value) {
     return judge(view).status;
 }
 
+// db2 has these defects.
+View with_defects(const std::string &codes, const char *can_serve, const char *can_be_promoted) {
+    View view = healthy();
+    view.verdicts.rows = Answer({"name", "can_serve", "can_be_promoted", "codes", "detail", "promotion_time", "replay_lag_bytes", "failover_seconds"},
+                                {{"db1", "t", "f", "", {}, {}, "0", "2.34"},
+                                 {"db2", can_serve, can_be_promoted, codes, "is ill", "00:00:01", "20480", "2.34"},
+                                 {"w", {}, {}, {}, {}, {}, {}, "2.34"}});
+    return view;
+}
+
+// The status text with each run of blanks as one.
+std::string shown(const View &view) {
+    std::string text = format_status(view, judge(view));
+    text.erase(std::unique(text.begin(), text.end(), [](char a, char b) { return a == ' ' && b == ' '; }), text.end());
+    return text;
+}
+
+// As a server of release 1.1 reports it just after a failover from db1 to db2.
+View after_failover(const char *old_liveness) {
+    View view = healthy();
+    view.members = Answer({"name", "role", "liveness", "is_primary", "term", "reason"},
+                          {{"db1", "primary", old_liveness, "f", "9", "open for writes on timeline 9"},
+                           {"db2", "primary", "alive", "t", "10", "open for writes on timeline 10"}});
+    return view;
+}
+
 } // namespace
+
+TEST(Judge, AnyDefectDegrades) {
+    using Problems = std::vector<std::string>;
+    EXPECT_EQ(judge(with_defects("", "t", "t")).status, exit_done);
+    EXPECT_EQ(judge(with_defects("replay_paused", "t", "t")).status, exit_failed);
+    EXPECT_EQ(judge(with_defects("replay_paused", "t", "t")).problems, Problems{"db2 is ill (replay_paused)"});
+    EXPECT_EQ(judge(with_defects("disk_full", "t", "f")).problems, Problems{"db2 is ill (disk_full); it is unfit for promotion"});
+    EXPECT_EQ(obstacle_in(with_defects("disk_hangs,disk_full", "f", "f")),
+              "db2 is ill (disk_hangs,disk_full); it cannot serve clients and is unfit for promotion");
+}
+
+TEST(Judge, AWinnerIsNoPrimaryUntilItIsPromoted) {
+    View view = healthy();
+    view.members = with(view.members, 0, "role", "promoting");
+    EXPECT_EQ(judge(view).status, exit_no_primary);
+    EXPECT_TRUE(shown(view).starts_with("no primary: term 4")) << shown(view);
+    EXPECT_EQ(judge(view).problems.at(0), "db1 is elected, but its promotion is not complete");
+    EXPECT_EQ(member_with(0, "role", "deposed"), exit_no_primary);
+}
+
+TEST(FormatStatus, ShowsReplayLagAndFailoverTime) {
+    const std::string text = shown(with_defects("", "t", "t"));
+    EXPECT_NE(text.find("\n expected failover time: 2.3 s\n"), std::string::npos) << text;
+    EXPECT_NE(text.find("\ndb1 : primary alive voter\ndb2 : standby alive voter yes 20 kB\n"), std::string::npos) << text;
+}
+
+TEST(FormatStatus, NeverShowsTwoPrimaries) {
+    const std::string text = shown(after_failover("alive"));
+    EXPECT_NE(text.find("\ndb1 : deposed alive"), std::string::npos) << text;
+    EXPECT_NE(text.find("\ndb2 : primary alive"), std::string::npos) << text;
+    EXPECT_NE(text.find("db1: last known: open for writes on timeline 9\n db2: open for writes"), std::string::npos) << text;
+}
+
+TEST(FormatStatus, AMemberThatIsNotAliveHasNoCurrentRole) {
+    View view = after_failover("unreachable");
+    EXPECT_NE(shown(view).find("\ndb1 : unknown unreachable"), std::string::npos) << shown(view);
+    EXPECT_NE(shown(view).find("db1: last known: open for writes"), std::string::npos) << shown(view);
+    view.members = with(view.members, 0, "reason", "is being rewound");
+    EXPECT_NE(shown(view).find("db1: is being rewound"), std::string::npos) << shown(view);
+}
+
+TEST(FormatStatus, CountsInTheSingular) {
+    View view = healthy();
+    view.cluster = Answer({"term", "voters", "members", "write_quorum", "sync_set"}, {{"1", "1", "1", "0", {}}});
+    EXPECT_TRUE(shown(view).starts_with("no primary: term 1, 1 voter, 1 member (asked db2)\n")) << shown(view);
+}
+
+TEST(Doctor, HasAHintForEachDefect) {
+    int known = 0;
+    for (pg_ha::Fitness fitness{.defects = 1}; pg_ha::defect_codes(fitness) != "other"; fitness.defects <<= 1, known++)
+        EXPECT_NE(hint_for_defect(pg_ha::defect_codes(fitness)), hint_for_defect("other")) << pg_ha::defect_codes(fitness);
+    EXPECT_GE(known, 15);
+    Report report;
+    check_verdicts(with_defects("disk_full,replay_paused", "t", "f").verdicts, report);
+    ASSERT_EQ(report.findings().size(), 2u);
+    EXPECT_EQ(report.findings()[0].where, "db2");
+    EXPECT_EQ(report.findings()[0].cure, hint_for_defect("disk_full"));
+    EXPECT_EQ(report.findings()[1].text, "also has the defect replay_paused");
+}
 
 TEST(Judge, Healthy) {
     EXPECT_EQ(judge(healthy()).status, exit_done);
