@@ -3,6 +3,7 @@
 // How a node uses the verdicts of fitness.hpp: it judges itself, lets a better candidate go first, predicts the next
 // failover, and gives up the primary's role when it serves no clients.
 #include "node_impl.hpp"
+#include "node_rejoin.hpp"
 
 namespace pg_ha {
 
@@ -40,6 +41,10 @@ FitnessEvidence evidence_from(const LocalState &state, const Probes &probes) {
 void Node::Impl::judge_self(const Probes &probes, ReplayProgress replay) {
     if (settings.kind == MemberKind::witness)
         return;
+    if (is_rejoining(local)) {
+        health.own = rejoining_fitness();
+        return;
+    }
     FitnessEvidence evidence = evidence_from(local, probes);
     replay.backlog = std::max(replay.backlog, evidence.replay.backlog);
     evidence.replay = replay;

@@ -4,6 +4,7 @@
 // our own, keep the promise not to vote for another, and notice hard evidence that the primary is
 // gone.  Joining and being rejected live here too.
 #include "node_impl.hpp"
+#include "node_rejoin.hpp"
 
 #include <algorithm>
 
@@ -237,7 +238,7 @@ void Node::Impl::shut_gate() {
 // I4: stream only from the primary of the stored term, and only when our WAL is part of its history.
 void Node::Impl::consider_gate() {
     if (role != Role::standby || campaign.ballot || campaign.relay || following.gate_shutting || settings.kind == MemberKind::witness ||
-        primary == NodeId::none || primary == durable.self || following.history.empty() || !local.in_recovery)
+        primary == NodeId::none || primary == durable.self || following.history.empty() || !local.in_recovery || is_rejoining(local))
         return;
     if (!local.position_known) {
         if (!following.gate_open)
@@ -255,7 +256,7 @@ void Node::Impl::consider_gate() {
         reason = (local.needed.lsn == end_of_timeline
                       ? "its data files may need WAL that is damaged here"
                       : "its data files need WAL up to " + to_string(local.needed) + " that " + name_of(primary) + " does not have") +
-                 ": it has to be cloned anew, once the others are a majority without it";
+                 ": it has to be cloned anew";
         consider_rejoin();
         return;
     }

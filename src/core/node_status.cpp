@@ -3,6 +3,7 @@
 // The snapshot for people: the same facts for SQL, log and tools, and in words why a failover would
 // not be possible now.
 #include "node_impl.hpp"
+#include "node_rejoin.hpp"
 
 #include <algorithm>
 
@@ -99,7 +100,7 @@ void Node::Impl::mark_former_primaries(Status &status) const {
     }
 }
 
-// A member that is down while its helper works says nothing itself.
+// Only the primary knows how far a rejoin is.
 void Node::Impl::tell_rejoins(Status &status) const {
     const auto leads = std::find_if(status.members.begin(), status.members.end(),
                                     [](const MemberStatus &row) { return row.is_primary && row.liveness == Liveness::alive; });
@@ -108,7 +109,7 @@ void Node::Impl::tell_rejoins(Status &status) const {
     const std::vector<RejoinSeen> seen = leads->self ? copies.rejoins : leads->report.rejoins;
     for (const RejoinSeen &rejoin : seen)
         for (MemberStatus &row : status.members)
-            if (row.member.id == rejoin.member && row.liveness != Liveness::alive)
+            if (row.member.id == rejoin.member && (row.liveness != Liveness::alive || is_rejoining(row.report.local)))
                 row.report.reason = std::string("is being ") + (rejoin.clone ? "cloned anew" : "rewound") +
                                     (rejoin.total_mb == 0 ? "" : ": " + std::to_string(rejoin.percent) + " % of " + std::to_string(rejoin.total_mb) + " MB");
 }
@@ -203,6 +204,7 @@ std::string Node::Impl::failover_obstacle(Instant at) const {
         if (!alive || cannot_save(member, at) || wal_is_damaged(state) || (!witness && !(state.position_known && state.in_recovery))) {
             missing += (missing.empty() ? "" : ", ") + member.name +
                        (!alive ? " (not heard)" : cannot_save(member, at) ? " (cannot save its state)"
+                                              : is_rejoining(state)       ? " (rejoining)"
                                               : wal_is_damaged(state)     ? " (damaged WAL)"
                                                                           : " (not ready)");
             continue;
@@ -277,6 +279,8 @@ std::string Node::Impl::lacks_for_election(Instant at) const {
 
 // `reason` is of the last decision; of a silence that leads to none people are told, too.
 std::string Node::Impl::reason_now(Instant at) const {
+    if (is_rejoining(local))
+        return rejoining_fitness().detail;
     if (role == Role::primary && office->fenced_noted)
         return reason + way_on_alone(at, "restart this server, wait for one lease, then ");
     if (role == Role::standby && local.opening)

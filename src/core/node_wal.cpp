@@ -3,6 +3,7 @@
 // How a node applies the rules of wal_safety.hpp: it reports damaged WAL, collects evidence of acknowledged
 // commits, and refuses a rewind that would discard such commits.
 #include "node_impl.hpp"
+#include "node_rejoin.hpp"
 
 namespace pg_ha {
 
@@ -16,7 +17,7 @@ std::string Node::Impl::damage_text() const {
 
 // One event when damage is found, and one when it is repaired.
 void Node::Impl::report_damage() {
-    const bool damaged = wal_is_damaged(local);
+    const bool damaged = wal_is_damaged(local) && !is_rejoining(local);
     if (damaged == told.damage || (!damaged && !local.position_known))
         return;
     told.damage = damaged;
@@ -65,16 +66,19 @@ std::string Node::Impl::wal_obstacle(const std::set<NodeId> &voters, Instant at)
     if (!know_commits(configuration(), voters) || (!sure.empty() && know_commits(configuration(), sure)))
         return "";
     std::string damaged;
+    std::string rejoining;
     Position newest;
     Position commit;
     for (const NodeId id : voters) {
         newest = std::max(newest, state_of(id).position);
         commit = std::max(commit, state_of(id).evidence.acknowledged);
-        if (wal_is_damaged(state_of(id)))
-            damaged += (damaged.empty() ? "" : ", ") + name_of(id);
+        if (std::string &names = is_rejoining(state_of(id)) ? rejoining : damaged; wal_is_damaged(state_of(id)))
+            names += (names.empty() ? "" : ", ") + name_of(id);
     }
     if (!damaged.empty())
         return "damaged WAL on " + damaged + " may hide commits; see docs/damaged-wal.md";
+    if (!rejoining.empty())
+        return "the rejoin of " + rejoining + " may hide commits; start the former primary";
     // Right after the primary's failure, reports may be older than its last heartbeat.
     if (newest < commit && at > promised.until + lease())
         return "no reachable voter has the acknowledged commit at " + to_string(commit) + "; see docs/damaged-wal.md";

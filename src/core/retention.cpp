@@ -147,7 +147,8 @@ RetentionDecision RetentionRule::decide(const RetentionSight &sight) {
 void RetentionRule::judge(const RetainedMember &member, const RetentionSight &sight, RetentionDecision &decision) {
     const HeldSlot *slot = find_slot(sight.slots, member.id);
     const auto segment = [&](Lsn lsn) { return raw(lsn) / sight.segment_bytes; };
-    if (member.present)
+    const bool new_copy = member.heard && !member.position; // or one that is being made
+    if (member.present || new_copy)
         away_since_.erase(member.id);
     RetentionRow row;
     row.id = member.id;
@@ -156,6 +157,11 @@ void RetentionRule::judge(const RetainedMember &member, const RetentionSight &si
     row.from = keep_from(member, slot, sight);
     row.bytes = row.from != Lsn::none && sight.own.lsn > row.from ? raw(sight.own.lsn) - raw(row.from) : 0;
     row.limit_bytes = limit_of(row.bytes, sight);
+    // Such a member needs only the WAL after its copy, so it is kept the newest WAL that fits, whatever it once missed.
+    if (const std::uint64_t most = slot ? row.limit_bytes : row.limit_bytes / 4 * 3; new_copy && row.bytes > most) {
+        row.from = static_cast<Lsn>(raw(sight.own.lsn) - most);
+        row.bytes = most;
+    }
     // A slot may be older than the WAL that is here after a crash; that alone says nothing of its member.
     const bool gone = member.position && !member.present && segment(row.from) < segment(sight.oldest);
     const bool wanted = sight.limits.bytes > 0 && row.from != Lsn::none;
@@ -165,7 +171,7 @@ void RetentionRule::judge(const RetainedMember &member, const RetentionSight &si
         row.reason = sight.limits.bytes == 0 ? switched_off : "its position is not known";
     } else if (!why.empty()) {
         row.state = Retention::dropped;
-        row.reason = why + ": clone it again if it does not come back by itself";
+        row.reason = why + ": it re-clones itself if it needs that WAL";
     } else {
         row.state = member.present ? Retention::following : Retention::holding;
     }

@@ -266,6 +266,17 @@ const char *to_string(RejoinPhase p) { return names[static_cast<std::size_t>(p)]
 
 bool rejoin_unfinished(RejoinPhase p) { return p >= RejoinPhase::hiding && p <= RejoinPhase::returning; }
 
+// A diverged member has never streamed the primary's timeline, and WAL of that timeline includes every older commit.
+// A member that is re-cloned may have streamed any of it. A request that waited for a restart may be outdated: the
+// helper refuses it, but the member may have followed a later primary by then.
+Position rejoin_vouches_from(const RejoinJournal &journal, Term stored) {
+    const Timeline newest = std::max(journal.timeline, journal.own.timeline);
+    if (journal.phase == RejoinPhase::requested && stored > journal.term)
+        return {std::max(newest, timeline_of(stored)), end_of_timeline};
+    const bool diverged_before = journal.clone.empty() && journal.own.timeline < journal.timeline;
+    return {newest, diverged_before ? Lsn::none : end_of_timeline};
+}
+
 RejoinJournal read_rejoin_journal(const std::string &state_directory) {
     const std::string path = state_directory + "/rejoin";
     const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);

@@ -71,20 +71,24 @@ struct RejoinJournal {
     bool numbers_shared = false;                   // timelines of the same numbers are different ones here and there: pg_rewind is blind
     std::map<std::string, std::string> candidates; // how to reach each data node, by name: one of them is primary
     std::map<std::string, std::string> parameters; // that a standby must not have lower than its primary
-    bool needed = false;                           // the primary has no majority without this server's vote, which a clone would lose
+    bool needed = false;                           // only from a server of release 1.1, which does not vote meanwhile: the primary needs its vote
     std::string restore_command;                   // how this server reads its archive; empty: not at all
     // -- written by the helper
     std::string aside;           // directory that keeps the diverged WAL
     unsigned rewinds = 0;        // times pg_rewind was started ...
     unsigned rewinds_failed = 0; // ... and said that it failed; others were cut off
     bool hidden = false;         // the directories are, so there may be something to take back
-    unsigned failures = 0;       // times given up, in a row
+    unsigned failures = 0;       // attempts in a row that were given up, or whose copy never caught up
     std::int64_t at = 0;         // seconds since the epoch, of the last change of phase
     std::string text;            // what became of it, for people
     bool reported = false;       // ... and they were told
 
     std::int64_t began_at = 0; // seconds since the epoch, of the request
 };
+
+// The lowest position at which a candidate is sure to have every commit that the member has acknowledged.
+// `stored` is the term in the member's state file.
+Position rejoin_vouches_from(const RejoinJournal &journal, Term stored);
 
 // Both throw std::system_error or std::runtime_error with the path in the text.  No file: phase none.
 RejoinJournal read_rejoin_journal(const std::string &state_directory);

@@ -5,6 +5,7 @@
 // ones come to the light: pg_wal last, as always.
 #include "clone.hpp"
 
+#include "clone_origin.hpp"
 #include "clone_places.hpp"
 #include "conninfo.hpp"
 #include "files.hpp"
@@ -68,6 +69,7 @@ void take_backup(const RejoinJournal &journal, const Plan &plan, const std::stri
                  const std::vector<std::string> &options = {}) {
     std::vector<std::string> command = {journal.program_directory + "/pg_basebackup", "-D", directory, "-c", "fast",
                                         "-X", "stream", "--no-manifest", "--progress", "-d", for_command_line(plan.source.conninfo)};
+    command.push_back("--label=" + clone_label(plan.source.name));
     if (plan.places.contains("pg_wal"))
         command.push_back("--waldir=" + copy_in(plan.places.at("pg_wal")));
     for (const Tablespace &tablespace : plan.tablespaces)
@@ -111,6 +113,14 @@ bool copy_changes(const RejoinJournal &journal, const Plan &plan) {
     }
 }
 
+// A voter that still runs writes to the renamed file, which no start reads.
+void give_up_identity(const std::string &data, const std::string &state_directory) {
+    say("the copy is not known to be of an elected primary: this server gets a new identity");
+    if (exists(state_directory + "/state"))
+        move(state_directory + "/state", state_directory + "/state.before_clone");
+    remove_tree(data + "/pg_ha.echo");
+}
+
 } // namespace
 
 void make_clone(const RejoinJournal &journal) {
@@ -134,11 +144,11 @@ void swap_clone(const RejoinJournal &journal, const std::string &state_directory
         hide(data);
         move(hidden, old_directory(journal));
     }
-    if (exists(state_directory + "/state"))
-        move(state_directory + "/state", state_directory + "/state.before_clone");
-    remove_tree(data + "/pg_ha.echo");
-    if (exists(copy_directory(journal)))
+    if (exists(copy_directory(journal))) {
+        if (!is_copy_of_elected_primary(read_text(copy_directory(journal) + "/backup_label"), journal, state_directory))
+            give_up_identity(data, state_directory);
         move(copy_directory(journal), hidden);
+    }
     bring_up_copies(data, old_directory(journal), hidden);
     bring_back(data);
 }

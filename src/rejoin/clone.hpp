@@ -11,8 +11,8 @@ namespace pg_ha::rejoin {
 // The copy, whole and durable, beside the old directories and inside the places that they have elsewhere.  Throws
 // std::runtime_error; nothing of the old server is touched by then, whatever happens.
 void make_clone(const RejoinJournal &journal);
-// May be cut off anywhere and called again.  Afterwards the data directory holds the copy, and the server
-// a new identity: its old one may have confirmed WAL that the copy does not have yet.
+// May be cut off anywhere and called again.  Afterwards the data directory holds the copy.  The server keeps
+// its identity where clone_origin.hpp allows that.
 void swap_clone(const RejoinJournal &journal, const std::string &state_directory);
 // The old server, and what an unfinished copy has left.
 void remove_clone_leftovers(const RejoinJournal &journal);

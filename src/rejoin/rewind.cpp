@@ -18,6 +18,7 @@
 #include "clone.hpp"
 #include "conninfo.hpp"
 #include "control_data.hpp"
+#include "driver/state_file.hpp"
 #include "files.hpp"
 #include "hiding.hpp"
 #include "kept_wal.hpp"
@@ -103,6 +104,9 @@ void Work::wait_for(const std::string &what) {
 
 // False: there is a primary, but pg_rewind cannot work with it, and `why` says why not.
 bool Work::request(std::string &why) {
+    // A request may wait for a restart. The member may have acknowledged commits of a later primary meanwhile.
+    if (const StateView view = read_state(state_); view.state.self == journal_.self && view.state.term > journal_.term)
+        throw std::runtime_error("term " + std::to_string(raw(view.state.term)) + " has begun since the request");
     if (!journal_.clone.empty()) {
         why = journal_.clone;
         find_clone_source(journal_);
@@ -375,7 +379,6 @@ void Work::swap() {
     } catch (const std::runtime_error &error) {
         say(error.what());
     }
-    journal_.failures = 0;
     journal_.text = "cloned anew from the primary; own WAL up to " + to_string(journal_.own) + " is kept in " +
                     journal_.aside + "; not rewound because: " + journal_.text;
     enter(RejoinPhase::done);

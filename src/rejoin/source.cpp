@@ -219,7 +219,8 @@ static std::optional<CloneSource> ask_candidate(const RejoinJournal &journal, co
         check_parameters(session, journal);
         return CloneSource{conninfo + " application_name=" + rejoin_application_name,
                            static_cast<Timeline>(std::strtoul(::PQgetvalue(found.get(), 0, 1), nullptr, 10)),
-                           {}};
+                           {},
+                           name};
     } catch (const std::runtime_error &error) {
         why = error.what();
         return std::nullopt;

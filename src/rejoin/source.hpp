@@ -58,6 +58,7 @@ struct CloneSource {
     std::string conninfo;
     Timeline timeline = Timeline::none;
     std::vector<Tablespace> tablespaces; // empty where only replication is allowed
+    std::string name;
 };
 CloneSource find_clone_source(const RejoinJournal &journal);
 

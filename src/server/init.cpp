@@ -30,6 +30,7 @@
 #include "manager/waiting_commits.hpp"
 #include "probes/catalog_scan.hpp"
 #include "probes/probe_log.hpp"
+#include "node/rejoin_voter.hpp"
 
 extern "C" {
 #include "fmgr.h"
@@ -117,7 +118,7 @@ void _PG_init(void) {
         return register_worker("pg_ha observer", "pg_ha_observer_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_ConsistentState);
     require_server_version();
     layout_check_install();
-    rejoin_at_start();
+    rejoin_at_start(rejoin_voter_main);
     recovery_limits_at_start();
     warn_as_first_process();
     shmem_register_hooks(before_recovery);

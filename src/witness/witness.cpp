@@ -88,21 +88,12 @@ DurableState choose_identity(StateFile &file, const WitnessSettings &settings, c
 
 } // namespace
 
-// ---- without PostgreSQL --------------------------------------------------------------------------------
-
-void NoPostgres::note(const Note &note) {
-    const std::string change = note.from == note.to ? to_string(note.to) : std::string(to_string(note.from)) + " -> " + to_string(note.to);
-    write_log(LogLevel::info, source_, change + ", term " + std::to_string(raw(note.term)) + ": " + note.reason);
-}
-
-void NoPostgres::trace(const std::string &line) { write_log(LogLevel::info, source_, "trace: " + line); }
-
 // ---- start -----------------------------------------------------------------------------------------------
 
 Witness::Witness(WitnessSettings settings)
     : settings_(std::move(settings)), source_(settings_.section), credentials_(credentials_of(settings_)),
-      file_(open_state(settings_)), state_(choose_identity(file_, settings_, credentials_.secret, source_)), postgres_(source_),
-      runtime_(callbacks()) {
+      file_(open_state(settings_)), state_(choose_identity(file_, settings_, credentials_.secret, source_)),
+      postgres_({}, [this](const std::string &line) { write_log(LogLevel::info, source_, line); }), runtime_(callbacks()) {
     if (!begin_run(state_, file_))
         fail("could not write the state file in \"" + settings_.state_directory + "\"", "Look at the disk and its free space.");
     wake_fd_ = ::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);

@@ -11,6 +11,7 @@
 #include "settings_file.hpp"
 
 #include "driver/driver.hpp"
+#include "driver/no_postgres.hpp"
 #include "driver/state_file.hpp"
 #include "net/runtime.hpp"
 
@@ -18,28 +19,6 @@
 #include <optional>
 
 namespace pg_ha {
-
-// What the driver asks of PostgreSQL, where there is none.
-class NoPostgres final : public PostgresControl {
-public:
-    explicit NoPostgres(std::string source) : source_(std::move(source)) {}
-
-    LocalState close_gate() override { return {}; }
-    Sampled sample() override { return {}; }
-    void open_gate(const OpenGate &) override {}
-    void set_lease(Instant) override {}
-    void settled() override {}
-    void promote(const Promote &) override {}
-    void store_evidence(const CommitEvidence &) override {}
-    void demote(const std::string &) override {}
-    void rejoin(const Rejoin &) override {}
-    void apply_sync(const ApplySync &) override {}
-    void note(const Note &note) override;
-    void trace(const std::string &line) override;
-
-private:
-    std::string source_;
-};
 
 class Witness {
 public:

@@ -103,7 +103,7 @@ $cluster->until_true(60, 'status says that a member is missing',
     sub { my ($status, $out) = $ctl->run('status', '-d', $all); $status == 1 && $out =~ /^degraded: primary (?:paris|rome).*london is /s });
 $cluster->launch('london');
 my $rewind = $cluster->halted_rewind('london');
-my $shown = qr{^london .* unreachable .*^  london: is being rewound(?:: \d+ % of \d+ MB)?$}ms;
+my $shown = qr{^london .*^  london: is being rewound(?:: \d+ % of \d+ MB)?$}ms;
 $ctl->comes_to_say(1, $shown, "status asked of $_ shows how far the rejoin is", 'status', '-d', $ctl->conninfo($_)) for qw(paris rome);
 my $in_time = "$all connect_timeout=3";    # london, the first of them, hangs
 $ctl->comes_to_say(1, $shown, 'so does watch', 'watch', '--count', 1, '-d', $in_time);

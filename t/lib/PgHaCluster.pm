@@ -584,6 +584,22 @@ END
     $self->{bindir} = "$own$bin";
 }
 
+# The same for pg_basebackup: it waits while the file `hold_copy` exists, and after the copy while `hold_copied` exists.
+sub hold_pg_basebackup {
+    my ($self) = @_;
+    $self->hold_pg_rewind unless -e "$self->{dir}/own";
+    my $path = "$self->{bindir}/pg_basebackup";
+    my $bin = `pg_config --bindir` =~ s/\n//r;
+    unlink $path or die "unlink: $!";
+    write_file($path, <<"END");
+#!/bin/sh
+while [ -e $self->{dir}/hold_copy ]; do sleep 0.05; done
+$bin/pg_basebackup "\$@" || exit
+while [ -e $self->{dir}/hold_copied ]; do sleep 0.05; done
+END
+    chmod 0755, $path or die "chmod: $!";
+}
+
 # That pg_rewind of this node's rejoin, before it has done anything, and stopped.
 sub halted_rewind {
     my ($self, $name) = @_;

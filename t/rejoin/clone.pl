@@ -51,7 +51,7 @@ die_diverged($cluster, 'london', 2000);
 my ($primary, $log) = comes_home('london');
 like($log, qr{cloning anew: pg_rewind cannot be used: .*wal_log_hints}s, 'it says why it was cloned');
 $cluster->poll('london', "SELECT count(*) FROM ha_events WHERE reason LIKE 'cloned anew%is kept in%'", '1', 'so do the events');
-$cluster->poll($primary, 'SELECT count(*) FROM ha_members', 3, 'the old identity is gone');
+$cluster->poll($primary, 'SELECT count(*) FROM ha_members', 3, 'there is no other identity');
 is(readlink $_, $links{$_}, s{^\Q$data\E/}{}r . ' leads where it led') for sort keys %links;
 my $segment = $cluster->sql($primary, 'SELECT pg_walfile_name(pg_current_wal_lsn())');
 $cluster->until_true(60, 'the newest WAL is on its own disk', sub { -e "$dir/wal/london/$segment" });

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # While an old primary is being rewound, every other member shows how far that is.  It comes home though the new primary has no
-# majority meanwhile, or nobody else who confirms a commit, or dies right afterwards.  It keeps its vote for as long as that is needed.
+# majority meanwhile, or nobody else who confirms a commit, or dies right afterwards.
 use strict;
 use warnings;
 use FindBin;
@@ -83,13 +83,14 @@ sub leave_one {
     return ($old, $new, $gone);
 }
 
-# -- two of three servers are left, and one of them is being rewound.  Meanwhile the primary has no majority and takes no sessions;
+# -- two of three servers are left, and one of them is being rewound.  Its voter hangs, so the primary has no majority and takes no sessions;
 # but the rewind needs some, and ends all that.  Its role may read the files and is no member of pg_monitor.
 PgHaCluster::write_file("$cluster->{dir}/hold", '');
 (my $old, $primary, my $gone) = leave_one();
 my $log = $cluster->log_size($old);
 $cluster->launch($old);
 $cluster->wait_log($old, qr/pg_ha_rejoin: rewinding$/m, "$old is being rewound", $log);
+kill 'STOP', $cluster->program($old, qr/pg_ha voter/) or die "no voter: $!";
 $cluster->poll($primary, 'SELECT ha_is_primary()', 'f', "$primary has no majority meanwhile");
 my $client = 'postgresql://reader@' . $cluster->addresses($primary) . '/postgres';
 my (undef, undef, $refusal) = PgHaCluster::run_command(20, "$cluster->{bindir}/psql", '-X', $client, '-c', 'SELECT 1');
@@ -100,18 +101,7 @@ $cluster->poll($primary, 'SELECT ha_is_primary()', 't', "$primary leads again");
 $cluster->wait_standby_of($old, $primary);
 $cluster->start($gone);
 
-# -- it cannot be rewound, and the third server is gone: a clone would have a new identity, and the primary no majority for good
-$cluster->sql($cluster->wait_whole, $grant =~ s/^GRANT/REVOKE/r =~ s/ TO / FROM /r);
-($old, $primary, $gone) = leave_one();
-$log = $cluster->log_size($old);
-$cluster->launch($old);
-$cluster->wait_log($old, qr/not rewound, as it was: a clone would lose its vote, which $primary needs/, "$old keeps its vote", $log);
-$cluster->poll($primary, 'SELECT ha_is_primary()', 't', "so $primary can lead");
-$cluster->start($gone);
-$cluster->wait_log($old, qr/cloning anew: role "replicator"/, "$old is cloned when $gone is back", $log);
-$cluster->wait_standby_of($old, $primary, 120);
 $old = $cluster->wait_whole;
-$cluster->sql($old, $grant);
 
 # -- the primary has nobody else who could confirm a commit.  The rewind ends with a commit on the primary, which waits for this very
 # server: so the helper must not wait for that, or neither ever goes on
@@ -188,20 +178,19 @@ $cluster->start($gone);
 $primary = $cluster->wait_whole;
 
 # -- the same without the right to ask for it, which everybody has by default.  The old one says what it lacks, is not ended by its
-# recovery, keeps its vote, and clones itself when it can be spared
+# recovery, and clones itself although the primary needs its vote
 my $types = 'boolean, text, text' . (PgHaCluster::major() < 17 ? '' : ', boolean');
 $cluster->sql($primary, "REVOKE EXECUTE ON FUNCTION pg_logical_emit_message($types) FROM PUBLIC; DELETE FROM filler WHERE id < 0");
 ($old, $gone, $primary, $log, $still) = lose_two(1);
 is($still, 't', 'what the rewound server needs was not flushed');
-is($cluster->sql($primary, 'SELECT count(*) FROM filler WHERE id < 0'), 0, 'and is lost');
+is($cluster->sql($primary, 'SELECT count(*) FROM filler WHERE id BETWEEN -200 AND -1'), 0, 'and is lost');
 $cluster->wait_log($old, qr/diverged from $primary, which left that history at \S+ \d+ bytes before: its data files need that WAL, it is to be cloned anew/,
     "$old does not follow", $log);
-$cluster->poll($primary, "SELECT reason FROM ha_members WHERE name = '$old'",
-    qr/need WAL up to \S+ that $primary does not have: it has to be cloned anew/, 'and says why');
-is($cluster->sql($primary, 'SELECT ha_is_primary()'), 't', "$primary leads with its vote");
-unlike($cluster->log_text($old, $log), qr/cloning anew|PANIC/, "which it keeps");
+$cluster->wait_log($old, qr/cloning anew: its data files need WAL that was lost with a primary/, "$old is cloned", $log);
+$cluster->wait_standby_of($old, $primary, 120);
+$cluster->poll($primary, 'SELECT ha_is_primary()', 't', "$primary leads with its vote");
+unlike($cluster->log_text($old, $log), qr/PANIC/, 'its recovery has not ended it');
 $cluster->start($gone);
-$cluster->wait_log($old, qr/cloning anew: its data files need WAL that was lost with a primary/, "$old is cloned when it can be spared", $log);
 $cluster->wait_standby_of($_, $primary, 120) for $old, $gone;
 $cluster->wait_ready($primary);
 $cluster->compare_data($primary, [ $cluster->names ], qw(filler ledger));

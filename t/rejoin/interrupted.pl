@@ -93,7 +93,7 @@ my %found = cut_off_often(3, sub {
 }, @rewinds);
 cmp_ok(scalar(grep { !/^(none|done)$/ } keys %found), '>=', 3, 'several phases were hit');
 
-# -- while it clones itself anew; each clone is another member, so what it was comes back with its data
+# -- while it clones itself anew; its state comes back with its data, so the others give it a new identity
 unlink "$state/rejoin";
 $cluster->must_run('cp', '-a', $state, "$kept.pg_ha");
 %found = cut_off_often(2, sub {

@@ -91,7 +91,7 @@ $cluster->poll($primary, "SELECT reason LIKE '%is gone%' FROM ha_slots WHERE mem
 $cluster->write_node_settings($standby, restore_command => "'false'");
 $cluster->start($standby);
 $cluster->poll($standby, 'SELECT reason FROM ha_members WHERE is_self',
-    qr/$primary no longer has the WAL that this server needs .*: clone it again; .*restore_command is set/, "$standby says what it needs", 90);
+    qr/gets no WAL from $primary: neither it nor restore_command has the WAL .*unset restore_command/, "$standby says what it needs", 90);
 is($cluster->sql($standby, $identity_of_self), $identity, 'and is what it was');
 
 # -- without one it helps itself, under the same postmaster
@@ -101,11 +101,11 @@ $cluster->write_node_settings($standby);
 $cluster->sql($standby, 'SELECT pg_reload_conf()');
 $cluster->wait_standby_of($standby, $primary, 120);
 like($cluster->log_text($standby, $log), qr{restarting in place to be cloned anew: $primary no longer has the WAL}, 'it says why');
-isnt($cluster->sql($standby, $identity_of_self), $identity, 'it is another member now');
+is($cluster->sql($standby, $identity_of_self), $identity, 'it is the same member');
 is($cluster->postmaster($standby), $postmaster, 'of the same process');
 $cluster->poll($standby, q{SELECT count(*) FROM ha_events WHERE reason LIKE 'cloned anew%no longer has the WAL%'}, '1', 'the events tell');
 $cluster->compare_data($primary, [ $primary, $standby ], 'filler');
 $cluster->wait_ready($primary);
 $cluster->poll($primary, q{SELECT string_agg(state, ' ') FROM ha_slots WHERE member IS NOT NULL}, 'following following', 'and WAL is kept for it again');
-$cluster->poll($primary, q{SELECT count(*) FROM pg_replication_slots WHERE slot_name <> 'pg_ha_archive'}, '2', 'but not for what it was');
+$cluster->poll($primary, q{SELECT count(*) FROM pg_replication_slots WHERE slot_name <> 'pg_ha_archive'}, '2', 'in one slot');
 done_testing();

@@ -90,7 +90,7 @@ TEST(Retention, BeyondTheLimitInBytesTheSlotIsDroppedAndPeopleAreTold) {
     EXPECT_EQ(steps(d), "drop 3");
     EXPECT_EQ(state(d), "dropped");
     EXPECT_NE(d.steps[0].event.find("keeps no more WAL for rome"), std::string::npos) << d.steps[0].event;
-    EXPECT_NE(d.steps[0].event.find("clone it again"), std::string::npos);
+    EXPECT_NE(d.steps[0].event.find("re-clones itself"), std::string::npos);
     s.slots.clear();
     EXPECT_EQ(steps(rule.decide(s)), "") << "told once, and not made again";
     EXPECT_EQ(state(rule.decide(s)), "dropped");
@@ -184,6 +184,18 @@ TEST(Retention, ANewCopyThatTellsNoPositionYetIsKeptAllThatIsHere) {
     const RetentionDecision d = RetentionRule().decide(s);
     EXPECT_EQ(steps(d), "hold 3 at 10+0");
     EXPECT_EQ(state(d), "holding");
+}
+
+TEST(Retention, ANewCopyIsKeptTheNewestWalWhateverItsMemberHasMissed) {
+    RetentionRule rule;
+    RetentionSight s = without_rome(sight());
+    rule.decide(s);
+    s.now += hours(48);
+    s.own = at(1, lsn(500));
+    s.members[0].heard = true;
+    EXPECT_EQ(steps(rule.decide(s)), "drop 3");
+    s.members[0].position.reset();
+    EXPECT_EQ(steps(rule.decide(s)), "hold 3 at 400+0");
 }
 
 // A crash forgets the last moves of a slot, and a checkpoint may have removed WAL since.

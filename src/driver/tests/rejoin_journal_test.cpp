@@ -58,6 +58,20 @@ std::set<std::string> names_in(std::ifstream file) { // without what is chosen b
     return names;
 }
 
+TEST(RejoinVouchesFrom, CoversAllThatTheMemberMayHaveAcknowledged) {
+    RejoinJournal j = full_journal(); // of term 7, with own WAL of timeline 6
+    const Timeline seventh = j.timeline;
+    const auto ninth = static_cast<Term>(9);
+    EXPECT_EQ((Position{seventh, end_of_timeline}), rejoin_vouches_from(j, j.term)) << "a clone";
+    j.clone.clear();
+    EXPECT_EQ((Position{seventh, Lsn::none}), rejoin_vouches_from(j, j.term)) << "a rewind";
+    EXPECT_EQ((Position{seventh, Lsn::none}), rejoin_vouches_from(j, ninth)) << "the voter has stored that term";
+    j.phase = RejoinPhase::requested;
+    EXPECT_EQ((Position{timeline_of(ninth), end_of_timeline}), rejoin_vouches_from(j, ninth)) << "an outdated request";
+    j.own.timeline = seventh;
+    EXPECT_EQ((Position{seventh, end_of_timeline}), rejoin_vouches_from(j, j.term));
+}
+
 class RejoinJournalTest : public ::testing::Test {
 protected:
     void SetUp() override {

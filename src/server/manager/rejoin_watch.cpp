@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// A member that is rewound or cloned is down; its helper has a session with the primary, and writes into a
+// A member that is rewound or cloned only votes; its helper has a session with the primary, and writes into a
 // statement of that session how far it is (source.cpp of src/rejoin).  The primary's manager worker reads that among the
-// sessions, as pg_stat_activity does, and the node worker tells all members.  Only while a member is away.
+// sessions, as pg_stat_activity does, and the node worker tells all members.  Only while a member is away or rejoins.
 //
 // Must never decide anything: whoever may replicate can write such a statement.
 #include "rejoin_watch.hpp"

@@ -194,7 +194,7 @@ Sampled ServerControl::sample() {
             static_cast<Timeline>(pg_atomic_read_u32(&shared->foreign_timeline)),
             rejoins_seen(),
             static_cast<Timeline>(pg_atomic_read_u32(&shared->taken_timeline)),
-            refused ? newest_stream_error() : "",
+            refused ? newest_stream_error() : missing_wal_,
             local.in_recovery ? stream_silence() : Duration{0},
             prober_.results(local.in_recovery),
             measure_replay(local)};

@@ -49,7 +49,8 @@ public:
     std::string take_primary_lost() { return std::exchange(primary_lost_, ""); }
     void postmaster_is_stopping() { stops_ = true; }
     void update_probes(const Status &status) { prober_.update(status, stops_); }
-    void now_fresh() { fresh_ = true; } // see LocalState
+    void now_fresh() { fresh_ = true; }                                    // see LocalState
+    void set_missing_wal(const std::string &text) { missing_wal_ = text; } // what follows from it; empty: none is missing
     // True once after something that status readers should see at once.
     bool take_changed();
 
@@ -88,6 +89,7 @@ private:
     bool changed_ = true;
     bool stops_ = false;
     bool fresh_ = false; // counts until the first stream
+    std::string missing_wal_;
     std::string primary_lost_;
     std::string why_lost_; // the last one, until the primary of a later term is followed
 

@@ -75,10 +75,12 @@ std::uint64_t strong_random() {
     return number;
 }
 
-Settings make_settings(const ClusterSecret &secret) {
+Settings make_settings(const ClusterSecret &secret) { return make_settings(secret, GetSystemIdentifier()); }
+
+Settings make_settings(const ClusterSecret &secret, std::uint64_t system_identifier) {
     Settings settings;
     settings.cluster = secret.cluster;
-    settings.system_identifier = GetSystemIdentifier();
+    settings.system_identifier = system_identifier;
     settings.node_name = guc_node_name;
     settings.peer = {advertised_host(), static_cast<std::uint16_t>(guc_port)};
     settings.postgres = {advertised_host(), static_cast<std::uint16_t>(PostPortNumber)};

@@ -11,6 +11,7 @@ namespace pg_ha {
 
 // From the GUCs; also after a reload.
 Settings make_settings(const ClusterSecret &secret);
+Settings make_settings(const ClusterSecret &secret, std::uint64_t system_identifier); // needs no shared memory
 CredentialFiles credential_files();
 void note_certificate(const Credentials &credentials); // for ha_health
 NetOptions make_net_options(const Credentials &credentials, const Settings &settings, NodeId self);

@@ -4,11 +4,14 @@
 // notices the primary's refusals (gate.cpp); here the node worker decides what follows from them.  It says so, and
 // clones itself anew by the way of a rejoin, as a server does that cannot be rewound.
 //
-// Must never do that where somebody is better off with the server as it is: while the primary's majority
-// needs its vote, while it belongs to the sync set, or while an archive may still have what it needs.
+// Must never do that while an archive may still have what it needs.  A copy that falls behind before it has caught up is
+// repeated only after a growing pause, since the next one would probably fare no better.
 #include "node_worker.hpp"
-#include "rejoin_turn.hpp"
 #include "shared/restore_command.hpp"
+
+extern "C" {
+#include "access/xlog.h"
+}
 
 #include <algorithm>
 
@@ -20,23 +23,22 @@ namespace {
 constexpr Duration patience = std::chrono::seconds(20);
 constexpr std::uint32_t refusals_that_count = 2;
 
-std::string why_not_cloned(const Status &status) {
-    const auto self = std::find_if(status.members.begin(), status.members.end(), [](const MemberStatus &m) { return m.self; });
-    if (has_restore_command())
-        return "restore_command is set";
-    if (self != status.members.end() && self->in_sync_set)
-        return "it belongs to the sync set";
-    if (!majority_without_self(status))
-        return "the others are no majority without it";
-    return "";
+// True if this server is at most one WAL segment behind its primary.
+bool has_caught_up(const Status &status) {
+    const auto self = std::ranges::find_if(status.members, &MemberStatus::self);
+    const auto primary = std::ranges::find_if(status.members, &MemberStatus::is_primary);
+    if (self == status.members.end() || primary == status.members.end() || primary->report.role != Role::primary)
+        return false;
+    return raw(self->report.local.position.lsn) + wal_segment_size >= raw(primary->report.local.position.lsn);
 }
 
 } // namespace
 
 // Once per heartbeat.
 void NodeWorker::look_for_missing_wal() {
-    missing_wal_.clear();
+    membership_->control.set_missing_wal("");
     clone_.reset();
+    new_copy_ = new_copy_ && !has_caught_up(driver()->status());
     const std::uint32_t refusals = pg_atomic_read_u32(&shared->stream_lacks_wal);
     if (refusals == 0) {
         stuck_since_ = never;
@@ -56,12 +58,15 @@ void NodeWorker::look_for_missing_wal() {
     if (primary == nullptr || status.role != Role::standby)
         return;
     clone_because_ = primary->name + " no longer has the WAL that this server needs from " + to_string(position) + " on";
-    const std::string obstacle = why_not_cloned(status);
-    if (obstacle.empty())
-        clone_ = Rejoin{primary->id, primary->name, primary->postgres, status.term, timeline_of(status.term), position,
-                        position};
-    missing_wal_ = clone_because_ + (obstacle.empty() ? ": it is cloned anew"
-                                                      : ": clone it again; it does not do so itself because " + obstacle);
+    if (has_restore_command())
+        return membership_->control.set_missing_wal("neither it nor restore_command has the WAL from " + to_string(position) +
+                                                    " on: fix the archive, or unset restore_command to allow a re-clone");
+    if (new_copy_ && now - stuck_since_ < stale_copy_pause_)
+        return membership_->control.set_missing_wal("it has removed WAL that this new copy needs: raise retention_size; the next re-clone "
+                                                    "follows a restart, or a pause of " +
+                                                    std::to_string(stale_copy_pause_ / std::chrono::minutes(1)) + " min");
+    clone_ = Rejoin{primary->id, primary->name, primary->postgres, status.term, timeline_of(status.term), position, position};
+    membership_->control.set_missing_wal(clone_because_ + ": it is cloned anew");
 }
 
 } // namespace pg_ha

@@ -137,6 +137,8 @@ void NodeWorker::start_membership() {
     state.writes_on = elected_timeline(state.self);
     if (rejoin_was_done())
         state.by_hand = Timeline::none; // that WAL is gone
+    new_copy_ = rejoin_was_clone();
+    stale_copy_pause_ = rejoin_pause_after_stale_copy();
     if (!begin_run(state, m.file))
         throw std::runtime_error(std::string("could not write the state file in \"") + state_directory() +
                                  "\", or " + echo_file_name + " in the data directory");

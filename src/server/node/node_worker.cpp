@@ -12,6 +12,7 @@
 // which would restart every session - except where that is the purpose (demotion, SIGQUIT).
 #include "node_worker.hpp"
 #include "core/invariants.hpp"
+#include "core/node_rejoin.hpp"
 #include "shared/entry.hpp"
 
 #include "archiver.hpp"
@@ -242,7 +243,7 @@ std::string slow_restore() {
 
 bool somebody_is_away(const Status &status) {
     return std::any_of(status.members.begin(), status.members.end(), [](const MemberStatus &row) {
-        return row.member.kind == MemberKind::data && !row.self && row.liveness != Liveness::alive;
+        return row.member.kind == MemberKind::data && !row.self && (row.liveness != Liveness::alive || is_rejoining(row.report.local));
     });
 }
 
@@ -264,7 +265,6 @@ void NodeWorker::write_status() {
         membership_->control.update_probes(status);
         if (Text alarm; shared->slots_alarm.read(&alarm))
             add_to_reason(status, alarm);
-        add_to_reason(status, missing_wal_);
         add_to_reason(status, replay_problem_);
         add_to_reason(status, slow_restore());
         add_to_reason(status, links_by_secret(runtime_.without_certificate()));

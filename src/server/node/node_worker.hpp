@@ -99,9 +99,10 @@ private:
     Position stuck_at_;
     Instant stuck_since_ = never;
     std::uint32_t stuck_refusals_ = 0; // when it began
-    std::string missing_wal_;          // for people; empty: it gets WAL, or has not gone without for long enough
+    bool new_copy_ = false;            // it was re-cloned, and has not caught up since
     std::optional<Rejoin> clone_;      // what it does about it
     std::string clone_because_;
+    Duration stale_copy_pause_{};   // before a new copy is cloned again
     Instant blocked_since_ = never; // recovery waits for a page that may not come for long
     std::string replay_problem_;    // for people; empty: none
     Instant stopping_since_ = never;

@@ -32,6 +32,7 @@ using std::chrono::seconds;
 constexpr seconds pause_first{5};
 constexpr seconds pause_last{300};
 constexpr seconds pause_clone{3600}; // what is there can be read meanwhile
+constexpr seconds pause_stale_copy{120};
 constexpr seconds pause_unheard{30};
 constexpr unsigned doublings_max = 6;
 constexpr Duration rejoin_retry = seconds(60); // where a person has to do something
@@ -53,15 +54,15 @@ std::string directory_of_programs() {
     return path.substr(0, path.rfind('/'));
 }
 
-} // namespace
-
-Duration rejoin_pause(bool clone) {
+// When the next attempt may be made: right away, or some time after one that was given up by this server.
+Duration rejoin_pause(bool clone, Term term) {
     const RejoinJournal last = read_rejoin_journal(state_directory());
     if (last.postmaster_started != PgStartTime)
         return Duration{0};                                    // whoever restarted the server may have mended what was in the way
     const bool unheard = last.phase == RejoinPhase::requested; // the helper could not even begin
     if (!unheard && (last.phase != RejoinPhase::given_up || last.failures == 0))
         return Duration{0};
+    clone = clone && last.term == term; // otherwise the last copy has probably ended with its source
     const seconds pause =
         unheard ? pause_unheard : clone && !last.clone.empty() ? pause_clone
                                                                : std::min(pause_last, pause_first * (1 << std::min(last.failures - 1, doublings_max)));
@@ -69,8 +70,10 @@ Duration rejoin_pause(bool clone) {
     return gone < seconds{0} ? Duration{0} : std::max(seconds{0}, pause - gone); // somebody has set the clock back
 }
 
+// Writes the request for this postmaster; with restart_after_crash off for the next one.
+// clone: why rewinding is no use; empty: it may be.  stale_copy: the last re-clone never caught up.
 void rejoin_request(const Rejoin &rejoin, const Configuration &configuration, NodeId self,
-                    const std::string &clone, bool needed) {
+                    const std::string &clone, bool stale_copy) {
     const RejoinJournal last = read_rejoin_journal(state_directory());
     RejoinJournal journal;
     journal.phase = RejoinPhase::requested;
@@ -92,8 +95,9 @@ void rejoin_request(const Rejoin &rejoin, const Configuration &configuration, No
     journal.own = rejoin.own;
     journal.fork = rejoin.fork;
     journal.numbers_shared = rejoin.numbers_shared;
-    journal.needed = needed;
     journal.failures = last.phase == RejoinPhase::given_up ? last.failures : 0;
+    if (stale_copy)
+        journal.failures = last.failures + 1;
     journal.began_at = journal.at = std::time(nullptr);
     for (const char *name : recovery_parameter_names)
         journal.parameters[name] = setting(name);
@@ -104,9 +108,21 @@ void rejoin_request(const Rejoin &rejoin, const Configuration &configuration, No
     write_rejoin_journal(state_directory(), journal);
 }
 
-bool rejoin_kept_vote() {
-    const RejoinJournal last = read_rejoin_journal(state_directory());
-    return last.phase == RejoinPhase::given_up && !last.clone.empty() && last.postmaster_started == PgStartTime;
+// Empty if a rewind may work.  rejoin_vouches_from() relies on this: a member that may have streamed the primary's timeline
+// is re-cloned.
+std::string why_only_a_clone(const Rejoin &wanted, const LocalState &local) {
+    if (wanted.data_ahead)
+        return "its data files need WAL that was lost with a primary";
+    if (wanted.own.timeline < wanted.timeline && local.lost.timeline >= wanted.timeline)
+        return "its WAL is damaged, and has diverged";
+    return "";
+}
+
+} // namespace
+
+Duration rejoin_pause_after_stale_copy() {
+    const unsigned earlier = read_rejoin_journal(state_directory()).failures;
+    return std::min(pause_clone, pause_stale_copy * (1 << std::min(earlier, doublings_max)));
 }
 
 bool rejoin_was_done() {
@@ -114,9 +130,11 @@ bool rejoin_was_done() {
     return journal.phase == RejoinPhase::done && !journal.reported;
 }
 
+bool rejoin_was_clone() { return rejoin_was_done() && !read_rejoin_journal(state_directory()).clone.empty(); }
+
 bool rejoin_was_to_later_timeline() {
     const RejoinJournal journal = read_rejoin_journal(state_directory());
-    return rejoin_was_done() && journal.own.timeline < journal.timeline;
+    return rejoin_was_done() && journal.clone.empty() && journal.own.timeline < journal.timeline;
 }
 
 std::string rejoin_take_report() {
@@ -142,21 +160,19 @@ void NodeWorker::rejoin_if_asked() {
         return;
     rejoin_due_ = now + retry_every;
     const Status status = driver()->status();
-    const bool needed = !majority_without_self(status);
     const std::optional<Rejoin> &asked = membership_->control.wanted_rejoin();
-    if ((needed && (!asked || asked->data_ahead)) || postmaster_stops() || !has_its_turn(status, now - rejoin_wanted_since_))
+    if (postmaster_stops() || !has_its_turn(status, now - rejoin_wanted_since_))
         return;
     const bool rewind = asked.has_value();
     const Rejoin &wanted = rewind ? *asked : *clone_;
-    const std::string clone = !rewind ? clone_because_ : wanted.data_ahead ? "its data files need WAL that was lost with a primary"
-                                                                           : "";
+    const std::string clone = rewind ? why_only_a_clone(wanted, membership_->control.sample().local) : clone_because_;
     const std::string what = clone.empty() ? "to be rewound to the history of " + wanted.primary_name : "to be cloned anew: " + clone;
     try {
-        const Duration pause = rejoin_pause(!rewind);
+        const Duration pause = rejoin_pause(!rewind, wanted.term);
         rejoin_due_ = now + std::max<Duration>(pause, retry_every);
-        if (pause > Duration{0} || (needed && rejoin_kept_vote())) // each attempt costs the primary its majority for a moment
+        if (pause > Duration{0})
             return;
-        rejoin_request(wanted, driver()->durable().configuration, driver()->durable().self, clone, needed);
+        rejoin_request(wanted, driver()->durable().configuration, driver()->durable().self, clone, new_copy_);
     } catch (const std::runtime_error &error) {
         ereport(LOG, (errmsg("pg_ha: cannot be %s: %s", clone.empty() ? "rewound" : "cloned anew", error.what())));
         rejoin_due_ = now + rejoin_after_error;

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "rejoin_turn.hpp"
 
+#include "core/node_rejoin.hpp"
+
 #include <algorithm>
 
 namespace pg_ha {
@@ -23,29 +25,27 @@ bool goes_first(const MemberStatus &other, const Status &status, Duration waited
         const bool heard = other.last_heard >= Duration{0}, rejoins = other.report.role == Role::standby && !follows;
         return other.member.voter && heard && (rejoins ? waited < patience_with_rejoin : other.last_heard < patience_with_dead);
     }
+    if (is_rejoining(other.report.local))
+        return other.member.voter && waited < patience_with_rejoin;
     if (!other.member.voter)
         return !other.report.reads_only && status.configuration.voter_count() % 2 == 0 && waited < patience_with_learner;
     return !follows && other.member.id < status.self && waited < patience_with_lower;
 }
 
-template <class Counts> bool others_are_majority(const Status &status, Counts counts) {
-    const auto others = std::count_if(status.members.begin(), status.members.end(), [&](const MemberStatus &m) {
-        return m.member.voter && !m.self && m.liveness == Liveness::alive && counts(m);
+bool stays(const MemberStatus &m) { return m.is_primary || m.member.kind == MemberKind::witness || m.report.local.streaming; }
+
+bool others_are_majority(const Status &status) {
+    const auto others = std::count_if(status.members.begin(), status.members.end(), [](const MemberStatus &m) {
+        return m.member.voter && !m.self && m.liveness == Liveness::alive && stays(m);
     });
     return 2 * static_cast<std::size_t>(others) > status.configuration.voter_count();
 }
 
-bool stays(const MemberStatus &m) { return m.is_primary || m.member.kind == MemberKind::witness || m.report.local.streaming; }
-
 } // namespace
-
-bool majority_without_self(const Status &status) {
-    return others_are_majority(status, [](const MemberStatus &) { return true; });
-}
 
 bool has_its_turn(const Status &status, Duration waited) {
     const Member *self = status.configuration.find(status.self);
-    if (!self || !self->voter || others_are_majority(status, stays))
+    if (!self || !self->voter || others_are_majority(status))
         return true;
     return std::none_of(status.members.begin(), status.members.end(),
                         [&](const MemberStatus &other) { return goes_first(other, status, waited); });

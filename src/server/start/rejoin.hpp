@@ -15,20 +15,20 @@ extern "C" {
 namespace pg_ha {
 
 // -- postmaster
-void rejoin_at_start();          // from _PG_init: locks the directory; may take its time, start this program anew, or end it
+// From _PG_init: locks the directory; may take its time, start this program anew, or end it.
+// A child of the postmaster runs `voter` during each rejoin.
+using RejoinVoter = void (*)(pid_t postmaster);
+void rejoin_at_start(RejoinVoter voter);
 void rejoin_register_callback(); // from shmem_startup_hook, in every cycle
 void rejoin_require_finished();  // before recovery: FATAL if the data directory must not be opened
 
 // -- node worker; all throw
-// When the next attempt may be made: right away, or some time after one that was given up by this server.
-Duration rejoin_pause(bool clone);
-// Writes the request for this postmaster; with restart_after_crash off for the next one.
-// clone: why rewinding is no use; empty: it may be.  needed: the primary has no majority without this server's vote.
-void rejoin_request(const Rejoin &rejoin, const Configuration &configuration, NodeId self, const std::string &clone, bool needed);
-// Did the last attempt of this postmaster end because only a clone would help, and its vote was needed?
-bool rejoin_kept_vote();
+// How long to wait before the next re-clone, if the primary has removed the WAL that the last copy needs.
+Duration rejoin_pause_after_stale_copy();
 // Was this server rewound, and has not told so yet?
 bool rejoin_was_done();
+// ... by a re-clone that it had requested itself?
+bool rejoin_was_clone();
 // ... to a later timeline than any that it had WAL of?  Then it has confirmed nothing of that one yet.
 bool rejoin_was_to_later_timeline();
 // What became of the last one, once; empty: nothing to tell.

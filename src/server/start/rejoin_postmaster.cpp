@@ -8,6 +8,8 @@
 // of a stop blocked; a stop is seen because it is pending.  It never
 // returns to a half-rewound directory: it tries again, or leaves when somebody wants to stop.
 //
+// Another child votes for this member meanwhile (node/rejoin_voter.cpp).
+//
 // At a start the helper runs from _PG_init.  Afterwards this program executes itself anew, for it has
 // read a control file that may be another one now.
 #include "driver/rejoin_journal.hpp"
@@ -41,7 +43,11 @@ constexpr long poll_us = 10000;
 constexpr int polls_until_kill = 200; // a helper that was told to stop gets 2 s
 constexpr int polls_between_tries = 500;
 constexpr int polls_between_notices = 500;
+constexpr int polls_between_voter_checks = 100;
 constexpr int stop_pending = -1;
+
+RejoinVoter voter_main = nullptr;
+pid_t voter_pid = 0; // not positive: there is none
 
 // What the journal says, copied to plain memory.
 struct Look {
@@ -142,10 +148,37 @@ void end_helper(pid_t helper, int *status) {
     }
 }
 
+// Also replaces a voter that has crashed.
+void keep_voter_running() {
+    if (voter_pid > 0 && waitpid(voter_pid, nullptr, WNOHANG) == 0)
+        return;
+    const pid_t postmaster = getpid();
+    voter_pid = fork();
+    if (voter_pid == 0)
+        voter_main(postmaster);
+    if (voter_pid < 0)
+        ereport(LOG, (errmsg("pg_ha: could not fork the voter: %m")));
+}
+
+// The node worker needs its port and the lock of the state file next. Each vote was durable before it was sent.
+void end_voter() {
+    if (voter_pid > 0 && waitpid(voter_pid, nullptr, WNOHANG) == 0) {
+        kill(voter_pid, SIGKILL);
+        waitpid(voter_pid, nullptr, 0);
+    }
+    voter_pid = 0;
+}
+
 // A start may have to copy a whole database; systemd would end it at TimeoutStartSec.  Each notice gives it a minute more.
 void notice(int polls) {
     if (polls % polls_between_notices == 0)
         notify_systemd("EXTEND_TIMEOUT_USEC=60000000\nSTATUS=pg_ha_rejoin is at work, see the log");
+}
+
+void while_waiting(int polls) {
+    notice(polls);
+    if (polls % polls_between_voter_checks == 0)
+        keep_voter_running();
 }
 
 // Exit status of the helper, or stop_pending.
@@ -162,7 +195,7 @@ int run_helper() {
     setpgid(helper, helper); // whoever of the two comes first
     int status = 0;
     for (int polls = 0; waitpid(helper, &status, WNOHANG) == 0; polls++) {
-        notice(polls);
+        while_waiting(polls);
         if (stop_is_pending()) {
             end_helper(helper, &status);
             return stop_pending;
@@ -176,7 +209,7 @@ int run_helper() {
 
 bool pause_before_retry() {
     for (int polls = 0; polls < polls_between_tries; polls++) {
-        notice(polls);
+        while_waiting(polls);
         if (stop_is_pending())
             return false;
         pg_usleep(poll_us);
@@ -209,6 +242,7 @@ void rejoin_now(const char *when) {
     close_ports();
     const pid_t http = http_start_meanwhile();
     const bool done = run_until_done();
+    end_voter();
     http_end_meanwhile(http);
     if (done) {
         open_ports();
@@ -262,7 +296,8 @@ size_t read_command(char *command, size_t size) {
 
 } // namespace
 
-void rejoin_at_start() {
+void rejoin_at_start(RejoinVoter voter) {
+    voter_main = voter;
     const Standing found = IsUnderPostmaster ? Standing::alone : standing();
     if (found == Standing::alone || found == Standing::copied)
         return;
