@@ -70,10 +70,7 @@ target_compile_options(pg_ha_net PRIVATE -Wno-subobject-linkage) # what is priva
 # What the server module answers over HTTP.  A witness host needs none of it.
 find_path(json_include nlohmann/json.hpp)
 if(json_include)
-  set(page ${CMAKE_SOURCE_DIR}/src/http/page.html)
-  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${page})
-  file(READ ${page} page_html)
-  configure_file(src/http/page.cpp.in ${generated}/page.cpp @ONLY)
+  include(src/http/page.cmake)
   pg_ha_folder(http ${generated}/page.cpp)
   target_include_directories(pg_ha_http SYSTEM PRIVATE ${json_include})
   target_link_libraries(pg_ha_http PUBLIC pg_ha_core OpenSSL::SSL OpenSSL::Crypto)
@@ -202,6 +199,7 @@ endif()
 find_program(promtool promtool)
 if(promtool)
   add_test(NAME alerts COMMAND ${promtool} test rules ${CMAKE_SOURCE_DIR}/contrib/prometheus/pg_ha.rules_test.yml)
+  add_test(NAME host_alerts COMMAND ${promtool} test rules ${CMAKE_SOURCE_DIR}/contrib/prometheus/pg_ha_hosts.rules_test.yml)
 endif()
 
 # What heartbeats and health checks cost; no tests, since they say something only on an idle machine.

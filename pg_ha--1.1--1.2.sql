@@ -38,3 +38,25 @@ WHERE oid OPERATOR(pg_catalog.=) 'ha_cluster_status()'::pg_catalog.regprocedure;
 CREATE OR REPLACE VIEW ha_cluster AS SELECT * FROM ha_cluster_status();
 COMMENT ON COLUMN ha_cluster.expected_failover_time IS
     'Expected write downtime if the primary''s host failed now; null: no failover is possible';
+
+-- The columns after "starved" are those of resource_table in src/core/resources.hpp, in its order.
+CREATE FUNCTION ha_resource_status(
+    OUT name text, OUT age interval, OUT starved text,
+    OUT cpu_cores double precision, OUT cpu_used_ratio double precision, OUT cpu_pressure_ratio double precision,
+    OUT memory_bytes bigint, OUT memory_available_bytes bigint, OUT memory_pressure_ratio double precision,
+    OUT data_disk_bytes bigint, OUT data_disk_free_bytes bigint, OUT wal_disk_bytes bigint, OUT wal_disk_free_bytes bigint,
+    OUT disk_read_bytes_per_second bigint, OUT disk_write_bytes_per_second bigint,
+    OUT disk_busy_ratio double precision, OUT io_pressure_ratio double precision,
+    OUT sessions bigint, OUT max_connections bigint, OUT wal_bytes_per_second bigint, OUT commit_seconds double precision,
+    OUT archive_mode boolean, OUT archive_failure_seconds bigint, OUT last_backup_time timestamptz,
+    OUT pending_restart boolean, OUT server_version bigint, OUT pg_ha_version bigint) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 3;
+COMMENT ON FUNCTION ha_resource_status() IS 'The rows of the view ha_resources';
+CREATE VIEW ha_resources AS SELECT * FROM ha_resource_status();
+COMMENT ON VIEW ha_resources IS 'The last report of each data node about its host and its server; null: not known';
+COMMENT ON COLUMN ha_resources.age IS 'Time since the measurement; members measure every 2 s';
+COMMENT ON COLUMN ha_resources.starved IS 'Any of cpu, memory, io and disk_space, separated by commas; null: none';
+REVOKE ALL ON FUNCTION ha_resource_status() FROM PUBLIC;
+REVOKE ALL ON ha_resources FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION ha_resource_status() TO pg_monitor;
+GRANT SELECT ON ha_resources TO pg_monitor;

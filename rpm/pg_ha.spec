@@ -3,6 +3,7 @@
 # For the PostgreSQL packages of postgresql.org (PGDG), one major version at a time:
 #     git archive --prefix=pg_ha-1.2/ -o ~/rpmbuild/SOURCES/pg_ha-1.2.tar.gz HEAD
 #     rpmbuild -bb --define 'pgmajor 17' rpm/pg_ha.spec
+# The page /ui has charts only with --define 'dygraphs DIR', where DIR has dygraph.min.js and dygraph.css of dygraphs 2.2.
 # Was built with Debian's rpmbuild (--nodeps, and pginstdir of conda-forge's PostgreSQL 17), and never installed.
 %{!?pgmajor: %global pgmajor 17}
 %{!?pginstdir: %global pginstdir /usr/pgsql-%{pgmajor}}
@@ -11,7 +12,7 @@ Name:          pg_ha_%{pgmajor}
 Version:       1.2
 Release:       1%{?dist}
 Summary:       High availability inside PostgreSQL %{pgmajor}
-License:       PostgreSQL
+License:       PostgreSQL%{?dygraphs: AND MIT}
 Source0:       pg_ha-%{version}.tar.gz
 BuildRequires: boost-devel cmake gcc-c++ gtest-devel json-devel libpq-devel make ninja-build openssl-devel
 BuildRequires: postgresql%{pgmajor}-devel protobuf-compiler protobuf-devel protobuf-lite-devel systemd-rpm-macros
@@ -36,7 +37,7 @@ never becomes the primary, and holds no data.
 %setup -q -n pg_ha-%{version}
 
 %build
-cmake -S . -B build -G Ninja -DCMAKE_BUILD_TYPE=None -DCMAKE_INSTALL_PREFIX=/usr
+cmake -S . -B build -G Ninja -DCMAKE_BUILD_TYPE=None -DCMAKE_INSTALL_PREFIX=/usr %{?dygraphs:-DDYGRAPHS_DIR=%{dygraphs}}
 make %{?_smp_mflags} PG_CONFIG=%{pginstdir}/bin/pg_config witness all
 
 %install

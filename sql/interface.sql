@@ -25,6 +25,7 @@ WHERE refclassid = 'pg_extension'::regclass AND refobjid = (SELECT oid FROM pg_e
 \d ha_health
 \d ha_settings
 \d ha_fitness
+\d ha_resources
 
 -- Everything has a comment.
 SELECT pg_describe_object(classid, objid, 0) AS without_comment

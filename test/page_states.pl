@@ -14,12 +14,11 @@ use Test::More;
 use Time::HiRes qw(time);
 
 Test::More->builder->output(\*STDERR);
-my ($out, $rounds) = @ARGV;
+my ($out, $rounds, @chosen) = @ARGV;
 my ($cluster, $browser);
 
-three_servers();
-two_and_a_witness();
-nine_members();
+my %scenes = (failovers => \&three_servers, gray => \&gray_failures, witness => \&two_and_a_witness, nine => \&nine_members);
+($scenes{$_} // die "there is no scene $_\n")->() for @chosen ? @chosen : sort keys %scenes;
 done_testing();
 
 sub begin {
@@ -35,7 +34,7 @@ sub end {
 # The page of this member.
 sub look {
     my ($name, $until, $theme, $width) = @_;
-    $browser->open_page('http://127.0.0.1:' . $cluster->node($name)->{http_port} . '/ui', $width // 960, $theme // 'light');
+    $browser->open_page('http://127.0.0.1:' . $cluster->node($name)->{http_port} . '/ui', $width // 1360, $theme // 'light');
     shows($until);
 }
 sub shows {
@@ -48,11 +47,12 @@ sub page_until {
     pass("the page $what");
 }
 
-# A picture, once its lines are so many looks long; there are two a second.
+# A picture, once the server has so many samples; it takes one every 4 s.
 sub keep {
-    my ($state, $looks) = @_;
-    page_until("lines['WAL written'].length >= " . ($looks // 20), 'has lines');
-    $browser->picture("$out/page-$state.png", q{$('events').closest('table').previousElementSibling});
+    my ($state, $samples) = @_;
+    page_until("fetch('/samples').then(answer => answer.json()).then(all => all.newest >= " . ($samples // 4) . ')', 'has samples');
+    page_until("document.querySelector('figcaption small span') !== null", 'has charts');
+    $browser->picture("$out/page-$state.png", q{document.getElementById('events-heading')});
     is(join("\n", $browser->console), '', "$state: the browser's console stays empty");
 }
 
@@ -75,15 +75,14 @@ sub three_servers {
     }
     printf "the page shows the new primary %s ms after kill -9 of the old one\n", join ', ', map { sprintf '%.0f', $_ } @ms;
     $primary = kill_shown($primary);
-    look($primary, 'would take over');
-    keep('healthy', 60);
+    slow_link($primary);
     $cluster->ledger->stop;
 
     my ($standby, $other) = grep { $_ ne $primary } $cluster->names;
     for ([ 0, $standby ], [ 100, "$standby or $other" ]) {
         $cluster->write_node_settings($other, 'pg_ha.failover_priority' => $_->[0]);
         kill 'HUP', $cluster->postmaster($other);
-        shows("If $primary died now, $_->[1] would take over");
+        shows("If $primary failed now, $_->[1] would take over");
     }
     look($standby, 'would take over', 'dark');
     my $worker = $cluster->process($standby, 'pg_ha node');
@@ -96,15 +95,59 @@ sub three_servers {
     $cluster->launch($primary);
     shows('is being rewound');
     keep('rewinding');
-    look($primary, 'does not know the cluster now');
+    look($primary, 'does not know the state of the cluster');
     unlink $hold or die "unlink: $!";
     $primary = $cluster->wait_whole(120);
 
     look($primary, 'would take over');
-    page_until("lines['WAL written'].length >= 20", 'has lines');
+    $browser->console;    # the port of the rewound server has refused connections while it restarted
     $cluster->power_off(grep { $_ ne $primary } $cluster->names);
-    page_until("lines['Commit latency'].at(-1) > 3000", 'shows that commits wait');
+    shows('Clients cannot write here');
     keep('no-majority');
+    end();
+}
+
+# With 3 s for each request, the page stays with its server and keeps updating.
+sub slow_link {
+    my ($name) = @_;
+    look($name, 'would take over');
+    my @throughput = (offline => JSON::PP::false, downloadThroughput => -1, uploadThroughput => -1);
+    $browser->order('Network.enable');
+    $browser->order('Network.emulateNetworkConditions', latency => 3000, @throughput);
+    page_until(q{performance.getEntriesByName(`${location.origin}/pg_ha`).filter(request => request.duration >= 3000).length >= 4}, 'polls over a slow link');
+    is($browser->value('location.port'), $cluster->node($name)->{http_port}, 'and has not moved to another member');
+    $browser->order('Network.emulateNetworkConditions', latency => 0, @throughput);
+}
+
+# Members that send heartbeats and are not well.
+sub gray_failures {
+    begin(http => 1, settings => "pg_ha.tags = 'scope=orders'\narchive_mode = on\narchive_command = 'true'\n");
+    $cluster->start_all;
+    $cluster->ledger->start;
+    $cluster->switch_over('london');
+    my $primary = $cluster->wait_whole(120);
+    my ($standby) = grep { $_ ne $primary && $_ ne 'london' } $cluster->names;
+    look($primary, 'would take over');
+    keep('healthy', 25);
+
+    $cluster->sql($standby, 'SELECT pg_wal_replay_pause()');
+    shows("$standby has paused replay");
+    keep('replay-paused');
+    $cluster->sql($standby, 'SELECT pg_wal_replay_resume()');
+
+    my $startup = $cluster->process($standby, 'startup');
+    kill 'STOP', $startup;
+    $cluster->sql($primary, 'CREATE TABLE backlog AS SELECT generate_series(1, 200000)');
+    shows('replay does not advance');
+    shows("If $primary failed now, london would take over");
+    keep('replay-stalled');
+    kill 'CONT', $startup;
+
+    look($standby, "london or $standby would take over", 'dark');
+    kill 'STOP', $cluster->postmaster($primary);
+    shows("$primary cannot serve clients");
+    keep('primary-hangs');
+    kill 'CONT', $cluster->postmaster($primary);
     end();
 }
 
@@ -112,8 +155,9 @@ sub three_servers {
 sub kill_watched {
     my ($old) = @_;
     my ($standby) = grep { $_ ne $old } $cluster->names;
-    look($standby, "If $old died now");
-    $browser->value(q{window.shown = {}; new MutationObserver(() => shown[$('title').textContent] ??= Date.now()).observe($('title'), { childList: true }); 0});
+    look($standby, "If $old failed now");
+    $browser->value(q{window.shown = {}; window.heading = document.getElementById('title');
+        new MutationObserver(() => shown[heading.textContent] ??= Date.now()).observe(heading, { childList: true }); 0});
     my $killed;
     $cluster->kill_postmaster($old, sub { $killed = time });
     my $new = $cluster->wait_primary(grep { $_ ne $old } $cluster->names);
@@ -124,7 +168,7 @@ sub kill_watched {
 # The page of the primary itself has to find another member first.
 sub kill_shown {
     my ($old) = @_;
-    look($old, "If $old died now");
+    look($old, "If $old failed now");
     my $killed;
     $cluster->kill_postmaster($old, sub { $killed = time });
     my $new = $cluster->wait_primary(grep { $_ ne $old } $cluster->names);
@@ -150,7 +194,7 @@ sub nine_members {
     $cluster->node('athens')->{http_port} = $cluster->{more_ports}[0];
     $cluster->start_all;
     $cluster->ledger->start;
-    look('athens', 'one of 8 standbys would take over', 'light', 1280);
+    look('athens', 'one of 8 standbys would take over', 'light');
     keep('nine');
     look('athens', 'one of 8 standbys would take over', 'dark', 390);
     keep('nine-phone');

@@ -90,6 +90,9 @@ template <typename Wire> void put_outside(Wire &heartbeat) {
     out.set_http_port(own.http_port);
     if (own.requirements)
         out.set_requirements(*own.requirements);
+    if (!own.resources.empty())
+        out.mutable_resources()->Add(own.resources.codes.begin(), own.resources.codes.end());
+    out.set_resources_age_s(own.resources.age_s);
     if (own.slots)
         for (const OuterSlot &slot : *own.slots) {
             out.add_slot_name(slot.name);
@@ -105,6 +108,9 @@ bool get(const wire::Outside &in, Outside &out) {
     out.http_port = static_cast<std::uint16_t>(in.http_port());
     if (in.has_requirements() && in.requirements().size() <= requirements_bytes_max)
         out.requirements = in.requirements();
+    // ResourceReport treats a code outside its range as unknown, so a bad measurement costs no heartbeat.
+    std::copy_n(in.resources().begin(), std::min<std::size_t>(in.resources().size(), resource_count), out.resources.codes.begin());
+    out.resources.age_s = in.resources_age_s();
     if (in.slots_known())
         out.slots.emplace(static_cast<std::size_t>(count));
     for (int i = 0; i < count && out.slots; ++i) {

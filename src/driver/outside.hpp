@@ -6,6 +6,7 @@
 #pragma once
 
 #include "core/outer_slots.hpp"
+#include "core/resources.hpp"
 
 #include <map>
 
@@ -23,6 +24,7 @@ struct Outside {
     // Primary only: the extensions and locales that its databases use (server/probes/requirements.hpp).
     std::optional<std::string> requirements{};
 
+    ResourceReport resources{};
     bool operator==(const Outside &) const = default;
 };
 

@@ -191,6 +191,7 @@ Json overview_member(const HttpView &view, const HttpMember &m) {
                  {"port", m.port},
                  {"http_port", m.http_port},
                  {"reason", m.reason}};
+    json["resources"] = resources_json(m.resources);
     for (const HttpLink &link : view.links)
         if (link.to == m.name) {
             json["round_trip_us"] = link.round_trip_us;
@@ -286,8 +287,6 @@ std::string overview_document(const HttpView &view, const std::vector<ServerEven
     json["events"] = events_json(events);
     return text_of(json);
 }
-
-std::string events_document(const std::vector<ServerEvent> &events) { return text_of(events_json(events)); }
 
 std::string history_document(const std::vector<HistoryEntry> &history) {
     Json json = Json::array();

@@ -24,7 +24,6 @@ std::string status_document(const HttpView &view);
 std::string cluster_document(const HttpView &view);
 std::string configuration_document(const HttpView &view);                                    // what all members have to agree on
 std::string overview_document(const HttpView &view, const std::vector<ServerEvent> &events); // all, by our own words
-std::string events_document(const std::vector<ServerEvent> &events);
 std::string history_document(const std::vector<HistoryEntry> &history);
 
 std::string scope_of(const HttpView &view); // the cluster's name for tools

@@ -10,6 +10,8 @@
 
 namespace pg_ha {
 
+inline constexpr std::size_t events_max = 1000; // that a server shows
+
 struct ServerEvent {
     std::uint64_t number = 0; // 1, 2, ... over all starts
     std::int64_t at = 0;      // microseconds since 1970

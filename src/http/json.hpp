@@ -3,6 +3,7 @@
 // What the documents here have in common.
 #pragma once
 
+#include "core/resources.hpp"
 #include "events.hpp"
 
 #include <nlohmann/json.hpp>
@@ -16,5 +17,6 @@ inline std::string json_text(const Json &json) { return json.dump(-1, ' ', false
 
 std::string time_text(std::int64_t at, const char *format); // microseconds since 1970, in UTC
 Json event_json(const ServerEvent &event);
+Json resources_json(const ResourceReport &report); // null if there is no report
 
 } // namespace pg_ha

@@ -7,6 +7,7 @@
 #include "core/version.hpp"
 #include "documents.hpp"
 #include "health.hpp"
+#include "resources.hpp"
 
 #include <charconv>
 #include <cmath>
@@ -267,6 +268,20 @@ void add_defects(Text &text, const HttpView &view) {
                 text.add(1, member_labels(member) + label("reason", reason));
 }
 
+void add_resources(Text &text, const std::vector<HttpMember> &members) {
+    for (std::size_t i = 0; i < resource_count; ++i) {
+        text.begin((std::string("pg_ha_member_") + resource_table[i].name).c_str(), "gauge", resource_table[i].help);
+        for (const HttpMember &member : members)
+            if (is_current(member.resources))
+                text.add(member.resources.at(i), member_labels(member));
+    }
+    text.begin("pg_ha_member_starved", "gauge", "1 if the member's host is starved of the resource.");
+    for (const HttpMember &member : members)
+        for (const Shortage &shortage : shortages(member.resources))
+            if (is_current(member.resources) && shortage.starved)
+                text.add(*shortage.starved, member_labels(member) + label("resource", shortage.resource));
+}
+
 } // namespace
 
 // Nothing before this server knows its cluster: alerts would take its scope for a cluster without a primary.
@@ -282,6 +297,7 @@ std::string metrics_text(const HttpView &view) {
         add_family(text, member_metrics, view.members, member_labels);
         add_defects(text, view);
         add_family(text, link_metrics, view.links, [](const HttpLink &l) { return label("member", l.to); });
+        add_resources(text, view.members);
     }
     add_family(text, slot_metrics, view.kept_wal, [](const HttpKeptWal &k) {
         return label("slot", k.slot) + label("member", k.member) + label("state", k.state);

@@ -1,12 +1,17 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// page.html, which CMake puts into the library.
+// The files of src/http/page and of the chart library, which CMake puts into the library.
 #pragma once
 
+#include <span>
 #include <string_view>
 
 namespace pg_ha {
 
-extern const std::string_view page;
+struct PageFile {
+    std::string_view name, text;
+};
+
+std::span<const PageFile> page_files();
 
 } // namespace pg_ha

@@ -2,7 +2,8 @@
 //
 // Boost.Beast reads, one request for each connection.  Whoever is slow or silent gives way: to the clock after some
 // seconds, and at once to newcomers when there are too many.  So a flood of half-open connections delays no health check,
-// which is answered as soon as it is read.
+// which is answered as soon as it is read.  Requests for documents wait in a queue until nothing else is ready, so any
+// number of them delays a check by one document at most.
 //
 // Load balancers ask many times a second, each time on a new connection, of which the kernel's part is most of the cost.
 // So a question that has come whole is answered without an event loop: `make bench-http`.
@@ -43,12 +44,14 @@ constexpr auto time_max = std::chrono::seconds(5); // for the whole of a connect
 constexpr auto look_interval = std::chrono::seconds(1);
 constexpr auto accept_again = std::chrono::milliseconds(100);
 constexpr auto complain_every = std::chrono::minutes(1);
-constexpr std::size_t at_once_bytes_max = 8192; // of an answer: fits into the buffer of a new socket
+constexpr std::size_t at_once_bytes_max = 8192;   // of an answer: fits into the buffer of a new socket
+constexpr int steps_between_documents_max = 4096; // a flood of checks must not starve /metrics
 
 class Connection {
 public:
     virtual ~Connection() = default;
     virtual void start() = 0;
+    virtual void respond() = 0; // to the request that it has read
     virtual void close() = 0;
     const std::chrono::steady_clock::time_point since = std::chrono::steady_clock::now();
     asio::ip::address from;
@@ -71,26 +74,31 @@ HttpMethod method_of(http::verb verb) {
 
 using Parser = http::request_parser<http::empty_body>;
 
-HttpReply reply_to(const Parser &parser, HttpSource &source) {
+std::string_view target_of(const Parser &parser) {
     const auto target = parser.get().target();
+    return {target.data(), target.size()};
+}
+
+HttpReply reply_to(const Parser &parser, HttpSource &source) {
     try {
-        return answer(method_of(parser.get().method()), {target.data(), target.size()}, source);
+        return answer(method_of(parser.get().method()), target_of(parser), source);
     } catch (const std::exception &) { // whatever it is, others are still to be answered
         return {500, "text/plain", "The request could not be answered.\n"};
     }
 }
 
-std::string response_text(const HttpReply &reply) {
+std::string response_head(const HttpReply &reply) {
     if (reply.status == 0)
         return "";
     const auto reason = http::obsolete_reason(http::int_to_status(reply.status));
     std::string text = "HTTP/1.1 " + std::to_string(reply.status) + ' ';
     text.append(reason.data(), reason.size()).append("\r\nConnection: close\r\nCache-Control: no-store\r\n");
-    if (!reply.body.empty())
+    const std::size_t length = reply.body.size() + reply.shared.text.size() + reply.end.size();
+    if (length != 0)
         text.append("Content-Type: ").append(reply.type).append("\r\n");
     if (reply.status == 405)
         text += "Allow: GET, HEAD, OPTIONS\r\n";
-    return text + "Content-Length: " + std::to_string(reply.body.size()) + "\r\n\r\n" + reply.body;
+    return text + "Content-Length: " + std::to_string(length) + "\r\n\r\n";
 }
 
 // False: it takes longer, and nothing has been read yet.
@@ -100,7 +108,7 @@ bool answer_at_once(int connection, HttpSource &source) {
     if (size <= 0)
         return false;
     const auto used = static_cast<std::size_t>(size);
-    const std::optional<std::string> text = response_to({bytes.data(), used}, source);
+    const std::optional<std::string> text = response_to({bytes.data(), used}, source, true);
     if (!text || text->size() > at_once_bytes_max)
         return false;
     (void)::recv(connection, bytes.data(), used, MSG_DONTWAIT); // see Session::finish()
@@ -123,10 +131,11 @@ public:
             accept(acceptor);
         stop_.async_wait([this](error_code, int) { acceptors_.clear(); });
     }
-    void run() { io_.run(); }
+    void run();
 
     HttpSource &source() { return source_; }
     void complain(const Connection &connection, const std::string &why);
+    void postpone(Connection *connection) { postponed_.push_back(connection); }
     void ended(const Connection *connection) {
         connections_.remove_if([connection](const auto &held) { return held.get() == connection; });
     }
@@ -148,6 +157,7 @@ private:
     asio::steady_timer timer_{io_};
     std::list<tcp::acceptor> acceptors_;
     std::list<std::shared_ptr<Connection>> connections_; // the oldest first
+    std::list<Connection *> postponed_;                  // those of connections_ that wait for a document
     HttpSource &source_;
     std::shared_ptr<HttpCertificate> certificate_;
     std::function<void(const std::string &)> log_;
@@ -171,6 +181,8 @@ public:
         else
             read();
     }
+
+    void respond() override { reply(reply_to(parser_, port_.source())); }
 
     void close() override {
         error_code ignored;
@@ -206,8 +218,12 @@ private:
     }
 
     void on_read(const error_code &error) {
-        if (!error)
-            reply(reply_to(parser_, port_.source()));
+        if (!socket().is_open()) // the port has closed and forgotten it
+            return;
+        if (!error && can_wait(target_of(parser_)))
+            port_.postpone(this);
+        else if (!error)
+            respond();
         else if (error == http::error::header_limit || error == http::error::buffer_overflow)
             refuse({431, "text/plain", "The request is too long.\n"}, "its request is too long");
         else if (error != http::error::end_of_stream &&
@@ -222,9 +238,11 @@ private:
         reply(made);
     }
 
-    void reply(const HttpReply &made) {
-        response_ = response_text(made);
-        asio::async_write(stream_, asio::buffer(response_), step([](Session &self) { self.finish(); }));
+    void reply(HttpReply made) {
+        reply_ = std::move(made);
+        response_ = response_head(reply_) + reply_.body;
+        const std::array<asio::const_buffer, 3> parts = {asio::buffer(response_), asio::buffer(reply_.shared.text), asio::buffer(reply_.end)};
+        asio::async_write(stream_, parts, step([](Session &self) { self.finish(); }));
     }
 
     // A connection closed over unread bytes is reset, and the client might never see the answer.
@@ -247,9 +265,23 @@ private:
     Stream stream_;
     boost::beast::flat_buffer buffer_{2 * head_bytes_max};
     Parser parser_;
+    HttpReply reply_;
     std::string response_;
     std::array<char, 1024> rest_;
 };
+
+void Port::run() {
+    while (io_.run_one() > 0)
+        while (!postponed_.empty()) {
+            for (int steps = 0; steps < steps_between_documents_max && io_.poll_one() > 0;)
+                ++steps;
+            if (postponed_.empty()) // they were closed meanwhile
+                break;
+            Connection *next = postponed_.front();
+            postponed_.pop_front();
+            next->respond();
+        }
+}
 
 void Port::accept(tcp::acceptor &acceptor) {
     acceptor.async_wait(tcp::acceptor::wait_read, [this, &acceptor](const error_code &error) {
@@ -289,6 +321,7 @@ void Port::complain(const Connection &connection, const std::string &why) {
 void Port::close_oldest(const std::string &why) {
     complain(*connections_.front(), why);
     connections_.front()->close();
+    postponed_.remove(connections_.front().get());
     connections_.pop_front();
 }
 
@@ -321,14 +354,15 @@ void Port::watch_time() {
 
 } // namespace
 
-std::optional<std::string> response_to(std::string_view request, HttpSource &source) {
+std::optional<std::string> response_to(std::string_view request, HttpSource &source, bool urgent_only) {
     Parser parser;
     parser.header_limit(head_bytes_max);
     error_code error;
     const std::size_t used = parser.put(asio::buffer(request.data(), request.size()), error);
-    if (error || !parser.is_done() || used != request.size())
+    if (error || !parser.is_done() || used != request.size() || (urgent_only && can_wait(target_of(parser))))
         return std::nullopt;
-    return response_text(reply_to(parser, source));
+    const HttpReply reply = reply_to(parser, source);
+    return response_head(reply) + reply.whole_body();
 }
 
 void serve_http(const HttpServer &server, HttpSource &source) {

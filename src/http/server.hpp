@@ -27,8 +27,8 @@ struct HttpServer {
     std::function<void(const std::string &)> log = [](const std::string &) {};
 };
 
-// All bytes of the response, if these are one whole request.
-std::optional<std::string> response_to(std::string_view request, HttpSource &source);
+// All bytes of the response, if these are one whole request.  With `urgent_only` there is none to a request that can_wait().
+std::optional<std::string> response_to(std::string_view request, HttpSource &source, bool urgent_only = false);
 
 // Answers until SIGTERM, then ends what was begun.  Call it with SIGTERM blocked.
 void serve_http(const HttpServer &server, HttpSource &source);

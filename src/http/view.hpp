@@ -4,6 +4,8 @@
 // fills it (src/server/httpd/http_view.cpp); nothing here knows PostgreSQL.
 #pragma once
 
+#include "core/resources.hpp"
+
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -50,6 +52,8 @@ struct HttpMember {
 
     // The primary's WAL that it has not replayed; lag_bytes is what it has not received.  -1: unknown.
     std::int64_t replay_lag_bytes = -1;
+
+    ResourceReport resources{};
 };
 
 struct HttpLink { // from this server

@@ -20,6 +20,7 @@
 #include "start/recovery_limits.hpp"
 #include "start/rejoin.hpp"
 #include "shared/restore_command.hpp"
+#include "shared/sample_store.hpp"
 #include "shared/shmem.hpp"
 #include "start/start_gate.hpp"
 #include "session/statements.hpp"
@@ -144,6 +145,8 @@ void _PG_init(void) {
     register_worker("pg_ha events", "pg_ha_events_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_PostmasterStart);
     if (failover_slots_possible())
         register_worker("pg_ha subscribers", "pg_ha_subscribers_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_ConsistentState);
-    if (guc_http_port != 0)
+    if (guc_http_port != 0) {
+        create_sample_store();
         register_worker("pg_ha http", "pg_ha_http_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_PostmasterStart);
+    }
 }

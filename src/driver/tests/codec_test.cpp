@@ -441,6 +441,12 @@ TEST(Codec, WhatAMemberTellsOfItsSurroundingsIsKept) {
         needs.requirements = std::string(size, 'e');
         EXPECT_EQ(heard(needs).requirements, size <= requirements_bytes_max ? needs.requirements : std::nullopt);
     }
+    Outside measured;
+    measured.resources.set(Resource::cpu_used, 0.5);
+    measured.resources.set(Resource::pg_ha_version, 10200);
+    measured.resources.age_s = 3;
+    EXPECT_EQ(heard(measured).resources, measured.resources);
+    EXPECT_TRUE(heard({}).resources.empty()) << "an earlier release sends no report";
     EXPECT_EQ(heard({{}, std::vector<OuterSlot>(outer_slots_max, {"x", Lsn{1}})}).slots->size(), outer_slots_max);
 }
 

@@ -16,7 +16,7 @@ HttpReply get(const HttpView &view, const std::string &target, HttpMethod method
 }
 
 Json document(const HttpView &view, const std::string &target) {
-    return Json::parse(get(view, target).body);
+    return Json::parse(get(view, target).whole_body());
 }
 
 TEST(Answer, StatusAloneOrWithADocument) {
@@ -137,8 +137,11 @@ TEST(Answer, TheOverviewAndItsPage) {
     EXPECT_EQ(document(view, "/pg_ha")["confirmed_commits"], 4);
     const HttpReply page = get(view, "/ui");
     EXPECT_EQ(page.status, 200u);
-    EXPECT_EQ(page.body.find("://"), std::string::npos) << "the page loads nothing from elsewhere";
-    EXPECT_LE(page.body.size(), 15000u) << "docs/monitoring.md tells its size";
+    EXPECT_EQ(page.whole_body().find("://"), std::string::npos) << "the page loads nothing from elsewhere";
+    EXPECT_NE(page.whole_body().find("default-src 'none'; script-src 'self'; style-src 'self';"), std::string::npos);
+    for (const auto &[path, type] : {std::pair{"/ui/main.js", "text/javascript"}, {"/ui/dygraph.min.js", "text/javascript"}, {"/ui/page.css", "text/css"}})
+        EXPECT_TRUE(get(view, path).type.starts_with(type) && !get(view, path).whole_body().empty()) << path;
+    EXPECT_EQ(get(view, "/ui/../events").status, 404u);
 }
 
 // Its node worker hangs, or there is none.  Who asks several addresses, as check_patroni does, goes on to the next if nothing comes.

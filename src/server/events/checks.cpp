@@ -150,10 +150,7 @@ double vacuum_held(HealthRow *row) {
 }
 
 double connections_used(HealthRow *row) {
-    int used = 0;
-    each_process([&used](const volatile PGPROC *process) {
-        used += runs(process) && process->databaseId != InvalidOid && is_client_backend(process);
-    });
+    const int used = client_sessions();
     const double value = static_cast<double>(used) / MaxConnections;
     if (value >= 0.9)
         snprintf(row->problem, sizeof(row->problem), "%d of %d connections are in use", used, MaxConnections);
@@ -223,6 +220,14 @@ static_assert(std::size(checks) == ha_checks_max);
 static_assert(std::string_view(checks[ha_wal_stall_row].name) == "wal_stall_seconds");
 
 } // namespace
+
+int client_sessions() {
+    int used = 0;
+    each_process([&used](const volatile PGPROC *process) {
+        used += runs(process) && process->databaseId != InvalidOid && is_client_backend(process);
+    });
+    return used;
+}
 
 long watch_health() {
     static uint64 next = 0;

@@ -6,5 +6,6 @@
 namespace pg_ha {
 
 long watch_health(); // measures if it is time; how long to wait before the next call, in ms
+int client_sessions();
 
 } // namespace pg_ha

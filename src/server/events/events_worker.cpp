@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The events worker writes down what the node worker says, tells a command and a webhook (hooks.cpp), and measures what else
-// may trouble this server (checks.cpp).  So a slow disk or a slow command delays nobody but this process.
+// may trouble this server (checks.cpp, resource_watch.cpp).  So a slow disk or a slow command delays nobody but this process.
 //
 // When the server ends, or restarts all processes, the node worker's last words are the most interesting ones: this
 // process stays until that one is gone, though not for long.
 #include "driver/line_log.hpp"
 #include "checks.hpp"
 #include "hooks.hpp"
+#include "resource_watch.hpp"
 #include "shared/entry.hpp"
 #include "shared/events.hpp"
 
@@ -108,6 +109,7 @@ void pg_ha_events_main(Datum) {
         long timeout = run_hooks();
         timeout = std::min(timeout, keep_events());
         timeout = std::min(timeout, watch_health());
+        timeout = std::min(timeout, watch_resources());
         (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_POSTMASTER_DEATH, timeout, PG_WAIT_EXTENSION);
         ResetLatch(MyLatch);
         if (ConfigReloadPending) {

@@ -76,6 +76,7 @@ HttpMember member_of(const MemberRow &row) {
         member.verdict = verdict_of(row);
         member.replay_lag_bytes = row.replay_lag_bytes;
     }
+    member.resources = row.resources;
     return member;
 }
 

@@ -18,6 +18,7 @@
 #include "shared/child.hpp"
 #include "shared/guc.hpp"
 #include "http_meanwhile.hpp"
+#include "shared/sample_store.hpp"
 #include "shared/shmem.hpp"
 #include "shared/wake_sources.hpp"
 
@@ -70,9 +71,11 @@ void make_shared_memory_read_only() {
     const Failure failure = run_cpp([&server] {
         set_ps_display("answering"); // raises nothing
         make_shared_memory_read_only();
+        protect_sample_store();
         emit_log_hook = nullptr; // another library's hook may write to shared memory
         server.log = [](const std::string &line) { ereport(LOG, (errmsg("pg_ha: HTTP: %s", line.c_str()))); };
         ServerView view;
+        view.samples = sample_store();
         serve_http(server, view);
     });
     if (failure.failed)
@@ -152,7 +155,9 @@ private:
     forget_parent(postmaster);
     close_range(3, ~0U, 0); // PostgreSQL's own port, for one
     const auto serve = [&server] {
+        protect_sample_store();
         AwayView view;
+        view.samples = sample_store();
         server.listeners = open_port(); // the last worker's child may still have it
         serve_http(server, view);
     };

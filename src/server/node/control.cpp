@@ -11,6 +11,7 @@
 #include "shared/backend.hpp"
 #include "driver/conninfo_value.hpp"
 #include "driver/outside.hpp"
+#include "shared/health.hpp"
 #include "core/planted.hpp"
 #include "shared/compat.hpp"
 #include "shared/guc.hpp"
@@ -134,6 +135,7 @@ Outside look_outside(const Prober &prober) {
     seen.http_port = static_cast<std::uint16_t>(guc_http_port);
     if (!RecoveryInProgress())
         seen.requirements = prober.requirements_met();
+    seen.resources = own_resources();
     OuterSlotTable table;
     if (RecoveryInProgress() || !shared->outer_slots.read(&table) || !table.known)
         return seen;

@@ -4,12 +4,14 @@
 // the members, and how many commits the fence has refused.
 #include "node_worker.hpp"
 
+#include "http/resources.hpp"
 #include "shared/events.hpp"
 #include "shared/health.hpp"
 #include "start/rejoin.hpp"
 #include "snapshot.hpp"
 
 #include <ranges>
+#include <span>
 #include <stdexcept>
 
 namespace pg_ha {
@@ -17,6 +19,28 @@ namespace pg_ha {
 namespace {
 
 constexpr Duration refusals_told_every = std::chrono::seconds(10);
+
+// The last report that a primary sent while it was the primary. It may have restarted and sent another one since.
+class PrimaryResources {
+public:
+    void remember(const Snapshot &snapshot, Instant now) {
+        for (const MemberRow &row : std::span(snapshot.members, static_cast<std::size_t>(snapshot.member_count)))
+            if (row.is_primary && strcmp(row.role, "primary") == 0 && !row.resources.empty()) {
+                name_ = row.name;
+                report_ = row.resources;
+                at_ = now;
+            }
+    }
+
+    ResourceReport of(const std::string &name, Instant now) const {
+        return name == name_ ? report_.older_by_ms((now - at_) / std::chrono::milliseconds(1)) : ResourceReport{};
+    }
+
+private:
+    std::string name_;
+    ResourceReport report_;
+    Instant at_;
+};
 
 } // namespace
 
@@ -71,6 +95,7 @@ void NodeWorker::tell_new_primary(const Change &change) {
 }
 
 void NodeWorker::tell_changes(Instant now) {
+    static PrimaryResources primary_resources;
     Membership &m = *membership_;
     if (const std::string why = m.control.take_primary_lost(); !why.empty())
         m.watch.primary_lost(why, now);
@@ -79,7 +104,12 @@ void NodeWorker::tell_changes(Instant now) {
             tell_new_primary(change);
         else
             m.control.note(note_now(change.code, change.text));
+        if (!change.old_primary.empty() && change.without >= Duration{0}) { // a failover that this server has seen
+            const HostVerdict host = host_verdict(change.old_primary, primary_resources.of(change.old_primary, now));
+            m.control.note(note_now(host.code, host.text));
+        }
     }
+    primary_resources.remember(*snapshot_, now);
     tell_health();
     if (now < refused_due_)
         return;

@@ -76,6 +76,7 @@ void fill_member(const MemberStatus &from, MemberRow *row) {
     row->archived_timeline = raw(outside.archived.timeline);
     row->archived_lsn = raw(outside.archived.lsn);
     row->http_port = outside.http_port;
+    row->resources = outside.resources.older_by_ms(row->last_heard_ms);
 }
 
 int index_of(const Status &status, NodeId id) {

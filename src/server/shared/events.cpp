@@ -16,6 +16,7 @@ namespace pg_ha {
 namespace {
 
 static_assert(std::size(failover_causes) == ha_failover_causes);
+static_assert(events_max == ha_events_max);
 constexpr int64 epochs_apart_us = static_cast<int64>(POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY;
 
 template <std::size_t size> void put(char (&to)[size], const std::string &from) { strlcpy(to, from.c_str(), size); }

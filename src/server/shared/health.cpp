@@ -25,6 +25,13 @@ bool read_health(HealthTable *out) {
     return true;
 }
 
+ResourceReport own_resources() {
+    MeasuredResources measured{};
+    if (!shared->resources.read(&measured))
+        return {};
+    return measured.report.older_by_ms(static_cast<int64>(boot_now_ns() - measured.taken_ns) / 1000000);
+}
+
 // If it did not answer when it was last looked at, and nobody has looked since, it still does not.
 double wal_stalls_for_s() {
     HealthTable table;

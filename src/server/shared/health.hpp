@@ -10,4 +10,7 @@ namespace pg_ha {
 bool read_health(HealthTable *out); // false: nothing was measured yet
 double wal_stalls_for_s();          // the disk of pg_wal, while somebody waits for it; 0: it answers
 
+// This server's newest report, with its age. Empty if there is none yet.
+ResourceReport own_resources();
+
 } // namespace pg_ha

@@ -13,6 +13,7 @@ extern "C" {
 #include "storage/spin.h"
 }
 
+#include "core/resources.hpp"
 #include "relay_mailbox.hpp"
 #include "versioned.hpp"
 #include "wal_state.hpp"
@@ -55,6 +56,7 @@ struct MemberRow {
     int64 last_heard_ms; // -1 never, 0 self
     char reason[ha_text_bytes];
     char zone[ha_name_bytes]; // empty: not said
+    ResourceReport resources; // its last report, with the age that it has in this snapshot
 
     // The member's Fitness (core/fitness.hpp). A witness and a member that is not alive have none.
     bool has_verdict, can_serve, can_be_promoted;
@@ -180,6 +182,11 @@ struct HealthRow {
 struct HealthTable {
     uint64 taken_ns; // BOOTTIME
     HealthRow rows[ha_checks_max];
+};
+
+struct MeasuredResources {
+    uint64 taken_ns; // BOOTTIME
+    ResourceReport report;
 };
 
 // ---- why no WAL comes --------------------------------------------------------------------------------
@@ -408,6 +415,7 @@ struct Shared {
 
     // -- health.  Writer: events worker.  Readers: read_health().
     Versioned<HealthTable> health;
+    Versioned<MeasuredResources> resources; // read by own_resources()
 
     // -- probes.
     // Where the postmaster probe connects from. Writer: its thread in the node worker. Readers: new backends.
