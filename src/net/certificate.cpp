@@ -60,11 +60,11 @@ void require_private(const std::string &path) {
 
 int no_passphrase(char *, int, int, void *) { return 0; } // OpenSSL would ask on the terminal, and wait
 
-// Lists of revoked certificates may lie among the authorities.  One that is late still counts, and an authority without one
+// Lists of revoked certificates may lie among the authorities.  One that is late or early still counts, and an authority without one
 // revokes nothing: who publishes them must not be able to stop the cluster.
 int judge_list(int good, X509_STORE_CTX *work) {
     const int error = X509_STORE_CTX_get_error(work);
-    if (good == 1 || (error != X509_V_ERR_CRL_HAS_EXPIRED && error != X509_V_ERR_UNABLE_TO_GET_CRL))
+    if (good == 1 || (error != X509_V_ERR_CRL_HAS_EXPIRED && error != X509_V_ERR_CRL_NOT_YET_VALID && error != X509_V_ERR_UNABLE_TO_GET_CRL))
         return good;
     X509_STORE_CTX_set_error(work, X509_V_OK);
     return 1;
@@ -101,7 +101,7 @@ Certificate::Certificate(const CertificateFiles &files, const std::string &host)
            "It must have the key of " + quoted(files.certificate) + " in PEM, without a passphrase.");
     loaded(SSL_CTX_load_verify_file(context, files.authorities.c_str()), "authorities", files.authorities,
            "It must have the certificates of the authorities in PEM.");
-    X509_STORE_set_flags(SSL_CTX_get_cert_store(context), X509_V_FLAG_CRL_CHECK);
+    X509_STORE_set_flags(SSL_CTX_get_cert_store(context), X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
     X509_STORE_set_verify_cb(SSL_CTX_get_cert_store(context), judge_list);
     for (const std::string &path : {files.certificate, files.authorities}) {
         const Fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));

@@ -36,11 +36,18 @@ Authority::Authority(std::string directory)
     save(own_file_, [this](std::FILE *file) { PEM_write_X509(file, own_.get()); });
 }
 
+Authority::Authority(std::string directory, Authority &root) : Authority(std::move(directory)) {
+    root_file_ = root.own_file_;
+    root.files_++; // the serial number
+    own_ = root.sign(key_.get(), "Example Department", {"", -std::chrono::hours(1), std::chrono::hours(24 * 365), "", 0}, true);
+    save(own_file_, [this](std::FILE *file) { PEM_write_X509(file, own_.get()); });
+}
+
 std::string Authority::next_file() { return directory_ + "/" + std::to_string(files_++) + ".pem"; }
 
 Authority::Signed Authority::sign(EVP_PKEY *key, const std::string &name, const Wish &wish, bool authority) {
     Signed made(X509_new(), &X509_free);
-    X509 *issuer = authority ? made.get() : own_.get();
+    X509 *issuer = own_ ? own_.get() : made.get();
     X509_set_version(made.get(), X509_VERSION_3);
     ASN1_INTEGER_set(X509_get_serialNumber(made.get()), files_ + 1);
     X509_gmtime_adj(X509_getm_notBefore(made.get()), wish.from.count());
@@ -61,19 +68,23 @@ Authority::Signed Authority::sign(EVP_PKEY *key, const std::string &name, const 
 
 CertificateFiles Authority::issue(const Wish &wish) {
     const Key key(wish.rsa_bits == 0 ? EVP_EC_gen("P-256") : EVP_RSA_gen(wish.rsa_bits), &EVP_PKEY_free);
-    const CertificateFiles files{next_file(), next_file(), own_file_};
+    const CertificateFiles files{next_file(), next_file(), root_file_};
     const Signed made = sign(key.get(), "a host", wish, false);
-    save(files.certificate, [&made](std::FILE *file) { PEM_write_X509(file, made.get()); });
+    save(files.certificate, [&](std::FILE *file) {
+        PEM_write_X509(file, made.get());
+        if (root_file_ != own_file_)
+            PEM_write_X509(file, own_.get());
+    });
     save(files.key, [&key](std::FILE *file) { PEM_write_PrivateKey(file, key.get(), nullptr, nullptr, 0, nullptr, nullptr); });
     return files;
 }
 
-void Authority::revoke(const CertificateFiles &files, std::chrono::seconds next_list) {
+void Authority::revoke(const CertificateFiles &files, std::chrono::seconds next_list, std::chrono::seconds issued) {
     std::FILE *file = std::fopen(files.certificate.c_str(), "r");
     const Signed revoked(PEM_read_X509(file, nullptr, nullptr, nullptr), &X509_free);
     std::fclose(file);
     const std::unique_ptr<X509_CRL, decltype(&X509_CRL_free)> list(X509_CRL_new(), &X509_CRL_free);
-    const std::unique_ptr<ASN1_TIME, decltype(&ASN1_TIME_free)> past(X509_gmtime_adj(nullptr, -7200), &ASN1_TIME_free),
+    const std::unique_ptr<ASN1_TIME, decltype(&ASN1_TIME_free)> past(X509_gmtime_adj(nullptr, issued.count()), &ASN1_TIME_free),
         next(X509_gmtime_adj(nullptr, next_list.count()), &ASN1_TIME_free);
     X509_CRL_set_version(list.get(), X509_CRL_VERSION_2);
     X509_CRL_set_issuer_name(list.get(), X509_get_subject_name(own_.get()));

@@ -25,10 +25,13 @@ struct Wish {
 class Authority {
 public:
     explicit Authority(std::string directory);
+    // An intermediate CA. Its certificates come with their chain, and with the file of `root` as ssl_ca_file.
+    Authority(std::string directory, Authority &root);
+    const std::string &certificate_file() const { return own_file_; }
     // Files of a new certificate that this authority has signed, and its own.
     CertificateFiles issue(const Wish &wish = {});
     // Adds a list to the file with the authority's certificate that revokes this one.
-    void revoke(const CertificateFiles &files, std::chrono::seconds next_list);
+    void revoke(const CertificateFiles &files, std::chrono::seconds next_list, std::chrono::seconds issued = -std::chrono::hours(2));
 
 private:
     using Key = std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)>;
@@ -41,6 +44,7 @@ private:
     Key key_;
     Signed own_;
     std::string own_file_;
+    std::string root_file_ = own_file_;
 };
 
 } // namespace pg_ha::test

@@ -322,6 +322,23 @@ TEST_F(Certificates, LeaveTimeForHeartbeatsWhenStrangersFloodThePort) {
     EXPECT_LT(served * seconds_to_sign(files.key), 0.4) << served << " in a second";
 }
 
+TEST_F(Certificates, AreRevokedWithTheirIntermediateCa) {
+    std::filesystem::create_directories(path_ + "/department");
+    Authority department(path_ + "/department", company_);
+    const CertificateFiles below = department.issue(), beside = company_.issue();
+    EXPECT_EQ("", refusal(below)) << "no CA has published a CRL";
+    company_.revoke({department.certificate_file(), "", below.authorities}, 1h);
+    EXPECT_SAYS("has been revoked", refusal(below));
+    EXPECT_EQ("", refusal(beside));
+}
+
+TEST_F(Certificates, AreCheckedAgainstACrlThatIsNotValidYet) {
+    const CertificateFiles stolen = company_.issue(), good = company_.issue();
+    company_.revoke(stolen, 2h, 1h);
+    EXPECT_EQ("", refusal(good));
+    EXPECT_SAYS("has been revoked", refusal(stolen));
+}
+
 TEST_F(Certificates, CanBeRevoked) {
     const CertificateFiles stolen = company_.issue(), good = company_.issue();
     const std::uint16_t port = next_port();
