@@ -17,6 +17,7 @@ my $ctl = PgHaCtl->new($cluster);
 my $dir = $cluster->dir;
 PgHaCluster::write_file("$dir/hook", <<"END");
 echo "\$PG_HA_EVENT_ID \$PG_HA_CODE \$PG_HA_TERM \$PG_HA_OLD_PRIMARY>\$PG_HA_NEW_PRIMARY now \$PG_HA_PRIMARY_NOW" >>$dir/\$PG_HA_NODE.told
+echo "\$PG_HA_CODE \$PG_HA_ROLE_NOW <\$PG_HA_PRIMARY_HOST>" >>$dir/\$PG_HA_NODE.roles
 setsid sleep 1000 &
 [ ! -e $dir/hang-\$PG_HA_NODE ] || sleep 1000
 [ ! -e $dir/fail-\$PG_HA_CODE ]
@@ -149,6 +150,9 @@ $cluster->until_true(30, "$new is alone, and refuses to write", sub { ($cluster-
 my $refused = q{SELECT count(*) FROM ha_events WHERE code = 'commits_refused' AND reason ~ '^[1-9][0-9]* commits or statements that write were refused'};
 $cluster->poll($new, $refused, qr{^[1-9]}, "$new counts what it has refused");
 has_code($new, 'fenced', 'and tells that its lease has ended');
+my $refusals = sub { PgHaCluster::read_file("$dir/$new.roles") =~ /^commits_refused (.*)/mg };
+$cluster->until_true(60, 'the command is run for the refusals', sub { my @calls = $refusals->(); @calls });
+is(($refusals->())[-1], 'fenced <>', 'a command is not told that a server without a lease is the primary');
 $cluster->thaw('london');
 $cluster->until_true(30, 'it is written down', sub { file_of($new) =~ /"code":"commits_refused"/ });
 $cluster->stop($new);

@@ -185,4 +185,11 @@ $cluster->until_true(10, 'who worked there is disconnected', sub { !PgHaCluster:
 pass('who worked there is disconnected');
 $cluster->thaw('paris');
 all_know(qw(london paris rome));
+SKIP: {
+    skip 'there is no etcd', 1 unless -x $program{etcd};
+    my $address = in_etcd();
+    $cluster->must_run('env', qw(PG_HA_CODE=new_primary PG_HA_ROLE_NOW=primary PG_HA_PRIMARY_HOST=old PG_HA_PRIMARY_PORT=1),
+        "PG_HA_TERM=$told->{term}", "$dir/hooks-paris/etcd");
+    is(in_etcd(), $address, 'a hook of the old primary that was frozen halfway overwrites nothing');
+}
 done_testing;

@@ -39,6 +39,7 @@ constexpr uint64 limit_ns = 10000 * ms;
 constexpr uint64 again_first_ns = 1000 * ms;
 constexpr int again_doublings = 6; // about a minute
 constexpr int64 given_up_after_s = 86400;
+constexpr int64 first_lease_within_s = 2; // after a promotion
 constexpr int end_looks = 200;
 constexpr long end_look_us = 5000;
 
@@ -54,6 +55,7 @@ struct Receiver {
     char *const *value; // of it; empty: nobody is told
     const char *file;
     bool (*wants)(const ServerEvent &event);
+    bool (*must_wait)(const ServerEvent &event);                                 // called right before `start`
     pid_t (*start)(const ServerEvent &event, const std::string &id, bool first); // 0: it could not be started
 
     bool begun = false;
@@ -67,10 +69,27 @@ struct Receiver {
 
 void set(const char *name, const std::string &value) { ::setenv(name, value.c_str(), 1); }
 
+Snapshot present; // what the next command is told about the cluster
+
+// The snapshot of a primary that was frozen still names it as the primary. Only the lease proves that it is.
+// Commands publish the primary at the two events that wait here, and would not be called again when the lease comes.
+bool command_must_wait(const ServerEvent &event) {
+    if (!read_snapshot_head(&present))
+        present = {};
+    if (lease_holds())
+        return false;
+    if (strcmp(present.primary_name, present.node_name) == 0) {
+        present.primary_name[0] = present.primary_host[0] = '\0';
+        present.primary_port = 0;
+    }
+    if (strcmp(present.role, "primary") != 0)
+        return false;
+    strlcpy(present.role, "fenced", sizeof(present.role));
+    return event.code == "role" || event.code == "new_primary";
+}
+
 pid_t start_command(const ServerEvent &event, const std::string &id, bool) {
-    static Snapshot now;
-    if (!read_snapshot_head(&now))
-        now = {};
+    const Snapshot &now = present;
     set("PG_HA_EVENT", event_line(event));
     set("PG_HA_EVENT_ID", id);
     set("PG_HA_CODE", event.code);
@@ -87,8 +106,8 @@ pid_t start_command(const ServerEvent &event, const std::string &id, bool) {
     return run_shell(command.data());
 }
 
-Receiver hook = {"pg_ha.hook_command", &guc_hook_command, ".told", [](const ServerEvent &) { return true; }, start_command};
-Receiver webhook = {"pg_ha.webhook_url", &guc_webhook_url, ".posted", webhook_wants, start_webhook};
+Receiver hook = {"pg_ha.hook_command", &guc_hook_command, ".told", [](const ServerEvent &) { return true; }, command_must_wait, start_command};
+Receiver webhook = {"pg_ha.webhook_url", &guc_webhook_url, ".posted", webhook_wants, [](const ServerEvent &) { return false; }, start_webhook};
 
 // ---- what is told, and what not yet ---------------------------------------------------------------------------------
 
@@ -169,6 +188,11 @@ void start_next(Receiver &to) {
                                        [](const Call &a, const Call &b) { return a.due < b.due; });
     if (to.running != 0 || next == to.waiting.end() || next->due > now)
         return;
+    if (to.must_wait(next->event)) {
+        if (time(nullptr) - next->event.at / 1000000 > first_lease_within_s) // later events, such as "fenced", may pass it now
+            next->due = now + again_first_ns;
+        return;
+    }
     to.waiting.splice(to.waiting.begin(), to.waiting, next);
     to.running = to.start(next->event, event_id(next->event), next->failures == 0);
     to.give_up = now + limit_ns;

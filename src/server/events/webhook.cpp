@@ -9,6 +9,7 @@
 #include "shared/guc.hpp"
 #include "shared/shell.hpp"
 
+#include <strings.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -39,7 +40,9 @@ pid_t start_webhook(const ServerEvent &event, const std::string &id, bool first)
     const int file = ::memfd_create("pg_ha webhook", 0); // curl inherits it
     if (file < 0)
         return 0;
+    const bool encrypted = ::strncasecmp(guc_webhook_url, "https:", 6) == 0;
     std::string command = "exec curl --silent --fail --globoff --location --post301 --post302 --max-time 9 --output /dev/null " +
+                          std::string(encrypted ? "--proto-redir =https " : "--proto-redir =http,https ") +
                           std::string(first ? "--show-error " : "") + "--config /dev/fd/" + std::to_string(file);
     const bool kept = ::write(file, settings.data(), settings.size()) == static_cast<ssize_t>(settings.size());
     const pid_t pid = kept ? run_shell(command.data()) : 0;
