@@ -4,7 +4,7 @@
 #     echo "a password" >contrib/container/password && docker compose -f contrib/container/compose.yaml up
 # Then:  psql "postgresql://postgres@localhost:5001,localhost:5002,localhost:5003/postgres?target_session_attrs=read-write"
 x-server: &server
-  image: pg_ha
+  image: pg_ha:1.2
   build: {context: ../.., dockerfile: contrib/container/Dockerfile}
   command: [-c, pg_ha.http_port=8008]
   environment:

@@ -43,12 +43,15 @@ spec:
       securityContext: {runAsUser: 999, runAsGroup: 999, fsGroup: 999, fsGroupChangePolicy: OnRootMismatch}  # "Always" opens private files to the group
       affinity:
         podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: db}}}
+          # A node with two servers would take the majority with it.  To try this on a single node, remove "affinity".
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: db}}}
       containers:
         - name: postgres
-          image: pg_ha
+          image: pg_ha:1.2
+          imagePullPolicy: IfNotPresent  # uses an image that was loaded into kind or minikube
+          # Without requests a pod gets the least CPU time and is evicted first.  A CPU limit would delay heartbeats.
+          resources: {requests: {cpu: "1", memory: 2Gi}}
           args: [-c, pg_ha.http_port=8008]
           env:
             - {name: PG_HA_HOSTS, value: "db-0.db,db-1.db,db-2.db"}
