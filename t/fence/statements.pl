@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaSession;
 use Test::More;
+use Time::HiRes qw(time);
 
 my $cluster = PgHaCluster->new(settings => "pg_ha.lease_duration = '1s'\npg_ha.fence_wait = '100ms'\n"
     . "max_prepared_transactions = 10\nautovacuum_naptime = '1s'\n");
@@ -62,6 +63,8 @@ my $deleter = PgHaSession->new($cluster, "port=$port user=postgres");
 is($deleter->ask('BEGIN; INSERT INTO busy SELECT generate_series(1, 10000)'), '', 'a session that writes');
 my $last_value = $cluster->sql('london', 'SELECT last_value FROM numbers');
 
+my $pooled = PgHaSession->new($cluster, "port=$port user=postgres");
+my $frozen_at = time;
 $cluster->freeze($_) for qw(paris rome);
 $cluster->poll('london', 'SELECT ha_is_primary()', 'f', 'the lease has ended');
 $cluster->poll('london', 'SELECT lease_left FROM ha_cluster', '00:00:00', 'lease_left says so');
@@ -71,6 +74,14 @@ for my $what (sort keys %open) {
     like($text, qr/ERROR:  25006/, "$what is refused with 25006");
     $session{$what}->leave;
 }
+
+# -- a pool pings after a refused write
+my $refusal = $pooled->ask('BEGIN; INSERT INTO other VALUES (-1); ROLLBACK');
+my $ping;
+$cluster->until_true(30, 'the ping fails', sub { ($ping = $pooled->ask('SELECT 1')) ne '1' });
+like($refusal, qr/\AERROR:  25006(?!.*FATAL)/s, 'the refusal and the ROLLBACK are answered as usual');
+like($ping, qr/FATAL:  57P01: terminating connection after a refused write: the lease/, 'then the session ends');
+cmp_ok(time - $frozen_at, '>', 2, 'but not during a short loss of the lease');
 
 # -- statements that begin afterwards, and would promise something
 my %refused = (

@@ -20,6 +20,7 @@
 #include "fence.hpp"
 #include "cancelled_wait.hpp"
 #include "core/planted.hpp"
+#include "refused_session.hpp"
 
 #include "shared/errcodes.hpp"
 #include "shared/guc.hpp"
@@ -214,7 +215,7 @@ bool fence_applies() {
     return IsUnderPostmaster && shared && pg_atomic_read_u32(&shared->armed) != 0 && MyBackendType != B_AUTOVAC_WORKER;
 }
 
-void fence_check(const char *what) { refuse_without_lease(what, ERROR, ERRCODE_READ_ONLY_SQL_TRANSACTION); }
+void fence_check(const char *what) { refuse_write_without_lease(what); }
 
 void fence_this_transaction() {
     ending.lease_wanted = true;

@@ -25,6 +25,7 @@
 #include "shared/compat.hpp"
 #include "shared/errcodes.hpp"
 #include "fence.hpp"
+#include "refused_session.hpp"
 #include "shared/guc.hpp"
 #include "shared/manual_promotion.hpp"
 #include "shared/refusal.hpp"
@@ -133,6 +134,7 @@ void before_read(const Node *statement) {
 void executor_start(QueryDesc *query, int flags) {
     if (is_standby())
         admission_end_if_fenced();
+    end_session_if_refused();
     PlannedStmt *planned = query->plannedstmt;
     if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && applies()) {
         if (!CommandIsReadOnly(planned))
@@ -286,6 +288,8 @@ void utility(PlannedStmt *planned, const char *query, bool read_only_tree, Proce
     bool fenced = applies();
     if (is_standby())
         admission_end_if_fenced();
+    if (!IsA(statement, TransactionStmt)) // a failed ROLLBACK would hide the refusal from the application
+        end_session_if_refused();
     if (IsA(statement, AlterSystemStmt) && fence_applies())
         keep_sync_setting(reinterpret_cast<const AlterSystemStmt *>(statement));
     if (fenced)
