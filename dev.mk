@@ -135,8 +135,8 @@ bench-scale: ## the same with 3 to 31 servers, with 100 GB and with 2,000 sessio
 FENCE_MODULE = $(BUILD)/fence_module.so
 FENCE_OBJECTS = $(filter-out src/server/init.o, $(OBJS))
 .PHONY: fence-module bench-fence
-fence-module: $(FENCE_MODULE) $(BUILD)/late_write_module.so
-$(BUILD)/late_write_module.so: test/late_write_module.cpp
+fence-module: $(FENCE_MODULE) $(BUILD)/late_write_module.so $(BUILD)/stubborn_module.so
+$(BUILD)/late_write_module.so $(BUILD)/stubborn_module.so: $(BUILD)/%.so: test/%.cpp
 	$(CXX) $(CXXFLAGS) $(CPPFLAGS) $(PG_CPPFLAGS) $(PG_CXXFLAGS) -fPIC -shared -o $@ $<
 $(FENCE_MODULE): test/fence_module.cpp $(FENCE_OBJECTS) $(ARCHIVES)
 	$(CXX) $(CXXFLAGS) $(CPPFLAGS) $(PG_CPPFLAGS) $(PG_CXXFLAGS) -MF $(BUILD)/fence_module.d -fPIC -shared \
@@ -190,7 +190,7 @@ chaos: ## random faults on real servers: MINUTES=3 SEED=n RUNS=n NODES=3|5|2 (2:
 
 # What was compiled with the headers of another PostgreSQL is compiled anew; their dates need not tell.
 HEADERS = $(BUILD)/headers-of-$(VERSION)
-$(OBJS) $(PLANTED_OBJS) $(FENCE_MODULE) $(patsubst %,$(BUILD)/%.so,late_write_module older_server rmgr_module): $(HEADERS)
+$(OBJS) $(PLANTED_OBJS) $(FENCE_MODULE) $(patsubst %,$(BUILD)/%.so,late_write_module stubborn_module older_server rmgr_module): $(HEADERS)
 $(HEADERS):
 	@mkdir -p $(BUILD)
 	@rm -f $(BUILD)/headers-of-*

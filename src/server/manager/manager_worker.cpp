@@ -274,5 +274,6 @@ void pg_ha_manager_main(Datum) {
             ProcessConfigFile(PGC_SIGHUP);
         }
     }
+    finish_stop_despite_waiting_commits();
     proc_exit(1); // 1: start again if somebody terminated us; at a stop the postmaster does not
 }

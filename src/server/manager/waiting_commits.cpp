@@ -18,6 +18,7 @@
 #include "shared/compat.hpp"
 #include "shared/refusal.hpp"
 #include "shared/shmem.hpp"
+#include "shared/wake_sources.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -27,6 +28,7 @@ extern "C" {
 #include "replication/syncrep.h"
 #include "replication/walsender.h"
 #include "storage/proc.h"
+#include "utils/wait_event.h"
 }
 
 #include <cerrno>
@@ -38,6 +40,8 @@ namespace pg_ha {
 namespace {
 
 constexpr long look_again_ms = 100;
+constexpr long stop_poll_ms = 5;
+constexpr uint64 stop_timeout_ns = UINT64CONST(3000000000);
 
 ClientAuthentication_hook_type earlier_hook = nullptr;
 
@@ -57,7 +61,46 @@ void authentication(Port *port, int status) {
         pqsignal(SIGUSR2, close_connection);
 }
 
+struct Writers {
+    bool any;        // a process has a transaction ID, so it may still come to wait
+    int waiting_pid; // a process that waits for standbys, or 0
+};
+
+Writers find_writers() {
+    Writers found = {false, 0};
+    for (uint32 i = 0; i < ProcGlobal->allProcCount; i++) {
+        const volatile PGPROC *process = &ProcGlobal->allProcs[i];
+        const int pid = process->pid;
+        if (pid != 0 && process->syncRepState == SYNC_REP_WAITING)
+            found.waiting_pid = pid;
+        found.any = found.any || found.waiting_pid != 0 || (pid != 0 && TransactionIdIsValid(process->xid));
+    }
+    return found;
+}
+
 } // namespace
+
+// A background worker with its own SIGTERM handler, such as pg_cron's, keeps waiting, and no standby can reconnect to a
+// server that stops.  Releasing the wait would let the worker treat its commit as successful, so the process has to die.
+void finish_stop_despite_waiting_commits() {
+    if (RecoveryInProgress() || pg_atomic_read_u32(&shared->armed) == 0 || !postmaster_stops())
+        return;
+    const uint64 deadline = boot_now_ns() + stop_timeout_ns;
+    for (;;) {
+        const bool may_commit = shared->node_latch && lease_holds(); // the node worker ends the lease when it exits
+        const Writers writers = find_writers();
+        if (!may_commit && !writers.any)
+            return;
+        if (writers.waiting_pid != 0 && boot_now_ns() >= deadline) {
+            ereport(LOG, (errmsg("pg_ha: the stop continues as an immediate one: process %d still waits for standbys", writers.waiting_pid),
+                          errdetail("Its commit is not confirmed, and the next primary may lack it.")));
+            kill(PostmasterPid, SIGQUIT);
+            return;
+        }
+        (void)WaitLatch(MyLatch, WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, stop_poll_ms, PG_WAIT_EXTENSION);
+        CHECK_FOR_INTERRUPTS(); // another process may wait for this one at a barrier
+    }
+}
 
 void waiting_commits_install() {
     earlier_hook = ClientAuthentication_hook;

@@ -8,5 +8,7 @@ namespace pg_ha {
 void waiting_commits_install(); // from _PG_init
 // Ends what no client should wait for any longer.  Manager worker only; answers after how many ms to call it again.
 long end_waiting_commits();
+// Makes a stop immediate if a commit keeps waiting for standbys. The manager worker calls it last.
+void finish_stop_despite_waiting_commits();
 
 } // namespace pg_ha

@@ -74,6 +74,15 @@ bool may_stream(const MemberRow *member) {
 
 bool is_being_promoted(const Snapshot *snapshot) { return strcmp(snapshot->role, "promoting") == 0; }
 
+// A process that was stopped by a signal handles SIGTERM only once it continues. Until then its standby is shut out, and
+// cannot leave the sync set either. A short stop, as for a stack trace, is left alone.
+void end_walsender(int pid, uint64 now) {
+    kill(pid, SIGTERM);
+    const uint64 grace = static_cast<uint64>(wal_sender_timeout) * ms / 4;
+    if (grace != 0 && now >= sync_rule_note_replaced(pid, now) + grace)
+        kill(pid, SIGCONT);
+}
+
 void take_a_moment() {
     InvalidateCatalogSnapshot(); // or the replay of a promotion waits for this process, which waits for the promotion
     (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, poll_ms, PG_WAIT_EXTENSION);
@@ -100,7 +109,7 @@ void replace_namesake(const char *name) {
             break; // no business of ours
         if (!member->streaming && said_since(snapshot, member, began) && now - signalled >= signal_again_after) {
             ereport(LOG, (errmsg("pg_ha: ending walsender %d: standby \"%s\" has connected again", pid, name)));
-            kill(pid, SIGTERM);
+            end_walsender(pid, now);
             signalled = now;
         }
         if (now >= give_up)

@@ -74,6 +74,7 @@ struct Report {
     pg_atomic_uint32 named; // 1: the value names this walsender's standby
     pg_atomic_uint64 value_hash;
     pg_atomic_uint64 assigned_ns; // 0: nothing assigned yet, it lives on what it inherited
+    pg_atomic_uint64 replaced_ns; // when its successor first told it to exit, which writes this; 0: never
     char name[NAMEDATALEN];       // application_name of its connection
 };
 
@@ -193,6 +194,7 @@ void authentication(Port *port, int status) {
     pg_atomic_write_u32(&my_report->named, 0);
     pg_atomic_write_u64(&my_report->value_hash, 0);
     pg_atomic_write_u64(&my_report->assigned_ns, 0);
+    pg_atomic_write_u64(&my_report->replaced_ns, 0);
     strlcpy(my_report->name, port->application_name ? port->application_name : "", sizeof(my_report->name));
     pg_write_barrier();
     pg_atomic_write_u32(&my_report->pid, static_cast<uint32>(MyProcPid));
@@ -203,7 +205,7 @@ void authentication(Port *port, int status) {
         replace_namesake(my_report->name);
 }
 
-const Report *find_report(int pid) {
+Report *find_report(int pid) {
     for (int i = 0; i < MaxBackends; i++)
         if (pg_atomic_read_u32(&reports[i].pid) == static_cast<uint32>(pid))
             return &reports[i];
@@ -254,6 +256,12 @@ void sync_rule_install() {
 bool sync_rule_walsender_is(int pid, const char *name) {
     const Report *report = find_report(pid);
     return report && pg_strcasecmp(report->name, name) == 0;
+}
+
+uint64 sync_rule_note_replaced(int pid, uint64 now) {
+    Report *report = find_report(pid);
+    uint64 first = 0;
+    return !report || pg_atomic_compare_exchange_u64(&report->replaced_ns, &first, now) ? now : first;
 }
 
 bool sync_rule_foreign() {

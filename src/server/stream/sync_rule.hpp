@@ -14,6 +14,8 @@ void sync_rule_install(); // from _PG_init, before workers are registered
 
 // Has this walsender connected with that application_name?
 bool sync_rule_walsender_is(int pid, const char *name);
+// Notes that this walsender was told to exit in favor of a newer one, and returns when that first happened.
+uint64 sync_rule_note_replaced(int pid, uint64 now);
 
 // Manager worker only.
 // Did the configuration files hold a value when this process last read them?  They should not.
