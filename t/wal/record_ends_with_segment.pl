@@ -15,10 +15,9 @@ use Test::More;
 my $cluster = PgHaCluster->new(settings => "pg_ha.min_sync_standbys = 1\npg_ha.lease_duration = '1s'\n");
 $cluster->start_all;
 
-# Returns the old primary, the new one and its standby.
-sub die_at_end_of_segment {
-    my $old = $cluster->wait_whole(120);
-    my @standbys = grep { $_ ne $old } $cluster->names;
+# Until its recovery is released, the primary hangs in the middle of a record. Returns the session that writes it.
+sub hang_at_end_of_segment {
+    my ($old, @standbys) = @_;
     $cluster->sql($old, 'SELECT pg_switch_wal()');
     commit_rows($cluster, $old, 5);
     my ($next) = add_spare_segments($cluster, $old, 1);
@@ -29,12 +28,47 @@ sub die_at_end_of_segment {
     my $session = PgHaSession->new($cluster, 'port=' . $cluster->node($old)->{port} . ' user=postgres');
     $session->begin(q{SELECT pg_logical_emit_message(false, 'long', repeat('x', 3000000))});
     $cluster->poll($_, 'SELECT pg_last_wal_receive_lsn()', $end, "$_ has WAL up to the segment's end") for @standbys;
+    return $session;
+}
+
+# Returns the old primary, the new one and its standby.
+sub die_at_end_of_segment {
+    my $old = $cluster->wait_whole(120);
+    my @standbys = grep { $_ ne $old } $cluster->names;
+    my $session = hang_at_end_of_segment($old, @standbys);
     $cluster->kill_everything($old);
     $cluster->release_recovery($old);
     $session->end;
     my $new = $cluster->wait_primary(@standbys);
     return ($old, $new, grep { $_ ne $new } @standbys);
 }
+
+subtest 'the primary lives, and a standby that archives streams the segment again' => sub {
+    my $archived = $cluster->dir . '/archived';
+    $cluster->stop('rome');
+    $cluster->write_node_settings('rome', archive_mode => 'always', archive_command => "'echo %f >>$archived'");
+    $cluster->start('rome');
+    $cluster->wait_standby_of('rome', 'london');
+    my $session = hang_at_end_of_segment(qw(london paris rome));
+    my $file = $cluster->sql('london', 'SELECT pg_walfile_name(pg_current_wal_flush_lsn())');
+    my $is_done = sub { -e $cluster->data('rome') . "/pg_wal/archive_status/$_[0].done" };
+    $cluster->until_true(60, 'rome has archived the segment', sub { $is_done->($file) });
+    my $walreceiver = $cluster->process('rome', 'walreceiver');
+    kill 'TERM', $walreceiver;
+    $cluster->poll('rome', "SELECT status FROM pg_stat_wal_receiver WHERE pid <> $walreceiver", 'streaming',
+        'rome has reconnected');
+    $cluster->release_recovery('london');
+    kill 'CONT', $cluster->process('london', 'walwriter');
+    $session->leave;
+    my $last = $cluster->sql('london', 'SELECT pg_walfile_name(pg_switch_wal())');
+    $cluster->until_true(60, 'rome has archived the later segments', sub { $is_done->($last) });
+    is(scalar(() = PgHaCluster::read_file($archived) =~ /^$file$/mg), 1, 'it has archived the segment once');
+    $cluster->stop('rome');
+    $cluster->write_node_settings('rome');
+    $cluster->start('rome');
+    $cluster->wait_standby_of('rome', 'london');
+    $cluster->sql('london', 'DROP TABLE acked');
+};
 
 subtest 'the new primary dies too' => sub {
     my ($old, $new, $standby) = die_at_end_of_segment();

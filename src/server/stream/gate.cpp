@@ -21,6 +21,7 @@
 #include "fork_segment.hpp"
 #include "publisher.hpp"
 #include "relayed_wal.hpp"
+#include "restreamed_segment.hpp"
 #include "shared/guc.hpp"
 #include "shared/shmem.hpp"
 #include "shared/stream_error.hpp"
@@ -306,6 +307,7 @@ bool gated_startstreaming(WalReceiverConn *conn, const WalRcvStreamOptions *opti
     XLogSegNo segment;
     XLByteToSeg(from.startpoint, segment, wal_segment_size);
     XLogFileName(first_segment, from.proto.physical.startpointTLI, segment, wal_segment_size);
+    restream_begins(stream_timeline, from.startpoint, options->startpoint);
     const bool streaming = stock.walrcv_startstreaming(conn, &from);
     silence_ends();
     if (streaming) {
@@ -392,6 +394,7 @@ int gated_receive(WalReceiverConn *conn, char **buffer, pgsocket *wait_fd) {
     if (!segment_is_sound() && pg_atomic_read_u64(&WalRcv->writtenUpto) >= GetXLogReplayRecPtr(nullptr))
         pg_atomic_write_u32(&shared->segment_rewritten, 1);
     int length = receive_or_note(conn, buffer, wait_fd);
+    restream_received(*buffer, length);
     if (length == 0)
         ask_if_silent();
     else

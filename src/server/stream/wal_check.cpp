@@ -9,6 +9,7 @@
 // No object here has a destructor.
 #include "wal_check.hpp"
 
+#include "shared/restore_command.hpp"
 #include "shared/timeline_files.hpp"
 #include "shared/wal_files.hpp"
 #include "shared/watermark.hpp"
@@ -79,6 +80,10 @@ void check_local_wal() {
         SpinLockAcquire(&WalRcv->mutex);
         readable = {WalRcv->receiveStartTLI, WalRcv->receiveStart};
         SpinLockRelease(&WalRcv->mutex);
+        if (complete && !before.checked && !has_restore_command() && access(BACKUP_LABEL_FILE, F_OK) == 0)
+            ereport(WARNING, (errmsg("pg_ha: this base backup has no WAL, so the server cannot open"),
+                              errdetail("A member streams only after it has read its first checkpoint."),
+                              errhint("Set restore_command, or take the backup again with pg_basebackup -X stream.")));
     }
     change_wal_state([&](WalState &state) {
         state.checked = true;
