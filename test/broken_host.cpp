@@ -3,6 +3,7 @@
 // LD_PRELOAD for the servers of test/chaos.pl.  A server works in its data directory, and files in the directory
 // DATA.faults beside it say what is broken:
 //   disk         writes and flushes of WAL and of pg_ha's state fail with this errno
+//   no-fallocate posix_fallocate() fails with this errno
 //   no-fork      no process can be started
 //   clock-ahead  the time of day is so many seconds ahead, or behind if that is negative
 #include <atomic>
@@ -63,6 +64,12 @@ extern "C" ssize_t pwrite64(int fd, const void *bytes, size_t count, off64_t off
     return fails(fd) ? -1 : real(fd, bytes, count, offset);
 }
 extern "C" ssize_t pwrite(int fd, const void *bytes, size_t count, off_t offset) { return pwrite64(fd, bytes, count, offset); }
+
+extern "C" int posix_fallocate(int fd, off_t offset, off_t length) {
+    static const auto real = next<int (*)(int, off_t, off_t)>("posix_fallocate");
+    const long error = fault("no-fallocate");
+    return error != 0 ? static_cast<int>(error) : real(fd, offset, length);
+}
 
 // ---- processes ----------------------------------------------------------------------------------------
 

@@ -24,6 +24,7 @@
 #include "shared/shmem.hpp"
 #include "start/start_gate.hpp"
 #include "session/statements.hpp"
+#include "stream/replay_waits.hpp"
 #include "stream/spare_segments.hpp"
 #include "stream/sync_rule.hpp"
 #include "stream/wal_check.hpp"
@@ -138,6 +139,7 @@ void _PG_init(void) {
     wal_check_install();
     probe_log_install();
     catalog_changes_install();
+    replay_waits_install();
     // The node worker votes from the first moment of recovery on; the manager needs a database.
     register_worker("pg_ha node", "pg_ha_node_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_PostmasterStart);
     register_worker("pg_ha manager", "pg_ha_manager_main", BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION,

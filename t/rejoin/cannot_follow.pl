@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # An old primary that cannot become a standby in place.  With restart_after_crash = off it ends, and its next start is a standby,
-# rewound first where it has to be.  With settings that would stop its recovery it stays fenced, and readable, until they are raised;
-# every member says so while there is time.
+# rewound first where it has to be.  With limits that would stop its recovery it stays fenced, and readable, until it is restarted;
+# every member says so while there is time.  higher_limits.pl has the same with restart_after_crash = on.
 use strict;
 use warnings;
 use FindBin;

@@ -127,17 +127,15 @@ $cluster->stop($old);
 $cluster->start($old);
 came_home($old, $new, qw(in_after in_deeper));
 
-# -- made while a standby was away which has not diverged: PostgreSQL itself asks for the directory
+# -- made while a standby was away which has not diverged: replay waits for the directory
 my ($away) = others($new);
 $cluster->stop($away);
 make_place('later', others($away));
 in_turn($new, table_in('later'));
 $log = $cluster->log_size($away);
 $cluster->launch($away);
-$cluster->until_true(60, "$away ends", sub { !PgHaCluster::is_running($cluster->postmaster($away)) });
-like($cluster->log_text($away, $log), qr{directory "\Q$dir/space/later\E" does not exist.*Create this directory}s, 'what is missing is said');
+$cluster->wait_log($away, qr{directory "\Q$dir/space/later\E", which does not exist.*HINT:  Provide}s, 'what is missing is said', $log);
 make_place('later', $away);
-$cluster->start($away);
 came_home($away, $new, qw(in_after in_deeper in_later));
 
 # -- where it may only replicate it has to clone itself, and there is no room for the tablespaces

@@ -210,10 +210,10 @@ void NodeWorker::work() {
     // A status goes with the heartbeat; it has a time of its own only where nothing ticks.
     if (membership_ && (membership_->control.take_changed() || ticks || now >= status_due_))
         write_status();
+    if (driver())
+        restart_if_replay_is_stuck(); // first: a demotion or a rejoin may need the limits that it requests
     demote_if_asked();
     rejoin_if_asked();
-    if (driver())
-        restart_if_replay_is_stuck();
 }
 
 namespace {
@@ -383,14 +383,14 @@ void NodeWorker::stop_at_once_if_lonely() {
     kill(PostmasterPid, SIGINT);
 }
 
-// As a standby this server would stop at the first record of the new primary, and could not be started again.  Fenced
+// A demotion takes the new primary's limits (limits_restart.cpp), but with restart_after_crash = off it ends the server.  Fenced
 // as it is, it can be read.  Who is primary now may not be known yet.
 bool NodeWorker::must_not_demote() {
     const Status status = driver()->status();
     const Instant now = runtime_.now();
     demotion_since_ = std::min(demotion_since_, now);
     const bool unknown = status.primary == NodeId::none && now - demotion_since_ < primary_patience;
-    if (status.alarm.empty() || !(status.cannot_follow || unknown))
+    if (restart_after_crash || status.alarm.empty() || !(status.cannot_follow || unknown))
         return false;
     if (status.cannot_follow && !demotion_refused_)
         ereport(WARNING, (errmsg("pg_ha: this server is fenced, but does not become a standby: it %s", status.alarm.c_str()),

@@ -60,6 +60,7 @@ private:
     [[noreturn]] void restart_in_place();
     std::string why_replay_is_stuck(); // replay_restart.cpp
     void restart_if_replay_is_stuck();
+    std::string restart_if_limits_are_low(); // limits_restart.cpp
     void write_status();
     // node_events.cpp
     Note note_now(const char *code, const std::string &text);
@@ -105,6 +106,8 @@ private:
     Duration stale_copy_pause_{};   // before a new copy is cloned again
     Instant blocked_since_ = never; // recovery waits for a page that may not come for long
     std::string replay_problem_;    // for people; empty: none
+    Instant limits_low_since_ = never;
+    RecoveryParameters limits_requested_{};
     Instant stopping_since_ = never;
     Instant lonely_since_ = never;
     Instant hand_over_due_{};   // not tried again before

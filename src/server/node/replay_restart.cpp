@@ -40,7 +40,9 @@ std::string NodeWorker::why_replay_is_stuck() {
 }
 
 void NodeWorker::restart_if_replay_is_stuck() {
-    replay_problem_.clear();
+    replay_problem_ = restart_if_limits_are_low();
+    if (Text text; shared->replay_waits_for.read(&text) != 0 && text[0] != '\0')
+        replay_problem_ = text;
     if (pg_atomic_read_u32(&shared->replay_fell_short) != 0) {
         driver()->handle(PromotionFailed{replay_fell_short_text});
         ereport(LOG, (errmsg("pg_ha: restarting in place to cancel the promotion: %s", replay_fell_short_text)));

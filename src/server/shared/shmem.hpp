@@ -18,6 +18,8 @@ extern "C" {
 #include "versioned.hpp"
 #include "wal_state.hpp"
 
+#include <array>
+
 namespace pg_ha {
 
 inline constexpr int ha_name_bytes = 64;
@@ -353,6 +355,10 @@ struct Shared {
     // A timeline that recovery may have chosen as its target, and that the primary's history lacks; 0: none.
     // Writer: walreceiver. Reader: node worker.
     pg_atomic_uint32 abandoned_target;
+    // The tablespace directory that replay waits for, as a sentence, and the limits that it waits for, as RecoveryParameters.
+    // Writer: startup process. Reader: node worker.
+    Versioned<Text> replay_waits_for;
+    Versioned<std::array<uint32, 5>> replay_needs_limits;
 
     // -- restores from the WAL archive, which the walreceiver runs.
     // 1: this standby has all that the archive could give it. Writer: node worker.

@@ -4,8 +4,15 @@
 // A member always begins so: after ALTER SYSTEM had lowered one, no member would ever start again.
 #pragma once
 
+#include "core/recovery_parameters.hpp"
+
 namespace pg_ha {
 
 void recovery_limits_at_start(); // from _PG_init
+
+// The next start or crash-restart cycle takes at least these limits. Throws std::runtime_error.
+void request_limits(const RecoveryParameters &limits);
+// True if this postmaster has tried to take requested limits, and could not.
+bool limits_restart_failed();
 
 } // namespace pg_ha

@@ -22,6 +22,9 @@ void rejoin_at_start(RejoinVoter voter);
 void rejoin_register_callback(); // from shmem_startup_hook, in every cycle
 void rejoin_require_finished();  // before recovery: FATAL if the data directory must not be opened
 
+size_t read_command(char *command, size_t size);          // this postmaster's arguments, each with a zero; returns their size
+[[noreturn]] void start_anew(char *command, size_t size); // executes them under this process ID
+
 // -- node worker; all throw
 // How long to wait before the next re-clone, if the primary has removed the WAL that the last copy needs.
 Duration rejoin_pause_after_stale_copy();

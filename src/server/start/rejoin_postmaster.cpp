@@ -270,6 +270,8 @@ bool only_asks_for_a_setting(const char *command, size_t size) {
     return false;
 }
 
+} // namespace
+
 size_t read_command(char *command, size_t size) {
     const int fd = open("/proc/self/cmdline", O_RDONLY);
     const ssize_t length = fd < 0 ? -1 : read(fd, command, size - 1);
@@ -293,8 +295,6 @@ size_t read_command(char *command, size_t size) {
     ereport(FATAL, (errmsg("could not execute \"%s\": %m", my_exec_path)));
     pg_unreachable();
 }
-
-} // namespace
 
 void rejoin_at_start(RejoinVoter voter) {
     voter_main = voter;

@@ -50,6 +50,22 @@ bool exists(const char *path) {
     pg_unreachable();
 }
 
+// Writes zeros where the file system cannot allocate, or was interrupted. `buffer` has the size of a chunk.
+void allocate_rest(int out, int from, char *buffer) {
+    errno = posix_fallocate(out, 0, wal_segment_size);
+    if (errno == 0)
+        return;
+    if (errno != EINTR && errno != EOPNOTSUPP && errno != EINVAL)
+        give_up("allocate", temporary);
+    memset(buffer, 0, chunk);
+    for (int at = from; at < wal_segment_size; at += chunk) {
+        const int wanted = Min(chunk, wal_segment_size - at);
+        errno = 0;
+        if (pwrite(out, buffer, static_cast<size_t>(wanted), at) != wanted)
+            give_up("write", temporary);
+    }
+}
+
 // The first `length` bytes; zeros up to the end of the segment, which are not written but only set aside: after a failover
 // commits wait for this.
 void copy_up_to(const char *from, int length) {
@@ -73,10 +89,8 @@ void copy_up_to(const char *from, int length) {
         pg_flush_data(out, copied, wanted); // the disk begins; it is waited for when the file gets its name
         copied += wanted;
     }
+    allocate_rest(out, length, bytes);
     pfree(bytes);
-    errno = posix_fallocate(out, 0, wal_segment_size);
-    if (errno != 0)
-        give_up("allocate", temporary);
     CloseTransientFile(in);
     if (CloseTransientFile(out) != 0)
         give_up("close", temporary);
