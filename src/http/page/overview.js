@@ -11,7 +11,7 @@ import { duration, localTime, sentence, timeZone, unknown } from './format.js';
 /** @typedef {{tone: string, title: string, headline: string, text: string}} Summary */
 
 /** @type {(state: State) => Member | undefined} */
-function writablePrimary(state) {
+export function writablePrimary(state) {
   const primary = state.members.find(member => member.primary);
   const open = primary?.liveness === 'alive' && primary.role === 'primary' && (state.leads || !primary.self);
   return open && state.quorum ? primary : undefined;

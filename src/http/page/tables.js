@@ -5,7 +5,7 @@
 import { hostOf, originOf } from './api.js';
 import { byId, html, update } from './dom.js';
 import { byteRate, bytes, duration, percent, unknown } from './format.js';
-import { toneOf } from './overview.js';
+import { toneOf, writablePrimary } from './overview.js';
 
 /** @typedef {import('./api.js').State} State */
 /** @typedef {import('./api.js').Member} Member */
@@ -47,14 +47,14 @@ function roleCell(member, state) {
   ];
 }
 
-/** @type {(member: Member) => Content[]} */
-function verdictCell({ verdict, primary, witness }) {
+/** @type {(member: Member, state: State) => Content[]} */
+function verdictCell({ verdict, primary, witness }, state) {
   if (!verdict) {
     return witness ? [] : [unknown];
   }
   const serves = verdict.can_serve ? toned('good', 'serves clients') : toned('bad', 'cannot serve');
   if (primary) {
-    return [serves];
+    return [verdict.can_serve && !writablePrimary(state) ? toned('bad', 'takes no writes') : serves];
   }
   return [serves, verdict.can_be_promoted
     ? small(`can be promoted in ${duration(verdict.promotion_ms)}`)
@@ -76,7 +76,7 @@ function heartbeatCell({ self, missed = 0, round_trip_us: roundTrip = -1, last_h
 function statusCell(member, state) {
   const { verdict, liveness, reason } = member;
   if (verdict?.detail) {
-    return [toned(toneOf(state, member), verdict.detail), small(verdict.reasons.join(', '))];
+    return [toned(toneOf(state, member), verdict.detail), small(`${verdict.reasons.join(', ')}; ${reason}`)];
   }
   return [toned('soft', liveness === 'alive' || !reason ? reason : `last status: ${reason}`)];
 }
