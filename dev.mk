@@ -42,6 +42,8 @@ PLANTED_OBJS = $(patsubst src/server/%.cpp,$(BUILD)/planted/%.o,$(filter $(ALONE
 	$(foreach room,$(ROOMS),$(if $(filter src/server/$(room)/%,$(PLANTED_FILES)),$(BUILD)/planted/$(room).o))
 PLANTED_ALL = $(PLANTED_OBJS) $(filter-out $(PLANTED_OBJS:$(BUILD)/planted/%=src/server/%) $(PLANTED_OBJS:$(BUILD)/planted/%=$(BUILD)/server/%),$(OBJS))
 PLANTED_LINK = $(BUILD)/libpg_ha_http.a $(BUILD)/libpg_ha_net.a $(BUILD)/libpg_ha_planted.a $(filter-out $(ARCHIVES),$(SHLIB_LINK))
+PLANTED_FLAGS = -DPG_HA_PLANTED -Og -g0 # compiles faster
+
 .PHONY: planted-module
 planted-module: archives pg_ha.so ## build/planted/pg_ha.so, the module of the negative controls
 	cmake --build $(BUILD) --target pg_ha_planted
@@ -52,10 +54,10 @@ $(BUILD)/planted/pg_ha.so: $(PLANTED_ALL) $(BUILD)/libpg_ha_planted.a $(BUILD)/l
 
 $(BUILD)/planted/%.o: src/server/%.cpp
 	@mkdir -p $(@D)
-	$(COMPILE.cc) -DPG_HA_PLANTED -o $@ $<
+	$(COMPILE.cc) $(PLANTED_FLAGS) -o $@ $<
 $(BUILD)/planted/%.o: $(BUILD)/server/%.cpp
 	@mkdir -p $(@D)
-	$(COMPILE.cc) -DPG_HA_PLANTED -o $@ $<
+	$(COMPILE.cc) $(PLANTED_FLAGS) -o $@ $<
 -include $(PLANTED_OBJS:.o=.d)
 
 .PHONY: worlds

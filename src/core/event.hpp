@@ -177,8 +177,8 @@ struct Demote {
     std::string reason;
 };
 // This server's WAL is no part of its primary's history and never will be: rewind it to that primary's, in
-// place.  Asked once per primary, of a standby whose gate is shut.  The process ends; it votes on
-// nothing until the WAL is the primary's.
+// place.  Asked once per primary, of a standby whose gate is shut.  The process ends; until the WAL is the
+// primary's, the member votes as node_rejoin.hpp says.
 struct Rejoin {
     NodeId primary;
     std::string primary_name;

@@ -28,7 +28,7 @@ struct Rule {
 constexpr std::array rules = {
     Rule{Defect::postmaster_hangs, "postmaster_hangs", false, Candidacy::impossible},
     Rule{Defect::write_failed, "write_failed", false, Candidacy::impossible},
-    Rule{Defect::disk_hangs, "disk_hangs", false, Candidacy::impossible},
+    Rule{Defect::disk_hangs, "disk_hangs", true, Candidacy::impossible},
     Rule{Defect::limits_too_low, "limits_too_low", false, Candidacy::last_resort},
     Rule{Defect::wal_damaged, "wal_damaged", true, Candidacy::impossible},
     Rule{Defect::replay_stalled, "replay_stalled", false, Candidacy::last_resort},
@@ -100,6 +100,9 @@ Fitness assess(const FitnessEvidence &evidence) {
         fitness.can_serve = fitness.can_serve && rule.can_serve;
         fitness.candidacy = std::max(fitness.candidacy, rule.candidacy);
     }
+    // Busy disks often stall for a few seconds, and a load balancer ends all sessions when its check fails.
+    if (fitness.has(Defect::disk_hangs) && evidence.disk_timed_out)
+        fitness.can_serve = false;
     return fitness;
 }
 

@@ -93,6 +93,9 @@ struct FitnessEvidence {
     // Which of its limits are below the primary's. Empty if none is.
     std::string low_limits{};
 
+    // A disk has hung for longer than pg_ha.wal_stall_timeout.
+    bool disk_timed_out = false;
+
     bool state_file_failed = false;
     bool wal_damaged = false;
 

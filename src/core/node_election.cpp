@@ -120,7 +120,7 @@ Duration Node::Impl::vote_wait() const {
 Instant Node::Impl::refused_until() const { return now < election.ordered_until ? long_ago : election.stands_again_at; }
 
 void Node::Impl::stand() {
-    if (!may_stand() || campaign.ballot || campaign.relay)
+    if (!may_stand() || campaign.ballot || receives_relay())
         return;
     if ((!promised.over && (now < promised.until || just_restarted())) || now < refused_until()) {
         schedule_election();

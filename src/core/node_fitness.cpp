@@ -55,21 +55,43 @@ void Node::Impl::judge_self(const Probes &probes, ReplayProgress replay) {
     evidence.promotion_failed = evidence.ready && !acts() && local.position.timeline < durable.writes_on &&
                                 durable.writes_on <= timeline_of(durable.term);
 
+    const bool disk_hangs = std::ranges::count(probes.findings, Defect::disk_hangs, &Finding::defect) > 0;
+    health.disk_hangs_since = disk_hangs ? std::min(health.disk_hangs_since, now) : never;
+    evidence.disk_timed_out = disk_timed_out();
+
     health.connections.clear();
     for (const ConnectionProbe &probe : probes.connections)
         if (probe.member == durable.self)
             evidence.answers_itself = probe.answered;
         else if (health.connections.size() < connection_probes_max)
             health.connections.push_back(probe);
-    for (const Member &member : configuration().members)
-        if (const MemberTable::Row *row = peers.table.find(member.id))
-            for (const ConnectionProbe &probe : row->report.connections)
-                if (probe.member == durable.self && liveness(member.id, now) == Liveness::alive)
-                    ++(probe.answered ? evidence.peers_answered : evidence.peers_unanswered);
+    count_peers_probes(evidence);
 
     health.own = assess(evidence);
     health.unserved_since = health.own.can_serve ? never : std::min(health.unserved_since, now);
     report_defects();
+}
+
+bool Node::Impl::disk_timed_out() const {
+    return health.disk_hangs_since != never && settings.disk_timeout > Duration{0} &&
+           now - health.disk_hangs_since >= settings.disk_timeout;
+}
+
+// A standby without a WAL stream cannot take over, and may itself be the one that is partitioned. Its failed probe
+// must not take a working primary out of the load balancers.
+void Node::Impl::count_peers_probes(FitnessEvidence &evidence) const {
+    for (const Member &member : configuration().members) {
+        const MemberTable::Row *row = peers.table.find(member.id);
+        if (!row)
+            continue;
+        const auto probe = std::ranges::find(row->report.connections, durable.self, &ConnectionProbe::member);
+        if (probe == row->report.connections.end() || liveness(member.id, now) != Liveness::alive)
+            continue;
+        if (probe->answered)
+            evidence.peers_answered++;
+        else if (local.in_recovery || row->report.local.streaming)
+            evidence.peers_unanswered++;
+    }
 }
 
 // One event for each new defect, and one when all have been gone for a lease, so that flapping fills no log.
@@ -120,14 +142,13 @@ Instant Node::Impl::defers_until() const {
         return long_ago;
     if (now < election.receiver_wins_until && !health.own.can_be_promoted())
         return election.receiver_wins_until;
-    const Instant primary_lost = promised.until == long_ago ? started + lease() : promised.until;
     const Duration longest = leases_for_better_candidate * lease();
     const Member *rival = best_fit_rival();
     if (!health.own.can_be_promoted())
-        return primary_lost + (rival ? longest : lease());
+        return primary_lost_at() + (rival ? longest : lease());
     if (!rival || !opens_much_sooner(fitness_of(rival->id), health.own))
         return long_ago;
-    return primary_lost + std::min(longest, health.own.promotion_time - fitness_of(rival->id).promotion_time);
+    return primary_lost_at() + std::min(longest, health.own.promotion_time - fitness_of(rival->id).promotion_time);
 }
 
 // Giving up early helps only if another member can take over. A slow host gets more time at each attempt.
@@ -153,8 +174,7 @@ void Node::Impl::consider_faster_rival() {
 // False if commits would only wait for this standby until it is dropped from the sync set.
 bool Node::Impl::can_switch_timeline(NodeId id) const {
     const Fitness fitness = fitness_of(id);
-    return !fitness.has(Defect::postmaster_hangs) && !fitness.has(Defect::write_failed) &&
-           !fitness.has(Defect::replay_stalled) && fitness.promotion_time < seconds(1) + stream_patience();
+    return !fitness.has(Defect::postmaster_hangs) && !fitness.has(Defect::replay_stalled);
 }
 
 // ---- the next failover --------------------------------------------------------------------------------
@@ -201,8 +221,8 @@ Duration Node::Impl::expected_promotion_time(Instant at) const {
 void Node::Impl::consider_stepping_down() {
     if (role != Role::primary || health.own.can_serve || now < office->stand_in.due || planted(Bug::verdict_ignored))
         return;
-    const Duration timeout = health.own.has(Defect::disk_hangs) ? settings.disk_timeout : settings.unfit_timeout;
-    if (timeout > Duration{0} && now - std::max(health.unserved_since, office->since) >= timeout)
+    const Duration unserved = now - std::max(health.unserved_since, office->since);
+    if (disk_timed_out() || (settings.unfit_timeout > Duration{0} && unserved >= settings.unfit_timeout))
         hand_over_unasked("because this server " + health.own.detail);
 }
 

@@ -211,6 +211,8 @@ struct Node::Impl : Decisions {
 
     // node_fitness.cpp
     void judge_self(const Probes &probes, ReplayProgress replay);
+    bool disk_timed_out() const;
+    void count_peers_probes(FitnessEvidence &evidence) const;
     void report_defects();
     Fitness fitness_of(NodeId id) const;
     const Member *best_fit_rival() const;
@@ -226,8 +228,10 @@ struct Node::Impl : Decisions {
 
     // node_relay.cpp
     bool lacks_primary() const;
+    Instant primary_lost_at() const;
     bool wal_can_be_relayed() const;
     Position complete_position() const;
+    bool receives_relay() const;
     bool fetches_wal_of(const Member &donor, Position theirs);
     void request_wal(Position from);
     void consider_relay();

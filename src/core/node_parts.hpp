@@ -123,7 +123,6 @@ struct Relay {
     // The end of the donor's WAL, once a chunk has come.
     Position end{};
 
-    bool donor_lacks_primary = false;
     Instant deadline = never;
 };
 
@@ -176,8 +175,9 @@ struct Health {
     // Its probes of other members.
     std::vector<ConnectionProbe> connections;
 
-    // Since when it cannot serve clients.
+    // Since when it cannot serve clients, and since when a disk hangs.
     Instant unserved_since = never;
+    Instant disk_hangs_since = never;
 
     // The defects that events have reported, and when it last had one.
     std::uint32_t reported = 0;

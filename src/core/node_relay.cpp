@@ -10,8 +10,11 @@
 namespace pg_ha {
 
 bool Node::Impl::lacks_primary() const {
-    return role == Role::standby && (promised.over || (now >= promised.until && !just_restarted()));
+    return (role == Role::standby || role == Role::candidate) &&
+           (promised.over || (now >= promised.until && !just_restarted()));
 }
+
+Instant Node::Impl::primary_lost_at() const { return promised.until == long_ago ? started + lease() : promised.until; }
 
 // Equal timeline IDs must mean equal WAL.
 bool Node::Impl::wal_can_be_relayed() const {
@@ -24,9 +27,12 @@ Position Node::Impl::complete_position() const { return complete_up_to(local.pos
 
 // ---- the receiver -------------------------------------------------------------------------------------
 
+// A donor answers only once it has lost the primary too. Until then a request keeps this node from nothing.
+bool Node::Impl::receives_relay() const { return campaign.relay && campaign.relay->end != Position{}; }
+
 // True if this node is fetching the WAL of a voter that is at `theirs`.
 bool Node::Impl::fetches_wal_of(const Member &donor, Position theirs) {
-    if (campaign.relay)
+    if (receives_relay())
         return campaign.relay->donor == donor.id;
     if (!lacks_primary() || now < election.relay_again_at || !is_voter() || !may_lead() || !wal_can_be_relayed() ||
         !health.own.can_be_promoted() || planted(Bug::wal_not_relayed))
@@ -41,7 +47,9 @@ bool Node::Impl::fetches_wal_of(const Member &donor, Position theirs) {
     const Fitness &fitness = *row->report.fitness;
     if (fitness.has(Defect::wal_damaged) || !row->report.local.position_known || !row->report.local.in_recovery)
         return false;
-    if (fitness.can_be_promoted() && !opens_much_sooner(health.own, fitness))
+    // A fit voter that is ahead normally wins by itself. It may not, if it has priority 0 or reaches no majority.
+    const bool election_overdue = now >= primary_lost_at() + 2 * lease();
+    if (fitness.can_be_promoted() && !opens_much_sooner(health.own, fitness) && !election_overdue)
         return false;
     campaign.relay = Relay{.donor = donor.id};
     request_wal(complete_position());
@@ -52,19 +60,22 @@ void Node::Impl::request_wal(Position from) {
     campaign.relay->next = from;
     campaign.relay->requested = true;
     campaign.relay->deadline = now + 2 * vote_wait();
+    trace("asks " + name_of(campaign.relay->donor) + " for WAL from " + to_string(from));
     send(campaign.relay->donor, WalRequest{from});
 }
 
 // A node that knows of a commit that it lacks asks for no votes, so the members' reports start a relay too.
 void Node::Impl::consider_relay() {
-    if (campaign.relay && campaign.relay->end != Position{} && complete_position() >= campaign.relay->end) {
+    if (receives_relay() && complete_position() >= campaign.relay->end) {
         note("wal_relayed", "has fetched WAL up to " + to_string(campaign.relay->end) + " from " +
-                                name_of(campaign.relay->donor) + ", which is unfit or slower to promote");
+                                name_of(campaign.relay->donor) + " in order to be elected");
         campaign.relay.reset();
         election.ballots_lost = 0;
         schedule_election();
-    } else if (campaign.relay && now >= campaign.relay->deadline) {
+    } else if (receives_relay() && now >= campaign.relay->deadline) {
         give_up_relay();
+    } else if (campaign.relay && now >= campaign.relay->deadline) {
+        campaign.relay.reset();
     }
     if (campaign.relay || campaign.ballot || !lacks_primary())
         return;
@@ -77,8 +88,7 @@ void Node::Impl::consider_relay() {
 // The donor is then the only member that can win.
 void Node::Impl::give_up_relay() {
     trace("gives up fetching WAL from " + name_of(campaign.relay->donor));
-    if (campaign.relay->donor_lacks_primary)
-        send(campaign.relay->donor, StandNow{});
+    send(campaign.relay->donor, StandNow{});
     campaign.relay.reset();
     election.relay_again_at = now + 2 * vote_wait();
     schedule_election();
@@ -88,9 +98,10 @@ void Node::Impl::on_wal_chunk(NodeId donor, const WalChunk &chunk) {
     if (!campaign.relay || campaign.relay->donor != donor || campaign.relay->next != chunk.from ||
         !std::exchange(campaign.relay->requested, false))
         return;
-    campaign.relay->donor_lacks_primary = true;
     if (chunk.bytes.empty() || !wal_can_be_relayed() || chunk.from.timeline != local.position.timeline)
         return give_up_relay();
+    if (campaign.ballot)
+        lose_ballot(name_of(donor) + " is ahead");
     // Not earlier: this node alone may have lost the primary's heartbeats, while its WAL stream works.
     if (following.gate_open)
         shut_gate();

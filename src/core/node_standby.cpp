@@ -237,7 +237,7 @@ void Node::Impl::shut_gate() {
 
 // I4: stream only from the primary of the stored term, and only when our WAL is part of its history.
 void Node::Impl::consider_gate() {
-    if (role != Role::standby || campaign.ballot || campaign.relay || following.gate_shutting || settings.kind == MemberKind::witness ||
+    if (role != Role::standby || campaign.ballot || receives_relay() || following.gate_shutting || settings.kind == MemberKind::witness ||
         primary == NodeId::none || primary == durable.self || following.history.empty() || !local.in_recovery || is_rejoining(local))
         return;
     if (!local.position_known) {

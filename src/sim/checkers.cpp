@@ -274,7 +274,7 @@ void Checkers::vote_sent(Host &host, const Stored &stored, const Message &messag
     const Position position = host.witness() ? Position{} : world_.wal.position(host.postgres.wal);
     const DurableState *state = host.disk.usable();
     const bool may_say_nothing = reply.position == Position{} && (stored.configuration.fences.contains(host.name) || (state && state->by_hand != Timeline::none));
-    const bool claims_no_wal = reply.position.lsn == Lsn::none && host.postgres.has_lost_wal();
+    const bool claims_no_wal = reply.position.lsn == Lsn::none && (host.postgres.has_lost_wal() || host.postgres.rewinding());
     if (host.postgres.in_recovery && reply.position != position && !may_say_nothing && !claims_no_wal)
         world_.unsafe("S6: " + host.name + " reports " + to_string(reply.position) + " with its vote, but has " +
                       to_string(position));

@@ -97,7 +97,7 @@ void Faults::strike(Fault fault) {
         host.kill_all();
         return restart_later(host);
     }
-    if (!host.powered || host.frozen || host.paused || host.restarting || !host.driver() || host.blocked(Lane::worker))
+    if (!host.powered || host.frozen || host.paused || host.restarting || !host.driver() || host.blocked(Lane::worker) || host.postgres.rewinding())
         return;
     if (fault == Fault::state_loss)
         return lose_state(host);

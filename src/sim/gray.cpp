@@ -110,7 +110,8 @@ void Postgres::append_wal(const WalChunk &chunk) {
 void World::check_prediction() {
     Random chance(options.seed ^ 0x452821E638D01377ULL); // of its own: other draws of the seed stay what they were
     Host *primary = acting_primary();
-    if (!primary || !chance.chance(0.3))
+    const bool slow_promotions = options.promote >= options.lease; // no evidence foretells them
+    if (!primary || slow_promotions || !chance.chance(0.3))
         return;
     save_takes = 0;
     for (const std::unique_ptr<Host> &h : hosts_) {

@@ -127,6 +127,8 @@ void Host::after_step() {
         world.checkers.gives_up(*this, handshake_id_);
         handshake_id_ = driver_->durable().self;
         impostor = NodeId::none;
+        if (postgres.rewinding())
+            return worker_gone(); // the voter of a rejoin does not join
         for (int other = 0; other < world.options.hosts; other++)
             if (other != index) {
                 world.network.break_link(index, other);

@@ -71,6 +71,7 @@ enum class Sabotage : std::uint8_t {
     never_heals,               // partitions outlive the end of the faults
     saves_in_a_row,            // what a node saves every few minutes takes as long as four saves
     blocked_replay_promotes,   // a standby whose recovery waits at a segment's first page stands, and opens where replay is
+    rejoining_voter_vouches,   // the vote of a member that is being rewound counts toward the sync set for any candidate
 };
 
 struct Options {
@@ -129,7 +130,8 @@ struct Options {
     std::uint64_t chunk = 1 << 20;     // WAL sent at once
     bool long_records = false;         // a standby gives up a record of which it has only a part
     bool damage_anywhere = false;      // also where no election can be won afterwards
-    bool has_archive = false;          // members restore lost WAL from it
+    bool votes_during_rewind = true;
+    bool has_archive = false; // members restore lost WAL from it
     double save_fails = 0;
     double save_crashes = 0; // the process dies in the middle of a save
     double save_stalls = 0;

@@ -105,6 +105,7 @@ const std::vector<Plant> &plants() {
         in_fakes("never_heals", Sabotage::never_heals),
         in_fakes("saves_in_a_row", Sabotage::saves_in_a_row),
         in_fakes("blocked_replay_promotes", Sabotage::blocked_replay_promotes),
+        in_fakes("rejoining_voter_vouches", Sabotage::rejoining_voter_vouches),
     };
     return all;
 }

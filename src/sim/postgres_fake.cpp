@@ -121,6 +121,8 @@ bool Postgres::position_known() const {
 }
 
 LocalState Postgres::local_state() const {
+    if (rewinding())
+        return rewind_->reported;
     LocalState state;
     state.in_recovery = in_recovery;
     state.position_known = position_known();

@@ -171,6 +171,9 @@ private:
         int source = -1;
         Timeline timeline = Timeline::none;
         WalPoint reached; // files of the source up to there lie among our own; no_branch: nothing touched yet
+        Rejoin request;
+        NodeId identity = NodeId::none;
+        LocalState reported{}; // by its voter
     };
 
     World &world() const;
@@ -192,6 +195,7 @@ private:
     void continue_held_promotion();
     // rewind.cpp
     Host *rewind_source() const;
+    void start_voter();
     void begin_rewind();
     void finish_rewind();
     void correct_state(const Host &source);

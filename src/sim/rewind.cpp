@@ -5,9 +5,12 @@
 // new one, and only a primary whose history contains what was copied so far can finish it; any other
 // primary has to be cloned.
 //
-// Must never let the server start half-way, and never runs beside a node worker: nobody votes meanwhile.
+// Must never let the server start half-way. The member votes meanwhile, as in src/server/node/rejoin_voter.cpp.
 #include "postgres_fake.hpp"
 #include "world.hpp"
+
+#include "core/node_rejoin.hpp"
+#include "driver/rejoin_journal.hpp"
 
 namespace pg_ha::sim {
 
@@ -15,7 +18,7 @@ void Postgres::rejoin(const Rejoin &rejoin) {
     if (host_.doomed())
         return;
     world().checkers.rejoin_asked(host_, rejoin);
-    rewind_ = Rewind{rejoin.postgres.port - postgres_port_base, rejoin.timeline, {}};
+    rewind_ = Rewind{rejoin.postgres.port - postgres_port_base, rejoin.timeline, {}, rejoin, host_.id()};
     host_.doom(Doom::rejoin);
 }
 
@@ -25,6 +28,25 @@ void Postgres::run_helper() {
     position_known_ = false;
     const Time lease = world().options.lease;
     world().on(host_, Lane::server, world().random.between(lease / 50, lease / 4), [this] { begin_rewind(); });
+    if (world().options.votes_during_rewind)
+        world().on(host_, Lane::server, world().random.below(20 * millisecond), [this] { start_voter(); });
+}
+
+void Postgres::start_voter() {
+    const DurableState *state = host_.disk.usable();
+    if (!rewind_ || host_.driver() || !state || state->self != rewind_->identity || state->term < rewind_->request.term ||
+        raw(world().wal.branch(wal.branch).timeline) > raw(state->term))
+        return;
+    RejoinJournal journal;
+    journal.phase = half_rewound() ? RejoinPhase::hiding : RejoinPhase::requested;
+    journal.term = rewind_->request.term;
+    journal.timeline = rewind_->request.timeline;
+    journal.own = rewind_->request.own;
+    journal.clone = rewind_->request.data_ahead ? "needed" : "";
+    const bool vouches_for_all = world().options.sabotage == Sabotage::rejoining_voter_vouches;
+    rewind_->reported = rejoining_state(journal.own.timeline, vouches_for_all ? Position{Timeline{1}, Lsn::none}
+                                                                              : rejoin_vouches_from(journal, state->term));
+    host_.start_worker();
 }
 
 // A writable server that can be reached: at first only the primary that was asked for.
@@ -49,6 +71,7 @@ void Postgres::begin_rewind() {
     Host *source = rewind_source();
     if (!source && !half_rewound()) {
         world().trace(host_, "the primary to be rewound to cannot be reached: nothing was touched");
+        host_.worker_gone();
         return host_.start_as_standby();
     }
     if (!source)
@@ -64,6 +87,7 @@ void Postgres::finish_rewind() {
     Host *source = rewind_source();
     if (!source)
         return run_helper();
+    host_.worker_gone();
     const bool continues = world().wal.contains(source->postgres.wal, rewind_->reached);
     world().trace(host_, (continues ? "was rewound from " : "was cloned from ") + source->name);
     world().checkers.rewound(host_, wal, source->postgres.wal);

@@ -213,10 +213,15 @@ bool World::heal_core() {
         const Configuration &record = h->driver()->durable().configuration;
         return record.voter_count() == expected_voters() && electorate(record).obstacle().empty();
     });
+    const auto one_may_lead = [&](HostSet without) { // operators may have made read replicas of the others
+        return std::ranges::any_of(hosts_, [&](const std::unique_ptr<Host> &h) {
+            return !(without & host_bit(*h)) && !h->witness() && !h->reads_only && options.priority[static_cast<std::size_t>(h->index)] > 0;
+        });
+    };
     HostSet set = 0;
     if (chance.chance(0.5) && all_vote && options.synchronous && min_sync_standbys == 0)
         for (const std::unique_ptr<Host> &h : hosts_)
-            if (chance.chance(0.5) && quorum_survives(set | host_bit(*h)))
+            if (chance.chance(0.5) && quorum_survives(set | host_bit(*h)) && one_may_lead(set | host_bit(*h)))
                 set |= host_bit(*h);
     if (set == 0)
         return true;
@@ -236,7 +241,7 @@ void World::liveness_phase() {
         run_until(now() + options.lease / 2);
         bool all_up = true;
         for (const std::unique_ptr<Host> &h : hosts_)
-            all_up &= h->driver() && !h->blocked(Lane::worker);
+            all_up &= h->driver() && !h->postgres.rewinding() && !h->blocked(Lane::worker);
         if (all_up || stopped())
             break;
     }

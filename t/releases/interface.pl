@@ -25,7 +25,7 @@ my %changed_since = (
         'setting pg_ha.lease_duration type integer',
         'setting pg_ha.lease_duration unit ms',
     ],
-    '1.1' => [],
+    '1.1' => ['setting pg_ha.wal_stall_timeout default 30'],
 );
 my %released = map { $_ => [ split /\n/, PgHaCluster::from_tree("test/$_/interface.txt") ] } keys %changed_since;
 
@@ -158,5 +158,6 @@ for my $version (sort keys %released) {
 $cluster->sql($primary, 'ALTER VIEW ha_links RENAME COLUMN rtt TO round_trip');
 delete @present{ grep { /^view / } keys %present };
 collect();
-is_deeply([ missing('1.1') ], ['view ha_links column 3 rtt interval'], 'a renamed column is detected');
+is_deeply([ missing('1.1') ], [ @{ $changed_since{'1.1'} }, 'view ha_links column 3 rtt interval' ],
+    'a renamed column is detected');
 done_testing();

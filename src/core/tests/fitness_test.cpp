@@ -74,7 +74,7 @@ protected:
 
     void observe() {
         local.replayed = local.position.lsn;
-        step(Sampled{.local = local, .history = {}, .probes = probes, .replay = replay});
+        step(Sampled{.local = local, .history = {}, .confirmed = local.position.lsn, .probes = probes, .replay = replay});
     }
     MemberReport report_of_3() {
         MemberReport self = report(3, 1);
@@ -96,7 +96,9 @@ protected:
     }
     void lose_primary() {
         start(2);
-        hear(1, 1, primary_heartbeat(1, 1));
+        Heartbeat heartbeat = primary_heartbeat(1, 1);
+        heartbeat.self.local.in_recovery = false;
+        hear(1, 1, heartbeat);
         run(milliseconds(20));
         out.clear();
         hear(1, 1, Resign{});
@@ -171,6 +173,27 @@ TEST_F(Verdicts, AFailedPromotionIsRememberedAfterARestart) {
     EXPECT_TRUE(node->fitness().can_be_promoted());
 }
 
+// Both standbys' promotion_command refuses, so they win in turn.
+TEST_F(Verdicts, FollowingAWinnerThatFailsTooDoesNotEndTheBackOff) {
+    of_3 = standby_with(finding(Defect::promotion_failed));
+    lose_primary();
+    Duration pause{0};
+    for (unsigned in_term = 2; in_term <= 8; in_term += 2) {
+        const Instant failed = now;
+        for (out.clear(); !stood() && now - failed < seconds(60);)
+            run(milliseconds(10));
+        pause = now - failed;
+        win(in_term);
+        ASSERT_EQ(role(), Role::promoting);
+        step(PromotionFailed{"refused", true});
+        Heartbeat winner = primary_heartbeat(3, in_term + 1);
+        winner.history.clear();
+        hear(3, in_term + 1, winner);
+        hear(3, in_term + 1, Resign{});
+    }
+    EXPECT_GE(pause, seconds(8));
+}
+
 TEST_F(Verdicts, APromotionIsNotGivenUpEarlyWithoutAnAlternative) {
     of_3 = standby_with(finding(Defect::write_failed));
     lose_primary();
@@ -205,11 +228,23 @@ TEST_F(Verdicts, AFitMemberFetchesTheWalOfAnUnfitOneAndThenStands) {
     hear(3, 1, WalChunk{position(1, 1000), Lsn{1010}, "abcd"}); // a duplicate
     hear(3, 1, WalChunk{position(1, 1004), Lsn{1010}, "efghij"});
     EXPECT_EQ(all<AppendWal>().size(), 2U);
+    out.clear();
     run(milliseconds(100));
     EXPECT_FALSE(stood());
     local.position = at_3;
     run(milliseconds(50));
     EXPECT_EQ(sent<VoteRequest>().at(0).position, at_3);
+}
+
+TEST_F(Verdicts, ARequestThatCameTooEarlyIsRepeatedAtTheDonorsRefusal) {
+    of_3 = standby_with(finding(Defect::replay_stalled));
+    at_3 = position(1, 1010);
+    lose_primary();
+    run(milliseconds(30));
+    ASSERT_TRUE(stood());
+    hear(3, 1, VoteReply{true, term(2), false, Refusal::position_behind, at_3, {}});
+    EXPECT_EQ(sent<WalRequest>().size(), 2U);
+    EXPECT_TRUE(sent<StandNow>().empty());
 }
 
 TEST_F(Verdicts, NoWalIsFetchedFromAFitMemberOrAnotherTimeline) {
@@ -274,6 +309,29 @@ TEST_F(Verdicts, APrimaryThatServesNoClientsSwitchesOverToTheFitStandby) {
     EXPECT_EQ(role(), Role::primary);
     lead_for(seconds(2));
     EXPECT_EQ(sent<Resign>().at(0).successor, id(3));
+}
+
+TEST_F(Verdicts, AHangingDiskIsReportedAtOnceButEndsTheServiceOnlyAtItsTimeout) {
+    start_and_lead();
+    probes = finding(Defect::disk_hangs);
+    lead_for(milliseconds(9900));
+    EXPECT_TRUE(node->fitness().has(Defect::disk_hangs));
+    EXPECT_TRUE(node->fitness().can_serve);
+    lead_for(milliseconds(500));
+    EXPECT_FALSE(node->fitness().can_serve);
+    EXPECT_EQ(role(), Role::deposed);
+}
+
+TEST_F(Verdicts, OnlyAStandbyThatStreamsCanMakeThePrimaryUnreachable) {
+    start_and_lead();
+    for (const bool streams : {false, true}) {
+        MemberReport self = report_of_3();
+        self.local.streaming = streams;
+        self.connections = {{id(1), false}};
+        hear(3, 1, HeartbeatReply{now, true, disk.configuration.version, self});
+        observe();
+        EXPECT_EQ(node->fitness().has(Defect::unreachable), streams);
+    }
 }
 
 TEST_F(Verdicts, ItStaysWithoutAFitStandby) {

@@ -60,7 +60,7 @@ TEST_F(Schedule, APromotionOfAnEarlierTermDoesNotOpenALaterOne) {
     hear(3, 3, HeartbeatReply{now, false, {term(1), 1}, report(3, 3)}); // term 3 has begun, and fails
     hear(3, 3, VoteRequest{true, term(4), position(1, 1), {}, {term(1), 1}});
     pass(seconds(1));
-    for (int i = 0; i < 20 && role() == Role::standby; ++i) {
+    for (int i = 0; i < 120 && role() == Role::standby; ++i) {
         hear(3, 3, VoteReply{true, term(4), false, Refusal::stale_term, local.position, {}});
         pass(milliseconds(100));
         win(raw(node->durable().term) + 1);
@@ -206,6 +206,7 @@ TEST_F(Schedule, WhoseWalIsTooShortForItsDataVotesButDoesNotStand) {
 // A report has kept n2 from replaying; n3 could open at once.
 TEST_F(Schedule, WhoHasMuchToReplayLetsOthersStandFirst) {
     local.position = position(1, 1 << 30);
+    local.replayed = Lsn{(1 << 30) - (90 << 20)};
     start(2);
     Heartbeat other{};
     other.sent = now;

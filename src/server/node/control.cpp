@@ -548,6 +548,7 @@ void ServerControl::poll_walreceiver(Instant now) {
     const pid_t pid = walreceiver_pid();
     if (pg_atomic_read_u32(&shared->restored_by) != 0) { // recovery has to read that segment, and ask for the next
         WakeupRecovery();
+        remind_postmaster();
         nudge_at_ = now + nudge_first;
         return;
     }
@@ -578,6 +579,8 @@ void ServerControl::poll_walreceiver(Instant now) {
     if (now < nudge_at_)
         return;
     WakeupRecovery();
+    if (pid == 0 && WalRcvStreaming()) // requested, and not started yet
+        remind_postmaster();
     nudge_at_ = now + pause;
     nudge_after_ = std::min(nudge_after_ * 2, nudge_last);
 }

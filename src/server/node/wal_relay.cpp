@@ -11,7 +11,6 @@
 extern "C" {
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
-#include "replication/walreceiver.h"
 }
 
 #include <algorithm>
@@ -39,7 +38,7 @@ void ServerControl::append_wal(const WalChunk &chunk) {
     mailbox.last = raw(chunk.from.lsn) + mailbox.size == raw(chunk.end);
     std::memcpy(mailbox.bytes, chunk.bytes.data(), mailbox.size);
     mailbox.change(RelayMailbox::empty, RelayMailbox::full);
-    WalRcvRequestApplyReply(); // wakes it
+    wake_walreceiver();
 }
 
 void ServerControl::withdraw_relayed_wal() {

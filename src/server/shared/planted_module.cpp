@@ -47,6 +47,7 @@ constexpr Name names[] = {
     {"lag_ignored", Bug::lag_ignored},
     {"minimum_not_kept", Bug::minimum_not_kept},
     {"manual_promotion", Bug::manual_promotion},
+    {"verdict_ignored", Bug::verdict_ignored},
     {"structs_grew", Bug::structs_grew},
 };
 

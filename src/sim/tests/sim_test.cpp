@@ -184,15 +184,22 @@ constexpr Regression regressions[] = {
     {"OnlyVoterDamagedWhileAStandbyIsReplaced", 6309618}, // World::could_elect
     {"PausedAndTheNewestStandbyIsDamaged", 6313355},      // Node::Impl::obstacle_to
     {"RepairedAndThenAnIncompleteRecord", 6319362},       // Postgres::read_local_wal
+    {"OnlyReadReplicasAreLeftWhole", 6312652},            // World::heal_core
     {"RecordInsertedBeforeItIsFlushed", 6329250},         // Postgres::insert
     {"RecordInsertedBeforeItIsFlushedToo", 6395385},      // likewise
 };
+
+// The seeds below it were found without that fault, and would take another course with it.
+constexpr std::uint64_t first_seed_with_gray_failures = 6400001;
 
 class Regressions : public testing::TestWithParam<Regression> {};
 
 TEST_P(Regressions, HoldsItsPromises) {
     catch_broken_invariants();
-    const Verdict verdict = run_seed(draw_options(GetParam().seed));
+    Options options = draw_options(GetParam().seed);
+    if (options.seed < first_seed_with_gray_failures)
+        options.fault_every[static_cast<std::size_t>(Fault::gray)] = 0;
+    const Verdict verdict = run_seed(options);
     EXPECT_EQ(verdict.outcome, Outcome::good) << "seed " << GetParam().seed << ": " << verdict.violation;
 }
 

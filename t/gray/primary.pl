@@ -1,0 +1,38 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# A primary whose node worker runs, but which serves no clients, reports why and switches over.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use PgHaMounts;
+use PgHaGray;
+use PgHaGrayCase qw(gray_primary);
+use Test::More;
+
+my $why_not = PgHaGray::unavailable();
+plan(skip_all => $why_not) if $why_not;
+my $cluster = PgHaGray->new(limit => 600);
+$cluster->start_all;
+$cluster->sql('london', "CREATE TABLESPACE space LOCATION '" . $cluster->tablespace_location . "'");
+
+gray_primary($cluster, name => 'postmaster hangs', reason => 'postmaster_hangs',
+    fault => sub { $cluster->hang_postmaster(@_) }, repair => sub { $cluster->resume_postmaster(@_) });
+
+gray_primary($cluster, name => 'firewall drops new connections', reason => 'unreachable',
+    fault => sub { $cluster->block_port(@_) }, repair => sub { $cluster->heal });
+
+gray_primary($cluster, name => 'tablespace is read-only', reason => 'write_failed',
+    fault => sub { $cluster->remount_disk(@_, 'space', 'ro') },
+    repair => sub { $cluster->remount_disk(@_, 'space', 'rw') });
+
+gray_primary($cluster, name => 'data disk is full', reason => 'write_failed',
+    fault => sub { $cluster->fill_disk(@_, 'data') }, repair => sub { $cluster->free_disk(@_, 'data') });
+
+gray_primary($cluster, name => 'WAL disk hangs', reason => 'disk_hangs',
+    fault => sub { $cluster->freeze_disk(@_, 'wal') }, repair => sub { $cluster->thaw_disk(@_, 'wal') });
+
+gray_primary($cluster, name => 'data disk fails', reason => 'write_failed',
+    fault => sub { $cluster->abort_disk(@_, 'data') });
+
+done_testing();

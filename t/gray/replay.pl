@@ -1,0 +1,98 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# A standby whose replay is stuck or slow does not decide how long a failover takes.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use PgHaCluster;
+use PgHaGrayCase qw(gray_standby wait_all_fit prefer reasons_of);
+use PgHaNegative;
+use Test::More;
+use Time::HiRes qw(sleep);
+
+my $cluster = PgHaCluster->new(limit => 600);
+$cluster->start_all;
+my (%startup, %brake);
+
+sub stop_replay {
+    my ($name) = @_;
+    return kill 'STOP', $startup{$name} = $cluster->process($name, 'startup');
+}
+
+# The startup process then runs for a fraction of a millisecond in each 100 ms.
+sub slow_replay {
+    my ($name) = @_;
+    stop_replay($name);
+    $brake{$name} = $cluster->start_program("brake-$name", sub {
+        while (kill 'CONT', $startup{$name}) {
+            sleep 0.0001;
+            kill 'STOP', $startup{$name};
+            sleep 0.1;
+        }
+    });
+    return;
+}
+
+sub write_backlog {
+    my ($primary) = @_;
+    return $cluster->sql($primary, 'CREATE TABLE IF NOT EXISTS bulk (n int); ' .
+        'INSERT INTO bulk SELECT generate_series(1, 400000)');
+}
+
+sub resume_replay {
+    my ($name) = @_;
+    if (my $brake = delete $brake{$name}) {
+        kill 'KILL', $brake;
+        $cluster->until_true(10, 'the brake has ended', sub { !PgHaCluster::is_running($brake) });
+    }
+    return kill 'CONT', $startup{$name};
+}
+
+gray_standby($cluster, name => 'startup process hangs', reason => 'replay_stalled', ahead => 1,
+    fault => \&stop_replay, repair => \&resume_replay);
+
+gray_standby($cluster, name => 'replay is slow, 25 MB behind', reason => 'replay_slow', ahead => 1,
+    fault => sub { slow_replay(@_); write_backlog($cluster->find_primary) }, repair => \&resume_replay);
+
+# No probe has found this fault yet, so the standby is elected, and has to give up.
+my $hanging;
+gray_standby($cluster, name => 'startup process hangs just before the failover',
+    fault => sub { stop_replay($hanging = shift) }, repair => \&resume_replay);
+like($cluster->log_text($hanging), qr/promotion failed: PostgreSQL made no progress/, 'the promotion was given up');
+
+# Both standbys are slow, and the old primary comes back at once.
+my $old = wait_all_fit($cluster);
+my @standbys = grep { $_ ne $old } $cluster->names;
+my $ledger = $cluster->ledger;
+$ledger->start;
+slow_replay($_) for @standbys;
+write_backlog($old);
+$cluster->poll($old, reasons_of($_), qr/replay_slow/, "$_ is slow") for @standbys;
+$cluster->poll($old, q{SELECT expected_failover_time > '10 s' FROM ha_cluster}, 't', 'a long failover is predicted');
+my $term = $cluster->sql($old, 'SELECT term FROM ha_cluster');
+kill 'KILL', $cluster->process($old, 'checkpointer');
+$cluster->poll($old, "SELECT ha_is_primary() AND term > $term FROM ha_cluster", 't', 'the old primary takes over');
+$ledger->wait(20, 'on the old primary', $old);
+$ledger->verify($old);
+resume_replay($_) for @standbys;
+
+$cluster->end;
+
+negative_control(without => 'verdict_ignored', finds => 'unfit_elected', rounds => 1, scenario => sub {
+    ($cluster) = @_;
+    prefer($cluster, 'london', 'paris');
+    stop_replay('paris');
+    $cluster->poll('london', reasons_of('paris'), qr/replay_stalled/, 'paris is stuck');
+    $cluster->hold_stream('london', 'rome');
+    $cluster->sql('london', 'CREATE TABLE only_on_paris ()');
+    $cluster->kill_everything('london');
+    $cluster->until_true(30, 'a standby is elected', sub {
+        grep { $cluster->log_text($_) =~ /candidate to promoting/ } qw(paris rome);
+    });
+    my $elected = $cluster->log_text('paris') =~ /candidate to promoting/ ? 1 : 0;
+    resume_replay('paris');
+    return ($cluster->wait_primary(qw(paris rome)), unfit_elected => $elected);
+});
+
+done_testing();
