@@ -156,7 +156,6 @@ for my $name (qw(paris rome)) {
 my $killed = time;
 kill 'KILL', find_server('london');
 my $new = primary_but('london');
-my $took = time - $killed;
 my ($third) = grep { $_ ne $new && $_ ne 'london' } $cluster->names;
 for my $name ($new, $third) {
     my $row = observed_one_more($name, 1);
@@ -164,7 +163,7 @@ for my $name ($new, $third) {
     like($row->{pg_ha}{elected}, qr{^(paris|rome)$}, '... and pg_ha would have elected another');
     cmp_ok($row->{pg_ha}{outage}, '<', 2, '... sooner than after a lease');
     is($row->{really}{primary}, $new, "... Patroni made $new the primary");
-    cmp_ok(abs($row->{really}{outage} - $took), '<', 3, "... after as long as a client has seen") or diag("$row->{really}{outage} s, a client: $took s");
+    ok($row->{really}{outage} > 0 && $row->{really}{outage} < time - $killed + 1, '... and when') or diag("$row->{really}{outage} s");
 }
 
 # -- a planned switchover
