@@ -6,8 +6,10 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../t/lib";
+use PgHaMounts;
 use PgHaBrowser;
 use PgHaCluster;
+use PgHaGray;
 use PgHaScenes;
 use PgHaWitness;
 use Test::More;
@@ -17,13 +19,14 @@ Test::More->builder->output(\*STDERR);
 my ($out, $rounds, @chosen) = @ARGV;
 my ($cluster, $browser);
 
-my %scenes = (failovers => \&three_servers, gray => \&gray_failures, witness => \&two_and_a_witness, nine => \&nine_members);
+my %scenes = (failovers => \&three_servers, gray => \&gray_failures, hosts => \&unfit_hosts, witness => \&two_and_a_witness, nine => \&nine_members);
 ($scenes{$_} // die "there is no scene $_\n")->() for @chosen ? @chosen : sort keys %scenes;
 done_testing();
 
 sub begin {
     my (%options) = @_;
-    $cluster = PgHaCluster->new(limit => 900, settings => "pg_ha.tags = 'scope=orders'\n", %options);
+    my $class = delete $options{class} // 'PgHaCluster';
+    $cluster = $class->new(limit => 900, settings => "pg_ha.tags = 'scope=orders'\n", %options);
     $browser = PgHaBrowser->new($cluster->dir);
 }
 sub end {
@@ -34,7 +37,8 @@ sub end {
 # The page of this member.
 sub look {
     my ($name, $until, $theme, $width) = @_;
-    $browser->open_page('http://127.0.0.1:' . $cluster->node($name)->{http_port} . '/ui', $width // 1360, $theme // 'light');
+    my $node = $cluster->node($name);
+    $browser->open_page("http://$node->{host}:$node->{http_port}/ui", $width // 1360, $theme // 'light');
     shows($until);
 }
 sub shows {
@@ -148,6 +152,33 @@ sub gray_failures {
     shows("$primary cannot serve clients");
     keep('primary-hangs');
     kill 'CONT', $cluster->postmaster($primary);
+    end();
+}
+
+sub unfit_hosts {
+    return note('unfit hosts are skipped: ' . PgHaGray::unavailable()) if PgHaGray::unavailable();
+    begin(class => 'PgHaGray', http => 1, settings => "pg_ha.unfit_primary_timeout = 0\n");
+    $cluster->start_all;
+    $cluster->sql('london', 'CREATE EXTENSION hstore');
+    $cluster->sql('london', "CREATE DATABASE shop TEMPLATE template0 ENCODING 'UTF8' LOCALE '" . $cluster->locale . "'");
+    look('london', 'would take over');
+
+    $cluster->hide_extension('paris', 'hstore');
+    $cluster->hide_locale('rome');
+    shows($_) for 'paris lacks the extension', 'rome lacks the locale';
+    keep('missing-software');
+    $cluster->restore_files($_) for qw(paris rome);
+
+    $cluster->fill_disk('paris', 'wal', 1200);
+    $cluster->block_port('rome');
+    shows($_) for 'paris has less than', 'rome accepts no connections';
+    keep('disk-full-and-unreachable');
+    $cluster->free_disk('paris', 'wal');
+    $cluster->heal;
+
+    $cluster->fill_disk('london', 'data');
+    shows('london cannot serve clients');
+    keep('primary-disk-full');
     end();
 }
 

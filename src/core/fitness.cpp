@@ -12,6 +12,7 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 constexpr Duration replay_stall_timeout = seconds(3);
+constexpr Duration disk_stall_timeout = seconds(10); // one WAL record may need many flushes, on all standbys at once
 constexpr Duration slow_replay = seconds(10);
 constexpr Duration promotion_without_backlog = milliseconds(200);
 constexpr Duration clear_advantage = milliseconds(500);
@@ -27,7 +28,7 @@ struct Rule {
 // Most serious first. A cause comes before its symptoms.
 constexpr std::array rules = {
     Rule{Defect::postmaster_hangs, "postmaster_hangs", false, Candidacy::impossible},
-    Rule{Defect::write_failed, "write_failed", false, Candidacy::impossible},
+    Rule{Defect::write_failed, "write_failed", false, Candidacy::last_resort},
     Rule{Defect::disk_hangs, "disk_hangs", true, Candidacy::impossible},
     Rule{Defect::limits_too_low, "limits_too_low", false, Candidacy::last_resort},
     Rule{Defect::wal_damaged, "wal_damaged", true, Candidacy::impossible},
@@ -45,13 +46,11 @@ constexpr std::array rules = {
 
 // One peer that gets through proves that the address works, and a host may be unable to reach its own public address.
 const char *connection_problem(const FitnessEvidence &evidence) {
-    if (evidence.peers_answered > 0 || evidence.probes.overloaded)
+    if (evidence.peers_answered > 0 || evidence.peers_unanswered == 0 || evidence.probes.overloaded)
         return nullptr;
-    if (!evidence.answers_itself.value_or(true))
-        return "accepts no connections at its advertised address: check listen_addresses";
-    if (evidence.peers_unanswered > 0)
-        return "accepts no connections from other members: check the firewall";
-    return nullptr;
+    return evidence.answers_itself.value_or(true)
+               ? "accepts no connections from other members: check the firewall"
+               : "accepts no connections at its advertised address: check listen_addresses";
 }
 
 void add_standby_findings(const FitnessEvidence &evidence, std::vector<Finding> &findings) {
@@ -61,7 +60,7 @@ void add_standby_findings(const FitnessEvidence &evidence, std::vector<Finding> 
         findings.push_back({Defect::wal_damaged, "has damaged WAL"});
     if (!evidence.ready)
         findings.push_back({Defect::not_ready, "has not replayed its local WAL or is not consistent yet"});
-    if (evidence.replay.stalled_for >= replay_stall_timeout)
+    if (evidence.replay.stalled_for >= (evidence.replay.waits_for_disk ? disk_stall_timeout : replay_stall_timeout))
         findings.push_back({Defect::replay_stalled, "has WAL to replay, but replay does not advance"});
     if (evidence.replay.paused)
         findings.push_back({Defect::replay_paused, "has paused replay"});
@@ -96,7 +95,7 @@ Fitness assess(const FitnessEvidence &evidence) {
             continue;
         if (fitness.defects == 0)
             fitness.detail = found->detail.substr(0, fitness_detail_max);
-        fitness.defects |= 1U << static_cast<unsigned>(rule.defect);
+        fitness.defects |= bit_of(rule.defect);
         fitness.can_serve = fitness.can_serve && rule.can_serve;
         fitness.candidacy = std::max(fitness.candidacy, rule.candidacy);
     }
@@ -104,6 +103,11 @@ Fitness assess(const FitnessEvidence &evidence) {
     if (fitness.has(Defect::disk_hangs) && evidence.disk_timed_out)
         fitness.can_serve = false;
     return fitness;
+}
+
+bool lacks_only_software(const Fitness &fitness) {
+    constexpr std::uint32_t software = bit_of(Defect::missing_extension) | bit_of(Defect::missing_locale);
+    return fitness.defects != 0 && (fitness.defects & ~software) == 0;
 }
 
 std::string defect_codes(const Fitness &fitness) {

@@ -32,6 +32,8 @@ enum class Defect : std::uint8_t {
     replay_paused,
 };
 
+constexpr std::uint32_t bit_of(Defect defect) { return 1U << static_cast<unsigned>(defect); }
+
 // A defect that a probe has found.
 struct Finding {
     Defect defect = Defect::postmaster_hangs;
@@ -71,6 +73,7 @@ struct ReplayProgress {
     // How long replay has not advanced although it has WAL, not counting waits that a promotion would end.
     Duration stalled_for{0};
 
+    bool waits_for_disk = false;
     bool paused = false;
 };
 
@@ -108,8 +111,8 @@ struct FitnessEvidence {
 
 enum class Candidacy : std::uint8_t {
     fit,
-    last_resort, // it would open, but serve some clients badly: it stands only if no fit member is elected
-    impossible,  // a promotion would hang or crash it
+    last_resort, // it may fail, or serve some clients badly: it stands only if no fit member is elected
+    impossible,  // a promotion would hang
 };
 
 inline constexpr std::size_t fitness_detail_max = 160;
@@ -127,12 +130,15 @@ struct Fitness {
     // The expected time from winning an election to accepting writes.
     Duration promotion_time{0};
 
-    bool has(Defect defect) const { return (defects >> static_cast<unsigned>(defect) & 1U) != 0; }
+    bool has(Defect defect) const { return (defects & bit_of(defect)) != 0; }
     bool can_be_promoted() const { return candidacy == Candidacy::fit; }
     bool operator==(const Fitness &) const = default;
 };
 
 Fitness assess(const FitnessEvidence &evidence);
+
+// True if it would open, and fail only the clients that need an extension or a locale.
+bool lacks_only_software(const Fitness &fitness);
 
 // The codes of its defects, most serious first, separated by commas.
 std::string defect_codes(const Fitness &fitness);

@@ -17,11 +17,9 @@ constexpr int leases_for_better_candidate = 5;
 constexpr Duration promotion_stall_timeout = seconds(3);
 constexpr unsigned stall_timeout_doublings_max = 4;
 
-constexpr std::uint32_t bit(Defect defect) { return 1U << static_cast<unsigned>(defect); }
-
 // Each is part of every start or failover, or has events of its own.
-constexpr std::uint32_t defects_without_event =
-    bit(Defect::not_ready) | bit(Defect::promotion_failed) | bit(Defect::wal_damaged) | bit(Defect::state_file_failed);
+constexpr std::uint32_t defects_without_event = bit_of(Defect::not_ready) | bit_of(Defect::promotion_failed) |
+                                                bit_of(Defect::wal_damaged) | bit_of(Defect::state_file_failed);
 
 // The evidence that heartbeats of every release carry.
 FitnessEvidence evidence_from(const LocalState &state, const Probes &probes) {
@@ -89,7 +87,7 @@ void Node::Impl::count_peers_probes(FitnessEvidence &evidence) const {
             continue;
         if (probe->answered)
             evidence.peers_answered++;
-        else if (local.in_recovery || row->report.local.streaming)
+        else if (local.in_recovery || row->report.local.streaming || !evidence.answers_itself.value_or(true))
             evidence.peers_unanswered++;
     }
 }

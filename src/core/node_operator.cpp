@@ -71,7 +71,8 @@ std::string Node::Impl::cannot_succeed(const Member &member, Instant at) const {
         return "has damaged WAL";
     if (!theirs.promotable)
         return "has not replayed what its data files need";
-    if (const Fitness fitness = fitness_of(member.id); !fitness.can_be_promoted())
+    const bool serves_no_clients = !health.own.can_serve || !local.promotable; // the latter during a smart stop
+    if (const Fitness fitness = fitness_of(member.id); !fitness.can_be_promoted() && !(serves_no_clients && lacks_only_software(fitness)))
         return fitness.detail;
     if (configuration().synchronous && !contains(configuration().sync.set, member.id))
         return "is not in the sync set yet";
@@ -92,7 +93,8 @@ NodeId Node::Impl::best_successor(Instant at, NodeId rather_not) const {
     const Member *best = nullptr;
     const auto rank = [&](const Member &m) {
         const LocalState &theirs = peers.table.find(m.id)->report.local;
-        return std::tuple(m.id != rather_not, m.priority, theirs.replayed, theirs.position.lsn); // a report may keep one from replaying
+        // A long query may keep a standby from replaying.
+        return std::tuple(m.id != rather_not, fitness_of(m.id).can_be_promoted(), m.priority, theirs.replayed, theirs.position.lsn);
     };
     for (const Member &member : configuration().members)
         if (cannot_succeed(member, at).empty() && (!best || rank(member) > rank(*best)))

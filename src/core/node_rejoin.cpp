@@ -19,7 +19,7 @@ bool is_rejoining(const LocalState &state) {
 }
 
 Fitness rejoining_fitness() {
-    return {.defects = 1U << static_cast<unsigned>(Defect::not_ready),
+    return {.defects = bit_of(Defect::not_ready),
             .detail = "is being rewound or cloned anew",
             .can_serve = false,
             .candidacy = Candidacy::impossible};

@@ -36,14 +36,13 @@ ReplayProgress ReplayMeter::observe(Lsn received, Lsn replayed, StartupActivity 
     const bool wants_to_replay =
         received > replayed && activity != StartupActivity::waits_for_wal && activity != StartupActivity::held;
     measure_rate(replayed, wants_to_replay, elapsed);
-    const bool stuck =
-        activity == StartupActivity::stopped || (wants_to_replay && activity == StartupActivity::blocked);
+    const bool stuck = activity == StartupActivity::stopped || (wants_to_replay && activity != StartupActivity::busy);
     stalled_for_ = stuck && replayed == replayed_ ? stalled_for_ + elapsed : Duration{0};
     observed_ = now;
     received_ = received;
     replayed_ = replayed;
 
-    ReplayProgress progress{.stalled_for = stalled_for_};
+    ReplayProgress progress{.stalled_for = stalled_for_, .waits_for_disk = activity == StartupActivity::waits_for_disk};
     if (received > replayed && seconds_ >= shortest_measurement_s) {
         // Less than one WAL page in the whole window gives no usable rate.
         const double rate = std::max(bytes_, 8192.0) / seconds_;

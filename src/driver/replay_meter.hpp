@@ -9,8 +9,9 @@ namespace pg_ha {
 
 // What the startup process is doing.
 enum class StartupActivity : std::uint8_t {
-    busy,          // it uses the CPU or waits for one
-    blocked,       // it waits for something else, such as a disk
+    busy, // it uses the CPU or waits for one
+    waits_for_disk,
+    blocked,       // it waits for something else
     stopped,       // by a signal or a debugger
     waits_for_wal, // for example for the rest of a record
     held,          // by a query, a pause or recovery_min_apply_delay; a promotion ends that

@@ -6,8 +6,9 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
-use PgHaGrayCase qw(gray_standby wait_all_fit prefer reasons_of);
+use PgHaGrayCase qw(gray_standby wait_all_fit reasons_of);
 use PgHaNegative;
+use PgHaWal qw(flip_byte prefer segment_at wait_flushed);
 use Test::More;
 use Time::HiRes qw(sleep);
 
@@ -55,9 +56,31 @@ gray_standby($cluster, name => 'startup process hangs', reason => 'replay_stalle
 gray_standby($cluster, name => 'replay is slow, 25 MB behind', reason => 'replay_slow', ahead => 1,
     fault => sub { slow_replay(@_); write_backlog($cluster->find_primary) }, repair => \&resume_replay);
 
+# The stuck standby does not know that its unreplayed WAL is damaged. The other one, which has every commit, must not
+# take that damage for its own.
+{
+    my $old = wait_all_fit($cluster);
+    my ($stuck, $sound) = grep { $_ ne $old } $cluster->names;
+    stop_replay($stuck);
+    $cluster->poll($old, reasons_of($stuck), qr/replay_stalled/, "$stuck is stuck");
+    $cluster->hold_stream($old, $sound);
+    my $commit = $cluster->sql($old,
+        'SET synchronous_commit = local; CREATE TABLE unconfirmed (); SELECT pg_current_wal_insert_lsn()');
+    my $damaged = segment_at($cluster, $old, $commit);
+    wait_flushed($cluster, $old, $stuck);
+    flip_byte($cluster, $stuck, $damaged);
+    my %logged = map { $_ => $cluster->log_size($_) } $stuck, $sound;
+    $cluster->kill_everything($old);
+    $cluster->wait_log($stuck, qr/promotion failed/, 'the relayed WAL is of no use', $logged{$stuck});
+    is($cluster->sql($sound, reasons_of($sound)), '{}', "$sound is still fit");
+    unlike($cluster->log_text($sound, $logged{$sound}), qr/its WAL is damaged/, 'and reports no damage');
+    resume_replay($stuck);
+    $cluster->start($old);
+}
+
 # No probe has found this fault yet, so the standby is elected, and has to give up.
 my $hanging;
-gray_standby($cluster, name => 'startup process hangs just before the failover',
+gray_standby($cluster, name => 'startup process hangs just before the failover', ahead => 1,
     fault => sub { stop_replay($hanging = shift) }, repair => \&resume_replay);
 like($cluster->log_text($hanging), qr/promotion failed: PostgreSQL made no progress/, 'the promotion was given up');
 

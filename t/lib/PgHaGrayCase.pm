@@ -1,16 +1,17 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The course of a test case in t/gray, under a writing client. Each case prints one row of the table in docs/health.md.
+# The course of a test case in t/gray, under a writing client. Each case prints one row of the table in docs/benchmarks.md.
 # The times in that row are measurements; no test depends on them.
 package PgHaGrayCase;
 
 use strict;
 use warnings;
 use Exporter 'import';
+use PgHaWal qw(prefer);
 use Test::More;
 use Time::HiRes qw(time);
 
-our @EXPORT_OK = qw(gray_primary gray_standby wait_all_fit prefer reasons_of);
+our @EXPORT_OK = qw(gray_primary gray_standby wait_all_fit reasons_of);
 
 sub wait_all_fit {
     my ($cluster) = @_;
@@ -21,25 +22,14 @@ sub wait_all_fit {
     return $primary;
 }
 
-# Without its defect, this standby would win the next election.
-sub prefer {
-    my ($cluster, $primary, $preferred) = @_;
-    for my $name ($cluster->names) {
-        $cluster->write_node_settings($name, 'pg_ha.failover_priority' => $name eq $preferred ? 200 : 100);
-        kill 'HUP', $cluster->postmaster($name);
-    }
-    $cluster->poll($primary, 'SELECT name FROM ha_members WHERE priority = 200', $preferred, "$preferred is preferred");
-    return;
-}
-
 sub reasons_of { return "SELECT reasons FROM ha_fitness WHERE name = '$_[0]'"; }
 
 # Injects the fault, and returns the seconds until another member's status names it.
 sub inject {
     my ($cluster, $case, $victim, $observer) = @_;
     my $began = time;
-    $case->{fault}->($victim);
     return 0 unless $case->{reason};
+    $case->{fault}->($victim);
     $cluster->poll($observer, reasons_of($victim), qr/\b$case->{reason}\b/, "the status reports $case->{reason}");
     return time - $began;
 }
@@ -76,13 +66,13 @@ sub gray_primary {
 }
 
 # The preferred standby gets the fault, and then the primary dies. The other standby has to take over.
-# With `ahead`, only the faulty standby has the last commits.
+# With `ahead`, only the faulty standby has the last commits. Without `reason`, the fault comes just before the kill.
 sub gray_standby {
     my ($cluster, %case) = @_;
     note("standby: $case{name}");
     my $old = wait_all_fit($cluster);
     my ($faulty, $fit) = grep { $_ ne $old } $cluster->names;
-    prefer($cluster, $old, $faulty);
+    prefer($cluster, $old, $faulty);    # without its fault it would win
     my $ledger = $cluster->ledger;
     $ledger->start;
     $ledger->wait(20, 'before the fault');
@@ -93,6 +83,7 @@ sub gray_standby {
         $cluster->hold_stream($old, $fit);
         $ledger->wait(20, "that only $faulty has");
     }
+    $case{fault}->($faulty) unless $case{reason};
     my $killed = PgHaLedger::now();
     $cluster->kill_everything($old);
     is($cluster->wait_primary($fit), $fit, 'the fit standby takes over');

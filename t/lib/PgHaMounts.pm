@@ -17,7 +17,7 @@ sub import {
     chown +(getpwnam 'postgres')[2, 3], $base;
     chmod 0755, $base;
     local @ENV{qw(PG_HA_MOUNTS PG_HA_TMP PG_HA_PORT_LOCKS)} = (1, $base, dirname($base));    # ports are shared with all others
-    my $status = system 'unshare', '--mount', '--propagation', 'private', $^X, $0;
+    my $status = system 'unshare', '--mount', '--propagation', 'private', $^X, $0, @ARGV;
     remove_tree($base) if $status == 0;
     exit($status >> 8 || $status & 127);
 }

@@ -17,9 +17,9 @@ TEST(Fitness, WithoutEvidenceAMemberIsFit) {
 
 TEST(Fitness, TheMostSeriousDefectComesFirstAndDecides) {
     const Fitness fitness =
-        standby_with({.findings = {{Defect::missing_locale, "lacks de_DE"}, {Defect::write_failed, "cannot write"}}});
-    EXPECT_EQ(defect_codes(fitness), "write_failed,missing_locale");
-    EXPECT_EQ(fitness.detail, "cannot write");
+        standby_with({.findings = {{Defect::missing_locale, "lacks de_DE"}, {Defect::postmaster_hangs, "hangs"}}});
+    EXPECT_EQ(defect_codes(fitness), "postmaster_hangs,missing_locale");
+    EXPECT_EQ(fitness.detail, "hangs");
     EXPECT_EQ(fitness.candidacy, Candidacy::impossible);
     EXPECT_FALSE(fitness.can_serve);
 }
@@ -42,9 +42,20 @@ TEST(Fitness, ANearlyFullDiskServesButIsNoCandidate) {
 TEST(Fitness, OnePeerThatConnectsProvesTheAddress) {
     const Probes none;
     EXPECT_TRUE(assess({.probes = none, .peers_unanswered = 1, .answers_itself = true}).has(Defect::unreachable));
-    EXPECT_TRUE(assess({.probes = none, .answers_itself = false}).has(Defect::unreachable));
+    EXPECT_TRUE(assess({.probes = none, .answers_itself = false}).can_serve) << "it may be behind NAT";
     EXPECT_TRUE(
         assess({.probes = none, .peers_answered = 1, .peers_unanswered = 1, .answers_itself = false}).can_serve);
+}
+
+TEST(Fitness, ReplayMayWaitLongerForADiskThanForAnythingElse) {
+    const Probes none;
+    const auto stalled = [&](Duration time, bool on_disk) {
+        return assess({.probes = none, .replay = {.stalled_for = time, .waits_for_disk = on_disk}, .standby = true})
+            .has(Defect::replay_stalled);
+    };
+    EXPECT_TRUE(stalled(seconds(3), false));
+    EXPECT_FALSE(stalled(seconds(9), true));
+    EXPECT_TRUE(stalled(seconds(10), true));
 }
 
 TEST(Fitness, TimeoutsUnderOverloadProveNothing) {
@@ -74,7 +85,7 @@ protected:
 
     void observe() {
         local.replayed = local.position.lsn;
-        step(Sampled{.local = local, .history = {}, .confirmed = local.position.lsn, .probes = probes, .replay = replay});
+        step(Sampled{.local = local, .history = {}, .confirmed = local.replayed, .probes = probes, .replay = replay});
     }
     MemberReport report_of_3() {
         MemberReport self = report(3, 1);
@@ -109,7 +120,7 @@ protected:
             step(Tick{});
             hear(3, 1, HeartbeatReply{now, true, disk.configuration.version, report_of_3()});
             MemberReport second = report(2, 1);
-            second.fitness = standby_with(finding(Defect::missing_locale));
+            second.fitness = standby_with(finding(Defect::disk_full));
             hear(2, 1, HeartbeatReply{now, true, disk.configuration.version, second});
         }
     }
@@ -123,7 +134,7 @@ TEST_F(Verdicts, AFitMemberStandsAtOnce) {
 }
 
 TEST_F(Verdicts, AMemberThatCannotBePromotedVotesButNeverStands) {
-    probes = finding(Defect::write_failed);
+    probes = finding(Defect::postmaster_hangs);
     lose_primary();
     run(seconds(30));
     EXPECT_FALSE(stood());
@@ -334,6 +345,16 @@ TEST_F(Verdicts, OnlyAStandbyThatStreamsCanMakeThePrimaryUnreachable) {
     }
 }
 
+TEST_F(Verdicts, AStandbyThatLacksAnExtensionIsBetterThanAPrimaryThatHangs) {
+    start_and_lead();
+    of_3 = standby_with(finding(Defect::missing_extension));
+    lead_for(seconds(1));
+    EXPECT_NE(node->obstacle(Switchover{}, now), "");
+    probes = finding(Defect::postmaster_hangs);
+    lead_for(seconds(9));
+    EXPECT_EQ(sent<Resign>().at(0).successor, id(3));
+}
+
 TEST_F(Verdicts, ItStaysWithoutAFitStandby) {
     start_and_lead();
     probes = finding(Defect::postmaster_hangs);
@@ -352,7 +373,8 @@ TEST_F(Verdicts, ShortFailuresDoNotAddUpAndCauseOneEvent) {
         lead_for(milliseconds(200));
     }
     EXPECT_TRUE(sent<Resign>().empty());
-    EXPECT_EQ(std::ranges::count_if(all<Note>(), [](const Note &note) { return std::string(note.code) == "unfit"; }), 1);
+    const auto is_unfit = [](const Note &note) { return std::string(note.code) == "unfit"; };
+    EXPECT_EQ(std::ranges::count_if(all<Note>(), is_unfit), 1);
 }
 
 TEST_F(Verdicts, TheStatusNeverShowsTwoPrimaries) {

@@ -45,7 +45,10 @@ TEST_F(Replay, WaitsThatAPromotionWouldEndAreNeitherSlowNorStalled) {
     }
 }
 
-TEST_F(Replay, OneLongRecordIsNoStall) { EXPECT_EQ(run(seconds(30), 0, StartupActivity::busy).stalled_for, Duration{0}); }
+TEST_F(Replay, OneLongRecordIsNoStall) {
+    const ReplayProgress progress = run(seconds(30), 0, StartupActivity::busy);
+    EXPECT_EQ(progress.stalled_for, Duration{0});
+}
 
 TEST_F(Replay, ABlockedProcessStallsOnlyWithWalToReplay) {
     EXPECT_GE(run(seconds(4), 0, StartupActivity::blocked).stalled_for, seconds(3));

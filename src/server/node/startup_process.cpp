@@ -67,8 +67,10 @@ StartupActivity scheduler_state(Instant now) {
     const ProcessStat stat = startup ? read_stat(startup->pid) : ProcessStat{};
     if (stat.state == 'T' || stat.state == 't')
         state = StartupActivity::stopped;
+    else if (stat.state == 'R' || stat.ticks - ticks >= busy_ticks)
+        state = StartupActivity::busy;
     else
-        state = stat.state == 'R' || stat.ticks - ticks >= busy_ticks ? StartupActivity::busy : StartupActivity::blocked;
+        state = stat.state == 'D' ? StartupActivity::waits_for_disk : StartupActivity::blocked;
     read_at = now;
     ticks = stat.ticks;
     return state;

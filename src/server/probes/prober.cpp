@@ -3,6 +3,7 @@
 
 #include "driver/outside.hpp"
 #include "probe_log.hpp"
+#include "shared/guc.hpp"
 #include "shared/health.hpp"
 
 extern "C" {
@@ -53,8 +54,10 @@ void Prober::update(const Status &status, bool stopping) {
         wal_stalls_ = false;
         return;
     }
-    const std::vector<ProbeTarget> targets = choose_probe_targets(status.members);
+    const std::vector<ProbeTarget> targets =
+        guc_address_probes ? choose_probe_targets(status.members) : std::vector<ProbeTarget>{};
     addresses_.remove_if([&](const AddressEntry &entry) { return std::ranges::count(targets, entry.target) == 0; });
+    overflows_.update(now);
     update_requirements(status);
     if (files_ && !files_->update(requirements_, elapsed)) {
         files_.reset();
@@ -107,7 +110,7 @@ Probes Prober::results(bool standby) const {
     const PostmasterHealth health = postmaster_ ? postmaster_->health() : PostmasterHealth::normal;
     if (health == PostmasterHealth::hangs)
         probes.findings.push_back({Defect::postmaster_hangs, "accepts no connections: its postmaster hangs"});
-    probes.overloaded = health == PostmasterHealth::overloaded;
+    probes.overloaded = health == PostmasterHealth::overloaded || overflows_.recent();
     for (const AddressEntry &entry : addresses_)
         if (const std::optional<bool> answered = entry.probe.answered())
             probes.connections.push_back({entry.target.member, *answered});

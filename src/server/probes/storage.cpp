@@ -35,6 +35,7 @@ struct Place {
     std::string content;
 
     bool is_wal = false;
+    bool is_tablespace = false;
 };
 
 bool is_out_of_space(int error) { return error == ENOSPC || error == EDQUOT; }
@@ -78,7 +79,8 @@ std::vector<Place> list_places(const StorageLayout &layout) {
         std::array<char, PATH_MAX> target{};
         const bool is_link = readlink(link.c_str(), target.data(), target.size() - 1) > 0;
         const std::string location = is_link ? target.data() : "pg_tblspc/" + oid;
-        places.push_back({"the tablespace in \"" + location + "\"", link, link + "/" + layout.tablespace_subdirectory});
+        const std::string content = link + "/" + layout.tablespace_subdirectory;
+        places.push_back({"the tablespace in \"" + location + "\"", link, content, false, true});
     }
     return places;
 }
@@ -97,8 +99,10 @@ std::optional<Finding> examine(const Place &place, std::uint64_t space_needed, W
         error = write->second;
     }
     // On a full disk PostgreSQL continues in recycled WAL segments, and shuts down by itself when it has none left.
+    // A full tablespace affects only its own tables, and the standbys' copies fill at the same time.
+    const bool only_full = (place.is_wal || place.is_tablespace) && is_out_of_space(error);
     if (is_storage_error(error))
-        return Finding{place.is_wal && is_out_of_space(error) ? Defect::disk_full : Defect::write_failed,
+        return Finding{only_full ? Defect::disk_full : Defect::write_failed,
                        "cannot write to " + place.name + ": " + std::strerror(error)};
     if (space.f_blocks != 0 && std::uint64_t{space.f_bavail} * space.f_frsize < space_needed)
         return Finding{Defect::disk_full,
@@ -116,6 +120,11 @@ std::vector<Finding> StorageProbe::run(const Entering &entering) {
     for (const Place &place : list_places(layout_)) {
         entering(place.name);
         const std::uint64_t needed = place.is_wal ? segments_needed * layout_.wal_segment_bytes : space_needed_for_data;
+        // A tablespace for temporary files may be on a disk that each boot empties, and PostgreSQL does without it.
+        if (access(place.content.c_str(), F_OK) == 0)
+            existed_.insert(place.directory);
+        else if (place.is_tablespace && errno == ENOENT && !existed_.contains(place.directory))
+            continue;
         std::optional<Finding> finding = examine(place, needed, writes);
         if (!finding)
             continue;

@@ -7,6 +7,7 @@
 #include "core/fitness.hpp"
 
 #include <functional>
+#include <set>
 
 namespace pg_ha {
 
@@ -33,6 +34,7 @@ public:
 private:
     StorageLayout layout_;
     std::vector<std::pair<std::string, Defect>> earlier_; // by directory
+    std::set<std::string> existed_;
 };
 
 } // namespace pg_ha

@@ -58,6 +58,7 @@ bool guc_http_ssl = false;
 char *guc_tags = nullptr;
 int guc_wal_stall_timeout_s = 0;
 int guc_unfit_primary_timeout_s = 0;
+bool guc_address_probes = true;
 char *guc_hook_command = nullptr;
 char *guc_promotion_command = nullptr;
 int guc_promotion_command_timeout_s = 0;
@@ -312,6 +313,9 @@ void define_policy() {
     DefineCustomIntVariable("pg_ha.unfit_primary_timeout", "How long a primary may be unable to serve clients before it switches over.",
                             "0 disables this switchover. pg_ha.wal_stall_timeout applies to a hanging disk.", &guc_unfit_primary_timeout_s, 8, 0,
                             INT_MAX, PGC_SIGHUP, GUC_UNIT_S, nullptr, nullptr, nullptr);
+    DefineCustomBoolVariable("pg_ha.address_probes", "Tests whether the members' advertised addresses accept new connections.",
+                             "Turn this off if a firewall limits the rate of new connections.", &guc_address_probes, true, PGC_SIGHUP, 0, nullptr,
+                             nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.trace", "Writes every decision of the protocol to the server log.", nullptr,
                              &guc_trace, false, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
 }

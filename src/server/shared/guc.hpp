@@ -47,6 +47,7 @@ extern bool guc_http_ssl;                   // sighup; with PostgreSQL's certifi
 extern char *guc_tags;                      // sighup; "name=value, name"
 extern int guc_wal_stall_timeout_s;         // sighup; 0: the primary waits for its disk
 extern int guc_unfit_primary_timeout_s;     // sighup; 0: an unfit primary stays
+extern bool guc_address_probes;             // sighup
 extern char *guc_hook_command;              // sighup; for the shell, once for each event
 extern char *guc_promotion_command;         // sighup; for the shell, before this server is promoted
 extern int guc_promotion_command_timeout_s; // sighup

@@ -55,6 +55,9 @@ struct WalState {
     WalPosition complete_to;
     WalPosition lost;
 
+    // WAL from another standby is on disk up to here. It is not verified, so the watermark does not cover it.
+    WalPosition relayed_to;
+
     // Where replay stood at the newest check.
     XLogRecPtr checked_at;
 

@@ -11,7 +11,9 @@
 extern "C" {
 #undef ENABLE_GSS // libpq/hba.h needs no Kerberos headers without it
 #include "libpq/hba.h"
+#include "libpq/libpq.h"
 #include "miscadmin.h"
+#include "postmaster/postmaster.h"
 #include "postmaster/syslogger.h"
 #include "storage/ipc.h"
 #include "utils/guc.h"
@@ -19,6 +21,7 @@ extern "C" {
 
 #include <csignal>
 #include <fcntl.h>
+#include <initializer_list>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -38,8 +41,8 @@ struct CommandLine {
 int original_stdout = -1;
 int original_stderr = -1;
 
-// True if "postgres -C" with this command line reads the configuration and arrives at this data directory.
-bool finds_this_server(CommandLine &command) {
+// True if "postgres -C" with this command line reads the configuration and finds this value of a setting.
+bool configuration_has(CommandLine &command, const char *name, const char *value) {
     int ends[2];
     if (pipe2(ends, O_CLOEXEC) != 0)
         return false;
@@ -49,7 +52,7 @@ bool finds_this_server(CommandLine &command) {
         dup2(ends[1], STDOUT_FILENO);
         dup2(open("/dev/null", O_WRONLY), STDERR_FILENO);
         command.append("-C");
-        command.append("data_directory");
+        command.append(name);
         start_anew(command.text, command.size);
     }
     close(ends[1]);
@@ -61,7 +64,17 @@ bool finds_this_server(CommandLine &command) {
     if (length <= 0)
         return false;
     found[length - 1] = '\0'; // the newline
-    return strcmp(found, DataDir) == 0;
+    return strcmp(found, value) == 0;
+}
+
+bool finds_this_server(CommandLine &command) { return configuration_has(command, "data_directory", DataDir); }
+
+// "postgres -C" exits before it loads libraries and certificates, or checks wal_level against other settings.
+bool would_start(CommandLine &command) {
+    for (const char *name : {"shared_preload_libraries", "wal_level"})
+        if (!configuration_has(command, name, GetConfigOption(name, false, false)))
+            return false;
+    return load_hba() && (!EnableSSL || secure_initialize(false) == 0);
 }
 
 // A relative -D or PGDATA referred to the directory that the postmaster was started in, and it has left that.
@@ -91,7 +104,7 @@ void reexec_postmaster(int code) {
     sigset_t all, before;
     sigfillset(&all);
     sigprocmask(SIG_BLOCK, &all, &before); // a stop or a reload stays pending for the new postmaster
-    if (!find_command_line(command) || !load_hba()) {
+    if (!find_command_line(command) || !would_start(command)) {
         sigprocmask(SIG_SETMASK, &before, nullptr);
         return;
     }

@@ -16,6 +16,7 @@ extern "C" {
 #include "utils/wait_event.h"
 }
 
+#include <algorithm>
 #include <unistd.h>
 
 namespace pg_ha {
@@ -32,7 +33,8 @@ bool continues_local_wal(const RelayMailbox &chunk) {
     const auto segment_size = static_cast<XLogRecPtr>(wal_segment_size);
     return !wal.is_damaged(replayed) && !XLogRecPtrIsInvalid(replayed.lsn) &&
            chunk.from.timeline == replayed.timeline && chunk.from.timeline == wal.mark.reported.timeline &&
-           chunk.from <= wal.mark.reported && chunk.from.lsn % segment_size + chunk.size <= segment_size;
+           chunk.from <= std::max(wal.mark.reported, wal.relayed_to) &&
+           chunk.from.lsn % segment_size + chunk.size <= segment_size;
 }
 
 void write_chunk(const RelayMailbox &chunk) {
@@ -41,9 +43,12 @@ void write_chunk(const RelayMailbox &chunk) {
     const XLogRecPtr end = chunk.from.lsn + chunk.size;
     char name[MAXFNAMELEN];
     XLogFileName(name, chunk.from.timeline, segment, wal_segment_size);
+    // The donor's copy may be damaged, so it must not replace WAL that this member has reported.
+    const XLogRecPtr begin = std::clamp(wal_state().mark.reported.lsn, chunk.from.lsn, end);
     const int fd = XLogFileInit(segment, chunk.from.timeline);
     errno = ENOSPC; // a short write sets none
-    if (pwrite(fd, chunk.bytes, chunk.size, static_cast<off_t>(chunk.from.lsn % segment_size)) != chunk.size)
+    if (pwrite(fd, chunk.bytes + (begin - chunk.from.lsn), end - begin, static_cast<off_t>(begin % segment_size)) !=
+        static_cast<ssize_t>(end - begin))
         ereport(ERROR, (errcode_for_file_access(), errmsg("pg_ha: could not write to WAL segment %s: %m", name)));
     issue_xlog_fsync(fd, segment, chunk.from.timeline);
     close(fd);
@@ -54,9 +59,7 @@ void write_chunk(const RelayMailbox &chunk) {
     else if (end % segment_size == 0)
         XLogArchiveForceDone(name);
 
-    // The next walreceiver compares replay with this, and so distinguishes an incomplete last record from damage.
-    watermark_raise({chunk.from.timeline, end}, false);
-    watermark_store();
+    change_wal_state([&chunk, end](WalState &state) { state.relayed_to = {chunk.from.timeline, end}; });
 }
 
 bool take_chunk_within(uint64 timeout_ns) {

@@ -108,14 +108,14 @@ void refuse_if_diverged(TimeLineID primary_timeline, const char *history) {
             pg_atomic_write_u32(&shared->foreign_timeline, own.timeline);
         ereport(FATAL, (errmsg("pg_ha: timeline %u of this server is no part of the primary's history", own.timeline),
                         errdetail("The primary is on timeline %u.", primary_timeline),
-                        errhint("A member rewinds or re-clones itself. Its reason in ha_members says why it has not yet.")));
+                        errhint("A member rewinds or re-clones itself. If not, see its reason in ha_members.")));
     }
     if (left && own.lsn > left->end)
         ereport(FATAL, (errmsg("pg_ha: this server has WAL that the primary does not have"),
                         errdetail("WAL ends here at %X/%X on timeline %u; the primary left that timeline at %X/%X.",
                                   static_cast<uint32>(own.lsn >> 32), static_cast<uint32>(own.lsn), own.timeline,
                                   static_cast<uint32>(left->end >> 32), static_cast<uint32>(left->end)),
-                        errhint("A member rewinds or re-clones itself. Its reason in ha_members says why it has not yet.")));
+                        errhint("A member rewinds or re-clones itself. If not, see its reason in ha_members.")));
 }
 
 // PostgreSQL would fetch the files one by one, oldest first. If that is interrupted, recovery takes the last one for

@@ -75,6 +75,9 @@ void check_local_wal() {
     if (before.replay_is_blocked(replayed))
         return; // recovery has not tried to read what was streamed
     const bool complete = replay_is_complete(replayed, before.mark.reported);
+    const bool relay_complete = complete && before.relayed_to > before.mark.reported &&
+                                before.relayed_to.timeline == replayed.timeline &&
+                                replay_is_complete(replayed, before.relayed_to);
     WalPosition readable = replayed;
     if (XLogRecPtrIsInvalid(replayed.lsn)) { // even the checkpoint has to be streamed
         SpinLockAcquire(&WalRcv->mutex);
@@ -91,6 +94,8 @@ void check_local_wal() {
         state.readable = readable;
         state.lost = complete ? WalPosition{} : before.mark.reported;
         state.complete_to = complete ? before.mark.reported : WalPosition{};
+        if (relay_complete)
+            state.complete_to = before.relayed_to;
         if (complete) {
             state.mark.reported = std::max(state.mark.reported, readable);
             state.mark.as_primary = state.mark.may_be_low = false;

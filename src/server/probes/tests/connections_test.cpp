@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "probes/connection_probes.hpp"
+#include "probes/listen_overflows.hpp"
 
 #include <gtest/gtest.h>
 
+#include <sstream>
 #include <map>
 #include <netinet/in.h>
 #include <unistd.h>
@@ -23,6 +25,13 @@ struct Sockets : testing::Test {
     Fd server{socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0)};
     SocketAddress address = resolve_host({"127.0.0.1", 0}).addresses.at(0);
 };
+
+TEST(ListenOverflows, AreFoundByName) {
+    std::istringstream netstat("IpExt: InNoRoutes\nIpExt: 1\nTcpExt: ListenDrops ListenOverflows\nTcpExt: 9 7\n");
+    EXPECT_EQ(parse_listen_overflows(netstat), 7U);
+    std::istringstream empty;
+    EXPECT_FALSE(parse_listen_overflows(empty));
+}
 
 TEST_F(Sockets, AHandshakeTellsAnOpenPortFromAClosedOneAndGivesTheServerNothingToAccept) {
     EXPECT_EQ(answers_handshake(address, generous), false);

@@ -33,6 +33,7 @@ struct ProbedFiles : testing::Test {
 
 TEST_F(ProbedFiles, AVanishedTablespaceIsReportedUnlessItIsBeingDropped) {
     StorageProbe probe = storage();
+    run(probe);
     fs::remove(root + "/space/PG_1");
     EXPECT_TRUE(run(probe).empty());
     const std::string detail = "cannot write to the tablespace in \"" + root + "/space\": No such file or directory";
@@ -40,6 +41,13 @@ TEST_F(ProbedFiles, AVanishedTablespaceIsReportedUnlessItIsBeingDropped) {
     fs::remove(root + "/pg_tblspc/16384");
     EXPECT_TRUE(run(probe).empty());
     EXPECT_TRUE(fs::is_empty(root + "/base"));
+}
+
+TEST_F(ProbedFiles, ATablespaceThatIsEmptyFromTheStartIsNoFinding) {
+    fs::remove(root + "/space/PG_1");
+    StorageProbe probe = storage();
+    run(probe);
+    EXPECT_TRUE(run(probe).empty());
 }
 
 TEST_F(ProbedFiles, WalNeedsSpaceForTwoSegments) {
