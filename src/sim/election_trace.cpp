@@ -13,7 +13,7 @@ Options options_of_model(Options options) {
     options.hosts = options.hosts == 5 ? 5 : 3;
     options.ready_made = options.synchronous = true;
     options.witnesses = 0;
-    options.long_records = options.votes_during_rewind = false;
+    options.long_records = options.votes_during_rewind = options.relays_wal = false;
     options.judged = false; // the model is the judge
     for (const Fault fault : {Fault::state_loss, Fault::state_torn, Fault::state_put_back, Fault::data_put_back,
                               Fault::machine_put_back, Fault::memory_put_back, Fault::hand_promotion, Fault::gray, Fault::wal_damaged,

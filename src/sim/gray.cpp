@@ -75,7 +75,8 @@ void Postgres::continue_held_promotion() {
 // Simulated WAL has no bytes. Each relayed byte names the branch that it belongs to, modulo 256.
 std::string Postgres::read_wal(Position from, std::size_t bytes) {
     const std::uint64_t readable = std::min(wal.lsn, files.damaged_at.value_or(wal.lsn));
-    if (world().wal.position(wal).timeline != from.timeline || raw(from.lsn) + bytes > readable)
+    if (!world().options.relays_wal || world().wal.position(wal).timeline != from.timeline ||
+        raw(from.lsn) + bytes > readable)
         return "";
     // NOLINTNEXTLINE(modernize-return-braced-init-list): braces would make a string of two characters
     return std::string(bytes, static_cast<char>(wal.branch));

@@ -130,8 +130,9 @@ struct Options {
     std::uint64_t chunk = 1 << 20;     // WAL sent at once
     bool long_records = false;         // a standby gives up a record of which it has only a part
     bool damage_anywhere = false;      // also where no election can be won afterwards
-    bool votes_during_rewind = true;
-    bool has_archive = false; // members restore lost WAL from it
+    bool votes_during_rewind = true;   // the Spin model has neither this ...
+    bool relays_wal = true;            // ... nor this
+    bool has_archive = false;          // members restore lost WAL from it
     double save_fails = 0;
     double save_crashes = 0; // the process dies in the middle of a save
     double save_stalls = 0;
