@@ -148,6 +148,7 @@ sub kill_everything {
     my ($self, $name, $draw) = @_;
     my @all = $self->processes($name) or return;
     kill 'KILL', @all;
+    kill 'KILL', $self->processes($name);    # forked meanwhile, it may wait for ever for a lock of a dead process
     return ("kill -9 of everything of $name", $self->start_later($name, 8 * $draw->()));
 }
 
@@ -225,7 +226,7 @@ sub everybody {
     my ($self, undef, $draw) = @_;
     my $how = pick($draw->(), qw(power fast immediate));
     my @order = sort { $a->[0] <=> $b->[0] } map { [ 6 * $draw->(), $_ ] } @{ $self->{members} };
-    kill 'KILL', map { $self->processes($_) } @{ $self->{members} } if $how eq 'power';
+    kill 'KILL', map { $self->processes($_) } @{ $self->{members} } for $how eq 'power' ? (1, 2) : ();    # twice, as in kill_everything
     $self->halt($_, $how) for grep { $how ne 'power' && $self->is_up($_) } @{ $self->{members} };
     return ($how eq 'power' ? 'power off everywhere' : "stop everybody, $how", map { $self->start_later($_->[1], $_->[0]) } @order);
 }
