@@ -102,8 +102,8 @@ check-traces: $(BUILD)/build.ninja ## are runs of the simulator runs of the elec
 	cmake --build $(BUILD) --target sim sim_planted
 	BUILD=$(abspath $(BUILD)) scripts/check-traces
 
-format: ## clang-format over our sources
-	clang-format-14 -i $$(git ls-files "*.cpp" "*.hpp")
+format: ## clang-format over our sources; new files are wrapped at 120 columns
+	scripts/check-layout --fix
 
 lint: $(BUILD)/build.ninja ## layout, dependency rule, exported symbols
 	scripts/check-layout

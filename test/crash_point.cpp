@@ -72,9 +72,7 @@ long append_byte(const char *suffix) {
     return size;
 }
 
-enum class Stop : char { never,
-                         before,
-                         after };
+enum class Stop : char { never, before, after };
 
 Stop where_to_stop(const char *call, File file) {
     Text rule = read_text(data_directory_and(".crash", "").data());

@@ -53,10 +53,10 @@ Verdicts read_verdicts(Session &session, const std::string &schema, const Answer
         return verdicts;
     }
     const std::string fitness = " FROM " + schema + "ha_fitness f";
-    std::optional<Answer> rows = session.try_ask(
-        "SELECT f.*, pg_catalog.array_to_string(f.reasons, ',') AS codes,"
-        " pg_catalog.date_part('epoch', c.expected_failover_time) AS failover_seconds" +
-        fitness + ", " + schema + "ha_cluster c ORDER BY f.name");
+    std::optional<Answer> rows =
+        session.try_ask("SELECT f.*, pg_catalog.array_to_string(f.reasons, ',') AS codes,"
+                        " pg_catalog.date_part('epoch', c.expected_failover_time) AS failover_seconds" +
+                        fitness + ", " + schema + "ha_cluster c ORDER BY f.name");
     if (!rows) {
         verdicts.unavailable = "reading ha_fitness needs the role pg_monitor, and pg_ha 1.2 on that server";
         return verdicts;

@@ -130,8 +130,7 @@ const Member *Node::Impl::best_fit_rival() const {
 
 // No other node can replace the only voter, and an operator's choice overrides the verdict.
 bool Node::Impl::verdict_is_overridden() const {
-    return votes_alone() || now < election.ordered_until || stands_for_its_timeline() ||
-           planted(Bug::verdict_ignored);
+    return votes_alone() || now < election.ordered_until || stands_for_its_timeline() || planted(Bug::verdict_ignored);
 }
 
 // Until then an unfit or slow node leaves the election to others.

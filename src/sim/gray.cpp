@@ -93,8 +93,8 @@ void Postgres::append_wal(const WalChunk &chunk) {
     if (chunk.bytes.front() != static_cast<char>(branch))
         return;
     world().on(host_, Lane::server, world().flush_time(), [this, branch, from, end, last] {
-        if (!follows() || receiver_.gate || held_ || wal.branch != branch ||
-            files.mark.branch != branch || from > files.mark.lsn || files.damaged_at || has_lost_wal())
+        if (!follows() || receiver_.gate || held_ || wal.branch != branch || files.mark.branch != branch ||
+            from > files.mark.lsn || files.damaged_at || has_lost_wal())
             return;
         wal.lsn = inserted_ = std::max(wal.lsn, end);
         raise_watermark();

@@ -23,10 +23,7 @@ namespace pg_ha {
 namespace {
 
 // The columns that precede those of resource_table.
-enum Column { name_column,
-              age_column,
-              starved_column,
-              first_resource_column };
+enum Column { name_column, age_column, starved_column, first_resource_column };
 
 Datum resource_datum(ResourceType type, double value) {
     switch (type) {

@@ -13,10 +13,7 @@ namespace pg_ha {
 
 struct RelayMailbox {
     // The node worker owns the other fields while it is `empty` or `written`, the walreceiver while it is `taken`.
-    enum State : uint32 { empty,
-                          full,
-                          taken,
-                          written };
+    enum State : uint32 { empty, full, taken, written };
     pg_atomic_uint32 state;
 
     WalPosition from;

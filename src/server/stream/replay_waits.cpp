@@ -105,11 +105,11 @@ void wait_for_tablespace(const char *location) {
             snprintf(text, sizeof(text), "replay waits for tablespace directory \"%.150s\", which %s", location,
                      problem);
             shared->replay_waits_for.write(text);
-            ereport(WARNING, (errmsg("pg_ha: %s", text),
-                              errdetail("This server keeps voting, but cannot become the primary."),
-                              errhint("Provide \"%s\" on this host as an empty directory that the server's user owns. "
-                                      "Replay then continues without a restart.",
-                                      location)));
+            ereport(WARNING,
+                    (errmsg("pg_ha: %s", text), errdetail("This server keeps voting, but cannot become the primary."),
+                     errhint("Provide \"%s\" on this host as an empty directory that the server's user owns. "
+                             "Replay then continues without a restart.",
+                             location)));
             reported = problem;
         }
         pause_replay_briefly();
