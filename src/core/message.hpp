@@ -46,7 +46,7 @@ struct LocalState {
     std::uint32_t replay_lag_ms = 0;
     bool promotable = true; // its WAL reaches as far as its data files need; else it must not stand
     bool opening = false;   // leaves recovery, for this term or an earlier one; not told to others
-    Position needed;        // how far they need it, where its WAL does not reach that yet; not told to others
+    Position needed{};      // how far they need it, where its WAL does not reach that yet; not told to others
     bool fresh = false;     // rewound to a later timeline, and has streamed nothing since; not told to others
 
     // The WAL is damaged: the member has reported WAL up to here and can read it only up to `position` (I11).

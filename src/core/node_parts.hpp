@@ -34,7 +34,7 @@ struct Peers {
     std::size_t turn = 0;                    // whose turn it is where a round does not reach everybody
     bool answered_primary = false;           // since the last round: it has our report already
     Instant heartbeat_due = long_ago;
-    Silences silences;
+    Silences silences{};
     std::set<NodeId> connected{};                // peers whose link came up and was not reset since
     std::map<NodeId, Version> stored_versions{}; // configuration version each member is known to have
 };
@@ -52,7 +52,7 @@ struct Promise {
     Instant until = long_ago;                            // no vote for another before this ...
     Duration length{0};                                  // (so long after the newest heartbeat)
     bool over = false;                                   // ... unless there is hard evidence
-    Version record;                                      // the newest that the primary has named; it may be missing here
+    Version record{};                                    // the newest that the primary has named; it may be missing here
     Resignation resigned;                                // the newest known
     Incarnation primary_incarnation = Incarnation::none; // of the newest heartbeat that was followed
     Instant clean_stop_until = never;                    // a clean stop under way: wait so long for the end of the stream

@@ -15,8 +15,8 @@ struct ControlData {
     std::uint64_t segment_bytes = 0;
     Timeline recovery_timeline = Timeline::none; // that crash recovery would read to its end
     Lsn end = Lsn::none;                         // of the WAL that the data files need at least
-    std::string checksums;                       // their version; "0": none
-    Position redo;                               // where replay would begin
+    std::string checksums{};                     // their version; "0": none
+    Position redo{};                             // where replay would begin
     bool in_backup = false;                      // a copy whose files need more WAL than `end` says
     bool consistent_standby() const { return state.find("recovery") != std::string::npos && state != "in crash recovery" && !in_backup; }
     bool shut_down() const { return state == "shut down"; }

@@ -83,8 +83,9 @@ TEST_F(Slow, APrimaryThatSavesAgainHasJustBeenHeard) {
         step(Tick{});
         const std::size_t saves = all<Persist>().size();
         EXPECT_LE(saves, 1u);
-        if (saves > 0)
+        if (saves > 0) {
             EXPECT_TRUE(now > heard && now - heard <= milliseconds(2)) << "a round has left, just before this step";
+        }
         if (!sent<Heartbeat>().empty())
             heard = now;
         answer(2, 1);

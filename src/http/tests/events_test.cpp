@@ -36,7 +36,9 @@ TEST(Events, AreMessagesForAWebhook) {
     EXPECT_EQ(json["text"], "orders/paris: paris is the primary: london was \"silent\"\n");
     EXPECT_EQ(json["id"], "paris-17-1766075400123456");
     EXPECT_EQ(json["old_primary"], "london");
-    json = nlohmann::json::parse(event_message({.reason = "elected"}, "1", "rome", ""));
+    ServerEvent elected;
+    elected.reason = "elected";
+    json = nlohmann::json::parse(event_message(elected, "1", "rome", ""));
     EXPECT_EQ(json["text"], "rome: elected");
     EXPECT_FALSE(json.contains("scope"));
 }
