@@ -29,7 +29,7 @@ bool says_something_new(const MemberReport &now, const MemberReport &before) {
     return now.incarnation != before.incarnation || now.role != before.role || now.term != before.term ||
            now.reason != before.reason || now.parameters != before.parameters || now.rejoins != before.rejoins ||
            now.reads_only != before.reads_only || now.zone != before.zone || now.two_zones != before.two_zones ||
-           now.cannot_save != before.cannot_save || now.local.in_recovery != before.local.in_recovery ||
+           now.cannot_save != before.cannot_save || now.may_lead != before.may_lead || now.local.in_recovery != before.local.in_recovery ||
            now.local.position_known != before.local.position_known || now.local.streaming != before.local.streaming ||
            now.local.position.timeline != before.local.position.timeline || now.connections != before.connections ||
            (now.fitness && before.fitness && now.fitness->defects != before.fitness->defects);

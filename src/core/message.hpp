@@ -124,6 +124,9 @@ struct MemberReport {
     bool two_zones = false;          // primary only: each commit reaches another zone than its own
     bool cannot_save = false;        // its state: it can neither vote nor be elected
 
+    // Its settings allow it to become the primary. Without a primary the configuration cannot record that.
+    bool may_lead = false;
+
     // Its verdict on itself. Absent from a witness, and from releases before 1.2.
     std::optional<Fitness> fitness{};
 

@@ -55,7 +55,7 @@ Term Node::Impl::next_term() const {
 bool Node::Impl::stands_in(Instant at) const {
     const auto lacks_wal = [&](const Member &member) {
         const MemberTable::Row *row = peers.table.find(member.id);
-        return member.id != durable.self && member.voter && member.kind == MemberKind::data && configuration().may_lead(member) && row &&
+        return member.id != durable.self && member.voter && member.kind == MemberKind::data && row && (configuration().may_lead(member) || row->report.may_lead) &&
                liveness(member.id, at) == Liveness::alive && row->report.local.in_recovery &&
                row->report.local.position_known && row->report.local.position < local.position;
     };

@@ -34,6 +34,7 @@ MemberReport Node::Impl::own_report(bool with_links) {
     report.zone = settings.zone;
     report.two_zones = two_zones();
     report.cannot_save = saves.doubtful;
+    report.may_lead = settings.kind == MemberKind::data && may_lead();
     if (settings.kind == MemberKind::data)
         report.fitness = health.own;
     report.connections = health.connections;

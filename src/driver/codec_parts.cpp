@@ -286,6 +286,7 @@ void put(wire::MemberReport &out, const MemberReport &in) {
     out.set_zone(in.zone);
     out.set_two_zones(in.two_zones);
     out.set_cannot_save(in.cannot_save);
+    out.set_may_lead(in.may_lead);
     out.set_lost_timeline(raw(in.local.lost.timeline));
     out.set_lost_lsn(raw(in.local.lost.lsn));
     out.set_acknowledged_timeline(raw(in.local.evidence.acknowledged.timeline));
@@ -346,6 +347,7 @@ bool get(const wire::MemberReport &in, MemberReport &out) {
     out.keeps_record = in.keeps_record();
     out.two_zones = in.two_zones();
     out.cannot_save = in.cannot_save();
+    out.may_lead = in.may_lead();
     out.local.lost = {static_cast<Timeline>(in.lost_timeline()), static_cast<Lsn>(in.lost_lsn())};
     out.local.evidence.acknowledged = {static_cast<Timeline>(in.acknowledged_timeline()), static_cast<Lsn>(in.acknowledged_lsn())};
     out.reason = in.reason();

@@ -10,6 +10,7 @@ namespace {
 
 class StandIn : public Schedule {
 protected:
+    bool other_may_lead = false; // by its own settings
     // n3 must not become primary; n1, the primary, is gone.
     void without_primary(unsigned self) {
         disk.configuration.members[2].priority = 0;
@@ -26,6 +27,7 @@ protected:
             Heartbeat h;
             h.self = report(other, 1);
             h.self.local.position = position(1, other == 2 ? 900 : 1100);
+            h.self.may_lead = other_may_lead;
             hear(other, 1, h);
             if (now >= until)
                 return;
@@ -60,6 +62,17 @@ TEST_F(StandIn, StandsAfterTheOthersWhenOneOfThemLacksItsWal) {
     EXPECT_TRUE(sent<VoteRequest>().empty());
     wait(milliseconds(400));
     EXPECT_EQ(sent<VoteRequest>().size(), 2u);
+}
+
+// An operator raises the priority of the standby that is behind, and there is no primary to record that.
+TEST_F(StandIn, StandsForAMemberWhosePriorityIsNotRecordedYet) {
+    disk.configuration.members[1].priority = 0;
+    without_primary(3);
+    wait(seconds(3));
+    EXPECT_TRUE(sent<VoteRequest>().empty());
+    other_may_lead = true;
+    wait(seconds(1));
+    EXPECT_FALSE(sent<VoteRequest>().empty());
 }
 
 TEST_F(StandIn, NeverStandsWhereNobodyLacksItsWal) {

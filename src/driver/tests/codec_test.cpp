@@ -129,6 +129,7 @@ public:
         out.zone = flag() ? "zone-" + std::to_string(below(100)) : "";
         out.two_zones = flag();
         out.cannot_save = flag();
+        out.may_lead = flag();
         if (flag())
             out.fitness = {number32(), any_bytes(fitness_detail_max), flag(), static_cast<Candidacy>(below(3)), std::chrono::milliseconds(number32())};
         if (flag())

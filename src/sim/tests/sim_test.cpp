@@ -187,6 +187,7 @@ constexpr Regression regressions[] = {
     {"OnlyReadReplicasAreLeftWhole", 6312652},            // World::heal_core
     {"RecordInsertedBeforeItIsFlushed", 6329250},         // Postgres::insert
     {"RecordInsertedBeforeItIsFlushedToo", 6395385},      // likewise
+    {"PriorityRaisedWithoutAPrimary", 6411273},           // Node::Impl::stands_in
 };
 
 // The seeds below it were found without that fault, and would take another course with it.
