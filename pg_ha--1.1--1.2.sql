@@ -31,10 +31,21 @@ GRANT SELECT ON ha_fitness TO pg_monitor;
 
 -- No DDL command adds an OUT parameter.  This way the function keeps its OID, its grants and the views on it.
 UPDATE pg_catalog.pg_proc
-SET proargnames = pg_catalog.array_cat(proargnames, '{expected_failover_time}'::pg_catalog.text[]),
-    proargmodes = pg_catalog.array_cat(proargmodes, '{o}'::pg_catalog."char"[]),
-    proallargtypes = pg_catalog.array_cat(proallargtypes, '{interval}'::pg_catalog.regtype[]::pg_catalog.oid[])
-WHERE oid OPERATOR(pg_catalog.=) 'ha_cluster_status()'::pg_catalog.regprocedure;
+SET proargnames = pg_catalog.array_append(proargnames, added.name::pg_catalog.text),
+    proargmodes = pg_catalog.array_append(proargmodes, 'o'::pg_catalog."char"),
+    proallargtypes = pg_catalog.array_append(proallargtypes, added.type::pg_catalog.regtype::pg_catalog.oid)
+FROM (VALUES ('ha_cluster_status()', 'expected_failover_time', 'interval'),
+             ('ha_status()', 'reason_codes', 'pg_catalog.text[]'),
+             ('ha_event_log()', 'cause_code', 'pg_catalog.text')) AS added (function, name, type)
+WHERE oid OPERATOR(pg_catalog.=) added.function::pg_catalog.regprocedure;
+CREATE OR REPLACE VIEW ha_members AS SELECT * FROM ha_status();
+COMMENT ON COLUMN ha_members.reason_codes IS 'For programs: any of rewinding, recloning, lower_limits and read_replica';
+CREATE OR REPLACE VIEW ha_events AS SELECT * FROM ha_event_log();
+CREATE OR REPLACE VIEW ha_failovers AS
+    SELECT at, term, old_primary, new_primary, reason AS cause, length, at_risk, cause_code FROM ha_event_log()
+    WHERE code OPERATOR(pg_catalog.=) 'new_primary' AND old_primary IS NOT NULL;
+COMMENT ON COLUMN ha_events.cause_code IS 'Why the primary was lost: switchover, clean_stop, resigned, crash or timeout';
+COMMENT ON COLUMN ha_failovers.cause_code IS 'For programs: switchover, clean_stop, resigned, crash or timeout';
 CREATE OR REPLACE VIEW ha_cluster AS SELECT * FROM ha_cluster_status();
 COMMENT ON COLUMN ha_cluster.expected_failover_time IS
     'Expected write downtime if the primary''s host failed now; null: no failover is possible';

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "message.hpp"
+#include "primary_loss.hpp"
 
 namespace pg_ha {
 
@@ -207,6 +208,7 @@ struct Note {
     Position position;
     std::string reason;
     const char *code;
+    LossCause cause = LossCause::unknown; // of "primary_lost"
 };
 struct Trace {
     std::string line;

@@ -271,7 +271,7 @@ void Node::Impl::tick() {
     }
     if (promised.clean_stop_until <= now) {
         promised.clean_stop_until = never;
-        void_promise("the primary did not finish its clean stop in time");
+        void_promise({LossCause::resigned, "the primary did not finish its clean stop in time"});
     }
     if (campaign.ballot && now >= campaign.ballot->deadline)
         lose_ballot("no majority in time");

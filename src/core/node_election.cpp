@@ -221,7 +221,7 @@ bool Node::Impl::lags(Position position) const {
 
 void Node::Impl::on_vote_request(NodeId candidate, const VoteRequest &request) {
     if (!acts() && primary_resigned(request.resigned))
-        note_resigned(request.resigned, false, "the primary resigned, says " + name_of(candidate));
+        note_resigned(request.resigned, false, {LossCause::resigned, "the primary resigned, says " + name_of(candidate)});
     Refusal refusal = refusal_before_gate(candidate, request);
     if (refusal == Refusal::none && behind(candidate, request) && !overlooks_position_of(candidate))
         refusal = Refusal::position_behind;

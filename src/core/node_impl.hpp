@@ -130,13 +130,14 @@ struct Node::Impl : Decisions {
     bool data_ahead() const;
     void consider_rejoin();
     void on_resign(const Message &message, const Resign &resign);
-    void note_resigned(const Resignation &which, bool clean, const std::string &how);
+    void note_resigned(const Resignation &which, bool clean, const PrimaryLoss &loss);
     bool primary_resigned(const Resignation &which) const;
     void link_up(NodeId peer);
     void peer_gone(NodeId peer);
     void stream_end(bool finished);
     void consider_evidence();
-    void void_promise(const std::string &why);
+    void void_promise(const PrimaryLoss &loss);
+    void note_primary_lost(const PrimaryLoss &loss);
     void doubt_upstream(const Member &applicant);
     void on_join(const Message &message, const JoinRequest &request);
     void on_rejected(const Message &message, const Rejected &rejected);

@@ -170,7 +170,7 @@ void Node::Impl::promise(Duration asked) {
 // Until the primary of a new term speaks.
 void Node::Impl::follow_nobody() {
     if (promised.clean_stop_until != never && !promised.over && primary != NodeId::none) // another standby had its last WAL sooner
-        note("primary_lost", name_of(primary) + " resigned");
+        note_primary_lost({LossCause::resigned, name_of(primary) + " resigned"});
     primary = NodeId::none;
     following.history.clear();
     following.divergence = {};
@@ -358,12 +358,13 @@ void Node::Impl::disown_wal(const std::string &why) {
 // ---- evidence that the primary is gone ---------------------------------------------------------------
 
 void Node::Impl::on_resign(const Message &message, const Resign &resign) {
+    const PrimaryLoss loss = resign.successor == NodeId::none ? PrimaryLoss{LossCause::resigned, name_of(message.from) + " resigned"}
+                                                              : PrimaryLoss{LossCause::switchover, name_of(message.from) + " hands over"};
     // Somebody who asked for a vote may have said that it resigned, but not why.  A site's command switches off whom it takes for dead.
     if (resign.successor != NodeId::none && promised.resigned == Resignation{message.term, message.incarnation})
-        note("primary_lost", name_of(message.from) + " hands over");
+        note_primary_lost(loss);
     if (message.term == durable.term && (message.from == primary || primary == NodeId::none))
-        note_resigned({message.term, message.incarnation}, resign.clean,
-                      name_of(message.from) + (resign.successor == NodeId::none ? " resigned" : " hands over"));
+        note_resigned({message.term, message.incarnation}, resign.clean, loss);
     if (resign.successor == NodeId::none || promised.resigned != Resignation{message.term, message.incarnation})
         return;
     if (resign.successor == durable.self) {
@@ -383,7 +384,7 @@ bool Node::Impl::primary_resigned(const Resignation &which) const {
     return promised.until != long_ago || now >= started + lease();
 }
 
-void Node::Impl::note_resigned(const Resignation &which, bool clean, const std::string &how) {
+void Node::Impl::note_resigned(const Resignation &which, bool clean, const PrimaryLoss &loss) {
     if (which <= promised.resigned || role != Role::standby)
         return;
     promised.resigned = which;
@@ -391,7 +392,7 @@ void Node::Impl::note_resigned(const Resignation &which, bool clean, const std::
         promised.clean_stop_until = now + clean_stop_wait; // its last WAL is still on the way
         return;
     }
-    void_promise(how);
+    void_promise(loss);
 }
 
 void Node::Impl::link_up(NodeId peer) {
@@ -418,7 +419,7 @@ void Node::Impl::stream_end(bool finished) {
         return;
     if (finished && promised.clean_stop_until != never) {
         promised.clean_stop_until = never;
-        void_promise(name_of(primary) + " stopped cleanly");
+        void_promise({LossCause::clean_stop, name_of(primary) + " stopped cleanly"});
         return;
     }
     consider_evidence();
@@ -430,18 +431,22 @@ void Node::Impl::consider_evidence() {
     const bool no_stream = settings.kind == MemberKind::witness || promised.stream_ended || (!local.streaming && !stops);
     const bool votes_protect = sync_protects() || planted(Bug::evidence_in_async);
     if (role == Role::standby && primary != NodeId::none && promised.primary_gone && no_stream && votes_protect && !promised.over)
-        void_promise(name_of(primary) + " is gone: connection refused and its WAL stream has ended");
+        void_promise({LossCause::crash, name_of(primary) + " is gone: connection refused and its WAL stream has ended"});
 }
 
-void Node::Impl::void_promise(const std::string &why) {
+void Node::Impl::note_primary_lost(const PrimaryLoss &loss) {
+    out.push_back(Note{role, role, durable.term, local.position, loss.text, "primary_lost", loss.cause});
+}
+
+void Node::Impl::void_promise(const PrimaryLoss &loss) {
     if (promised.over)
         return;
     promised.over = true;
     election.ballots_lost = 0;
     promised.until = now;
-    reason = why;
-    trace("promise void: " + why);
-    note("primary_lost", why);
+    reason = loss.text;
+    trace("promise void: " + loss.text);
+    note_primary_lost(loss);
     if (!campaign.ballot)
         schedule_election();
     answer_again();

@@ -9,6 +9,14 @@
 
 namespace pg_ha {
 
+namespace {
+
+void add_reason_code(MemberStatus &row, const char *code) {
+    row.reason_codes += (row.reason_codes.empty() ? "" : ",") + std::string(code);
+}
+
+} // namespace
+
 Status Node::Impl::status(Instant at) const {
     Status status;
     status.self = durable.self;
@@ -109,9 +117,11 @@ void Node::Impl::tell_rejoins(Status &status) const {
     const std::vector<RejoinSeen> seen = leads->self ? copies.rejoins : leads->report.rejoins;
     for (const RejoinSeen &rejoin : seen)
         for (MemberStatus &row : status.members)
-            if (row.member.id == rejoin.member && (row.liveness != Liveness::alive || is_rejoining(row.report.local)))
+            if (row.member.id == rejoin.member && (row.liveness != Liveness::alive || is_rejoining(row.report.local))) {
+                add_reason_code(row, rejoin.clone ? "recloning" : "rewinding");
                 row.report.reason = std::string("is being ") + (rejoin.clone ? "cloned anew" : "rewound") +
                                     (rejoin.total_mb == 0 ? "" : ": " + std::to_string(rejoin.percent) + " % of " + std::to_string(rejoin.total_mb) + " MB");
+            }
 }
 
 // Who could not follow which other data node, if that is the primary or became it?  Added to what each says itself.
@@ -134,17 +144,21 @@ void Node::Impl::warn_of_parameters(Status &status) const {
             status.alarm = warning;
             status.cannot_follow = of_primary;
         }
-        if (!warning.empty())
-            row.report.reason += (row.report.reason.empty() ? "" : "; ") + warning;
+        if (warning.empty())
+            continue;
+        row.report.reason += (row.report.reason.empty() ? "" : "; ") + warning;
+        add_reason_code(row, "lower_limits");
     }
 }
 
-// pg_hactl knows them by this text.
+// The pg_hactl of release 1.1 matches this text.
 void Node::Impl::tell_readers(Status &status) const {
     for (MemberStatus &row : status.members)
-        if (row.report.reads_only && !row.is_primary)
+        if (row.report.reads_only && !row.is_primary) {
+            add_reason_code(row, "read_replica");
             row.report.reason += std::string(row.report.reason.empty() ? "" : "; ") + "only reads: pg_ha.voter is off" +
                                  (row.member.voter ? ", and it votes until there are enough voters without it" : "");
+        }
 }
 
 // Before all else: it is why the server answers nobody.

@@ -21,6 +21,9 @@ struct MemberStatus {
 
     // Absent for a witness, and for a member that is not alive.
     std::optional<Fitness> fitness{};
+
+    // A code for each remark that was added to `report.reason`, separated by commas. See docs/reference.md.
+    std::string reason_codes{};
 };
 
 // A member that a node does not hold to be alive.

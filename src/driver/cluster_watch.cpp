@@ -6,7 +6,7 @@ namespace pg_ha {
 namespace {
 
 // Known to the elected server only: where its WAL ended.  `old` was the primary before, as far as it knows, and ended because of `why`.
-std::string what_is_at_risk(const Status &status, const std::string &old, const std::string &why) {
+std::string what_is_at_risk(const Status &status, const std::string &old, const PrimaryLoss &why) {
     Lsn here = Lsn::none, there = Lsn::none;
     bool again = false;
     for (const MemberStatus &member : status.members) {
@@ -24,10 +24,10 @@ std::string what_is_at_risk(const Status &status, const std::string &old, const 
         return "nothing: commits had waited for standbys";
     if (again)
         return "nothing that it knows of: it was the primary before";
-    if (why == old + " hands over")
+    if (why.cause == LossCause::switchover)
         return "nothing: " + old + " handed over";
-    if (why == old + " stopped cleanly") // said where its stream has ended with its last byte
-        return "nothing: " + why;
+    if (why.cause == LossCause::clean_stop) // said where its stream has ended with its last byte
+        return "nothing: " + why.text;
     if (there == Lsn::none)
         return "what " + old + " alone had: how much is not known";
     const std::string unseen = "what " + old + " wrote after its last heartbeat";
@@ -38,8 +38,8 @@ std::string what_is_at_risk(const Status &status, const std::string &old, const 
 
 } // namespace
 
-void ClusterWatch::primary_lost(std::string why, Instant now) {
-    why_lost_ = std::move(why);
+void ClusterWatch::primary_lost(PrimaryLoss loss, Instant now) {
+    loss_ = std::move(loss);
     lost_at_ = now;
 }
 
@@ -58,7 +58,7 @@ void ClusterWatch::look_at_own_election(const Status &status) {
     if (!stands && status.role != Role::primary)
         at_risk_.clear();
     else if (stands && at_risk_.empty())
-        at_risk_ = what_is_at_risk(status, last_.name, why_lost_);
+        at_risk_ = what_is_at_risk(status, last_.name, loss_);
 }
 
 // One that is elected counts once it is open for writes: until then there is none.
@@ -68,17 +68,17 @@ void ClusterWatch::look_at_primary(const Status &status, Instant now, std::vecto
             continue;
         const bool same = member.member.name == last_.name && member.report.term == last_.term;
         if (!same) {
-            const std::string why = last_.name.empty()   ? "the first primary that this server knows"
-                                    : heard_ == never    ? "elected before this server was back"
-                                    : !why_lost_.empty() ? why_lost_
-                                                         : last_.name + " was silent";
-            changes.push_back({"new_primary", why, last_.name, member.member.name, heard_ == never ? Duration{-1} : now - heard_,
-                               member.self ? at_risk_ : ""});
+            const PrimaryLoss why = last_.name.empty() ? PrimaryLoss{.text = "the first primary that this server knows"}
+                                    : heard_ == never  ? PrimaryLoss{.text = "elected before this server was back"}
+                                    : loss_.known()    ? loss_
+                                                       : heartbeat_timeout_of(last_.name);
+            changes.push_back({"new_primary", why.text, last_.name, member.member.name, heard_ == never ? Duration{-1} : now - heard_,
+                               member.self ? at_risk_ : "", why.cause});
         }
         last_ = {member.member.name, member.report.term};
         heard_ = now - std::max(member.last_heard, Duration{0});
         if (heard_ > lost_at_)
-            why_lost_.clear();
+            loss_ = {};
     }
 }
 

@@ -22,13 +22,14 @@ struct Change {
     std::string old_primary{}, new_primary{}; // of another primary only
     Duration without{-1};                     // how long there was no primary; negative: unknown
     std::string at_risk{};                    // commits that this failover may have lost, in words; empty: not known here
+    LossCause cause = LossCause::unknown;
 };
 
 class ClusterWatch {
 public:
     // `last`: what this server knew before it was started.
     explicit ClusterWatch(PrimarySeen last) : last_(std::move(last)) {}
-    void primary_lost(std::string why, Instant now); // this server takes it for gone, before time tells
+    void primary_lost(PrimaryLoss loss, Instant now); // this server takes it for gone, before time tells
     std::vector<Change> look(const Status &status, Instant now);
 
 private:
@@ -38,7 +39,7 @@ private:
 
     PrimarySeen last_;
     Instant heard_ = never; // the last primary, by this run of the server; never: not at all
-    std::string why_lost_;
+    PrimaryLoss loss_;
     Instant lost_at_ = long_ago;
     std::string at_risk_; // by the election of this server; empty: it has won none
     std::set<NodeId> alive_, lost_;

@@ -59,14 +59,15 @@ Json event_json(const ServerEvent &event) {
         json["length_ms"] = event.length_ms;
     if (!event.at_risk.empty())
         json["at_risk"] = event.at_risk;
+    if (event.cause != LossCause::unknown)
+        json["cause_code"] = to_string(event.cause);
     return json;
 }
 
-std::size_t failover_cause(std::string_view reason) {
-    constexpr std::string_view words[] = {" hands over", " was silent"}; // that it ended is said in many
-    static_assert(std::size(words) + 1 == std::size(failover_causes));
-    const auto said = [reason](std::string_view of_cause) { return reason.find(of_cause) != reason.npos; };
-    return static_cast<std::size_t>(std::find_if(std::begin(words), std::end(words), said) - std::begin(words));
+std::size_t failover_cause(LossCause cause) {
+    const std::string_view label = cause == LossCause::switchover ? "handover" : cause == LossCause::timeout ? "silent"
+                                                                                                             : "ended";
+    return static_cast<std::size_t>(std::ranges::find(failover_causes, label) - std::begin(failover_causes));
 }
 
 std::string event_line(const ServerEvent &event) { return json_text(event_json(event)); }
@@ -105,6 +106,7 @@ std::optional<ServerEvent> parse_event(const std::string &line) {
         event.new_primary = json.value("new_primary", "");
         event.length_ms = json.value("length_ms", event.length_ms);
         event.at_risk = json.value("at_risk", "");
+        event.cause = parse_loss_cause(json.value("cause_code", ""));
         return event;
     } catch (const Json::exception &) {
         return std::nullopt;

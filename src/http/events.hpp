@@ -3,10 +3,11 @@
 // What has happened at a server, as one line of JSON: in its file, over HTTP and for a hook.
 #pragma once
 
+#include "core/primary_loss.hpp"
+
 #include <cstdint>
 #include <optional>
 #include <string>
-#include <string_view>
 
 namespace pg_ha {
 
@@ -24,11 +25,14 @@ struct ServerEvent {
     std::string old_primary, new_primary;
     std::int64_t length_ms = -1; // how long there was none; -1: unknown
     std::string at_risk{};       // commits that may be lost, in words; empty: not known here
+
+    // Of "primary_lost" and "new_primary".
+    LossCause cause = LossCause::unknown;
 };
 
 // Why there is another primary, for those who count: the old one handed over, or was not heard; or its PostgreSQL stopped or died.
 inline constexpr const char *failover_causes[] = {"handover", "silent", "ended"};
-std::size_t failover_cause(std::string_view reason); // of a new_primary; an index of these
+std::size_t failover_cause(LossCause cause); // of a new_primary; an index of these
 
 std::string event_line(const ServerEvent &event); // without a newline
 std::optional<ServerEvent> parse_event(const std::string &line);

@@ -17,6 +17,7 @@ PgHaCluster::write_file("$dir/power_off", $power_off);
 PgHaCluster::write_file("$dir/devices", join '', map { "$_ $_.power.example\n" } $cluster->names);
 PgHaCluster::write_file("$dir/before", <<"END");
 echo "\$PG_HA_TERM \$PG_HA_OLD_PRIMARY>\$PG_HA_NEW_PRIMARY \$PG_HA_REASON" >>$dir/\$PG_HA_NODE.asked
+echo "\$PG_HA_CAUSE" >>$dir/causes
 [ ! -e $dir/hang-\$PG_HA_NODE ] || sleep 1000
 [ ! -e $dir/no-\$PG_HA_NODE ] || { echo 'the power switch does not answer'; exit 7; }
 POWER_DRY_RUN=yes POWER_DEVICES=$dir/devices exec sh $dir/power_off
@@ -89,6 +90,8 @@ $cluster->poll($third, "SELECT priority FROM ha_members WHERE name = '$last'", 0
 $cluster->freeze($next);
 $cluster->wait_primary($third);
 like(join("\n", map { asked($_) } $third, $last), qr{$next>\w+ $next was silent$}m, 'the command is told of the silence');
+like(PgHaCluster::read_file("$dir/causes"), qr{\A(?:resigned|crash)\n.*^switchover\n.*^timeout$}ms, 'PG_HA_CAUSE has a code for each of them');
+is($cluster->sql($third, 'SELECT cause_code FROM ha_failovers ORDER BY at DESC LIMIT 1'), 'timeout', '... and so has ha_failovers');
 
 # -- power_off, and what a device may do
 
@@ -104,11 +107,11 @@ dead*) echo 'Error: Unable to establish IPMI v2 / RMCP+ session' >&2; exit 1 ;;
 esac
 END
 sub switch_off {
-    my ($device, $limit) = @_;
+    my ($device, $limit, $reason) = @_;
     PgHaCluster::write_file("$dir/device", "$device\n");
     PgHaCluster::write_file("$dir/device-told", '');
     local @ENV{qw(IPMITOOL POWER_DEVICES PG_HA_OLD_PRIMARY PG_HA_NEW_PRIMARY PG_HA_REASON)} =
-        ("sh $dir/ipmitool", "$dir/devices", 'london', 'paris', 'london was silent');
+        ("sh $dir/ipmitool", "$dir/devices", 'london', 'paris', $reason // 'london was silent');
     my ($status, $out) = PgHaCluster::run_command($limit, 'sh', "$dir/power_off");
     my $told = PgHaCluster::read_file("$dir/device-told");
     return "$status $out" . join '', $told =~ /^-H london\.power\.example chassis power (off)$/mg;
@@ -117,4 +120,13 @@ is(switch_off('on', 30), "0 london is off\noff", 'a host is switched off, and th
 is(switch_off('off', 30), "0 london is off\n", 'one that is off is left alone');
 is(switch_off('dead', 30), '1 off', 'no answer from the device is a no');
 is(switch_off('on, whatever it is told', 3), '124 off', 'nor is there a yes while the host stays on');
+for my $cause (qw(switchover clean_stop)) {
+    local $ENV{PG_HA_CAUSE} = $cause;
+    is(switch_off('on', 30), '0 ', "after a $cause the host stays on, whatever the text is");
+}
+is(switch_off('on', 30, 'london hands over'), '0 ', 'without a code, as from release 1.1, the text decides');
+{
+    local $ENV{PG_HA_CAUSE} = 'timeout';
+    is(switch_off('on', 30, 'london hands over'), "0 london is off\noff", 'with a code the text does not');
+}
 done_testing;

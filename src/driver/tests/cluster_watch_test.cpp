@@ -38,7 +38,7 @@ TEST(ClusterWatch, tells_of_another_primary_once_it_is_open_for_writes) {
     ClusterWatch watch({"", Term::none});
     ASSERT_EQ(watch.look(led_by(london, Term{1}), start).size(), 1u);
     EXPECT_TRUE(watch.look(led_by(london, Term{1}), start + milliseconds(100)).empty());
-    watch.primary_lost("london resigned", start + milliseconds(110));
+    watch.primary_lost({LossCause::resigned, "london resigned"}, start + milliseconds(110));
     EXPECT_TRUE(watch.look(led_by(paris, Term{2}, Role::promoting), start + milliseconds(120)).empty());
     const std::vector<Change> changes = watch.look(led_by(paris, Term{2}), start + milliseconds(150));
     ASSERT_EQ(changes.size(), 1u);
@@ -50,11 +50,12 @@ TEST(ClusterWatch, tells_of_another_primary_once_it_is_open_for_writes) {
 TEST(ClusterWatch, an_old_reason_is_not_that_of_the_next_failover) {
     ClusterWatch watch({"london", Term{1}});
     EXPECT_TRUE(watch.look(led_by(london, Term{1}), start).empty());
-    watch.primary_lost("london resigned", start + milliseconds(1));
+    watch.primary_lost({LossCause::resigned, "london resigned"}, start + milliseconds(1));
     EXPECT_TRUE(watch.look(led_by(london, Term{1}), start + milliseconds(500)).empty()); // it goes on all the same
     const std::vector<Change> changes = watch.look(led_by(paris, Term{2}), start + milliseconds(2500));
     ASSERT_EQ(changes.size(), 1u);
     EXPECT_EQ(changes[0].text, "london was silent");
+    EXPECT_EQ(changes[0].cause, LossCause::timeout);
 }
 
 TEST(ClusterWatch, the_same_primary_in_a_later_term_is_a_failover_too) {
@@ -65,7 +66,7 @@ TEST(ClusterWatch, the_same_primary_in_a_later_term_is_a_failover_too) {
 }
 
 // What rome says of its own election after london, with WAL up to these positions.
-std::string at_risk(std::uint64_t london_at, std::uint64_t rome_at, std::vector<NodeId> sync_set, const char *why = "london was silent") {
+std::string at_risk(std::uint64_t london_at, std::uint64_t rome_at, std::vector<NodeId> sync_set, const PrimaryLoss &why = {}) {
     ClusterWatch watch({"london", Term{1}});
     watch.primary_lost(why, start);
     Status status = led_by(rome, Term{2}, Role::promoting);
@@ -89,8 +90,9 @@ TEST(ClusterWatch, who_is_elected_knows_what_is_at_risk) {
     EXPECT_EQ(at_risk(5000, 2000, {}), "up to 3000 bytes of WAL that london alone had, and what london wrote after its last heartbeat");
     EXPECT_EQ(at_risk(2000, 2000, {}), "only what london wrote after its last heartbeat");
     EXPECT_EQ(at_risk(0, 2000, {}), "what london alone had: how much is not known");
-    EXPECT_EQ(at_risk(2000, 2000, {}, "london hands over"), "nothing: london handed over");
-    EXPECT_EQ(at_risk(2000, 2000, {}, "london stopped cleanly"), "nothing: london stopped cleanly");
+    EXPECT_EQ(at_risk(2000, 2000, {}, {LossCause::switchover, "any wording"}), "nothing: london handed over");
+    EXPECT_EQ(at_risk(2000, 2000, {}, {LossCause::clean_stop, "any wording"}), "nothing: any wording");
+    EXPECT_EQ(at_risk(2000, 2000, {}, {LossCause::crash, "london hands over"}), "only what london wrote after its last heartbeat");
     ClusterWatch watch({"london", Term{1}});
     EXPECT_EQ(watch.look(led_by(paris, Term{2}), start).at(0).at_risk, "") << "others do not know it";
 }

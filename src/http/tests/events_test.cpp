@@ -44,12 +44,20 @@ TEST(Events, AreMessagesForAWebhook) {
 }
 
 TEST(Events, HaveOneOfFewCauses) {
-    const auto cause = [](const char *reason) { return std::string(failover_causes[failover_cause(reason)]); };
-    EXPECT_EQ(cause("london hands over"), "handover");
-    EXPECT_EQ(cause("london stopped cleanly"), "ended");
-    EXPECT_EQ(cause("the primary resigned, says rome"), "ended");
-    EXPECT_EQ(cause("london is gone: connection refused and its WAL stream has ended"), "ended");
-    EXPECT_EQ(cause("london was silent"), "silent");
+    const auto cause = [](LossCause loss) { return std::string(failover_causes[failover_cause(loss)]); };
+    EXPECT_EQ(cause(LossCause::switchover), "handover");
+    EXPECT_EQ(cause(LossCause::clean_stop), "ended");
+    EXPECT_EQ(cause(LossCause::resigned), "ended");
+    EXPECT_EQ(cause(LossCause::crash), "ended");
+    EXPECT_EQ(cause(LossCause::timeout), "silent");
+}
+
+TEST(Events, KeepTheirCauseInTheFile) {
+    const std::string line = event_line({.code = "new_primary", .cause = LossCause::clean_stop});
+    EXPECT_EQ(nlohmann::json::parse(line)["cause_code"], "clean_stop");
+    EXPECT_EQ(parse_event(line)->cause, LossCause::clean_stop);
+    EXPECT_FALSE(nlohmann::json::parse(event_line({.code = "role"})).contains("cause_code"));
+    EXPECT_EQ(parse_loss_cause("of_a_later_release"), LossCause::unknown);
 }
 
 TEST(Events, ThatMatterAreToldByOneMember) {

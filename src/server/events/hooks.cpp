@@ -94,6 +94,7 @@ pid_t start_command(const ServerEvent &event, const std::string &id, bool) {
     set("PG_HA_EVENT_ID", id);
     set("PG_HA_CODE", event.code);
     set("PG_HA_REASON", event.reason);
+    set("PG_HA_CAUSE", to_string(event.cause));
     set("PG_HA_TERM", std::to_string(event.term));
     set("PG_HA_OLD_PRIMARY", event.old_primary);
     set("PG_HA_NEW_PRIMARY", event.new_primary);

@@ -91,14 +91,15 @@ void NodeWorker::tell_new_primary(const Change &change) {
     strlcpy(row.new_primary, change.new_primary.c_str(), sizeof(row.new_primary));
     row.length_ms = change.without < Duration{0} ? -1 : std::chrono::duration_cast<std::chrono::milliseconds>(change.without).count();
     strlcpy(row.at_risk, change.at_risk.c_str(), sizeof(row.at_risk));
+    strlcpy(row.cause, to_string(change.cause), sizeof(row.cause));
     write_event(&row);
 }
 
 void NodeWorker::tell_changes(Instant now) {
     static PrimaryResources primary_resources;
     Membership &m = *membership_;
-    if (const std::string why = m.control.take_primary_lost(); !why.empty())
-        m.watch.primary_lost(why, now);
+    if (const PrimaryLoss loss = m.control.take_primary_lost(); loss.known())
+        m.watch.primary_lost(loss, now);
     for (const Change &change : m.watch.look(driver()->status(), now)) {
         if (!change.new_primary.empty())
             tell_new_primary(change);

@@ -105,19 +105,19 @@ NetCallbacks NodeWorker::callbacks() {
         if (!driver())
             return;
         if (std::holds_alternative<Resign>(message.body)) // after a clean stop its link stays for a while
-            membership_->control.link_changed(message.from, false);
+            membership_->control.gate().link_changed(message.from, false);
         driver()->handle(Received{std::move(message)});
     };
     calls.link_up = [this](NodeId peer, const std::string &) {
         if (!driver())
             return;
-        membership_->control.link_changed(peer, true);
+        membership_->control.gate().link_changed(peer, true);
         driver()->handle(LinkUp{peer});
     };
     calls.peer_gone = [this](NodeId peer) {
         if (!driver())
             return;
-        membership_->control.link_changed(peer, false);
+        membership_->control.gate().link_changed(peer, false);
         driver()->handle(PeerGone{peer});
     };
     calls.log = [](NetLogLevel level, const std::string &line) { // ereport below ERROR returns
@@ -202,8 +202,8 @@ void NodeWorker::work() {
             remind_postmaster();
     }
     if (const DurableState &state = node.durable(); state.voted_for != NodeId::none && state.voted_for != state.self)
-        membership_->control.voted_for_another(state.term);
-    membership_->control.expect_primary(node.node().winner(), node.durable().term);
+        membership_->control.gate().voted_for_another(state.term);
+    membership_->control.gate().expect_primary(node.node().winner(), node.durable().term);
     keep_network_current();
     if (bootstrap_)
         finish_bootstrap();

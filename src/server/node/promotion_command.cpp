@@ -29,10 +29,11 @@ std::string host_of(const std::string &name) {
     return "";
 }
 
-std::vector<std::string> variables(Term term, const std::string &why_lost) {
+std::vector<std::string> variables(Term term, const PrimaryLoss &why_lost) {
     const std::string old_primary = last_primary().name, self = guc_node_name;
-    const std::string reason = why_lost.empty() && !old_primary.empty() && old_primary != self ? old_primary + " was silent" : why_lost;
-    return {"PG_HA_CODE=promotion", "PG_HA_REASON=" + reason, "PG_HA_TERM=" + std::to_string(raw(term)), "PG_HA_OLD_PRIMARY=" + old_primary,
+    const PrimaryLoss loss = !why_lost.known() && !old_primary.empty() && old_primary != self ? heartbeat_timeout_of(old_primary) : why_lost;
+    return {"PG_HA_CODE=promotion", "PG_HA_REASON=" + loss.text, std::string("PG_HA_CAUSE=") + to_string(loss.cause),
+            "PG_HA_TERM=" + std::to_string(raw(term)), "PG_HA_OLD_PRIMARY=" + old_primary,
             "PG_HA_OLD_PRIMARY_HOST=" + host_of(old_primary), "PG_HA_NEW_PRIMARY=" + self, "PG_HA_NODE=" + self};
 }
 
@@ -50,7 +51,7 @@ std::string last_line(const std::string &text) {
 
 } // namespace
 
-void PromotionCommand::start(Term term, const std::string &why_lost) {
+void PromotionCommand::start(Term term, const PrimaryLoss &why_lost) {
     call_off();
     term_ = term;
     why_lost_ = why_lost;

@@ -5,6 +5,7 @@
 // Must never hold up the worker: it is started, and looked at now and then.
 #pragma once
 
+#include "core/primary_loss.hpp"
 #include "core/types.hpp"
 
 #include <string>
@@ -15,7 +16,7 @@ namespace pg_ha {
 class PromotionCommand {
 public:
     ~PromotionCommand() { call_off(); }
-    void start(Term term, const std::string &why_lost); // with the next poll
+    void start(Term term, const PrimaryLoss &why_lost); // with the next poll
     void call_off();                                    // somebody else is to lead
     enum class Answer { none,
                         yes,
@@ -31,7 +32,7 @@ private:
     Answer finish(const std::string &refusal, Instant now);
 
     Term term_ = Term::none, answered_ = Term::none;
-    std::string why_lost_;
+    PrimaryLoss why_lost_;
     Instant give_up_ = never, began_ = never;
     pid_t pid_ = 0;
     int output_ = -1;

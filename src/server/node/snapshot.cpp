@@ -70,6 +70,7 @@ void fill_member(const MemberStatus &from, MemberRow *row) {
     row->lag_ms = from.lag_ms;
     row->last_heard_ms = from.self ? 0 : milliseconds_of(from.last_heard);
     put(row->reason, from.report.reason);
+    put(row->reason_codes, from.reason_codes);
     put(row->zone, from.report.zone);
     fill_verdict(from, row);
     const Outside outside = outside_of(from);
@@ -153,6 +154,7 @@ EventRow event_row(const Note &note) {
     row.timeline = raw(note.position.timeline);
     row.lsn = raw(note.position.lsn);
     put(row.reason, note.reason);
+    put(row.cause, to_string(note.cause));
     return row;
 }
 

@@ -38,7 +38,7 @@ void ServerControl::append_wal(const WalChunk &chunk) {
     mailbox.last = raw(chunk.from.lsn) + mailbox.size == raw(chunk.end);
     std::memcpy(mailbox.bytes, chunk.bytes.data(), mailbox.size);
     mailbox.change(RelayMailbox::empty, RelayMailbox::full);
-    wake_walreceiver();
+    waker_.wake();
 }
 
 void ServerControl::withdraw_relayed_wal() {

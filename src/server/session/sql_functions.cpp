@@ -80,6 +80,10 @@ void add_text(Row *row, const char *text) { // empty: null
         add_null(row);
 }
 
+void add_codes(Row *row, const char *codes) { // separated by commas
+    add(row, DirectFunctionCall2Coll(text_to_array, C_COLLATION_OID, CStringGetTextDatum(codes), CStringGetTextDatum(",")));
+}
+
 void add_bool(Row *row, bool value) {
     add(row, BoolGetDatum(value));
 }
@@ -253,6 +257,7 @@ void add_member(Row *row, const Look *seen, const MemberRow *member) {
     add_port(row, member->http_port);
     add_text(row, member->zone);
     add_bool(row, member->fenced);
+    add_codes(row, member->reason_codes);
 }
 
 // The last verdict of a node worker that has stopped reporting may be wrong by now.
@@ -266,7 +271,7 @@ void add_fitness(Row *row, const Look *seen, const MemberRow *member) {
         return; // fit() adds the nulls
     add_bool(row, member->can_serve);
     add_bool(row, member->can_be_promoted);
-    add(row, DirectFunctionCall2Coll(text_to_array, C_COLLATION_OID, CStringGetTextDatum(member->defects), CStringGetTextDatum(",")));
+    add_codes(row, member->defects);
     add_text(row, member->defect_detail);
     add_interval_us(row, member->promotion_ms * 1000);
     add_bigint_unless_negative(row, member->lag_bytes);
@@ -412,6 +417,7 @@ Datum ha_event_log(PG_FUNCTION_ARGS) {
         add_text(&row, events[i].new_primary);
         add_interval_us(&row, events[i].length_ms < 0 ? -1 : events[i].length_ms * 1000);
         add_text(&row, events[i].at_risk);
+        add_text(&row, events[i].cause);
         put_row(reinterpret_cast<ReturnSetInfo *>(fcinfo->resultinfo), &row);
     }
     return static_cast<Datum>(0);

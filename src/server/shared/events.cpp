@@ -36,12 +36,13 @@ EventRow row_of(const ServerEvent &event) {
     row.length_ms = event.length_ms;
     put(row.at_risk, event.at_risk);
     put(row.reason, event.reason);
+    put(row.cause, to_string(event.cause));
     return row;
 }
 
 ServerEvent event_of(const EventRow &row) {
     return {row.number, row.at + epochs_apart_us, row.code, row.reason, row.from_role, row.to_role,
-            row.term, row.timeline, row.lsn, row.old_primary, row.new_primary, row.length_ms, row.at_risk};
+            row.term, row.timeline, row.lsn, row.old_primary, row.new_primary, row.length_ms, row.at_risk, parse_loss_cause(row.cause)};
 }
 
 } // namespace
@@ -104,7 +105,7 @@ void write_event(const EventRow *row) {
     if (strcmp(row->to_role, "primary") == 0 && strcmp(row->from_role, "primary") != 0)
         pg_atomic_fetch_add_u64(&shared->promotions, 1);
     if (row->old_primary[0] != '\0' && row->length_ms >= 0) { // now: a count of the events that are still there would fall one day
-        pg_atomic_fetch_add_u64(&shared->failovers[failover_cause(row->reason)], 1);
+        pg_atomic_fetch_add_u64(&shared->failovers[failover_cause(parse_loss_cause(row->cause))], 1);
         pg_atomic_write_u64(&shared->last_failover_ms, static_cast<uint64>(row->length_ms));
     }
 }

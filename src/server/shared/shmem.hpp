@@ -57,8 +57,9 @@ struct MemberRow {
     int64 lag_ms;        // replay delay; -1 unknown
     int64 last_heard_ms; // -1 never, 0 self
     char reason[ha_text_bytes];
-    char zone[ha_name_bytes]; // empty: not said
-    ResourceReport resources; // its last report, with the age that it has in this snapshot
+    char reason_codes[ha_name_bytes]; // separated by commas
+    char zone[ha_name_bytes];         // empty: not said
+    ResourceReport resources;         // its last report, with the age that it has in this snapshot
 
     // The member's Fitness (core/fitness.hpp). A witness and a member that is not alive have none.
     bool has_verdict, can_serve, can_be_promoted;
@@ -162,6 +163,7 @@ struct EventRow {
     int64 length_ms;                                             // without a primary; -1 unknown
     char at_risk[ha_text_bytes];                                 // see Change
     char reason[ha_text_bytes];
+    char cause[ha_code_bytes]; // to_string(LossCause)
 };
 
 struct ManagerNote {

@@ -8,6 +8,7 @@
 #include "shared/shmem.hpp"
 
 extern "C" {
+#include "access/xlogrecovery.h"
 #include "miscadmin.h"
 #include "storage/pmsignal.h"
 #include "utils/elog.h"
@@ -18,7 +19,6 @@ namespace pg_ha {
 namespace {
 
 emit_log_hook_type earlier_hook = nullptr;
-bool redo_has_begun = false;
 
 void ask_for_workers(ErrorData *message) {
     if (earlier_hook)
@@ -27,8 +27,8 @@ void ask_for_workers(ErrorData *message) {
         return;
     // Not before: the postmaster looks for "redo has begun", and then for "sessions may come in".  Woken too early it may miss the first
     // and throw the second away.  Then this server lets nobody in until its next start.
-    redo_has_begun = redo_has_begun || (message->message_id && strncmp(message->message_id, "redo starts at", 14) == 0);
-    if (redo_has_begun && !shared->node_latch)
+    // PerformWalRecovery() sets the replay position just before it sends the first signal, and logs nothing in between.
+    if (!shared->node_latch && GetXLogReplayRecPtr(nullptr) != InvalidXLogRecPtr)
         SendPostmasterSignal(PMSIGNAL_BACKGROUND_WORKER_CHANGE);
 }
 

@@ -137,14 +137,31 @@ long keep_slot() {
 emit_log_hook_type earlier_hook = nullptr;
 XLogRecPtr primary_is_at = InvalidXLogRecPtr; // with the slot that has ended the worker
 
+// Finds the next LSN in a text, and moves `text` behind it.  InvalidXLogRecPtr if there is none.
+XLogRecPtr next_lsn_in(const char *&text) {
+    constexpr char digits[] = "0123456789ABCDEF";
+    for (text += strcspn(text, digits); *text != '\0'; text += strcspn(text, digits)) {
+        unsigned high = 0, low = 0;
+        int length = 0;
+        if (sscanf(text, "%8X/%8X%n", &high, &low, &length) == 2) {
+            text += length;
+            return static_cast<uint64>(high) << 32 | low;
+        }
+        text += strspn(text, digits);
+    }
+    return InvalidXLogRecPtr;
+}
+
+// Only the error has the primary's position.  It is an internal error with two LSNs: the slot's own, and an earlier one.
 void note_copy_ahead(ErrorData *error) {
-    constexpr char before[] = "is ahead of remote slot's LSN(";
     if (earlier_hook)
         earlier_hook(error);
-    const char *found = error->elevel == ERROR && error->detail ? strstr(error->detail, before) : nullptr;
-    unsigned high = 0, low = 0;
-    if (found && sscanf(found + strlen(before), "%X/%X", &high, &low) == 2)
-        primary_is_at = static_cast<uint64>(high) << 32 | low;
+    if (error->elevel != ERROR || error->sqlerrcode != ERRCODE_INTERNAL_ERROR || !error->detail || !MyReplicationSlot)
+        return;
+    const char *rest = error->detail;
+    const XLogRecPtr first = next_lsn_in(rest), second = next_lsn_in(rest);
+    if (first != second && std::max(first, second) == MyReplicationSlot->data.confirmed_flush)
+        primary_is_at = std::min(first, second);
 }
 
 // The new primary had an older copy than this server, and the consumer is away.  Each time PostgreSQL would end its worker at

@@ -3,7 +3,7 @@
 // The WAL gate, walreceiver's side.  Our entries in WalReceiverFunctions stand before libpq's: a
 // walreceiver of a member connects only where the node worker says, and acknowledges nothing once
 // the gate is shut.  That freezes this node's position before it votes, without waiting for replay
-// or for a process to end.  The node worker's side is control.cpp.
+// or for a process to end.  The node worker's side is gate_control.cpp.
 //
 // Keeps two promises.  After gate_term was set to 0 and gate_sending was seen 0, no acknowledgement
 // leaves this server until the gate is opened for a new connection.  And a node whose WAL is no

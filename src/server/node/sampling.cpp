@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "sampling.hpp"
+
+#include "driver/outside.hpp"
+#include "shared/backend.hpp"
+#include "shared/guc.hpp"
+#include "shared/health.hpp"
+#include "shared/shmem.hpp"
+
+extern "C" {
+#include "access/timeline.h"
+#include "access/xlog.h"
+}
+
+#include <algorithm>
+
+namespace pg_ha {
+
+namespace {
+
+// Has no destructor, so that an error of PostgreSQL may jump over it.
+struct HistoryCopy {
+    int count;
+    TimelineEnd entries[history_entries_max];
+};
+
+// Copies the newest part of a timeline's history. PostgreSQL lists the newest entry first.
+void copy_history(TimeLineID timeline, HistoryCopy *copy) {
+    List *history = readTimeLineHistory(timeline);
+    copy->count = std::min(list_length(history), static_cast<int>(history_entries_max));
+    for (int i = 0; i < copy->count; i++) {
+        const auto *entry = static_cast<const TimeLineHistoryEntry *>(list_nth(history, i));
+        copy->entries[i] = {static_cast<Timeline>(entry->tli), static_cast<Lsn>(entry->end)};
+    }
+    list_free_deep(history);
+}
+
+} // namespace
+
+History HistoryCache::current() {
+    if (RecoveryInProgress())
+        return {};
+    TimeLineID timeline = 0;
+    (void)GetFlushRecPtr(&timeline);
+    if (static_cast<Timeline>(timeline) == timeline_)
+        return history_;
+    HistoryCopy copy = {};
+    guarded([timeline, &copy] { copy_history(timeline, &copy); });
+    history_.assign(copy.entries, copy.entries + copy.count);
+    std::reverse(history_.begin(), history_.end());
+    history_.back().end = Lsn::none;
+    timeline_ = static_cast<Timeline>(timeline);
+    return history_;
+}
+
+std::vector<RejoinSeen> rejoins_seen() {
+    RejoinTable table;
+    std::vector<RejoinSeen> seen;
+    if (!shared->rejoins.read(&table))
+        return seen;
+    for (int i = 0; i < table.count; i++) {
+        const auto &row = table.rows[i];
+        seen.push_back({static_cast<NodeId>(row.member), row.clone != 0, row.percent, row.total_mb});
+    }
+    return seen;
+}
+
+void publish_outside(const Prober &prober) {
+    Outside seen;
+    seen.archived = {static_cast<Timeline>(pg_atomic_read_u32(&shared->archived_timeline)),
+                     static_cast<Lsn>(pg_atomic_read_u64(&shared->archived_lsn))};
+    seen.http_port = static_cast<std::uint16_t>(guc_http_port);
+    if (!RecoveryInProgress())
+        seen.requirements = prober.requirements_met();
+    seen.resources = own_resources();
+    OuterSlotTable table;
+    if (!RecoveryInProgress() && shared->outer_slots.read(&table) && table.known) {
+        seen.slots.emplace();
+        for (int i = 0; i < table.count; i++)
+            seen.slots->push_back({table.rows[i].name, static_cast<Lsn>(table.rows[i].lsn)});
+    }
+    outside_board().tell(seen);
+}
+
+} // namespace pg_ha
