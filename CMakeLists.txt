@@ -26,7 +26,8 @@ find_library(program_options_library NAMES libboost_program_options.a boost_prog
 find_package(GTest REQUIRED)
 
 # The dependency rule, by include paths: a target sees "folder/x.hpp" only of the folders it may use.
-#   core <- driver <- net <- {server, witness};   core <- driver <- {rejoin, sim};   {net, rejoin} <- cli;   core <- http <- server
+#   {core, os} <- driver <- net <- {server, witness};   driver <- sim;   driver <- client <- rejoin;   {net, rejoin} <- cli;
+#   core <- http <- server
 function(pg_ha_folder name)
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/${name}/*.cpp)
   list(FILTER sources EXCLUDE REGEX "/main\\.cpp$")
@@ -52,6 +53,9 @@ enable_testing()
 
 pg_ha_folder(core)
 
+pg_ha_folder(os)
+set_target_properties(pg_ha_os PROPERTIES UNITY_BUILD OFF) # the server and the witness link only the parts that they use
+
 set(generated ${CMAKE_BINARY_DIR}/generated)
 file(MAKE_DIRECTORY ${generated})
 add_custom_command(
@@ -60,7 +64,7 @@ add_custom_command(
   DEPENDS ${CMAKE_SOURCE_DIR}/src/driver/wire.proto)
 pg_ha_folder(driver ${generated}/wire.pb.cc)
 target_include_directories(pg_ha_driver SYSTEM PUBLIC ${generated}) # net's handshake is in wire.proto too
-target_link_libraries(pg_ha_driver PUBLIC pg_ha_core protobuf::libprotobuf-lite)
+target_link_libraries(pg_ha_driver PUBLIC pg_ha_core pg_ha_os protobuf::libprotobuf-lite)
 
 pg_ha_folder(net)
 target_link_libraries(pg_ha_net PUBLIC pg_ha_driver OpenSSL::SSL OpenSSL::Crypto Threads::Threads)
@@ -108,7 +112,7 @@ foreach(folder core driver)
   target_include_directories(pg_ha_planted PUBLIC ${CMAKE_BINARY_DIR}/include/${folder})
 endforeach()
 target_include_directories(pg_ha_planted SYSTEM PUBLIC ${generated})
-target_link_libraries(pg_ha_planted PUBLIC protobuf::libprotobuf-lite)
+target_link_libraries(pg_ha_planted PUBLIC pg_ha_os protobuf::libprotobuf-lite)
 file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/sim/*.cpp)
 add_executable(sim_planted EXCLUDE_FROM_ALL ${sim_sources})
 target_include_directories(sim_planted PRIVATE ${CMAKE_BINARY_DIR}/include/sim)
@@ -122,10 +126,14 @@ target_link_libraries(worlds pg_ha_driver Threads::Threads)
 # The helper that rewinds a diverged server; it talks to the primary through libpq.
 find_path(libpq_include libpq-fe.h PATH_SUFFIXES postgresql)
 find_library(libpq_library pq)
-if(libpq_include AND libpq_library)
+if(libpq_include AND libpq_library AND json_include)
+  pg_ha_folder(client)
+  target_link_libraries(pg_ha_client PUBLIC pg_ha_driver ${libpq_library})
+  target_include_directories(pg_ha_client SYSTEM PUBLIC ${libpq_include})
+
   pg_ha_folder(rejoin)
-  target_link_libraries(pg_ha_rejoin PUBLIC pg_ha_driver OpenSSL::Crypto ${libpq_library})
-  target_include_directories(pg_ha_rejoin SYSTEM PUBLIC ${libpq_include})
+  target_link_libraries(pg_ha_rejoin PUBLIC pg_ha_client OpenSSL::Crypto)
+  target_include_directories(pg_ha_rejoin SYSTEM PUBLIC ${json_include})
   add_executable(rejoin src/rejoin/main.cpp)
   set_target_properties(rejoin PROPERTIES OUTPUT_NAME pg_ha_rejoin)
   target_link_libraries(rejoin pg_ha_rejoin)
@@ -133,6 +141,15 @@ if(libpq_include AND libpq_library)
 
   # pg_hactl: the command line.  It clones with what the helper clones with.
   pg_ha_folder(cli)
+  # Each subfolder is one unity file, so a new subcommand or subfolder needs no line here.
+  file(GLOB cli_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/cli/*/*.cpp)
+  list(FILTER cli_sources EXCLUDE REGEX "/src/cli/tests/")
+  target_sources(pg_ha_cli PRIVATE ${cli_sources})
+  set_target_properties(pg_ha_cli PROPERTIES UNITY_BUILD_MODE GROUP)
+  foreach(source ${cli_sources})
+    string(REGEX REPLACE ".*/([^/]+)/[^/]+$" "\\1" subfolder ${source})
+    set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${subfolder})
+  endforeach()
   target_link_libraries(pg_ha_cli PUBLIC pg_ha_rejoin pg_ha_net ${program_options_library})
   add_executable(cli src/cli/main.cpp)
   set_target_properties(cli PROPERTIES OUTPUT_NAME pg_hactl)
@@ -159,7 +176,7 @@ target_include_directories(lease_cost PRIVATE ${CMAKE_BINARY_DIR}/include/sim)
 target_link_libraries(lease_cost pg_ha_core)
 add_test(NAME lease_cost COMMAND lease_cost)
 
-foreach(folder core driver net witness sim)
+foreach(folder core os driver net witness sim)
   pg_ha_tests(${folder})
 endforeach()
 # Those of net mostly wait, so they run in four parts at a time.  The longest begin first.

@@ -4,22 +4,22 @@
 // wrong on the command line is said before anything is contacted or touched.
 #pragma once
 
-#include "clone.hpp"
-#include "container.hpp"
-#include "create.hpp"
-#include "diverged.hpp"
-#include "doctor.hpp"
-#include "drill.hpp"
-#include "events.hpp"
-#include "haproxy.hpp"
-#include "invitation.hpp"
-#include "join.hpp"
-#include "observed.hpp"
-#include "operator.hpp"
-#include "rolling.hpp"
-#include "site.hpp"
-#include "status.hpp"
-#include "uri.hpp"
+#include "cli/member/clone.hpp"
+#include "cli/member/container.hpp"
+#include "cli/member/create.hpp"
+#include "cli/inspect/diverged.hpp"
+#include "cli/doctor/doctor.hpp"
+#include "cli/cluster/drill.hpp"
+#include "cli/cluster/events.hpp"
+#include "cli/cluster/haproxy.hpp"
+#include "cli/member/invitation.hpp"
+#include "cli/member/join.hpp"
+#include "cli/inspect/observed.hpp"
+#include "cli/cluster/operator.hpp"
+#include "cli/cluster/rolling.hpp"
+#include "cli/cluster/site.hpp"
+#include "cli/cluster/status.hpp"
+#include "cli/cluster/uri.hpp"
 
 #include <variant>
 

@@ -6,15 +6,16 @@
 // Exit status: 0 done (status: healthy), 1 failed (status: degraded), 2 no primary, 3 no server could be
 // asked, 4 wrong command line.
 #include "command_line.hpp"
-#include "local_server.hpp"
+#include "cli/host/local_server.hpp"
 
-#include "rejoin/process.hpp"
+#include "os/process.hpp"
 
 #include <cstdlib>
 #include <iostream>
 
 namespace {
 
+using namespace pg_ha;
 using namespace pg_ha::cli;
 
 // Nothing is said of where to ask, so it is the server on this host.
@@ -29,7 +30,7 @@ int run(const Command &command) {
         std::cout << help->text;
         return exit_done;
     }
-    pg_ha::rejoin::listen_for_stop();
+    os::listen_for_stop();
     if (const auto *create = std::get_if<CreateOptions>(&command))
         return run_create(*create);
     if (const auto *join = std::get_if<JoinOptions>(&command))
@@ -77,7 +78,7 @@ int main(int argc, char **argv) {
         if (!failure.hint().empty())
             std::cerr << "HINT:  " << failure.hint() << "\n";
         return failure.status();
-    } catch (const pg_ha::rejoin::Stopped &) {
+    } catch (const os::Stopped &) {
         std::cerr << "pg_hactl: error: interrupted\n";
         return exit_failed;
     } catch (const std::exception &error) {

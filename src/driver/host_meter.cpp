@@ -4,7 +4,7 @@
 // So does the negative rate of a counter that was reset.
 #include "host_meter.hpp"
 
-#include "files.hpp"
+#include "os/descriptor.hpp"
 
 #include <charconv>
 #include <fcntl.h>

@@ -3,7 +3,7 @@
 // Fields between tabs.  A later version may add some at the end.
 #include "observed.hpp"
 
-#include "line_log.hpp"
+#include "os/line_log.hpp"
 
 #include <cstdlib>
 #include <initializer_list>

@@ -9,7 +9,7 @@
 // release does not know are written for that time alone.
 #include "rejoin_journal.hpp"
 
-#include "files.hpp"
+#include "os/descriptor.hpp"
 
 #include <algorithm>
 #include <cerrno>

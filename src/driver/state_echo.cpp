@@ -5,7 +5,7 @@
 #include "state_echo.hpp"
 
 #include "core/planted.hpp"
-#include "files.hpp"
+#include "os/descriptor.hpp"
 
 #include <cerrno>
 #include <cstring>

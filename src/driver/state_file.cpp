@@ -12,7 +12,7 @@
 #include "state_file.hpp"
 
 #include "codec.hpp"
-#include "files.hpp"
+#include "os/descriptor.hpp"
 
 #include <cerrno>
 #include <cstring>

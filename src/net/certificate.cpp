@@ -4,7 +4,7 @@
 // another host, says so itself instead of being alone.
 #include "certificate.hpp"
 
-#include "driver/files.hpp"
+#include "os/descriptor.hpp"
 
 #include <openssl/err.h>
 #include <openssl/x509v3.h>

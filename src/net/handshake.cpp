@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Greeting and Answer as bytes, the rules of who may be linked, and their words.
+// Greeting and HandshakeAnswer as bytes, the rules of who may be linked, and their words.
 #include "handshake.hpp"
 
 #include "core/settings.hpp"
@@ -48,7 +48,7 @@ std::string encode(const Greeting &greeting) {
     return out.SerializeAsString();
 }
 
-std::string encode(const Answer &answer) {
+std::string encode(const HandshakeAnswer &answer) {
     wire::Welcome out;
     out.set_refusal(static_cast<std::uint32_t>(answer.refusal));
     put(*out.mutable_self(), answer.from);
@@ -64,9 +64,9 @@ std::optional<Greeting> decode_greeting(std::string_view bytes) {
     return out;
 }
 
-std::optional<Answer> decode_answer(std::string_view bytes) {
+std::optional<HandshakeAnswer> decode_answer(std::string_view bytes) {
     wire::Welcome in;
-    Answer out;
+    HandshakeAnswer out;
     if (bytes.size() > handshake_bytes_max || !in.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) ||
         in.refusal() > static_cast<std::uint32_t>(HandshakeRefusal::certificate) || !get(in.self(), out.from))
         return std::nullopt;

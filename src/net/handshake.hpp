@@ -38,15 +38,15 @@ enum class HandshakeRefusal : std::uint8_t {
     certificate = 8,       // names no host of a member; only said where certificates prove both sides
 };
 
-struct Answer {
+struct HandshakeAnswer {
     HandshakeRefusal refusal = HandshakeRefusal::none;
     Greeting from;
 };
 
 std::string encode(const Greeting &greeting);
-std::string encode(const Answer &answer);
+std::string encode(const HandshakeAnswer &answer);
 std::optional<Greeting> decode_greeting(std::string_view bytes);
-std::optional<Answer> decode_answer(std::string_view bytes);
+std::optional<HandshakeAnswer> decode_answer(std::string_view bytes);
 
 // May these two be linked?  Never `duplicate` or `certificate`: these take knowledge of the other links and members.
 HandshakeRefusal judge(const Greeting &mine, const Greeting &theirs);

@@ -86,7 +86,7 @@ void Inbound::greeted(std::string_view payload) {
         refusal = HandshakeRefusal::certificate;
     if (refusal == HandshakeRefusal::none && listener_.has_duplicate(*theirs))
         refusal = HandshakeRefusal::duplicate;
-    channel_->queue(encode(Answer{refusal, network.greeting()}));
+    channel_->queue(encode(HandshakeAnswer{refusal, network.greeting()}));
     if (refusal == HandshakeRefusal::none) {
         peer_ = *theirs;
         last_heard_ = SteadyClock::now();

@@ -112,7 +112,7 @@ void Link::on_frame(std::string_view payload) {
 }
 
 void Link::greeted(std::string_view payload) {
-    const std::optional<Answer> answer = decode_answer(payload);
+    const std::optional<HandshakeAnswer> answer = decode_answer(payload);
     if (!answer) {
         refused("its handshake was not understood. Install the same version of pg_ha on both servers.");
         return;

@@ -4,7 +4,7 @@
 // key: 0600 or 0400, owned by the server's user, and never shown in a setting, log line or error.
 #include "credentials.hpp"
 
-#include "driver/files.hpp"
+#include "os/descriptor.hpp"
 
 #include <cerrno>
 #include <fcntl.h>

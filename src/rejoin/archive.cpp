@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "archive.hpp"
 
-#include "files.hpp"
-#include "process.hpp"
+#include "os/files.hpp"
+#include "os/process.hpp"
 
 #include <stdexcept>
 
@@ -49,17 +49,17 @@ std::chrono::seconds restore_patience(std::uint64_t segment_bytes) {
 void restore_segment(const std::string &command, const std::string &file, const std::string &wal,
                      std::uint64_t segment_bytes, std::chrono::seconds patience) {
     const std::string path = wal + "/pg_ha.restored";
-    remove_tree(path);
-    const Ran ran =
-        run({"/bin/sh", "-c", fill_restore_command(command, file, path)}, Echo::on, {}, Family::group, patience);
-    const std::uint64_t bytes = exists(path) ? size_of(path) : 0;
+    os::remove_tree(path);
+    const os::Ran ran =
+        os::run({"/bin/sh", "-c", fill_restore_command(command, file, path)}, os::Echo::on, {}, os::Family::group, patience);
+    const std::uint64_t bytes = os::exists(path) ? os::size_of(path) : 0;
     if (ran.status == 0 && bytes == segment_bytes) {
-        sync_file(path);
-        return move(path, wal + "/" + file);
+        os::sync_file(path);
+        return os::move(path, wal + "/" + file);
     }
-    remove_tree(path);
+    os::remove_tree(path);
     throw std::runtime_error("restore_command did not bring " + file + " back: " +
-                             (ran.status != 0 ? last_lines(ran.output.empty() ? "it failed" : ran.output)
+                             (ran.status != 0 ? os::last_lines(ran.output.empty() ? "it failed" : ran.output)
                                               : "its file has " + std::to_string(bytes) + " bytes"));
 }
 

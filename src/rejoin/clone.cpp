@@ -7,13 +7,13 @@
 
 #include "clone_origin.hpp"
 #include "clone_places.hpp"
-#include "conninfo.hpp"
-#include "files.hpp"
+#include "client/tool_conninfo.hpp"
+#include "os/files.hpp"
 #include "hiding.hpp"
 #include "increment.hpp"
-#include "process.hpp"
-#include "progress.hpp"
-#include "room.hpp"
+#include "os/process.hpp"
+#include "os/progress.hpp"
+#include "os/room.hpp"
 #include "source.hpp"
 
 #include <algorithm>
@@ -42,19 +42,19 @@ std::vector<Tablespace> known_tablespaces(const RejoinJournal &journal, const Cl
 
 // What the primary does not tell is taken to be as big there as it is here.
 void require_room(const RejoinJournal &journal, const std::vector<Tablespace> &tablespaces, const ClonePlaces &places) {
-    RoomNeeded room;
-    room.add(journal.data_directory, tree_bytes(journal.data_directory));
+    os::RoomNeeded room;
+    room.add(journal.data_directory, os::tree_bytes(journal.data_directory));
     if (places.contains("pg_wal"))
         room.add(places.at("pg_wal"), room_for_wal);
     for (const Tablespace &tablespace : tablespaces) {
         const std::string &place = places.at(tablespace.oid);
-        room.add(place, tablespace.bytes ? *tablespace.bytes : exists(place) ? tree_bytes(place)
-                                                                             : 0);
+        room.add(place, tablespace.bytes ? *tablespace.bytes : os::exists(place) ? os::tree_bytes(place)
+                                                                                 : 0);
     }
     if (const auto shortage = room.shortage(10))
-        throw NoRoom("no room for a second copy: " + std::to_string(shortage->needed >> 20) + " MB needed in \"" +
-                         shortage->place + "\", " + std::to_string(shortage->free >> 20) + " MB free",
-                     *shortage);
+        throw os::NoRoom("no room for a second copy: " + std::to_string(shortage->needed >> 20) + " MB needed in \"" +
+                             shortage->place + "\", " + std::to_string(shortage->free >> 20) + " MB free",
+                         *shortage);
 }
 
 // What one attempt needs to know.
@@ -75,17 +75,17 @@ void take_backup(const RejoinJournal &journal, const Plan &plan, const std::stri
     for (const Tablespace &tablespace : plan.tablespaces)
         command.push_back("--tablespace-mapping=" + tablespace.location + "=" + in(plan.places.at(tablespace.oid)));
     command.insert(command.end(), options.begin(), options.end());
-    Progress progress(tell_primary(journal, plan.source.conninfo, true));
-    const Ran ran = run(
-        command, Echo::on, [&progress](const std::string &line) { return progress.hear(line); },
-        Family::group);
+    os::Progress progress(tell_primary(journal, plan.source.conninfo, true));
+    const os::Ran ran = os::run(
+        command, os::Echo::on, [&progress](const std::string &line) { return progress.hear(line); },
+        os::Family::group);
     if (ran.status != 0)
-        throw std::runtime_error("pg_basebackup failed: " + last_lines(ran.output));
+        throw std::runtime_error("pg_basebackup failed: " + os::last_lines(ran.output));
 }
 
 void remove_copies(const RejoinJournal &journal) {
     for (const std::string &made : {copy_directory(journal), changes_directory(journal), links_for_old_copy(journal), manifest(journal)})
-        remove_tree(made);
+        os::remove_tree(made);
     remove_copies_in_places(journal.data_directory);
 }
 
@@ -97,17 +97,17 @@ bool copy_changes(const RejoinJournal &journal, const Plan &plan) {
     try {
         const auto shortened = [&](Lsn to) { return shortened_relations(plan.source.conninfo, old->begin.lsn, to); };
         const std::set<std::string> whole = shortened(static_cast<Lsn>(~0ull));
-        write_file(manifest(journal), manifest_of(journal.data_directory, journal.system_identifier, *old, whole));
+        os::write_file(manifest(journal), manifest_of(journal.data_directory, journal.system_identifier, *old, whole));
         take_backup(journal, plan, changes_directory(journal), changes_in, {"--incremental=" + manifest(journal)});
         if (!std::ranges::includes(whole, shortened(begin_of_backup(changes_directory(journal)))))
             throw std::runtime_error("a table was shortened meanwhile");
-        say("copied " + std::to_string(tree_bytes(changes_directory(journal)) >> 20) + " MB that have changed since " + to_string(old->begin));
+        os::say("copied " + std::to_string(os::tree_bytes(changes_directory(journal)) >> 20) + " MB that have changed since " + to_string(old->begin));
         combine(journal, *old, changes_directory(journal), plan.places, copy_directory(journal));
-        remove_tree(changes_directory(journal));
-        remove_tree(manifest(journal));
+        os::remove_tree(changes_directory(journal));
+        os::remove_tree(manifest(journal));
         return true;
     } catch (const std::runtime_error &error) {
-        say(std::string("copying everything, not only what has changed: ") + error.what());
+        os::say(std::string("copying everything, not only what has changed: ") + error.what());
         remove_copies(journal);
         return false;
     }
@@ -115,10 +115,10 @@ bool copy_changes(const RejoinJournal &journal, const Plan &plan) {
 
 // A voter that still runs writes to the renamed file, which no start reads.
 void give_up_identity(const std::string &data, const std::string &state_directory) {
-    say("the copy is not known to be of an elected primary: this server gets a new identity");
-    if (exists(state_directory + "/state"))
-        move(state_directory + "/state", state_directory + "/state.before_clone");
-    remove_tree(data + "/pg_ha.echo");
+    os::say("the copy is not known to be of an elected primary: this server gets a new identity");
+    if (os::exists(state_directory + "/state"))
+        os::move(state_directory + "/state", state_directory + "/state.before_clone");
+    os::remove_tree(data + "/pg_ha.echo");
 }
 
 } // namespace
@@ -138,23 +138,23 @@ void make_clone(const RejoinJournal &journal) {
 
 void swap_clone(const RejoinJournal &journal, const std::string &state_directory) {
     const std::string data = journal.data_directory, hidden = hidden_directory(data);
-    if (!exists(copy_directory(journal)) && !exists(hidden))
+    if (!os::exists(copy_directory(journal)) && !os::exists(hidden))
         return; // all is in its place, and the old server may be gone
-    if (!exists(old_directory(journal))) {
+    if (!os::exists(old_directory(journal))) {
         hide(data);
-        move(hidden, old_directory(journal));
+        os::move(hidden, old_directory(journal));
     }
-    if (exists(copy_directory(journal))) {
-        if (!is_copy_of_elected_primary(read_text(copy_directory(journal) + "/backup_label"), journal, state_directory))
+    if (os::exists(copy_directory(journal))) {
+        if (!is_copy_of_elected_primary(os::read_text(copy_directory(journal) + "/backup_label"), journal, state_directory))
             give_up_identity(data, state_directory);
-        move(copy_directory(journal), hidden);
+        os::move(copy_directory(journal), hidden);
     }
     bring_up_copies(data, old_directory(journal), hidden);
     bring_back(data);
 }
 
 void remove_clone_leftovers(const RejoinJournal &journal) {
-    remove_tree(old_directory(journal));
+    os::remove_tree(old_directory(journal));
     remove_copies(journal);
 }
 

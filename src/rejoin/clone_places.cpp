@@ -3,7 +3,7 @@
 // Only what PostgreSQL has made is removed from a place: a disk's lost+found, and files of others, stay.
 #include "clone_places.hpp"
 
-#include "files.hpp"
+#include "os/files.hpp"
 #include "hiding.hpp"
 #include "wal_files.hpp"
 
@@ -23,7 +23,7 @@ std::string notes(const std::string &data) {
 std::vector<std::string> versions_in(const std::string &place, const std::string &data) {
     std::string major;
     std::ifstream(data + "/PG_VERSION") >> major;
-    std::vector<std::string> names = entries(place);
+    std::vector<std::string> names = os::entries(place);
     std::erase_if(names, [&major](const std::string &name) { return !name.starts_with("PG_" + major + "_"); });
     return names;
 }
@@ -31,23 +31,23 @@ std::vector<std::string> versions_in(const std::string &place, const std::string
 // Links go with what they led to, one by one, so that this can be done again after the copies have begun to come up.
 void remove_old_tablespaces(const std::string &data, const std::string &old) {
     const std::string links = old + "/pg_tblspc";
-    for (const std::string &oid : exists(links) ? entries(links) : std::vector<std::string>{}) {
-        const std::string place = link_target(links + "/" + oid);
+    for (const std::string &oid : os::exists(links) ? os::entries(links) : std::vector<std::string>{}) {
+        const std::string place = os::link_target(links + "/" + oid);
         if (place.empty())
             continue;
-        for (const std::string &version : exists(place) ? versions_in(place, data) : std::vector<std::string>{})
-            remove_tree(place + "/" + version);
-        remove_tree(links + "/" + oid);
-        sync_directory(links);
+        for (const std::string &version : os::exists(place) ? versions_in(place, data) : std::vector<std::string>{})
+            os::remove_tree(place + "/" + version);
+        os::remove_tree(links + "/" + oid);
+        os::sync_directory(links);
     }
 }
 
 void bring_up(const std::string &place) {
     const std::string copy = copy_in(place);
-    for (const std::string &name : entries(copy))
-        move(copy + "/" + name, place + "/" + name);
-    remove_tree(copy);
-    sync_directory(place);
+    for (const std::string &name : os::entries(copy))
+        os::move(copy + "/" + name, place + "/" + name);
+    os::remove_tree(copy);
+    os::sync_directory(place);
 }
 
 } // namespace
@@ -64,19 +64,19 @@ std::map<std::string, std::string> tablespaces_here(const std::string &data) {
     std::map<std::string, std::string> places;
     for (const std::string &directory : {hidden_directory(data), data})
         for (const std::string &oid :
-             exists(directory + "/pg_tblspc") ? entries(directory + "/pg_tblspc") : std::vector<std::string>{})
-            if (const std::string place = link_target(directory + "/pg_tblspc/" + oid); !place.empty() && exists(place))
+             os::exists(directory + "/pg_tblspc") ? os::entries(directory + "/pg_tblspc") : std::vector<std::string>{})
+            if (const std::string place = os::link_target(directory + "/pg_tblspc/" + oid); !place.empty() && os::exists(place))
                 places[oid] = place;
     return places;
 }
 
-bool is_occupied(const std::string &place, const std::string &data) { return exists(place) && !versions_in(place, data).empty(); }
+bool is_occupied(const std::string &place, const std::string &data) { return os::exists(place) && !versions_in(place, data).empty(); }
 
 ClonePlaces find_clone_places(const std::string &data, const std::vector<Tablespace> &tablespaces) {
     ClonePlaces places;
     for (const std::string &directory : {hidden_directory(data), data})
-        if (!link_target(directory + "/pg_wal").empty())
-            places["pg_wal"] = real_path(directory + "/pg_wal");
+        if (!os::link_target(directory + "/pg_wal").empty())
+            places["pg_wal"] = os::real_path(directory + "/pg_wal");
     std::map<std::string, std::string> here = tablespaces_here(data);
     std::set<std::string> of_primary, own;
     for (const Tablespace &tablespace : tablespaces)
@@ -96,41 +96,41 @@ ClonePlaces find_clone_places(const std::string &data, const std::vector<Tablesp
 }
 
 void note_clone_places(const std::string &data, const ClonePlaces &places) {
-    make_directory(notes(data), 0700);
+    os::make_directory(notes(data), 0700);
     for (const auto &[name, place] : places) {
-        make_directory(place, 0700);
-        make_link(place, notes(data) + "/" + name);
+        os::make_directory(place, 0700);
+        os::make_link(place, notes(data) + "/" + name);
     }
 }
 
 void bring_up_copies(const std::string &data, const std::string &old, const std::string &copy) {
     remove_old_tablespaces(data, old);
-    if (!exists(notes(data)))
+    if (!os::exists(notes(data)))
         return;
-    for (const std::string &name : entries(notes(data))) {
-        const std::string place = link_target(notes(data) + "/" + name);
-        if (!exists(copy_in(place)))
+    for (const std::string &name : os::entries(notes(data))) {
+        const std::string place = os::link_target(notes(data) + "/" + name);
+        if (!os::exists(copy_in(place)))
             continue; // it is up
         if (name != "pg_wal") {
-            make_link(place, copy + "/pg_tblspc/" + name);
-        } else if (exists(old + "/pg_wal")) {
-            for (const std::string &file : entries(place))
+            os::make_link(place, copy + "/pg_tblspc/" + name);
+        } else if (os::exists(old + "/pg_wal")) {
+            for (const std::string &file : os::entries(place))
                 if (is_made_in_pg_wal(file))
-                    remove_tree(place + "/" + file);
-            sync_directory(place);
-            move(old + "/pg_wal", copy + "/pg_wal"); // the link as it was
+                    os::remove_tree(place + "/" + file);
+            os::sync_directory(place);
+            os::move(old + "/pg_wal", copy + "/pg_wal"); // the link as it was
         }
         bring_up(place);
     }
 }
 
 void remove_copies_in_places(const std::string &data) {
-    if (!exists(notes(data)))
+    if (!os::exists(notes(data)))
         return;
-    for (const std::string &name : entries(notes(data)))
-        for (const std::string &made : {copy_in(link_target(notes(data) + "/" + name)), changes_in(link_target(notes(data) + "/" + name))})
-            remove_tree(made);
-    remove_tree(notes(data));
+    for (const std::string &name : os::entries(notes(data)))
+        for (const std::string &made : {copy_in(os::link_target(notes(data) + "/" + name)), changes_in(os::link_target(notes(data) + "/" + name))})
+            os::remove_tree(made);
+    os::remove_tree(notes(data));
 }
 
 } // namespace pg_ha::rejoin

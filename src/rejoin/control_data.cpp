@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "control_data.hpp"
 
-#include "process.hpp"
+#include "os/process.hpp"
 #include "wal_files.hpp"
 
 #include <algorithm>
@@ -23,9 +23,9 @@ std::string field(const std::string &output, const std::string &name) {
 } // namespace
 
 ControlData read_control_data(const std::string &program_directory, const std::string &data_directory) {
-    const Ran ran = run({program_directory + "/pg_controldata", "-D", data_directory}, Echo::off);
+    const os::Ran ran = os::run({program_directory + "/pg_controldata", "-D", data_directory}, os::Echo::off);
     if (ran.status != 0)
-        throw std::runtime_error("pg_controldata failed: " + last_lines(ran.output));
+        throw std::runtime_error("pg_controldata failed: " + os::last_lines(ran.output));
     ControlData data;
     data.system_identifier = std::strtoull(field(ran.output, "Database system identifier").c_str(), nullptr, 10);
     data.checksums = field(ran.output, "Data page checksum version");

@@ -7,11 +7,12 @@
 #include "driver/timeline_history.hpp"
 #include "control_data.hpp"
 #include "core/configuration.hpp"
-#include "files.hpp"
-#include "process.hpp"
+#include "os/files.hpp"
+#include "os/process.hpp"
 #include "wal_files.hpp"
 
 #include <cstdio>
+#include <nlohmann/json.hpp>
 #include <openssl/sha.h>
 #include <sstream>
 #include <stdexcept>
@@ -29,16 +30,23 @@ std::string text_of(const char *format, auto... values) {
 // "16384", "16384.1".  Maps are small and come whole; not every release has written each of their changes down for the summaries.
 bool is_of_relation(const std::string &name) { return name.find_first_not_of("0123456789.") == std::string::npos; }
 
+using ManifestJson = nlohmann::ordered_json;
+
+std::string manifest_text(const ManifestJson &json) { return json.dump(-1, ' ', false, ManifestJson::error_handler_t::replace); }
+
+std::string file_entry(const std::string &data, const std::string &path) {
+    return manifest_text({{"Path", path}, {"Size", os::size_of(data + "/" + path)}});
+}
+
 struct Files {
     const std::string &data;
     const std::set<std::string> &shortened;
     std::string list{};
 
     void add(const std::string &directory) {
-        for (const std::string &name : entries(data + "/" + directory))
+        for (const std::string &name : os::entries(data + "/" + directory))
             if (is_of_relation(name) && !shortened.contains(name.substr(0, name.find('.'))))
-                list += text_of("%s{ \"Path\": \"%s/%s\", \"Size\": %llu }", list.empty() ? "" : ",\n", directory.c_str(), name.c_str(),
-                                static_cast<unsigned long long>(size_of(data + "/" + directory + "/" + name)));
+                list += (list.empty() ? "" : ",\n") + file_entry(data, directory + "/" + name);
     }
 };
 
@@ -52,7 +60,7 @@ std::string hex_sha256(const std::string &text) {
 }
 
 std::string line_of_label(const std::string &directory, const std::string &name) {
-    const std::string label = read_text(directory + "/backup_label");
+    const std::string label = os::read_text(directory + "/backup_label");
     const std::size_t at = label.find(name);
     if (at == std::string::npos)
         throw std::runtime_error("the backup does not tell its \"" + name + "\"");
@@ -62,7 +70,7 @@ std::string line_of_label(const std::string &directory, const std::string &name)
 // The primary compares only where the old copy begins.
 void require_one_history(const OldCopy &old, const std::string &changes) {
     const auto timeline = static_cast<Timeline>(std::stoul(line_of_label(changes, "START TIMELINE: ")));
-    std::istringstream file(read_text(changes + text_of("/pg_wal/%08X.history", static_cast<unsigned>(raw(timeline)))));
+    std::istringstream file(os::read_text(changes + text_of("/pg_wal/%08X.history", static_cast<unsigned>(raw(timeline)))));
     History history;
     for (std::string line; std::getline(file, line);)
         if (const std::optional<HistoryLine> read = parse_history_line(line.c_str()))
@@ -81,7 +89,7 @@ std::string label_of(const OldCopy &old) {
 std::optional<OldCopy> find_old_copy(const RejoinJournal &journal) {
     if (journal.numbers_shared || journal.own != journal.fork) // it has WAL of another history, and its files what that changed
         return std::nullopt;
-    if (!exists(journal.program_directory + "/pg_combinebackup") || journal.hidden || exists(journal.data_directory + "/backup_label"))
+    if (!os::exists(journal.program_directory + "/pg_combinebackup") || journal.hidden || os::exists(journal.data_directory + "/backup_label"))
         return std::nullopt;
     const ControlData control = read_control_data(journal.program_directory, journal.data_directory);
     if (!control.consistent_standby())
@@ -96,17 +104,18 @@ Lsn begin_of_backup(const std::string &directory) {
 std::string manifest_of(const std::string &data, std::uint64_t system_identifier, const OldCopy &old, const std::set<std::string> &shortened) {
     Files files{data, shortened};
     files.add("global");
-    for (const std::string &database : entries(data + "/base"))
+    for (const std::string &database : os::entries(data + "/base"))
         files.add("base/" + database);
-    for (const std::string &oid : entries(data + "/pg_tblspc"))
-        for (const std::string &version : entries(data + "/pg_tblspc/" + oid))
+    for (const std::string &oid : os::entries(data + "/pg_tblspc"))
+        for (const std::string &version : os::entries(data + "/pg_tblspc/" + oid))
             if (version.starts_with("PG_"))
-                for (const std::string &database : entries(data + "/pg_tblspc/" + oid + "/" + version))
+                for (const std::string &database : os::entries(data + "/pg_tblspc/" + oid + "/" + version))
                     files.add("pg_tblspc/" + oid + "/" + version + "/" + database);
-    const std::string manifest =
-        "{ \"PostgreSQL-Backup-Manifest-Version\": 2,\n\"System-Identifier\": " + std::to_string(system_identifier) + ",\n\"Files\": [\n" + files.list +
-        "\n],\n\"WAL-Ranges\": [\n{ \"Timeline\": " + std::to_string(raw(old.begin.timeline)) + ", \"Start-LSN\": \"" + to_string(old.begin.lsn) +
-        "\", \"End-LSN\": \"" + to_string(old.begin.lsn) + "\" }\n],\n";
+    const std::string begin = to_string(old.begin.lsn);
+    const ManifestJson range = {{"Timeline", raw(old.begin.timeline)}, {"Start-LSN", begin}, {"End-LSN", begin}};
+    // The frame is text: there can be millions of files, and the checksum on the last line covers the bytes before it.
+    const std::string manifest = "{ \"PostgreSQL-Backup-Manifest-Version\": 2,\n\"System-Identifier\": " + std::to_string(system_identifier) +
+                                 ",\n\"Files\": [\n" + files.list + "\n],\n\"WAL-Ranges\": [\n" + manifest_text(range) + "\n],\n";
     return manifest + "\"Manifest-Checksum\": \"" + hex_sha256(manifest) + "\"}\n";
 }
 
@@ -118,19 +127,19 @@ void combine(const RejoinJournal &journal, const OldCopy &old, const std::string
     if (checksums(changes) != checksums(journal.data_directory)) // PostgreSQL would only warn
         throw std::runtime_error("the primary has data checksums and the files here have none, or the other way round");
     const std::string links = links_for_old_copy(journal);
-    make_directory(links, 0700);
+    os::make_directory(links, 0700);
     for (const char *name : {"PG_VERSION", "global", "base", "pg_tblspc"})
-        make_link(journal.data_directory + "/" + name, links + "/" + name);
-    write_file(links + "/backup_label", label_of(old));
+        os::make_link(journal.data_directory + "/" + name, links + "/" + name);
+    os::write_file(links + "/backup_label", label_of(old));
     std::vector<std::string> command = {journal.program_directory + "/pg_combinebackup", "--no-manifest", "-o", to};
     for (const auto &[name, place] : places)
         if (name != "pg_wal")
             command.push_back("--tablespace-mapping=" + changes_in(place) + "=" + copy_in(place));
     command.insert(command.end(), {links, changes});
-    const Ran ran = run(command);
-    remove_tree(links);
+    const os::Ran ran = os::run(command);
+    os::remove_tree(links);
     if (ran.status != 0)
-        throw std::runtime_error("pg_combinebackup failed: " + last_lines(ran.output));
+        throw std::runtime_error("pg_combinebackup failed: " + os::last_lines(ran.output));
 }
 
 } // namespace pg_ha::rejoin

@@ -2,8 +2,8 @@
 #include "kept_wal.hpp"
 
 #include "driver/timeline_history.hpp"
-#include "files.hpp"
-#include "process.hpp"
+#include "os/files.hpp"
+#include "os/process.hpp"
 #include "wal_files.hpp"
 
 #include <algorithm>
@@ -59,9 +59,9 @@ bool holds_wal(const Places &places, Segment segment, std::uint64_t segment_byte
 using Copier = void (*)(const std::string &from, const std::string &to);
 
 void copy_segments(const std::vector<std::string> &names, const std::string &from, const std::string &to,
-                   Copier copy = copy_file) {
+                   Copier copy = os::copy_file) {
     for (const std::string &name : names)
-        if (!exists(to + "/" + name))
+        if (!os::exists(to + "/" + name))
             copy(from + "/" + name, to + "/" + name);
 }
 
@@ -83,15 +83,15 @@ void write_range(const std::string &directory, const RejoinJournal &journal, Pos
         text += "read it with: pg_waldump -p . -t " + std::to_string(raw(journal.own.timeline)) + " -s " + to_string(fork.lsn) +
                 " -e " + to_string(journal.own.lsn) + (first && last ? " " + first->name + " " + last->name : "") + "\n";
     }
-    write_file(directory + "/range.txt", text);
+    os::write_file(directory + "/range.txt", text);
 }
 
 std::string set_aside(const Places &places, const RejoinJournal &journal, const std::vector<std::string> &names,
                       const std::string &from, Position fork, Copier copy) {
-    make_directory(places.state + "/diverged", 0700);
+    os::make_directory(places.state + "/diverged", 0700);
     const std::string aside =
         places.state + "/diverged/" + std::to_string(raw(journal.timeline)) + "-" + std::to_string(journal.began_at);
-    make_directory(aside, 0700);
+    os::make_directory(aside, 0700);
     copy_segments(names, from, aside, copy);
     write_range(aside, journal, fork);
     return aside;
@@ -140,11 +140,11 @@ std::optional<Lsn> parse_redo(const std::string &output) {
 // Recovery appends behind the end, or behind an incomplete record that follows it and may span many segments: in the last
 // segment with WAL, or in the one after it.
 void keep_tail(const Places &places, const ControlData &control, Position own) {
-    if (exists(tail(places) + "/present"))
+    if (os::exists(tail(places) + "/present"))
         return;
-    remove_tree(tail(places));
-    make_directory(tail(places), 0700);
-    copy_file(control_file(places), tail(places) + "/pg_control");
+    os::remove_tree(tail(places));
+    os::make_directory(tail(places), 0700);
+    os::copy_file(control_file(places), tail(places) + "/pg_control");
     const Position end = end_on(places, control.recovery_timeline, own);
     const std::uint64_t first = (raw(end.lsn) - 1) / control.segment_bytes;
     std::uint64_t last = first;
@@ -153,30 +153,30 @@ void keep_tail(const Places &places, const ControlData &control, Position own) {
     std::string present;
     for (std::uint64_t number = first; number <= last + 1; number++) {
         const std::string name = segment_name({end.timeline, number}, control.segment_bytes);
-        const bool there = exists(wal(places) + "/" + name);
+        const bool there = os::exists(wal(places) + "/" + name);
         present += name + (there ? " yes\n" : " no\n");
         if (there)
-            copy_file(wal(places) + "/" + name, tail(places) + "/" + name);
+            os::copy_file(wal(places) + "/" + name, tail(places) + "/" + name);
     }
-    write_file(tail(places) + "/present", present);
+    os::write_file(tail(places) + "/present", present);
 }
 
 void put_back_tail(const Places &places) {
-    if (!exists(tail(places) + "/present") || !exists(wal(places)))
+    if (!os::exists(tail(places) + "/present") || !os::exists(wal(places)))
         return; // recovery has not begun, or all is back already
     std::istringstream lines(must_read(tail(places) + "/present"));
     for (std::string name, there; lines >> name >> there;) {
         if (there == "yes")
-            copy_file(tail(places) + "/" + name, wal(places) + "/" + name);
+            os::copy_file(tail(places) + "/" + name, wal(places) + "/" + name);
         else
-            remove_tree(wal(places) + "/" + name);
+            os::remove_tree(wal(places) + "/" + name);
     }
-    sync_directory(wal(places));
-    copy_file(tail(places) + "/pg_control", control_file(places));
+    os::sync_directory(wal(places));
+    os::copy_file(tail(places) + "/pg_control", control_file(places));
 }
 
 static void require_room(const Places &places, std::uint64_t needed) {
-    if (const std::uint64_t free = free_bytes(places.state); free < needed)
+    if (const std::uint64_t free = os::free_bytes(places.state); free < needed)
         throw std::runtime_error("no room to keep the diverged WAL: " + std::to_string(needed >> 20) + " MB needed in \"" +
                                  places.state + "\", " + std::to_string(free >> 20) + " MB free");
 }
@@ -188,7 +188,7 @@ std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal
     const std::uint64_t end = raw(journal.own.lsn) / segment_bytes + 1;    // recovery's checkpoint may lie behind our end
     const std::uint64_t last = (raw(journal.own.lsn) - 1) / segment_bytes; // what comes after may be empty
     std::vector<std::string> all, diverged;
-    for (const std::string &name : entries(wal(places))) {
+    for (const std::string &name : os::entries(wal(places))) {
         const auto segment = parse_segment(name, segment_bytes);
         if (is_history_file(name) || (segment && segment->number >= first && (segment->number <= end || holds_wal(places, *segment, segment_bytes))))
             all.push_back(name);
@@ -196,20 +196,20 @@ std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal
             diverged.push_back(name);
     }
     const std::uint64_t needed = all.size() * segment_bytes + room_to_leave;
-    if (!exists(saved(places)))
+    if (!os::exists(saved(places)))
         require_room(places, needed);
-    make_directory(saved(places), 0700);
+    os::make_directory(saved(places), 0700);
     copy_segments(all, wal(places), saved(places));
-    copy_file(control_file(places), saved(places) + "/pg_control");
-    return set_aside(places, journal, diverged, saved(places), found.fork, link_file); // those are only read, too
+    os::copy_file(control_file(places), saved(places) + "/pg_control");
+    return set_aside(places, journal, diverged, saved(places), found.fork, os::link_file); // those are only read, too
 }
 
 // The fork is unknown if our timeline was never part of the primary's history: then all of it is kept.
 std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal) {
     std::vector<std::string> diverged;
     std::uint64_t needed = room_to_leave;
-    for (const std::string &name : entries(wal(places))) {
-        const std::uint64_t bytes = name.size() == 24 ? size_of(wal(places) + "/" + name) : 0;
+    for (const std::string &name : os::entries(wal(places))) {
+        const std::uint64_t bytes = name.size() == 24 ? os::size_of(wal(places) + "/" + name) : 0;
         const auto segment = parse_segment(name, bytes);
         if (segment && segment->timeline == journal.own.timeline && segment->number >= raw(journal.fork.lsn) / bytes &&
             segment->number <= raw(journal.own.lsn) / bytes)
@@ -218,38 +218,38 @@ std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal
             diverged.push_back(name);
     }
     require_room(places, needed);
-    return set_aside(places, journal, diverged, wal(places), journal.fork, copy_file);
+    return set_aside(places, journal, diverged, wal(places), journal.fork, os::copy_file);
 }
 
 void remove_spare_segments(const Places &places, Position own, std::uint64_t segment_bytes) {
     const std::uint64_t end = raw(own.lsn) / segment_bytes + 1; // as above
-    for (const std::string &name : entries(wal(places)))
+    for (const std::string &name : os::entries(wal(places)))
         if (const auto segment = parse_segment(name, segment_bytes); segment && segment->number > end && !holds_wal(places, *segment, segment_bytes))
-            remove_tree(wal(places) + "/" + name);
+            os::remove_tree(wal(places) + "/" + name);
 }
 
 void put_back_saved_wal(const Places &places) {
-    for (const std::string &name : entries(saved(places)))
+    for (const std::string &name : os::entries(saved(places)))
         if (name != "pg_control")
-            copy_file(saved(places) + "/" + name, wal(places) + "/" + name);
-    copy_file(saved(places) + "/pg_control", control_file(places));
+            os::copy_file(saved(places) + "/" + name, wal(places) + "/" + name);
+    os::copy_file(saved(places) + "/pg_control", control_file(places));
 }
 
 void add_older_wal(const Places &places, Position fork) {
-    if (!exists(wal(places)))
+    if (!os::exists(wal(places)))
         return; // the directories are back already
-    for (const std::string &name : entries(saved(places))) {
-        const std::uint64_t bytes = size_of(saved(places) + "/" + name);
+    for (const std::string &name : os::entries(saved(places))) {
+        const std::uint64_t bytes = os::size_of(saved(places) + "/" + name);
         const auto segment = parse_segment(name, bytes);
         if (segment && segment->timeline <= fork.timeline && segment->number < raw(fork.lsn) / bytes &&
-            !exists(wal(places) + "/" + name))
-            copy_file(saved(places) + "/" + name, wal(places) + "/" + name);
+            !os::exists(wal(places) + "/" + name))
+            os::copy_file(saved(places) + "/" + name, wal(places) + "/" + name);
     }
 }
 
 void remove_kept(const Places &places) {
-    remove_tree(tail(places));
-    remove_tree(saved(places));
+    os::remove_tree(tail(places));
+    os::remove_tree(saved(places));
 }
 
 } // namespace pg_ha::rejoin

@@ -2,7 +2,7 @@
 //
 // pg_ha_rejoin: carries out the rejoin that the journal in the state directory tells of.  The server runs
 // it before it opens its data directory; a person may, while the server is down.
-#include "process.hpp"
+#include "os/process.hpp"
 #include "rewind.hpp"
 #include "running.hpp"
 
@@ -28,7 +28,7 @@ bool take_lock(const std::string &state_directory) {
 
 int go(const std::string &state_directory) {
     if (!take_lock(state_directory)) {
-        say("another pg_ha_rejoin works in \"" + state_directory + "\"");
+        os::say("another pg_ha_rejoin works in \"" + state_directory + "\"");
         return rejoin_exit_failed;
     }
     try {
@@ -38,11 +38,11 @@ int go(const std::string &state_directory) {
             ::umask(027); // as PostgreSQL takes it from the directory: the group may read (initdb -g)
         require_server_down(data);
         return carry_out(state_directory) == Outcome::done ? rejoin_exit_done : rejoin_exit_given_up;
-    } catch (const Stopped &) {
-        say("stopped; it goes on at the next start");
+    } catch (const os::Stopped &) {
+        os::say("stopped; it goes on at the next start");
         return rejoin_exit_stopped;
     } catch (const std::exception &error) {
-        say(error.what());
+        os::say(error.what());
         return rejoin_exit_failed;
     }
 }
@@ -60,6 +60,6 @@ int main(int argc, char **argv) {
     ::setenv("LC_ALL", "C", 1);             // what pg_rewind and pg_controldata say is read here
     ::setenv("PGOPTIONS", "-c jit=off", 1); // pg_rewind's one big query takes longer to compile than to run
     ::umask(077);
-    listen_for_stop();
+    os::listen_for_stop();
     return go(argv[2]);
 }

@@ -16,15 +16,15 @@
 
 #include "archive.hpp"
 #include "clone.hpp"
-#include "conninfo.hpp"
+#include "client/tool_conninfo.hpp"
 #include "control_data.hpp"
 #include "driver/state_file.hpp"
-#include "files.hpp"
+#include "os/files.hpp"
 #include "hiding.hpp"
 #include "kept_wal.hpp"
-#include "process.hpp"
-#include "progress.hpp"
-#include "room.hpp"
+#include "os/process.hpp"
+#include "os/progress.hpp"
+#include "os/room.hpp"
 #include "source.hpp"
 #include "wal_files.hpp"
 
@@ -66,7 +66,7 @@ private:
     bool run_pg_rewind();
     void end_on_a_record();
     std::vector<std::string> pg_rewind() const;
-    Ran try_pg_rewind(std::uint64_t segment_bytes) const;
+    os::Ran try_pg_rewind(std::uint64_t segment_bytes) const;
     Lsn redo_of(const Divergence &found, std::uint64_t segment_bytes) const;
     void require_room(const std::string &output) const;
     std::string data() const { return journal_.data_directory; }
@@ -76,14 +76,14 @@ private:
 
     std::string state_; // directory
     RejoinJournal journal_;
-    std::function<void(const Amount &)> tell_; // the primary, and through it all members; empty: it cannot be reached
+    std::function<void(const os::Amount &)> tell_; // the primary, and through it all members; empty: it cannot be reached
 };
 
 void Work::enter(RejoinPhase phase) {
     journal_.phase = phase;
     journal_.at = std::time(nullptr);
     write_rejoin_journal(state_, journal_);
-    say(to_string(phase) + (rejoin_unfinished(phase) ? std::string() : ": " + journal_.text));
+    os::say(to_string(phase) + (rejoin_unfinished(phase) ? std::string() : ": " + journal_.text));
 }
 
 // An earlier session may have died with its server; and the primary shows one at a time.
@@ -97,9 +97,9 @@ void Work::wait_for(const std::string &what) {
     if (journal_.text != what) {
         journal_.text = what;
         enter(journal_.phase);
-        say("waits: " + what);
+        os::say("waits: " + what);
     }
-    wait_a_second();
+    os::wait_a_second();
 }
 
 // False: there is a primary, but pg_rewind cannot work with it, and `why` says why not.
@@ -112,8 +112,8 @@ bool Work::request(std::string &why) {
         find_clone_source(journal_);
         return false;
     }
-    say("rewinding to timeline " + std::to_string(raw(journal_.timeline)) + " of " + journal_.primary + ", own WAL ends at " +
-        to_string(journal_.own));
+    os::say("rewinding to timeline " + std::to_string(raw(journal_.timeline)) + " of " + journal_.primary + ", own WAL ends at " +
+            to_string(journal_.own));
     try {
         check_source(journal_);
         if (!journal_.numbers_shared)
@@ -155,12 +155,12 @@ bool Work::recover(std::string &why) {
     for (const auto &[name, value] : journal_.parameters)
         command.insert(command.end(), {"-c", name + "=" + value});
     command.insert(command.end(), {"-c", "data_directory=" + hidden(), "template1"});
-    const Ran ran = run(command);
+    const os::Ran ran = os::run(command);
     if (ran.status == 0 && read_control_data(journal_.program_directory, hidden()).shut_down())
         return true;
     const std::string manager = parse_missing_manager(ran.output);
     if (manager.empty())
-        throw std::runtime_error("crash recovery in single-user mode failed: " + last_lines(ran.output));
+        throw std::runtime_error("crash recovery in single-user mode failed: " + os::last_lines(ran.output));
     why = "its WAL has records of another library (" + manager + "), which cannot be rewound";
     return false;
 }
@@ -181,10 +181,10 @@ Lsn Work::redo_of(const Divergence &found, std::uint64_t segment_bytes) const {
         const std::optional<Segment> segment = parse_segment(file.name, segment_bytes);
         if (!segment || segment->number != raw(at.lsn) / segment_bytes || segment->timeline < at.timeline)
             continue;
-        const Ran ran = run({program("pg_waldump"), "-p", wal, "-s", to_string(at.lsn), "-n", "1", file.name}, Echo::off);
+        const os::Ran ran = os::run({program("pg_waldump"), "-p", wal, "-s", to_string(at.lsn), "-n", "1", file.name}, os::Echo::off);
         if (const std::optional<Lsn> redo = parse_redo(ran.output); ran.status == 0 && redo)
             return *redo;
-        why = last_lines(ran.output);
+        why = os::last_lines(ran.output);
     }
     throw std::runtime_error("pg_waldump does not tell where replay begins: " + why);
 }
@@ -193,7 +193,7 @@ Lsn Work::redo_of(const Divergence &found, std::uint64_t segment_bytes) const {
 // files; how much of it cannot be told before.
 void Work::require_room(const std::string &output) const {
     const std::optional<std::uint64_t> needed = parse_need_mb(output);
-    const std::uint64_t free = free_bytes(hidden()) >> 20;
+    const std::uint64_t free = os::free_bytes(hidden()) >> 20;
     if (needed && free < *needed + room_to_leave_mb)
         throw std::runtime_error("no room to rewind: " + std::to_string(*needed) + " MB to be copied into \"" + data() + "\", " +
                                  std::to_string(free) + " MB free");
@@ -201,13 +201,13 @@ void Work::require_room(const std::string &output) const {
 
 // What pg_rewind would do.  It reads WAL from the last common checkpoint on, and what this server has removed of that
 // may be in the archive.
-Ran Work::try_pg_rewind(std::uint64_t segment_bytes) const {
+os::Ran Work::try_pg_rewind(std::uint64_t segment_bytes) const {
     std::vector<std::string> command = pg_rewind();
     command.push_back("--dry-run");
     for (;;) {
         // It would fetch everything once for nothing; all that can be known before has been said then.
-        Ran ran = run(command, Echo::off, [](const std::string &line) {
-            return line.find("need to copy") == std::string::npos ? Heard::a_line : Heard::enough;
+        os::Ran ran = os::run(command, os::Echo::off, [](const std::string &line) {
+            return line.find("need to copy") == std::string::npos ? os::Heard::a_line : os::Heard::enough;
         });
         const std::string missing = parse_missing_segment(ran.output);
         if (ran.status == 0 || missing.empty() || journal_.restore_command.empty())
@@ -215,7 +215,7 @@ Ran Work::try_pg_rewind(std::uint64_t segment_bytes) const {
         try {
             restore_segment(journal_.restore_command, missing, hidden() + "/pg_wal", segment_bytes,
                             restore_patience(segment_bytes));
-            say("took " + missing + " from the archive");
+            os::say("took " + missing + " from the archive");
         } catch (const std::runtime_error &error) {
             ran.output += error.what();
             return ran;
@@ -224,18 +224,18 @@ Ran Work::try_pg_rewind(std::uint64_t segment_bytes) const {
 }
 
 // That passes: the primary has too many sessions, or is busy with an election.
-static bool not_let_in(const Ran &ran) { return ran.status != 0 && ran.output.find("connection to server") != std::string::npos; }
+static bool not_let_in(const os::Ran &ran) { return ran.status != 0 && ran.output.find("connection to server") != std::string::npos; }
 
 bool Work::save(std::string &why) {
     check_source(journal_);
     const std::uint64_t segment_bytes = read_control_data(journal_.program_directory, hidden()).segment_bytes;
-    const Ran ran = try_pg_rewind(segment_bytes);
+    const os::Ran ran = try_pg_rewind(segment_bytes);
     const std::optional<Divergence> found = parse_divergence(ran.output);
     if (not_let_in(ran))
-        throw std::runtime_error(last_lines(ran.output));
+        throw std::runtime_error(os::last_lines(ran.output));
     if (ran.status != 0 || !found) {
         check_source(journal_); // if it is gone, that is the reason
-        why = "pg_rewind cannot be used: " + last_lines(ran.output);
+        why = "pg_rewind cannot be used: " + os::last_lines(ran.output);
         return false;
     }
     remove_spare_segments(places(), journal_.own, segment_bytes);
@@ -261,13 +261,13 @@ bool Work::run_pg_rewind() {
     enter(RejoinPhase::rewinding);
     make_tablespace_directories(journal_, hidden() + "/pg_tblspc");
     tell_primary_from_now_on();
-    Progress progress(tell_);
-    const Ran ran = run(pg_rewind(), Echo::on, [&progress](const std::string &line) { return progress.hear(line); });
+    os::Progress progress(tell_);
+    const os::Ran ran = os::run(pg_rewind(), os::Echo::on, [&progress](const std::string &line) { return progress.hear(line); });
     if (ran.status == 0)
         return true;
     if (!not_let_in(ran))
         journal_.rewinds_failed++;
-    wait_for("pg_rewind failed: " + last_lines(ran.output));
+    wait_for("pg_rewind failed: " + os::last_lines(ran.output));
     return false;
 }
 
@@ -338,7 +338,7 @@ void Work::begin_clone(const std::string &why) {
         journal_.aside = keep_diverged_wal(places(), journal_);
     journal_.text = why;
     enter(RejoinPhase::cloning);
-    say("cloning anew: " + why);
+    os::say("cloning anew: " + why);
 }
 
 // As often as it takes, if there is no way back.
@@ -348,15 +348,15 @@ void Work::clone() {
         try {
             make_clone(journal_);
             return;
-        } catch (const NoRoom &shortage) {
+        } catch (const os::NoRoom &shortage) {
             if (journal_.rewinds == 0)
                 throw;
             // Half old, half new: nobody could ever open them.  The WAL that only this server had is set aside.
             const std::string old = hidden() + "/base";
             const std::uint64_t needed = shortage.where.needed / 11 * 10; // without what was to spare
-            if (exists(old) && on_one_disk(old, shortage.where.place) && needed <= shortage.where.free + tree_bytes(old)) {
-                say(std::string(shortage.what()) + ": removing the old files");
-                remove_tree(old);
+            if (os::exists(old) && os::on_one_disk(old, shortage.where.place) && needed <= shortage.where.free + os::tree_bytes(old)) {
+                os::say(std::string(shortage.what()) + ": removing the old files");
+                os::remove_tree(old);
                 continue;
             }
             wait_for(shortage.what());
@@ -377,7 +377,7 @@ void Work::swap() {
         remove_clone_leftovers(journal_);
         remove_kept(places());
     } catch (const std::runtime_error &error) {
-        say(error.what());
+        os::say(error.what());
     }
     journal_.text = "cloned anew from the primary; own WAL up to " + to_string(journal_.own) + " is kept in " +
                     journal_.aside + "; not rewound because: " + journal_.text;
@@ -391,7 +391,7 @@ Outcome Work::take_back() {
     }
     remove_clone_leftovers(journal_);
     if (!journal_.aside.empty()) // that WAL is still where it was; the next attempt would set it aside again
-        remove_tree(journal_.aside);
+        os::remove_tree(journal_.aside);
     journal_.aside.clear();
     journal_.failures++;
     enter(RejoinPhase::given_up);

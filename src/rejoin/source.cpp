@@ -2,19 +2,18 @@
 #include "source.hpp"
 
 #include "clone_places.hpp"
-#include "conninfo.hpp"
+#include "client/failure.hpp"
+#include "client/session.hpp"
+#include "client/tool_conninfo.hpp"
 #include "control_data.hpp"
-#include "files.hpp"
-#include "process.hpp"
-
-#include <libpq-fe.h>
+#include "os/files.hpp"
+#include "os/process.hpp"
 
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
 #include <memory>
 #include <optional>
-#include <poll.h>
 #include <stdexcept>
 
 namespace pg_ha::rejoin {
@@ -24,83 +23,9 @@ namespace {
 constexpr int checkpoint_patience = 300;             // seconds; a big server's checkpoint takes its time
 constexpr std::chrono::seconds standbys_patience{2}; // the primary may be waiting for this very server
 constexpr std::chrono::seconds answer_patience{310}; // more than statement_timeout: a frozen server does not keep that
-constexpr int ask_every_ms = 20;
-constexpr int full_patience_ms = 5000;
 
-using Result = std::unique_ptr<PGresult, void (*)(PGresult *)>;
-
-class Session {
-public:
-    explicit Session(const std::string &conninfo, bool replication = false)
-        : connection_(::PQconnectdb(with_keepalives(conninfo).c_str()), ::PQfinish) {
-        if (::PQstatus(connection_.get()) != CONNECTION_OK)
-            throw std::runtime_error(last_lines(::PQerrorMessage(connection_.get())));
-        if (replication)
-            return;
-        // Nobody else's functions may answer; and a server that hangs must not hold us for ever.
-        value("SELECT pg_catalog.set_config('search_path', '', false)");
-        value("SELECT pg_catalog.set_config('statement_timeout', '300s', false)");
-    }
-    Result rows(const std::string &query, std::chrono::seconds patience = answer_patience) {
-        Result result = answer_to(query, patience);
-        if (::PQresultStatus(result.get()) != PGRES_TUPLES_OK)
-            throw std::runtime_error(last_lines(::PQerrorMessage(connection_.get())));
-        return result;
-    }
-    std::string value(const std::string &query, std::chrono::seconds patience = answer_patience) {
-        const Result result = rows(query, patience);
-        return ::PQntuples(result.get()) == 1 ? ::PQgetvalue(result.get(), 0, 0) : "";
-    }
-    bool writable() const {
-        const char *standby = ::PQparameterStatus(connection_.get(), "in_hot_standby");
-        return standby && std::string(standby) == "off";
-    }
-    bool command(const std::string &text) {
-        return ::PQresultStatus(answer_to(text, answer_patience).get()) == PGRES_COMMAND_OK;
-    }
-
-    // Without waiting for the answer; while one is still missing, nothing.
-    void mention(const std::string &query) {
-        if (::PQconsumeInput(connection_.get()) != 1)
-            return;
-        while (::PQisBusy(connection_.get()) == 0) {
-            PGresult *answer = ::PQgetResult(connection_.get());
-            if (!answer) {
-                ::PQsendQuery(connection_.get(), query.c_str());
-                return;
-            }
-            ::PQclear(answer);
-        }
-    }
-
-private:
-    // PQexec() would neither end at a stop nor leave a server that hangs.
-    Result answer_to(const std::string &query, std::chrono::seconds patience);
-
-    std::unique_ptr<PGconn, void (*)(PGconn *)> connection_;
-};
-
-Result Session::answer_to(const std::string &query, std::chrono::seconds patience) {
-    const auto end = std::chrono::steady_clock::now() + patience;
-    PGconn *connection = connection_.get();
-    Result last(nullptr, ::PQclear); // none: an error, as PQresultStatus() takes it
-    bool alive = ::PQsendQuery(connection, query.c_str()) == 1;
-    while (alive) {
-        leave_if_stopped();
-        if (::PQisBusy(connection) == 0) {
-            PGresult *next = ::PQgetResult(connection);
-            if (!next)
-                return last;
-            last.reset(next);
-            continue;
-        }
-        if (std::chrono::steady_clock::now() > end)
-            throw std::runtime_error("no answer within " + std::to_string(patience.count()) + " s");
-        pollfd wait{::PQsocket(connection), POLLIN, 0};
-        ::poll(&wait, 1, ask_every_ms);
-        alive = ::PQconsumeInput(connection) == 1;
-    }
-    return {nullptr, ::PQclear};
+Session connect_to(const std::string &conninfo, Session::Kind kind = Session::Kind::sql) {
+    return Session(Conninfo(with_keepalives(conninfo)), kind, answer_patience);
 }
 
 // The primary checkpoints by itself after its promotion; a right to ask for it only saves time.
@@ -109,11 +34,11 @@ void await_checkpoint(Session &source, const RejoinJournal &journal) {
     const std::string question = "SELECT timeline_id FROM pg_catalog.pg_control_checkpoint()";
     if (source.value(question) == wanted)
         return;
-    source.command("CHECKPOINT");
+    source.try_ask("CHECKPOINT");
     for (int waited = 0; source.value(question) != wanted; waited++) {
         if (waited >= checkpoint_patience)
             throw std::runtime_error(journal.primary + " has not finished a checkpoint on timeline " + wanted);
-        wait_a_second();
+        os::wait_a_second();
     }
 }
 
@@ -140,17 +65,16 @@ void check_parameters(Session &source, const RejoinJournal &journal) {
 
 // Those that lie elsewhere; pg_tablespace_size() fails without these rights.
 std::vector<Tablespace> ask_tablespaces(Session &session) {
-    const auto found = session.rows(
-        "SELECT oid, pg_catalog.pg_tablespace_location(oid),"
+    const auto found = session.ask(
+        "SELECT oid, pg_catalog.pg_tablespace_location(oid) AS location,"
         " CASE WHEN pg_catalog.pg_has_role('pg_read_all_stats', 'USAGE') OR"
-        " pg_catalog.has_tablespace_privilege(oid, 'CREATE') THEN pg_catalog.pg_tablespace_size(oid) END"
+        " pg_catalog.has_tablespace_privilege(oid, 'CREATE') THEN pg_catalog.pg_tablespace_size(oid) END AS bytes"
         " FROM pg_catalog.pg_tablespace WHERE pg_catalog.pg_tablespace_location(oid) LIKE '/%'");
     std::vector<Tablespace> tablespaces;
-    for (int row = 0; row < ::PQntuples(found.get()); row++) {
-        const auto text = [&](int column) { return ::PQgetvalue(found.get(), row, column); };
-        tablespaces.push_back({text(0), text(1), {}});
-        if (::PQgetisnull(found.get(), row, 2) == 0)
-            tablespaces.back().bytes = std::strtoull(text(2), nullptr, 10);
+    for (std::size_t row = 0; row < found.rows(); row++) {
+        tablespaces.push_back({found.text(row, "oid"), found.text(row, "location"), {}});
+        if (const auto bytes = found.get(row, "bytes"))
+            tablespaces.back().bytes = number(*bytes);
     }
     return tablespaces;
 }
@@ -161,24 +85,18 @@ std::string with_limits(const RejoinJournal &journal) {
 
 } // namespace
 
-// libpq tells the SQLSTATE of a refusal only in the text, and only if that is asked for before.
 Door door_of(const RejoinJournal &journal) {
-    const std::unique_ptr<PGconn, void (*)(PGconn *)> connection(::PQconnectStart(with_limits(journal).c_str()), ::PQfinish);
-    ::PQsetErrorVerbosity(connection.get(), PQERRORS_SQLSTATE);
-    for (PostgresPollingStatusType next = PGRES_POLLING_WRITING; next != PGRES_POLLING_OK; next = ::PQconnectPoll(connection.get())) {
-        if (next == PGRES_POLLING_FAILED)
-            return std::string(::PQerrorMessage(connection.get())).find("  53300") != std::string::npos ? Door::full : Door::closed;
-        pollfd wait{::PQsocket(connection.get()), static_cast<short>(next == PGRES_POLLING_READING ? POLLIN : POLLOUT), 0};
-        const int ready = ::poll(&wait, 1, full_patience_ms);
-        leave_if_stopped();
-        if (ready != 1)
-            return Door::closed;
+    try {
+        const Session session(Conninfo(with_limits(journal)), Session::Kind::brief);
+        return Door::open;
+    } catch (const Failure &failure) {
+        os::leave_if_stopped();
+        return failure.sqlstate() == sqlstate::too_many_connections ? Door::full : Door::closed;
     }
-    return Door::open;
 }
 
 void check_source(const RejoinJournal &journal) {
-    Session source(with_limits(journal));
+    Session source = connect_to(with_limits(journal));
     if (source.value("SELECT system_identifier FROM pg_catalog.pg_control_system()") !=
         std::to_string(journal.system_identifier))
         throw std::runtime_error(journal.primary + " is another database system");
@@ -199,26 +117,27 @@ void check_source(const RejoinJournal &journal) {
 }
 
 void write_a_record(const RejoinJournal &journal) {
-    Session source(with_limits(journal));
+    Session source = connect_to(with_limits(journal));
     source.value("SELECT pg_catalog.pg_current_xact_id()"); // its commit record is flushed when its time comes
     source.value("SELECT pg_catalog.set_config('synchronous_commit', 'on', false)");
     // statement_timeout does not end a commit's wait for standbys.
-    source.value("SELECT pg_catalog.pg_logical_emit_message(true, 'pg_ha', 'rewound')", standbys_patience);
+    source.set_answer_timeout(standbys_patience);
+    source.value("SELECT pg_catalog.pg_logical_emit_message(true, 'pg_ha', 'rewound')");
 }
 
 // Null: it is not there, no primary, or of an older term.
 static std::optional<CloneSource> ask_candidate(const RejoinJournal &journal, const std::string &name, const std::string &conninfo,
                                                 std::string &why) {
     try {
-        Session session(conninfo + " replication=true connect_timeout=5 application_name=" + rejoin_application_name, true);
-        const auto found = session.rows("IDENTIFY_SYSTEM");
-        if (::PQntuples(found.get()) != 1 || !session.writable())
+        Session session = connect_to(conninfo + " connect_timeout=5 application_name=" + rejoin_application_name, Session::Kind::replication);
+        const auto found = session.ask("IDENTIFY_SYSTEM");
+        if (found.rows() != 1 || !session.is_primary())
             return std::nullopt;
-        if (::PQgetvalue(found.get(), 0, 0) != std::to_string(journal.system_identifier))
+        if (found.text(0, "systemid") != std::to_string(journal.system_identifier))
             throw std::runtime_error("another database system answers where " + name + " should be");
         check_parameters(session, journal);
         return CloneSource{conninfo + " application_name=" + rejoin_application_name,
-                           static_cast<Timeline>(std::strtoul(::PQgetvalue(found.get(), 0, 1), nullptr, 10)),
+                           static_cast<Timeline>(number(found.text(0, "timeline"))),
                            {},
                            name};
     } catch (const std::runtime_error &error) {
@@ -238,7 +157,7 @@ CloneSource find_clone_source(const RejoinJournal &journal) {
     if (!best)
         throw std::runtime_error(why);
     try {
-        Session session(best->conninfo + " dbname=postgres connect_timeout=5");
+        Session session = connect_to(best->conninfo + " dbname=postgres connect_timeout=5");
         best->tablespaces = ask_tablespaces(session);
     } catch (const std::runtime_error &) {
         // pg_basebackup says so itself if there are any and their directories are not empty
@@ -246,54 +165,53 @@ CloneSource find_clone_source(const RejoinJournal &journal) {
     return *best;
 }
 
-std::function<void(const Amount &)> tell_primary(const RejoinJournal &journal, const std::string &conninfo, bool clone) {
+std::function<void(const os::Amount &)> tell_primary(const RejoinJournal &journal, const std::string &conninfo, bool clone) {
     std::shared_ptr<Session> session;
     try {
-        session = std::make_shared<Session>(conninfo + " dbname=postgres connect_timeout=5 application_name=" +
-                                            rejoin_application_name);
+        session = std::make_shared<Session>(connect_to(conninfo + " dbname=postgres connect_timeout=5 application_name=" + rejoin_application_name));
     } catch (const std::runtime_error &) {
         return {};
     }
-    const auto tell = [session, clone, self = journal.self](const Amount &amount) {
+    const auto tell = [session, clone, self = journal.self](const os::Amount &amount) {
         char text[128];
         std::snprintf(text, sizeof text, rejoin_progress_format, static_cast<unsigned long long>(raw(self)), clone ? 1u : 0u,
                       amount.percent(), static_cast<unsigned>(amount.total_kb >> 10));
-        session->mention(text);
+        session->send_if_idle(text);
     };
     tell({});
     return tell;
 }
 
 std::set<std::string> shortened_relations(const std::string &conninfo, Lsn from, Lsn to) {
-    Session session(conninfo + " dbname=postgres connect_timeout=5");
-    const auto found = session.rows("SELECT DISTINCT c.relfilenode FROM pg_catalog.pg_available_wal_summaries() s,"
-                                    " pg_catalog.pg_wal_summary_contents(s.tli, s.start_lsn, s.end_lsn) c WHERE c.is_limit_block AND s.end_lsn > '" +
-                                    to_string(from) + "' AND s.start_lsn < '" + to_string(to) + "'");
+    Session session = connect_to(conninfo + " dbname=postgres connect_timeout=5");
+    const auto found = session.ask("SELECT DISTINCT c.relfilenode FROM pg_catalog.pg_available_wal_summaries() s,"
+                                   " pg_catalog.pg_wal_summary_contents(s.tli, s.start_lsn, s.end_lsn) c WHERE c.is_limit_block AND s.end_lsn > '" +
+                                   to_string(from) + "' AND s.start_lsn < '" + to_string(to) + "'");
     std::set<std::string> numbers;
-    for (int row = 0; row < ::PQntuples(found.get()); row++)
-        numbers.insert(::PQgetvalue(found.get(), row, 0));
+    for (std::size_t row = 0; row < found.rows(); row++)
+        numbers.insert(found.text(row, "relfilenode"));
     return numbers;
 }
 
 // pg_rewind would take what it finds there for this server's, and remove what the primary does not have.
 void make_tablespace_directories(const RejoinJournal &journal, const std::string &links) {
-    Session source(with_limits(journal));
+    Session source = connect_to(with_limits(journal));
     for (const Tablespace &tablespace : ask_tablespaces(source)) {
-        if (exists(links + "/" + tablespace.oid))
+        if (os::exists(links + "/" + tablespace.oid))
             continue;
         if (is_occupied(tablespace.location, journal.data_directory))
             throw CannotRewind("directory \"" + tablespace.location + "\", where a tablespace of the primary would go, is in use");
-        if (exists(tablespace.location))
+        if (os::exists(tablespace.location))
             continue;
-        say("creating the directory of a tablespace, " + tablespace.location);
-        make_directory(tablespace.location, 0700);
+        os::say("creating the directory of a tablespace, " + tablespace.location);
+        os::make_directory(tablespace.location, 0700);
     }
 }
 
 // pg_rewind and pg_basebackup stop at a file that the primary cannot read, such as one that root has left there: after
 // they have begun to write.
 void check_files(const RejoinJournal &journal) {
-    Session source(with_limits(journal));
+    Session source = connect_to(with_limits(journal));
     source.value("SELECT count(pg_catalog.pg_read_binary_file(f, 0, 1, true)) FROM pg_catalog.pg_ls_dir('.', true, false) f"
                  " WHERE NOT (pg_catalog.pg_stat_file(f, true)).isdir AND f NOT LIKE '.s.PGSQL.%'"); // its socket
 }

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "driver/rejoin_journal.hpp"
-#include "progress.hpp"
+#include "os/progress.hpp"
 
 #include <cstdint>
 #include <functional>
@@ -44,7 +44,7 @@ Door door_of(const RejoinJournal &journal);
 void write_a_record(const RejoinJournal &journal);
 // A session with the primary that says there how far we are; for people, so nothing depends on it: if the primary does
 // not let us in, or does not answer, nothing is told.
-std::function<void(const Amount &)> tell_primary(const RejoinJournal &journal, const std::string &conninfo, bool clone);
+std::function<void(const os::Amount &)> tell_primary(const RejoinJournal &journal, const std::string &conninfo, bool clone);
 // Numbers of the files of relations that the summaries of WAL between two positions call shortened, or made anew.
 std::set<std::string> shortened_relations(const std::string &conninfo, Lsn from, Lsn to);
 // Directories of tablespaces that the source has, and this server has not, are made where they are missing.  `links`: the

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "wal_files.hpp"
 
-#include "files.hpp"
+#include "os/files.hpp"
 
 #include <cstdio>
 #include <cstring>
@@ -40,8 +40,8 @@ bool is_made_in_pg_wal(const std::string &name) {
 
 std::vector<WalFile> wal_files_in(const std::string &directory) {
     std::vector<WalFile> files;
-    for (const std::string &name : entries(directory)) {
-        const std::uint64_t bytes = name.size() == 24 ? size_of(directory + "/" + name) : 0;
+    for (const std::string &name : os::entries(directory)) {
+        const std::uint64_t bytes = name.size() == 24 ? os::size_of(directory + "/" + name) : 0;
         if (parse_segment(name, bytes))
             files.push_back({name, bytes});
     }

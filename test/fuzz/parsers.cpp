@@ -5,15 +5,15 @@
 #include "parsers.hpp"
 
 #include "driver/codec.hpp"
-#include "driver/line_log.hpp"
+#include "os/line_log.hpp"
 #include "driver/rejoin_journal.hpp"
 #include "driver/state_file.hpp"
 #include "driver/timeline_history.hpp"
-#include "cli/diverged.hpp"
-#include "cli/failure.hpp"
-#include "cli/invitation.hpp"
-#include "cli/restored.hpp"
-#include "cli/wal_summary.hpp"
+#include "cli/inspect/diverged.hpp"
+#include "client/failure.hpp"
+#include "cli/member/invitation.hpp"
+#include "cli/member/restored.hpp"
+#include "cli/inspect/wal_summary.hpp"
 #include "http/events.hpp"
 #include "http/server.hpp"
 #include "http/tests/support.hpp"
@@ -21,7 +21,7 @@
 #include "net/handshake.hpp"
 #include "net/runtime.hpp"
 #include "rejoin/kept_wal.hpp"
-#include "rejoin/progress.hpp"
+#include "os/progress.hpp"
 #include "witness/settings_file.hpp"
 
 #include <concepts>
@@ -104,7 +104,7 @@ void handshake(std::string_view bytes) {
     mine.name = "london";
     if (const std::optional<Greeting> theirs = decode_greeting(bytes))
         must(judge(mine, *theirs) == judge(*theirs, mine), "both sides of a link judge alike");
-    if (const std::optional<Answer> answer = decode_answer(bytes))
+    if (const std::optional<HandshakeAnswer> answer = decode_answer(bytes))
         must(explain(answer->refusal, mine, answer->from).find('\n') == std::string::npos, "a refusal is one line of the log");
 }
 
@@ -196,7 +196,7 @@ void invitation(std::string_view bytes) {
     try {
         const std::string written = cli::to_text(cli::parse_invitation(std::string(bytes)));
         must(cli::to_text(cli::parse_invitation(written)) == written, "an invitation is written as it was read");
-    } catch (const cli::Failure &) {
+    } catch (const Failure &) {
     }
 }
 
@@ -227,7 +227,7 @@ void texts(std::string_view bytes) {
     rejoin::parse_need_mb(text);
     rejoin::parse_missing_manager(text);
     rejoin::parse_redo(text);
-    if (const auto amount = rejoin::parse_progress(text))
+    if (const auto amount = os::parse_progress(text))
         must(amount->percent() <= 100, "nothing is more than done");
     cli::parse_backup_label(text);
     if (const auto range = cli::parse_range(text))

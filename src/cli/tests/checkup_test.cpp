@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // What pg_hactl doctor finds in the facts of servers: nothing on healthy ones, and what is wrong with its member and cure.
-#include "cli/checkup.hpp"
+#include "cli/doctor/checkup.hpp"
 
 #include <gtest/gtest.h>
 

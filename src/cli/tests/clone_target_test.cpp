@@ -2,8 +2,8 @@
 //
 // What an interrupted clone leaves is removed by the next run at whatever moment it was killed, and nothing
 // else is; a clone that is whole is never removed.
-#include "cli/clone_target.hpp"
-#include "cli/failure.hpp"
+#include "cli/member/clone_target.hpp"
+#include "client/failure.hpp"
 
 #include <gtest/gtest.h>
 

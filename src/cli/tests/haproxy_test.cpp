@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
-#include "cli/failure.hpp"
-#include "cli/haproxy.hpp"
-#include "cli/uri.hpp"
+#include "client/failure.hpp"
+#include "cli/cluster/haproxy.hpp"
+#include "cli/cluster/uri.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // What a server gets so that it can be a member: only what it lacks, once, and nothing of its own is lost.
-#include "cli/failure.hpp"
-#include "cli/invitation.hpp"
-#include "cli/member_settings.hpp"
+#include "client/failure.hpp"
+#include "cli/member/invitation.hpp"
+#include "cli/host/member_settings.hpp"
 
 #include <gtest/gtest.h>
 

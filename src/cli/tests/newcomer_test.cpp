@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // What a host without a server answers, and where.
-#include "cli/newcomer.hpp"
-#include "cli/session.hpp"
+#include "cli/member/newcomer.hpp"
+#include "client/session.hpp"
 
 #include <gtest/gtest.h>
 

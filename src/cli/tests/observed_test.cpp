@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: PostgreSQL
-#include "cli/observed.hpp"
+#include "cli/inspect/observed.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
-#include "cli/failure.hpp"
-#include "cli/rolling.hpp"
-#include "cli/status.hpp"
+#include "client/failure.hpp"
+#include "cli/cluster/rolling.hpp"
+#include "cli/cluster/status.hpp"
 
 #include <gtest/gtest.h>
 

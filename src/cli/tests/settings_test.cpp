@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // What a new server is told: its settings once each, and nothing that belongs to another member.
-#include "cli/failure.hpp"
-#include "cli/server_settings.hpp"
+#include "client/failure.hpp"
+#include "cli/member/server_settings.hpp"
 
 #include <gtest/gtest.h>
 

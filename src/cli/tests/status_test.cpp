@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Whether a cluster is called healthy.  What could not be read never is.
-#include "cli/checkup.hpp"
-#include "cli/clone_source.hpp"
-#include "cli/rolling.hpp"
-#include "cli/status.hpp"
+#include "cli/doctor/checkup.hpp"
+#include "cli/member/clone_source.hpp"
+#include "cli/cluster/rolling.hpp"
+#include "cli/cluster/status.hpp"
 #include "core/fitness.hpp"
 
 #include <gtest/gtest.h>

@@ -2,10 +2,10 @@
 //
 // Command lines, connection strings, tables, and the texts of PostgreSQL's programs that are read.
 #include "cli/command_line.hpp"
-#include "cli/progress.hpp"
-#include "cli/restored.hpp"
-#include "cli/table.hpp"
-#include "cli/wal_summary.hpp"
+#include "cli/output/progress.hpp"
+#include "cli/member/restored.hpp"
+#include "cli/output/table.hpp"
+#include "cli/inspect/wal_summary.hpp"
 
 #include <gtest/gtest.h>
 
@@ -136,8 +136,8 @@ TEST(FormatProgress, PercentBytesAndRate) {
 
 TEST(ProgressDisplay, KeepsMessagesForTheError) {
     ProgressDisplay display(false);
-    EXPECT_EQ(display.hear("  10/20 kB (50%), 0/1 tablespace\n"), rejoin::Heard::progress);
-    EXPECT_EQ(display.hear("pg_basebackup: error: x\n"), rejoin::Heard::a_line);
+    EXPECT_EQ(display.hear("  10/20 kB (50%), 0/1 tablespace\n"), os::Heard::progress);
+    EXPECT_EQ(display.hear("pg_basebackup: error: x\n"), os::Heard::a_line);
     EXPECT_EQ(display.last().done_kb, 10u);
 }
 

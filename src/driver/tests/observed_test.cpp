@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: PostgreSQL
-#include "driver/line_log.hpp"
+#include "os/line_log.hpp"
 #include "driver/observed.hpp"
 
 #include <gtest/gtest.h>

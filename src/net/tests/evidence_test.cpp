@@ -107,7 +107,7 @@ protected:
         const std::size_t up_before = node_.up.size();
         ASSERT_TRUE(until({&node_}, [&] { return peer.accept(); }));
         ASSERT_TRUE(until({&node_}, [&] { return peer.handshake(); }));
-        ASSERT_TRUE(peer.send_frame(encode(Answer{HandshakeRefusal::none, greeting_of(2, "n2", 5)})));
+        ASSERT_TRUE(peer.send_frame(encode(HandshakeAnswer{HandshakeRefusal::none, greeting_of(2, "n2", 5)})));
         ASSERT_TRUE(until({&node_}, [&] { return node_.up.size() > up_before; })) << node_.dump();
     }
     void wait(std::chrono::milliseconds time) {
@@ -172,7 +172,7 @@ TEST_F(Puppet, TwoAddressesThatAcceptAreNotGone) {
     node_.runtime.set_seeds({{"127.0.0.1", port_}, {"127.0.0.1", port}});
     ASSERT_TRUE(until({&node_}, [&] { return second.accept(); }));
     ASSERT_TRUE(until({&node_}, [&] { return second.handshake(); }));
-    ASSERT_TRUE(second.send_frame(encode(Answer{HandshakeRefusal::none, greeting_of(2, "n2", 5)})));
+    ASSERT_TRUE(second.send_frame(encode(HandshakeAnswer{HandshakeRefusal::none, greeting_of(2, "n2", 5)})));
     ASSERT_TRUE(until({&node_}, [&] { return !second.receive(); }));
     second.hang_up();
     ASSERT_TRUE(puppet_.send("\xFF\xFF\xFF\xFF"));
@@ -194,7 +194,7 @@ TEST_F(Puppet, LinkThatIsClosedAgainAndAgainIsDialledInPeace) {
                 ++dialled;
             }
             if (connected && puppet_.handshake()) {
-                puppet_.send_frame(encode(Answer{HandshakeRefusal::none, greeting_of(2, "n2", 5)}));
+                puppet_.send_frame(encode(HandshakeAnswer{HandshakeRefusal::none, greeting_of(2, "n2", 5)}));
                 puppet_.hang_up();
                 connected = false;
             }

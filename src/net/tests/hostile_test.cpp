@@ -251,7 +251,7 @@ TEST(Hostile, GreetingIsNoRefugeForARemovedSecret) {
     ASSERT_TRUE(until({&n1}, [&] { return answers.handshake(); }));
     n1.runtime.set_credentials({fixed_secret(7, 2), nullptr});
     ASSERT_TRUE(dials.send_frame(encode(greeting_of(2, "n2", 5))));
-    ASSERT_TRUE(answers.send_frame(encode(Answer{HandshakeRefusal::none, greeting_of(3, "n3", 6)})));
+    ASSERT_TRUE(answers.send_frame(encode(HandshakeAnswer{HandshakeRefusal::none, greeting_of(3, "n3", 6)})));
     EXPECT_TRUE(cut_off(n1, dials, 1s)) << n1.dump();
     EXPECT_TRUE(cut_off(n1, answers, 1s)) << n1.dump();
     EXPECT_TRUE(dials.frames().empty());
@@ -345,7 +345,7 @@ TEST(Hostile, PeerThatDoesNotReadCostsABoundedQueue) {
     n1.open();
     ASSERT_TRUE(until({&n1}, [&] { return deaf.accept(); }));
     ASSERT_TRUE(until({&n1}, [&] { return deaf.handshake(); }));
-    ASSERT_TRUE(deaf.send_frame(encode(Answer{HandshakeRefusal::none, greeting_of(2, "n2", 5)})));
+    ASSERT_TRUE(deaf.send_frame(encode(HandshakeAnswer{HandshakeRefusal::none, greeting_of(2, "n2", 5)})));
     ASSERT_TRUE(until({&n1}, [&] { return !n1.up.empty(); }));
     const long before = resident_kib();
     std::uint32_t term = 0;

@@ -2,11 +2,13 @@
 //
 // Whatever restore_command does: a segment comes whole or not at all, and nobody waits for it for ever.
 #include "rejoin/archive.hpp"
-#include "support.hpp"
+#include "os/tests/support.hpp"
 
 #include <unistd.h>
 
 namespace pg_ha::rejoin {
+
+namespace fs = std::filesystem;
 namespace {
 
 using namespace std::chrono_literals;
@@ -35,11 +37,11 @@ TEST(Archive, TheCommandIsFilledInAsPostgresqlDoes) {
               fill_restore_command("get %f '%p' 100%% %r %d %", "a.b", "/x/y"));
 }
 
-class RestoreTest : public InDirectory {
+class RestoreTest : public os::InDirectory {
 protected:
     void SetUp() override {
         InDirectory::SetUp();
-        spill(root_ + "/archive/" + segment, "12345678");
+        os::spill(root_ + "/archive/" + segment, "12345678");
         fs::create_directories(root_ + "/wal");
     }
     // Why it failed; empty: it did not.
@@ -50,7 +52,7 @@ protected:
             EXPECT_TRUE(fs::is_empty(root_ + "/wal")) << "nothing is left half done";
             return error.what();
         }
-        EXPECT_EQ("12345678", slurp(root_ + "/wal/" + segment));
+        EXPECT_EQ("12345678", os::slurp(root_ + "/wal/" + segment));
         return "";
     }
 };
@@ -71,10 +73,10 @@ TEST_F(RestoreTest, OneThatHangsIsEndedWithAllThatItStarted) {
     const std::string program = "(while :; do echo x >> " + began + "; sleep 0.01; done) & wait";
     for (const std::string &command : {program, "exec >/dev/null 2>&1; " + program}) {
         EXPECT_NE(std::string::npos, restore(command, 1s).find("did not end within 1 s"));
-        const std::string written = slurp(began);
+        const std::string written = os::slurp(began);
         EXPECT_FALSE(written.empty());
         ::usleep(100000);
-        EXPECT_EQ(written.size(), slurp(began).size()) << "nobody writes any more";
+        EXPECT_EQ(written.size(), os::slurp(began).size()) << "nobody writes any more";
     }
 }
 

@@ -3,13 +3,13 @@
 // A re-cloned member keeps its identity only if the copy is one of an elected primary.
 #include "driver/state_file.hpp"
 #include "rejoin/clone_origin.hpp"
-#include "support.hpp"
+#include "os/tests/support.hpp"
 
 namespace pg_ha::rejoin {
 namespace {
 
 // The request names db1, the primary of term 3.
-class CloneOrigin : public InDirectory {
+class CloneOrigin : public os::InDirectory {
 protected:
     bool keeps_identity(const std::string &source, unsigned timeline, const std::string &role = "primary") const {
         RejoinJournal journal;

@@ -4,7 +4,7 @@
 #include "rejoin/increment.hpp"
 
 #include "core/types.hpp"
-#include "support.hpp"
+#include "os/tests/support.hpp"
 
 #include <stdexcept>
 
@@ -14,7 +14,7 @@ namespace {
 
 constexpr Position at(std::uint32_t timeline, std::uint64_t lsn) { return {static_cast<Timeline>(timeline), static_cast<Lsn>(lsn)}; }
 
-class Increment : public InDirectory {
+class Increment : public os::InDirectory {
 protected:
     void SetUp() override {
         InDirectory::SetUp();
@@ -23,9 +23,9 @@ protected:
         for (const char *file : {"global/1262", "global/pg_control", "base/5/16384", "base/5/16384.1", "base/5/16384_vm",
                                  "base/5/24999", "base/5/24999.1", "base/5/pg_filenode.map",
                                  "pg_tblspc/24576/PG_17_202406281/5/24577"})
-            spill(journal_.data_directory + "/" + file, "12345678");
-        spill(root_ + "/changes/backup_label", "START WAL LOCATION: 0/9000028\nSTART TIMELINE: 3\n");
-        spill(root_ + "/changes/pg_wal/00000003.history", "1\t0/3000000\tleft\n\n2\t0/5000000\tleft\n");
+            os::spill(journal_.data_directory + "/" + file, "12345678");
+        os::spill(root_ + "/changes/backup_label", "START WAL LOCATION: 0/9000028\nSTART TIMELINE: 3\n");
+        os::spill(root_ + "/changes/pg_wal/00000003.history", "1\t0/3000000\tleft\n\n2\t0/5000000\tleft\n");
     }
     std::string refusal(const OldCopy &old) {
         try {
@@ -43,7 +43,7 @@ protected:
 TEST_F(Increment, NamesTheFilesOfRelations) {
     const std::string manifest = manifest_of(journal_.data_directory, 7, {at(2, 0x3000028), at(2, 0x4000000)}, {"24999"});
     for (const char *path : {"global/1262", "base/5/16384", "base/5/16384.1", "pg_tblspc/24576/PG_17_202406281/5/24577"})
-        EXPECT_NE(manifest.find("\"Path\": \"" + std::string(path) + "\", \"Size\": 8 }"), std::string::npos) << manifest;
+        EXPECT_NE(manifest.find("\"Path\":\"" + std::string(path) + "\",\"Size\":8}"), std::string::npos) << manifest;
     for (const char *name : {"pg_control", "pg_filenode.map", "16384_vm", "24999"})
         EXPECT_EQ(manifest.find(name), std::string::npos) << manifest;
     EXPECT_NE(manifest.find("{ \"Timeline\": 2, \"Start-LSN\": \"0/3000028\""), std::string::npos) << manifest;
@@ -56,7 +56,7 @@ TEST_F(Increment, OfAnotherHistoryIsRefused) {
 }
 
 TEST_F(Increment, IsForStandbysThatWereOnlyAway) {
-    spill(root_ + "/pg_combinebackup", "");
+    os::spill(root_ + "/pg_combinebackup", "");
     journal_.own = journal_.fork = at(1, 0x3000000);
     EXPECT_THROW(find_old_copy(journal_), std::runtime_error) << "it looks at the data";
     journal_.numbers_shared = true;

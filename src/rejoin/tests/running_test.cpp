@@ -2,7 +2,7 @@
 //
 // Nothing is touched under a server that runs; the postmaster that waits for us is none of those.
 #include "rejoin/running.hpp"
-#include "support.hpp"
+#include "os/tests/support.hpp"
 
 #include <csignal>
 #include <fcntl.h>
@@ -13,9 +13,9 @@
 namespace pg_ha::rejoin {
 namespace {
 
-class RunningTest : public InDirectory {
+class RunningTest : public os::InDirectory {
 protected:
-    void lock(const std::string &pid) { spill(root_ + "/postmaster.pid", pid + "\n" + root_ + "\n"); }
+    void lock(const std::string &pid) { os::spill(root_ + "/postmaster.pid", pid + "\n" + root_ + "\n"); }
 };
 
 TEST_F(RunningTest, AnotherProcessThatHoldsTheDirectoryIsRespected) {
@@ -35,7 +35,7 @@ TEST_F(RunningTest, AnotherProcessThatHoldsTheDirectoryIsRespected) {
 
 TEST_F(RunningTest, AnotherProcessThatHoldsTheLockIsRespectedWhateverItsNumber) {
     lock(std::to_string(::getppid())); // as process 1 of another container may be called
-    spill(root_ + "/pg_ha.lock", "");
+    os::spill(root_ + "/pg_ha.lock", "");
     EXPECT_NO_THROW(require_server_down(root_)) << "nobody holds it";
     int ready[2];
     ASSERT_EQ(::pipe(ready), 0);

@@ -4,17 +4,19 @@
 // off also while what is old is removed.
 #include "rejoin/clone.hpp"
 #include "rejoin/clone_places.hpp"
-#include "rejoin/files.hpp"
-#include "support.hpp"
+#include "os/files.hpp"
+#include "os/tests/support.hpp"
 
 #include <csignal>
 #include <sys/wait.h>
 #include <unistd.h>
 
 namespace pg_ha::rejoin {
+
+namespace fs = std::filesystem;
 namespace {
 
-class SwapTest : public InDirectory {
+class SwapTest : public os::InDirectory {
 protected:
     void SetUp() override {
         InDirectory::SetUp();
@@ -22,32 +24,32 @@ protected:
         state_ = root_ + "/state";
         journal_.data_directory = data_;
         for (const char *file : {"global/pg_control", "base/1/1259", "pg_xact/0000"}) {
-            spill(data_ + "/" + file, "old");
-            spill(data_ + "/pg_ha.clone/" + file, "new");
+            os::spill(data_ + "/" + file, "old");
+            os::spill(data_ + "/pg_ha.clone/" + file, "new");
         }
-        spill(data_ + "/PG_VERSION", "15\n");
+        os::spill(data_ + "/PG_VERSION", "15\n");
         for (const char *file : {"/000000010000000000000001", "/000000010000000000000002",
                                  "/archive_status/000000010000000000000001.ready"})
-            spill(root_ + "/wal" + file, "old");
-        spill(root_ + "/wal/pg_ha.clone/000000010000000000000001", "new");
-        spill(root_ + "/wal/pg_ha.clone/archive_status/000000010000000000000001.done", "new");
-        spill(root_ + "/wal/lost+found/file", "own");
+            os::spill(root_ + "/wal" + file, "old");
+        os::spill(root_ + "/wal/pg_ha.clone/000000010000000000000001", "new");
+        os::spill(root_ + "/wal/pg_ha.clone/archive_status/000000010000000000000001.done", "new");
+        os::spill(root_ + "/wal/lost+found/file", "own");
         fs::create_symlink("../wal", data_ + "/pg_wal");
         fs::create_symlink(root_ + "/wal/pg_ha.clone", data_ + "/pg_ha.clone/pg_wal");
-        spill(data_ + "/postgresql.conf", "own");
-        spill(data_ + "/pg_ha.clone/postgresql.conf", "the primary's");
-        spill(state_ + "/state", "vote");
+        os::spill(data_ + "/postgresql.conf", "own");
+        os::spill(data_ + "/pg_ha.clone/postgresql.conf", "the primary's");
+        os::spill(state_ + "/state", "vote");
         fs::create_directories(data_ + "/pg_tblspc");
         fs::create_directories(data_ + "/pg_ha.clone/pg_tblspc");
         for (const char *oid : {"16384", "16385"}) { // the primary has dropped the second
-            spill(root_ + "/space-" + oid + "/PG_15_1/5/1", "old");
-            spill(root_ + "/space-" + oid + "/PG_14_1/5/1", "before the upgrade");
+            os::spill(root_ + "/space-" + oid + "/PG_15_1/5/1", "old");
+            os::spill(root_ + "/space-" + oid + "/PG_14_1/5/1", "before the upgrade");
             fs::create_symlink(root_ + "/space-" + oid, data_ + "/pg_tblspc/" + oid);
         }
         places_ = find_clone_places(data_, {{"16384", root_ + "/space-16384", {}}, {"16390", root_ + "/made", {}}});
         note_clone_places(data_, places_);
         for (const char *oid : {"16384", "16390"}) {
-            spill(copy_in(places_[oid]) + "/PG_15_1/5/1", "new");
+            os::spill(copy_in(places_[oid]) + "/PG_15_1/5/1", "new");
             fs::create_symlink(copy_in(places_[oid]), data_ + "/pg_ha.clone/pg_tblspc/" + oid);
         }
     }
@@ -55,13 +57,13 @@ protected:
         for (const char *file : {"global/pg_control", "base/1/1259", "pg_wal/000000010000000000000001", "pg_xact/0000",
                                  "pg_wal/archive_status/000000010000000000000001.done", "pg_tblspc/16384/PG_15_1/5/1",
                                  "pg_tblspc/16390/PG_15_1/5/1"})
-            EXPECT_EQ("new", slurp(data_ + "/" + file)) << file;
-        EXPECT_EQ("own", slurp(data_ + "/postgresql.conf"));
+            EXPECT_EQ("new", os::slurp(data_ + "/" + file)) << file;
+        EXPECT_EQ("own", os::slurp(data_ + "/postgresql.conf"));
         EXPECT_EQ("../wal", fs::read_symlink(data_ + "/pg_wal"));
         EXPECT_EQ(root_ + "/space-16384", fs::read_symlink(data_ + "/pg_tblspc/16384"));
         EXPECT_EQ(root_ + "/made", fs::read_symlink(data_ + "/pg_tblspc/16390"));
-        EXPECT_EQ("own", slurp(root_ + "/wal/lost+found/file")) << "what is not PostgreSQL's stays";
-        EXPECT_EQ("before the upgrade", slurp(root_ + "/space-16385/PG_14_1/5/1"));
+        EXPECT_EQ("own", os::slurp(root_ + "/wal/lost+found/file")) << "what is not PostgreSQL's stays";
+        EXPECT_EQ("before the upgrade", os::slurp(root_ + "/space-16385/PG_14_1/5/1"));
         for (const char *gone :
              {"wal/000000010000000000000002", "wal/archive_status/000000010000000000000001.ready", "wal/pg_ha.clone",
               "space-16384/pg_ha.clone", "space-16385/PG_15_1", "made/pg_ha.clone"})
@@ -76,7 +78,7 @@ protected:
 TEST_F(SwapTest, TheCloneTakesThePlaceAndNothingIsLeft) {
     swap_clone(journal_, state_);
     expect_new();
-    EXPECT_EQ("old", slurp(data_ + "/pg_ha.old/base/1/1259"));
+    EXPECT_EQ("old", os::slurp(data_ + "/pg_ha.old/base/1/1259"));
     remove_clone_leftovers(journal_);
     expect_new();
     for (const char *name : {"pg_ha.old", "pg_ha.clone", "pg_ha.rejoin", "pg_ha.places"})
@@ -115,11 +117,11 @@ TEST_F(SwapTest, GivenUpBeforeNothingIsLeftOfTheCopy) {
         EXPECT_FALSE(fs::exists(root_ + "/" + copy)) << copy;
     for (const char *file : {"base/1/1259", "pg_wal/000000010000000000000001", "pg_tblspc/16384/PG_15_1/5/1",
                              "pg_tblspc/16385/PG_15_1/5/1"})
-        EXPECT_EQ("old", slurp(data_ + "/" + file)) << file;
+        EXPECT_EQ("old", os::slurp(data_ + "/" + file)) << file;
 }
 
 TEST_F(SwapTest, ATablespaceTakesNoPlaceThatIsInUse) {
-    spill(root_ + "/strange/PG_15_1/5/1", "somebody's");
+    os::spill(root_ + "/strange/PG_15_1/5/1", "somebody's");
     EXPECT_THROW(find_clone_places(data_, {{"16390", root_ + "/strange", {}}}), std::runtime_error);
     // Made on both sides since the histories parted: numbers and places cross.
     const ClonePlaces crossed =
@@ -133,14 +135,14 @@ TEST_F(SwapTest, OnceMoreWhileWhatIsOldIsRemovedItChangesNothing) {
     swap_clone(journal_, state_);
     swap_clone(journal_, state_);
     expect_new();
-    remove_tree(data_ + "/pg_ha.old/base");
+    os::remove_tree(data_ + "/pg_ha.old/base");
     swap_clone(journal_, state_);
     expect_new();
     remove_clone_leftovers(journal_);
-    const auto whole = tree(root_);
+    const auto whole = os::tree(root_);
     swap_clone(journal_, state_);
     remove_clone_leftovers(journal_);
-    EXPECT_EQ(whole, tree(root_));
+    EXPECT_EQ(whole, os::tree(root_));
     expect_new();
 }
 

@@ -2,11 +2,13 @@
 //
 // Which WAL is kept where, and what other programs' words are understood.
 #include "rejoin/kept_wal.hpp"
-#include "rejoin/progress.hpp"
-#include "support.hpp"
+#include "os/progress.hpp"
+#include "os/tests/support.hpp"
 #include "rejoin/wal_files.hpp"
 
 namespace pg_ha::rejoin {
+
+namespace fs = std::filesystem;
 namespace {
 
 constexpr std::uint64_t mb = 1 << 20;
@@ -64,44 +66,44 @@ TEST(PgWaldump, WhereReplayBegins) {
 }
 
 TEST(Progress, OfBothPrograms) {
-    const auto rewind = parse_progress("  52714/ 105428 kB (50%) copied\n");
+    const auto rewind = os::parse_progress("  52714/ 105428 kB (50%) copied\n");
     ASSERT_TRUE(rewind);
     EXPECT_EQ(52714u, rewind->done_kb);
     EXPECT_EQ(105428u, rewind->total_kb);
     EXPECT_EQ(50u, rewind->percent());
-    const auto backup = parse_progress("    0/23456 kB (0%), 0/1 tablespace (...g_ha.clone/base/1/1259)\n");
+    const auto backup = os::parse_progress("    0/23456 kB (0%), 0/1 tablespace (...g_ha.clone/base/1/1259)\n");
     ASSERT_TRUE(backup);
     EXPECT_EQ(0u, backup->percent());
-    EXPECT_EQ(100u, (Amount{200, 100}).percent()) << "the source has grown meanwhile";
-    EXPECT_EQ(0u, Amount{}.percent());
+    EXPECT_EQ(100u, (os::Amount{200, 100}).percent()) << "the source has grown meanwhile";
+    EXPECT_EQ(0u, os::Amount{}.percent());
     for (const char *other : {"pg_rewind: Done!\n", "", "12 kB", "need to copy 51 MB (total source directory size is 134 MB)"})
-        EXPECT_FALSE(parse_progress(other)) << other;
+        EXPECT_FALSE(os::parse_progress(other)) << other;
 }
 
 TEST(Progress, EachLineIsToldAndNoneIsKept) {
     unsigned told = 0;
-    Progress progress([&told](const Amount &) { ++told; });
-    EXPECT_EQ(Heard::progress, progress.hear("  1/ 100 kB (1%) copied\n"));
-    EXPECT_EQ(Heard::progress, progress.hear("  100/ 100 kB (100%) copied\n"));
-    EXPECT_EQ(Heard::a_line, progress.hear("pg_rewind: error: something\n"));
+    os::Progress progress([&told](const os::Amount &) { ++told; });
+    EXPECT_EQ(os::Heard::progress, progress.hear("  1/ 100 kB (1%) copied\n"));
+    EXPECT_EQ(os::Heard::progress, progress.hear("  100/ 100 kB (100%) copied\n"));
+    EXPECT_EQ(os::Heard::a_line, progress.hear("pg_rewind: error: something\n"));
     EXPECT_EQ(2u, told);
 }
 
 TEST(Run, LinesAreKeptDroppedOrEnough) {
     const auto hear = [](const std::string &line) {
-        return line == "drop\n" ? Heard::progress : line == "enough\n" ? Heard::enough
-                                                                       : Heard::a_line;
+        return line == "drop\n" ? os::Heard::progress : line == "enough\n" ? os::Heard::enough
+                                                                           : os::Heard::a_line;
     };
-    Ran ran = run({"/bin/sh", "-c", "echo one; echo drop; echo two; exit 3"}, Echo::off, hear);
+    os::Ran ran = os::run({"/bin/sh", "-c", "echo one; echo drop; echo two; exit 3"}, os::Echo::off, hear);
     EXPECT_EQ("one\ntwo\n", ran.output);
     EXPECT_NE(0, ran.status);
-    ran = run({"/bin/sh", "-c", "echo one; echo enough; while :; do :; done"}, Echo::off, hear);
+    ran = os::run({"/bin/sh", "-c", "echo one; echo enough; while :; do :; done"}, os::Echo::off, hear);
     EXPECT_EQ("one\nenough\n", ran.output);
     EXPECT_EQ(0, ran.status);
-    ran = run({"/bin/sh", "-c", "printf 'no line break'"}, Echo::off, hear);
+    ran = os::run({"/bin/sh", "-c", "printf 'no line break'"}, os::Echo::off, hear);
     EXPECT_EQ("no line break", ran.output);
     EXPECT_EQ(0, ran.status);
-    EXPECT_NE(0, run({"/nowhere/program"}, Echo::off).status);
+    EXPECT_NE(0, os::run({"/nowhere/program"}, os::Echo::off).status);
 }
 
 // ---- WAL that is kept -------------------------------------------------------------------------------------
@@ -120,26 +122,28 @@ TEST(WalFiles, TheOneThatContainsAPosition) {
     EXPECT_EQ(nullptr, file_with({tl(1), at(7 * mb)}, files));
 }
 
-TEST_F(InDirectory, WalFilesAreListedInOrder) {
+using WalDirectoryTest = os::InDirectory;
+
+TEST_F(WalDirectoryTest, WalFilesAreListedInOrder) {
     for (const char *name : {"000000010000000000000006", "000000010000000000000005", "00000002.history", "range.txt"})
-        spill(root_ + "/" + name, std::string(4, 'x'));
-    spill(root_ + "/000000010000000000000007", ""); // never written: of no size
+        os::spill(root_ + "/" + name, std::string(4, 'x'));
+    os::spill(root_ + "/000000010000000000000007", ""); // never written: of no size
     const std::vector<WalFile> files = wal_files_in(root_);
     ASSERT_EQ(2u, files.size());
     EXPECT_EQ("000000010000000000000005", files[0].name);
     EXPECT_EQ(4u, files[0].bytes);
 }
 
-class KeptWalTest : public InDirectory {
+class KeptWalTest : public os::InDirectory {
 protected:
     void SetUp() override {
         InDirectory::SetUp();
         places_ = {root_ + "/state", root_ + "/hidden"};
         fs::create_directories(places_.state);
-        spill(places_.hidden + "/global/pg_control", "control file of before");
+        os::spill(places_.hidden + "/global/pg_control", "control file of before");
         for (int number = 1; number <= 7; ++number)
-            spill(segment(1, number), "own " + std::to_string(number));
-        spill(places_.hidden + "/pg_wal/00000001.history", "");
+            os::spill(segment(1, number), "own " + std::to_string(number));
+        os::spill(places_.hidden + "/pg_wal/00000001.history", "");
         journal_.primary = "paris";
         journal_.timeline = tl(2);
         journal_.own = {tl(1), at(6 * mb + 500)};
@@ -156,7 +160,7 @@ protected:
 TEST_F(KeptWalTest, FromWhereReplayBeginsToTheEnd) {
     const Divergence found{{tl(1), at(5 * mb + 100)}, {tl(1), at(4 * mb + 100)}};
     const std::string aside = keep_diverged_wal(places_, journal_, mb, found, at(3 * mb + 100));
-    const auto saved = tree(places_.state + "/rejoin.wal"), diverged = tree(aside);
+    const auto saved = os::tree(places_.state + "/rejoin.wal"), diverged = os::tree(aside);
     for (int number = 1; number <= 7; ++number) {
         const std::string name = segment_name({tl(1), static_cast<std::uint64_t>(number)}, mb);
         EXPECT_EQ(number >= 3, saved.contains(name)) << name;
@@ -165,35 +169,35 @@ TEST_F(KeptWalTest, FromWhereReplayBeginsToTheEnd) {
     EXPECT_EQ("control file of before", saved.at("pg_control"));
     const std::string range = diverged.at("range.txt");
     EXPECT_NE(std::string::npos, range.find("from      0/500064\nto        0/6001F4\n")) << range;
-    EXPECT_EQ(range, tree(keep_diverged_wal(places_, journal_, mb, found, at(3 * mb + 100))).at("range.txt")) << "again";
+    EXPECT_EQ(range, os::tree(keep_diverged_wal(places_, journal_, mb, found, at(3 * mb + 100))).at("range.txt")) << "again";
 }
 
 TEST_F(KeptWalTest, SpareSegmentsMakeRoom) {
-    const auto before = tree(places_.hidden);
+    const auto before = os::tree(places_.hidden);
     for (int number = 8; number <= 10; ++number)
-        spill(segment(1, number), "spare");
+        os::spill(segment(1, number), "spare");
     remove_spare_segments(places_, journal_.own, mb);
-    EXPECT_EQ(before, tree(places_.hidden));
+    EXPECT_EQ(before, os::tree(places_.hidden));
 }
 
 TEST_F(KeptWalTest, WhatPgRewindOverwroteIsPutBack) {
     const Divergence found{{tl(1), at(5 * mb + 100)}, {tl(1), at(4 * mb + 100)}};
     const std::string aside = keep_diverged_wal(places_, journal_, mb, found, at(3 * mb + 100));
-    const auto before = tree(places_.hidden), set_aside = tree(aside);
+    const auto before = os::tree(places_.hidden), set_aside = os::tree(aside);
     std::ofstream(segment(1, 5), std::ios::in) << "XXX"; // in place
     fs::remove(segment(1, 6));
-    spill(places_.hidden + "/global/pg_control", "control file of after");
+    os::spill(places_.hidden + "/global/pg_control", "control file of after");
     put_back_saved_wal(places_);
-    EXPECT_EQ(before, tree(places_.hidden));
-    EXPECT_EQ(set_aside, tree(aside));
+    EXPECT_EQ(before, os::tree(places_.hidden));
+    EXPECT_EQ(set_aside, os::tree(aside));
     remove_kept(places_);
-    EXPECT_EQ(set_aside, tree(aside)) << "it is a person who removes this";
+    EXPECT_EQ(set_aside, os::tree(aside)) << "it is a person who removes this";
 }
 
 TEST_F(KeptWalTest, OlderWalThatTheSourceHasNotIsAdded) {
     const std::string wal(mb, 'w');
     for (int number = 1; number <= 7; ++number)
-        spill(segment(1, number), wal);
+        os::spill(segment(1, number), wal);
     const Divergence found{{tl(1), at(5 * mb + 100)}, {tl(1), at(4 * mb + 100)}};
     keep_diverged_wal(places_, journal_, mb, found, at(3 * mb + 100));
     for (int number = 1; number <= 7; ++number)
@@ -207,35 +211,35 @@ TEST_F(KeptWalTest, OlderWalThatTheSourceHasNotIsAdded) {
 // Recovery appends its checkpoint; given up, the end is what it was.
 TEST_F(KeptWalTest, TheTailIsPutBackAsItWas) {
     fs::remove(segment(1, 7));
-    const auto before = tree(places_.hidden);
+    const auto before = os::tree(places_.hidden);
     keep_tail(places_, {0, "in production", mb, tl(1)}, journal_.own);
     std::ofstream(segment(1, 6), std::ios::in) << "appended";
-    spill(segment(1, 7), "a new segment");
-    spill(places_.hidden + "/global/pg_control", "shut down");
+    os::spill(segment(1, 7), "a new segment");
+    os::spill(places_.hidden + "/global/pg_control", "shut down");
     keep_tail(places_, {0, "shut down", mb, tl(1)}, journal_.own); // resumed: the first copy counts
     put_back_tail(places_);
-    EXPECT_EQ(before, tree(places_.hidden));
+    EXPECT_EQ(before, os::tree(places_.hidden));
 }
 
 // The last complete record ends in segment 6, and an incomplete one reaches into segment 9.
 TEST_F(KeptWalTest, RecoveryAppendsBehindALongIncompleteRecord) {
     const auto write_wal = [this](std::uint64_t number, const std::string &text) {
         const std::uint64_t address = number * mb;
-        spill(segment(1, number), "8 bytes " + std::string(reinterpret_cast<const char *>(&address), sizeof address) + text);
+        os::spill(segment(1, number), "8 bytes " + std::string(reinterpret_cast<const char *>(&address), sizeof address) + text);
     };
     for (std::uint64_t number = 7; number <= 9; ++number)
         write_wal(number, "incomplete");
-    const auto before = tree(places_.hidden);
+    const auto before = os::tree(places_.hidden);
     keep_tail(places_, {0, "in production", mb, tl(1)}, journal_.own);
     write_wal(9, "the checkpoint begins");
     write_wal(10, "and ends");
-    spill(segment(1, 11), "a recycled segment");
+    os::spill(segment(1, 11), "a recycled segment");
     remove_spare_segments(places_, journal_.own, mb);
     EXPECT_TRUE(fs::exists(segment(1, 10)));
     keep_diverged_wal(places_, journal_, mb, {{tl(1), at(5 * mb + 100)}, {tl(1), at(4 * mb + 100)}}, at(3 * mb + 100));
-    EXPECT_TRUE(tree(places_.state + "/rejoin.wal").contains(segment_name({tl(1), 10}, mb))) << "a second pg_rewind reads it";
+    EXPECT_TRUE(os::tree(places_.state + "/rejoin.wal").contains(segment_name({tl(1), 10}, mb))) << "a second pg_rewind reads it";
     put_back_tail(places_);
-    EXPECT_EQ(before, tree(places_.hidden));
+    EXPECT_EQ(before, os::tree(places_.hidden));
 }
 
 } // namespace

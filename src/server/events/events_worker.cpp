@@ -5,7 +5,7 @@
 //
 // When the server ends, or restarts all processes, the node worker's last words are the most interesting ones: this
 // process stays until that one is gone, though not for long.
-#include "driver/line_log.hpp"
+#include "os/line_log.hpp"
 #include "checks.hpp"
 #include "hooks.hpp"
 #include "resource_watch.hpp"

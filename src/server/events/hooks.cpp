@@ -11,7 +11,7 @@
 // container, the orphan would be its own otherwise, and its end by a signal would restart every session.
 #include "hooks.hpp"
 
-#include "driver/files.hpp"
+#include "os/descriptor.hpp"
 #include "shared/entry.hpp"
 #include "shared/events.hpp"
 #include "shared/guc.hpp"

@@ -5,7 +5,7 @@
 
 #include "checks.hpp"
 #include "core/version.hpp"
-#include "driver/files.hpp"
+#include "os/descriptor.hpp"
 #include "driver/host_meter.hpp"
 #include "shared/compat.hpp"
 #include "shared/entry.hpp"

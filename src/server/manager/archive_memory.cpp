@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "archive_memory.hpp"
 
-#include "driver/files.hpp"
+#include "os/descriptor.hpp"
 #include "shared/guc.hpp"
 
 #include <cerrno>

@@ -3,7 +3,7 @@
 // The cluster's lease follows a change of pg_ha.lease_duration, unless ha_set() has given it another value.  The
 // configuration does not record who set the lease.  So each server stores its setting and the cluster's lease while
 // the two match.  If it later finds a new setting and the same lease, the setting was changed and takes effect.
-#include "driver/files.hpp"
+#include "os/descriptor.hpp"
 
 #include "configuration_files.hpp"
 #include "shared/guc.hpp"

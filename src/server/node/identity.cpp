@@ -11,6 +11,7 @@
 #include "shared/timeline_files.hpp"
 
 #include "shared/guc.hpp"
+#include "shared/own_limits.hpp"
 #include "shared/shmem.hpp"
 
 extern "C" {
@@ -94,9 +95,7 @@ Settings make_settings(const ClusterSecret &secret, std::uint64_t system_identif
     settings.priority = static_cast<std::uint16_t>(guc_voter ? guc_failover_priority : 0);
     settings.reads_only = !guc_voter;
     settings.zone = guc_zone;
-    settings.parameters = {static_cast<std::uint32_t>(MaxConnections), static_cast<std::uint32_t>(max_worker_processes),
-                           static_cast<std::uint32_t>(max_wal_senders), static_cast<std::uint32_t>(max_prepared_xacts),
-                           static_cast<std::uint32_t>(max_locks_per_xact)};
+    settings.parameters = running_limits();
     settings.tracing = guc_trace;
     settings.unfit_timeout = std::chrono::seconds(guc_unfit_primary_timeout_s);
     settings.disk_timeout = std::chrono::seconds(guc_wal_stall_timeout_s);

@@ -7,7 +7,7 @@
 // Not told: a copy with the address of the original, and one of a whole virtual machine (docs/protocol.md, I2).
 #include "machine.hpp"
 
-#include "driver/files.hpp"
+#include "os/descriptor.hpp"
 #include "shared/guc.hpp"
 
 #include <fstream>

@@ -9,7 +9,7 @@
 // Its request is taken at that moment, so until then the session may take it back.
 #include "node_worker.hpp"
 
-#include "driver/files.hpp"
+#include "os/descriptor.hpp"
 #include "shared/guc.hpp"
 #include "machine.hpp"
 #include "start/rejoin.hpp"

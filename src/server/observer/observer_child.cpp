@@ -4,8 +4,8 @@
 // then there is a look at what has become of the others.  Here is no shared memory, and nothing of PostgreSQL but its log.
 #include "observer_child.hpp"
 
-#include "driver/files.hpp"
-#include "driver/line_log.hpp"
+#include "os/descriptor.hpp"
+#include "os/line_log.hpp"
 #include "driver/observed.hpp"
 #include "driver/state_file.hpp"
 #include "core/settings.hpp"

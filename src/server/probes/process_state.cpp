@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "process_state.hpp"
 
-#include "driver/files.hpp"
+#include "os/descriptor.hpp"
 
 #include <array>
 #include <cstdlib>

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "core/configuration.hpp"
-#include "driver/files.hpp"
+#include "os/descriptor.hpp"
 #include "postmaster_watch.hpp"
 
 #include <functional>

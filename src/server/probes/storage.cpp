@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "storage.hpp"
 
-#include "driver/files.hpp"
+#include "os/descriptor.hpp"
 
 #include <algorithm>
 #include <array>

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "events.hpp"
 
-#include "driver/line_log.hpp"
+#include "os/line_log.hpp"
 #include "entry.hpp"
 #include "guc.hpp"
 

@@ -2,7 +2,7 @@
 //
 // A backup has neither the secret nor the state, so it cannot query the cluster.  It knows the members from the file
 // pg_ha.members and from pg_ha.peers, and tests only whether their pg_ha ports accept a TCP connection.
-#include "driver/files.hpp"
+#include "os/descriptor.hpp"
 #include "net/addresses.hpp"
 
 #include "guc.hpp"

@@ -7,7 +7,7 @@
 // Every backup has the echo, too.  It is told by what PostgreSQL finds in it at its first start, and only then: where
 // to begin recovery.  No member that was a primary has that.  A backup at a member's address is treated as a member
 // without its secret while the other members run: clients would write to it.
-#include "driver/files.hpp"
+#include "os/descriptor.hpp"
 #include "driver/state_file.hpp"
 #include "net/runtime.hpp"
 

@@ -7,7 +7,7 @@
 // Terms without a primary have no timeline: an empty file (a placeholder) stands for each, made by the promotion after
 // them.  A clone gets the newest history only, so what is missing before it is made from that: also for members that
 // were away and ask this server, as primary, for all of them.
-#include "driver/files.hpp"
+#include "os/descriptor.hpp"
 #include "driver/timeline_history.hpp"
 
 #include "backend.hpp"

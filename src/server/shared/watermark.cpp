@@ -14,7 +14,7 @@
 
 #include "wal_files.hpp"
 
-#include "driver/files.hpp"
+#include "os/descriptor.hpp"
 
 extern "C" {
 #include "access/xlog.h"

@@ -5,10 +5,11 @@
 // Limits that replay has not reached yet are requested in a file in the state directory, which counts for one start.
 #include "recovery_limits.hpp"
 
-#include "driver/files.hpp"
+#include "os/descriptor.hpp"
 #include "reexec.hpp"
 #include "shared/compat.hpp"
 #include "shared/guc.hpp"
+#include "shared/own_limits.hpp"
 #include "start_gate.hpp"
 
 extern "C" {
@@ -101,11 +102,9 @@ void recovery_limits_at_start() {
     bool valid = false;
     ControlFileData *control = get_controlfile(DataDir, &valid);
     if (valid) {
-        raise_to("max_connections", control->MaxConnections);
-        raise_to("max_worker_processes", control->max_worker_processes);
-        raise_to("max_wal_senders", control->max_wal_senders);
-        raise_to("max_prepared_transactions", control->max_prepared_xacts);
-        raise_to("max_locks_per_transaction", control->max_locks_per_xact);
+        const RecoveryParameters needed = limits_in(*control);
+        for (std::size_t i = 0; i < needed.size(); i++)
+            raise_to(recovery_parameter_names[i], static_cast<int>(needed[i]));
     }
     pfree(control);
 }

@@ -9,7 +9,7 @@
 // nobody else can have been elected meanwhile.  Any doubt about that (no state, unreadable state,
 // another cluster's state) means standby.  An unreadable state directory stops the start: it is an
 // operator's mistake that a wrong identity would make worse.
-#include "driver/files.hpp"
+#include "os/descriptor.hpp"
 #include "driver/state_file.hpp"
 #include "core/planted.hpp"
 #include "net/runtime.hpp"

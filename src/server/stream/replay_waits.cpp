@@ -9,7 +9,7 @@
 // The wrappers run in the startup process. No object here has a destructor.
 #include "replay_waits.hpp"
 
-#include "core/recovery_parameters.hpp"
+#include "shared/own_limits.hpp"
 #include "shared/shmem.hpp"
 
 extern "C" {
@@ -30,6 +30,7 @@ extern "C" {
 #include "utils/wait_event.h"
 }
 
+#include <algorithm>
 #include <cerrno>
 #include <sys/stat.h>
 
@@ -135,14 +136,9 @@ void redo_tablespace(XLogReaderState *record) {
 // PostgreSQL would pause here and exit at a promotion, or exit at once if it does not accept sessions yet.
 // Only a restart ends this wait (node/limits_restart.cpp).
 void wait_for_limits(const xl_parameter_change &primary) {
-    if (primary.MaxConnections <= MaxConnections && primary.max_worker_processes <= max_worker_processes &&
-        primary.max_wal_senders <= max_wal_senders && primary.max_prepared_xacts <= max_prepared_xacts &&
-        primary.max_locks_per_xact <= max_locks_per_xact)
+    const RecoveryParameters needed = limits_in(primary);
+    if (std::ranges::equal(needed, running_limits(), std::less_equal()))
         return;
-    const RecoveryParameters needed = {
-        static_cast<uint32>(primary.MaxConnections), static_cast<uint32>(primary.max_worker_processes),
-        static_cast<uint32>(primary.max_wal_senders), static_cast<uint32>(primary.max_prepared_xacts),
-        static_cast<uint32>(primary.max_locks_per_xact)};
     shared->replay_needs_limits.write(needed);
     if (Latch *latch = shared->node_latch)
         SetLatch(latch);

@@ -1,0 +1,154 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "drill.hpp"
+
+#include "drill_client.hpp"
+#include "client/failure.hpp"
+#include "operator.hpp"
+#include "os/process.hpp"
+#include "rolling.hpp"
+#include "client/session.hpp"
+#include "status.hpp"
+
+#include <chrono>
+#include <cstdio>
+#include <cstdlib>
+#include <iostream>
+#include <unistd.h>
+
+namespace pg_ha::cli {
+
+namespace {
+
+using Clock = std::chrono::steady_clock;
+
+constexpr const char *table = "public.pg_ha_drill";
+constexpr auto step_patience = std::chrono::seconds(120);
+constexpr unsigned rows_between = 100; // written before, between and after the switchovers
+
+void wait_until(const std::string &what, const std::function<bool()> &true_now) {
+    for (const auto end = Clock::now() + step_patience; !true_now(); ::usleep(20000)) {
+        os::leave_if_stopped();
+        if (Clock::now() >= end)
+            throw Failure("waited in vain: " + what, "\"pg_hactl doctor\" on that host looks for the cause.");
+    }
+}
+
+bool healthy(const Conninfo &conninfo) {
+    try {
+        return obstacle_in(look(conninfo)).empty();
+    } catch (const Failure &) {
+        return false; // a server restarts as a standby
+    }
+}
+
+void write_some(const DrillClient &client) {
+    const std::uint64_t before = client.acknowledged();
+    wait_until("the client's rows are written", [&] { return client.acknowledged() >= before + rows_between; });
+}
+
+std::uint64_t term_now(const Conninfo &conninfo) {
+    try {
+        return std::strtoull(look(conninfo).cluster.text(0, "term").c_str(), nullptr, 10);
+    } catch (const Failure &) {
+        return 0;
+    }
+}
+
+void kill_primary(const DrillOptions &options) {
+    const View view = look(options.conninfo);
+    const std::uint64_t term = term_now(options.conninfo);
+    for (std::size_t row = 0; row < view.members.rows(); row++)
+        if (view.members.is_true(row, "is_primary")) {
+            const std::string command = fill_in(options.kill, view.members.text(row, "name"), view.members.text(row, "postgres_host"),
+                                                view.members.text(row, "postgres_port"));
+            std::cout << "killing " << view.members.text(row, "name") << ": " << command << std::endl;
+            const os::Ran ran = os::run({"/bin/sh", "-c", command}, os::Echo::off);
+            if (ran.status != 0)
+                throw Failure("the command failed: " + os::last_lines(ran.output), "See whether that server still runs.");
+        }
+    wait_until("a new primary is elected", [&] { return term_now(options.conninfo) > term; });
+    std::cout << look(options.conninfo).cluster.text(0, "primary_name") << " is the primary" << std::endl;
+}
+
+// `take_away`: the primary, in whatever way.
+void interrupt(const DrillOptions &options, DrillClient &client, const std::function<void()> &take_away) {
+    write_some(client);
+    if (!healthy(options.conninfo)) // a server that has just died is known by now
+        throw Failure("no drill: the cluster is not healthy any more", "\"pg_hactl doctor\" says how to mend it.");
+    client.longest_pause();
+    take_away();
+    write_some(client);
+    char seconds[32];
+    std::snprintf(seconds, sizeof seconds, "%.2f s", client.longest_pause());
+    std::cout << "  the client could not write for " << seconds << std::endl;
+    wait_until("the cluster is healthy again", [&] { return healthy(options.conninfo); });
+}
+
+// Throws nothing away that the report needs: the number of rows that are missing anywhere.
+std::uint64_t compare(const DrillOptions &options, const DrillClient &client) {
+    std::uint64_t missing = 0;
+    const Answer members = look(options.conninfo).members;
+    for (std::size_t row = 0; row < members.rows(); row++) {
+        if (members.text(row, "kind") == "witness")
+            continue;
+        Conninfo conninfo = options.conninfo;
+        conninfo.set_server(members.text(row, "postgres_host"), members.text(row, "postgres_port"));
+        Session session(conninfo);
+        std::uint64_t here = 0;
+        const auto end = Clock::now() + std::chrono::seconds(30); // a standby replays what it has received
+        while ((here = client.missing_on(session)) != 0 && Clock::now() < end)
+            os::wait_a_second();
+        std::cout << members.text(row, "name") << ": " << here << " of " << client.acknowledged() << " acknowledged rows are missing" << std::endl;
+        missing += here;
+    }
+    return missing;
+}
+
+class Table {
+public:
+    explicit Table(Conninfo conninfo) : conninfo_(std::move(conninfo)) {
+        Session session(conninfo_);
+        session.ask(std::string("DROP TABLE IF EXISTS ") + table); // of a drill that was cut off
+        session.ask(std::string("CREATE TABLE ") + table + " (id bigint PRIMARY KEY)");
+    }
+    ~Table() {
+        try {
+            Session(conninfo_).ask(std::string("DROP TABLE ") + table);
+        } catch (const std::exception &error) {
+            std::cerr << "WARNING:  table " << table << " stays: " << error.what() << "\n";
+        }
+    }
+    Table(const Table &) = delete;
+    Table &operator=(const Table &) = delete;
+
+private:
+    Conninfo conninfo_;
+};
+
+} // namespace
+
+int run_drill(const DrillOptions &options) {
+    const View before = look(options.conninfo);
+    if (const std::string obstacle = obstacle_in(before); !obstacle.empty())
+        throw Failure("no drill: " + obstacle, "Nothing has been done. \"pg_hactl doctor\" says how to mend it.");
+    std::cout << format_status(before, judge(before)) << std::endl;
+    const std::string first = before.cluster.text(0, "primary_name");
+    Conninfo writer = options.conninfo;
+    writer.set("target_session_attrs", "read-write");
+    const Table made(writer);
+    DrillClient client(writer, table);
+    const auto hand_over_to = [&](const std::string &name) { return [&options, name] { run_order({Order::switchover, options.conninfo, name}); }; };
+    if (options.kill.empty())
+        interrupt(options, client, hand_over_to(""));
+    else
+        interrupt(options, client, [&] { kill_primary(options); });
+    interrupt(options, client, hand_over_to(first));
+    client.stop();
+    for (const auto &[text, count] : client.errors())
+        std::cout << "the client got " << count << (count == 1 ? " time: " : " times: ") << text << std::endl;
+    const std::uint64_t missing = compare(options, client);
+    std::cout << (missing == 0 ? "passed: nothing was lost" : "FAILED: acknowledged rows are missing") << std::endl;
+    return missing == 0 ? exit_done : exit_failed;
+}
+
+} // namespace pg_ha::cli

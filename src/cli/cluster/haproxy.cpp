@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A server says that it is the primary only while its lease holds, so few checks and short ones are enough: the old
+// primary is marked down before another can be up, also when it stands still and answers nothing.
+#include "haproxy.hpp"
+
+#include "client/failure.hpp"
+#include "status.hpp"
+
+#include <iostream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+// Who comes before the death of a primary was noticed is refused there.  HAProxy then holds him as long as it would wait for a
+// connection, up to a second, and looks for another server only after that.
+constexpr const char *head = R"(defaults
+    mode tcp
+    timeout connect 100ms
+    timeout check 1s
+    timeout client 1d
+    timeout server 1d
+    option clitcpka
+    option srvtcpka
+    option redispatch 1
+)";
+
+std::string servers(const Answer &members, bool https) {
+    std::string text;
+    for (std::size_t row = 0; row < members.rows(); row++) {
+        if (members.text(row, "kind") == "witness")
+            continue;
+        const std::string name = members.text(row, "name"), port = members.text(row, "http_port");
+        if (port.empty())
+            throw Failure(name + " answers no health checks",
+                          "Set pg_ha.http_port there and restart it; if it is down, start it first.");
+        text += "    server " + name + " " + host_and_port(members.text(row, "postgres_host"), members.text(row, "postgres_port")) +
+                " check port " + port + (https ? " check-ssl verify none" : "") +
+                "\n";
+    }
+    return text;
+}
+
+std::string section(const std::string &name, int port, const std::string &path, const std::string &servers) {
+    return "\nlisten " + name + "\n    bind *:" + std::to_string(port) + "\n    option httpchk OPTIONS " + path +
+           "\n    http-check expect status 200\n"
+           "    default-server inter 100ms fall 2 rise 1 on-marked-down shutdown-sessions\n" +
+           servers;
+}
+
+} // namespace
+
+std::string haproxy_configuration(const Answer &members, bool https) {
+    const std::string all = servers(members, https);
+    return head + section("primary", 5000, "/primary", all) + section("replicas", 5001, "/replica", all) +
+           "    server PRIMARY 127.0.0.1:5000 backup\n"; // while there is no standby; no member has capitals in its name
+}
+
+int run_haproxy(const HaproxyOptions &options) {
+    std::cout << haproxy_configuration(look(options.conninfo).members, options.https);
+    return exit_done;
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,320 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "operator.hpp"
+
+#include "client/failure.hpp"
+#include "os/process.hpp"
+#include "client/session.hpp"
+#include "cli/output/table.hpp"
+
+#include <chrono>
+#include <cstdint>
+#include <cstdio>
+#include <iostream>
+#include <memory>
+#include <optional>
+#include <set>
+#include <unistd.h>
+#include <vector>
+
+namespace pg_ha::cli {
+
+namespace {
+
+using Clock = std::chrono::steady_clock;
+
+constexpr auto successor_within = std::chrono::seconds(60);
+
+struct Primary {
+    std::unique_ptr<Session> session;
+    std::string schema, name;
+};
+
+// What everybody may ask.
+std::optional<Primary> primary_at(const Conninfo &conninfo, std::optional<Conninfo> *says = nullptr) {
+    auto session = std::make_unique<Session>(conninfo);
+    const std::string schema = session->required_schema();
+    const Answer answer = session->ask("SELECT " + schema + "ha_is_primary() AS here, name, host, port FROM " + schema + "ha_primary()");
+    if (answer.is_true(0, "here"))
+        return Primary{std::move(session), schema, answer.text(0, "name")};
+    if (says && answer.get(0, "host")) {
+        *says = conninfo;
+        (*says)->set_server(answer.text(0, "host"), answer.text(0, "port"));
+    }
+    return std::nullopt;
+}
+
+// Through any member: it is the primary, or says who is.
+Primary find_primary(const Conninfo &conninfo) {
+    std::string why, hint;
+    bool answered = false;
+    const auto failed = [&](const Failure &failure) {
+        os::leave_if_stopped();
+        if (why.find(failure.what()) == std::string::npos) // several may send us to the same primary
+            why += (why.empty() ? "" : "\n") + std::string(failure.what());
+        hint = failure.hint();
+    };
+    for (const Conninfo &one : conninfo.single_hosts()) {
+        std::optional<Conninfo> says;
+        try {
+            if (auto primary = primary_at(one, &says))
+                return std::move(*primary);
+            answered = true;
+            if (says)
+                if (auto primary = primary_at(*says))
+                    return std::move(*primary);
+        } catch (const Failure &failure) {
+            failed(failure);
+        }
+    }
+    if (!answered)
+        throw Failure(why, hint, exit_unreachable);
+    throw Failure("no primary can be asked" + (why.empty() ? "" : ":\n" + why),
+                  "\"pg_hactl status\" shows whether there is one, and what an election waits for." + (hint.empty() ? "" : " " + hint), exit_no_primary);
+}
+
+// Who may know the successor: every server that is named, or that the primary knows.  Not all may let us in.
+std::vector<Conninfo> servers_of(const Conninfo &conninfo, Primary &primary) {
+    std::vector<Conninfo> servers = conninfo.single_hosts();
+    if (const auto members = primary.session->try_ask("SELECT postgres_host, postgres_port FROM " + primary.schema +
+                                                      "ha_members WHERE kind = 'data' AND liveness = 'alive'"))
+        for (std::size_t row = 0; row < members->rows(); row++) {
+            servers.push_back(conninfo);
+            servers.back().set_server(members->text(row, "postgres_host"), members->text(row, "postgres_port"));
+        }
+    for (Conninfo &server : servers)
+        server.set("connect_timeout", "2"); // one that hangs must not hide the successor for long
+    return servers;
+}
+
+struct Successor {
+    std::string name, term; // term: empty where the role may not see it
+};
+
+std::string term_of(Session &session, const std::string &schema) {
+    const auto cluster = session.try_ask("SELECT term FROM " + schema + "ha_cluster");
+    return cluster ? cluster->text(0, "term") : "";
+}
+
+// A primary of a later term that is open, as this server knows it; whoever may see no terms asks each whether it is one.
+std::optional<Successor> successor_known_to(const Conninfo &conninfo, const Successor &before) {
+    Session session(conninfo);
+    const std::string schema = session.required_schema();
+    const auto told = session.try_ask("SELECT name, term FROM " + schema +
+                                      "ha_members WHERE is_primary AND role = 'primary' AND liveness = 'alive'");
+    if (told && !before.term.empty()) {
+        if (told->rows() == 1 && number(told->text(0, "term")) > number(before.term))
+            return Successor{told->text(0, "name"), told->text(0, "term")};
+        return std::nullopt;
+    }
+    const Answer answer = session.ask("SELECT name FROM " + schema + "ha_primary() WHERE " + schema + "ha_is_primary()");
+    if (answer.rows() == 1 && answer.text(0, "name") != before.name)
+        return Successor{answer.text(0, "name"), ""};
+    return std::nullopt;
+}
+
+std::optional<Successor> wait_for_successor(const std::vector<Conninfo> &servers, const Successor &before, Clock::time_point end) {
+    while (Clock::now() < end) {
+        for (const Conninfo &server : servers) {
+            os::leave_if_stopped();
+            try {
+                if (auto successor = successor_known_to(server, before))
+                    return successor;
+            } catch (const Failure &) {
+                // it restarts as a standby, is not open yet, or lets us not in
+            }
+        }
+        ::usleep(20000);
+    }
+    return std::nullopt;
+}
+
+// True: it has handed over; false: no answer came, for the server may have become a standby before that had left.
+bool ask_to_hand_over(Primary &primary, const std::string &to) {
+    try {
+        if (to.empty())
+            primary.session->ask("SELECT " + primary.schema + "ha_switchover()");
+        else
+            primary.session->ask("SELECT " + primary.schema + "ha_switchover($1::pg_catalog.text)", {to});
+        return true;
+    } catch (const Failure &failure) {
+        if (failure.status() != exit_unreachable)
+            throw;
+        return false;
+    }
+}
+
+// Who hands over replays its WAL from the last checkpoint on before it follows.  Not every role may order one; and a disk that
+// hangs is a reason to hand over.
+void write_out(Session &session) {
+    session.value("SELECT pg_catalog.set_config('statement_timeout', '30s', false)");
+    session.try_ask("CHECKPOINT");
+    session.value("SELECT pg_catalog.set_config('statement_timeout', '300s', false)");
+}
+
+int switch_over(Primary primary, const OrderOptions &options) {
+    const std::vector<Conninfo> servers = servers_of(options.conninfo, primary);
+    write_out(*primary.session);
+    const Successor before{primary.name, term_of(*primary.session, primary.schema)};
+    const auto begun = Clock::now();
+    const bool answered = ask_to_hand_over(primary, options.name);
+    const auto after = wait_for_successor(servers, before, begun + successor_within);
+    const std::chrono::duration<double> took = Clock::now() - begun;
+    if (!after)
+        throw Failure(before.name + (answered ? " has handed over, but no server that can be asked knows a new primary after 60 s"
+                                              : " was asked to hand over and did not answer, and no other primary was found within 60 s"),
+                      "\"pg_hactl status\" shows who is the primary, or what an election waits for.", exit_no_primary);
+    if (after->name == before.name)
+        throw Failure("no switchover: " + before.name + " is the primary again", "SELECT * FROM ha_events on it shows each step.");
+    char seconds[32];
+    std::snprintf(seconds, sizeof seconds, "%.2f s", took.count());
+    std::cout << after->name << " is the primary" << (after->term.empty() ? "" : " of term " + after->term) << ", after " << before.name
+              << "; the switchover took " << seconds << "\n";
+    if (!options.name.empty() && after->name != options.name)
+        throw Failure(after->name + " was elected instead of " + options.name, "SELECT * FROM ha_events there shows why.");
+    return exit_done;
+}
+
+// ---- what a switchover would do: the primary says who and why not, as it would for the order ----------------------
+
+void tell_sessions(Session &session) {
+    const Answer found = session.ask("SELECT count(*) AS sessions, count(xact_start) AS busy,"
+                                     " date_trunc('second', max(now() - xact_start)) AS longest FROM pg_catalog.pg_stat_activity"
+                                     " WHERE backend_type = 'client backend' AND pid <> pg_catalog.pg_backend_pid()");
+    std::cout << "  sessions that would end: " << found.text(0, "sessions");
+    if (found.text(0, "busy") != "0")
+        std::cout << ", of which " << found.text(0, "busy") << " would lose a transaction; the oldest has run for " << found.text(0, "longest");
+    std::cout << "\n";
+}
+
+void tell_prepared(Session &session, const std::string &successor) {
+    if (const std::string count = session.value("SELECT count(*) FROM pg_catalog.pg_prepared_xacts"); count != "0")
+        std::cout << "  prepared transactions: " << count << ", which can be finished on " << successor << "\n";
+}
+
+void tell_backups(const std::string &name, Session &session) {
+    if (const std::string count = session.value("SELECT count(*) FROM pg_catalog.pg_stat_progress_basebackup"); count != "0")
+        std::cout << "  base backups of " << name << " that would fail: " << count << "\n";
+}
+
+std::set<std::string> logical_slots(Session &session, const std::string &condition) {
+    const Answer answer = session.ask("SELECT slot_name FROM pg_catalog.pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary" + condition);
+    std::set<std::string> names;
+    for (std::size_t row = 0; row < answer.rows(); row++)
+        names.insert(answer.text(row, "slot_name"));
+    return names;
+}
+
+void tell_slots(Session &session, const std::string &successor, const Conninfo &conninfo) {
+    try {
+        if (const std::string lost = lost_slots(session, {conninfo}); !lost.empty())
+            std::cout << "  logical replication slots that would be lost: " << lost << "\n";
+    } catch (const Failure &failure) { // it need not let this role in
+        std::cout << "  logical replication slots may be lost: " << successor << " cannot be asked for its copies: " << failure.what() << "\n";
+    }
+}
+
+int foresee_switchover(Primary &primary, const std::string &to) {
+    Session &session = *primary.session;
+    const std::string &schema = primary.schema, &name = primary.name;
+    const std::string function = schema + "ha_switchover_check(";
+    const Answer found = to.empty() ? session.ask("SELECT * FROM " + function + ")") : session.ask("SELECT * FROM " + function + "$1::pg_catalog.text)", {to});
+    if (found.get(0, "obstacle"))
+        throw Failure("a switchover would be refused: " + found.text(0, "obstacle"), "\"pg_hactl status\" shows the state of each member.");
+    const std::string successor = found.text(0, "successor");
+    std::cout << successor << " would become the primary instead of " << name << "; nothing has been changed\n";
+    const Answer member = session.ask("SELECT lag_bytes, postgres_host, postgres_port FROM " + schema + "ha_members WHERE name = $1", {successor});
+    std::cout << "  WAL that " << successor << " lacks: " << format_bytes(number(member.text(0, "lag_bytes")))
+              << "; commits would wait until it has replayed all, and if that took 3 s, " << name << " would go on\n";
+    tell_sessions(session);
+    tell_prepared(session, successor);
+    tell_backups(name, session);
+    Conninfo conninfo = session.conninfo();
+    conninfo.set_server(member.text(0, "postgres_host"), member.text(0, "postgres_port"));
+    tell_slots(session, successor, conninfo);
+    try {
+        Session there(conninfo);
+        tell_backups(successor, there);
+    } catch (const Failure &) { // it need not let this role in
+    }
+    if (session.value("SELECT paused FROM " + schema + "ha_cluster") == "t")
+        std::cout << "  elections are paused, and stay so; that does not hinder a switchover\n";
+    const Answer last = session.ask("SELECT extract(epoch FROM length)::numeric(9, 2) AS s FROM " + schema +
+                                    "ha_failovers WHERE length IS NOT NULL ORDER BY at DESC LIMIT 1");
+    if (last.rows() == 1)
+        std::cout << "  the last change of the primary took " << last.text(0, "s") << " s\n";
+    return exit_done;
+}
+
+int call(Primary &primary, const std::string &function, const std::vector<std::string> &parameters) {
+    std::cout << primary.session->value("SELECT " + primary.schema + function, parameters) << "\n";
+    return exit_done;
+}
+
+// With one member less a failover may not be possible any more.
+int take_out(Primary &primary, const std::string &function, const std::vector<std::string> &parameters) {
+    call(primary, function, parameters);
+    const auto cluster = primary.session->try_ask("SELECT failover_possible, failover_reason FROM " + primary.schema + "ha_cluster");
+    if (cluster && !cluster->is_true(0, "failover_possible"))
+        std::cerr << "WARNING:  a failover is not possible: " << cluster->text(0, "failover_reason") << "\n";
+    return exit_done;
+}
+
+// It is one member's secret as much as another's.
+int remove(Primary &primary, const std::string &name) {
+    const int status = take_out(primary, "ha_remove_member($1::pg_catalog.text)", {name});
+    std::cout << "If somebody else may have its disk: change the cluster's secret and the password of the members' role, or it can come back.\n";
+    return status;
+}
+
+int show_settings(Primary &primary) {
+    const Answer answer = primary.session->ask("SELECT name, coalesce(value, own) AS value FROM " + primary.schema + "ha_settings");
+    for (std::size_t row = 0; row < answer.rows(); row++)
+        std::cout << answer.text(row, "name") << " = " << answer.text(row, "value") << "\n";
+    return exit_done;
+}
+
+int set(Primary &primary, const std::string &assignment) {
+    if (assignment.empty())
+        return show_settings(primary);
+    const std::size_t sign = assignment.find('=');
+    return call(primary, "ha_set($1::pg_catalog.text, $2::pg_catalog.text)", {assignment.substr(0, sign), assignment.substr(sign + 1)});
+}
+
+} // namespace
+
+std::string lost_slots(Session &primary, const std::vector<Conninfo> &successors) {
+    const std::set<std::string> slots = logical_slots(primary, "");
+    std::set<std::string> lost;
+    for (const Conninfo &successor : successors) {
+        std::set<std::string> copied; // by PostgreSQL, from 17 on
+        if (!slots.empty() && primary.version() >= 170000) {
+            Session standby(successor);
+            copied = logical_slots(standby, " AND synced AND invalidation_reason IS NULL");
+        }
+        for (const std::string &slot : slots)
+            if (!copied.contains(slot))
+                lost.insert(slot);
+    }
+    std::string names;
+    for (const std::string &slot : lost)
+        names += (names.empty() ? "" : ", ") + slot;
+    return names;
+}
+
+int run_order(const OrderOptions &options) {
+    Primary primary = find_primary(options.conninfo);
+    switch (options.order) {
+    case Order::switchover:
+        return options.dry_run ? foresee_switchover(primary, options.name)
+                               : switch_over(std::move(primary), options);
+    case Order::pause: return call(primary, "ha_pause()", {});
+    case Order::resume: return call(primary, "ha_resume()", {});
+    case Order::remove: return remove(primary, options.name);
+    case Order::fence: return take_out(primary, "ha_fence($1::pg_catalog.text, $2::pg_catalog.text)", {options.name, options.reason});
+    case Order::unfence: return call(primary, "ha_unfence($1::pg_catalog.text)", {options.name});
+    case Order::set: return set(primary, options.name);
+    }
+    return exit_failed;
+}
+
+} // namespace pg_ha::cli

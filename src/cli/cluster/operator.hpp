@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// pg_hactl switchover, pause, resume, fence, unfence, remove and set: the SQL functions of the same names, called where they have to be
+// called.  Any member may be named; the primary is found through it.
+//
+// Must never say that something was done which the cluster did not say, and never ask for anything twice: whether a
+// lost connection took the request along is looked up, not guessed.
+#pragma once
+
+#include "client/session.hpp"
+
+#include <string>
+#include <vector>
+
+namespace pg_ha::cli {
+
+enum class Order { switchover,
+                   pause,
+                   resume,
+                   remove,
+                   fence,
+                   unfence,
+                   set };
+struct OrderOptions {
+    Order order = Order::switchover;
+    Conninfo conninfo;
+    std::string name;     // of the member, or of whom to hand over to; empty: the best.  Of set: NAME=VALUE; empty: show all
+    std::string reason{}; // of a fence
+    bool dry_run = false; // of a switchover
+};
+int run_order(const OrderOptions &options); // throws Failure
+
+// The primary's logical replication slots that end when one of these standbys takes over; empty: none.  Throws Failure.
+std::string lost_slots(Session &primary, const std::vector<Conninfo> &successors);
+
+} // namespace pg_ha::cli

@@ -1,0 +1,213 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "site.hpp"
+
+#include "client/failure.hpp"
+#include "operator.hpp"
+#include "os/process.hpp"
+#include "rolling.hpp"
+#include "client/session.hpp"
+#include "status.hpp"
+
+#include <chrono>
+#include <functional>
+#include <iostream>
+#include <vector>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr auto patience = std::chrono::minutes(5);
+constexpr const char *site_go_on = "The same command goes on where it stopped. \"pg_hactl status\" shows who votes.";
+
+struct SiteServer {
+    std::string name;
+    Conninfo conninfo;
+    bool chosen = false, voter = false, counts = false, primary = false;
+};
+
+std::vector<SiteServer> servers_in(const View &view, const SiteOptions &options) {
+    std::vector<SiteServer> servers;
+    std::set<std::string> unknown = options.to;
+    for (std::size_t row = 0; row < view.members.rows(); row++) {
+        const std::string name = view.members.text(row, "name");
+        if (view.members.text(row, "kind") == "witness")
+            continue;
+        const bool counts = view.members.is_true(row, "in_sync_set") || !view.cluster.is_true(0, "synchronous"); // then nobody has to
+        SiteServer server{name, options.conninfo, options.to.contains(name), view.members.is_true(row, "voter"), counts, view.members.is_true(row, "is_primary")};
+        server.conninfo.set_server(view.members.text(row, "postgres_host"), view.members.text(row, "postgres_port"));
+        servers.push_back(server);
+        unknown.erase(name);
+    }
+    if (!unknown.empty())
+        throw Failure("no server of this cluster is called \"" + *unknown.begin() + "\"", "\"pg_hactl status\" shows their names.");
+    return servers;
+}
+
+void set_voter(const SiteServer &server, bool on) {
+    Session session(server.conninfo);
+    const std::string wanted = on ? "on" : "off";
+    if (session.value("SELECT pg_catalog.current_setting('pg_ha.voter')") == wanted)
+        return;
+    std::cout << server.name << (on ? " gets a vote" : " follows without a vote") << std::endl;
+    session.ask("ALTER SYSTEM SET pg_ha.voter = " + wanted);
+    session.value("SELECT pg_catalog.pg_reload_conf()");
+}
+
+// why_not: empty when it has come about.
+View wait_until(const SiteOptions &options, const std::string &what, const std::function<std::string(const View &)> &why_not) {
+    std::string why, said;
+    for (const auto end = std::chrono::steady_clock::now() + patience; std::chrono::steady_clock::now() < end; os::wait_a_second()) {
+        try {
+            View view = look(options.conninfo);
+            why = why_not(view);
+            if (why.empty())
+                return view;
+        } catch (const Failure &failure) { // it restarts as a standby
+            why = failure.what();
+        }
+        if (why != said)
+            std::cout << "  waiting: " << (said = why) << std::endl;
+    }
+    throw Failure("waited in vain until " + what + ": " + why, site_go_on);
+}
+
+// Of those that were chosen, all but one of an even number.
+std::string why_not_voting(const View &view, const SiteOptions &options) {
+    std::size_t voters = 0;
+    for (const SiteServer &server : servers_in(view, options))
+        voters += server.chosen && server.voter;
+    return voters + 1 >= options.to.size() && voters > 0 ? "" : std::to_string(voters) + " of " + std::to_string(options.to.size()) + " servers vote";
+}
+
+std::string why_not_whole(const View &view, const SiteOptions &options) {
+    for (const SiteServer &server : servers_in(view, options))
+        if (server.voter && !server.chosen)
+            return server.name + " still votes";
+    const std::string why = why_not_voting(view, options);
+    return why.empty() ? obstacle_in(view) : why;
+}
+
+// False: not all could be asked.
+bool give_votes(const SiteOptions &options, bool to_chosen) {
+    bool all = true;
+    for (const SiteServer &server : servers_in(look(options.conninfo), options))
+        if (server.chosen == to_chosen) {
+            try {
+                set_voter(server, to_chosen);
+            } catch (const Failure &failure) {
+                if (to_chosen || failure.status() != exit_unreachable)
+                    throw;
+                all = false;
+                std::cerr << "WARNING:  " << server.name << " cannot be asked: " << failure.what()
+                          << "\nHINT:  It may vote again when it is back. Then run \"pg_hactl site switchover\" with the same servers.\n";
+            }
+        }
+    return all;
+}
+
+// Of the servers that were chosen.  The other site may be what they take over from because something is wrong there.
+std::string why_not_ready(const View &view, const SiteOptions &options) {
+    std::string why = "none of them votes";
+    for (const SiteServer &server : servers_in(view, options)) {
+        if (server.chosen && server.primary)
+            return "";
+        if (server.chosen && server.voter && !server.counts)
+            return server.name + " does not count for commits yet";
+        if (server.chosen && server.voter)
+            why = view.cluster.is_true(0, "failover_possible") ? "" : view.cluster.text(0, "failover_reason");
+    }
+    return why;
+}
+
+void hand_over(const SiteOptions &options) {
+    const View ready = wait_until(options, "one of them can take over", [&](const View &view) { return why_not_ready(view, options); });
+    std::string successor;
+    for (const SiteServer &server : servers_in(ready, options)) {
+        if (server.chosen && server.primary)
+            return;
+        if (server.chosen && server.voter && server.counts && successor.empty())
+            successor = server.name;
+    }
+    run_order({Order::switchover, options.conninfo, successor});
+}
+
+// The one with the most WAL, by itself or because somebody accepts the price.
+void force(const SiteOptions &options) {
+    const View view = look(options.conninfo);
+    const SiteServer *best = nullptr;
+    const std::vector<SiteServer> servers = servers_in(view, options);
+    Session session(options.conninfo);
+    const Answer order = session.ask("SELECT name FROM " + session.required_schema() +
+                                     "ha_members WHERE kind = 'data' AND liveness = 'alive' ORDER BY timeline DESC, lsn DESC, name");
+    for (std::size_t row = 0; row < order.rows() && !best; row++)
+        for (const SiteServer &server : servers)
+            if (server.chosen && server.name == order.text(row, "name"))
+                best = &server;
+    if (!best)
+        throw Failure("none of these servers is alive", "\"pg_hactl status\" shows who is.", exit_no_primary);
+    Session chosen(best->conninfo);
+    std::cout << chosen.value("SELECT " + chosen.required_schema() + "ha_failover(accept_data_loss => $1::pg_catalog.bool)",
+                              {options.accept_data_loss ? "true" : "false"})
+              << std::endl;
+}
+
+// Nothing begins that a server which cannot be asked would leave half done.  A failover goes on without it.
+void check_chosen(SiteOptions &options, const std::vector<SiteServer> &servers) {
+    for (const SiteServer &server : servers)
+        if (server.chosen) {
+            try {
+                Session session(server.conninfo);
+            } catch (const Failure &failure) {
+                options.to.erase(server.name);
+                if (options.order == SiteOrder::switchover || options.to.empty())
+                    throw Failure(server.name + " cannot be asked: " + failure.what(), "Nothing has been changed. Without it: leave it out of --to.", failure.status());
+                std::cerr << "WARNING:  " << server.name << " cannot be asked, and is left out: " << failure.what() << "\n";
+            }
+        }
+}
+
+void check_number(const View &view, const SiteOptions &options) {
+    std::size_t voters = options.to.size();
+    for (std::size_t row = 0; row < view.members.rows(); row++)
+        voters += view.members.text(row, "kind") == "witness";
+    if (voters < 3)
+        throw Failure("with " + std::to_string(voters) + " voters that site could not replace its primary", "Name three servers, or two and add a witness.");
+}
+
+// A failover is for a site that is lost; begun by an earlier run it goes on.
+void check_primary(const std::vector<SiteServer> &servers, bool failover) {
+    for (const SiteServer &server : servers)
+        if (failover && server.primary && !server.chosen)
+            throw Failure(server.name + " is the primary, and at the other site", "\"pg_hactl site switchover\" hands over without loss.");
+}
+
+} // namespace
+
+int run_site(const SiteOptions &asked) {
+    SiteOptions options = asked;
+    const bool failover = options.order == SiteOrder::failover;
+    const View view = look(options.conninfo);
+    const std::vector<SiteServer> servers = servers_in(view, options);
+    const bool headless = judge(view).status == exit_no_primary;
+    if (headless && !failover)
+        throw Failure("there is no primary that could hand over", "\"pg_hactl site failover\" says what it costs to go on without.", exit_no_primary);
+    if (!headless)
+        check_primary(servers, failover);
+    if (!failover)
+        check_number(view, options);
+    check_chosen(options, servers);
+    if (headless)
+        force(options);
+    give_votes(options, true);
+    wait_until(options, "they vote", [&](const View &now) { return why_not_voting(now, options); });
+    if (!failover)
+        hand_over(options);
+    const bool all = give_votes(options, false);
+    const View done = wait_until(options, "the cluster is whole", [&](const View &now) { return all ? why_not_whole(now, options) : ""; });
+    std::cout << "\n"
+              << format_status(done, judge(done)) << std::flush;
+    return exit_done;
+}
+
+} // namespace pg_ha::cli

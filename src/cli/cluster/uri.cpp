@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Each string names every server, so it stays right whoever leads: libpq asks one after the other for its role.  One that
+// stands still would keep it waiting without connect_timeout, and a host that has lost its power for hours without the others.
+// User and database are the client's business.
+#include "uri.hpp"
+
+#include "client/failure.hpp"
+#include "status.hpp"
+#include "cli/output/table.hpp"
+
+#include <libpq-fe.h>
+
+#include <iostream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr int balances_from = 160000; // older ones refuse a string that has load_balance_hosts
+
+} // namespace
+
+Uris client_uris(const Answer &members, int libpq) {
+    std::string servers;
+    for (std::size_t row = 0; row < members.rows(); row++)
+        if (members.text(row, "kind") != "witness")
+            servers += (servers.empty() ? "" : ",") + host_and_port(members.text(row, "postgres_host"), members.text(row, "postgres_port"));
+    const std::string start = "postgresql://" + servers + "/?connect_timeout=3&keepalives_idle=5&keepalives_interval=5"
+                                                          "&tcp_user_timeout=10000&target_session_attrs=";
+    return {start + "read-write", start + "prefer-standby" + (libpq >= balances_from ? "&load_balance_hosts=random" : "")};
+}
+
+int run_uri(const UriOptions &options) {
+    const Answer members = look(options.conninfo).members;
+    if (members.rows() == 0)
+        throw Failure("the server that was asked belongs to no cluster", "\"pg_hactl create\" makes a cluster, \"pg_hactl join\" brings a server into one.");
+    const Uris uris = client_uris(members, ::PQlibVersion());
+    if (options.json)
+        std::cout << "{\"writes\": " << quote_json(uris.writes) << ", \"reads\": " << quote_json(uris.reads) << "}\n";
+    else
+        std::cout << format_table({{"writes", uris.writes}, {"reads", uris.reads}});
+    return exit_done;
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "verdicts.hpp"
+
+#include "net/addresses.hpp"
+#include "cli/output/table.hpp"
+
+#include <algorithm>
+#include <cstdlib>
+#include <iomanip>
+#include <sstream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+struct DefectHint {
+    const char *code;
+    const char *hint;
+};
+
+constexpr DefectHint defect_hints[] = {
+    {"postmaster_hangs", "Check the state of its postmaster with ps, and the kernel log. Restart PostgreSQL there."},
+    {"unreachable", "Add its advertised address to listen_addresses, and open PostgreSQL's port in its firewall."},
+    {"write_failed", "Free disk space there, or make the file system writable again. The kernel log may say why."},
+    {"disk_hangs", "Check its storage and the kernel log."},
+    {"disk_full", "Free disk space there, or enlarge the disk. ha_slots shows for whom it keeps WAL."},
+    {"replay_stalled", "Check its startup process in pg_stat_activity and with ps. If that hangs, restart the server."},
+    {"limits_too_low", "Raise these settings there to the primary's values, and restart the server."},
+    {"missing_extension", "Install the extension's package on that host."},
+    {"missing_locale", "Install the locale on that host (locale-gen), and restart the server."},
+    {"state_file_failed", "Make its state directory writable, or free disk space there."},
+    {"wal_damaged", "It fetches the WAL again from the primary. If this lasts, see docs/damaged-wal.md."},
+    {"not_ready", "Wait until it has replayed its local WAL. Its log shows the progress."},
+    {"promotion_failed", "Its log says why. Check pg_ha.promotion_command there, if that is set."},
+    {"replay_slow", "Check its disk and CPU load, queries that delay replay, and recovery_min_apply_delay."},
+    {"replay_paused", "Run SELECT pg_wal_replay_resume() there."},
+};
+
+std::string consequence_of(const Answer &rows, std::size_t row) {
+    const bool serves = rows.is_true(row, "can_serve");
+    const bool is_standby = rows.get(row, "promotion_time").has_value();
+    if (is_standby && !rows.is_true(row, "can_be_promoted"))
+        return serves ? "; it is unfit for promotion" : "; it cannot serve clients and is unfit for promotion";
+    return serves ? "" : "; it cannot serve clients";
+}
+
+} // namespace
+
+Verdicts read_verdicts(Session &session, const std::string &schema, const Answer &cluster) {
+    Verdicts verdicts;
+    if (std::ranges::count(cluster.columns(), "expected_failover_time") == 0) {
+        verdicts.unavailable = "that needs pg_ha 1.2, and ALTER EXTENSION pg_ha UPDATE on the primary";
+        return verdicts;
+    }
+    const std::string fitness = " FROM " + schema + "ha_fitness f";
+    std::optional<Answer> rows =
+        session.try_ask("SELECT f.*, pg_catalog.array_to_string(f.reasons, ',') AS codes,"
+                        " pg_catalog.date_part('epoch', c.expected_failover_time) AS failover_seconds" +
+                        fitness + ", " + schema + "ha_cluster c ORDER BY f.name");
+    if (!rows) {
+        verdicts.unavailable = "reading ha_fitness needs the role pg_monitor, and pg_ha 1.2 on that server";
+        return verdicts;
+    }
+    verdicts.rows = std::move(*rows);
+    verdicts.json = session.value("SELECT coalesce(pg_catalog.json_agg(f), '[]')" + fitness);
+    return verdicts;
+}
+
+std::vector<DefectiveMember> defective_members(const Verdicts &verdicts) {
+    const Answer &rows = verdicts.rows;
+    std::vector<DefectiveMember> members;
+    for (std::size_t row = 0; row < rows.rows(); row++) {
+        const std::string codes = rows.text(row, "codes");
+        if (codes.empty())
+            continue;
+        std::string text = rows.get(row, "detail").value_or("has a defect");
+        text.append(" (").append(codes).append(")").append(consequence_of(rows, row));
+        members.push_back({rows.text(row, "name"), split_list(codes), text});
+    }
+    return members;
+}
+
+std::string replay_lag_of(const Verdicts &verdicts, const std::string &member) {
+    for (std::size_t row = 0; row < verdicts.rows.rows(); row++) {
+        const std::optional<std::string> bytes = verdicts.rows.get(row, "replay_lag_bytes");
+        if (bytes && verdicts.rows.text(row, "name") == member)
+            return format_bytes(number(*bytes));
+    }
+    return "";
+}
+
+std::string expected_failover_time(const Verdicts &verdicts) {
+    const std::optional<std::string> seconds = verdicts.rows.get(0, "failover_seconds");
+    if (!seconds)
+        return "";
+    std::ostringstream text;
+    text << std::fixed << std::setprecision(1) << std::strtod(seconds->c_str(), nullptr) << " s";
+    return text.str();
+}
+
+std::string hint_for_defect(const std::string &code) {
+    for (const DefectHint &known : defect_hints)
+        if (code == known.code)
+            return known.hint;
+    return "A newer release reports this defect: run pg_hactl doctor on that member.";
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// What pg_hactl doctor finds wrong with servers whose settings and state are known, each with its cure.  Pure.
+#pragma once
+
+#include "cli/host/member_settings.hpp"
+#include "cli/cluster/verdicts.hpp"
+
+#include <map>
+#include <string>
+#include <vector>
+
+namespace pg_ha::cli {
+
+struct Finding {
+    std::string about; // the check that found it
+    std::string where; // a member's name; empty: the cluster
+    std::string text, cure;
+};
+
+// Which checks were made, in their order, and what they found.
+class Report {
+public:
+    void look(const std::string &about, const std::string &fine); // fine: what it means that nothing was found
+    void find(const std::string &about, const std::string &where, const std::string &text, const std::string &cure);
+    void note(const std::string &text); // to be known, not to be mended
+    const std::vector<Finding> &findings() const { return findings_; }
+
+    std::string for_people() const;
+    std::string for_programs() const; // JSON
+
+private:
+    std::vector<std::pair<std::string, std::string>> looked_;
+    std::vector<Finding> findings_;
+    std::vector<std::string> notes_;
+};
+
+struct ServerFacts {
+    std::string name;
+    bool primary = false;
+    std::map<std::string, std::string> settings;
+    std::map<std::string, std::string> chosen; // those that mostly are the same on all hosts
+    std::string errors_in_hba;
+    std::string errors;            // in its configuration files
+    double clock_ahead = 0;        // of this host's, in seconds
+    std::string replaced, pending; // files and settings that wait for a restart
+    std::string extension_update;  // the version that ALTER EXTENSION would bring
+    int free_slots = 1, free_senders = 2;
+    bool lacks_manager = false;  // PostgreSQL had no room for that worker
+    std::string archive_failure; // the file that the archiver cannot archive
+    std::string idle_slots;      // of others, not in use, that keep much WAL
+    std::string lost_wal;        // members for which this server keeps no WAL any more
+    std::string unheard;         // members that this one does not hear
+    std::string overruled;       // its own settings of which the cluster has others
+    ClientRules clients;
+};
+
+struct PlacedMember {
+    std::string name, zone;
+    bool voter = false, data = true;
+};
+// Nothing where nobody has a zone.
+void check_zones(const std::vector<PlacedMember> &members, Report &report);
+
+// One finding for each defect of each member.
+void check_verdicts(const Verdicts &verdicts, Report &report);
+
+void check_servers(const std::vector<ServerFacts> &servers, Report &report);
+
+} // namespace pg_ha::cli

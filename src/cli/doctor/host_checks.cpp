@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "host_checks.hpp"
+
+#include "driver/state_file.hpp"
+#include "client/failure.hpp"
+#include "cli/host/member_settings.hpp"
+#include "net/addresses.hpp"
+#include "net/runtime.hpp"
+#include "os/files.hpp"
+#include "cli/member/server_settings.hpp"
+#include "cli/output/table.hpp"
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <ctime>
+#include <sstream>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr unsigned spare_percent = 10;
+constexpr long tmpfs = 0x01021994, overlay = 0x794c7630; // <linux/magic.h>
+
+// What the server said when it gave up; empty: nothing.  As long as it lets sessions in, a FATAL is the end of one of them.
+std::string last_words(const LocalServer &server) {
+    std::istringstream in(end_of_log(server));
+    std::string words;
+    bool open = false;
+    for (std::string line; std::getline(in, line);) {
+        if (line.find("starting PostgreSQL") != std::string::npos)
+            open = false;
+        if (line.find("database system is ready to accept") != std::string::npos) {
+            open = true;
+            words.clear();
+        }
+        const std::size_t at = std::min(line.find("PANIC:  "), open ? std::string::npos : line.find("FATAL:  "));
+        if (at != std::string::npos)
+            words = line.substr(at + std::strlen("FATAL:  "));
+    }
+    return words;
+}
+
+void check_server(const LocalServer &server, bool running, Report &report) {
+    report.look("server", "runs, with pg_ha loaded");
+    if (!server.exists())
+        return report.find("server", "", server.name() + " does not exist", "Make it: pg_hactl create for a new cluster, pg_hactl join HOST for a member of one.");
+    const std::vector<std::string> libraries = split_list(server.setting("shared_preload_libraries").value_or(""));
+    if (std::find(libraries.begin(), libraries.end(), "pg_ha") == libraries.end())
+        report.find("server", "", "shared_preload_libraries lacks pg_ha: this server would start without it",
+                    "Add it and restart, or let pg_hactl create or pg_hactl join do it.");
+    if (running)
+        return;
+    const std::string words = last_words(server);
+    report.find("server", "", server.name() + " does not run" + (words.empty() ? "" : "; it said last: " + words),
+                "Start it: " + start_command(server.directory, server.debian.empty() ? "" : server.config_file));
+}
+
+void check_programs(Report &report) {
+    report.look("programs", "pg_ha_rejoin, pg_rewind and pg_basebackup are there");
+    for (const char *name : {"pg_ha_rejoin", "pg_rewind", "pg_basebackup"})
+        if (const std::string program = program_directory() + "/" + name; ::access(program.c_str(), X_OK) != 0)
+            report.find("programs", "", program + ": " + std::strerror(errno) + ": a diverged old primary stays as it is",
+                        "Install the packages of PostgreSQL and pg_ha anew.");
+}
+
+void check_space(const std::string &what, const std::string &directory, Report &report) {
+    struct statvfs info;
+    if (::statvfs(directory.c_str(), &info) != 0 || info.f_blocks == 0 || info.f_bavail * 100 / info.f_blocks >= spare_percent)
+        return;
+    report.find("disk", "",
+                what + " has " + format_bytes(info.f_bavail * info.f_frsize) + " left, less than " + std::to_string(spare_percent) + " %: a full one stops the server",
+                "Make room in " + directory + ", or give it a larger disk.");
+}
+
+void check_certificate(const LocalServer &server, const std::string &secret, Report &report) {
+    const auto set = [&server](const char *name) { return server.setting(name).value_or(""); };
+    const CredentialFiles files{secret, {set("pg_ha.ssl_cert_file"), set("pg_ha.ssl_key_file"), set("pg_ha.ssl_ca_file")}, set("pg_ha.advertise_address")};
+    const bool has_one = files.certificate != CertificateFiles{};
+    if (has_one)
+        report.look("certificate", "the other members accept it, and it does not expire soon");
+    try {
+        const Credentials credentials = read_credentials(files);
+        if (has_one && certificate_times(credentials).renew <= std::time(nullptr))
+            report.find("certificate", "", "this member has " + describe_certificate(credentials), "Renew it, then reload.");
+    } catch (const CredentialError &error) {
+        report.find(has_one ? "certificate" : "secret", "", error.what(), error.hint());
+    } catch (const std::runtime_error &) { // the secret, which was looked at before
+    }
+}
+
+void check_state(const LocalServer &server, Report &report) {
+    const std::string directory = server.state_directory(), secret = server.secret_file();
+    report.look("state", "the state directory is private and lasting");
+    if (!os::exists(directory))
+        return report.find("state", "", "the state directory " + directory + " is missing",
+                           "If this server was a member, mount that file system, or move the directory here if the data has moved. If it is lost: "
+                           "mkdir -m 700, and bring the secret from another member; but never on most servers at a time, or nobody has a vote.");
+    struct stat info;
+    if (::stat(directory.c_str(), &info) != 0 || info.st_uid != ::geteuid() || (info.st_mode & 0077) != 0)
+        report.find("state", "", "others may get into the state directory " + directory, "chown it to the server's user, and chmod 700 " + directory + ".");
+    struct statfs system;
+    if (::statfs(directory.c_str(), &system) == 0 && system.f_type == tmpfs)
+        report.find("state", "", "the state directory " + directory + " is in memory: each restart of the host forgets the vote",
+                    "Set pg_ha.state_directory to a place on disk.");
+    else if (const std::string why = why_vote_may_go(directory, server.directory); !why.empty())
+        report.note(why);
+    report.look("secret", "the cluster's secret is there");
+    try {
+        read_secret(secret);
+    } catch (const std::exception &error) {
+        report.find("secret", "", error.what(),
+                    os::exists(secret) ? "chown it to the server's user and chmod 600 " + secret + "; if it is damaged, copy it from another member. Then reload."
+                                       : "Copy it from the same place of another member, with owner and mode 600, and restart this server.");
+    }
+    if (secret.starts_with(server.directory + "/"))
+        report.note("the cluster's secret is inside the data directory, so every backup contains it: " + secret);
+    if (const std::string former = server.directory + "/pg_ha.secret"; former != secret && os::exists(former) && os::exists(secret))
+        report.find("secret", "", former + " is not used: the cluster's secret is in " + secret,
+                    "To change the secret, write it to " + secret + " on every member. Then remove the unused file.");
+    check_certificate(server, secret, report);
+}
+
+void check_unit(const LocalServer &server, Report &report) {
+    report.look("unit", "the server starts with the host, and again after a crash");
+    const std::string start = server.config_file.substr(0, server.config_file.rfind('/')) + "/start.conf", text = os::read_text(start);
+    if (text.find("\nmanual") != std::string::npos || text.find("\ndisabled") != std::string::npos || text.starts_with("manual") || text.starts_with("disabled"))
+        report.find("unit", "", "it does not start with the host", "Write auto into " + start + ".");
+    if (!comes_back(server))
+        report.find("unit", "", "systemd does not start it again after a crash",
+                    "systemctl edit " + server.unit() +
+                        ", and write there: [Unit], StartLimitIntervalSec=0, [Service], Restart=on-failure, RestartSec=1s, each in a line.");
+}
+
+// pg_rewind reads these directories on both sides, and stops at what it may not read.
+void check_lost_and_found(const LocalServer &server, Report &report) {
+    std::vector<std::string> places = {server.directory + "/pg_wal"};
+    if (const std::string links = server.directory + "/pg_tblspc"; os::exists(links))
+        for (const std::string &oid : os::entries(links))
+            places.push_back(links + "/" + oid);
+    for (const std::string &place : places)
+        if (const std::string found = place + "/lost+found"; os::exists(found) && ::access(found.c_str(), R_OK | X_OK) != 0)
+            report.find("disk", "", found + " cannot be read, so no old primary can be rewound, only copied anew", "chown it to the server's user.");
+}
+
+} // namespace
+
+// A host may have such a root for good, so this is no more than a warning.
+std::string why_vote_may_go(const std::string &state_directory, const std::string &data_directory) {
+    const std::string place = os::existing_part_of(state_directory);
+    struct stat state, data;
+    struct statfs system;
+    if (::stat(place.c_str(), &state) != 0 || ::stat(os::existing_part_of(data_directory).c_str(), &data) != 0 || state.st_dev == data.st_dev ||
+        ::statfs(place.c_str(), &system) != 0 || (system.f_type != tmpfs && system.f_type != overlay))
+        return "";
+    return "the state directory " + state_directory + " is not where the data is, but " +
+           (system.f_type == tmpfs ? "in memory" : "on an overlay, such as the layer of a container") +
+           ": if that goes, this server loses its vote and the cluster's secret. Keep both on one volume, the data in a directory inside it";
+}
+
+void check_host(const LocalServer &server, bool running, Report &report) {
+    check_server(server, running, report);
+    if (!server.exists())
+        return;
+    check_programs(report);
+    check_state(server, report);
+    report.look("disk", "there is room");
+    check_space("the file system of the data", server.directory, report);
+    if (const std::string wal = os::link_target(server.directory + "/pg_wal"); !wal.empty())
+        check_space("the file system of the WAL", wal, report);
+    check_lost_and_found(server, report);
+    if (!server.unit().empty())
+        check_unit(server, report);
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// On whose behalf pg_hactl works.  Where only root may start a server, root runs pg_hactl; but every file that it makes
+// and every program that it runs is the server's user's, except what stands in the life of an AsRoot.
+#pragma once
+
+#include <string>
+#include <sys/types.h>
+
+namespace pg_ha::cli {
+
+void work_as(uid_t user);                  // root only; throws Failure
+uid_t user_named(const std::string &name); // throws Failure
+
+class AsRoot {
+public:
+    AsRoot(); // no effect for others than root
+    ~AsRoot();
+    AsRoot(const AsRoot &) = delete;
+    AsRoot &operator=(const AsRoot &) = delete;
+
+private:
+    uid_t user_;
+    gid_t group_;
+};
+
+} // namespace pg_ha::cli

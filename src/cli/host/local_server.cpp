@@ -1,0 +1,241 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "local_server.hpp"
+
+#include "account.hpp"
+#include "client/failure.hpp"
+#include "cli/member/new_server.hpp"
+#include "os/files.hpp"
+#include "os/process.hpp"
+#include "cli/member/server_settings.hpp"
+
+#include <algorithm>
+#include <cstdlib>
+#include <fstream>
+#include <sstream>
+#include <sys/stat.h>
+#include <unistd.h>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr const char *debian_tools = "/usr/bin/pg_createcluster";
+
+void must(const std::vector<std::string> &command, const std::string &what) {
+    const os::Ran ran = os::run(command, os::Echo::off);
+    if (ran.status != 0)
+        throw Failure(what + ": " + os::last_lines(ran.output));
+}
+
+// The files in /etc are root's where a tool for configurations writes them.  PostgreSQL never runs as root.
+uid_t user_of(const std::string &cluster) {
+    struct stat info;
+    for (const std::string &path : {"/etc/postgresql/" + cluster + "/postgresql.conf", "/var/lib/postgresql/" + cluster})
+        if (::stat(path.c_str(), &info) == 0 && info.st_uid != 0)
+            return info.st_uid;
+    return user_named("postgres");
+}
+
+// Without a language of its own initdb would take bytes of any encoding for texts.
+std::vector<std::string> options_for_texts(const char *language) {
+    const std::string locale = language ? language : "";
+    if (locale.empty() || locale == "C" || locale == "POSIX")
+        return {"--encoding=UTF8", "--locale=C"};
+    return {"--locale=" + locale};
+}
+
+LocalServer debian_server(const std::string &cluster) {
+    LocalServer server;
+    server.debian = cluster;
+    server.config_file = "/etc/postgresql/" + cluster + "/postgresql.conf";
+    if (os::is_root())
+        work_as(user_of(cluster));
+    server.directory = server.setting("data_directory").value_or("/var/lib/postgresql/" + cluster);
+    return server;
+}
+
+// PostgreSQL's own files have lower numbers.
+bool is_made_by_user(const std::string &name) { return std::strtoul(name.c_str(), nullptr, 10) >= 16384; }
+
+std::string first_line(const std::string &text) { return text.substr(0, text.find('\n')); }
+
+// That a process runs in; empty: none.
+std::string service_of(const std::string &process) {
+    std::istringstream groups(os::read_text("/proc/" + process + "/cgroup"));
+    for (std::string line; std::getline(groups, line);)
+        if (line.ends_with(".service"))
+            return line.substr(line.rfind('/') + 1);
+    return "";
+}
+
+// It may have ended and left the server running, as Patroni does.
+bool is_active(const std::string &service) {
+    const AsRoot root; // others need a message bus, which not every host has
+    return os::run({"/usr/bin/systemctl", "is-active", service}, os::Echo::off).status == 0;
+}
+
+std::vector<std::string> control_command(const LocalServer &server, const std::string &step) {
+    const std::size_t slash = server.debian.find('/');
+    if (!server.debian.empty())
+        return {"/usr/bin/pg_ctlcluster", server.debian.substr(0, slash), server.debian.substr(slash + 1), step};
+    return {program_directory() + "/pg_ctl", "-D", server.directory, "-l", server.log_file(), "-w", "-t", "3600", "-m", "fast", step};
+}
+
+std::string debian_name_of(const std::string &directory) {
+    const std::string file = debian_config_file(directory);
+    const std::string root = "/etc/postgresql/", tail = "/postgresql.conf";
+    return file.empty() ? "" : file.substr(root.size(), file.size() - root.size() - tail.size());
+}
+
+} // namespace
+
+bool LocalServer::exists() const { return os::exists(config_file); }
+
+std::string LocalServer::name() const { return debian.empty() ? "the server in " + directory : "PostgreSQL " + debian; }
+
+std::string LocalServer::log_file() const {
+    const std::size_t slash = debian.find('/');
+    return debian.empty() ? directory + ".log"
+                          : "/var/log/postgresql/postgresql-" + debian.substr(0, slash) + "-" + debian.substr(slash + 1) + ".log";
+}
+
+std::string LocalServer::unit() const {
+    if (debian.empty() || !os::exists("/run/systemd/system"))
+        return "";
+    const std::size_t slash = debian.find('/');
+    return "postgresql@" + debian.substr(0, slash) + "-" + debian.substr(slash + 1);
+}
+
+std::optional<std::string> LocalServer::setting(const std::string &name) const {
+    return exists() ? read_setting(config_file, name) : std::nullopt;
+}
+
+std::string LocalServer::state_directory() const {
+    const std::string set = setting("pg_ha.state_directory").value_or("");
+    return set.empty() ? directory + ".pg_ha" : set;
+}
+
+std::string LocalServer::secret_file() const {
+    const std::string set = setting("pg_ha.secret_file").value_or("");
+    return set.empty() ? state_directory() + "/secret" : set;
+}
+
+Conninfo LocalServer::conninfo() const {
+    const std::string sockets = setting("unix_socket_directories").value_or("");
+    Conninfo conninfo;
+    conninfo.set_server(sockets.empty() ? "localhost" : sockets.substr(0, sockets.find(',')), setting("port").value_or("5432"));
+    return conninfo;
+}
+
+LocalServer find_local_server(const std::string &directory) {
+    const char *chosen = std::getenv("PGCLUSTER");
+    if (!directory.empty())
+        if (const std::string name = debian_name_of(directory); !name.empty())
+            return debian_server(name);
+    if (directory.empty() && os::exists(debian_tools))
+        return debian_server(chosen ? chosen : std::to_string(local_version() / 10000) + "/main");
+    if (directory.empty())
+        throw Failure("no data directory was given (-D)", "", exit_misused);
+    if (os::is_root())
+        throw Failure("PostgreSQL must not be run as root", "Run it as the server's user: sudo -u postgres pg_hactl ...");
+    return {directory, directory + "/postgresql.conf", ""};
+}
+
+void work_as_local_user() {
+    const char *chosen = std::getenv("PGCLUSTER");
+    if (os::is_root() && chosen && os::exists(std::string("/etc/postgresql/") + chosen + "/postgresql.conf"))
+        work_as(user_of(chosen));
+}
+
+void check_may_control(const LocalServer &server) {
+    if (!server.unit().empty() && !os::is_root())
+        throw Failure("systemd starts PostgreSQL on this host, which takes root", "Run the same command with sudo.");
+    if (!is_running(server))
+        return;
+    const std::string service = service_of(first_line(os::read_text(server.directory + "/postmaster.pid")));
+    if (!service.empty() && service != server.unit() + ".service" && service != service_of("self") && is_active(service))
+        throw Failure(server.name() + " was started by " + service + ", which pg_hactl would get in the way of",
+                      "If that is another manager of clusters, such as Patroni, end it on all hosts first (\"systemctl disable --now\"), "
+                      "and run the same command again. If it only starts this server: docs/operations.md, \"By hand\".");
+}
+
+void make_server(const LocalServer &server, const std::string &password_file) {
+    const std::string what = "could not make " + server.name();
+    if (server.debian.empty()) {
+        std::vector<std::string> command = {program_directory() + "/initdb", "-D", server.directory, "--auth-local=peer",
+                                            "--auth-host=scram-sha-256", "--data-checksums"};
+        const std::vector<std::string> texts = options_for_texts(std::getenv("LANG"));
+        command.insert(command.end(), texts.begin(), texts.end());
+        if (!password_file.empty())
+            command.push_back("--pwfile=" + password_file);
+        return must(command, what);
+    }
+    const std::size_t slash = server.debian.find('/');
+    const AsRoot root;
+    must({debian_tools, server.debian.substr(0, slash), server.debian.substr(slash + 1)}, what);
+}
+
+bool holds_data(const LocalServer &server) {
+    const std::string databases = server.directory + "/base", tablespaces = server.directory + "/pg_tblspc";
+    if (!os::exists(databases))
+        return false;
+    for (const std::string &database : os::entries(databases)) {
+        const std::vector<std::string> files = os::entries(databases + "/" + database);
+        if (is_made_by_user(database) || std::any_of(files.begin(), files.end(), is_made_by_user))
+            return true;
+    }
+    return !os::entries(tablespaces).empty();
+}
+
+bool is_running(const LocalServer &server) {
+    return os::exists(server.directory + "/PG_VERSION") &&
+           os::run({program_directory() + "/pg_ctl", "-D", server.directory, "status"}, os::Echo::off).status == 0;
+}
+
+std::string end_of_log(const LocalServer &server) {
+    constexpr std::streamoff enough = 65536;
+    std::ifstream in(server.log_file());
+    in.seekg(0, std::ios::end);
+    in.seekg(std::max<std::streamoff>(0, static_cast<std::streamoff>(in.tellg()) - enough));
+    std::stringstream text;
+    text << in.rdbuf();
+    return text.str();
+}
+
+void control(const LocalServer &server, const std::string &action) {
+    const std::string log = server.log_file();
+    // Debian's "restart" would only start systemd's unit, beside a server that was started in another way.
+    for (const std::string &step : action == "restart" ? std::vector<std::string>{"stop", "start"} : std::vector{action}) {
+        const AsRoot root;
+        const os::Ran ran = os::run(control_command(server, step), os::Echo::off);
+        if (ran.status == 0)
+            continue;
+        const std::string end = end_of_log(server);
+        throw Failure("could not " + step + " " + server.name() + ":\n" + os::last_lines(end.empty() ? ran.output : end),
+                      "That is the end of \"" + log + "\".");
+    }
+}
+
+bool comes_back(const LocalServer &server) {
+    const AsRoot root;
+    const os::Ran ran = os::run({"/usr/bin/systemctl", "show", "--value", "--property=Restart", server.unit()}, os::Echo::off);
+    return ran.output != "no\n";
+}
+
+void let_come_back(const LocalServer &server) {
+    const AsRoot root;
+    const std::string directory = "/etc/systemd/system/" + server.unit() + ".service.d";
+    os::make_directory(directory, 0755);
+    os::write_file(directory + "/restart.conf", "[Unit]\nStartLimitIntervalSec=0\n\n[Service]\nRestart=on-failure\nRestartSec=1s\n");
+    must({"/usr/bin/systemctl", "daemon-reload"}, "systemd did not read " + directory);
+}
+
+std::string set_data_aside(const LocalServer &server) {
+    std::string place = server.directory + ".before_join";
+    for (int number = 2; os::exists(place); number++)
+        place = server.directory + ".before_join" + std::to_string(number);
+    must({"/usr/bin/env", "mv", server.directory, place}, "could not set the data directory aside"); // in a container it may have to copy
+    return place;
+}
+
+} // namespace pg_ha::cli

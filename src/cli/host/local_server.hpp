@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The PostgreSQL server on this host: where its files are, and how it is made, started and stopped.  Debian's tools do
+// it, which ask systemd where that runs; or else PostgreSQL's own.
+//
+// Must never remove a data directory that holds something.
+#pragma once
+
+#include "client/conninfo.hpp"
+
+#include <optional>
+#include <string>
+
+namespace pg_ha::cli {
+
+struct LocalServer {
+    std::string directory;   // its data
+    std::string config_file; // postgresql.conf; missing if the server does not exist
+    std::string debian;      // "15/main": one of Debian's clusters
+
+    bool exists() const;
+    std::string name() const;                                          // for people
+    std::string log_file() const;                                      // of the standard error that whoever starts it keeps
+    std::string unit() const;                                          // of systemd; empty: none that we know
+    std::optional<std::string> setting(const std::string &name) const; // as its files have it; nothing: not set there
+    std::string state_directory() const;
+    std::string secret_file() const;
+    Conninfo conninfo() const; // through its socket, as the superuser of the same name as the user
+};
+
+// directory: empty for Debian's cluster, the one that pg_wrapper has chosen.  From then on root works as the server's user.
+// Throws Failure.
+LocalServer find_local_server(const std::string &directory);
+
+// For commands that only ask: root on a host with a cluster of Debian's is let in as its user.
+void work_as_local_user();
+
+void check_may_control(const LocalServer &server); // throws Failure if another user has to start it, or another program does
+// password_file: with the password of the superuser; empty: none, only the user of the same name is let in.
+void make_server(const LocalServer &server, const std::string &password_file = "");
+bool holds_data(const LocalServer &server); // tables or databases that somebody has made; also while it is down
+bool is_running(const LocalServer &server);
+void control(const LocalServer &server, const std::string &action); // start, stop, restart; returns when it is done
+std::string end_of_log(const LocalServer &server);                  // empty: there is none, or not for us
+bool comes_back(const LocalServer &server);                         // systemd starts it again after a crash; Debian's unit does not by itself
+void let_come_back(const LocalServer &server);
+std::string set_data_aside(const LocalServer &server); // returns where it is now
+
+} // namespace pg_ha::cli

@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "clone.hpp"
+
+#include "clone_source.hpp"
+#include "clone_target.hpp"
+#include "client/failure.hpp"
+#include "new_server.hpp"
+#include "cli/output/progress.hpp"
+#include "client/tool_conninfo.hpp"
+#include "os/files.hpp"
+#include "os/process.hpp"
+#include "os/room.hpp"
+#include "restored.hpp"
+#include "cli/output/table.hpp"
+
+#include <algorithm>
+#include <iostream>
+#include <map>
+#include <unistd.h>
+
+namespace pg_ha::cli {
+
+namespace {
+
+// A part of the clone outside of the data directory.
+struct Part {
+    std::string what, place, option; // that chooses another place
+    std::uint64_t bytes = 0;
+};
+
+std::vector<Part> parts_of(const CloneSource &source, const CloneOptions &options) {
+    std::vector<Part> parts;
+    for (const Tablespace &tablespace : source.tablespaces) {
+        const auto mapped = options.mapping.find(tablespace.location);
+        parts.push_back({"tablespace \"" + tablespace.name + "\"",
+                         mapped == options.mapping.end() ? tablespace.location : mapped->second,
+                         "--tablespace-mapping=" + tablespace.location, tablespace.bytes});
+    }
+    if (!options.wal_directory.empty())
+        parts.push_back({"WAL", options.wal_directory, "--waldir", wal_allowance});
+    return parts;
+}
+
+void check_parts(const CloneSource &source, const CloneOptions &options, const CloneTarget &target) {
+    std::map<std::string, std::string> taken;
+    for (const Part &part : parts_of(source, options)) {
+        if ((part.place + "/").starts_with(options.directory + "/"))
+            throw Failure(part.what + " would go into the data directory, to \"" + part.place + "\"",
+                          "Choose another place with " + part.option + "=NEW.");
+        if (const auto [other, fresh] = taken.emplace(part.place, part.what); !fresh)
+            throw Failure(other->second + " and " + part.what + " would both go to \"" + part.place + "\"");
+        target.check_place(part.place, part.what, part.option);
+    }
+}
+
+std::vector<std::string> copy_command(const CloneSource &source, const CloneOptions &options, const CloneTarget &target) {
+    std::vector<std::string> command = {program_directory() + "/pg_basebackup", "-D", target.copy(), "-c", "fast", "-X",
+                                        "stream", "--no-manifest", "--progress", "--no-password"};
+    if (!options.rate.empty())
+        command.push_back("--max-rate=" + options.rate);
+    if (options.no_sync)
+        command.push_back("--no-sync");
+    for (const Part &part : parts_of(source, options))
+        command.push_back(part.option + "=" + part.place);
+    Conninfo conninfo = source.session->conninfo();
+    conninfo.set("application_name", "pg_hactl");
+    command.insert(command.end(), {"-d", for_command_line(conninfo.text())});
+    return command;
+}
+
+os::Amount copy(const CloneSource &source, const CloneOptions &options, CloneTarget &target, double &seconds) {
+    std::cerr << "copying " << format_bytes(source.bytes) << " from " << source.session->server()
+              << ", after a checkpoint there\n";
+    ProgressDisplay display(::isatty(STDERR_FILENO));
+    os::Ran ran;
+    try {
+        ran = os::run(
+            copy_command(source, options, target), os::Echo::off,
+            [&display](const std::string &line) { return display.hear(line); }, os::Family::group);
+    } catch (const os::Stopped &) {
+        display.end();
+        throw Failure("interrupted; the unfinished copy is still in \"" + options.directory + "\"",
+                      "Run the same command again: it removes it and begins anew.");
+    }
+    display.end();
+    seconds = display.seconds();
+    if (ran.status == 0)
+        return display.last();
+    target.remove();
+    throw Failure("pg_basebackup failed: " + os::last_lines(ran.output),
+                  "What had been copied is removed. Run the same command again when the cause is.");
+}
+
+void make_copy(NewServer &server, CloneTarget &target, const CloneOptions &options) {
+    std::vector<std::string> places;
+    for (const Part &part : parts_of(server.source, options))
+        places.push_back(part.place);
+    target.begin(places);
+    double seconds = 0;
+    const os::Amount copied = copy(server.source, options, target, seconds);
+    write_secret_into_copy(server, target.copy());
+    write_settings(target.copy(), server);
+    target.bring_out();
+    target.finish();
+    std::cerr << "copied " << format_bytes(copied.done_kb * 1024) << " in " << static_cast<int>(seconds + 0.5) << " s\n";
+}
+
+} // namespace
+
+void check_mapping(const CloneSource &source, const CloneOptions &options) {
+    for (const auto &[from, to] : options.mapping) {
+        bool known = false;
+        for (const Tablespace &tablespace : source.tablespaces)
+            known = known || tablespace.location == from;
+        if (!known)
+            throw Failure("the cluster has no tablespace at \"" + from + "\"", "psql's \\db shows where its tablespaces are.",
+                          exit_misused);
+    }
+}
+
+void check_space(const CloneSource &source, const CloneOptions &options) {
+    os::RoomNeeded room;
+    std::uint64_t elsewhere = 0;
+    for (const Part &part : parts_of(source, options))
+        room.add(part.place, part.bytes);
+    for (const Tablespace &tablespace : source.tablespaces) {
+        elsewhere += tablespace.bytes;
+        if (!tablespace.size_known)
+            std::cerr << "WARNING:  the role may not see the size of tablespace \"" << tablespace.name
+                      << "\", so it is counted to the data directory\n";
+    }
+    room.add(options.directory,
+             source.bytes - std::min(elsewhere, source.bytes) + (options.wal_directory.empty() ? wal_allowance : 0));
+    if (const auto shortage = room.shortage(5))
+        throw Failure("not enough space in \"" + shortage->place + "\": " + format_bytes(shortage->needed) + " needed, " +
+                          format_bytes(shortage->free) + " free",
+                      "Free some, name another directory, or map tablespaces elsewhere with --tablespace-mapping.");
+}
+
+int run_clone(const CloneOptions &options) {
+    if (::geteuid() == 0)
+        throw Failure("pg_hactl clone must not be run as root", "Run it as the server's user: sudo -u postgres pg_hactl clone ...");
+    const int version = local_version();
+    if (options.restored)
+        return adopt_restored(options, version);
+    CloneTarget target(options.directory);
+    if (target.complete()) {
+        if (!options.check_only)
+            target.finish();
+        std::cout << "the clone in \"" << options.directory << "\" is complete already; an earlier run made it\n";
+        return exit_done;
+    }
+    if (target.unfinished() && !options.check_only) {
+        std::cerr << "removing what an interrupted clone left in \"" << options.directory << "\"\n";
+        target.remove_leftovers();
+    }
+    NewServer server(options, open_source(options, version));
+    check_mapping(server.source, options);
+    check_parts(server.source, options, target);
+    if (const std::string there = os::existing_part_of(options.directory); ::access(there.c_str(), W_OK | X_OK) != 0)
+        throw Failure("directory \"" + options.directory + "\" cannot be made: \"" + there + "\" is not writable",
+                      "Run pg_hactl as the server's user.");
+    check_space(server.source, options);
+    check_room_on_source(server.source);
+    check_new_server(server);
+    if (options.check_only) {
+        std::cout << "nothing stands in the way of this clone\n";
+        return exit_done;
+    }
+    write_secret(server);
+    make_copy(server, target, options);
+    if (!options.caller_starts)
+        tell_what_is_next(server);
+    return exit_done;
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,269 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "container.hpp"
+
+#include "create.hpp"
+#include "client/failure.hpp"
+#include "join.hpp"
+#include "newcomer.hpp"
+#include "os/files.hpp"
+#include "os/process.hpp"
+#include "rejoin/running.hpp"
+#include "server_settings.hpp"
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdlib>
+#include <cstring>
+#include <fcntl.h>
+#include <iostream>
+#include <utility>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr const char *clients_line = "host  all  all  all  scram-sha-256\n";
+
+std::string port_of(const Endpoint &host) { return std::to_string(host.port); }
+std::string name_of(const Endpoint &host) { return host.host + ":" + port_of(host); }
+
+// The state directory is beside the data, and has to last as long.
+void check_volume(const std::string &directory) {
+    struct stat data, parent;
+    if (::stat(directory.c_str(), &data) == 0 && ::stat((directory + "/..").c_str(), &parent) == 0 && data.st_dev != parent.st_dev)
+        throw Failure("the data directory \"" + directory + "\" is a volume of its own",
+                      "pg_ha keeps the server's vote beside it, on the same volume. Let PGDATA name a directory in the volume, such as \"" +
+                          directory + "/data\".",
+                      exit_misused);
+}
+
+// Each of two containers would take the other's server, of which it sees no process, for one that has died.  PostgreSQL, which this
+// process becomes, has a lock of its own.
+void lock_volume(const Fd &lock, const std::string &directory) {
+    if (lock.get() < 0)
+        fail("open", directory + ".lock");
+    const auto is_ours = [&] {
+        const bool locked = ::flock(lock.get(), LOCK_EX | LOCK_NB) == 0;
+        if (!locked && errno != EWOULDBLOCK && errno != EINTR)
+            fail("lock", directory + ".lock");
+        return locked && !rejoin::member_runs(directory);
+    };
+    for (bool said = false; !is_ours(); os::wait_a_second()) {
+        if (!said)
+            std::cerr << "waiting: another container works in \"" << directory << "\"" << std::endl;
+        said = true;
+    }
+}
+
+// The server that has left it is gone, but in this container its number may be another process's: PostgreSQL would not start,
+// and pg_ctl would stop that one.  Both know that this process is no server.
+void take_over_lock_file(const std::string &directory) {
+    const std::string file = directory + "/postmaster.pid", text = os::read_text(file);
+    if (os::exists(file))
+        os::write_file(file, std::to_string(::getpid()) + text.substr(std::min(text.find('\n'), text.size())));
+}
+
+// PostgreSQL would not start with a mistake among them, nor read the file again in which they are mended.
+void check_settings(const LocalServer &server, const Settings &settings) {
+    const std::string volume = server.directory.substr(0, server.directory.rfind('/') + 1);
+    std::vector<std::string> command = {program_directory() + "/postgres", "-C", "port", "-D", volume, "-c", "config_file=/dev/null", "-c", "log_min_messages=fatal"};
+    for (const auto &[name, value] : settings)
+        command.insert(command.end(), {"-c", name + "=" + value});
+    if (const os::Ran ran = os::run(command, os::Echo::off); ran.status != 0)
+        throw Failure("PostgreSQL refuses a setting: " + os::last_lines(ran.output), "Nothing has been changed.", exit_misused);
+}
+
+// With its secret, or with a setting that says where that is.
+bool was_member(const LocalServer &server) {
+    return os::exists(server.directory + "/PG_VERSION") && !os::exists(server.directory + "/pg_hactl.clone") &&
+           (os::exists(server.state_directory() + "/secret") || !server.setting("pg_ha.secret_file").value_or("").empty());
+}
+
+struct Around {
+    const Endpoint *member = nullptr; // there is a cluster; the primary if it answers, for another may be ill
+    bool primary = false;
+    std::string missing; // who has not said that it is new, and what it said; empty: all have
+};
+
+Conninfo superuser_of(const Endpoint &host, const std::string &password) {
+    Conninfo conninfo; // of the same name as our user, as everywhere in the cluster
+    conninfo.set_server(host.host, port_of(host));
+    conninfo.set("password", password);
+    if (libpq_knows("require_auth"))
+        conninfo.set("require_auth", "!password"); // never in clear text, whoever answers there
+    conninfo.set("connect_timeout", "5");
+    return conninfo;
+}
+
+Around look_around(const ContainerOptions &options) {
+    Around around;
+    for (std::size_t number = 0; number < options.hosts.size() && !around.primary; number++) {
+        const Endpoint &host = options.hosts[number];
+        if (number == options.self)
+            continue;
+        os::leave_if_stopped();
+        std::string answer = "its server belongs to no cluster";
+        try {
+            Session session(superuser_of(host, options.password));
+            const bool member = is_member(session);
+            around.primary = member && session.value("SELECT " + session.required_schema() + "ha_is_primary()") == "t";
+            if (around.primary || (member && !around.member))
+                around.member = &host;
+        } catch (const Failure &failure) {
+            answer = failure.what();
+        }
+        if (answer.find(newcomer_says(name_of(host), name_of(options.hosts.front()))) == std::string::npos)
+            around.missing = answer;
+    }
+    return around;
+}
+
+// It gets its name when it is whole, and can be told from one that was cut off.
+void make_whole_server(const LocalServer &server, const std::string &password) {
+    const std::string directory = server.directory + ".new", password_file = directory + ".password";
+    const LocalServer fresh{directory, directory + "/postgresql.conf", ""};
+    os::remove_tree(directory);
+    os::write_file(password_file, password + "\n");
+    make_server(fresh, password_file);
+    os::remove_tree(password_file);
+    const std::string hba = directory + "/pg_hba.conf";
+    os::write_file(hba, os::read_text(hba) + clients_line);
+    os::move(directory, server.directory);
+}
+
+void create(const ContainerOptions &options, const LocalServer &server) {
+    CreateOptions create;
+    create.directory = options.directory;
+    create.settings = options.settings;
+    create.networks = {"all"}; // what an address of a container says changes
+    create_cluster(create, server);
+    control(server, "stop");
+}
+
+void join(const ContainerOptions &options, const Endpoint &member) {
+    JoinOptions join;
+    join.directory = options.directory;
+    join.settings = options.settings;
+    join.host = member.host;
+    join.port = port_of(member);
+    join.superuser_password = options.password;
+    join.caller_starts = true;
+    run_join(join);
+}
+
+// True: it is a member now.
+bool try_to_become_member(const ContainerOptions &options, const LocalServer &server, std::unique_ptr<Newcomer> &newcomer,
+                          std::unique_ptr<Newcomer> &over_http) {
+    const Around around = look_around(options);
+    if (around.member) {
+        newcomer.reset();
+        join(options, *around.member);
+        return true;
+    }
+    const std::string maker = name_of(options.hosts.front());
+    if (options.self != 0 && holds_data(server))
+        throw Failure("no cluster yet: \"" + maker + "\" makes it, and this server holds data, which would be lost",
+                      "Name this host first in every PG_HA_HOSTS to keep its data, or empty its volume.");
+    if (!around.missing.empty())
+        throw Failure("no cluster yet: " + around.missing,
+                      around.missing.find("password authentication failed") == std::string::npos
+                          ? "A cluster is made when every host in PG_HA_HOSTS, the same list everywhere, says that it is new."
+                          : "POSTGRES_PASSWORD has to be the one that the superuser has there now.");
+    if (options.self != 0)
+        throw Failure("no cluster yet: \"" + maker + "\" makes it");
+    newcomer.reset();
+    if (!server.exists())
+        make_whole_server(server, options.password);
+    over_http.reset(); // the server answers for itself
+    create(options, server);
+    return true;
+}
+
+// Null: that is not possible now.  This host can become a member all the same.
+std::unique_ptr<Newcomer> answer_checks(const std::string &addresses, const std::string &port, const std::string &greeting) {
+    static bool said = false;
+    try {
+        return std::make_unique<Newcomer>(addresses, port, greeting);
+    } catch (const Failure &failure) {
+        if (!std::exchange(said, true))
+            std::cerr << "health checks get no answer yet: " << failure.what() << std::endl;
+        return nullptr;
+    }
+}
+
+void become_member(const ContainerOptions &options, const LocalServer &server) {
+    const Endpoint &self = options.hosts[options.self];
+    const auto asked = [&options](const char *name, const std::string &otherwise) {
+        const auto found = options.settings.find(name);
+        return found == options.settings.end() ? otherwise : found->second;
+    };
+    const std::string http_port = asked("pg_ha.http_port", "0"), http_address = asked("pg_ha.http_address", "");
+    const std::string greeting = newcomer_says(name_of(self), name_of(options.hosts.front()));
+    std::unique_ptr<Newcomer> newcomer, over_http; // the second also while this host joins
+    std::string said;
+    for (;; os::wait_a_second()) {
+        try {
+            if (is_running(server))
+                control(server, "stop"); // an attempt that failed has left it
+            if (!over_http && http_port != "0")
+                over_http = answer_checks(http_address.empty() ? asked("pg_ha.listen_addresses", "*") : http_address, http_port, greeting);
+            if (!newcomer && !holds_data(server))
+                newcomer = std::make_unique<Newcomer>(asked("listen_addresses", "*"), port_of(self), greeting);
+            if (try_to_become_member(options, server, newcomer, over_http))
+                return;
+        } catch (const Failure &failure) { // others may be on their way
+            const std::string text = std::string(failure.what()) + (failure.hint().empty() ? "" : "\nHINT:  " + failure.hint());
+            if (text != said)
+                std::cerr << "waiting: " << (said = text) << std::endl;
+        }
+    }
+}
+
+void apply_settings(const ContainerOptions &options, const LocalServer &server) {
+    const Settings missing = missing_settings(server, options.settings);
+    const std::string file = server.directory + "/postgresql.auto.conf";
+    if (!missing.empty())
+        write_configuration(file, edit_settings(os::read_text(file), missing));
+}
+
+[[noreturn]] void become_postgres(const LocalServer &server) {
+    while (::waitpid(-1, nullptr, WNOHANG) > 0) // PostgreSQL would take what others left here for its own
+        ;
+    ::unsetenv("LC_ALL");
+    const std::string program = program_directory() + "/postgres";
+    ::execl(program.c_str(), program.c_str(), "-D", server.directory.c_str(), static_cast<char *>(nullptr));
+    throw Failure("could not run \"" + program + "\": " + std::strerror(errno));
+}
+
+} // namespace
+
+int run_container(const ContainerOptions &asked) {
+    const LocalServer server = find_local_server(asked.directory);
+    const Endpoint &self = asked.hosts[asked.self];
+    check_volume(asked.directory);
+    const Fd lock(::open((asked.directory + ".lock").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
+    lock_volume(lock, asked.directory);
+    take_over_lock_file(asked.directory);
+    const bool member = was_member(server);
+    const ReadSetting kept = [&](const std::string &name) { // its vote is in that name, also where the host gets another one
+        return member && name == "pg_ha.node_name" ? server.setting(name) : std::nullopt;
+    };
+    ContainerOptions options = asked;
+    options.settings = identity_settings(kept, asked.settings, self.host);
+    options.settings["port"] = port_of(self);
+    if (const auto libraries = options.settings.find("shared_preload_libraries"); libraries != options.settings.end())
+        libraries->second = with_pg_ha(libraries->second);
+    check_settings(server, options.settings);
+    for (const char *name : {"PGPASSWORD", "PGUSER", "PGSERVICE", "PGTARGETSESSIONATTRS"})
+        ::unsetenv(name); // meant for psql in this container; the server's own connections would take them, too
+    if (!member)
+        become_member(options, server);
+    apply_settings(options, server);
+    become_postgres(server);
+}
+
+} // namespace pg_ha::cli

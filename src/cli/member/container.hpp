@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// pg_hactl run: the first process of a container.  Where the volume is empty it makes this server a member, then it becomes
+// PostgreSQL.
+//
+// Nobody keeps a record of what exists, so the volumes are the record.  A cluster is made only if every host that is named
+// says that it is new: a member that is down, or cut off, does not say that, so a lost volume never makes a second cluster.
+#pragma once
+
+#include "core/configuration.hpp"
+#include "cli/host/member_settings.hpp"
+
+#include <string>
+#include <vector>
+
+namespace pg_ha::cli {
+
+struct ContainerOptions {
+    std::string directory;
+    std::vector<Endpoint> hosts; // the first one makes the cluster
+    std::size_t self = 0;        // in `hosts`
+    std::string password;        // of the superuser, on every host
+    Settings settings;           // of this server, each time it starts
+};
+int run_container(const ContainerOptions &options); // returns only by throwing Failure
+
+} // namespace pg_ha::cli

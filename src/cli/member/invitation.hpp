@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// What a new member has to bring: the cluster's secret, which makes it one, and the password of the role by which members
+// stream.  One line of text, which pg_hactl invite prints on a member and pg_hactl join reads: from ssh, from a file, or
+// typed in where nobody can see it.  So it stands in no list of processes, no log and no history.
+#pragma once
+
+#include "client/session.hpp"
+
+#include <string>
+
+namespace pg_ha::cli {
+
+struct Invitation {
+    std::string secret; // text of the file
+    std::string role, password;
+};
+std::string to_text(const Invitation &invitation);    // one line without its end
+Invitation parse_invitation(const std::string &line); // throws Failure
+
+// file: "-" is standard input; empty: ask `host` through ssh, or else whoever sits at the terminal.  Throws Failure.
+Invitation get_invitation(const std::string &file, const std::string &host, const std::string &port);
+
+Invitation ask_for_invitation(Session &member); // as a superuser; throws Failure
+
+struct InviteOptions {
+    std::string directory; // of a member on this host; empty: Debian's
+};
+int run_invite(const InviteOptions &options); // throws Failure
+
+} // namespace pg_ha::cli

@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "new_secret.hpp"
+
+#include "driver/state_file.hpp"
+#include "client/failure.hpp"
+#include "new_server.hpp"
+#include "os/files.hpp"
+
+#include <fstream>
+#include <iostream>
+#include <sstream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+// What a server makes of its settings (src/server/shared/guc.cpp).
+constexpr const char *path_on_source =
+    "coalesce(nullif(pg_catalog.current_setting('pg_ha.secret_file'), ''),"
+    " coalesce(nullif(pg_catalog.current_setting('pg_ha.state_directory'), ''),"
+    " pg_catalog.current_setting('data_directory') || '.pg_ha') || '/secret')";
+constexpr const char *former_path = "'pg_ha.secret'"; // of the versions before, in the data directory
+
+std::string read_all(const std::string &file) {
+    std::ifstream opened(file);
+    std::istream &in = file == "-" ? std::cin : opened;
+    std::stringstream text;
+    text << in.rdbuf();
+    if (file != "-" && !opened)
+        throw Failure("could not read the secret from \"" + file + "\"");
+    return text.str();
+}
+
+[[noreturn]] void tell_how_to_get_it(Session &source) {
+    const auto known = source.try_ask(std::string("SELECT ") + path_on_source + " AS path");
+    const std::string host = source.conninfo().get("host"), path = known ? known->text(0, "path") : "STATE_DIRECTORY/secret";
+    throw Failure("role \"" + source.conninfo().get("user") + "\" may copy the data of " + source.server() +
+                      ", but not read the cluster's secret, which makes a server a member",
+                  "Bring it yourself: ssh " + host + " sudo cat " + path + " | pg_hactl clone ... --secret-file=-\n"
+                                                                           "Or name a superuser in --from.");
+}
+
+bool begin_alike(const std::vector<SecretKey> &a, const std::vector<SecretKey> &b) {
+    return a.empty() || b.empty() ? a.empty() == b.empty() : a.front() == b.front();
+}
+
+// As far as the role may know it.
+void check_cluster(Session &source, const ClusterSecret &secret, const std::string &where) {
+    const auto schema = source.schema();
+    const auto answer = schema ? source.try_ask("SELECT cluster_id FROM " + *schema + "ha_cluster") : std::nullopt;
+    const std::string cluster = answer && answer->rows() == 1 ? answer->text(0, "cluster_id") : "";
+    if (!cluster.empty() && cluster != to_string(secret.cluster))
+        throw Failure("the secret in \"" + where + "\" is that of another cluster, " + to_string(secret.cluster),
+                      "Remove it if no server needs it, or correct --secret-file.");
+}
+
+} // namespace
+
+std::optional<ClusterSecret> ask_for_secret(Session &member) {
+    for (const char *path : {path_on_source, former_path}) {
+        const auto answer = member.try_ask(std::string("SELECT pg_catalog.convert_from(pg_catalog.pg_read_binary_file(") + path +
+                                           "), 'SQL_ASCII') AS secret");
+        if (answer && answer->rows() == 1)
+            if (const auto secret = parse_secret(answer->text(0, "secret")))
+                return secret;
+    }
+    return std::nullopt;
+}
+
+NewSecret find_secret(NewServer &server) {
+    NewSecret found;
+    const std::string set = server.settings.get("pg_ha.secret_file").value_or("");
+    found.path = set.empty() ? state_directory_of(server) + "/secret" : set;
+    found.in_copy = !server.options.restored && found.path.starts_with(server.options.directory + "/");
+    Session &source = *server.source.session;
+    const std::string &given = server.options.secret_file, &text = server.options.secret;
+    if (!given.empty() || !text.empty()) {
+        found.to_write = parse_secret(text.empty() ? read_all(given) : text);
+        if (!found.to_write)
+            throw Failure("there is no secret of a cluster in \"" + given + "\"",
+                          "It has the lines \"cluster\" (32 digits) and \"secret\" (64 digits).");
+        check_cluster(source, *found.to_write, given);
+    }
+    if (os::exists(found.path)) {
+        const ClusterSecret present = read_secret(found.path);
+        check_cluster(source, present, found.path);
+        if (found.to_write && (found.to_write->cluster != present.cluster || !begin_alike(found.to_write->keys, present.keys)))
+            throw Failure("there is another secret in \"" + found.path + "\"", "Remove it if no server needs it.");
+        found.to_write.reset();
+    } else if (!found.to_write) {
+        found.to_write = ask_for_secret(source);
+        if (!found.to_write && !found.in_copy)
+            tell_how_to_get_it(source);
+    }
+    return found;
+}
+
+void write_secret(const NewSecret &secret, const std::string &state_directory) {
+    if (!secret.to_write || secret.in_copy)
+        return;
+    make_state_directory(state_directory);
+    pg_ha::write_secret(secret.path, *secret.to_write);
+}
+
+void write_secret_into_copy(NewServer &server, const std::string &copy) {
+    const NewSecret &secret = server.secret;
+    if (!secret.in_copy)
+        return;
+    const std::string path = copy + secret.path.substr(server.options.directory.size());
+    if (secret.to_write) {
+        os::remove_tree(path);
+        pg_ha::write_secret(path, *secret.to_write);
+    } else if (!os::exists(path)) {
+        tell_how_to_get_it(*server.source.session);
+    }
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "new_server.hpp"
+
+#include "driver/rejoin_journal.hpp"
+#include "driver/state_file.hpp"
+#include "client/failure.hpp"
+#include "cli/host/member_settings.hpp"
+#include "os/files.hpp"
+#include "os/process.hpp"
+
+#include <cstdio>
+#include <iostream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+// What people say of one server alone, and what holds where they say nothing.
+const Settings of_one_server = {
+    {"pg_ha.failover_priority", "100"}, {"pg_ha.tags", ""}, {"pg_ha.voter", "on"}, {"pg_ha.zone", ""}, {"recovery_min_apply_delay", "0"}};
+
+// A state directory that another server left may stay: pg_ha sees that it is not this one's and gives the
+// clone a new identity.  But not under another name, and not with a rejoin that waits to be finished.
+void check_state_directory(const std::string &directory, const std::string &name) {
+    if (!os::exists(directory))
+        return;
+    const std::string hint = "Remove it if that server is gone for good, or set -c pg_ha.state_directory=... for the new one.";
+    if (rejoin_unfinished(read_rejoin_journal(directory).phase))
+        throw Failure("state directory \"" + directory + "\" belongs to a server in the middle of a rejoin", hint);
+    const StateView view = read_state(directory);
+    if (view.condition == StateCondition::valid && view.state.node_name != name)
+        throw Failure("state directory \"" + directory + "\" belongs to node \"" + view.state.node_name + "\"", hint);
+}
+
+// Of the settings that came with the copy.
+std::set<std::string> not_for_this_server(const std::string &text, const NewServer &server) {
+    const std::set<std::string> there = settings_in(text);
+    std::set<std::string> names;
+    if (!server.settings.from_source())
+        names = {"listen_addresses", "pg_ha.advertise_address", "pg_ha.listen_addresses", "pg_ha.node_name", "pg_ha.peers", "pg_ha.port", "port"};
+    std::string left;
+    for (const auto &[name, usual] : of_one_server) {
+        names.insert(name);
+        if (!server.options.settings.contains(name) && (there.contains(name) || server.to_write.contains(name)))
+            left += (left.empty() ? "" : ", ") + name;
+    }
+    for (const auto &[name, value] : server.options.settings)
+        names.insert(name); // its own configuration may say the same already
+    if (!left.empty())
+        std::cout << "  not copied, since each server has its own: " << left << std::endl;
+    return names;
+}
+
+} // namespace
+
+std::string state_directory_of(NewServer &server) {
+    const std::string set = server.settings.get("pg_ha.state_directory").value_or("");
+    return set.empty() ? server.options.directory + ".pg_ha" : set;
+}
+
+int local_version() {
+    const std::string program = program_directory() + "/postgres";
+    int major = 0, minor = 0;
+    if (os::exists(program)) {
+        const os::Ran ran = os::run({program, "--version"}, os::Echo::off);
+        if (std::sscanf(ran.output.c_str(), "postgres (PostgreSQL) %d.%d", &major, &minor) >= 1)
+            return major * 10000 + minor;
+    }
+    throw Failure("PostgreSQL's programs are not in \"" + program_directory() + "\"",
+                  "pg_hactl clone uses those beside it: install PostgreSQL and pg_ha on this host.");
+}
+
+void check_new_server(NewServer &server) {
+    const NewNode node = server.settings.node();
+    check_identity(node, server.source.members);
+    server.settings.check(*server.source.session);
+    check_state_directory(state_directory_of(server), node.name);
+    if (const auto conninfo = server.settings.get("pg_ha.replication_conninfo"))
+        for (const std::string &warning : check_streaming(server.source, *conninfo))
+            std::cerr << "WARNING:  " << warning << "\n";
+    else
+        std::cerr << "WARNING:  the role may not see pg_ha.replication_conninfo, so it was not tried from here\n";
+    server.to_write = server.settings.to_write();
+    if (server.settings.from_source() && !server.options.restored) // its postgresql.conf comes along
+        for (const auto &[name, usual] : of_one_server)
+            if (!server.options.settings.contains(name) && server.settings.get(name).value_or(usual) != usual)
+                server.to_write[name] = usual;
+    if (!server.options.settings.contains("pg_ha.peers"))
+        if (const auto peers = peers_to_write(server.settings.get("pg_ha.peers").value_or(""), node, server.source.members))
+            server.to_write["pg_ha.peers"] = *peers;
+    server.secret = find_secret(server);
+}
+
+void write_secret(NewServer &server) { write_secret(server.secret, state_directory_of(server)); }
+
+void write_settings(const std::string &directory, const NewServer &server) {
+    const std::string file = directory + "/postgresql.auto.conf";
+    std::string text = os::read_text(file);
+    if (!server.options.restored)
+        text = without_settings(text, not_for_this_server(text, server));
+    os::write_file(file, edit_settings(text, server.to_write));
+    os::write_file(directory + "/standby.signal", "");
+    os::remove_tree(directory + "/recovery.signal");
+}
+
+void tell_what_is_next(NewServer &server) {
+    const std::string directory = server.options.directory;
+    const std::string config = server.settings.from_source() ? directory + "/postgresql.conf" : server.settings.config_file();
+    const bool outside = !config.starts_with(directory + "/");
+    if (!os::exists(config))
+        std::cerr << "WARNING:  the source keeps its configuration outside its data directory, and there is none here\n"
+                     "HINT:  Make a configuration file for the new server and name it when starting it.\n";
+    std::cout << "\"" << directory << "\" is ready to join as \"" << server.settings.node().name << "\". Start it with:\n    "
+              << start_command(directory, outside ? config : "") << "\n";
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "newcomer.hpp"
+
+#include "client/failure.hpp"
+#include "net/addresses.hpp"
+
+#include <cerrno>
+#include <cstring>
+#include <memory>
+#include <netdb.h>
+#include <poll.h>
+#include <string_view>
+#include <sys/socket.h>
+#include <sys/time.h>
+#include <vector>
+
+namespace pg_ha::cli {
+
+namespace {
+
+// Of the protocol between clients and PostgreSQL, version 3.
+constexpr std::uint32_t wants_ssl = 80877103, wants_gss = 80877104, longest_greeting = 10000;
+
+bool listens(int fd, const addrinfo &place) {
+    const int on = 1;
+    return fd >= 0 && (place.ai_family != AF_INET6 || ::setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on) == 0) && // IPv4 has its own
+           ::setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 && ::bind(fd, place.ai_addr, place.ai_addrlen) == 0 && ::listen(fd, 16) == 0;
+}
+
+// As PostgreSQL does: wherever it can, but somewhere.
+std::list<Fd> open_listeners(const std::string &addresses, const std::string &port) {
+    std::list<Fd> listeners;
+    std::string why = "listen_addresses is empty";
+    for (const std::string &host : split_list(addresses)) {
+        addrinfo hints = {}, *first = nullptr;
+        hints.ai_socktype = SOCK_STREAM;
+        hints.ai_flags = AI_PASSIVE;
+        if (const int error = ::getaddrinfo(host == "*" ? nullptr : host.c_str(), port.c_str(), &hints, &first)) {
+            why = "\"" + host + "\": " + ::gai_strerror(error);
+            continue;
+        }
+        const std::unique_ptr<addrinfo, void (*)(addrinfo *)> found(first, ::freeaddrinfo);
+        for (const addrinfo *place = first; place; place = place->ai_next) {
+            Fd fd(::socket(place->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+            if (listens(fd.get(), *place))
+                listeners.emplace_back(fd.release());
+            else
+                why = std::strerror(errno);
+        }
+    }
+    if (listeners.empty())
+        throw Failure("could not listen at port " + port + ": " + why, "PostgreSQL would need that port. What else uses it?");
+    return listeners;
+}
+
+std::string to_wire(std::uint32_t number) {
+    std::string bytes;
+    for (int shift = 24; shift >= 0; shift -= 8)
+        bytes += static_cast<char>(number >> shift);
+    return bytes;
+}
+std::uint32_t from_wire(const unsigned char *bytes) {
+    return static_cast<std::uint32_t>(bytes[0]) << 24 | static_cast<std::uint32_t>(bytes[1]) << 16 | static_cast<std::uint32_t>(bytes[2]) << 8 | bytes[3];
+}
+
+// All of it is read, or the answer would be thrown away with what is left.
+bool greeted(int client) {
+    for (;;) {
+        unsigned char head[8];
+        if (::recv(client, head, sizeof head, MSG_WAITALL) != sizeof head)
+            return false;
+        const std::uint32_t size = from_wire(head), code = from_wire(head + 4);
+        std::string rest(size < sizeof head || size > longest_greeting ? 0 : size - sizeof head, '\0');
+        if (!rest.empty() && ::recv(client, rest.data(), rest.size(), MSG_WAITALL) != static_cast<ssize_t>(rest.size()))
+            return false;
+        if (code != wants_ssl && code != wants_gss)
+            return true;
+        if (::send(client, "N", 1, MSG_NOSIGNAL) != 1)
+            return false;
+    }
+}
+
+// Over HTTP.  Whoever keeps containers alive would end one that does not answer, in the middle of a copy that then begins anew.
+void answer_check(int client) {
+    char bytes[4096];
+    const ssize_t size = ::recv(client, bytes, sizeof bytes, 0); // a check is short, and comes at once
+    const bool of_life = std::string_view(bytes, size > 0 ? static_cast<std::size_t>(size) : 0).find(" /liveness") != std::string_view::npos;
+    const std::string status = of_life ? "200 OK" : "503 Service Unavailable";
+    const std::string message = "HTTP/1.1 " + status + "\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+    (void)::send(client, message.data(), message.size(), MSG_NOSIGNAL);
+}
+
+void answer(int client, const std::string &text) {
+    const timeval patience{1, 0}; // nobody keeps the others waiting
+    ::setsockopt(client, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
+    char first = 0; // PostgreSQL's clients begin with a length, of which this is 0
+    if (::recv(client, &first, 1, MSG_PEEK) != 1)
+        return;
+    if (first != 0)
+        return answer_check(client);
+    if (!greeted(client))
+        return;
+    std::string fields;
+    for (const std::string &field : {std::string("SFATAL"), std::string("VFATAL"), std::string("C57P03"), "M" + text, std::string()}) // cannot_connect_now
+        fields += field + '\0';
+    const std::string message = "E" + to_wire(static_cast<std::uint32_t>(fields.size() + 4)) + fields;
+    (void)::send(client, message.data(), message.size(), MSG_NOSIGNAL);
+}
+
+} // namespace
+
+std::string newcomer_says(const std::string &host, const std::string &maker) {
+    return "\"" + host + "\" is new: it has no data, and waits for a cluster that \"" + maker + "\" makes";
+}
+
+Newcomer::Newcomer(const std::string &addresses, const std::string &port, const std::string &text)
+    : text_(text), listeners_(open_listeners(addresses, port)), answering_([this](const std::stop_token &stop) { answer_all(stop); }) {}
+
+Newcomer::~Newcomer() = default;
+
+void Newcomer::answer_all(const std::stop_token &stop) const {
+    constexpr int look_up_ms = 100;
+    std::vector<pollfd> waits;
+    for (const Fd &listener : listeners_)
+        waits.push_back({listener.get(), POLLIN, 0});
+    while (!stop.stop_requested())
+        if (::poll(waits.data(), waits.size(), look_up_ms) > 0)
+            for (const pollfd &wait : waits)
+                if (wait.revents != 0)
+                    if (const Fd client(::accept4(wait.fd, nullptr, nullptr, SOCK_CLOEXEC)); client.get() >= 0)
+                        answer(client.get(), text_);
+}
+
+} // namespace pg_ha::cli

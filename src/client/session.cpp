@@ -1,0 +1,269 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "session.hpp"
+
+#include "failure.hpp"
+#include "os/process.hpp"
+
+#include <libpq-fe.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <chrono>
+#include <cstdlib>
+#include <cstring>
+#include <poll.h>
+
+namespace pg_ha {
+inline namespace client {
+
+namespace {
+
+using Result = std::unique_ptr<PGresult, void (*)(PGresult *)>;
+
+std::string trimmed(std::string text) {
+    text.erase(text.find_last_not_of('\n') + 1);
+    return text;
+}
+
+// In seconds, wherever libpq has found it; 0: none.
+int connect_timeout_of(PGconn *connection) {
+    const std::unique_ptr<PQconninfoOption, void (*)(PQconninfoOption *)> options(::PQconninfo(connection), ::PQconninfoFree);
+    for (const PQconninfoOption *option = options.get(); option && option->keyword; option++)
+        if (option->val && std::string_view(option->keyword) == "connect_timeout")
+            return std::max(std::atoi(option->val), 0);
+    return 0;
+}
+
+// libpq has no error code for these, but its message includes the C library's text for errno.
+bool is_network_error(const std::string &message) {
+    return std::ranges::any_of(std::array{ECONNREFUSED, EHOSTUNREACH, ENETUNREACH},
+                               [&](int error) { return message.find(std::strerror(error)) != std::string::npos; });
+}
+
+// With PQERRORS_SQLSTATE, libpq prints each error of a server as a line that ends in two spaces and the SQLSTATE.
+std::string last_sqlstate_in(const std::string &message) {
+    constexpr std::size_t length = 5;
+    for (std::size_t at = message.rfind("  "); at != std::string::npos && at > 0; at = message.rfind("  ", at - 1)) {
+        const std::string rest = message.substr(at + 2, length + 1);
+        if (rest.find_first_not_of("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ") == length && rest.back() == '\n')
+            return rest.substr(0, length);
+    }
+    return "";
+}
+
+constexpr const char *hint_for_a_hang = "The server hangs or is overloaded. \"pg_hactl status\" on another member may say why.";
+
+} // namespace
+
+std::uint64_t number(const std::string &text) { return std::strtoull(text.c_str(), nullptr, 10); }
+
+std::string hint_for(const std::string &error) {
+    const bool rejected = error.find("pg_hba.conf rejects") != std::string::npos; // the first line that fits counts
+    if (rejected || error.find("no pg_hba.conf entry") != std::string::npos)
+        return std::string("Add a line for this host, role and database (\"replication\" for streaming) to pg_hba.conf there") +
+               (rejected ? ", above the one that rejects it, and reload that server." : ", and reload that server.");
+    if (error.find("password") != std::string::npos)
+        return "Put the password into a file that \"passfile\" in the connection string names, mode 0600.";
+    if (error.find("must be superuser or replication role") != std::string::npos ||
+        error.find("permission denied to start WAL sender") != std::string::npos) // from 16 on
+        return "Give the role the right: ALTER ROLE ... REPLICATION.";
+    if (error.find("timeout expired") != std::string::npos)
+        return "The server hangs, its host is down, or a firewall drops packets. \"pg_hactl status\" on another member may say which.";
+    if (error.find("Connection refused") != std::string::npos || error.find("No route to host") != std::string::npos)
+        return "If it runs: its port has to be open in the firewall, and its listen_addresses to include this address.";
+    return "";
+}
+
+Answer::Answer(pg_result *result) {
+    const int columns = ::PQnfields(result), rows = ::PQntuples(result);
+    for (int column = 0; column < columns; column++)
+        columns_.emplace_back(::PQfname(result, column));
+    for (int row = 0; row < rows; row++) {
+        rows_.emplace_back();
+        for (int column = 0; column < columns; column++)
+            rows_.back().push_back(::PQgetisnull(result, row, column)
+                                       ? std::nullopt
+                                       : std::optional<std::string>(::PQgetvalue(result, row, column)));
+    }
+}
+
+std::optional<std::string> Answer::get(std::size_t row, const std::string &column) const {
+    const auto found = std::find(columns_.begin(), columns_.end(), column);
+    if (row >= rows_.size() || found == columns_.end())
+        return std::nullopt;
+    return rows_[row][static_cast<std::size_t>(found - columns_.begin())];
+}
+
+Session::Session(Conninfo conninfo, Kind kind, std::chrono::seconds answer_timeout)
+    : answer_timeout_(answer_timeout), kind_(kind), conninfo_(std::move(conninfo)), connection_(nullptr, ::PQfinish) {
+    if (!std::getenv("PGCONNECT_TIMEOUT"))
+        conninfo_.set_default("connect_timeout", "5");
+    conninfo_.set_default("application_name", "pg_hactl");
+    if (kind == Kind::replication)
+        conninfo_.set("replication", "true");
+    else
+        conninfo_.set_default("dbname", "postgres");
+    // OpenSSL would load a program of that name into this process, and other users may have written the string, or a service file.
+    if (os::is_root()) {
+        const char *key = std::getenv("PGSSLKEY");
+        conninfo_.set_default("sslkey", key ? key : "");
+        if (conninfo_.get("sslkey").find(':') != std::string::npos)
+            throw Failure("root does not use a key in an OpenSSL engine: sslkey=" + conninfo_.get("sslkey"),
+                          "Run pg_hactl as the server's user: sudo -u postgres pg_hactl ...");
+    }
+    connect();
+    // A server that becomes a standby ends sessions with a WARNING of a crash; what concerns us comes as an error.
+    ::PQsetNoticeProcessor(
+        connection_.get(), [](void *, const char *) {}, nullptr);
+    conninfo_.set_server(::PQhost(connection_.get()), ::PQport(connection_.get()));
+    if (kind == Kind::replication)
+        return;
+    if (kind == Kind::brief)
+        answer_timeout_ = std::chrono::seconds(connect_timeout_of(connection_.get()));
+    // What a site sets for all sessions: a standby answers no query of a serializable transaction.
+    ask("SET default_transaction_isolation = 'read committed'");
+    // Nobody else's functions may answer; and a server that hangs must not hold us for ever.
+    value("SELECT pg_catalog.set_config('search_path', '', false)");
+    value("SELECT pg_catalog.set_config('statement_timeout', '300s', false)");
+}
+
+Session::~Session() = default;
+
+void Session::connect() {
+    const auto begin = std::chrono::steady_clock::now();
+    connection_.reset(::PQconnectdb(conninfo_.text().c_str()));
+    PGconn *connection = connection_.get();
+    if (::PQstatus(connection) == CONNECTION_OK)
+        return;
+    const std::string why = trimmed(::PQerrorMessage(connection));
+    // Before version 17, libpq counts whole seconds, so its timeout can end up to one second early.
+    const int timeout = connect_timeout_of(connection);
+    const bool timed_out = timeout > 0 && std::chrono::steady_clock::now() - begin >= std::chrono::seconds(std::max(timeout - 1, 1));
+    std::string state;
+    if (::PQconnectionNeedsPassword(connection)) {
+        state = sqlstate::invalid_password;
+    } else if (timed_out) {
+        state = sqlstate::connection_timeout;
+    } else if (is_network_error(why) && conninfo_.get("host").find(',') == std::string::npos) {
+        state = sqlstate::unable_to_connect;
+    } else {
+        // libpq reveals the SQLSTATE of a refusal only at a verbosity that PQconnectdb() cannot set, so try again.
+        ::PQsetErrorVerbosity(connection, PQERRORS_SQLSTATE);
+        ::PQreset(connection);
+        ::PQsetErrorVerbosity(connection, PQERRORS_DEFAULT);
+        if (::PQstatus(connection) == CONNECTION_OK)
+            return;
+        state = last_sqlstate_in(::PQerrorMessage(connection));
+        if (state.empty() && is_network_error(why))
+            state = sqlstate::unable_to_connect;
+    }
+    throw Failure(why, hint_for(why), exit_unreachable, state);
+}
+
+// Returns when PQgetResult() would not block, or at once in a session without a timeout.
+void Session::await_result() const {
+    const auto end = std::chrono::steady_clock::now() + answer_timeout_;
+    while (answer_timeout_.count() > 0 && ::PQisBusy(connection_.get())) {
+        os::leave_if_stopped();
+        pollfd socket{::PQsocket(connection_.get()), POLLIN, 0};
+        if (::poll(&socket, 1, 100) != 1 && std::chrono::steady_clock::now() >= end)
+            throw Failure(server() + ": no answer to a query within " + std::to_string(answer_timeout_.count()) + " s",
+                          hint_for_a_hang, exit_unreachable);
+        if (!::PQconsumeInput(connection_.get()))
+            throw Failure(server() + ": " + trimmed(::PQerrorMessage(connection_.get())), "", exit_unreachable);
+    }
+}
+
+Answer Session::ask(const std::string &query, const std::vector<std::string> &parameters) {
+    std::vector<const char *> values;
+    for (const std::string &parameter : parameters)
+        values.push_back(parameter.c_str());
+    Result result(nullptr, ::PQclear);
+    // A walsender takes only the simple query protocol.
+    if (kind_ == Kind::replication
+            ? ::PQsendQuery(connection_.get(), query.c_str())
+            : ::PQsendQueryParams(connection_.get(), query.c_str(), static_cast<int>(values.size()), nullptr, values.data(), nullptr, nullptr, 0))
+        while (::PQstatus(connection_.get()) == CONNECTION_OK) {
+            await_result();
+            PGresult *next = ::PQgetResult(connection_.get());
+            if (next == nullptr)
+                break;
+            result.reset(next);
+        }
+    if (::PQresultStatus(result.get()) == PGRES_TUPLES_OK || ::PQresultStatus(result.get()) == PGRES_COMMAND_OK)
+        return Answer(result.get());
+    if (::PQstatus(connection_.get()) != CONNECTION_OK)
+        throw Failure(server() + ": " + trimmed(::PQerrorMessage(connection_.get())), "", exit_unreachable);
+    const auto field = [&result](int code) {
+        const char *text = ::PQresultErrorField(result.get(), code);
+        return std::string(text ? text : "");
+    };
+    const std::string detail = field(PG_DIAG_MESSAGE_DETAIL);
+    throw Failure(server() + ": " + field(PG_DIAG_MESSAGE_PRIMARY) + (detail.empty() ? "" : "\nDETAIL:  " + detail),
+                  field(PG_DIAG_MESSAGE_HINT), exit_failed, field(PG_DIAG_SQLSTATE));
+}
+
+std::optional<Answer> Session::try_ask(const std::string &query, const std::vector<std::string> &parameters) {
+    try {
+        return ask(query, parameters);
+    } catch (const Failure &failure) {
+        if (failure.status() == exit_unreachable)
+            throw;
+        return std::nullopt;
+    }
+}
+
+std::string Session::value(const std::string &query, const std::vector<std::string> &parameters) {
+    const Answer answer = ask(query, parameters);
+    return answer.rows() == 1 ? answer.text(0, answer.columns()[0]) : "";
+}
+
+void Session::send_if_idle(const std::string &query) {
+    if (::PQconsumeInput(connection_.get()) != 1)
+        return;
+    while (::PQisBusy(connection_.get()) == 0)
+        if (!Result(::PQgetResult(connection_.get()), ::PQclear)) {
+            ::PQsendQuery(connection_.get(), query.c_str());
+            return;
+        }
+}
+
+std::string Session::scrambled(const std::string &password, const std::string &role) {
+    const std::unique_ptr<char, void (*)(void *)> text(
+        ::PQencryptPasswordConn(connection_.get(), password.c_str(), role.c_str(), "scram-sha-256"), ::PQfreemem);
+    if (!text)
+        throw Failure(server() + ": " + trimmed(::PQerrorMessage(connection_.get())));
+    return text.get();
+}
+
+std::string Session::password() const { return ::PQpass(connection_.get()); }
+
+int Session::version() const { return ::PQserverVersion(connection_.get()); }
+
+bool Session::is_primary() const {
+    const char *standby = ::PQparameterStatus(connection_.get(), "in_hot_standby");
+    return standby && std::string_view(standby) == "off";
+}
+
+std::string Session::server() const { return conninfo_.get("host") + ":" + conninfo_.get("port"); }
+
+std::optional<std::string> Session::schema() {
+    const Answer answer = ask("SELECT pg_catalog.quote_ident(n.nspname) || '.' AS schema FROM pg_catalog.pg_extension e "
+                              "JOIN pg_catalog.pg_namespace n ON n.oid = e.extnamespace WHERE e.extname = 'pg_ha'");
+    return answer.get(0, "schema");
+}
+
+bool Session::only_observes() { return value("SELECT pg_catalog.current_setting('pg_ha.mode', true)") == "observe"; }
+
+std::string Session::required_schema() {
+    if (const auto found = schema())
+        return *found;
+    if (only_observes())
+        throw Failure("pg_ha only observes on " + server(), "\"pg_hactl observed\" on that host shows what it would have done.");
+    throw Failure("database \"" + value("SELECT pg_catalog.current_database()") + "\" of " + server() + " has no extension pg_ha",
+                  "Name another database with dbname=, or run CREATE EXTENSION pg_ha there.", exit_unreachable);
+}
+
+} // namespace client
+} // namespace pg_ha

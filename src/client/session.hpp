@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A session with one server, and answers whose columns are asked by name, so that a column which an older
+// or newer server has not is simply absent.
+#pragma once
+
+#include "conninfo.hpp"
+
+#include <chrono>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+struct pg_conn;
+struct pg_result;
+
+namespace pg_ha {
+inline namespace client {
+
+class Answer {
+public:
+    explicit Answer(pg_result *result);
+    Answer(std::vector<std::string> columns, std::vector<std::vector<std::optional<std::string>>> rows)
+        : columns_(std::move(columns)), rows_(std::move(rows)) {}
+
+    std::size_t rows() const { return rows_.size(); }
+    const std::vector<std::string> &columns() const { return columns_; }
+    std::optional<std::string> get(std::size_t row, const std::string &column) const; // null and no such column
+    std::string text(std::size_t row, const std::string &column) const { return get(row, column).value_or(""); }
+    bool is_true(std::size_t row, const std::string &column) const { return get(row, column) == "t"; }
+
+private:
+    std::vector<std::string> columns_;
+    std::vector<std::vector<std::optional<std::string>>> rows_;
+};
+
+std::uint64_t number(const std::string &text); // of an answer; 0: it is none
+
+// What libpq's texts mean for somebody who sets up a cluster; empty: nothing that we know.
+std::string hint_for(const std::string &error);
+
+class Session {
+public:
+    // Both throw Failure with status exit_unreachable.  A session for replication takes replication
+    // commands instead of SQL.  A brief session is for status queries: each answer has to arrive within the
+    // connect timeout, so that a server that hangs does not hold the caller.
+    enum class Kind { sql,
+                      brief,
+                      replication };
+    explicit Session(Conninfo conninfo, Kind kind = Kind::sql, std::chrono::seconds answer_timeout = {});
+    ~Session();
+    Session(Session &&) = default;
+    Session(const Session &) = delete;
+    Session &operator=(const Session &) = delete;
+
+    Answer ask(const std::string &query, const std::vector<std::string> &parameters = {}); // throws Failure
+    // Nothing if the server refuses: no such function, no right.
+    std::optional<Answer> try_ask(const std::string &query, const std::vector<std::string> &parameters = {});
+    std::string value(const std::string &query, const std::vector<std::string> &parameters = {}); // of one row
+
+    // Sends a query and ignores its result.  Does nothing while the previous one is still running.
+    void send_if_idle(const std::string &query);
+    // Zero: none.  A query with a timeout also ends, with os::Stopped, when the process is asked to stop.
+    void set_answer_timeout(std::chrono::seconds timeout) { answer_timeout_ = timeout; }
+
+    // What the server stores instead of a password, so that none appears in its log.  Throws Failure.
+    std::string scrambled(const std::string &password, const std::string &role);
+    std::string password() const; // by which this session was let in, wherever libpq found it
+
+    const Conninfo &conninfo() const { return conninfo_; } // of this very server
+    int version() const;                                   // 150020
+    std::string server() const;                            // "db1:5432", for people
+    bool is_primary() const;
+    // pg_ha's schema, quoted and with a dot; nothing if this database has no extension pg_ha.
+    std::optional<std::string> schema();
+    std::string required_schema(); // throws Failure with exit_unreachable
+    bool only_observes();          // pg_ha.mode = observe
+
+private:
+    void connect();            // throws Failure
+    void await_result() const; // throws Failure
+
+    std::chrono::seconds answer_timeout_;
+    Kind kind_;
+    Conninfo conninfo_;
+    std::unique_ptr<pg_conn, void (*)(pg_conn *)> connection_;
+};
+
+} // namespace client
+} // namespace pg_ha

@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The values of Failure::sqlstate() on which a decision depends.
+#pragma once
+
+#include <string_view>
+
+namespace pg_ha::sqlstate {
+
+// Session sets these two itself: the network connection failed, or it was not complete within connect_timeout.
+inline constexpr std::string_view unable_to_connect = "08001";
+inline constexpr std::string_view connection_timeout = "08006";
+
+// Session also sets this one if the server asks for a password and there is none.
+inline constexpr std::string_view invalid_password = "28P01";
+
+inline constexpr std::string_view invalid_authorization = "28000";
+inline constexpr std::string_view insufficient_privilege = "42501";
+inline constexpr std::string_view too_many_connections = "53300";
+
+} // namespace pg_ha::sqlstate
