@@ -188,15 +188,15 @@ sub observe_failover {
     my ($self, $old) = @_;
     my ($cluster, $tool) = @$self{qw(cluster tool)};
     my $killed = time;
-    $tool->signal_all($_, $old) for qw(STOP KILL);
+    $tool->kill_all($old);
     my $new;
     $tool->until_true(60, 'there is another primary', sub { ($new) = $tool->writable(grep { $_ ne $old } $cluster->names) });
     my (@rows, $row);
     # It knows that the old one died before it knows who replaced it.
-    my $death = sub { grep { $_->{primary} eq $old && $_->{loss} eq 'died' } @rows = $self->observed($new) };
-    $cluster->until_true(180, "$new tells the whole of it", sub { grep { defined $_->{really}{primary} } $death->() });
-    ($row) = $death->();
-    ok($row, "the observers saw that $old died") or diag(explain(\@rows));
+    $cluster->until_true(180, "$new has recorded the failover", sub {
+        ($row) = grep { $_->{primary} eq $old && ($_->{really}{primary} // $old) ne $old } @rows = $self->observed($new);
+    });
+    is($row->{loss}, 'died', "the observers saw that $old died") or diag(explain(\@rows));
     is($row->{really}{primary}, $new, '... that ' . ref($tool) . " made $new the primary");
     ok($row->{really}{outage} > 0 && $row->{really}{outage} < time - $killed + 1, '... and when') or diag("$row->{really}{outage} s");
     cmp_ok($row->{pg_ha}{outage}, '<', $row->{really}{outage}, "... pg_ha would have needed $row->{pg_ha}{outage} s instead of $row->{really}{outage} s");

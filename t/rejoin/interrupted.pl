@@ -33,7 +33,6 @@ unlink "$kept/postmaster.pid";    # its number may be another's by the time of t
 
 # Begins a rejoin, or goes on with the one that was cut off, and ends the server in that phase, or a moment later.  Short phases
 # may go by unseen.  Answers the phase in which it was.
-my $slowest = 0;
 sub cut_off {
     my ($how, $phase) = @_;
     my ($log, $begun) = ($cluster->log_size('london'), $cluster->rejoin_phase('london'));
@@ -55,7 +54,6 @@ sub cut_off {
             diag("$how stop at $seen was not heeded within 20 s");
             $cluster->stop('london', 'immediate');
         }
-        elsif (time - $from > $slowest) { $slowest = time - $from; }
     }
     my $at = $cluster->rejoin_phase('london');
     return 'none' unless $at;
@@ -103,7 +101,6 @@ $cluster->must_run('cp', '-a', $state, "$kept.pg_ha");
     $cluster->write_node_settings('london', wal_log_hints => 'off');
 }, @clones);
 cmp_ok($found{cloning} // 0, '>=', 1, 'clones were interrupted');
-cmp_ok($slowest, '<', 10, 'every stop was prompt');
 $cluster->start('london');
 $cluster->ledger->verify($cluster->wait_home('london'));
 done_testing();

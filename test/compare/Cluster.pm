@@ -99,6 +99,15 @@ sub signal_all {
     kill $signal, $self->processes($name) for 1 .. 2;    # and then what they had just started
 }
 
+# All its processes die at once: they are stopped first, so that none notices the death of another.  Listing processes can
+# take longer than a lease on a busy machine, so that must not come between the two signals.
+sub kill_all {
+    my ($self, $name) = @_;
+    my @processes = $self->processes($name);
+    kill $_, @processes for qw(STOP KILL);
+    $self->signal_all('KILL', $name);
+}
+
 # The host boots, or a service that ended is started again.
 sub boot {
     my ($self, $name) = @_;

@@ -32,7 +32,7 @@ my %faults = (
         do => sub { my ($cluster, $old, $pid) = @_; kill 'KILL', $pid; }, down => $gone, again => 'boot',
     },
     host => {
-        do => sub { my ($cluster, $old) = @_; $cluster->signal_all($_, $old) for qw(STOP KILL); }, down => $gone, again => 'boot',
+        do => sub { my ($cluster, $old) = @_; $cluster->kill_all($old); }, down => $gone, again => 'boot',
         watched => 27,    # seconds at least: the picture shows all tools side by side, and the slowest take 21 s
     },
     freeze => {
