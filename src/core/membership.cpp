@@ -55,7 +55,7 @@ std::vector<NodeId> held_for_minimum(const Configuration &current, const Members
             ++counted;
     }
     const std::size_t minimum = facts.min_sync_standbys + 1U;
-    std::ranges::stable_partition(held, [&](NodeId id) { return can_confirm(current, facts, id); });
+    std::stable_partition(held.begin(), held.end(), [&](NodeId id) { return can_confirm(current, facts, id); });
     held.resize(std::min(held.size(), minimum - std::min(minimum, counted)));
     // An identity that is gone answers no election, so it stays only where it keeps w from falling.
     for (NodeId id : gone)

@@ -25,7 +25,7 @@ constexpr std::size_t cluster_digits = 32;
 constexpr std::size_t secret_digits = 64;
 constexpr std::size_t cluster_line = cluster_word.size() + cluster_digits + 1;
 constexpr std::size_t secret_line = secret_word.size() + secret_digits + 1;
-constexpr std::size_t file_bytes_max = cluster_line + secret_keys_max * secret_line;
+constexpr std::size_t secret_file_bytes_max = cluster_line + secret_keys_max * secret_line;
 
 void fill_random(void *data, std::size_t size) {
     auto *bytes = static_cast<unsigned char *>(data);
@@ -86,7 +86,7 @@ std::uint64_t big_endian(const std::uint8_t *bytes) {
 
 std::optional<ClusterSecret> parse_secret(std::string_view text) {
     std::array<std::uint8_t, 16> cluster{};
-    if (text.size() < cluster_line || text.size() > file_bytes_max ||
+    if (text.size() < cluster_line || text.size() > secret_file_bytes_max ||
         !parse_line(text.substr(0, cluster_line), cluster_word, cluster.data()))
         return std::nullopt;
     ClusterSecret out;
@@ -138,7 +138,7 @@ ClusterSecret read_secret(const std::string &path) {
         refuse("does not belong to the user that runs the server");
     if ((info.st_mode & 07777) != 0600 && (info.st_mode & 07777) != 0400)
         refuse("must have mode 0600 or 0400");
-    const std::optional<ClusterSecret> secret = parse_secret(read_up_to(fd.get(), file_bytes_max + 1, path));
+    const std::optional<ClusterSecret> secret = parse_secret(read_up_to(fd.get(), secret_file_bytes_max + 1, path));
     if (!secret)
         refuse("is damaged: it must have a line \"cluster\" (32 digits) and a line \"secret\" (64 digits)");
     return *secret;

@@ -25,7 +25,7 @@ constexpr unsigned char tls_aes_128_gcm_sha256[] = {0x13, 0x01};
 constexpr long certificates_bytes_max = 32 * 1024; // that a stranger may send
 constexpr std::string_view session_context = "pg_ha";
 
-std::string last_reason() {
+std::string last_tls_reason() {
     const char *reason = ERR_reason_error_string(ERR_peek_last_error());
     return reason != nullptr ? reason : "unknown error";
 }
@@ -34,7 +34,7 @@ std::string last_reason() {
 std::string name_of(const SecretKey &key) {
     std::array<unsigned char, 32> digest{};
     if (EVP_Digest(key.data(), key.size(), digest.data(), nullptr, EVP_sha256(), nullptr) != 1)
-        throw std::runtime_error("could not set up TLS: " + last_reason());
+        throw std::runtime_error("could not set up TLS: " + last_tls_reason());
     std::string name;
     for (std::size_t i = 0; i < 8; ++i) {
         constexpr char digits[] = "0123456789abcdef";
@@ -80,7 +80,7 @@ const BIO_METHOD *bio_method() {
         BIO_METHOD *made = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "pg_ha socket");
         if (made == nullptr || BIO_meth_set_write(made, bio_write) != 1 || BIO_meth_set_read(made, bio_read) != 1 ||
             BIO_meth_set_ctrl(made, bio_control) != 1)
-            throw std::runtime_error("could not set up TLS: " + last_reason());
+            throw std::runtime_error("could not set up TLS: " + last_tls_reason());
         return made;
     }();
     return method;
@@ -129,7 +129,7 @@ Tls::ContextPtr Tls::make_context(const Certificate *certificate, bool server) {
         SSL_CTX_set_ciphersuites(ctx, "TLS_AES_128_GCM_SHA256") != 1 ||
         SSL_CTX_set1_groups_list(ctx, "X25519:P-256") != 1 || SSL_CTX_set_num_tickets(ctx, 0) != 1 ||
         SSL_CTX_set_max_early_data(ctx, 0) != 1 || SSL_CTX_set_recv_max_early_data(ctx, 0) != 1)
-        throw std::runtime_error("could not set up TLS: " + last_reason());
+        throw std::runtime_error("could not set up TLS: " + last_tls_reason());
     SSL_CTX_clear_options(ctx, SSL_OP_ALLOW_NO_DHE_KEX);
     SSL_CTX_set_options(ctx, SSL_OP_NO_TICKET | SSL_OP_NO_COMPRESSION);
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
@@ -295,7 +295,7 @@ TlsFailure explain_tls_failure(const SSL *ssl, const TlsSocket &socket, bool dia
     TlsFailure known = certificates ? explain_certificates(SSL_get_verify_result(ssl), reason) : explain_secret(socket, reason, dialled);
     if (!known.what.empty())
         return known;
-    return {"TLS handshake failed: " + (code != 0 ? last_reason() : std::string("no reason given")),
+    return {"TLS handshake failed: " + (code != 0 ? last_tls_reason() : std::string("no reason given")),
             dialled ? "Check that this address and port belong to a pg_ha node." : "Only pg_ha nodes should connect to this port."};
 }
 

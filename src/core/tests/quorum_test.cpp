@@ -23,18 +23,23 @@ std::vector<NodeId> members_of(unsigned bits) {
 
 // Every group of w members of `write` shares one with every group that `record` lets elect?
 bool meet_by_trying(const SyncRule &write, const SyncRule &record) {
-    for (unsigned a = 0; a < 32; ++a)
-        for (unsigned b = 0; b < 32; ++b) {
-            std::size_t acks = 0, answers = 0;
-            for (NodeId n : members_of(a))
-                acks += contains(write.set, n);
-            for (NodeId n : members_of(b))
-                answers += contains(record.set, n);
-            const bool acknowledges = acks == members_of(a).size() && acks >= write.quorum;
-            const bool elects = answers == members_of(b).size() && answers + record.quorum >= record.set.size() + 1;
-            if (acknowledges && elects && (a & b) == 0)
-                return false;
+    std::vector<unsigned> acknowledging, electing;
+    for (unsigned group = 0; group < 32; ++group) {
+        const auto members = members_of(group);
+        std::size_t acks = 0, answers = 0;
+        for (NodeId n : members) {
+            acks += contains(write.set, n);
+            answers += contains(record.set, n);
         }
+        if (acks == members.size() && acks >= write.quorum)
+            acknowledging.push_back(group);
+        if (answers == members.size() && answers + record.quorum >= record.set.size() + 1)
+            electing.push_back(group);
+    }
+    for (const unsigned a : acknowledging)
+        for (const unsigned b : electing)
+            if ((a & b) == 0)
+                return false;
     return true;
 }
 

@@ -9,6 +9,9 @@
 #include <fstream>
 #include <limits>
 
+// AddressSanitizer keeps freed memory, so under it only its own count of the allocated bytes means something.
+extern "C" [[gnu::weak]] std::size_t __sanitizer_get_current_allocated_bytes();
+
 namespace pg_ha {
 namespace {
 
@@ -184,6 +187,8 @@ TEST_F(Bounds, NoMemoryIsKeptForALengthThatLies) {
         add(length -= 100);
     }
     const auto pages = [] {
+        if (__sanitizer_get_current_allocated_bytes != nullptr)
+            return static_cast<long>(__sanitizer_get_current_allocated_bytes() / 4096);
         long size = 0;
         std::ifstream("/proc/self/statm") >> size;
         return size;

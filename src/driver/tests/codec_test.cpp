@@ -422,7 +422,7 @@ TEST(Codec, LongReasonIsCutBetweenCharacters) {
 
 TEST(Codec, WhatAMemberTellsOfItsSurroundingsIsKept) {
     const NodeId london{7};
-    const auto heard = [london](const Outside &told) {
+    const auto heard = [](const Outside &told) {
         Message message;
         message.from = london;
         message.body = Heartbeat{};

@@ -7,6 +7,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+// AddressSanitizer keeps freed memory, so under it only its own count of the allocated bytes means something.
+extern "C" [[gnu::weak]] std::size_t __sanitizer_get_current_allocated_bytes();
+
 namespace pg_ha::test {
 namespace {
 
@@ -160,11 +163,9 @@ TEST(Hostile, SlowButWholeFramesAreFine) {
         << n1.received.size() << n1.dump();
 }
 
-// The address sanitizer keeps freed memory, so there is nothing to be seen under it.
 long resident_kib() {
-#ifdef __SANITIZE_ADDRESS__
-    return 0;
-#endif
+    if (__sanitizer_get_current_allocated_bytes != nullptr)
+        return static_cast<long>(__sanitizer_get_current_allocated_bytes() / 1024);
     rusage usage{};
     ::getrusage(RUSAGE_SELF, &usage);
     return usage.ru_maxrss;
