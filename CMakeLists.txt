@@ -158,6 +158,22 @@ if(libpq_include AND libpq_library AND json_include)
   pg_ha_tests(cli)
 endif()
 
+# The helper that sends webhooks, so that the server need not load libcurl.
+find_path(libcurl_include curl/curl.h)
+find_library(libcurl_library curl)
+if(libcurl_include AND libcurl_library)
+  pg_ha_folder(webhook)
+  target_link_libraries(pg_ha_webhook PUBLIC ${libcurl_library})
+  target_include_directories(pg_ha_webhook SYSTEM PUBLIC ${libcurl_include})
+  add_executable(webhook src/webhook/main.cpp)
+  set_target_properties(webhook PROPERTIES OUTPUT_NAME pg_ha_webhook)
+  target_link_libraries(webhook pg_ha_webhook)
+  pg_ha_tests(webhook)
+else()
+  add_custom_target(webhook COMMAND echo "pg_ha_webhook needs the headers of libcurl (libcurl4-openssl-dev, libcurl-devel)." COMMAND false VERBATIM)
+  set_target_properties(webhook PROPERTIES EXCLUDE_FROM_ALL ON)
+endif()
+
 # Gossip of up to 1,000 members, real core and driver over a fake network; and the same with planted defects.
 file(GLOB gossip_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/sim/gossip/*.cpp)
 add_executable(gossip_scale EXCLUDE_FROM_ALL ${gossip_sources})

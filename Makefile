@@ -8,7 +8,7 @@ EXTENSION   = pg_ha
 DATA        = pg_ha--1.1.sql pg_ha--1.1--1.2.sql
 DATA_built  = pg_ha--1.0.sql pg_ha--1.0--1.1.sql pg_ha--1.0--1.2.sql pg_ha--1.2.sql
 MODULE_big  = pg_ha
-SCRIPTS_built = $(BUILD)/pg_ha_rejoin $(BUILD)/pg_hactl
+SCRIPTS_built = $(BUILD)/pg_ha_rejoin $(BUILD)/pg_ha_webhook $(BUILD)/pg_hactl
 SERVER      = $(wildcard src/server/*.cpp src/server/*/*.cpp)
 # The files of a room are compiled as one, as in CMakeLists.txt.  Not those of sessions: a Node is a part of a statement there.
 ALONE       = $(wildcard src/server/*.cpp src/server/session/*.cpp)

@@ -2,7 +2,7 @@
 .PHONY: archives unit sim planted format lint models help
 
 archives: $(BUILD)/build.ninja
-	cmake --build $(BUILD) --target pg_ha_core pg_ha_os pg_ha_driver pg_ha_net pg_ha_http rejoin cli
+	cmake --build $(BUILD) --target pg_ha_core pg_ha_os pg_ha_driver pg_ha_net pg_ha_http rejoin webhook cli
 
 $(BUILD)/build.ninja:
 	cmake -S . -B $(BUILD) -G Ninja

@@ -14,10 +14,10 @@ Release:       1%{?dist}
 Summary:       High availability inside PostgreSQL %{pgmajor}
 License:       PostgreSQL%{?dygraphs: AND MIT}
 Source0:       pg_ha-%{version}.tar.gz
-BuildRequires: boost-devel cmake gcc-c++ gtest-devel json-devel libpq-devel make ninja-build openssl-devel
+BuildRequires: boost-devel cmake gcc-c++ gtest-devel json-devel libcurl-devel libpq-devel make ninja-build openssl-devel
 BuildRequires: postgresql%{pgmajor}-devel protobuf-compiler protobuf-devel protobuf-lite-devel systemd-rpm-macros
 Requires:      postgresql%{pgmajor}-server >= %(case %{pgmajor} in (15) echo 15.13;; (16) echo 16.9;; (17) echo 17.7;; (*) echo %{pgmajor}.1;; esac)
-Recommends:    curl
+Suggests:      curl
 
 %description
 One library, loaded by three or more servers: they elect a primary among
@@ -58,6 +58,7 @@ install -d -o pg_ha_witness -g pg_ha_witness -m 0700 /var/lib/pg_ha_witness
 %doc README.md docs/operations.md docs/reference.md docs/upgrade.md contrib
 %{pginstdir}/bin/pg_hactl
 %{pginstdir}/bin/pg_ha_rejoin
+%{pginstdir}/bin/pg_ha_webhook
 %{pginstdir}/lib/pg_ha.so
 %{pginstdir}/share/extension/pg_ha*
 

@@ -18,7 +18,7 @@ logs=$build/log
 packages=(
     g++ make cmake ninja-build perl libpq-dev
     iproute2 libboost-dev libboost-program-options-dev libssl-dev libprotobuf-dev protobuf-compiler libgtest-dev libbenchmark-dev
-    e2fsprogs nlohmann-json3-dev libjs-dygraphs
+    e2fsprogs nlohmann-json3-dev libjs-dygraphs libcurl4-openssl-dev
 )
 
 say() { printf '%s\n' "$@"; }
@@ -86,7 +86,7 @@ refresh_lists() {
 need_debian() {
     command -v dpkg-query >/dev/null && return
     die 2 "this script installs and finds packages on Debian only.  Elsewhere install a C++20 compiler, make, CMake, Ninja," \
-        "PostgreSQL $oldest_postgres to $newest_postgres with its server headers, libpq, Boost, OpenSSL 3, protobuf, GoogleTest and" \
+        "PostgreSQL $oldest_postgres to $newest_postgres with its server headers, libpq, libcurl, Boost, OpenSSL 3, protobuf, GoogleTest and" \
         "Google Benchmark, each with its headers; then run: make && make install"
 }
 
@@ -285,6 +285,7 @@ stage_postgres() {
     link_missing "$share/extension" "$stage$share/extension"
     link_missing "$share" "$stage$share"
     if [ -x "$build/ledger" ]; then cp "$build/ledger" "$stage$pg_bindir/pg_ha_ledger"; fi
+    if [ -x "$build/pg_ha_webhook" ]; then cp "$build/pg_ha_webhook" "$stage$pg_bindir/"; fi # release 1.1 has none
     if [ -x "$build/pg_hactl" ]; then cp "$build/pg_hactl" "$stage$pg_bindir/"; fi
     if [ -e "$build/wrong_clock.so" ]; then cp "$build"/{slow_flush,wrong_clock,broken_host}.so "$stage$lib/"; fi
     ln -s "${pg_bindir#/}" "$stage/bin"

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// One POST request through libcurl.
+#pragma once
+
+#include "curlrc.hpp"
+
+#include <curl/curl.h>
+#include <map>
+#include <memory>
+#include <stdexcept>
+#include <string>
+
+namespace pg_ha::webhook {
+
+// The message contains neither the URL's path, query or password, nor a proxy's password.
+struct RequestError : std::runtime_error {
+    RequestError(CURLcode result, const std::string &message) : std::runtime_error(message), code(result) {}
+    CURLcode code;
+};
+
+// All methods throw RequestError.
+class Request {
+public:
+    Request();
+
+    // Returns false for an option that is not supported.
+    bool apply(const CurlrcOption &option);
+
+    // Succeeds if the receiver answers with a status below 400.
+    void post(const std::string &url, const std::string &json);
+
+private:
+    template <typename Value> void set(CURLoption option, Value value);
+    void append(CURLoption list, const std::string &item);
+    void append_headers(CURLoption list, const std::string &value);
+    void set_client_certificate(CURLoption file, CURLoption password, const std::string &value);
+    void use_ca_of_environment();
+    void restrict_protocols(const std::string &url);
+    std::string describe(CURLcode code) const;
+
+    char error_[CURL_ERROR_SIZE] = "";
+    bool has_ca_setting_ = false;
+    std::map<CURLoption, std::shared_ptr<curl_slist>> lists_;
+    std::unique_ptr<CURL, void (*)(CURL *)> handle_;
+};
+
+} // namespace pg_ha::webhook
