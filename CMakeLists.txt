@@ -8,7 +8,6 @@ set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
-set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE RelWithDebInfo)
 endif()
@@ -16,7 +15,7 @@ set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1") # enough for a backtrace; all of -
 add_compile_options(-Wall -Wextra -Werror=return-type -Werror=switch)
 
 # Several files of a folder are compiled as one: their headers cost more than they do.  So a name has one meaning in its folder.
-set(CMAKE_UNITY_BUILD ON)
+option(CMAKE_UNITY_BUILD "Compile several files as one; scripts/compile-commands turns it off" ON)
 
 find_package(Threads REQUIRED)
 find_package(OpenSSL 3 REQUIRED)
@@ -62,6 +61,7 @@ add_custom_command(
   OUTPUT ${generated}/wire.pb.cc ${generated}/wire.pb.h
   COMMAND protobuf::protoc --cpp_out=${generated} -I${CMAKE_SOURCE_DIR}/src/driver ${CMAKE_SOURCE_DIR}/src/driver/wire.proto
   DEPENDS ${CMAKE_SOURCE_DIR}/src/driver/wire.proto)
+add_custom_target(generated_headers DEPENDS ${generated}/wire.pb.h) # for scripts/compile-commands
 pg_ha_folder(driver ${generated}/wire.pb.cc)
 target_include_directories(pg_ha_driver SYSTEM PUBLIC ${generated}) # net's handshake is in wire.proto too
 target_link_libraries(pg_ha_driver PUBLIC pg_ha_core pg_ha_os protobuf::libprotobuf-lite)
@@ -201,9 +201,14 @@ foreach(part RANGE 1 3)
   set_tests_properties(net_${part} PROPERTIES COST 10 ENVIRONMENT "GTEST_TOTAL_SHARDS=4;GTEST_SHARD_INDEX=${part}")
 endforeach()
 set_tests_properties(net PROPERTIES COST 10 ENVIRONMENT "GTEST_TOTAL_SHARDS=4;GTEST_SHARD_INDEX=0")
+add_test(NAME core_1 COMMAND core_tests)
+set_tests_properties(core PROPERTIES COST 20 ENVIRONMENT "GTEST_TOTAL_SHARDS=2;GTEST_SHARD_INDEX=0")
+set_tests_properties(core_1 PROPERTIES COST 20 ENVIRONMENT "GTEST_TOTAL_SHARDS=2;GTEST_SHARD_INDEX=1")
 add_test(NAME sim_1 COMMAND sim_tests)
 set_tests_properties(sim PROPERTIES COST 20 ENVIRONMENT "GTEST_TOTAL_SHARDS=2;GTEST_SHARD_INDEX=0")
 set_tests_properties(sim_1 PROPERTIES COST 20 ENVIRONMENT "GTEST_TOTAL_SHARDS=2;GTEST_SHARD_INDEX=1")
+# These simulate whole clusters, which takes too long under the sanitizers.
+set_tests_properties(sim sim_1 gossip_scale lease_cost PROPERTIES LABELS simulation)
 target_compile_options(sim_tests PRIVATE -O1) # it runs for long, with whatever inline functions the tests were compiled with
 
 # The parts of the server's probes that need no PostgreSQL.
@@ -265,12 +270,29 @@ add_library(crash_point MODULE test/crash_point.cpp)
 set_target_properties(slow_flush wrong_clock broken_host crash_point PROPERTIES PREFIX "")
 add_executable(slow_link EXCLUDE_FROM_ALL test/slow_link.cpp) # of scripts/chaos and scripts/soak-calm
 
-# Only so that compile_commands.json and clang-tidy know the server's sources; never built here.
+# Only so that scripts/compile-commands knows the server's sources; never built here.
 execute_process(COMMAND pg_config --includedir-server OUTPUT_VARIABLE pg_include OUTPUT_STRIP_TRAILING_WHITESPACE)
-file(GLOB server_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/server/*.cpp ${CMAKE_SOURCE_DIR}/src/server/*/*.cpp)
+file(GLOB server_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/server/*.cpp ${CMAKE_SOURCE_DIR}/src/server/*/*.cpp
+  ${CMAKE_SOURCE_DIR}/test/*_module.cpp ${CMAKE_SOURCE_DIR}/test/older_server.cpp)
 if(server_sources AND pg_include AND json_include)
   add_library(server_for_tools OBJECT EXCLUDE_FROM_ALL ${server_sources})
   target_include_directories(server_for_tools PRIVATE ${CMAKE_SOURCE_DIR}/src/server)
   target_include_directories(server_for_tools SYSTEM PRIVATE ${pg_include})
+  target_compile_options(server_for_tools PRIVATE "SHELL:-include libintl.h" -Wno-register -Wno-unused-parameter) # as in the Makefile
   target_link_libraries(server_for_tools pg_ha_net pg_ha_http)
 endif()
+
+# scripts/test builds the default targets in two parts: unit_tests with the sanitizers, and programs without them.
+get_property(targets DIRECTORY PROPERTY BUILDSYSTEM_TARGETS)
+add_custom_target(unit_tests)
+add_custom_target(programs)
+foreach(target ${targets})
+  get_target_property(excluded ${target} EXCLUDE_FROM_ALL)
+  if(excluded)
+    continue()
+  elseif(target MATCHES "_tests$|^fuzz_" AND NOT target MATCHES "^(sim|gossip_scale)_tests$")
+    add_dependencies(unit_tests ${target})
+  else()
+    add_dependencies(programs ${target})
+  endif()
+endforeach()

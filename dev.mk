@@ -102,6 +102,10 @@ check-traces: $(BUILD)/build.ninja ## are runs of the simulator runs of the elec
 	cmake --build $(BUILD) --target sim sim_planted
 	BUILD=$(abspath $(BUILD)) scripts/check-traces
 
+.PHONY: compile_commands.json
+compile_commands.json: ## the compilation database for clangd and clang-tidy, with one entry for each source file
+	scripts/compile-commands --build $(BUILD)/tools >$@
+
 format: ## clang-format over our sources; new files are wrapped at 120 columns
 	scripts/check-layout --fix
 
@@ -113,7 +117,7 @@ lint: $(BUILD)/build.ninja ## layout, dependency rule, exported symbols
 	if [ -e pg_ha.so ]; then scripts/check-exports pg_ha.so; fi
 
 help:
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1\t/' | expand -t 12
+	@grep -hE '^[a-z_.-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z_.-]+):.*## /\1\t/' | expand -t 12
 
 .PHONY: bench-net
 bench-net: $(BUILD)/build.ninja ## CPU of an idle node among 32 members; needs an idle machine
