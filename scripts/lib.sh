@@ -18,7 +18,7 @@ logs=$build/log
 packages=(
     g++ make cmake ninja-build perl libpq-dev
     iproute2 libboost-dev libboost-program-options-dev libssl-dev libprotobuf-dev protobuf-compiler libgtest-dev libbenchmark-dev
-    e2fsprogs nlohmann-json3-dev libjs-dygraphs libcurl4-openssl-dev
+    e2fsprogs locales nlohmann-json3-dev libjs-dygraphs libcurl4-openssl-dev
 )
 
 say() { printf '%s\n' "$@"; }
@@ -266,7 +266,7 @@ stage_release() {
 # PostgreSQL finds its library and share directories relative to the program that runs, so
 # CREATE EXTENSION and $libdir work here as they do in an installation.  DIR/bin leads to the programs.
 stage_postgres() {
-    local stage=$1 module=${2:-$root/pg_ha.so} lib share program
+    local stage=$1 module=${2:-$root/pg_ha.so} lib share locales program
     [ "$(cat "$build/major")" = "$pg_version" ] ||
         die 1 "pg_ha.so of this tree is for PostgreSQL $(cat "$build/major") by now; two versions at a time need two clones"
     lib=$("$pg_bindir/pg_config" --pkglibdir)
@@ -284,6 +284,8 @@ stage_postgres() {
     cp "$root/pg_ha.control" "$root"/pg_ha--*.sql "$stage$share/extension/"
     link_missing "$share/extension" "$stage$share/extension"
     link_missing "$share" "$stage$share"
+    locales=$("$pg_bindir/pg_config" --localedir) # the server looks for its translations relative to its program
+    if [ ! -e "$stage$locales" ] && [ -d "$locales" ]; then mkdir -p "$stage${locales%/*}" && ln -s "$locales" "$stage$locales"; fi
     if [ -x "$build/ledger" ]; then cp "$build/ledger" "$stage$pg_bindir/pg_ha_ledger"; fi
     if [ -x "$build/pg_ha_webhook" ]; then cp "$build/pg_ha_webhook" "$stage$pg_bindir/"; fi # release 1.1 has none
     if [ -x "$build/pg_hactl" ]; then cp "$build/pg_hactl" "$stage$pg_bindir/"; fi

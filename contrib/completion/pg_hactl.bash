@@ -5,12 +5,21 @@
 
 _pg_hactl() {
     local command=$1 word=$2 before=$3 words=
-    if [ "$COMP_CWORD" = 1 ]; then
-        words=$("$command" --help 2>/dev/null | sed -nE 's/^  pg_hactl ([a-z]+) .*/\1/p')
-    elif [[ $before = --to || (${COMP_WORDS[1]} =~ ^(remove|fence|unfence)$ && $word != -*) ]]; then
+    # The subcommand typed so far, such as "config show ": the leading words with which a line of the overview begins.
+    local overview typed='' next
+    overview=$("$command" --help 2>/dev/null)
+    for next in "${COMP_WORDS[@]:1:COMP_CWORD-1}"; do
+        [[ $next =~ ^[a-z][a-z-]*$ && $overview = *"  pg_hactl $typed$next "* ]] || break
+        typed+="$next "
+    done
+    if [[ $word != -* && "${COMP_WORDS[*]:1:COMP_CWORD-1}" = "${typed% }" ]]; then
+        words=$(sed -nE "s/^  pg_hactl $typed([a-z][a-z-]*) .*/\1/p" <<<"$overview" | uniq)
+    fi
+    if [[ $before = --to || (${COMP_WORDS[1]} =~ ^(remove|fence|unfence)$ && $word != -*) ]]; then
         words=$("$command" status --json 2>/dev/null | grep -oE '"name": ?"[^"]+"' | cut -d '"' -f 4 | sort -u)
     elif [[ $word = -* ]]; then
-        words=$("$command" "${COMP_WORDS[1]}" --help 2>/dev/null | grep -oE '^  (-[a-zA-Z] \[ )?--[a-z-]+' | grep -oE -e '--[a-z-]+')
+        # shellcheck disable=SC2086 # $typed can have several words
+        words=$("$command" $typed --help 2>/dev/null | grep -oE '^  (-[a-zA-Z] \[ )?--[a-z-]+' | grep -oE -e '--[a-z-]+')
     fi
     mapfile -t COMPREPLY < <(compgen -W "$words" -- "$word")
 }

@@ -42,13 +42,33 @@ bool is_network_error(const std::string &message) {
 }
 
 // With PQERRORS_SQLSTATE, libpq prints each error of a server as a line that ends in two spaces and the SQLSTATE.
-std::string last_sqlstate_in(const std::string &message) {
+// It tries both with and without TLS, and pg_hba.conf may admit only one of them, so any other error counts more.
+std::string sqlstate_in(const std::string &message) {
     constexpr std::size_t length = 5;
-    for (std::size_t at = message.rfind("  "); at != std::string::npos && at > 0; at = message.rfind("  ", at - 1)) {
+    std::string state;
+    for (std::size_t at = 0; (at = message.find("  ", at)) != std::string::npos; at++) {
         const std::string rest = message.substr(at + 2, length + 1);
-        if (rest.find_first_not_of("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ") == length && rest.back() == '\n')
-            return rest.substr(0, length);
+        if (rest.find_first_not_of("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ") == length && rest.back() == '\n' &&
+            (state.empty() || state == sqlstate::invalid_authorization))
+            state = rest.substr(0, length);
     }
+    return state;
+}
+
+// The hint for a failed connection, or empty.
+std::string hint_for(const std::string &state, Session::Kind kind) {
+    if (state == sqlstate::invalid_authorization)
+        return "Add a line for this host, role and database (\"replication\" for streaming) to pg_hba.conf there, above the one that rejects it "
+               "if there is one, and reload that server. Also check that the role exists and has LOGIN.";
+    if (state == sqlstate::invalid_password)
+        return "Put the password into a file that \"passfile\" in the connection string names, mode 0600.";
+    if (state == sqlstate::insufficient_privilege)
+        return kind == Session::Kind::replication ? "Give the role the right: ALTER ROLE ... REPLICATION."
+                                                  : "Give the role the right: GRANT CONNECT ON DATABASE ... TO ...";
+    if (state == sqlstate::connection_timeout)
+        return "The server hangs, its host is down, or a firewall drops packets. \"pg_hactl status\" on another member may say which.";
+    if (state == sqlstate::unable_to_connect)
+        return "If it runs: its port has to be open in the firewall, and its listen_addresses to include this address.";
     return "";
 }
 
@@ -57,23 +77,6 @@ constexpr const char *hint_for_a_hang = "The server hangs or is overloaded. \"pg
 } // namespace
 
 std::uint64_t number(const std::string &text) { return std::strtoull(text.c_str(), nullptr, 10); }
-
-std::string hint_for(const std::string &error) {
-    const bool rejected = error.find("pg_hba.conf rejects") != std::string::npos; // the first line that fits counts
-    if (rejected || error.find("no pg_hba.conf entry") != std::string::npos)
-        return std::string("Add a line for this host, role and database (\"replication\" for streaming) to pg_hba.conf there") +
-               (rejected ? ", above the one that rejects it, and reload that server." : ", and reload that server.");
-    if (error.find("password") != std::string::npos)
-        return "Put the password into a file that \"passfile\" in the connection string names, mode 0600.";
-    if (error.find("must be superuser or replication role") != std::string::npos ||
-        error.find("permission denied to start WAL sender") != std::string::npos) // from 16 on
-        return "Give the role the right: ALTER ROLE ... REPLICATION.";
-    if (error.find("timeout expired") != std::string::npos)
-        return "The server hangs, its host is down, or a firewall drops packets. \"pg_hactl status\" on another member may say which.";
-    if (error.find("Connection refused") != std::string::npos || error.find("No route to host") != std::string::npos)
-        return "If it runs: its port has to be open in the firewall, and its listen_addresses to include this address.";
-    return "";
-}
 
 Answer::Answer(pg_result *result) {
     const int columns = ::PQnfields(result), rows = ::PQntuples(result);
@@ -154,11 +157,11 @@ void Session::connect() {
         ::PQsetErrorVerbosity(connection, PQERRORS_DEFAULT);
         if (::PQstatus(connection) == CONNECTION_OK)
             return;
-        state = last_sqlstate_in(::PQerrorMessage(connection));
+        state = sqlstate_in(::PQerrorMessage(connection));
         if (state.empty() && is_network_error(why))
             state = sqlstate::unable_to_connect;
     }
-    throw Failure(why, hint_for(why), exit_unreachable, state);
+    throw Failure(why, hint_for(state, kind_), exit_unreachable, state);
 }
 
 // Returns when PQgetResult() would not block, or at once in a session without a timeout.

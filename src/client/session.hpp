@@ -38,9 +38,6 @@ private:
 
 std::uint64_t number(const std::string &text); // of an answer; 0: it is none
 
-// What libpq's texts mean for somebody who sets up a cluster; empty: nothing that we know.
-std::string hint_for(const std::string &error);
-
 class Session {
 public:
     // Both throw Failure with status exit_unreachable.  A session for replication takes replication

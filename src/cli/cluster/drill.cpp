@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "drill.hpp"
 
+#include "cli/command/command_line.hpp"
 #include "drill_client.hpp"
 #include "client/failure.hpp"
 #include "operator.hpp"
@@ -149,6 +150,28 @@ int run_drill(const DrillOptions &options) {
     const std::uint64_t missing = compare(options, client);
     std::cout << (missing == 0 ? "passed: nothing was lost" : "FAILED: acknowledged rows are missing") << std::endl;
     return missing == 0 ? exit_done : exit_failed;
+}
+
+Action drill_command(CommandLine &line) {
+    DrillOptions drill;
+    std::string conninfo;
+    line.option("dbname,d", "CONNINFO", conninfo, "all servers, e.g. \"host=db1,db2,db3 user=operator\" (required)");
+    line.option("kill", "COMMAND", drill.kill, "kill the primary with this shell command instead of switching over; {host}, {port} and {name} are replaced");
+    line.parse({
+        .description = "pg_hactl drill tests a failover. It switches over to another server and back while a test\n"
+                       "client writes to a table of its own. It then reports the write downtime, the errors that\n"
+                       "the client received, and whether every server has every acknowledged row. Clients of the\n"
+                       "primary are disconnected twice.\n"
+                       "The role needs pg_monitor, EXECUTE on ha_switchover() and CREATE on the schema public.",
+        .usage = {"-d CONNINFO >report",
+                  "-d CONNINFO --kill 'ssh {host} systemctl kill -s KILL postgresql@15-main' >report"},
+        .exit_status = "0 passed, 1 refused or failed, 2 no primary, 3 no server reachable,\n"
+                       "4 invalid command line.",
+    });
+    if (conninfo.empty())
+        line.misuse("the servers were not named (-d)");
+    drill.conninfo = Conninfo(conninfo);
+    return [drill] { return run_drill(drill); };
 }
 
 } // namespace pg_ha::cli

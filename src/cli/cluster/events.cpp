@@ -2,6 +2,7 @@
 #include "events.hpp"
 
 #include "client/failure.hpp"
+#include "connection_option.hpp"
 #include "os/process.hpp"
 #include "cli/output/table.hpp"
 
@@ -81,6 +82,20 @@ int run_events(const EventsOptions &options) {
     if (!options.json)
         std::cout << format_table(table);
     return exit_done;
+}
+
+Action events_command(CommandLine &line) {
+    EventsOptions events;
+    std::string conninfo;
+    line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
+    line.option("since", "TIME", events.since, "a timestamp, or an interval such as '2 hours' (default: all events)");
+    line.flag("json", events.json, "print one JSON object per line, with all columns of ha_events");
+    line.parse({
+        .description = "pg_hactl events shows the events that each member in CONNINFO has recorded, oldest first.",
+        .usage = {"[-d CONNINFO] [--since '2 hours'] [--json]"},
+        .exit_status = "0 success, 3 no member reachable, 4 invalid command line.",
+    });
+    return with_members(run_events, events, conninfo);
 }
 
 } // namespace pg_ha::cli

@@ -5,6 +5,7 @@
 #include "haproxy.hpp"
 
 #include "client/failure.hpp"
+#include "connection_option.hpp"
 #include "status.hpp"
 
 #include <iostream>
@@ -60,6 +61,21 @@ std::string haproxy_configuration(const Answer &members, bool https) {
 int run_haproxy(const HaproxyOptions &options) {
     std::cout << haproxy_configuration(look(options.conninfo).members, options.https);
     return exit_done;
+}
+
+Action haproxy_command(CommandLine &line) {
+    HaproxyOptions haproxy;
+    std::string conninfo;
+    line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
+    line.flag("https", haproxy.https, "use TLS for health checks (pg_ha.http_ssl is on)");
+    line.parse({
+        .description = "pg_hactl haproxy prints a configuration for HAProxy that routes port 5000 to the primary\n"
+                       "and port 5001 to the standbys. Its health checks need pg_ha.http_port on every server.",
+        .usage = {"[-d CONNINFO] [--https] >/etc/haproxy/haproxy.cfg"},
+        .exit_status = "0 success, 1 a member has no HTTP port, 3 no member reachable,\n"
+                       "4 invalid command line.",
+    });
+    return with_members(run_haproxy, haproxy, conninfo);
 }
 
 } // namespace pg_ha::cli

@@ -2,6 +2,7 @@
 #include "rolling.hpp"
 
 #include "client/failure.hpp"
+#include "connection_option.hpp"
 #include "operator.hpp"
 #include "os/process.hpp"
 #include "client/session.hpp"
@@ -249,6 +250,34 @@ int run_rolling(const RollingOptions &options) {
     }
     std::cout << "done: " << done.size() << " restarted" << std::endl;
     return exit_done;
+}
+
+Action restart_command(CommandLine &line) {
+    RollingOptions rolling;
+    bool is_rolling = false;
+    line.flag("rolling", is_rolling, "restart one server at a time (required)");
+    std::string conninfo;
+    line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
+    line.option("command", "COMMAND", rolling.command,
+                "shell command that restarts one server; {host}, {port} and {name} are replaced (default: prompt you to restart each server)");
+    line.flag("all", rolling.all, "also restart servers that have no pending restart");
+    line.flag("accept-slot-loss", rolling.lose_slots, "switch over even if logical replication slots are lost");
+    line.option("patience", "SECONDS", rolling.patience, "timeout for each server to return (default: 600)");
+    line.flag("dry-run", rolling.dry_run, "only show what would be done");
+    line.parse({
+        .description = "pg_hactl restart --rolling restarts the servers that need it after a package update or a\n"
+                       "change of settings. It restarts the standbys one at a time, switches over, and restarts\n"
+                       "the old primary. It stops if a server does not return; run it again to continue.\n"
+                       "The role must be able to connect to every server, and needs pg_monitor and EXECUTE on\n"
+                       "ha_switchover().",
+        .usage = {"--rolling [-d CONNINFO] --command 'ssh {host} systemctl restart postgresql@15-main'"},
+        .exit_status = "0 success, 1 failed, 2 no primary, 3 a server is unreachable,\n"
+                       "4 invalid command line.",
+    });
+    if (!is_rolling)
+        line.misuse("--rolling is missing");
+    rolling.conninfo = Conninfo(conninfo);
+    return [rolling] { return run_rolling(rolling); };
 }
 
 } // namespace pg_ha::cli

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "site.hpp"
 
+#include "cli/command/command_line.hpp"
 #include "client/failure.hpp"
+#include "net/addresses.hpp"
 #include "operator.hpp"
 #include "os/process.hpp"
 #include "rolling.hpp"
@@ -208,6 +210,39 @@ int run_site(const SiteOptions &asked) {
     std::cout << "\n"
               << format_status(done, judge(done)) << std::flush;
     return exit_done;
+}
+
+Action site_command(CommandLine &line) {
+    SiteOptions site;
+    std::string what, to, conninfo;
+    line.operand("what", what);
+    line.option("dbname,d", "CONNINFO", conninfo, "servers of both sites, e.g. \"host=db1,db2,db3,db4 user=postgres\" (required)");
+    line.option("to", "NAME,...", to, "members of the site that becomes active: three or more, or two and a witness (required)");
+    line.flag("accept-data-loss", site.accept_data_loss, "failover only: accept the loss of commits that only the lost site has");
+    line.parse({
+        .description = "pg_hactl site moves the primary of a two-site cluster to the other site. Only the members\n"
+                       "of the active site vote (pg_ha.voter); the others are read replicas.\n"
+                       "\"switchover\" loses no data. Use \"failover\" if the active site is lost; without\n"
+                       "--accept-data-loss it only reports the possible data loss. After an interruption, run the\n"
+                       "command again to continue.\n"
+                       "The role must be allowed to set pg_ha.voter with ALTER SYSTEM and to reload the\n"
+                       "configuration.",
+        .usage = {"switchover -d CONNINFO --to NAME,...",
+                  "failover -d CONNINFO --to NAME,... [--accept-data-loss]"},
+        .exit_status = "0 success, 1 refused or failed, 2 no primary, 3 no server reachable,\n"
+                       "4 invalid command line.",
+    });
+    if (what != "switchover" && what != "failover")
+        line.misuse(what.empty() ? "\"switchover\" or \"failover\" is missing" : "\"" + what + "\" is neither \"switchover\" nor \"failover\"");
+    site.order = what == "failover" ? SiteOrder::failover : SiteOrder::switchover;
+    if (site.accept_data_loss && site.order == SiteOrder::switchover)
+        line.misuse("a switchover loses no data, so there is none to accept");
+    for (const std::string &name : split_list(to))
+        site.to.insert(name);
+    if (site.to.empty() || conninfo.empty())
+        line.misuse(conninfo.empty() ? "the servers were not named (-d)" : "the members of the new active site were not named (--to)");
+    site.conninfo = Conninfo(conninfo);
+    return [site] { return run_site(site); };
 }
 
 } // namespace pg_ha::cli

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "status.hpp"
 
+#include "cli/output/json.hpp"
+#include "connection_option.hpp"
 #include "os/process.hpp"
 #include "cli/output/table.hpp"
 
@@ -21,7 +23,7 @@ const std::set<std::string> shown_columns = {
     "name", "kind", "role", "liveness", "is_primary", "is_self", "voter",
     "priority", "term", "timeline", "lsn", "replayed_lsn", "lag_bytes", "lag",
     "streaming", "last_heard", "in_recovery", "postgres_host", "postgres_port", "peer_host", "peer_port",
-    "node_id", "reason", "incarnation", "in_sync_set", "http_port", "fenced"};
+    "node_id", "reason", "incarnation", "in_sync_set", "http_port", "fenced", "reason_codes"};
 
 std::string vote_of(const Answer &members, std::size_t row) {
     if (!members.is_true(row, "voter"))
@@ -166,7 +168,7 @@ std::string round_of_watch(const StatusOptions &options, int &status) {
             throw;
         status = failure.status();
         if (options.json) // one object for each round, whatever happens
-            return "{\"health\": null}\n";
+            return json_line({{"health", nullptr}});
         return std::string("no member can be asked: ") + failure.what() + "\n";
     }
 }
@@ -243,13 +245,13 @@ std::string format_status(const View &view, const Health &health) {
 }
 
 std::string format_json(const View &view, const Health &health) {
-    std::string problems;
-    for (const std::string &problem : health.problems)
-        problems += (problems.empty() ? "" : ", ") + quote_json(problem);
-    return "{\"health\": \"" + std::string(word_for(health.status)) + "\", \"asked\": " + quote_json(view.asked) +
-           ", \"problems\": [" + problems + "], \"cluster\": " + view.cluster_json + ", \"members\": " +
-           view.members_json + ", \"troubles\": " + (view.troubles_json.empty() ? "[]" : view.troubles_json) +
-           ", \"fitness\": " + view.verdicts.json + "}\n";
+    return json_line({{"health", word_for(health.status)},
+                      {"asked", view.asked},
+                      {"problems", health.problems},
+                      {"cluster", json_from_server(view.cluster_json)},
+                      {"members", json_from_server(view.members_json)},
+                      {"troubles", json_from_server(view.troubles_json, Json::array())},
+                      {"fitness", json_from_server(view.verdicts.json)}});
 }
 
 // A cut-off member answers, too; so the others are asked as long as nobody knows of a primary.
@@ -301,6 +303,39 @@ int run_watch(const StatusOptions &options) {
     } catch (const os::Stopped &) {
         return status;
     }
+}
+
+Action status_command(CommandLine &line) {
+    StatusOptions status;
+    std::string conninfo;
+    line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
+    line.flag("json", status.json, "print one JSON object with all columns of ha_cluster, ha_members and ha_fitness");
+    line.parse({
+        .description = "pg_hactl status shows the health of the cluster, and the role and replication lag of each\n"
+                       "member.",
+        .usage = {"[-d CONNINFO] [--json]"},
+        .exit_status = "0 healthy, 1 degraded, 2 no primary, 3 no member reachable,\n"
+                       "4 invalid command line.",
+    });
+    return with_members(run_status, status, conninfo);
+}
+
+Action watch_command(CommandLine &line) {
+    StatusOptions status;
+    std::string conninfo;
+    line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
+    line.flag("json", status.json, "print one JSON object with all columns of ha_cluster, ha_members and ha_fitness");
+    line.option("interval,n", "SECONDS", status.interval, "time between updates (default: 2)");
+    line.option("count", "N", status.count, "exit after N updates");
+    line.parse({
+        .description = "pg_hactl watch shows the status of the cluster repeatedly, until you interrupt it.",
+        .usage = {"[-d CONNINFO] [--interval SECONDS] [--count N] [--json]"},
+        .exit_status = "0 healthy, 1 degraded, 2 no primary, 3 no member reachable,\n"
+                       "4 invalid command line.",
+    });
+    if (!(status.interval >= 0.1 && status.interval <= 86400))
+        line.misuse("the interval must be between 0.1 and 86400 seconds");
+    return with_members(run_watch, status, conninfo);
 }
 
 } // namespace pg_ha::cli

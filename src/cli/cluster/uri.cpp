@@ -5,7 +5,9 @@
 // User and database are the client's business.
 #include "uri.hpp"
 
+#include "cli/output/json.hpp"
 #include "client/failure.hpp"
+#include "connection_option.hpp"
 #include "status.hpp"
 #include "cli/output/table.hpp"
 
@@ -37,10 +39,27 @@ int run_uri(const UriOptions &options) {
         throw Failure("the server that was asked belongs to no cluster", "\"pg_hactl create\" makes a cluster, \"pg_hactl join\" brings a server into one.");
     const Uris uris = client_uris(members, ::PQlibVersion());
     if (options.json)
-        std::cout << "{\"writes\": " << quote_json(uris.writes) << ", \"reads\": " << quote_json(uris.reads) << "}\n";
+        std::cout << json_line({{"writes", uris.writes}, {"reads", uris.reads}});
     else
         std::cout << format_table({{"writes", uris.writes}, {"reads", uris.reads}});
     return exit_done;
+}
+
+Action uri_command(CommandLine &line) {
+    UriOptions uri;
+    std::string conninfo;
+    line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
+    line.flag("json", uri.json, "print one JSON object with the keys \"writes\" and \"reads\"");
+    line.parse({
+        .description = "pg_hactl uri prints two connection strings for libpq and drivers built on it. The first\n"
+                       "connects to the primary. The second connects to a standby, or to the primary if no standby\n"
+                       "is available. Add your user and database:\n"
+                       "postgresql://USER@db1:5432,db2:5432/DATABASE?...",
+        .usage = {"[-d CONNINFO] [--json]"},
+        .exit_status = "0 success, 1 the server is not in a cluster, 3 no member reachable,\n"
+                       "4 invalid command line.",
+    });
+    return with_members(run_uri, uri, conninfo);
 }
 
 } // namespace pg_ha::cli

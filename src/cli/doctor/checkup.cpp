@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "checkup.hpp"
 
+#include "cli/output/json.hpp"
 #include "core/recovery_parameters.hpp"
 #include "net/addresses.hpp"
 #include "cli/member/server_settings.hpp"
@@ -218,17 +219,12 @@ std::string Report::for_people() const {
 }
 
 std::string Report::for_programs() const {
-    std::string checks, findings, notes;
+    Json checks = Json::array(), findings = Json::array();
     for (const auto &[about, fine] : looked_)
-        checks += (checks.empty() ? "" : ", ") + quote_json(about);
-    for (const Finding &finding : findings_) {
-        const std::string member = finding.where.empty() ? "null" : quote_json(finding.where);
-        findings += (findings.empty() ? "" : ", ") + ("{\"check\": " + quote_json(finding.about)) + ", \"member\": " + member +
-                    ", \"problem\": " + quote_json(finding.text) + ", \"cure\": " + quote_json(finding.cure) + "}";
-    }
-    for (const std::string &note : notes_)
-        notes += (notes.empty() ? "" : ", ") + quote_json(note);
-    return "{\"checks\": [" + checks + "], \"notes\": [" + notes + "], \"findings\": [" + findings + "]}\n";
+        checks.push_back(about);
+    for (const Finding &finding : findings_)
+        findings.push_back({{"check", finding.about}, {"member", text_or_null(finding.where)}, {"problem", finding.text}, {"cure", finding.cure}});
+    return json_line({{"checks", checks}, {"notes", notes_}, {"findings", findings}});
 }
 
 void check_zones(const std::vector<PlacedMember> &members, Report &report) {

@@ -2,6 +2,7 @@
 #include "doctor.hpp"
 
 #include "checkup.hpp"
+#include "cli/command/command_line.hpp"
 #include "cli/member/clone_source.hpp"
 #include "client/failure.hpp"
 #include "host_checks.hpp"
@@ -121,13 +122,13 @@ void check_cluster(const View &view, Report &report) {
     report.look("failover", "another server would take over now" + (time.empty() ? "" : ", in about " + time));
     report.look("fence", "no member is out of play");
     for (std::size_t row = 0; row < view.members.rows(); row++) {
-        const std::string reason = view.members.text(row, "reason"), hint = hint_for(reason);
+        const std::string reason = view.members.text(row, "reason");
         if (const std::string name = view.members.text(row, "name"); view.members.is_true(row, "fenced"))
             report.find("fence", name, reason, "When the server is well again: pg_hactl unfence " + name + ". If it is gone for good: pg_hactl remove " + name + ".");
         if (view.members.text(row, "kind") != "witness" && view.members.text(row, "liveness") == "alive" &&
             !view.members.is_true(row, "is_primary") && !view.members.is_true(row, "streaming"))
             report.find("streaming", view.members.text(row, "name"), "gets no WAL" + (reason.empty() ? "" : ": " + reason),
-                        hint.empty() ? "docs/troubleshooting.md explains this text; its log has more." : hint);
+                        "Check that pg_ha.replication_conninfo lets it connect to the primary. docs/troubleshooting.md explains this text; its log has more.");
     }
     std::vector<PlacedMember> placed;
     for (std::size_t row = 0; row < view.members.rows(); row++)
@@ -183,6 +184,21 @@ int run_doctor(const DoctorOptions &options) {
     }
     std::cout << (options.json ? report.for_programs() : report.for_people());
     return report.findings().empty() ? exit_done : exit_failed;
+}
+
+Action doctor_command(CommandLine &line) {
+    DoctorOptions doctor;
+    line.option("pgdata,D", "DIRECTORY", doctor.directory, local_directory_help);
+    line.flag("json", doctor.json, "print one JSON object");
+    line.parse({
+        .description = "pg_hactl doctor checks the server on this host and its cluster for problems, including\n"
+                       "those that would only appear at the next failover, and prints a fix for each. It changes\n"
+                       "nothing, and also works while the server is down.",
+        .usage = {"[-D DIRECTORY] [--json]"},
+        .exit_status = "0 no problems, 1 problems found, 4 invalid command line.",
+    });
+    doctor.directory = absolute_if_given(doctor.directory);
+    return [doctor] { return run_doctor(doctor); };
 }
 
 } // namespace pg_ha::cli

@@ -1,23 +1,23 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "host_checks.hpp"
 
+#include "cli/host/volumes.hpp"
 #include "driver/state_file.hpp"
 #include "client/failure.hpp"
 #include "cli/host/member_settings.hpp"
 #include "net/addresses.hpp"
 #include "net/runtime.hpp"
 #include "os/files.hpp"
-#include "cli/member/server_settings.hpp"
+#include "cli/host/programs.hpp"
 #include "cli/output/table.hpp"
+#include "os/process.hpp"
 
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <ctime>
-#include <sstream>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
-#include <sys/vfs.h>
 #include <unistd.h>
 
 namespace pg_ha::cli {
@@ -25,26 +25,6 @@ namespace pg_ha::cli {
 namespace {
 
 constexpr unsigned spare_percent = 10;
-constexpr long tmpfs = 0x01021994, overlay = 0x794c7630; // <linux/magic.h>
-
-// What the server said when it gave up; empty: nothing.  As long as it lets sessions in, a FATAL is the end of one of them.
-std::string last_words(const LocalServer &server) {
-    std::istringstream in(end_of_log(server));
-    std::string words;
-    bool open = false;
-    for (std::string line; std::getline(in, line);) {
-        if (line.find("starting PostgreSQL") != std::string::npos)
-            open = false;
-        if (line.find("database system is ready to accept") != std::string::npos) {
-            open = true;
-            words.clear();
-        }
-        const std::size_t at = std::min(line.find("PANIC:  "), open ? std::string::npos : line.find("FATAL:  "));
-        if (at != std::string::npos)
-            words = line.substr(at + std::strlen("FATAL:  "));
-    }
-    return words;
-}
 
 void check_server(const LocalServer &server, bool running, Report &report) {
     report.look("server", "runs, with pg_ha loaded");
@@ -56,9 +36,11 @@ void check_server(const LocalServer &server, bool running, Report &report) {
                     "Add it and restart, or let pg_hactl create or pg_hactl join do it.");
     if (running)
         return;
-    const std::string words = last_words(server);
-    report.find("server", "", server.name() + " does not run" + (words.empty() ? "" : "; it said last: " + words),
+    report.find("server", "", server.name() + " does not run",
                 "Start it: " + start_command(server.directory, server.debian.empty() ? "" : server.config_file));
+    // The log may be in any language, so the reader has to find the cause in it.
+    if (const std::string end = os::last_lines(end_of_log(server)); !end.empty())
+        report.note("The log \"" + server.log_file() + "\" ends with:\n" + end);
 }
 
 void check_programs(Report &report) {
@@ -104,8 +86,7 @@ void check_state(const LocalServer &server, Report &report) {
     struct stat info;
     if (::stat(directory.c_str(), &info) != 0 || info.st_uid != ::geteuid() || (info.st_mode & 0077) != 0)
         report.find("state", "", "others may get into the state directory " + directory, "chown it to the server's user, and chmod 700 " + directory + ".");
-    struct statfs system;
-    if (::statfs(directory.c_str(), &system) == 0 && system.f_type == tmpfs)
+    if (is_in_memory(directory))
         report.find("state", "", "the state directory " + directory + " is in memory: each restart of the host forgets the vote",
                     "Set pg_ha.state_directory to a place on disk.");
     else if (const std::string why = why_vote_may_go(directory, server.directory); !why.empty())
@@ -149,19 +130,6 @@ void check_lost_and_found(const LocalServer &server, Report &report) {
 }
 
 } // namespace
-
-// A host may have such a root for good, so this is no more than a warning.
-std::string why_vote_may_go(const std::string &state_directory, const std::string &data_directory) {
-    const std::string place = os::existing_part_of(state_directory);
-    struct stat state, data;
-    struct statfs system;
-    if (::stat(place.c_str(), &state) != 0 || ::stat(os::existing_part_of(data_directory).c_str(), &data) != 0 || state.st_dev == data.st_dev ||
-        ::statfs(place.c_str(), &system) != 0 || (system.f_type != tmpfs && system.f_type != overlay))
-        return "";
-    return "the state directory " + state_directory + " is not where the data is, but " +
-           (system.f_type == tmpfs ? "in memory" : "on an overlay, such as the layer of a container") +
-           ": if that goes, this server loses its vote and the cluster's secret. Keep both on one volume, the data in a directory inside it";
-}
 
 void check_host(const LocalServer &server, bool running, Report &report) {
     check_server(server, running, report);

@@ -8,9 +8,6 @@
 
 namespace pg_ha::cli {
 
-// The data would outlive the vote: that lies in memory, or in the layer of a container, and the data does not.  In words, or empty.
-std::string why_vote_may_go(const std::string &state_directory, const std::string &data_directory);
-
 void check_host(const LocalServer &server, bool running, Report &report);
 
 } // namespace pg_ha::cli

@@ -3,10 +3,9 @@
 
 #include "account.hpp"
 #include "client/failure.hpp"
-#include "cli/member/new_server.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
-#include "cli/member/server_settings.hpp"
+#include "programs.hpp"
 
 #include <algorithm>
 #include <cstdlib>

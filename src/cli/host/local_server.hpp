@@ -28,6 +28,9 @@ struct LocalServer {
     Conninfo conninfo() const; // through its socket, as the superuser of the same name as the user
 };
 
+// The help for an option -D whose value goes to find_local_server().
+inline constexpr const char *local_directory_help = "data directory of the server (default: that of Debian's cluster)";
+
 // directory: empty for Debian's cluster, the one that pg_wrapper has chosen.  From then on root works as the server's user.
 // Throws Failure.
 LocalServer find_local_server(const std::string &directory);

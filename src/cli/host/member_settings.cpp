@@ -6,7 +6,7 @@
 #include "client/failure.hpp"
 #include "net/addresses.hpp"
 #include "os/files.hpp"
-#include "cli/member/server_settings.hpp"
+#include "programs.hpp"
 #include "client/session.hpp"
 
 #include <algorithm>

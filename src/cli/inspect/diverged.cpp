@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "diverged.hpp"
 
+#include "cli/command/command_line.hpp"
+#include "cli/output/json.hpp"
 #include "driver/timeline_history.hpp"
 #include "client/failure.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "rejoin/wal_files.hpp"
 #include "relation_names.hpp"
-#include "cli/member/server_settings.hpp"
+#include "cli/host/programs.hpp"
 #include "cli/output/table.hpp"
 #include "wal_summary.hpp"
 
@@ -52,21 +54,23 @@ std::string size_text(const KeptRange &range) {
     return range.from ? format_bytes(raw(range.to) - raw(*range.from)) : "unknown";
 }
 
-std::string range_json(const Kept &kept) {
+Json range_json(const Kept &kept) {
     const KeptRange &range = kept.range;
-    return "\"name\": " + quote_json(kept.name) + ", \"at\": " + std::to_string(kept.at()) +
-           ", \"directory\": " + quote_json(kept.directory) + ", \"primary\": " + quote_json(range.primary) +
-           ", \"timeline\": " + std::to_string(raw(range.timeline)) +
-           ", \"from\": " + (range.from ? quote_json(to_string(*range.from)) : "null") +
-           ", \"to\": " + quote_json(to_string(range.to));
+    return {{"name", kept.name},
+            {"at", kept.at()},
+            {"directory", kept.directory},
+            {"primary", range.primary},
+            {"timeline", raw(range.timeline)},
+            {"from", range.from ? Json(to_string(*range.from)) : Json()},
+            {"to", to_string(range.to)}};
 }
 
 int list(const std::vector<Kept> &all, bool json) {
     if (json) {
-        std::string text;
+        Json ranges = Json::array();
         for (const Kept &kept : all)
-            text += (text.empty() ? "{" : ",\n {") + range_json(kept) + "}";
-        std::cout << "[" << text << "]\n";
+            ranges.push_back(range_json(kept));
+        std::cout << json_line(ranges);
         return exit_done;
     }
     if (all.empty()) {
@@ -140,18 +144,23 @@ void print_summary(const Kept &kept, const WalSummary &summary, const RelationNa
 }
 
 void print_json(const Kept &kept, const WalSummary &summary, const RelationNames &names, const std::string &complaint) {
-    std::string kinds, relations;
-    for (const auto &[kind, count] : summary.kinds)
-        kinds += (kinds.empty() ? "" : ", ") + quote_json(kind) + ": " + std::to_string(count);
+    Json relations = Json::array();
     for (const auto &[id, changes] : summary.relations)
-        relations += std::string(relations.empty() ? "" : ", ") + "{\"relation\": " + quote_json(names.name_of(id)) +
-                     ", \"records\": " + std::to_string(changes.records) + ", \"inserted\": " +
-                     std::to_string(changes.inserted) + ", \"updated\": " + std::to_string(changes.updated) +
-                     ", \"deleted\": " + std::to_string(changes.deleted) + "}";
-    std::cout << "{" << range_json(kept) << ", \"records\": " << summary.records << ", \"kinds\": {" << kinds
-              << "}, \"committed\": " << summary.committed << ", \"aborted\": " << summary.aborted << ", \"prepared\": "
-              << summary.prepared << ", \"without_end\": " << summary.unfinished.size() << ", \"relations\": [" << relations
-              << "], \"unreadable\": " << (complaint.empty() ? "null" : quote_json(complaint)) << "}\n";
+        relations.push_back({{"relation", names.name_of(id)},
+                             {"records", changes.records},
+                             {"inserted", changes.inserted},
+                             {"updated", changes.updated},
+                             {"deleted", changes.deleted}});
+    Json json = range_json(kept);
+    json["records"] = summary.records;
+    json["kinds"] = summary.kinds;
+    json["committed"] = summary.committed;
+    json["aborted"] = summary.aborted;
+    json["prepared"] = summary.prepared;
+    json["without_end"] = summary.unfinished.size();
+    json["relations"] = relations;
+    json["unreadable"] = text_or_null(complaint);
+    std::cout << json_line(json);
 }
 
 const Kept &choose(const std::vector<Kept> &all, const std::string &name) {
@@ -256,6 +265,42 @@ int run_diverged(const DivergedOptions &options) {
         names.look_up(summary.relations, *options.conninfo);
     (options.json ? print_json : print_summary)(kept, summary, names, complaint);
     return complaint.empty() ? exit_done : exit_failed;
+}
+
+Action diverged_command(CommandLine &line) {
+    DivergedOptions diverged;
+    std::string what, conninfo;
+    line.operand("what", what);
+    line.operand("name", diverged.name);
+    line.option("pgdata,D", "DIRECTORY", diverged.data_directory, "data directory of the server; the state directory is DIRECTORY.pg_ha");
+    line.option("state-directory", "DIRECTORY", diverged.state_directory, "state directory, if pg_ha.state_directory is set");
+    line.option("dbname,d", "CONNINFO", conninfo, "server on which to look up table names");
+    line.flag("records", diverged.records, "print every WAL record, as pg_waldump does");
+    line.flag("json", diverged.json, "print JSON");
+    line.parse({
+        .description = "pg_hactl diverged shows WAL that this server wrote or received, but that is not in the\n"
+                       "history of the cluster. pg_ha saves this WAL before it rewinds or re-clones a server. Run\n"
+                       "the command on that host, as the user of the server.\n"
+                       "\"show\" takes a NAME from \"list\" (default: the newest).",
+        .usage = {"list (-D DIRECTORY | --state-directory DIRECTORY) [OPTION]...",
+                  "show [NAME] (-D DIRECTORY | --state-directory DIRECTORY) [OPTION]..."},
+        .exit_status = "0 success, 1 failed, 3 the server is unreachable, 4 invalid command line.",
+    });
+    if (what != "list" && what != "show")
+        line.misuse(what.empty() ? "\"list\" or \"show\" is missing" : "\"" + what + "\" is neither \"list\" nor \"show\"");
+    diverged.show = what == "show";
+    if (!diverged.show && (!diverged.name.empty() || diverged.records))
+        line.misuse("a name and --records belong to \"show\"");
+    if (diverged.records && diverged.json)
+        line.misuse("--records and --json exclude each other");
+    if (diverged.state_directory.empty()) {
+        if (diverged.data_directory.empty())
+            line.misuse("no server was given (-D or --state-directory)");
+        diverged.state_directory = absolute(diverged.data_directory) + ".pg_ha";
+    }
+    if (line.given("dbname"))
+        diverged.conninfo = Conninfo(conninfo);
+    return [diverged] { return run_diverged(diverged); };
 }
 
 } // namespace pg_ha::cli

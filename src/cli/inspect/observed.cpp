@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "observed.hpp"
 
+#include "cli/command/command_line.hpp"
+#include "cli/output/json.hpp"
 #include "client/failure.hpp"
 #include "cli/host/local_server.hpp"
 #include "os/files.hpp"
@@ -21,16 +23,21 @@ std::string seconds_text(Duration duration) {
     return text;
 }
 
-std::string json_of(const Observed &observed) {
+Json json_of(const Observed &observed) {
     const Incident &incident = observed.incident;
-    const auto name = [](const std::string &text) { return text.empty() ? "null" : quote_json(text); };
-    const auto seconds = [](Duration duration) { return std::to_string(in_seconds(duration)); };
-    return "{\"at\": " + std::to_string(static_cast<double>(observed.at) / 1e6) + ", \"loss\": " + quote_json(to_string(incident.loss)) +
-           ", \"primary\": " + name(incident.primary) + ", \"pg_ha\": {\"noticed\": " + seconds(incident.noticed) + ", \"elected\": " +
-           name(incident.elected) + ", \"why\": " + name(incident.why) + ", \"outage\": " +
-           (incident.elected.empty() ? "null" : seconds(incident.outage)) + ", \"lacked_bytes\": " + std::to_string(incident.lacked) +
-           "}, \"really\": {\"primary\": " + name(incident.successor) + ", \"outage\": " + seconds(incident.really) +
-           ", \"lacked_bytes\": " + std::to_string(incident.really_lacked) + "}}";
+    const Json predicted = {{"noticed", in_seconds(incident.noticed)},
+                            {"elected", text_or_null(incident.elected)},
+                            {"why", text_or_null(incident.why)},
+                            {"outage", incident.elected.empty() ? Json() : Json(in_seconds(incident.outage))},
+                            {"lacked_bytes", incident.lacked}};
+    const Json actual = {{"primary", text_or_null(incident.successor)},
+                         {"outage", in_seconds(incident.really)},
+                         {"lacked_bytes", incident.really_lacked}};
+    return {{"at", static_cast<double>(observed.at) / 1e6},
+            {"loss", to_string(incident.loss)},
+            {"primary", text_or_null(incident.primary)},
+            {"pg_ha", predicted},
+            {"really", actual}};
 }
 
 std::vector<std::string> cells_of(const Observed &observed) {
@@ -68,12 +75,27 @@ int run_observed(const ObservedOptions &options) {
     const std::vector<Observed> all = read_observed(directory + observed_file);
     if (options.json) {
         for (const Observed &observed : all)
-            std::cout << json_of(observed) << "\n";
+            std::cout << json_line(json_of(observed));
         return exit_done;
     }
     std::cout << "pg_ha only observes here. Servers: " << heard << "\n"
               << (all.empty() ? "The primary was not lost yet.\n" : format_observed(all));
     return exit_done;
+}
+
+Action observed_command(CommandLine &line) {
+    ObservedOptions observed;
+    line.option("pgdata,D", "DIRECTORY", observed.directory, local_directory_help);
+    line.flag("json", observed.json, "print one JSON object per line");
+    line.parse({
+        .description = "pg_hactl observed reports on a server that runs with pg_ha.mode = observe under another\n"
+                       "cluster manager. For each loss of the primary, it shows what pg_ha would have done and\n"
+                       "what actually happened.",
+        .usage = {"[-D DIRECTORY] [--json]"},
+        .exit_status = "0 success, 1 no observer has run, 4 invalid command line.",
+    });
+    observed.directory = absolute_if_given(observed.directory);
+    return [observed] { return run_observed(observed); };
 }
 
 } // namespace pg_ha::cli

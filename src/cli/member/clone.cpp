@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "clone.hpp"
 
+#include "cli/host/programs.hpp"
 #include "clone_source.hpp"
 #include "clone_target.hpp"
 #include "client/failure.hpp"
@@ -12,6 +13,7 @@
 #include "os/room.hpp"
 #include "restored.hpp"
 #include "cli/output/table.hpp"
+#include "server_options.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -98,7 +100,7 @@ void make_copy(NewServer &server, CloneTarget &target, const CloneOptions &optio
     target.begin(places);
     double seconds = 0;
     const os::Amount copied = copy(server.source, options, target, seconds);
-    write_secret_into_copy(server, target.copy());
+    write_secret_into_copy(server.secret, server.options, *server.source.session, target.copy());
     write_settings(target.copy(), server);
     target.bring_out();
     target.finish();
@@ -172,6 +174,44 @@ int run_clone(const CloneOptions &options) {
     if (!options.caller_starts)
         tell_what_is_next(server);
     return exit_done;
+}
+
+CloneOptions parse_clone(CommandLine &line) {
+    CloneOptions clone;
+    std::string from;
+    line.option("pgdata,D", "DIRECTORY", clone.directory, "data directory of the new server; must be missing or empty (required)");
+    line.option("from", "CONNINFO", from, "any member, with a role that has REPLICATION (required)");
+    IdentityArguments identity(line, "name of the new server (pg_ha.node_name)");
+    CopyArguments copy(line, clone);
+    line.option("config-file", "FILE", clone.config_file, "postgresql.conf of the new server, if it is outside the data directory and not Debian's");
+    line.option("secret-file", "FILE", clone.secret_file, "copy of the cluster secret, or - for standard input; not needed with a superuser in --from");
+    line.flag("restored", clone.restored, "check and use a directory that was restored from a backup, instead of copying");
+    line.flag("check", clone.check_only, "only run the checks");
+    line.flag("no-sync", clone.no_sync, "do not wait until the copy is on disk (for tests only)");
+    line.parse({
+        .description = "pg_hactl clone creates the data directory of a new standby from a running cluster. Run it\n"
+                       "as the user of the server. It runs all checks before it writes anything. After an\n"
+                       "interruption, run it again: it removes the incomplete copy and starts over.",
+        .usage = {"-D DIRECTORY --from CONNINFO --node-name NAME [OPTION]..."},
+        .exit_status = "0 success, 1 failed or interrupted, 3 a server is unreachable,\n"
+                       "4 invalid command line.",
+    });
+    if (clone.directory.empty())
+        line.misuse("no data directory was given (-D)");
+    if (from.empty())
+        line.misuse("no member was given to clone from (--from)");
+    clone.directory = absolute(clone.directory);
+    clone.from = Conninfo(from);
+    copy.fill(line, clone);
+    clone.config_file = absolute_if_given(clone.config_file);
+    identity.fill(line, clone.settings);
+    if (clone.restored && (!clone.source.empty() || !clone.rate.empty() || !clone.mapping.empty() || !clone.wal_directory.empty()))
+        line.misuse("--restored copies nothing, so --source, --rate, --tablespace-mapping and --waldir have no meaning with it");
+    return clone;
+}
+
+Action clone_command(CommandLine &line) {
+    return [options = parse_clone(line)] { return run_clone(options); };
 }
 
 } // namespace pg_ha::cli

@@ -4,7 +4,7 @@
 // will use.  Nothing is written anywhere.
 #pragma once
 
-#include "clone.hpp"
+#include "clone_options.hpp"
 #include "server_settings.hpp"
 #include "client/session.hpp"
 

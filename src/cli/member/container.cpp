@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "container.hpp"
 
+#include "cli/host/programs.hpp"
 #include "create.hpp"
 #include "client/failure.hpp"
 #include "join.hpp"
+#include "net/addresses.hpp"
 #include "newcomer.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "rejoin/running.hpp"
+#include "server_options.hpp"
 #include "server_settings.hpp"
 
 #include <algorithm>
@@ -15,7 +18,9 @@
 #include <cstdlib>
 #include <cstring>
 #include <fcntl.h>
+#include <fstream>
 #include <iostream>
+#include <sstream>
 #include <utility>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -86,7 +91,8 @@ bool was_member(const LocalServer &server) {
 struct Around {
     const Endpoint *member = nullptr; // there is a cluster; the primary if it answers, for another may be ill
     bool primary = false;
-    std::string missing; // who has not said that it is new, and what it said; empty: all have
+    std::string missing;         // who has not said that it is new, and what it said; empty: all have
+    bool wrong_password = false; // is what that host said
 };
 
 Conninfo superuser_of(const Endpoint &host, const std::string &password) {
@@ -107,6 +113,7 @@ Around look_around(const ContainerOptions &options) {
             continue;
         os::leave_if_stopped();
         std::string answer = "its server belongs to no cluster";
+        bool wrong_password = false;
         try {
             Session session(superuser_of(host, options.password));
             const bool member = is_member(session);
@@ -115,9 +122,12 @@ Around look_around(const ContainerOptions &options) {
                 around.member = &host;
         } catch (const Failure &failure) {
             answer = failure.what();
+            wrong_password = failure.sqlstate() == sqlstate::invalid_password;
         }
-        if (answer.find(newcomer_says(name_of(host), name_of(options.hosts.front()))) == std::string::npos)
+        if (answer.find(newcomer_says(name_of(host), name_of(options.hosts.front()))) == std::string::npos) {
             around.missing = answer;
+            around.wrong_password = wrong_password;
+        }
     }
     return around;
 }
@@ -170,7 +180,7 @@ bool try_to_become_member(const ContainerOptions &options, const LocalServer &se
                       "Name this host first in every PG_HA_HOSTS to keep its data, or empty its volume.");
     if (!around.missing.empty())
         throw Failure("no cluster yet: " + around.missing,
-                      around.missing.find("password authentication failed") == std::string::npos
+                      !around.wrong_password
                           ? "A cluster is made when every host in PG_HA_HOSTS, the same list everywhere, says that it is new."
                           : "POSTGRES_PASSWORD has to be the one that the superuser has there now.");
     if (options.self != 0)
@@ -239,6 +249,41 @@ void apply_settings(const ContainerOptions &options, const LocalServer &server) 
     throw Failure("could not run \"" + program + "\": " + std::strerror(errno));
 }
 
+std::string environment(const char *name) {
+    const char *value = std::getenv(name);
+    return value ? value : "";
+}
+
+// As initdb reads it: the first line, without its end.  Many a secret was made by "echo".
+std::string password_from_environment(const CommandLine &line) {
+    std::string password;
+    std::istringstream text(environment("POSTGRES_PASSWORD"));
+    std::getline(text, password);
+    if (const std::string file = environment("POSTGRES_PASSWORD_FILE"); !file.empty()) {
+        std::ifstream in(file);
+        if (!std::getline(in, password))
+            throw Failure("could not read the password from \"" + file + "\"", "POSTGRES_PASSWORD_FILE names that file.", exit_misused);
+    }
+    while (password.ends_with('\r'))
+        password.pop_back();
+    if (password.empty())
+        line.misuse("no password was given (POSTGRES_PASSWORD or POSTGRES_PASSWORD_FILE)");
+    return password;
+}
+
+// "db-0" is db-0.db.default.svc, too.
+std::size_t find_host(const CommandLine &line, const std::vector<Endpoint> &hosts, const std::string &name) {
+    const auto read = parse_peers(name, 0);
+    const Endpoint wanted = read && read->size() == 1 ? read->front() : Endpoint{name, 0};
+    std::vector<std::size_t> found;
+    for (std::size_t number = 0; number < hosts.size(); number++)
+        if ((hosts[number].host == wanted.host || hosts[number].host.starts_with(wanted.host + ".")) && (wanted.port == 0 || wanted.port == hosts[number].port))
+            found.push_back(number);
+    if (found.size() != 1)
+        line.misuse("\"" + name + "\" is " + (found.empty() ? "not" : "more than once") + " in the list of hosts; PG_HA_HOST says which one this is");
+    return found.front();
+}
+
 } // namespace
 
 int run_container(const ContainerOptions &asked) {
@@ -264,6 +309,40 @@ int run_container(const ContainerOptions &asked) {
         become_member(options, server);
     apply_settings(options, server);
     become_postgres(server);
+}
+
+ContainerOptions parse_container(CommandLine &line) {
+    ContainerOptions container;
+    container.directory = environment("PGDATA");
+    std::string hosts = environment("PG_HA_HOSTS"), self = environment("PG_HA_HOST");
+    std::vector<std::string> assignments;
+    line.option("pgdata,D", "DIRECTORY", container.directory, "data directory, inside the volume (default: $PGDATA)");
+    line.option("hosts", "HOST[:PORT],...", hosts, "all servers, in the same order on each; the first creates the cluster (default: $PG_HA_HOSTS)");
+    line.option("host", "HOST[:PORT]", self, "this server's entry in the list (default: $PG_HA_HOST, or the host name)");
+    line.option("setting,c", "NAME=VALUE", assignments, "a setting of this server, written at each start; can be repeated");
+    line.parse({
+        .description = "pg_hactl run is the entry point of a container. If the volume is empty, it joins the\n"
+                       "cluster, or creates one if all hosts are new. It then runs PostgreSQL.\n"
+                       "$POSTGRES_PASSWORD, or the file named by $POSTGRES_PASSWORD_FILE, holds the password of\n"
+                       "the superuser. It must be the same on all hosts.",
+        .usage = {"[OPTION]..."},
+        .exit_status = "that of PostgreSQL, or 1 failed, 4 invalid command line or environment.",
+    });
+    if (container.directory.empty())
+        line.misuse("no data directory was given (-D or PGDATA)");
+    container.directory = absolute(container.directory);
+    add_settings(line, assignments, container.settings);
+    const auto list = parse_peers(hosts, 5432);
+    if (!list || list->empty())
+        line.misuse(hosts.empty() ? "no hosts were given (--hosts or PG_HA_HOSTS)" : "\"" + hosts + "\" is not a list of hosts");
+    container.hosts = *list;
+    container.self = find_host(line, container.hosts, self.empty() ? host_name() : self);
+    container.password = password_from_environment(line);
+    return container;
+}
+
+Action container_command(CommandLine &line) {
+    return [options = parse_container(line)] { return run_container(options); };
 }
 
 } // namespace pg_ha::cli

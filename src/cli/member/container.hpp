@@ -7,6 +7,7 @@
 // says that it is new: a member that is down, or cut off, does not say that, so a lost volume never makes a second cluster.
 #pragma once
 
+#include "cli/command/command_line.hpp"
 #include "core/configuration.hpp"
 #include "cli/host/member_settings.hpp"
 
@@ -23,5 +24,7 @@ struct ContainerOptions {
     Settings settings;           // of this server, each time it starts
 };
 int run_container(const ContainerOptions &options); // returns only by throwing Failure
+
+ContainerOptions parse_container(CommandLine &line);
 
 } // namespace pg_ha::cli

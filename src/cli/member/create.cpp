@@ -4,6 +4,7 @@
 #include "client/failure.hpp"
 #include "net/runtime.hpp"
 #include "os/files.hpp"
+#include "server_options.hpp"
 #include "server_settings.hpp"
 
 #include <iostream>
@@ -177,6 +178,23 @@ int run_create(const CreateOptions &options) {
     std::cout << "\nNext, on each other host:  pg_hactl join " << server.setting("pg_ha.advertise_address").value_or("HOST")
               << (port == "5432" ? "" : ":" + port) << "\n";
     return exit_done;
+}
+
+Action create_command(CommandLine &line) {
+    CreateOptions create;
+    SetupArguments setup(line, create);
+    line.parse({
+        .description = "pg_hactl create makes the server on this host the first member of a new cluster. An\n"
+                       "existing server keeps all its data; the command adds a replication role and the extension\n"
+                       "pg_ha. It is safe to run the command again, for example after an interruption.",
+        .usage = {"[--dry-run] [OPTION]..."},
+        .exit_status = "0 success, 1 refused or failed, 3 the server is unreachable,\n"
+                       "4 invalid command line.",
+    });
+    setup.fill(line, create);
+    if (create.networks.empty())
+        create.networks = {"samenet"};
+    return [create] { return run_create(create); };
 }
 
 } // namespace pg_ha::cli

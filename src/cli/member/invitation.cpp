@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "invitation.hpp"
 
+#include "cli/command/command_line.hpp"
 #include "cli/host/account.hpp"
 #include "client/failure.hpp"
 #include "cli/host/local_server.hpp"
@@ -128,6 +129,20 @@ int run_invite(const InviteOptions &options) {
     const std::string role = session.value("SELECT CURRENT_USER");
     std::cout << to_text({text_of(*secret), role, session.password()}) << "\n";
     return exit_done;
+}
+
+Action invite_command(CommandLine &line) {
+    InviteOptions invite;
+    line.option("pgdata,D", "DIRECTORY", invite.directory, local_directory_help);
+    line.parse({
+        .description = "pg_hactl invite prints the invitation that \"pg_hactl join\" needs on another host. Keep it\n"
+                       "private: it contains the cluster secret, with which any server can join the cluster.",
+        .usage = {"[-D DIRECTORY]"},
+        .exit_status = "0 success, 1 this host has no member, 3 the server is unreachable,\n"
+                       "4 invalid command line.",
+    });
+    invite.directory = absolute_if_given(invite.directory);
+    return [invite] { return run_invite(invite); };
 }
 
 } // namespace pg_ha::cli

@@ -1,17 +1,20 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "join.hpp"
 
+#include "cli/host/programs.hpp"
 #include "core/recovery_parameters.hpp"
 #include "driver/conninfo_value.hpp"
 #include "clone.hpp"
 #include "client/failure.hpp"
 #include "invitation.hpp"
+#include "net/addresses.hpp"
 #include "new_server.hpp"
 #include "cli/host/reach.hpp"
 #include "rejoin/control_data.hpp"
 #include "os/files.hpp"
 #include "restored.hpp"
 #include "cli/cluster/status.hpp"
+#include "server_options.hpp"
 
 #include <cstdlib>
 #include <iostream>
@@ -94,7 +97,7 @@ CloneSource open_invited(const CloneOptions &planned) {
     try {
         return open_source(planned, local_version());
     } catch (const Failure &failure) {
-        if (std::string(failure.what()).find("password authentication failed") == std::string::npos)
+        if (failure.sqlstate() != sqlstate::invalid_password)
             throw;
         throw Failure(failure.what(), "The invitation is of another cluster, or the password has changed since. \"pg_hactl invite\" on that host prints a new one.",
                       failure.status());
@@ -273,6 +276,37 @@ int run_join(const JoinOptions &options) {
     if (join.configured() && !options.caller_starts && !options.dry_run)
         tell_missing_clients(join);
     return exit_done;
+}
+
+JoinOptions parse_join(CommandLine &line) {
+    JoinOptions join;
+    std::string where;
+    line.operand("host", where);
+    SetupArguments setup(line, join);
+    CopyArguments copy(line, join);
+    line.option("invitation", "FILE", join.invitation,
+                "output of \"pg_hactl invite\" on a member, or - for standard input (default: fetch it from HOST with ssh, or prompt for it)");
+    line.parse({
+        .description = "pg_hactl join adds the server on this host to the cluster of HOST. It clones the data and\n"
+                       "writes the necessary settings. An existing standby of that cluster keeps its data; a\n"
+                       "server with other data is refused. It is safe to run the command again, for example after\n"
+                       "an interruption.",
+        .usage = {"HOST[:PORT] [--dry-run] [OPTION]..."},
+        .exit_status = "0 success, 1 refused or failed, 3 a server is unreachable,\n"
+                       "4 invalid command line.",
+    });
+    const auto place = parse_peers(where, 5432);
+    if (!place || place->size() != 1)
+        line.misuse(where.empty() ? "no member was named" : "\"" + where + "\" is not a valid host");
+    join.host = place->front().host;
+    join.port = std::to_string(place->front().port);
+    setup.fill(line, join);
+    copy.fill(line, join);
+    return join;
+}
+
+Action join_command(CommandLine &line) {
+    return [options = parse_join(line)] { return run_join(options); };
 }
 
 } // namespace pg_ha::cli

@@ -6,6 +6,7 @@
 // Must never remove data: a fresh server's is set aside, and one that holds something is refused.
 #pragma once
 
+#include "cli/command/command_line.hpp"
 #include "clone.hpp"
 #include "setup.hpp"
 
@@ -18,5 +19,7 @@ struct JoinOptions : SetupOptions, CopyOptions {
     bool caller_starts = false;     // the server, when it is ready
 };
 int run_join(const JoinOptions &options); // throws Failure
+
+JoinOptions parse_join(CommandLine &line);
 
 } // namespace pg_ha::cli

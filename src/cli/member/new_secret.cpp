@@ -3,7 +3,6 @@
 
 #include "driver/state_file.hpp"
 #include "client/failure.hpp"
-#include "new_server.hpp"
 #include "os/files.hpp"
 
 #include <fstream>
@@ -67,13 +66,12 @@ std::optional<ClusterSecret> ask_for_secret(Session &member) {
     return std::nullopt;
 }
 
-NewSecret find_secret(NewServer &server) {
+NewSecret find_secret(const CloneOptions &options, NewSettings &settings, Session &source, const std::string &state_directory) {
     NewSecret found;
-    const std::string set = server.settings.get("pg_ha.secret_file").value_or("");
-    found.path = set.empty() ? state_directory_of(server) + "/secret" : set;
-    found.in_copy = !server.options.restored && found.path.starts_with(server.options.directory + "/");
-    Session &source = *server.source.session;
-    const std::string &given = server.options.secret_file, &text = server.options.secret;
+    const std::string set = settings.get("pg_ha.secret_file").value_or("");
+    found.path = set.empty() ? state_directory + "/secret" : set;
+    found.in_copy = !options.restored && found.path.starts_with(options.directory + "/");
+    const std::string &given = options.secret_file, &text = options.secret;
     if (!given.empty() || !text.empty()) {
         found.to_write = parse_secret(text.empty() ? read_all(given) : text);
         if (!found.to_write)
@@ -102,16 +100,15 @@ void write_secret(const NewSecret &secret, const std::string &state_directory) {
     pg_ha::write_secret(secret.path, *secret.to_write);
 }
 
-void write_secret_into_copy(NewServer &server, const std::string &copy) {
-    const NewSecret &secret = server.secret;
+void write_secret_into_copy(const NewSecret &secret, const CloneOptions &options, Session &source, const std::string &copy) {
     if (!secret.in_copy)
         return;
-    const std::string path = copy + secret.path.substr(server.options.directory.size());
+    const std::string path = copy + secret.path.substr(options.directory.size());
     if (secret.to_write) {
         os::remove_tree(path);
         pg_ha::write_secret(path, *secret.to_write);
     } else if (!os::exists(path)) {
-        tell_how_to_get_it(*server.source.session);
+        tell_how_to_get_it(source);
     }
 }
 

@@ -6,13 +6,12 @@
 
 #include "client/session.hpp"
 #include "net/runtime.hpp"
+#include "server_settings.hpp"
 
 #include <optional>
 #include <string>
 
 namespace pg_ha::cli {
-
-struct NewServer;
 
 struct NewSecret {
     std::string path;
@@ -22,9 +21,9 @@ struct NewSecret {
 // Nothing if the role may not read it.
 std::optional<ClusterSecret> ask_for_secret(Session &member);
 // Writes nothing.  Throws Failure.
-NewSecret find_secret(NewServer &server);
+NewSecret find_secret(const CloneOptions &options, NewSettings &settings, Session &source, const std::string &state_directory);
 void write_secret(const NewSecret &secret, const std::string &state_directory);
 // If the secret belongs inside the data directory: puts it into the finished copy.  Throws Failure if there is none.
-void write_secret_into_copy(NewServer &server, const std::string &copy);
+void write_secret_into_copy(const NewSecret &secret, const CloneOptions &options, Session &source, const std::string &copy);
 
 } // namespace pg_ha::cli

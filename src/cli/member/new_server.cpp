@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "new_server.hpp"
 
+#include "cli/host/programs.hpp"
 #include "driver/rejoin_journal.hpp"
 #include "driver/state_file.hpp"
 #include "client/failure.hpp"
@@ -58,18 +59,6 @@ std::string state_directory_of(NewServer &server) {
     return set.empty() ? server.options.directory + ".pg_ha" : set;
 }
 
-int local_version() {
-    const std::string program = program_directory() + "/postgres";
-    int major = 0, minor = 0;
-    if (os::exists(program)) {
-        const os::Ran ran = os::run({program, "--version"}, os::Echo::off);
-        if (std::sscanf(ran.output.c_str(), "postgres (PostgreSQL) %d.%d", &major, &minor) >= 1)
-            return major * 10000 + minor;
-    }
-    throw Failure("PostgreSQL's programs are not in \"" + program_directory() + "\"",
-                  "pg_hactl clone uses those beside it: install PostgreSQL and pg_ha on this host.");
-}
-
 void check_new_server(NewServer &server) {
     const NewNode node = server.settings.node();
     check_identity(node, server.source.members);
@@ -88,7 +77,7 @@ void check_new_server(NewServer &server) {
     if (!server.options.settings.contains("pg_ha.peers"))
         if (const auto peers = peers_to_write(server.settings.get("pg_ha.peers").value_or(""), node, server.source.members))
             server.to_write["pg_ha.peers"] = *peers;
-    server.secret = find_secret(server);
+    server.secret = find_secret(server.options, server.settings, *server.source.session, state_directory_of(server));
 }
 
 void write_secret(NewServer &server) { write_secret(server.secret, state_directory_of(server)); }

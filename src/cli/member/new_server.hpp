@@ -4,7 +4,7 @@
 // cluster, given its settings, and handed over to whoever starts it.
 #pragma once
 
-#include "clone.hpp"
+#include "clone_options.hpp"
 #include "clone_source.hpp"
 #include "new_secret.hpp"
 #include "server_settings.hpp"
@@ -24,8 +24,6 @@ struct NewServer {
     NewSecret secret;                            // as well
 };
 std::string state_directory_of(NewServer &server);
-
-int local_version(); // 150020; throws Failure if PostgreSQL's programs are not beside us
 
 void check_new_server(NewServer &server); // throws Failure
 void write_secret(NewServer &server);     // before the directory is whole: a member without it would join nobody

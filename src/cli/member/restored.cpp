@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "restored.hpp"
 
+#include "cli/host/programs.hpp"
 #include "driver/timeline_history.hpp"
 #include "client/failure.hpp"
 #include "new_server.hpp"

@@ -5,7 +5,7 @@
 // not have more than the cluster; nothing is copied, and no data file is touched.
 #pragma once
 
-#include "clone.hpp"
+#include "clone_options.hpp"
 #include "core/types.hpp"
 #include "rejoin/control_data.hpp"
 

@@ -1,15 +1,14 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "server_settings.hpp"
 
+#include "cli/host/programs.hpp"
 #include "core/recovery_parameters.hpp"
 #include "client/failure.hpp"
 #include "net/addresses.hpp"
 #include "os/files.hpp"
-#include "os/process.hpp"
 
 #include <algorithm>
 #include <cstdlib>
-#include <regex>
 #include <sstream>
 
 namespace pg_ha::cli {
@@ -149,43 +148,6 @@ std::optional<std::string> peers_to_write(const std::string &present, const NewN
     for (const Endpoint &endpoint : peers)
         list += (list.empty() ? "" : ", ") + to_string(endpoint);
     return list;
-}
-
-std::string debian_config_file(const std::string &data_directory) {
-    std::smatch parts;
-    if (!std::regex_match(data_directory, parts, std::regex("/var/lib/postgresql/([0-9]+)/([^/]+)")))
-        return "";
-    const std::string file = "/etc/postgresql/" + parts[1].str() + "/" + parts[2].str() + "/postgresql.conf";
-    return os::exists(file) ? file : "";
-}
-
-std::string program_directory() {
-    const std::string self = os::link_target("/proc/self/exe");
-    return self.substr(0, self.rfind('/'));
-}
-
-std::string start_command(const std::string &data_directory, const std::string &config_file) {
-    std::smatch parts;
-    if (std::regex_match(config_file, parts, std::regex("/etc/postgresql/([0-9]+)/([^/]+)/postgresql\\.conf")))
-        return "systemctl start postgresql@" + parts[1].str() + "-" + parts[2].str();
-    const std::string command = program_directory() + "/pg_ctl -D '" + data_directory + "' -l '" + data_directory + ".log'";
-    return command + (config_file.empty() ? "" : " -o '-c config_file=" + config_file + "'") + " start";
-}
-
-std::optional<std::string> read_setting(const std::string &config_file, const std::string &name) {
-    const std::string directory = config_file.substr(0, config_file.rfind('/'));
-    // Before the clone is made it would log that there is no postgresql.auto.conf.
-    const os::Ran ran = os::run({program_directory() + "/postgres", "-C", name, "-D", directory, "-c",
-                                 "config_file=" + config_file, "-c", "log_min_messages=fatal"},
-                                os::Echo::off);
-    if (ran.status != 0) {
-        if (ran.output.find("unrecognized configuration parameter \"" + name + "\"") != std::string::npos)
-            return std::nullopt;
-        throw Failure("could not read configuration file \"" + config_file + "\": " + os::last_lines(ran.output));
-    }
-    std::string value = ran.output;
-    value.erase(value.find_last_not_of('\n') + 1);
-    return value;
 }
 
 NewSettings::NewSettings(const CloneOptions &options, Session &source)

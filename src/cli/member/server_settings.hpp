@@ -5,7 +5,7 @@
 // last wherever postgresql.conf lies; what is right already is not written a second time.
 #pragma once
 
-#include "clone.hpp"
+#include "clone_options.hpp"
 #include "core/configuration.hpp"
 #include "client/session.hpp"
 
@@ -43,11 +43,6 @@ void check_identity(const NewNode &node, const std::vector<MemberInfo> &members)
 std::optional<std::string> peers_to_write(const std::string &present, const NewNode &node,
                                           const std::vector<MemberInfo> &members);
 
-// Debian's configuration file for a data directory of its layout; empty for another.
-std::string debian_config_file(const std::string &data_directory);
-std::string start_command(const std::string &data_directory, const std::string &config_file);
-std::string program_directory(); // ours, and that of PostgreSQL's programs
-
 // What the new server will have: from the command line, from its own configuration file outside the data
 // directory, or else from the source's, which the copy brings along.
 class NewSettings {
@@ -67,8 +62,5 @@ private:
     std::string config_file_;
     Session &source_;
 };
-
-// What a configuration file says: postgres -C.  Nothing if it is not set there.
-std::optional<std::string> read_setting(const std::string &config_file, const std::string &name);
 
 } // namespace pg_ha::cli

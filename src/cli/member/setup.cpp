@@ -2,7 +2,7 @@
 #include "setup.hpp"
 
 #include "client/failure.hpp"
-#include "cli/doctor/host_checks.hpp"
+#include "cli/host/volumes.hpp"
 #include "os/process.hpp"
 #include "cli/cluster/status.hpp"
 
@@ -33,9 +33,11 @@ void Steps::take(const std::string &what, const std::function<void()> &action) c
         action();
 }
 
+// Syntax errors and unknown names.  The error of a known setting may only mean that it waits for a restart.
 std::string errors_in_settings(Session &server) {
     return errors_in(server, "sourcefile || ', line ' || sourceline || ': ' || error, ', ') AS found FROM pg_catalog.pg_file_settings"
-                             " WHERE error IS NOT NULL AND error <> 'setting could not be applied'"); // which may wait for a restart
+                             " WHERE error IS NOT NULL AND (name IS NULL OR"
+                             " pg_catalog.strpos(name, '.') = 0 AND pg_catalog.current_setting(name, true) IS NULL)");
 }
 
 std::string errors_in_hba(Session &server) {

@@ -35,21 +35,6 @@ std::string format_table(const std::vector<std::vector<std::string>> &rows) {
     return text;
 }
 
-std::string quote_json(const std::string &text) {
-    std::string quoted = "\"";
-    for (const char c : text) {
-        char code[8];
-        if (c == '"' || c == '\\')
-            quoted += std::string("\\") + c;
-        else if (static_cast<unsigned char>(c) < 0x20) {
-            std::snprintf(code, sizeof code, "\\u%04x", static_cast<unsigned>(c));
-            quoted += code;
-        } else
-            quoted += c;
-    }
-    return quoted + "\"";
-}
-
 std::string time_text(std::int64_t seconds) {
     const std::time_t time = seconds;
     std::tm parts = {};

@@ -13,8 +13,6 @@ namespace pg_ha::cli {
 // the heading.  Widths count characters of UTF-8.
 std::string format_table(const std::vector<std::vector<std::string>> &rows);
 
-std::string quote_json(const std::string &text); // with the quotation marks
-
 std::string time_text(std::int64_t seconds); // since 1970; local
 
 std::string format_bytes(std::uint64_t bytes); // "980 bytes", "14 kB", "2.3 GB"

@@ -11,6 +11,7 @@
 #include <fstream>
 #include <unistd.h>
 
+using namespace pg_ha;
 using namespace pg_ha::cli;
 namespace fs = std::filesystem;
 

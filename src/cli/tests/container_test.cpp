@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // What a container is told by its environment.
-#include "cli/command_line.hpp"
+#include "cli/member/container.hpp"
+#include "client/failure.hpp"
 
 #include <gtest/gtest.h>
 
@@ -14,7 +15,8 @@ namespace {
 
 ContainerOptions container(const std::string &password, const std::string &host, const std::string &hosts = "db1,db2,db3") {
     ::setenv("POSTGRES_PASSWORD", password.c_str(), 1);
-    return std::get<ContainerOptions>(parse_command_line({"run", "-D", "/volume/data", "--hosts", hosts, "--host", host, "-c", "Work_Mem=7MB"}));
+    CommandLine line("run", {"-D", "/volume/data", "--hosts", hosts, "--host", host, "-c", "Work_Mem=7MB"});
+    return parse_container(line);
 }
 
 } // namespace

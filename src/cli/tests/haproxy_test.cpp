@@ -5,6 +5,7 @@
 
 #include <gtest/gtest.h>
 
+using namespace pg_ha;
 using namespace pg_ha::cli;
 
 namespace {

@@ -7,6 +7,7 @@
 
 #include <gtest/gtest.h>
 
+using namespace pg_ha;
 using namespace pg_ha::cli;
 
 namespace {

@@ -2,6 +2,7 @@
 //
 // What a new server is told: its settings once each, and nothing that belongs to another member.
 #include "client/failure.hpp"
+#include "cli/host/programs.hpp"
 #include "cli/member/server_settings.hpp"
 
 #include <gtest/gtest.h>

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Command lines, connection strings, tables, and the texts of PostgreSQL's programs that are read.
-#include "cli/command_line.hpp"
+// Connection strings, tables, and the texts of PostgreSQL's programs that are read.
+#include "cli/inspect/diverged.hpp"
+#include "cli/output/json.hpp"
+#include "client/failure.hpp"
 #include "cli/output/progress.hpp"
 #include "cli/member/restored.hpp"
 #include "cli/output/table.hpp"
@@ -17,88 +19,7 @@ namespace {
 Lsn lsn(std::uint64_t value) { return static_cast<Lsn>(value); }
 Timeline timeline(unsigned value) { return static_cast<Timeline>(value); }
 
-std::string misuse(const std::vector<std::string> &arguments) {
-    try {
-        parse_command_line(arguments);
-    } catch (const Failure &failure) {
-        EXPECT_EQ(failure.status(), exit_misused);
-        EXPECT_NE(failure.hint(), "");
-        return failure.what();
-    }
-    return "";
-}
-
 } // namespace
-
-TEST(CommandLine, Clone) {
-    const Command command = parse_command_line({"clone", "-D", "/data/", "--from", "host=db1 user=r", "--node-name", "db4", "--port=5433",
-                                                "-c", "work_mem=4MB", "-T", "/a=/b/", "-T/c=/d", "--rate", "10M"});
-    const auto &clone = std::get<CloneOptions>(command);
-    EXPECT_EQ(clone.directory, "/data");
-    EXPECT_EQ(clone.from.get("host"), "db1");
-    EXPECT_EQ(clone.settings, (std::map<std::string, std::string>{{"pg_ha.node_name", "db4"}, {"port", "5433"}, {"work_mem", "4MB"}}));
-    EXPECT_EQ(clone.mapping, (std::map<std::string, std::string>{{"/a", "/b"}, {"/c", "/d"}}));
-    EXPECT_EQ(clone.rate, "10M");
-    EXPECT_FALSE(clone.restored || clone.check_only);
-}
-
-// Its hints name them.
-TEST(CommandLine, JoinCopiesAsCloneDoes) {
-    const Command command = parse_command_line({"join", "db1:5433", "--source", "db2", "--rate", "10M", "--tablespace-mapping=/a=/b", "--waldir", "/wal/"});
-    const auto &join = std::get<JoinOptions>(command);
-    EXPECT_EQ(join.host + " " + join.port + " " + join.source + " " + join.rate + " " + join.wal_directory, "db1 5433 db2 10M /wal");
-    EXPECT_EQ(join.mapping, (std::map<std::string, std::string>{{"/a", "/b"}}));
-    EXPECT_NE(misuse({"join", "db1", "-T", "a=/b"}), "");
-}
-
-TEST(CommandLine, Misuse) {
-    EXPECT_NE(misuse({}), "");
-    EXPECT_NE(misuse({"dance"}), "");
-    EXPECT_NE(misuse({"clone", "--from", "host=x"}), "");
-    EXPECT_NE(misuse({"clone", "-D", "/data"}), "");
-    const std::vector<std::string> clone = {"clone", "-D", "/data", "--from", "host=x"};
-    const auto with = [&clone](std::vector<std::string> more) {
-        more.insert(more.begin(), clone.begin(), clone.end());
-        return misuse(more);
-    };
-    EXPECT_NE(with({"--port", "0"}), "");
-    EXPECT_NE(with({"--port", "5432x"}), "");
-    EXPECT_NE(with({"--node", "db4"}), "") << "no abbreviations";
-    EXPECT_NE(with({"-c", "novalue"}), "");
-    EXPECT_NE(with({"-c", "port=1", "--port", "2"}), "");
-    EXPECT_NE(with({"-T", "a=/b"}), "");
-    EXPECT_NE(with({"--restored", "--rate", "1M"}), "");
-    EXPECT_NE(misuse({"watch", "--interval", "0"}), "");
-    EXPECT_NE(misuse({"status", "-d", "nonsense"}), "");
-    EXPECT_NE(misuse({"diverged", "-D", "/data"}), "");
-    EXPECT_NE(misuse({"diverged", "list"}), "");
-    EXPECT_NE(misuse({"diverged", "list", "-D", "/data", "--records"}), "");
-}
-
-TEST(CommandLine, Orders) {
-    const Command command = parse_command_line({"switchover", "--to", "db2", "-d", "host=db1"});
-    const auto &order = std::get<OrderOptions>(command);
-    EXPECT_EQ(order.order, Order::switchover);
-    EXPECT_EQ(order.name, "db2");
-    EXPECT_EQ(order.conninfo.get("host"), "db1");
-    EXPECT_EQ(std::get<OrderOptions>(parse_command_line({"switchover"})).name, "") << "the best";
-    EXPECT_EQ(std::get<OrderOptions>(parse_command_line({"remove", "db3"})).name, "db3");
-    EXPECT_EQ(std::get<OrderOptions>(parse_command_line({"resume"})).order, Order::resume);
-    EXPECT_NE(misuse({"remove"}), "");
-    EXPECT_NE(misuse({"remove", "db2", "db3"}), "") << "one at a time";
-    EXPECT_NE(misuse({"remove", ""}), "");
-    EXPECT_NE(misuse({"switchover", "db2"}), "") << "only by --to";
-    EXPECT_NE(misuse({"switchover", "--to", ""}), "");
-    EXPECT_NE(misuse({"pause", "--to", "db2"}), "");
-    EXPECT_NE(misuse({"set", "lease_duration"}), "");
-}
-
-TEST(CommandLine, HelpOfEach) {
-    const auto help = [](const std::vector<std::string> &arguments) { return std::get<HelpText>(parse_command_line(arguments)).text; };
-    EXPECT_NE(help({"--help"}).find("xit status"), std::string::npos);
-    for (const char *name : {"status", "watch", "clone", "diverged", "switchover", "pause", "resume", "remove", "set"})
-        EXPECT_NE(help({name, "--help"}).find("xit status"), std::string::npos) << name;
-}
 
 TEST(ConninfoText, SurvivesOddValues) {
     const Conninfo conninfo("host='a b' password='it\\'s \\\\'");
@@ -127,7 +48,14 @@ TEST(FormatBytes, Units) {
     EXPECT_EQ(format_bytes(300ull << 30), "300 GB");
 }
 
-TEST(QuoteJson, Escapes) { EXPECT_EQ(quote_json("a\"b\\c\n"), "\"a\\\"b\\\\c\\u000a\""); }
+TEST(JsonLine, HasSpacesOnlyBetweenItems) {
+    EXPECT_EQ(json_line({{"b", "x,\n\"y\":"}, {"a", {1, 2}}, {"none", Json::array()}}), R"({"b": "x,\n\"y\":", "a": [1, 2], "none": []})" + std::string("\n"));
+}
+
+TEST(JsonLine, ReplacesInvalidUtf8) {
+    EXPECT_EQ(json_line("gr\xF6n"), "\"gr\uFFFDn\"\n");
+    EXPECT_EQ(json_from_server("[{\"zone\":\"K\xF6ln\"}, \n {}]").at(0).at("zone"), "K\uFFFDln");
+}
 
 TEST(FormatProgress, PercentBytesAndRate) {
     EXPECT_EQ(format_progress({512, 2048}, 2), "25 %, 512 kB of 2.0 MB, 256 kB/s");

@@ -46,7 +46,7 @@ TEST_F(Increment, NamesTheFilesOfRelations) {
         EXPECT_NE(manifest.find("\"Path\":\"" + std::string(path) + "\",\"Size\":8}"), std::string::npos) << manifest;
     for (const char *name : {"pg_control", "pg_filenode.map", "16384_vm", "24999"})
         EXPECT_EQ(manifest.find(name), std::string::npos) << manifest;
-    EXPECT_NE(manifest.find("{ \"Timeline\": 2, \"Start-LSN\": \"0/3000028\""), std::string::npos) << manifest;
+    EXPECT_NE(manifest.find("{\"Timeline\":2,\"Start-LSN\":\"0/3000028\""), std::string::npos) << manifest;
 }
 
 TEST_F(Increment, OfAnotherHistoryIsRefused) {

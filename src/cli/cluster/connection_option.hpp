@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The option -d of the subcommands that connect to members of the cluster.
+#pragma once
+
+#include "cli/command/command_line.hpp"
+#include "cli/host/local_server.hpp"
+
+namespace pg_ha::cli {
+
+inline constexpr const char *any_members_help =
+    "one or more members, e.g. \"host=db1,db2,db3 user=postgres\" (default: libpq's environment variables)";
+
+// The Action that calls `run`. Without a connection string, root connects as the user of the server on this host.
+template <class Options>
+Action with_members(int (*run)(const Options &), Options options, const std::string &conninfo) {
+    options.conninfo = Conninfo(conninfo);
+    return [run, options = std::move(options)] {
+        if (options.conninfo.text().empty())
+            work_as_local_user();
+        return run(options);
+    };
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Finds the subcommand of a command line in a table, and prints the overview of that table.
+#pragma once
+
+#include "command_line.hpp"
+
+#include <span>
+#include <string_view>
+
+namespace pg_ha::cli {
+
+struct Subcommand {
+    // One word, or several for a member of a group, such as "config show".
+    std::string_view name;
+
+    // Declares the options, parses and checks them. It must not contact a server or change a file.
+    Action (*prepare)(CommandLine &line);
+
+    // The line in the overview.
+    std::string_view summary;
+};
+
+// `arguments` do not include the program's name. Throws HelpText, or Failure with exit_misused.
+Action dispatch(std::span<const Subcommand> table, const std::vector<std::string> &arguments);
+
+} // namespace pg_ha::cli

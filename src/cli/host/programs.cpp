@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "programs.hpp"
+
+#include "client/failure.hpp"
+#include "os/files.hpp"
+#include "os/process.hpp"
+
+#include <regex>
+#include <sys/wait.h>
+
+namespace pg_ha::cli {
+
+namespace {
+
+os::Ran show_setting(const std::string &config_file, const std::string &name, const std::string &log_level) {
+    const std::string directory = config_file.substr(0, config_file.rfind('/'));
+    return os::run({program_directory() + "/postgres", "-C", name, "-D", directory, "-c", "config_file=" + config_file,
+                    "-c", "log_min_messages=" + log_level},
+                   os::Echo::off);
+}
+
+} // namespace
+
+std::string program_directory() {
+    const std::string self = os::link_target("/proc/self/exe");
+    return self.substr(0, self.rfind('/'));
+}
+
+int local_version() {
+    const std::string program = program_directory() + "/postgres";
+    if (os::exists(program)) {
+        const os::Ran ran = os::run({program, "--version"}, os::Echo::off);
+        std::smatch parts;
+        if (std::regex_search(ran.output, parts, std::regex(R"(\(PostgreSQL\) (\d+)(\.(\d+))?)")))
+            return std::stoi(parts[1]) * 10000 + (parts[3].matched ? std::stoi(parts[3]) : 0);
+    }
+    throw Failure("PostgreSQL's programs are not in \"" + program_directory() + "\"",
+                  "pg_hactl uses the programs in its own directory. Install PostgreSQL and pg_ha on this host.");
+}
+
+std::string debian_config_file(const std::string &data_directory) {
+    std::smatch parts;
+    if (!std::regex_match(data_directory, parts, std::regex("/var/lib/postgresql/([0-9]+)/([^/]+)")))
+        return "";
+    const std::string file = "/etc/postgresql/" + parts[1].str() + "/" + parts[2].str() + "/postgresql.conf";
+    return os::exists(file) ? file : "";
+}
+
+std::string start_command(const std::string &data_directory, const std::string &config_file) {
+    std::smatch parts;
+    if (std::regex_match(config_file, parts, std::regex("/etc/postgresql/([0-9]+)/([^/]+)/postgresql\\.conf")))
+        return "systemctl start postgresql@" + parts[1].str() + "-" + parts[2].str();
+    return program_directory() + "/pg_ctl -D '" + data_directory + "' -l '" + data_directory + ".log'" +
+           (config_file.empty() ? "" : " -o '-c config_file=" + config_file + "'") + " start";
+}
+
+std::optional<std::string> read_setting(const std::string &config_file, const std::string &name) {
+    // Log messages, such as the one about a missing postgresql.auto.conf, must not become part of the value.
+    const os::Ran ran = show_setting(config_file, name, "fatal");
+    if (ran.status == 0)
+        return ran.output.substr(0, ran.output.find_last_not_of('\n') + 1);
+    // PostgreSQL exits with status 1 both for an unknown setting and for an invalid file. A built-in setting
+    // distinguishes the two, and this time the log shows where the error is.
+    const os::Ran check = show_setting(config_file, "port", "log");
+    if (check.status == 0 && WIFEXITED(ran.status))
+        return std::nullopt;
+    throw Failure("could not read configuration file \"" + config_file +
+                  "\": " + os::last_lines(check.status == 0 ? ran.output : check.output));
+}
+
+} // namespace pg_ha::cli

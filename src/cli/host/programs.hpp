@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// PostgreSQL's programs on this host, which are installed in the same directory as pg_hactl.
+#pragma once
+
+#include <optional>
+#include <string>
+
+namespace pg_ha::cli {
+
+std::string program_directory();
+
+// The version of these programs, such as 150020. Throws Failure if they are missing.
+int local_version();
+
+// Debian's configuration file for a data directory in Debian's layout, or empty for any other.
+std::string debian_config_file(const std::string &data_directory);
+
+// The shell command with which a user starts the server.
+std::string start_command(const std::string &data_directory, const std::string &config_file);
+
+// The value of a setting according to a configuration file, or nothing for a custom setting that is not in it.
+// Throws Failure, with the file and line of the error, if PostgreSQL cannot read the configuration.
+std::optional<std::string> read_setting(const std::string &config_file, const std::string &name);
+
+} // namespace pg_ha::cli

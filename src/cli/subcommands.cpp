@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// To add a subcommand, define `Action NAME_command(CommandLine &)` in a file of a subfolder, and add a line here.
+// cluster/uri.cpp is a short example. The overview, the shell completion and the man page follow this table.
+#include "subcommands.hpp"
+
+namespace pg_ha::cli {
+
+// Declares the function where the table names it, so that a subcommand needs no header and no #include here.
+#define COMMAND(function)                                                                                              \
+    [](CommandLine &line) {                                                                                            \
+        Action function(CommandLine &line);                                                                            \
+        return (function)(line);                                                                                       \
+    }
+
+std::span<const Subcommand> subcommands() {
+    static const std::vector<Subcommand> table = {
+        {"create", COMMAND(create_command), "Create a cluster from the server on this host"},
+        {"join", COMMAND(join_command), "Add the server on this host to a cluster"},
+        {"run", COMMAND(container_command), "Run a member as the entry point of a container"},
+        {"status", COMMAND(status_command), "Show the health of the cluster and its members"},
+        {"watch", COMMAND(watch_command), "Show the status repeatedly"},
+        {"doctor", COMMAND(doctor_command), "Check this host and the cluster for problems"},
+        {"events", COMMAND(events_command), "Show the event history of the members"},
+        {"switchover", COMMAND(switchover_command), "Make a standby the primary, without data loss"},
+        {"restart", COMMAND(restart_command), "Restart the servers one at a time"},
+        {"drill", COMMAND(drill_command), "Test a failover and measure the write downtime"},
+        {"site", COMMAND(site_command), "Switch over or fail over to another site"},
+        {"pause", COMMAND(pause_command), "Disable automatic failover"},
+        {"resume", COMMAND(resume_command), "Enable automatic failover again"},
+        {"fence", COMMAND(fence_command), "Take a standby out of service"},
+        {"unfence", COMMAND(unfence_command), "Return a fenced standby to service"},
+        {"remove", COMMAND(remove_command), "Remove a permanently lost member"},
+        {"set", COMMAND(set_command), "Show or change pg_ha's cluster-wide settings"},
+        {"invite", COMMAND(invite_command), "Print the invitation that join needs"},
+        {"clone", COMMAND(clone_command), "Create the data directory of a new standby"},
+        {"haproxy", COMMAND(haproxy_command), "Print a configuration for HAProxy"},
+        {"uri", COMMAND(uri_command), "Print connection strings for applications"},
+        {"diverged", COMMAND(diverged_command), "Inspect the WAL saved before a rewind or re-clone"},
+        {"observed", COMMAND(observed_command), "Show what pg_ha would have done in observe mode"},
+    };
+    return table;
+}
+
+} // namespace pg_ha::cli
