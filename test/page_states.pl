@@ -13,7 +13,7 @@ use PgHaGray;
 use PgHaScenes;
 use PgHaWitness;
 use Test::More;
-use Time::HiRes qw(time);
+use Time::HiRes qw(sleep time);
 
 Test::More->builder->output(\*STDERR);
 my ($out, $rounds, @chosen) = @ARGV;
@@ -145,6 +145,17 @@ sub gray_failures {
     shows('replay does not advance');
     shows("If $primary failed now, london would take over");
     keep('replay-stalled');
+    my $brake = $cluster->start_program('brake', sub {    # replay runs for a fraction of a millisecond in each 100 ms
+        while (kill 'CONT', $startup) {
+            sleep 0.0001;
+            kill 'STOP', $startup;
+            sleep 0.1;
+        }
+    });
+    shows('replay_slow');
+    keep('replay-slow');
+    kill 'KILL', $brake;
+    $cluster->until_true(10, 'the brake has ended', sub { !PgHaCluster::is_running($brake) });
     kill 'CONT', $startup;
 
     look($standby, "london or $standby would take over", 'dark');
