@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "rolling.hpp"
 
+#include "reason_codes.hpp"
 #include "client/failure.hpp"
 #include "connection_option.hpp"
 #include "operator.hpp"
@@ -186,9 +187,11 @@ bool relieve_primary(const RollingOptions &options) {
     try {
         run_order({Order::switchover, options.conninfo, ""});
     } catch (const Failure &failure) {
-        if (std::string(failure.what()).find("could not be followed by this server") == std::string::npos)
-            throw;
-        return false;
+        const Answer members = failure.sqlstate() == sqlstate::order_refused ? look(options.conninfo).members : Answer{{}, {}};
+        for (std::size_t row = 0; row < members.rows(); row++)
+            if (members.is_true(row, "is_primary") && has_reason(members, row, Reason::lower_limits))
+                return false;
+        throw;
     }
     return true;
 }

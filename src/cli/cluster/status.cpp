@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "status.hpp"
 
+#include "reason_codes.hpp"
 #include "cli/output/json.hpp"
 #include "connection_option.hpp"
 #include "os/process.hpp"
@@ -86,7 +87,7 @@ std::string format_members(const View &view) {
 // The progress of a rejoin is current although its member is down: the primary reports it.
 std::string note_of(const Answer &members, std::size_t row) {
     const std::string reason = members.text(row, "reason");
-    const bool current = is_alive(members, row) ? role_of(members, row) != "deposed" : reason.starts_with("is being ");
+    const bool current = is_alive(members, row) ? role_of(members, row) != "deposed" : has_reason(members, row, Reason::rejoining);
     return current || reason.empty() ? reason : "last known: " + reason;
 }
 
@@ -221,7 +222,7 @@ Health judge(const View &view) {
 }
 
 bool only_reads(const Answer &members, std::size_t row) {
-    return members.text(row, "reason").find("pg_ha.voter is off") != std::string::npos;
+    return has_reason(members, row, Reason::read_replica);
 }
 
 const char *word_for(ExitStatus health) {

@@ -139,10 +139,10 @@ void check_cluster(const View &view, Report &report) {
         return;
     const std::string reason = view.cluster.text(0, "failover_reason"), hint = view.cluster.text(0, "hint");
     report.find("failover", "", "not possible: " + reason,
-                !hint.empty()                                            ? hint
-                : reason.find("needs three voters") != std::string::npos ? "On another host: pg_hactl join " + view.asked + "; or run a witness."
-                : !defective_members(view.verdicts).empty()              ? "Fix the defects above, and start any member that is down."
-                                                                         : "Start who is missing; docs/troubleshooting.md explains this text.");
+                !hint.empty()                                ? hint
+                : number(view.cluster.text(0, "voters")) < 3 ? "On another host: pg_hactl join " + view.asked + "; or run a witness."
+                : !defective_members(view.verdicts).empty()  ? "Fix the defects above, and start any member that is down."
+                                                             : "Start who is missing; docs/troubleshooting.md explains this text.");
 }
 
 void check_running(const LocalServer &server, Report &report) {
