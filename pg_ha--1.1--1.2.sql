@@ -20,7 +20,7 @@ REVOKE ALL ON FUNCTION ha_fitness_status() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION ha_fitness_status() TO pg_monitor;
 
 CREATE VIEW ha_fitness AS SELECT * FROM ha_fitness_status();
-COMMENT ON VIEW ha_fitness IS 'Whether each member can serve clients and be promoted; nulls if it has no verdict';
+COMMENT ON VIEW ha_fitness IS 'Whether each member can serve clients and be promoted; nulls if that is unknown';
 COMMENT ON COLUMN ha_fitness.reasons IS 'The codes of its defects, most serious first; empty: it has none';
 COMMENT ON COLUMN ha_fitness.detail IS 'Describes the most serious defect';
 COMMENT ON COLUMN ha_fitness.promotion_time IS 'Expected time from winning an election to accepting writes';

@@ -15,8 +15,8 @@ groups:
         for: 75s
         labels: {severity: critical}
         annotations:
-          summary: "Nobody can write to {{ $labels.scope }}"
-          description: "No server holds the lease. pg_hactl status says why."
+          summary: "No server of {{ $labels.scope }} accepts writes"
+          description: "No server holds the lease. pg_hactl status shows the reason."
 
       - alert: PgHaSilent
         # A server that answers under another scope now is not silent.
@@ -34,31 +34,31 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} servers of {{ $labels.scope }} say that they are the primary"
-          description: "Two scrapes on both sides of a failover can look like this, a minute of it cannot. Perhaps two clusters share a scope."
+          summary: "{{ $value }} servers of {{ $labels.scope }} report that they are the primary"
+          description: "A failover between two scrapes can cause this briefly, but not for a minute. Check whether two clusters share a scope."
 
       - alert: PgHaNoFailover
         expr: max by (scope) (pg_ha_failover_possible) == 0 unless on (scope) max by (scope) (patroni_is_paused) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Nobody would take over if the primary of {{ $labels.scope }} died now"
-          description: "failover_reason in ha_cluster says why."
+          summary: "No standby would take over if the primary of {{ $labels.scope }} failed now"
+          description: "ha_cluster.failover_reason shows the reason."
 
       - alert: PgHaMemberLost
         expr: max by (scope, member) (pg_ha_member_alive) == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.member }} of {{ $labels.scope }} is not heard by anybody"
+          summary: "{{ $labels.member }} of {{ $labels.scope }} is unreachable from all other members"
 
       - alert: PgHaNotStreaming
         expr: max by (scope, member) (pg_ha_member_streaming) == 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.member }} of {{ $labels.scope }} lives, but does not stream from the primary"
-          description: "reason in ha_members says why."
+          summary: "{{ $labels.member }} of {{ $labels.scope }} is running, but does not stream from the primary"
+          description: "ha_members.reason shows the reason."
 
       - alert: PgHaPrimaryCannotServe
         # A primary with a fit standby steps down sooner than this.
@@ -137,14 +137,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Commits on {{ $labels.name }} have waited for standbys for {{ $value | humanizeDuration }}"
-          description: "ha_members says which standby does not stream or lags."
+          description: "ha_members shows which standby does not stream or lags."
 
       - alert: PgHaWalDiskStalls
         expr: pg_ha_wal_stall_seconds >= 3
         labels: {severity: critical}
         annotations:
           summary: "The disk of pg_wal on {{ $labels.name }} has not answered for {{ $value | humanizeDuration }}"
-          description: "If it lasts, hand over: pg_hactl switchover."
+          description: "If the stall continues, run pg_hactl switchover."
 
       - alert: PgHaWalDiskNearlyFull
         expr: pg_ha_wal_disk_free_ratio < 0.1
@@ -152,7 +152,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the disk of pg_wal on {{ $labels.name }} are left"
-          description: "ha_slots says for whom WAL is kept."
+          description: "ha_slots shows what retains WAL."
 
       - alert: PgHaArchiveFails
         expr: pg_ha_archive_failure_seconds >= 60
@@ -167,7 +167,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Something on {{ $labels.name }} has held back vacuum for {{ $value | humanize }} transactions"
-          description: "ha_health says who."
+          description: "ha_health names the session, prepared transaction or slot."
 
       - alert: PgHaConnectionsRunOut
         expr: pg_ha_connections_used_ratio >= 0.9
@@ -188,4 +188,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.name }} expires in {{ $value | humanizeDuration }}"
-          description: "Links that break then do not come back. Renew it, then SELECT pg_reload_conf()."
+          description: "After that, lost links to other members cannot reconnect. Renew it, then SELECT pg_reload_conf()."

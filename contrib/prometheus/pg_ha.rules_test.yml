@@ -99,15 +99,15 @@ tests:
         alertname: PgHaNoPrimary
         exp_alerts:
           - exp_labels: {severity: critical, scope: c}
-            exp_annotations: {summary: Nobody can write to c, description: No server holds the lease. pg_hactl status says why.}
+            exp_annotations: {summary: No server of c accepts writes, description: No server holds the lease. pg_hactl status shows the reason.}
       - {eval_time: 5m, alertname: PgHaNoPrimary}
       - eval_time: 5m
         alertname: PgHaTwoPrimaries
         exp_alerts:
           - exp_labels: {severity: critical, scope: c}
             exp_annotations:
-              summary: 2 servers of c say that they are the primary
-              description: Two scrapes on both sides of a failover can look like this, a minute of it cannot. Perhaps two clusters share a scope.
+              summary: 2 servers of c report that they are the primary
+              description: A failover between two scrapes can cause this briefly, but not for a minute. Check whether two clusters share a scope.
 
   - name: nobody could take over, and then on purpose
     interval: 15s
@@ -120,8 +120,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, scope: c}
             exp_annotations:
-              summary: Nobody would take over if the primary of c died now
-              description: failover_reason in ha_cluster says why.
+              summary: No standby would take over if the primary of c failed now
+              description: ha_cluster.failover_reason shows the reason.
       - {eval_time: 20m, alertname: PgHaNoFailover}
 
   - name: a standby cannot serve, and later the primary

@@ -97,17 +97,17 @@ struct Metric {
 };
 
 constexpr Metric metrics[] = {
-    {"patroni_version", "gauge", "Version of Patroni whose interface this is, two digits for each part.",
+    {"patroni_version", "gauge", "Version of Patroni that this interface is compatible with, two digits for each part.",
      [](const HttpView &) { return version_number(patroni_version); }},
-    {"pg_ha_version", "gauge", "Version of pg_ha, written likewise.",
+    {"pg_ha_version", "gauge", "Version of pg_ha, two digits for each part.",
      [](const HttpView &) { return version_number(library_version); }},
-    {"patroni_postgres_running", "gauge", "1 if PostgreSQL takes connections.",
+    {"patroni_postgres_running", "gauge", "1 if PostgreSQL accepts connections.",
      [](const HttpView &v) -> double { return v.state == ServerState::running; }},
     {"patroni_postmaster_start_time", "gauge", "When PostgreSQL was started, in seconds since 1970.",
      [](const HttpView &v) { return v.started; }},
     {"patroni_primary", "gauge", "1 if this server is the primary and may acknowledge commits.",
      [](const HttpView &v) -> double { return v.leads; }},
-    {"patroni_master", "gauge", "The same as patroni_primary, by its old name.",
+    {"patroni_master", "gauge", "Former name of patroni_primary.",
      [](const HttpView &v) -> double { return v.leads; }},
     {"patroni_xlog_location", "gauge", "End of the WAL, 0 on a standby.",
      [](const HttpView &v) { return v.in_recovery ? 0 : static_cast<double>(self(v).received); }},
@@ -115,10 +115,10 @@ constexpr Metric metrics[] = {
      [](const HttpView &) -> double { return 0; }},
     {"patroni_replica", "gauge", "1 if this server is a standby.",
      [](const HttpView &v) -> double { return v.in_recovery; }},
-    {"patroni_sync_standby", "gauge", "1 if the primary waits for this standby and every other one of the sync set.",
+    {"patroni_sync_standby", "gauge", "1 if this standby must confirm every commit.",
      [](const HttpView &v) -> double { return sync_kind(v, self(v)) == SyncKind::every; }},
     {"patroni_quorum_standby", "gauge",
-     "1 if the primary waits for some of the sync set, to which this standby belongs.",
+     "1 if this standby is a quorum standby: some members of its sync set must confirm each commit.",
      [](const HttpView &v) -> double { return sync_kind(v, self(v)) == SyncKind::quorum; }},
     {"patroni_xlog_received_location", "gauge", "End of the WAL received, 0 on a primary.",
      [](const HttpView &v) { return standby_value(v, static_cast<double>(self(v).received)); }},
@@ -127,7 +127,7 @@ constexpr Metric metrics[] = {
     {"patroni_xlog_replayed_timestamp", "gauge",
      "When the newest transaction replayed was committed, in seconds since 1970; 0: there is none.",
      [](const HttpView &v) { return standby_value(v, v.replayed_at); }},
-    {"patroni_xlog_paused", "gauge", "1 if somebody has paused replay.",
+    {"patroni_xlog_paused", "gauge", "1 if WAL replay is paused.",
      [](const HttpView &v) -> double { return v.replay_paused; }},
     {"patroni_postgres_streaming", "gauge", "1 if this standby streams.",
      [](const HttpView &v) -> double { return replication_state(v) == "streaming"; }},
@@ -137,7 +137,7 @@ constexpr Metric metrics[] = {
      [](const HttpView &v) -> double { return v.server_version; }},
     {"patroni_cluster_unlocked", "gauge", "1 if this server knows of no primary.",
      [](const HttpView &v) { return v.known ? v.primary_name.empty() : unknown; }},
-    {"patroni_failsafe_mode_is_active", "gauge", "Always 0: there is no store that could be lost.",
+    {"patroni_failsafe_mode_is_active", "gauge", "Always 0: pg_ha uses no distributed configuration store.",
      [](const HttpView &) -> double { return 0; }},
     {"patroni_failsafe_mode_enabled", "gauge", "Always 0: there is no failsafe mode.",
      [](const HttpView &) -> double { return 0; }},
@@ -145,45 +145,45 @@ constexpr Metric metrics[] = {
      [](const HttpView &) -> double { return 0; }},
     {"patroni_postgres_timeline", "gauge", "Timeline of this server.",
      [](const HttpView &v) -> double { return self(v).timeline; }},
-    {"patroni_dcs_last_seen", "gauge", "When this server last heard a majority of the voters, in seconds since 1970.",
+    {"patroni_dcs_last_seen", "gauge", "When this server last reached a majority of the voters, in seconds since 1970.",
      [](const HttpView &v) { return v.quorum_seen == 0 ? unknown : static_cast<double>(v.quorum_seen); }},
     {"patroni_pending_restart", "gauge", "1 if a setting waits for a restart.",
      [](const HttpView &v) -> double { return v.pending_restart; }},
-    {"patroni_is_paused", "gauge", "1 if there is no automatic failover, by ha_pause().",
+    {"patroni_is_paused", "gauge", "1 if ha_pause() has disabled automatic failover.",
      [](const HttpView &v) -> double { return v.paused; }},
     {"patroni_postgres_state", "gauge", "State of PostgreSQL: 5 running, 6 starting, 11 stopping.", state_number},
     {"patroni_failover_priority", "gauge", "pg_ha.failover_priority of this server.",
      [](const HttpView &v) -> double { return v.priority; }},
 
-    {"pg_ha_term", "gauge", "Number of the newest election that this server knows of.",
+    {"pg_ha_term", "gauge", "Term: the number of the newest election that this server knows of.",
      [](const HttpView &v) -> double { return v.term; }},
     {"pg_ha_lease_left_seconds", "gauge",
-     "How long this server may acknowledge commits without hearing a majority; 0 on a standby.",
+     "Remaining time of the primary's lease, during which it may acknowledge commits; 0 on a standby.",
      [](const HttpView &v) { return static_cast<double>(v.lease_left_ms) / 1e3; }},
-    {"pg_ha_lease_seconds", "gauge", "How long a silent primary is waited for.",
+    {"pg_ha_lease_seconds", "gauge", "Lease duration: the time after which an unresponsive primary is replaced.",
      [](const HttpView &v) { return static_cast<double>(v.silence_ms) / 1e3; }},
-    {"pg_ha_quorum", "gauge", "1 if this server hears a majority of the voters.",
+    {"pg_ha_quorum", "gauge", "1 if this server reaches a majority of the voters.",
      [](const HttpView &v) -> double { return v.quorum && v.known; }},
     {"pg_ha_failover_possible", "gauge", "1 if another server would take over if the primary died now.",
      [](const HttpView &v) -> double { return v.failover_possible && v.known; }},
     {"pg_ha_expected_failover_seconds", "gauge", "Expected write downtime if the primary's host failed now.",
      [](const HttpView &v) { return v.known && v.failover_ms >= 0 ? static_cast<double>(v.failover_ms) / 1e3 : unknown; }},
     {"pg_ha_voters", "gauge", "Members that vote.", [](const HttpView &v) -> double { return v.voters; }},
-    {"pg_ha_write_quorum", "gauge", "Members that must have a commit before it is acknowledged, the primary counted.",
+    {"pg_ha_write_quorum", "gauge", "Members that must have a commit before it is acknowledged, including the primary.",
      [](const HttpView &v) -> double { return v.write_quorum; }},
-    {"pg_ha_commit_zones", "gauge", "In how many zones each commit is, at least.",
+    {"pg_ha_commit_zones", "gauge", "Minimum number of zones that have each commit.",
      [](const HttpView &v) { return v.commit_zones == 0 ? unknown : v.commit_zones; }},
     {"pg_ha_promotions_total", "counter", "How often this server became the primary since it was started.",
      [](const HttpView &v) { return static_cast<double>(v.promotions); }},
-    {"pg_ha_last_failover_seconds", "gauge", "How long there was no primary at the last failover that this server has seen.",
+    {"pg_ha_last_failover_seconds", "gauge", "Write downtime of the last failover that this server has seen.",
      [](const HttpView &v) { return v.last_failover_ms == 0 ? unknown : static_cast<double>(v.last_failover_ms) / 1e3; }},
     {"pg_ha_unprotected_commits_total", "counter", "Commits whose sessions did not wait for the write quorum.",
      [](const HttpView &v) { return static_cast<double>(v.unprotected_commits); }},
     {"pg_ha_confirmed_commits_total", "counter", "Commits that waited until the write quorum had them.",
      [](const HttpView &v) { return static_cast<double>(v.confirmed_commits); }},
-    {"pg_ha_confirmed_commit_seconds_total", "counter", "How long these took in all, from COMMIT to the confirmation.",
+    {"pg_ha_confirmed_commit_seconds_total", "counter", "Total time of the commits that waited for the write quorum, from COMMIT to the confirmation.",
      [](const HttpView &v) { return v.confirmed_commit_seconds; }},
-    {"pg_ha_report_age_seconds", "gauge", "Age of what the node worker last said, and with it of most values here.",
+    {"pg_ha_report_age_seconds", "gauge", "Age of the node worker's last report, from which most of these metrics come.",
      [](const HttpView &v) { return static_cast<double>(v.age_ms) / 1e3; }},
     {"pg_ha_unarchived_wal_bytes", "gauge", "WAL of this primary that is not in the archive yet.",
      [](const HttpView &v) { return v.unarchived_bytes < 0 ? unknown : static_cast<double>(v.unarchived_bytes); }},
@@ -201,25 +201,25 @@ struct MemberMetric {
 };
 
 constexpr MemberMetric member_metrics[] = {
-    {"pg_ha_member_alive", "1 if this server holds the other member to be alive.",
+    {"pg_ha_member_alive", "1 if this server considers the member alive.",
      [](const HttpMember &m) -> double { return m.self ? unknown : m.liveness == "alive"; }},
-    {"pg_ha_member_streaming", "1 if the living standby streams from the primary.",
+    {"pg_ha_member_streaming", "1 if the standby streams from the primary. Reachable members only.",
      [](const HttpMember &m) -> double { return m.witness || m.primary || m.liveness != "alive" ? unknown : m.streaming; }},
-    {"pg_ha_member_fenced", "1 if an operator has taken the member out of play, with ha_fence().",
+    {"pg_ha_member_fenced", "1 if an operator has fenced the member with ha_fence().",
      [](const HttpMember &m) -> double { return m.fenced; }},
     {"pg_ha_member_lag_bytes", "WAL of the primary that the member has not received.",
      [](const HttpMember &m) { return m.witness || m.lag_bytes < 0 ? unknown : static_cast<double>(m.lag_bytes); }},
-    {"pg_ha_member_replay_lag_bytes", "WAL of the primary that the living member has not replayed.",
+    {"pg_ha_member_replay_lag_bytes", "WAL of the primary that the member has not replayed. Reachable members only.",
      [](const HttpMember &m) { return m.replay_lag_bytes < 0 ? unknown : static_cast<double>(m.replay_lag_bytes); }},
-    {"pg_ha_member_can_serve", "1 if clients can use the living member.",
+    {"pg_ha_member_can_serve", "1 if clients can use the member. Reachable members only.",
      [](const HttpMember &m) -> double { return m.verdict ? m.verdict->can_serve : unknown; }},
-    {"pg_ha_member_can_be_promoted", "1 if no defect stands against a promotion of the living standby.",
+    {"pg_ha_member_can_be_promoted", "1 if no defect prevents a promotion of the standby. Reachable members only.",
      [](const HttpMember &m) -> double { return m.verdict && m.in_recovery ? m.verdict->can_be_promoted : unknown; }},
-    {"pg_ha_member_promotion_seconds", "Expected time from an election of the living standby until it accepts writes.",
+    {"pg_ha_member_promotion_seconds", "Expected time from an election of the standby until it accepts writes. Reachable members only.",
      [](const HttpMember &m) { return m.verdict ? seconds(m.verdict->promotion_ms) : unknown; }},
-    {"pg_ha_member_lag_seconds", "How long ago the WAL came that the living member replays next.",
+    {"pg_ha_member_lag_seconds", "Time since the member received the WAL that it replays next. Reachable members only.",
      [](const HttpMember &m) { return m.witness ? unknown : seconds(m.lag_ms); }},
-    {"pg_ha_member_last_heard_seconds", "Since this server last heard the member.",
+    {"pg_ha_member_last_heard_seconds", "Time since the last message from the member.",
      [](const HttpMember &m) { return seconds(m.last_heard_ms); }},
 };
 
@@ -241,9 +241,9 @@ struct SlotMetric {
 };
 
 constexpr SlotMetric slot_metrics[] = {
-    {"pg_ha_kept_wal_bytes", "WAL that is kept because somebody lacks it.",
+    {"pg_ha_kept_wal_bytes", "WAL that is retained for a member, a replication slot or the archive.",
      [](const HttpKeptWal &k) { return static_cast<double>(k.bytes); }},
-    {"pg_ha_kept_wal_limit_bytes", "Beyond this it is kept no more.",
+    {"pg_ha_kept_wal_limit_bytes", "Limit beyond which that WAL is no longer retained.",
      [](const HttpKeptWal &k) { return static_cast<double>(k.limit_bytes); }},
 };
 
@@ -261,7 +261,7 @@ std::string member_labels(const HttpMember &member) {
 }
 
 void add_defects(Text &text, const HttpView &view) {
-    text.begin("pg_ha_member_defect", "gauge", "1 for each defect that the living member has.");
+    text.begin("pg_ha_member_defect", "gauge", "1 for each defect of the member. Reachable members only.");
     for (const HttpMember &member : view.members)
         if (member.verdict)
             for (const std::string &reason : member.verdict->reasons)
@@ -305,12 +305,12 @@ std::string metrics_text(const HttpView &view) {
     text.begin("pg_ha_failovers_total", "counter", "Failovers that this server has seen since it was started.");
     for (const auto &[cause, count] : view.failovers)
         text.add(static_cast<double>(count), label("cause", cause));
-    text.begin("pg_ha_rejoin_ratio", "gauge", "How much of a member is rewound or cloned anew, from 0 to 1.");
+    text.begin("pg_ha_rejoin_ratio", "gauge", "Progress of the member's rewind or re-clone, from 0 to 1.");
     for (const HttpRejoin &rejoin : view.rejoins)
         text.add(rejoin.percent / 100.0,
                  label("member", rejoin.member) + label("kind", rejoin.clone ? "clone" : "rewind"));
     for (const HttpCheck &check : view.checks) {
-        text.begin(("pg_ha_" + check.name).c_str(), "gauge", "As in ha_health.");
+        text.begin(("pg_ha_" + check.name).c_str(), "gauge", "Value of the check with this name in ha_health.");
         text.add(check.value);
     }
     return text.take();

@@ -132,7 +132,7 @@ bool check_peers(char **value, void **, GucSource) {
 bool check_tags(char **value, void **, GucSource) {
     if (tags_fit(*value))
         return true;
-    GUC_check_errdetail("A name has only letters, digits, _ and -, and stands there once.");
+    GUC_check_errdetail("A tag name may contain only letters, digits, _ and -, and may appear only once.");
     GUC_check_errhint("Write a list such as 'noloadbalance, datacenter=ams'.");
     return false;
 }
@@ -141,7 +141,7 @@ bool check_state_directory(char **value, void **, GucSource) {
     if ((*value)[0] == '\0')
         return true;
     if (!is_absolute_path(*value)) {
-        GUC_check_errhint("Give an absolute path.");
+        GUC_check_errhint("Specify an absolute path.");
         return false;
     }
     canonicalize_path(*value);
@@ -157,7 +157,7 @@ bool check_absolute_path(char **value, void **, GucSource) {
     if ((*value)[0] == '\0')
         return true;
     if (!is_absolute_path(*value)) {
-        GUC_check_errhint("Give an absolute path.");
+        GUC_check_errhint("Specify an absolute path.");
         return false;
     }
     canonicalize_path(*value);
@@ -184,8 +184,8 @@ bool check_replication_conninfo(char **value, void **, GucSource) {
     }
     if (strlen(*value) <= replication_conninfo_bytes_max)
         return true;
-    GUC_check_errdetail("It has more than %d bytes.", replication_conninfo_bytes_max);
-    GUC_check_errhint("Keep what is long in files: passfile, sslcert, a service of pg_service.conf.");
+    GUC_check_errdetail("The value is longer than %d bytes.", replication_conninfo_bytes_max);
+    GUC_check_errhint("Move long values into files: passfile, sslcert, or a service in pg_service.conf.");
     return false;
 }
 
@@ -220,40 +220,40 @@ void assign_lease_duration(const char *value, void *) {
 bool check_heartbeat_interval(int *value, void **, GucSource source) {
     if (source == PGC_S_DEFAULT || *value * 3 <= guc_lease_duration_ms)
         return true;
-    GUC_check_errdetail("Three heartbeats must fit into pg_ha.lease_duration (%d ms), or a single lost one ends it.",
+    GUC_check_errdetail("Three heartbeats must fit into pg_ha.lease_duration (%d ms), or a single lost heartbeat ends the lease.",
                         guc_lease_duration_ms);
     GUC_check_errhint("Use at most %d ms, or a longer pg_ha.lease_duration.", guc_lease_duration_ms / 3);
     return false;
 }
 
 void define_identity() {
-    DefineCustomEnumVariable("pg_ha.mode", "Whether pg_ha acts, or only tells what it would have done.",
-                             "observe: another tool rules this server. pg_ha touches nothing.", &guc_mode, mode_automatic, mode_values,
+    DefineCustomEnumVariable("pg_ha.mode", "Sets whether pg_ha manages this server or only reports what it would do.",
+                             "With observe, another tool manages this server and pg_ha changes nothing.", &guc_mode, mode_automatic, mode_values,
                              PGC_POSTMASTER, 0, nullptr, nullptr, nullptr);
-    DefineCustomStringVariable("pg_ha.node_name", "Name of this server in its cluster, unique and lasting.",
-                               "Also its application_name when it streams.", &guc_node_name, "", PGC_POSTMASTER, 0,
+    DefineCustomStringVariable("pg_ha.node_name", "Sets the unique, permanent name of this server in its cluster.",
+                               "It is also the application_name of the server's replication connection.", &guc_node_name, "", PGC_POSTMASTER, 0,
                                check_node_name, nullptr, nullptr);
-    DefineCustomStringVariable("pg_ha.state_directory", "Where term and vote are kept.",
+    DefineCustomStringVariable("pg_ha.state_directory", "Sets the directory in which the term, the vote and the cluster configuration are stored.",
                                "Empty means the data directory's name with \".pg_ha\" added.", &guc_state_directory,
                                "", PGC_POSTMASTER, GUC_SUPERUSER_ONLY, check_state_directory, nullptr, nullptr);
-    DefineCustomStringVariable("pg_ha.secret_file", "The cluster's secret, made by ha_bootstrap().",
+    DefineCustomStringVariable("pg_ha.secret_file", "Sets the location of the cluster secret file, which ha_bootstrap() creates.",
                                "Empty means the file secret in pg_ha.state_directory.", &guc_secret_file, "",
                                PGC_POSTMASTER, GUC_SUPERUSER_ONLY, check_absolute_path, nullptr, nullptr);
 }
 
 void define_network() {
-    DefineCustomStringVariable("pg_ha.listen_addresses", "Addresses at which the other members reach this server.",
+    DefineCustomStringVariable("pg_ha.listen_addresses", "Sets the addresses on which this server listens for other members.",
                                nullptr, &guc_listen_addresses, "localhost", PGC_POSTMASTER, 0, nullptr, nullptr,
                                nullptr);
-    DefineCustomIntVariable("pg_ha.port", "Port at which the other members reach this server.", nullptr, &guc_port,
+    DefineCustomIntVariable("pg_ha.port", "Sets the TCP port on which this server listens for other members.", nullptr, &guc_port,
                             7432, 1, 65535, PGC_POSTMASTER, 0, nullptr, nullptr, nullptr);
-    DefineCustomStringVariable("pg_ha.advertise_address", "Host name or address the other members are told to use.",
+    DefineCustomStringVariable("pg_ha.advertise_address", "Sets the host name or address that other members use to connect to this server.",
                                "Empty means the first of pg_ha.listen_addresses.", &guc_advertise_address, "",
                                PGC_POSTMASTER, 0, nullptr, nullptr, nullptr);
-    DefineCustomStringVariable("pg_ha.peers", "Where to find the cluster: host:port of some or all members.", nullptr,
+    DefineCustomStringVariable("pg_ha.peers", "Lists host:port of some or all members, to find the cluster.", nullptr,
                                &guc_peers, "", PGC_SIGHUP, 0, check_peers, nullptr, nullptr);
-    DefineCustomStringVariable("pg_ha.replication_conninfo", "Added to host and port when streaming from the primary.",
-                               "User, passfile, sslmode and the like.", &guc_replication_conninfo, "", PGC_SIGHUP,
+    DefineCustomStringVariable("pg_ha.replication_conninfo", "Sets connection parameters for streaming from the primary.",
+                               "For example user, passfile and sslmode. pg_ha adds the host and the port.", &guc_replication_conninfo, "", PGC_SIGHUP,
                                GUC_SUPERUSER_ONLY, check_replication_conninfo, nullptr, nullptr);
 }
 
@@ -262,26 +262,26 @@ void define_certificates() {
     const auto define = [together](const char *name, const char *what, char **value) {
         DefineCustomStringVariable(name, what, together, value, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY, check_private_file, nullptr, nullptr);
     };
-    define("pg_ha.ssl_cert_file", "Certificate by which this server proves itself to the other members.", &guc_ssl_cert_file);
-    define("pg_ha.ssl_key_file", "Private key of that certificate.", &guc_ssl_key_file);
-    define("pg_ha.ssl_ca_file", "Authorities that issue the members' certificates.", &guc_ssl_ca_file);
+    define("pg_ha.ssl_cert_file", "Sets the certificate with which this server authenticates to other members.", &guc_ssl_cert_file);
+    define("pg_ha.ssl_key_file", "Sets the private key file for pg_ha.ssl_cert_file.", &guc_ssl_key_file);
+    define("pg_ha.ssl_ca_file", "Sets the file of the certificate authorities that issue the members' certificates.", &guc_ssl_ca_file);
 }
 
 void define_timing() {
     DefineCustomStringVariable("pg_ha.lease_duration",
-                               "How long a primary may acknowledge commits after a majority last answered.",
-                               "A silent primary is replaced after this time. auto: the cluster learns how long that has to be, at most 2 s.",
+                               "Sets how long a primary may acknowledge commits after a majority last answered.",
+                               "An unresponsive primary is replaced after this time. With auto, the cluster adapts it to observed delays, up to 2 s.",
                                &guc_lease_duration, "auto", PGC_POSTMASTER, 0, check_lease_duration, assign_lease_duration, nullptr);
-    DefineCustomIntVariable("pg_ha.heartbeat_interval", "Time between heartbeats.",
+    DefineCustomIntVariable("pg_ha.heartbeat_interval", "Sets the time between heartbeats.",
                             "Never more than a third of pg_ha.lease_duration.", &guc_heartbeat_interval_ms, 200, 10,
                             20000, PGC_SIGHUP, GUC_UNIT_MS, check_heartbeat_interval, nullptr, nullptr);
 }
 
 void define_fence() {
-    DefineCustomIntVariable("pg_ha.fence_wait", "How long a statement or a commit waits for a lost lease.",
-                            "-1: 0.5 s where another server may lead by then, else 5 s.", &guc_fence_wait_ms, -1, -1,
+    DefineCustomIntVariable("pg_ha.fence_wait", "Sets how long a statement or a commit waits for an expired lease to be renewed.",
+                            "-1 means 0.5 s if another server could become the primary, otherwise 5 s.", &guc_fence_wait_ms, -1, -1,
                             INT_MAX, PGC_USERSET, GUC_UNIT_MS, nullptr, nullptr, nullptr);
-    DefineCustomEnumVariable("pg_ha.fence_reads", "What a primary without a lease does with statements that read tables.",
+    DefineCustomEnumVariable("pg_ha.fence_reads", "Sets what a primary without a lease does with statements that read tables.",
                              "Another primary may have changed the rows already.", &guc_fence_reads, fence_reads_off,
                              fence_reads_values, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.require_synchronous_commit",
@@ -291,26 +291,26 @@ void define_fence() {
 }
 
 void define_policy() {
-    DefineCustomBoolVariable("pg_ha.synchronous", "A commit is acknowledged only when a quorum of members has it.",
-                             "The primary's value holds for the cluster.", &guc_synchronous, true, PGC_SIGHUP, 0,
+    DefineCustomBoolVariable("pg_ha.synchronous", "Acknowledges a commit only when a quorum of members has it.",
+                             "The primary's value applies to the whole cluster.", &guc_synchronous, true, PGC_SIGHUP, 0,
                              nullptr, nullptr, nullptr);
-    DefineCustomIntVariable("pg_ha.max_lag_on_failover", "How far behind a new primary may be in asynchronous mode.",
+    DefineCustomIntVariable("pg_ha.max_lag_on_failover", "Sets the maximum lag of a standby that may be promoted in asynchronous mode.",
                             nullptr, &guc_max_lag_on_failover_kb, 16 * 1024, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_KB,
                             nullptr, nullptr, nullptr);
     DefineCustomIntVariable("pg_ha.min_sync_standbys",
-                            "Commits are confirmed by at least so many standbys, or wait.",
-                            "0: when all standbys are lost, the primary goes on alone.", &guc_min_sync_standbys, 0, 0,
+                            "Sets the minimum number of standbys that must confirm a commit.",
+                            "If fewer are available, commits wait. With 0, a primary that has lost all standbys continues alone.", &guc_min_sync_standbys, 0, 0,
                             static_cast<int>(members_max) - 1, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
-    DefineCustomIntVariable("pg_ha.failover_priority", "Which of equal standbys is preferred; 0 becomes primary only where no other has its WAL.",
+    DefineCustomIntVariable("pg_ha.failover_priority", "Sets the failover preference among equal standbys; with 0, a server is promoted only if no other has its WAL.",
                             nullptr, &guc_failover_priority, 100, 0, 1000, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
-    DefineCustomBoolVariable("pg_ha.voter", "This server votes, counts for commits, and may become the primary.",
-                             "Off: it only streams and answers queries.", &guc_voter, true, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
-    DefineCustomStringVariable("pg_ha.zone", "Where this server is, such as a data centre: commits reach two zones while two are alive.",
-                               "Empty: nobody has said, and commits do not wait for a zone.", &guc_zone, "", PGC_SIGHUP, 0, check_zone, nullptr, nullptr);
-    DefineCustomIntVariable("pg_ha.wal_stall_timeout", "How long a primary may report a hanging disk before it switches over.",
-                            "0: as long as it takes.", &guc_wal_stall_timeout_s, 10, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_S,
+    DefineCustomBoolVariable("pg_ha.voter", "Lets this server vote, confirm commits and become the primary.",
+                             "If off, the server is a read replica.", &guc_voter, true, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
+    DefineCustomStringVariable("pg_ha.zone", "Sets the zone of this server, such as a data center.",
+                               "Commits reach two zones while two are available. Empty means no zone.", &guc_zone, "", PGC_SIGHUP, 0, check_zone, nullptr, nullptr);
+    DefineCustomIntVariable("pg_ha.wal_stall_timeout", "Sets how long the WAL disk of a primary may hang before the primary switches over.",
+                            "0 disables this switchover.", &guc_wal_stall_timeout_s, 10, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_S,
                             nullptr, nullptr, nullptr);
-    DefineCustomIntVariable("pg_ha.unfit_primary_timeout", "How long a primary may be unable to serve clients before it switches over.",
+    DefineCustomIntVariable("pg_ha.unfit_primary_timeout", "Sets how long a primary may be unable to serve clients before it switches over.",
                             "0 disables this switchover. pg_ha.wal_stall_timeout applies to a hanging disk.", &guc_unfit_primary_timeout_s, 8, 0,
                             INT_MAX, PGC_SIGHUP, GUC_UNIT_S, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.address_probes", "Tests whether the members' advertised addresses accept new connections.",
@@ -321,49 +321,49 @@ void define_policy() {
 }
 
 void define_hooks() {
-    DefineCustomStringVariable("pg_ha.hook_command", "Shell command that is run for each event.",
-                               "Empty: none. Variables PG_HA_... tell it what has happened.", &guc_hook_command, "", PGC_SIGHUP,
+    DefineCustomStringVariable("pg_ha.hook_command", "Sets the shell command that is run for each event.",
+                               "Empty means none. The environment variables PG_HA_* describe the event.", &guc_hook_command, "", PGC_SIGHUP,
                                GUC_SUPERUSER_ONLY, nullptr, nullptr, nullptr);
-    DefineCustomStringVariable("pg_ha.promotion_command", "Shell command that an elected server runs before it becomes the primary.",
-                               "Empty: none. If it fails, this server gives up its office. Variables PG_HA_... tell it who was the primary.",
+    DefineCustomStringVariable("pg_ha.promotion_command", "Sets the shell command that an elected server runs before it is promoted.",
+                               "Empty means none. If it fails, this server is not promoted. The environment variables PG_HA_* name the old primary.",
                                &guc_promotion_command, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY, nullptr, nullptr, nullptr);
-    DefineCustomIntVariable("pg_ha.promotion_command_timeout", "After how long pg_ha.promotion_command has failed.", nullptr,
+    DefineCustomIntVariable("pg_ha.promotion_command_timeout", "Sets the timeout for pg_ha.promotion_command.", nullptr,
                             &guc_promotion_command_timeout_s, 30, 1, 3600, PGC_SIGHUP, GUC_UNIT_S, nullptr, nullptr, nullptr);
-    DefineCustomStringVariable("pg_ha.webhook_url", "Address that gets events as JSON by POST.", "Empty: none.", &guc_webhook_url, "",
+    DefineCustomStringVariable("pg_ha.webhook_url", "Sets the URL to which events are posted as JSON.", "Empty means none.", &guc_webhook_url, "",
                                PGC_SIGHUP, GUC_SUPERUSER_ONLY, check_webhook_url, nullptr, nullptr);
-    DefineCustomEnumVariable("pg_ha.webhook_events", "Which events pg_ha.webhook_url gets.",
-                             "important: what people should know, from one member. all: each event of this server.",
+    DefineCustomEnumVariable("pg_ha.webhook_events", "Sets which events are sent to pg_ha.webhook_url.",
+                             "With important, one member sends each event that needs attention. With all, this server sends all its events.",
                              &guc_webhook_events, webhook_events_important, webhook_events_values, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
 }
 
 void define_retention() {
-    DefineCustomIntVariable("pg_ha.retention_size", "How much WAL is kept for a member that is away or lags.",
-                            "Beyond that its slot is dropped, and it has to be cloned again. 0: no slots are kept.",
+    DefineCustomIntVariable("pg_ha.retention_size", "Sets the maximum amount of WAL to retain for a disconnected or lagging member.",
+                            "Beyond this amount its slot is dropped, and it has to be re-cloned. 0 disables these slots.",
                             &guc_retention_size_mb, 10 * 1024, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_MB, nullptr, nullptr,
                             nullptr);
-    DefineCustomIntVariable("pg_ha.retention_time", "How long WAL is kept for a member that is away.",
-                            "-1: only pg_ha.retention_size limits it.", &guc_retention_time_s, 24 * 60 * 60, -1, INT_MAX,
+    DefineCustomIntVariable("pg_ha.retention_time", "Sets the maximum time to retain WAL for a disconnected member.",
+                            "-1 means that only pg_ha.retention_size applies.", &guc_retention_time_s, 24 * 60 * 60, -1, INT_MAX,
                             PGC_SIGHUP, GUC_UNIT_S, nullptr, nullptr, nullptr);
 }
 
 // A setting and no SQL function: an update begins with servers whose database has the functions of the version before.
 void define_replaced_files() {
     static char *unused;
-    DefineCustomStringVariable("pg_ha.replaced_files", "Programs and libraries that were replaced since this server was started.",
+    DefineCustomStringVariable("pg_ha.replaced_files", "Shows the programs and libraries that were replaced since this server was started.",
                                "A restart makes it use the new ones.", &unused, "", PGC_INTERNAL,
                                GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE, nullptr, nullptr, replaced_files);
 }
 
 void define_http() {
-    DefineCustomIntVariable("pg_ha.http_port", "Port for health checks, status and metrics over HTTP.", "0: none.",
+    DefineCustomIntVariable("pg_ha.http_port", "Sets the HTTP port for health checks, status and metrics.", "0 disables HTTP.",
                             &guc_http_port, 0, 0, 65535, PGC_POSTMASTER, 0, nullptr, nullptr, nullptr);
-    DefineCustomStringVariable("pg_ha.http_address", "Addresses of pg_ha.http_port.",
+    DefineCustomStringVariable("pg_ha.http_address", "Sets the addresses on which pg_ha.http_port listens.",
                                "Empty means those of pg_ha.listen_addresses.", &guc_http_address, "", PGC_POSTMASTER, 0,
                                nullptr, nullptr, nullptr);
-    DefineCustomBoolVariable("pg_ha.http_ssl", "HTTPS instead of HTTP, with PostgreSQL's ssl_cert_file and ssl_key_file.",
+    DefineCustomBoolVariable("pg_ha.http_ssl", "Serves HTTPS instead of HTTP, with PostgreSQL's ssl_cert_file and ssl_key_file.",
                              nullptr, &guc_http_ssl, false, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
-    DefineCustomStringVariable("pg_ha.tags", "Free words about this server, for health checks.",
-                               "With noloadbalance it is no replica for them.", &guc_tags, "", PGC_SIGHUP, 0, check_tags,
+    DefineCustomStringVariable("pg_ha.tags", "Sets tags of this server, which health checks can filter by.",
+                               "With the tag noloadbalance, health checks do not report this server as a replica.", &guc_tags, "", PGC_SIGHUP, 0, check_tags,
                                nullptr, nullptr);
 }
 
