@@ -95,7 +95,7 @@ sub refuses_what_would_be_forgotten {
     my ($old) = @_;
     my $primary = $cluster->wait_whole;
     return if $old_release ne '1.0' || $runs{$primary} ne 'new' || $runs{$old} ne 'old';
-    like(set_for_cluster($primary, 'min_sync_standbys', 1), qr/runs release 1.0, which would forget it/, "$primary does not set what $old would forget");
+    like(set_for_cluster($primary, 'min_sync_standbys', 1), qr/runs release 1.0, which .*update that server first/, "$primary does not set what $old would forget");
     like(set_for_cluster($primary, 'lease_duration', '3s'), qr/lease_duration = 3s in the whole cluster/, 'but a lease');
 }
 
@@ -138,6 +138,6 @@ $primary = $cluster->wait_whole;
 $cluster->ledger->verify($primary);
 $cluster->compare_data($primary, [ $cluster->names ], qw(ledger filler));
 for my $name ($cluster->names) {
-    unlike($cluster->log_text($name), qr/terminated by signal (?!9)|PANIC|is not usable|joins anew/, "$name never crashed nor lost its state");
+    unlike($cluster->log_text($name), qr/terminated by signal (?!9)|PANIC|is not usable|joins anew|joins as a new member/, "$name never crashed nor lost its state");
 }
 done_testing();

@@ -232,7 +232,7 @@ std::optional<MembershipStep> removal_step(const Configuration &current, const M
             continue;
         MembershipStep step{current, false,
                             member->name + (facts.unwanted.contains(id) ? " is removed by an operator"
-                                                                        : " is removed: a node of that name with a new identity asks")};
+                                                                        : " is removed: a node with the same name and a new identity has asked to join")};
         if (facts.unwanted.contains(id)) // a new identity of the same server stays fenced
             step.next.fences.erase(member->name);
         std::erase_if(step.next.members, [&](const Member &m) { return m.id == id; });
@@ -305,7 +305,7 @@ std::optional<MembershipStep> reader_step(const Configuration &current, const Me
     std::set<NodeId> others = facts.caught_up; // who could elect a successor
     others.erase(facts.self);
     for (NodeId id : readers) {
-        MembershipStep step{current, false, current.find(id)->name + " only reads: it votes no more"};
+        MembershipStep step{current, false, current.find(id)->name + " is a read replica: it no longer votes"};
         std::ranges::find(step.next.members, id, &Member::id)->voter = false;
         if (!contains(current.sync.set, id) && has_majority(step.next, others))
             return step;
@@ -344,7 +344,7 @@ std::optional<MembershipStep> pair_step(const Configuration &current, const Memb
     for (Member &member : step.next.members)
         if (member.voter && member.id != facts.self && !facts.readers.contains(member.id)) {
             member.voter = false;
-            step.reason = member.name + " votes no more: of two voters none could be lost";
+            step.reason = member.name + " no longer votes: a cluster of two voters could not lose either";
             return step;
         }
     return std::nullopt;
@@ -389,13 +389,13 @@ SyncRule first_rule(const Configuration &before, NodeId winner, std::set<NodeId>
 
 std::optional<MembershipStep> next_step(const Configuration &current, const MembershipFacts &facts) {
     if (current.synchronous != facts.synchronous) {
-        MembershipStep step{current, false, facts.synchronous ? "synchronous mode asked for" : "asynchronous mode asked for"};
+        MembershipStep step{current, false, facts.synchronous ? "synchronous mode requested" : "asynchronous mode requested"};
         step.next.synchronous = facts.synchronous;
         return step;
     }
     if (facts.settings != SettingsWanted{})
         if (Configuration next = with(current, facts.settings); next != current)
-            return MembershipStep{next, false, "settings of the cluster: " + settings_changed(current, next)};
+            return MembershipStep{next, false, "cluster-wide settings: " + settings_changed(current, next)};
     if (facts.paused && *facts.paused != current.paused) {
         MembershipStep step{current, false, *facts.paused ? "elections are paused by an operator" : "elections go on"};
         step.next.paused = *facts.paused;

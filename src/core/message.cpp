@@ -25,9 +25,9 @@ const char *to_string(Refusal refusal) {
     case Refusal::none: return "none";
     case Refusal::stale_term: return "knows a higher term";
     case Refusal::already_voted: return "voted for another in this term";
-    case Refusal::promised: return "its promise to the primary has not run out";
+    case Refusal::promised: return "the primary's lease may still be valid";
     case Refusal::position_behind: return "its WAL is ahead";
-    case Refusal::position_unknown: return "has not read its own WAL to the end";
+    case Refusal::position_unknown: return "has not finished replaying its local WAL";
     case Refusal::not_eligible: return "candidate may not become primary";
     case Refusal::not_voter: return "does not vote";
     case Refusal::just_restarted: return "restarted less than one lease ago";
@@ -38,12 +38,12 @@ const char *to_string(Refusal refusal) {
 
 const char *to_string(Rejection rejection) {
     switch (rejection) {
-    case Rejection::name_in_use: return "another member has this pg_ha.node_name; if that one is gone for good, run ha_remove_member() on the primary";
+    case Rejection::name_in_use: return "another member has this pg_ha.node_name; if it is permanently lost, run ha_remove_member() on the primary";
     case Rejection::wrong_system: return "its data directory is not a clone of this cluster (system identifier differs)";
     case Rejection::stale_incarnation: return "its state directory is an old copy";
     case Rejection::cloned_identity: return "another server runs with the same identity";
     case Rejection::not_member: return "it is not a member";
-    case Rejection::cluster_full: return "the cluster has its greatest number of members";
+    case Rejection::cluster_full: return "the cluster has the maximum number of members";
     }
     return "unknown";
 }

@@ -45,9 +45,9 @@ Outputs Node::start(Instant now) {
     n.saves.undo.role = n.resting_role(); // what it is if the first save fails
     if (n.configuration().cluster == no_cluster) {
         if (n.settings.cluster == no_cluster)
-            n.become(Role::passive, "is in no cluster");
+            n.become(Role::passive, "does not belong to a cluster");
         else
-            n.become(Role::joining, "is no member: waits for a primary to admit it");
+            n.become(Role::joining, "is not a member: waits for a primary to admit it");
         return std::move(n.out);
     }
     n.out.push_back(SetPeers{n.configuration().members});
@@ -224,7 +224,7 @@ void Node::Impl::refuse(const Message &message, Hearing hearing) {
         return;
     const Rejection why = hearing == Hearing::cloned ? Rejection::cloned_identity : Rejection::stale_incarnation;
     if (peers.table.refused_first(message.from))
-        note("stranger", "does not hear a server that speaks as " + name_of(message.from) + ": " + to_string(why));
+        note("stranger", "ignores a server that claims to be " + name_of(message.from) + ": " + to_string(why));
     send(message.from, Rejected{why, message.incarnation, message.instance});
 }
 
@@ -238,7 +238,7 @@ void Node::Impl::put_back(const Message &message) {
     const MemberReport &report = heartbeat ? heartbeat->self : reply->self;
     learn(report); // where the save fails, an only voter goes on, but not beside a later primary
     random_state ^= scrambled(report.sequence ^ scrambled(raw(report.instance)));
-    forget_membership("the server was put back to an earlier time: " + name_of(message.from) + " has heard of it since");
+    forget_membership("the server was restored from a snapshot: " + name_of(message.from) + " has seen a later state of it");
 }
 
 void Node::Impl::tick() {
@@ -455,7 +455,7 @@ void Node::Impl::sampled(const Sampled &seen) {
         check_writable();
         if (seen.foreign != Timeline::none && seen.foreign == local.position.timeline && local.in_recovery &&
             !promoted_by_hand())
-            disown_wal("its timeline " + std::to_string(raw(seen.foreign)) + " is not the primary's of that number");
+            disown_wal("its timeline " + std::to_string(raw(seen.foreign)) + " differs from the primary's timeline with that ID");
         if (!local.streaming)
             consider_evidence();
         consider_relay();
@@ -477,7 +477,7 @@ void Node::Impl::shutting_down(bool clean, bool keeps_role) {
         shut_gate(); // on a clean stop the server itself ends the stream, after the last byte
     following.gate_open = false;
     campaign = {};
-    become(Role::stopping, clean ? "the server stops" : "the server has crashed or stops at once");
+    become(Role::stopping, clean ? "the server is shutting down" : "the server has crashed or is in an immediate shutdown");
 }
 
 // What a node is that neither stands nor leads.

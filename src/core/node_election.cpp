@@ -221,7 +221,7 @@ bool Node::Impl::lags(Position position) const {
 
 void Node::Impl::on_vote_request(NodeId candidate, const VoteRequest &request) {
     if (!acts() && primary_resigned(request.resigned))
-        note_resigned(request.resigned, false, {LossCause::resigned, "the primary resigned, says " + name_of(candidate)});
+        note_resigned(request.resigned, false, {LossCause::resigned, "the primary resigned, according to " + name_of(candidate)});
     Refusal refusal = refusal_before_gate(candidate, request);
     if (refusal == Refusal::none && behind(candidate, request) && !overlooks_position_of(candidate))
         refusal = Refusal::position_behind;
@@ -292,7 +292,7 @@ void Node::Impl::ask_for_votes(Term term, Position at) {
     // Ever longer for voters whose disks are slow: that they are there, the pre-votes have just shown.
     const Duration patience = vote_wait() * (1 << std::min(election.ballots_lost / 2, 3u));
     campaign.ballot = Ballot{false, durable.term, {durable.self}, now + patience + jitter(vote_wait() / 2)};
-    trace("stands for term " + std::to_string(raw(durable.term)) + " at " + to_string(at));
+    trace("starts an election for term " + std::to_string(raw(durable.term)) + " at " + to_string(at));
     VoteRequest request{false, durable.term, at, promised.resigned, configuration().version, local.incomplete_to};
     for (const Member &member : configuration().members)
         if (member.voter && member.id != durable.self)
@@ -311,7 +311,7 @@ void Node::Impl::stand_for_timeline() {
     promised.resigned = {durable.term, durable.incarnation}; // nobody is bound by the promises of that term any more
     durable.by_hand = local.position.timeline;               // until it has won; also for who finds this on disk
     become(Role::candidate, "PostgreSQL opened on timeline " + std::to_string(raw(number)) + ", not " +
-                                std::to_string(raw(durable.term)) + ": stands for the term of that number");
+                                std::to_string(raw(durable.term)) + ": starts an election for the term of that number");
     ask_for_votes(number, elected_with);
 }
 
@@ -324,7 +324,7 @@ bool Node::Impl::stands_for_its_timeline() const {
 // To be taken for promoted by hand would cost its vote, and a commit that it has one of its holders.  It may ask with
 // the WAL of its own timeline: if anybody else has won the term of that number, a majority refuses (I1).
 void Node::Impl::stand_for_timeline_again() {
-    become(Role::candidate, "goes on standing for the term of its timeline, " + std::to_string(raw(durable.term)));
+    become(Role::candidate, "continues the election for the term of its timeline, " + std::to_string(raw(durable.term)));
     ask_for_votes(durable.term, local.position);
 }
 
@@ -418,8 +418,8 @@ void Node::Impl::on_vote_reply(const Message &message, const VoteReply &reply) {
     if (can_still_win())
         return;
     if (behind && !ahead && !configuration().synchronous && order_stands(now))
-        end_order(name_of(message.from) + " has heard of a primary with more WAL than max_lag_on_failover allows to lose", NodeId::none);
-    lose_ballot("those who have not refused are no majority");
+        end_order(name_of(message.from) + " knows a primary position that is more than max_lag_on_failover ahead", NodeId::none);
+    lose_ballot("too many voters have refused");
 }
 
 // Nobody answers a ballot twice.  Who waits for what can't come stays a candidate, deaf to those who ask
@@ -436,7 +436,7 @@ void Node::Impl::count_ballot() {
     if (!campaign.ballot || !has_majority(configuration(), campaign.ballot->granted))
         return;
     if (!is_voter()) // by a record that it was shown meanwhile; every step of a primary counts on its own vote
-        return lose_ballot("this node votes no more");
+        return lose_ballot("this node is no longer a voter");
     if (wal_is_damaged(local)) // found since it asked
         return lose_ballot(damage_text());
     std::set<NodeId> knowing = campaign.ballot->granted;
@@ -471,7 +471,7 @@ void Node::Impl::lose_ballot(const std::string &why) {
     const Duration pause = std::min(first * (1 << std::min(election.ballots_lost, 8u)), std::max(first, retry_at_most));
     election.due = std::max(election.due, now + pause / 2 + jitter(pause));
     if (order_stands(now))
-        reason = "stands by an operator's order, and is not elected yet: " + why + refusal;
+        reason = "is a candidate at an operator's request, and is not elected yet: " + why + refusal;
     trace("pre-vote or vote lost: " + why);
 }
 
@@ -487,7 +487,7 @@ void Node::Impl::win(const std::string &how, bool has_all_commits) {
     enter_office();
     office->since = now;
     become(Role::promoting, how + " in term " + std::to_string(raw(durable.term)) +
-                                (!may_lead() ? ", though its " + why_not_to_lead() + ": hands over when another can lead" : ""));
+                                (!may_lead() ? ", though its " + why_not_to_lead() + ": will switch over when another member can be the primary" : ""));
     first_record(won);
     note_own_settings();
     apply_sync();

@@ -26,17 +26,17 @@ std::string Node::Impl::own_obstacle_to_force(Instant at) const {
     if (acts())
         return "this node is the primary";
     if (settings.kind == MemberKind::witness || !is_member())
-        return "this node is no data node of the cluster";
+        return "this node is not a data node of the cluster";
     if (role != Role::standby || !local.in_recovery)
         return std::string("this node is ") + to_string(role) + ", not a standby: try again in a moment";
     if (!local.position_known)
-        return "this node has not read its own WAL to the end";
+        return "this node has not finished replaying its local WAL";
     if (local.opening)
         return "this node is still being promoted for an earlier term: try again in a moment";
     if (!local.promotable)
         return "this node's data files need more WAL than there is here: it cannot be opened for writes";
     if (!promised.over && at < promised.until && primary != NodeId::none)
-        return "this node has heard " + name_of(primary) + " less than one lease ago";
+        return "this node had contact with " + name_of(primary) + " less than one lease ago";
     if (at < started + lease())
         return "this node was started less than one lease ago and cannot know yet whether there is a primary";
     return "";
@@ -54,7 +54,7 @@ std::string Node::Impl::forced_obstacle(Instant at) const {
         const Liveness seen = liveness(member.id, at);
         const LocalState &theirs = row->report.local;
         if (leads(row->report.role) && seen != Liveness::unreachable)
-            return member.name + " is the primary and was heard less than one lease ago";
+            return member.name + " is the primary and was reachable less than one lease ago";
         if (seen != Liveness::alive)
             continue;
         const bool data = member.kind == MemberKind::data;
@@ -62,7 +62,7 @@ std::string Node::Impl::forced_obstacle(Instant at) const {
         const bool incomplete = wal_is_damaged(theirs) || (!theirs.promotable && theirs.replayed >= theirs.position.lsn); // it needs WAL that is gone
         if (ahead && !incomplete)
             return member.name + " has more WAL (up to " + to_string(theirs.position) + ", here up to " +
-                   to_string(local.position) + "): let that one take over";
+                   to_string(local.position) + "): fail over to that server instead";
         if (!row->report.cannot_save && (!data || (theirs.position_known && theirs.in_recovery)))
             able.insert(member.id);
         if (able.contains(member.id) && !ahead)
@@ -70,8 +70,8 @@ std::string Node::Impl::forced_obstacle(Instant at) const {
         candidate |= data && able.contains(member.id) && member.voter && configuration().may_lead(member) && !wal_is_damaged(theirs);
     }
     if (candidate && has_majority(configuration(), able) && know_commits(configuration(), sure_of_commits(knowing)))
-        return configuration().paused ? "elections are paused, and nothing has to be lost: call ha_failover() without accept_data_loss"
-                                      : "the voters that are here can elect a primary by themselves";
+        return configuration().paused ? "elections are paused, and no data loss is necessary: call ha_failover() without accept_data_loss"
+                                      : "the reachable voters can elect a primary by themselves";
     return "";
 }
 
@@ -95,7 +95,7 @@ std::string Node::Impl::forced_price() const {
                                       std::to_string(configuration().version.index) + ")"
                                 : "acknowledged commits after " + to_string(local.position) + " are lost";
     if (!has_all && following.position > local.position.lsn)
-        price += ", of which there are some: a primary was last known to be at " + to_string(following.position);
+        price += ", and such commits exist: a primary was last known to be at " + to_string(following.position);
     if (wal_is_damaged(local))
         price += "; " + damage_text() + (local.needed.lsn == end_of_timeline ? ", and its data files may be inconsistent" : "");
     std::string others;
@@ -103,7 +103,7 @@ std::string Node::Impl::forced_price() const {
         if (member.kind == MemberKind::data && member.id != durable.self)
             others += (others.empty() ? "" : ", ") + member.name;
     if (!others.empty())
-        price += "; what " + others + " may have acknowledged since, or goes on acknowledging while it cannot reach this node, is lost too";
+        price += "; commits that " + others + " may have acknowledged since, or still acknowledges while it cannot reach this node, are lost too";
     return price;
 }
 
@@ -149,7 +149,7 @@ void Node::Impl::take_over() {
     for (Member &member : record.members)
         member.voter = member.id == durable.self;
     record.sync = record.synchronous ? SyncRule{{durable.self}, 1} : SyncRule{};
-    win("took over by force", false);
+    win("forced failover", false);
     store_evidence({{}, timeline_of(durable.term)}); // after the save, which may fail
 }
 

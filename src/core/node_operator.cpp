@@ -48,7 +48,7 @@ std::string Node::Impl::cannot_succeed(const Member &member, Instant at) const {
     if (member.kind == MemberKind::witness)
         return "is a witness and has no data";
     if (row && row->report.reads_only)
-        return "only reads: pg_ha.voter is off there";
+        return "is a read replica: pg_ha.voter is off there";
     if (configuration().is_fenced(member))
         return "is fenced by an operator";
     if (!member.voter)
@@ -56,9 +56,9 @@ std::string Node::Impl::cannot_succeed(const Member &member, Instant at) const {
     if (member.priority == 0)
         return "has failover_priority 0";
     if (!row || liveness(member.id, at) != Liveness::alive || !answers(member.id))
-        return "is not heard";
+        return "is unreachable";
     if (row->report.cannot_save)
-        return "cannot save its state";
+        return "cannot write its state file";
     const LocalState &theirs = row->report.local;
     if (row->report.role != Role::standby || row->report.term != durable.term || !theirs.streaming ||
         theirs.position.timeline != local.position.timeline)
@@ -70,7 +70,7 @@ std::string Node::Impl::cannot_succeed(const Member &member, Instant at) const {
     if (wal_is_damaged(theirs))
         return "has damaged WAL";
     if (!theirs.promotable)
-        return "has not replayed what its data files need";
+        return "has not reached a consistent state";
     const bool serves_no_clients = !health.own.can_serve || !local.promotable; // the latter during a smart stop
     if (const Fitness fitness = fitness_of(member.id); !fitness.can_be_promoted() && !(serves_no_clients && lacks_only_software(fitness)))
         return fitness.detail;
@@ -107,7 +107,7 @@ std::string Node::Impl::obstacle_to(const Switchover &command, Instant at) const
         return own;
     if (command.target != NodeId::none) {
         const Member *target = configuration().find(command.target);
-        const std::string why = target ? cannot_succeed(*target, at) : "is no member";
+        const std::string why = target ? cannot_succeed(*target, at) : "is not a member";
         if (!why.empty())
             return name_of(command.target) + " " + why;
     } else if (best_successor(at) == NodeId::none) {
@@ -132,7 +132,7 @@ std::string Node::Impl::obstacle_to(const RemoveMember &command, Instant at) con
     if (member->id == durable.self)
         return member->name + " is the primary: switch over first";
     if (liveness(member->id, at) != Liveness::unreachable || at < started + lease())
-        return member->name + " was heard a moment ago, and would ask to be admitted again: stop it first, and wait one lease";
+        return member->name + " was reachable a moment ago, and would join again: stop it first, and wait one lease";
     return commits_need(*member);
 }
 
@@ -155,31 +155,31 @@ std::string Node::Impl::obstacle_to(const FenceWanted &wanted, Instant at) const
     if (!wanted.reason)
         return "";
     if (!member)
-        return wanted.member + " is no member at the moment";
+        return wanted.member + " is not a member at the moment";
     if (member->id == durable.self)
         return member->name + " is the primary: switch over first";
     if (member->kind == MemberKind::witness)
         return member->name + " is a witness, which has no data";
     if (const std::string old = does_not_keep_record(); !old.empty())
-        return old + " runs release 1.0, which would forget it: update that server first";
+        return old + " runs release 1.0, which cannot store this: update that server first";
     const std::vector<NodeId> &set = configuration().sync.set;
     const auto stay = std::ranges::count_if(set, [&](NodeId id) {
         return id == durable.self || (id != member->id && peers.connected.contains(id) && liveness(id, at) == Liveness::alive);
     });
     if (contains(set, member->id) && static_cast<unsigned>(stay) < min_sync_standbys() + 1u && static_cast<std::size_t>(stay) + 1 < set.size())
-        return "another standby is silent, and commits wait for " + member->name + " meanwhile: try again when it is back";
+        return "another standby is unresponsive, and commits depend on " + member->name + ": try again when that standby is back";
     return commits_need(*member);
 }
 
 std::string Node::Impl::obstacle_to(const StandByOrder &, Instant at) const {
     if (!configuration().paused)
-        return "elections are not paused: a primary is elected without an order";
+        return "elections are not paused: a primary is elected automatically";
     if (!promised.over && at < promised.until && primary != NodeId::none)
-        return "this node has heard " + name_of(primary) + " less than one lease ago";
+        return "this node had contact with " + name_of(primary) + " less than one lease ago";
     if (role != Role::standby || !is_voter() || settings.kind != MemberKind::data)
         return "this node may not become the primary";
     if (passed_over())
-        return "an operator has made another server the primary; if it is gone for good, SELECT ha_failover(accept_data_loss => true) here";
+        return "an operator has made another server the primary; if it is permanently lost, run SELECT ha_failover(accept_data_loss => true) here";
     if (wal_is_damaged(local))
         return damage_text();
     if (!local.position_known || !local.promotable)
@@ -187,7 +187,7 @@ std::string Node::Impl::obstacle_to(const StandByOrder &, Instant at) const {
     if (local.opening)
         return "this node is still being promoted for an earlier term: try again in a moment";
     if (lags(local.position))
-        return "this node lacks more of the last primary's WAL than max_lag_on_failover allows to lose";
+        return "this node is more than max_lag_on_failover behind the last primary";
     if (out_of_play())
         return "this node is fenced by an operator";
     const auto could_lead = [&](const Member &member) {
@@ -207,7 +207,7 @@ std::string Node::Impl::obstacle_to(const StandByOrder &, Instant at) const {
             return member.name + " has more WAL: call it there";
         able.insert(member.id);
     }
-    return wins_election(configuration(), able) ? "" : "not enough voters are heard for an election";
+    return wins_election(configuration(), able) ? "" : "not enough voters are reachable for an election";
 }
 
 void Node::Impl::obey(const Command &command) {
@@ -217,7 +217,7 @@ void Node::Impl::obey(const Command &command) {
         return;
     }
     if (const auto *switchover = std::get_if<Switchover>(&command)) {
-        begin_handover(switchover->target != NodeId::none ? switchover->target : best_successor(now), "by an operator's order");
+        begin_handover(switchover->target != NodeId::none ? switchover->target : best_successor(now), "at an operator's request");
     } else if (const auto *pause = std::get_if<SetPaused>(&command)) {
         office->wishes.pause = pause->paused;
         advance_configuration();
@@ -243,7 +243,7 @@ void Node::Impl::obey(const Command &command) {
 
 void Node::Impl::begin_handover(NodeId to, const std::string &why) {
     office->handover = Handover{to, now, now + handover_within, now, {}, why};
-    reason = "hands over to " + name_of(to) + " " + why + ": commits wait";
+    reason = "switching over to " + name_of(to) + " " + why + ": commits wait";
     note("switchover", reason);
     update_lease();
     ask_successor();
@@ -266,7 +266,7 @@ void Node::Impl::consider_handover() {
     const MemberTable::Row *row = peers.table.find(h.successor);
     const Member *member = configuration().find(h.successor);
     if (!row || !member || row->report.role != Role::standby || liveness(h.successor, now) == Liveness::unreachable)
-        return give_up_handover("it is gone");
+        return give_up_handover("it is unreachable");
     const LocalState &theirs = row->report.local;
     const bool has_all = h.needs && h.answered && theirs.position.timeline == local.position.timeline && theirs.position.lsn >= *h.needs &&
                          theirs.replayed >= *h.needs;
@@ -277,12 +277,12 @@ void Node::Impl::consider_handover() {
     }
     send_members(Resign{false, h.successor});
     send(h.successor, StandNow{});
-    step_down("handed over to " + name_of(h.successor) + " " + h.why);
+    step_down("switched over to " + name_of(h.successor) + " " + h.why);
     demotion.due = now + wait_for_votes;
 }
 
 void Node::Impl::give_up_handover(const std::string &why) {
-    reason = "switchover to " + name_of(office->handover->successor) + " given up, " + why + ": goes on as primary";
+    reason = "switchover to " + name_of(office->handover->successor) + " canceled, " + why + ": this node remains the primary";
     office->handover.reset();
     note("switchover_given_up", reason);
     update_lease();
@@ -303,7 +303,7 @@ void Node::Impl::hand_over_unasked(const std::string &why) {
 void Node::Impl::end_order(const std::string &why, NodeId ahead) {
     told.order = {false, why, ahead};
     election.ordered_until = long_ago;
-    note("order_ended", "an operator's order to stand has ended: " + why);
+    note("order_ended", "the election that an operator requested has ended: " + why);
 }
 
 // A candidate that gives way has used up its term: to ask for that one would cost a ballot.

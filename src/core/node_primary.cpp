@@ -222,7 +222,7 @@ void Node::Impl::update_record() {
         return;
     office->record_in_force = office->term_in_force = true;
     trace("configuration " + std::to_string(raw(configuration().version.term)) + "." +
-          std::to_string(configuration().version.index) + " is in force");
+          std::to_string(configuration().version.index) + " is committed");
     apply_sync();
 }
 
@@ -257,7 +257,7 @@ void Node::Impl::first_record(const Ballot &won) {
             there.insert(member.id);
     election.predecessor = NodeId::none;
     first.sync = first_rule(first, durable.self, there, won.equal, min_sync_standbys());
-    std::string why = "first record of the term";
+    std::string why = "first configuration of the term";
     for (NodeId id : configuration().sync.set)
         if (!contains(first.sync.set, id))
             why += ", sync set loses " + name_of(id) + ": cannot follow yet";
@@ -282,7 +282,7 @@ void Node::Impl::record(Configuration next, const std::string &why) {
     if (lease() < before)
         contact.promises_cut = now;
     promise_changed(promise_before);
-    trace("records configuration " + std::to_string(raw(durable.term)) + "." +
+    trace("writes configuration " + std::to_string(raw(durable.term)) + "." +
           std::to_string(configuration().version.index) + ": " + why);
     if (planted(Bug::loosen_before_in_force))
         apply_sync();
@@ -350,7 +350,7 @@ void Node::Impl::take_back_vote() {
     if (now < contact.heard.newest_answered(second->id) + lease())
         return;
     second->voter = false;
-    note("configuration", second->name + " votes no more: it was lost before it had heard that it should");
+    note("configuration", second->name + " no longer votes: it became unreachable before it had confirmed its new role");
     record(next, "takes the vote of " + second->name + " back");
 }
 
@@ -416,7 +416,7 @@ void Node::Impl::finish_postgres_first() {
     }
     if (still_wanted)
         return;
-    note("configuration", "given up: " + office->postgres_first->reason);
+    note("configuration", "canceled: " + office->postgres_first->reason);
     for (NodeId id : office->postgres_first->next.sync.set) // who fails while it comes in has made commits wait
         if (auto watch = copies.streams.find(id); watch != copies.streams.end() && !contains(configuration().sync.set, id) &&
                                                   !watch->second.steady(now, stream_patience()))

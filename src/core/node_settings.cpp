@@ -52,18 +52,18 @@ std::string Node::Impl::obstacle_to(const SettingsWanted &wanted, Instant) const
     if (next.lease < lease_least || next.lease > lease_most)
         return "lease_duration can be " + in_ms(lease_least) + " to " + in_ms(lease_most);
     if (heartbeat < heartbeat_interval_least || heartbeat * heartbeats_per_lease > next.lease)
-        return "three heartbeats of " + in_ms(heartbeat) + " do not fit into a lease of " + in_ms(next.lease) + ", and a single lost one would end it";
+        return "three heartbeats of " + in_ms(heartbeat) + " do not fit into a lease of " + in_ms(next.lease) + ", so a single lost heartbeat would end the lease";
     if (wanted.lease && next.lease < round_trips_per_lease * majority_rtt())
-        return "a majority of the voters answers in " + in_ms(majority_rtt()) + " only: the lease would end again and again";
+        return "a majority of the voters needs " + in_ms(majority_rtt()) + " to answer: the lease would expire repeatedly";
     const auto others = std::ranges::count_if(next.members, [&](const Member &m) { return m.kind == MemberKind::data && m.id != durable.self && !next.is_fenced(m); });
     if (standbys > 0 && !next.synchronous)
         return "min_sync_standbys = " + std::to_string(standbys) + " needs synchronous commits";
     if (wanted.min_sync_standbys && standbys > static_cast<unsigned>(others))
-        return "commits would wait for ever: the cluster has " + std::to_string(others) + (others == 1 ? " standby" : " standbys") + ", not " + std::to_string(standbys);
+        return "commits would wait forever: the cluster has " + std::to_string(others) + (others == 1 ? " standby" : " standbys") + ", not " + std::to_string(standbys);
     const std::string old = does_not_keep_record();
     const SettingsWanted kept_by_1_0{.lease = wanted.lease, .lease_learned = wanted.lease_learned, .synchronous = wanted.synchronous};
     if (!old.empty() && (wanted.lease_learned.value_or(false) || wanted != kept_by_1_0))
-        return old + " runs release 1.0, which would forget it: update that server first";
+        return old + " runs release 1.0, which cannot store this: update that server first";
     return "";
 }
 
@@ -102,7 +102,7 @@ void Node::Impl::note_own_settings() {
         own.min_sync_standbys = static_cast<std::uint16_t>(settings.min_sync_standbys);
     if (own == configuration())
         return;
-    note("setting", "the cluster keeps " + settings_changed(own, configuration()) + ", whatever the settings of this server say: see ha_settings");
+    note("setting", "the cluster keeps " + settings_changed(own, configuration()) + ", regardless of this server's configuration: see ha_settings");
 }
 
 } // namespace pg_ha

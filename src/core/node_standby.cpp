@@ -148,7 +148,7 @@ void Node::Impl::follow(const Message &message, const Heartbeat &heartbeat) {
 // elections since that they reached its number.  The timelines have one number, too, and only one of them may stay.
 void Node::Impl::meet_rival(const Message &message, const Heartbeat &heartbeat) {
     if (std::pair(heartbeat.config_version, message.from) > std::pair(configuration().version, durable.self))
-        disown_wal(name_of(message.from) + " leads in the same term, by a newer record");
+        disown_wal(name_of(message.from) + " is the primary of the same term, with a newer configuration");
 }
 
 // I6: counts from now, the receipt; whatever was begun against this primary is over.
@@ -244,7 +244,7 @@ void Node::Impl::consider_gate() {
         return;
     if (!local.position_known) {
         if (!following.gate_open)
-            reason = "reads its own WAL to the end before it follows " + name_of(primary);
+            reason = "replays its local WAL before it follows " + name_of(primary);
         return;
     }
     if (following.gate_open && following.gate_primary == primary) {
@@ -258,7 +258,7 @@ void Node::Impl::consider_gate() {
         reason = (local.needed.lsn == end_of_timeline
                       ? "its data files may need WAL that is damaged here"
                       : "its data files need WAL up to " + to_string(local.needed) + " that " + name_of(primary) + " does not have") +
-                 ": it has to be cloned anew";
+                 ": it has to be re-cloned";
         consider_rejoin();
         return;
     }
@@ -316,14 +316,14 @@ void Node::Impl::consider_rejoin() {
     const Position &end = ahead && local.needed.lsn != end_of_timeline ? local.needed : local.position;
     const Position fork = numbers_shared ? Position{} : fork_of(end, following.history);
     const std::string where = numbers_shared
-                                  ? "whose timelines from " + std::to_string(raw(durable.by_hand)) + " on are others"
+                                  ? "whose timelines from " + std::to_string(raw(durable.by_hand)) + " on are different ones"
                               : ahead && local.needed.lsn == end_of_timeline ? "and " + damage_text()
                               : fork.timeline == Timeline::none
                                   ? "which was never on timeline " + std::to_string(raw(end.timeline))
                                   : "which left that history at " + to_string(fork) + ", " +
                                         std::to_string(raw(end.lsn) - raw(fork.lsn)) + " bytes before";
     note("diverged", "diverged from " + name_of(primary) + ", " + where +
-                         (ahead ? ": its data files need that WAL, it is to be cloned anew" : ": it is to be rewound"));
+                         (ahead ? ": its data files need that WAL, so it will be re-cloned" : ": it will be rewound"));
     out.push_back(Rejoin{primary, name_of(primary), upstream->postgres, durable.term, following.history.back().timeline,
                          ahead ? local.position : fork, local.position, numbers_shared, ahead});
 }
@@ -338,7 +338,7 @@ void Node::Impl::check_writable() {
     become(Role::deposed, "PostgreSQL is writable but this node is not the elected primary: it restarts as standby");
     // I2: its WAL would pass for that of who was, is or will be the primary of that number, so it must not come with a vote.
     if (local.position.timeline != durable.writes_on)
-        disown_wal("PostgreSQL was promoted by hand: it restarts as standby, and joins anew");
+        disown_wal("PostgreSQL was promoted manually: it restarts as standby, and joins as a new member");
 }
 
 // A server that waits for its admission, or was deposed, is writable on a timeline that nobody has elected.  Once it is a standby
@@ -449,7 +449,7 @@ void Node::Impl::void_promise(const PrimaryLoss &loss) {
     election.ballots_lost = 0;
     promised.until = now;
     reason = loss.text;
-    trace("promise void: " + loss.text);
+    trace("no longer waits for the primary's lease: " + loss.text);
     note_primary_lost(loss);
     if (!campaign.ballot)
         schedule_election();
@@ -477,7 +477,7 @@ void Node::Impl::doubt_upstream(const Member &applicant) {
     if (following.gate_open)
         shut_gate();
     following.history.clear(); // the primary's next heartbeat brings it again
-    reason = "receives no WAL: " + name_of(primary) + " is silent, and a server at its address asks to be admitted";
+    reason = "receives no WAL: " + name_of(primary) + " is unresponsive, and a server at its address has asked to join";
 }
 
 void Node::Impl::on_join(const Message &message, const JoinRequest &request) {

@@ -156,8 +156,8 @@ void Node::Impl::tell_readers(Status &status) const {
     for (MemberStatus &row : status.members)
         if (row.report.reads_only && !row.is_primary) {
             add_reason_code(row, "read_replica");
-            row.report.reason += std::string(row.report.reason.empty() ? "" : "; ") + "only reads: pg_ha.voter is off" +
-                                 (row.member.voter ? ", and it votes until there are enough voters without it" : "");
+            row.report.reason += std::string(row.report.reason.empty() ? "" : "; ") + "read replica: pg_ha.voter is off" +
+                                 (row.member.voter ? ", but it keeps its vote until there are enough other voters" : "");
         }
 }
 
@@ -190,11 +190,11 @@ std::string Node::Impl::failover_obstacle(Instant at) const {
         return reason.empty() ? "this node waits to be admitted" : reason;
     const bool silent = primary == NodeId::none || (!acts() && (promised.over || at >= promised.until));
     if (configuration().paused && !silent)
-        return "elections are paused: SELECT ha_resume() on the primary ends that";
+        return "elections are paused: run SELECT ha_resume() on the primary to resume them";
     if (configuration().paused) {
         const std::string why_not = obstacle_to(StandByOrder{}, at);
         return "elections are paused and there is no primary: " +
-               (why_not.empty() ? "SELECT ha_failover() makes this server one" : why_not);
+               (why_not.empty() ? "SELECT ha_failover() promotes this server" : why_not);
     }
     if (primary == NodeId::none)
         return why_no_primary(at);
@@ -217,10 +217,10 @@ std::string Node::Impl::failover_obstacle(Instant at) const {
         const bool witness = member.kind == MemberKind::witness;
         if (!alive || cannot_save(member, at) || wal_is_damaged(state) || (!witness && !(state.position_known && state.in_recovery))) {
             missing += (missing.empty() ? "" : ", ") + member.name +
-                       (!alive ? " (not heard)" : cannot_save(member, at) ? " (cannot save its state)"
-                                              : is_rejoining(state)       ? " (rejoining)"
-                                              : wal_is_damaged(state)     ? " (damaged WAL)"
-                                                                          : " (not ready)");
+                       (!alive ? " (not reachable)" : cannot_save(member, at) ? " (cannot write its state file)"
+                                                  : is_rejoining(state)       ? " (rejoining)"
+                                                  : wal_is_damaged(state)     ? " (damaged WAL)"
+                                                                              : " (not ready)");
             continue;
         }
         const bool only_votes = witness || configuration().out_of_play(member);
@@ -235,7 +235,7 @@ std::string Node::Impl::failover_obstacle(Instant at) const {
         if (position <= best || best == Position{})
             would_vote.insert(id);
         else // it streams nothing and yet has more: it would refuse everybody, and can't lead
-            missing += (missing.empty() ? "" : ", ") + name_of(id) + " (has other WAL)";
+            missing += (missing.empty() ? "" : ", ") + name_of(id) + " (has diverged WAL)";
     if (!has_majority(configuration(), would_vote))
         return "not enough voters without the primary: missing " + missing;
     if (!wins_election(configuration(), would_vote))
@@ -248,8 +248,8 @@ std::string Node::Impl::failover_obstacle(Instant at) const {
 // Whom an election lacks, among those whom this node hears; empty: it can be held.
 std::string Node::Impl::lacks_for_election(Instant at) const {
     if (passed_over())
-        return "there is no primary: an operator has made another server that of term " + std::to_string(raw(durable.term)) +
-               "; if it is gone for good, SELECT ha_failover(accept_data_loss => true) here";
+        return "there is no primary: an operator has made another server the primary of term " + std::to_string(raw(durable.term)) +
+               "; if it is permanently lost, run SELECT ha_failover(accept_data_loss => true) here";
     std::set<NodeId> able;
     bool somebody = settings.kind == MemberKind::data && (may_lead() || may_stand()); // who may lead
     std::string ruled_out, unfit;
@@ -279,14 +279,14 @@ std::string Node::Impl::lacks_for_election(Instant at) const {
     if (enough_voters && !promotable && !unfit.empty() && !votes_alone())
         return "there is no primary: no reachable voter can be promoted: " + unfit;
     if (enough_voters && wins_election(configuration(), able))
-        return somebody ? "" : "there is no primary: nobody who is heard may lead, because of " + fence + "failover_priority 0: " + ruled_out;
+        return somebody ? "" : "there is no primary: no reachable member may be promoted, because of " + fence + "failover_priority 0: " + ruled_out;
     std::string missing;
     for (const Member &member : configuration().members)
         if (!able.contains(member.id) && (enough_voters ? contains(configuration().sync.set, member.id) : member.voter))
             missing += (missing.empty() ? "" : ", ") + member.name +
-                       (cannot_save(member, at) ? " (cannot save its state)" : member.id == durable.self ? " (reads its own WAL)"
-                                                                                                         : "");
-    return (enough_voters ? "there is no primary: nobody who is heard is sure to have every commit: missing "
+                       (cannot_save(member, at) ? " (cannot write its state file)" : member.id == durable.self ? " (replaying its local WAL)"
+                                                                                                               : "");
+    return (enough_voters ? "there is no primary: no reachable member is sure to have every commit: missing "
                           : "there is no primary, and no majority of the voters: missing ") +
            (missing.empty() ? "members that were removed" : missing) + way_on_alone(at, "");
 }
@@ -298,10 +298,10 @@ std::string Node::Impl::reason_now(Instant at) const {
     if (role == Role::primary && office->fenced_noted)
         return reason + way_on_alone(at, "restart this server, wait for one lease, then ");
     if (role == Role::standby && local.opening)
-        return "PostgreSQL is still being promoted for an earlier term: this node stands for no other meanwhile";
+        return "PostgreSQL is still being promoted for an earlier term: this node starts no election until that ends";
     if (role == Role::standby && primary != NodeId::none && (promised.over || at >= promised.until))
         if (const std::string way_on = way_on_alone(at, ""); !way_on.empty())
-            return "there is no primary: " + name_of(primary) + " is not heard" + way_on;
+            return "there is no primary: " + name_of(primary) + " is unreachable" + way_on;
     if (role == Role::standby && !has_primary(at) && !told.waits.empty())
         return told.waits;
     if (role == Role::standby && wal_is_damaged(local) && following.gate_open)
@@ -314,7 +314,7 @@ std::string Node::Impl::way_on_alone(Instant at, const std::string &before_that)
     const std::string gone = missing_voters(at);
     if (settings.kind == MemberKind::witness || configuration().voter_count() >= 3 || gone.empty())
         return "";
-    return "; if " + gone + " is gone for good, " + before_that + "SELECT ha_failover(accept_data_loss => true) here";
+    return "; if " + gone + " is permanently lost, " + before_that + "run SELECT ha_failover(accept_data_loss => true) here";
 }
 
 // Is an election under way, or what does it lack?
@@ -343,7 +343,7 @@ void Node::Impl::note_waits() {
     if (waits == told.waits)
         return;
     if (waits.empty() && told.waits_in == durable.term && has_primary(now)) // a new one is told of anyway
-        note("primary_heard", name_of(primary) + " is heard again, and is the primary as before");
+        note("primary_heard", name_of(primary) + " is reachable again, and is still the primary");
     told.waits = waits;
     told.waits_in = durable.term;
     if (!waits.empty())

@@ -54,7 +54,7 @@ void Node::Impl::consider_stream() {
     if (now - stream.primary_heard > stream.silence / 2)
         return; // its heartbeats may have ended together with the stream
     if (stream.remade++ == 0)
-        note("stream_hangs", "the WAL stream from " + name_of(primary) + " hangs although its heartbeats arrive: it is made anew");
+        note("stream_hangs", "the WAL stream from " + name_of(primary) + " hangs although its heartbeats arrive: reconnecting");
     make_stream_anew();
 }
 

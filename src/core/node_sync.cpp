@@ -70,8 +70,8 @@ std::string Node::Impl::why_lost(NodeId id) const {
     auto watch = copies.streams.find(id);
     const auto tenths = stream_patience() / std::chrono::milliseconds(100);
     const bool heard = watch != copies.streams.end() && now - watch->second.heard() < stream_patience() / 2;
-    return std::string(!heard ? "not heard" : watch->second.streams() ? "not receiving WAL"
-                                                                      : "not streaming") +
+    return std::string(!heard ? "unreachable" : watch->second.streams() ? "not receiving WAL"
+                                                                        : "not streaming") +
            " for " +
            std::to_string(tenths / 10) + "." + std::to_string(tenths % 10) + " s";
 }
@@ -101,9 +101,9 @@ void Node::Impl::note_waiting() {
     if (wait)
         reason = "commits wait: " + setting + ", and " + lost;
     else if (min_sync_standbys() == 0)
-        reason = "commits go on: " + setting;
+        reason = "commits continue: " + setting;
     else
-        reason = enough ? "commits go on: enough standbys stream again" : "commits go on with fewer standbys than " + setting;
+        reason = enough ? "commits continue: enough standbys stream again" : "commits continue with fewer standbys than " + setting;
     if (std::exchange(copies.commits_wait, wait) != wait)
         note(wait ? "commits_wait" : "commits_go_on", reason);
 }
@@ -119,7 +119,7 @@ void Node::Impl::consider_settled() {
     if (!rule.set.empty() && !(meet && copies.confirmed >= *office->opened_at) && !caught_up_to(*office->opened_at, rule) &&
         !planted(Bug::settled_at_once))
         return;
-    trace("sessions are let in: the sync set has what they see, up to " + to_string(*office->opened_at));
+    trace("accepting sessions: the sync set has confirmed WAL up to " + to_string(*office->opened_at));
     office->opened_at.reset();
     out.push_back(Settled{});
 }

@@ -90,10 +90,10 @@ void Observer::judge() {
         }
     }
     const std::size_t majority = seen_.size() / 2 + 1;
-    lost_->why = std::to_string(heard) + " of " + std::to_string(seen_.size()) + " servers were heard";
+    lost_->why = std::to_string(heard) + " of " + std::to_string(seen_.size()) + " servers were reachable";
     if (heard < majority) {
         lost_->elected.clear();
-        lost_->why += ", and " + std::to_string(majority) + " have to agree";
+        lost_->why += ", and " + std::to_string(majority) + " are needed for a majority";
         return;
     }
     lost_->outage = lost_->noticed + takeover;
@@ -150,7 +150,7 @@ std::string Observer::summary() const {
     std::string text;
     for (const auto &[name, seen] : seen_)
         text += (text.empty() ? "" : ", ") + name + (name == primary_ ? " (primary)" : alive(seen) ? ""
-                                                                                                   : " (not heard)");
+                                                                                                   : " (not reachable)");
     return text;
 }
 

@@ -20,12 +20,12 @@ void carry(const OuterSlot &slot, const SlotHere *here, const RetentionSight &si
     if (slot.lsn == Lsn::none) {
         row = {};
         row.slot = slot.name;
-        row.reason = "nobody has used it yet";
+        row.reason = "it has not been used yet";
     }
     const auto segment = [&](Lsn lsn) { return raw(lsn) / sight.segment_bytes; };
     if (row.state == Retention::following && segment(row.from) < segment(sight.oldest)) {
         row.state = Retention::dropped;
-        row.reason = "the WAL from " + to_string(row.from) + " to " + to_string(sight.oldest) + " is gone here";
+        row.reason = "the WAL from " + to_string(row.from) + " to " + to_string(sight.oldest) + " has been removed here";
     }
     const bool wanted = sight.limits.bytes > 0;
     const bool ours = here == nullptr || (here->carried && !here->active);
@@ -49,7 +49,7 @@ OuterDecision carry_slots(const std::vector<OuterSlot> &primary, const std::vect
             }))
             decision.steps.push_back({slot.name, true, Lsn::none,
                                       "drops replication slot " + slot.name + ", which kept WAL from " +
-                                          to_string(slot.lsn) + " on: the primary has none of that name"});
+                                          to_string(slot.lsn) + " on: the primary has no slot with that name"});
     for (const OuterSlot &slot : primary)
         carry(slot, find_slot(here, slot.name), sight, decision);
     return decision;

@@ -61,13 +61,13 @@ std::uint64_t limit_of(std::uint64_t held, const RetentionSight &sight) {
 // Why no WAL is kept for a member any more; empty: it is.
 std::string why_given_up(const RetentionRow &row, bool gone, bool has_slot, const RetentionSight &sight) {
     if (gone)
-        return "the WAL that it needs, from " + to_string(row.from) + " on, is gone";
+        return "the WAL that it needs, from " + to_string(row.from) + " on, has been removed";
     // A little less for who has none, so that nobody's slot comes and goes at the limit.
     if (row.bytes > (has_slot ? row.limit_bytes : row.limit_bytes / 4 * 3))
         return text_of_bytes(row.bytes) + " behind, limit " + text_of_bytes(row.limit_bytes) +
-               (row.limit_bytes < sight.limits.bytes ? " for want of disk space" : "");
+               (row.limit_bytes < sight.limits.bytes ? " because disk space is low" : "");
     if (row.away_since != never && sight.now - row.away_since > sight.limits.time)
-        return "away for " + text_of_time(sight.now - row.away_since) + ", limit " + text_of_time(sight.limits.time);
+        return "disconnected for " + text_of_time(sight.now - row.away_since) + ", limit " + text_of_time(sight.limits.time);
     return "";
 }
 
@@ -177,7 +177,7 @@ void RetentionRule::judge(const RetainedMember &member, const RetentionSight &si
     }
     if (row.state == Retention::dropped || row.state == Retention::none) {
         if (slot)
-            decision.steps.push_back({member.id, Lsn::none, why.empty() ? "" : "keeps no more WAL for " + member.name + ": " + row.reason});
+            decision.steps.push_back({member.id, Lsn::none, why.empty() ? "" : "no longer retains WAL for " + member.name + ": " + row.reason});
     } else if (Lsn hold = std::max(row.from, sight.oldest); !slot || slot->lsn == Lsn::none || segment(hold) != segment(slot->lsn)) {
         if (slot && slot->lsn == Lsn::none)
             decision.steps.push_back({member.id, Lsn::none, ""});

@@ -25,7 +25,7 @@ std::vector<SettingError> validate(const Settings &settings) {
         errors.push_back({"heartbeat interval is too short", "Use at least 10ms."});
     if (settings.heartbeat_interval * heartbeats_per_lease > settings.lease_duration)
         errors.push_back({"heartbeat interval is too long for the lease",
-                          "Three heartbeats must fit into one lease, or a single lost one ends it."});
+                          "Three heartbeats must fit into one lease, or a single lost heartbeat ends the lease."});
     return errors;
 }
 

@@ -23,17 +23,17 @@ std::string what_is_at_risk(const Status &status, const std::string &old, const 
     if (!status.configuration.sync.set.empty() && !forced)
         return "nothing: commits had waited for standbys";
     if (again)
-        return "nothing that it knows of: it was the primary before";
+        return "nothing as far as it knows: it was the previous primary";
     if (why.cause == LossCause::switchover)
-        return "nothing: " + old + " handed over";
+        return "nothing: " + old + " switched over";
     if (why.cause == LossCause::clean_stop) // said where its stream has ended with its last byte
         return "nothing: " + why.text;
     if (there == Lsn::none)
-        return "what " + old + " alone had: how much is not known";
+        return "the WAL that only " + old + " had: the amount is unknown";
     const std::string unseen = "what " + old + " wrote after its last heartbeat";
     if (there <= here)
         return "only " + unseen;
-    return "up to " + std::to_string(raw(there) - raw(here)) + " bytes of WAL that " + old + " alone had, and " + unseen;
+    return "up to " + std::to_string(raw(there) - raw(here)) + " bytes of WAL that only " + old + " had, and " + unseen;
 }
 
 } // namespace
@@ -68,8 +68,8 @@ void ClusterWatch::look_at_primary(const Status &status, Instant now, std::vecto
             continue;
         const bool same = member.member.name == last_.name && member.report.term == last_.term;
         if (!same) {
-            const PrimaryLoss why = last_.name.empty() ? PrimaryLoss{.text = "the first primary that this server knows"}
-                                    : heard_ == never  ? PrimaryLoss{.text = "elected before this server was back"}
+            const PrimaryLoss why = last_.name.empty() ? PrimaryLoss{.text = "the first primary that this server has seen"}
+                                    : heard_ == never  ? PrimaryLoss{.text = "elected while this server was down"}
                                     : loss_.known()    ? loss_
                                                        : heartbeat_timeout_of(last_.name);
             changes.push_back({"new_primary", why.text, last_.name, member.member.name, heard_ == never ? Duration{-1} : now - heard_,
@@ -89,10 +89,10 @@ void ClusterWatch::look_at_member(const MemberStatus &member, std::vector<Change
     if (member.liveness == Liveness::alive) {
         alive_.insert(id);
         if (lost_.erase(id) != 0)
-            changes.push_back({"member_returned", member.member.name + " is heard again"});
+            changes.push_back({"member_returned", member.member.name + " is reachable again"});
     } else if (member.liveness == Liveness::unreachable && alive_.erase(id) != 0) {
         lost_.insert(id);
-        changes.push_back({"member_lost", member.member.name + " is not heard any more"});
+        changes.push_back({"member_lost", member.member.name + " is no longer reachable"});
     }
 }
 

@@ -58,7 +58,7 @@ ForcedFailover Driver::forced_failover() {
 }
 
 std::string Driver::obey(const Command &command) {
-    answer_ = "the server stops, or its state file cannot be written"; // in neither case the core answers
+    answer_ = "the server is shutting down, or its state file cannot be written"; // in neither case the core answers
     handle(command);
     return answer_;
 }

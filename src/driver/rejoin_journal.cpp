@@ -56,7 +56,7 @@ std::string unescaped(const std::string &text) {
             out += static_cast<char>(value);
             i += 2;
         } else {
-            throw std::runtime_error("a broken value");
+            throw std::runtime_error("an invalid value");
         }
     }
     return out;
@@ -66,7 +66,7 @@ template <class Number> Number number(const std::string &text) {
     Number value{};
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
     if (error != std::errc{} || end != text.data() + text.size())
-        throw std::runtime_error("a broken number");
+        throw std::runtime_error("an invalid number");
     return value;
 }
 
@@ -75,7 +75,7 @@ std::string text_of(Position p) { return std::to_string(raw(p.timeline)) + "/" +
 Position position(const std::string &text) {
     const std::size_t slash = text.find('/');
     if (slash == std::string::npos)
-        throw std::runtime_error("a broken position");
+        throw std::runtime_error("an invalid position");
     return {static_cast<Timeline>(number<std::uint32_t>(text.substr(0, slash))),
             static_cast<Lsn>(number<std::uint64_t>(text.substr(slash + 1)))};
 }
@@ -84,7 +84,7 @@ RejoinPhase phase(const std::string &text) {
     for (std::size_t i = 0; i < std::size(names); i++)
         if (text == names[i])
             return static_cast<RejoinPhase>(i);
-    throw RejoinOfOtherVersion("a phase that is not known: " + text);
+    throw RejoinOfOtherVersion("an unknown phase: " + text);
 }
 
 void set(RejoinJournal &j, const std::string &name, const std::string &value) {
@@ -147,7 +147,7 @@ void set(RejoinJournal &j, const std::string &name, const std::string &value) {
     else if (name == "reported")
         j.reported = value == "1";
     else
-        throw RejoinOfOtherVersion("a name that is not known: " + name);
+        throw RejoinOfOtherVersion("an unknown name: " + name);
 }
 
 std::string to_text(const RejoinJournal &j) {

@@ -42,12 +42,12 @@ std::uint32_t whole_checksum(const Block &block) { return crc32c(block.checksum,
 const char *describe(StateCondition condition) {
     switch (condition) {
     case StateCondition::valid: return "it is valid";
-    case StateCondition::missing: return "there is none";
-    case StateCondition::corrupt: return "its checksum or its form is wrong";
+    case StateCondition::missing: return "the state file does not exist";
+    case StateCondition::corrupt: return "its checksum or its format is wrong";
     case StateCondition::foreign_data: return "the data directory was cloned, restored or rewound since it was saved";
     case StateCondition::old_state: return "it is an old copy: the data directory has seen a newer one";
     case StateCondition::old_data: return "the data directory is an old copy: its WAL may lack what this node confirmed";
-    case StateCondition::made_by_hand: return "the server was promoted by hand, or has run as a primary without pg_ha";
+    case StateCondition::made_by_hand: return "the server was promoted manually, or has run as a primary without pg_ha";
     }
     return "unknown";
 }
@@ -55,13 +55,12 @@ const char *describe(StateCondition condition) {
 const char *advice(StateCondition condition) {
     switch (condition) {
     case StateCondition::old_state:
-        return "Never restore a state directory; remove the file state in it, and the server joins anew.";
+        return "Never restore a state directory. Remove the file \"state\" in it instead, and the server joins as a new member.";
     case StateCondition::old_data:
     case StateCondition::foreign_data:
-        return "Nothing needs to be done if the data directory was replaced on purpose. Remove the file state in the state "
-               "directory with it next time.";
+        return "No action is needed if the data directory was replaced on purpose. Next time, also remove the file \"state\" in the state directory.";
     case StateCondition::made_by_hand:
-        return "It follows the primary again by itself, and what it wrote is undone. To keep that, stop it now and copy its data directory.";
+        return "The server rejoins as a standby, and its own writes are discarded. To keep them, stop it now and copy its data directory.";
     default:
         return "If this happens at each start, the state directory does not survive restarts.";
     }

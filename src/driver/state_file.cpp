@@ -132,7 +132,7 @@ void make_state_directory(const std::string &directory) {
     }
     struct stat info {};
     if (::stat(directory.c_str(), &info) != 0)
-        fail("look at state directory", directory);
+        fail("stat state directory", directory);
     if (!S_ISDIR(info.st_mode)) {
         errno = ENOTDIR;
         fail("use state directory", directory);

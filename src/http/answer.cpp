@@ -128,7 +128,7 @@ bool can_wait(std::string_view target) {
 
 HttpReply answer(HttpMethod method, std::string_view target, HttpSource &source) {
     if (method == HttpMethod::other)
-        return refusal(405, "Only GET, HEAD and OPTIONS are answered here: nothing can be changed over HTTP.\n");
+        return refusal(405, "Only GET, HEAD and OPTIONS are allowed: the HTTP interface is read-only.\n");
     const std::optional<HttpRequest> request = parse_target(target);
     if (!request)
         return refusal(400, "The address of the request is malformed.\n");

@@ -203,7 +203,7 @@ private:
     template <class Next> auto step(Next next) {
         return [self = this->shared_from_this(), next](const error_code &error, auto...) {
             if (error && error.category() == asio::error::get_ssl_category())
-                self->port_.complain(*self, "TLS has failed");
+                self->port_.complain(*self, "the TLS handshake failed");
             if (error)
                 self->port_.ended(self.get());
             else
@@ -228,7 +228,7 @@ private:
             refuse({431, "text/plain", "The request is too long.\n"}, "its request is too long");
         else if (error != http::error::end_of_stream &&
                  error.category() == http::make_error_code(http::error::bad_line_ending).category())
-            refuse({400, "text/plain", "This is no HTTP request.\n"}, "it sent no HTTP request");
+            refuse({400, "text/plain", "This is not an HTTP request.\n"}, "it sent no HTTP request");
         else
             port_.ended(this);
     }
@@ -327,7 +327,7 @@ void Port::close_oldest(const std::string &why) {
 
 void Port::admit(tcp::socket socket) {
     if (connections_.size() >= connections_max)
-        close_oldest("too many are open");
+        close_oldest("too many connections are open");
     if (connections_.empty())
         watch_time();
     if (certificate_)
@@ -346,7 +346,7 @@ void Port::watch_time() {
             return;
         const auto now = std::chrono::steady_clock::now();
         while (!connections_.empty() && connections_.front()->since + time_max < now)
-            close_oldest("it is too slow");
+            close_oldest("the client is too slow");
         if (!connections_.empty())
             watch_time();
     });

@@ -33,7 +33,7 @@ std::string last_reason() {
 
 void require_all(const CertificateFiles &files) {
     if (files.certificate.empty() || files.key.empty() || files.authorities.empty())
-        throw CredentialError("ssl_cert_file, ssl_key_file and ssl_ca_file go together, and one of them is not set",
+        throw CredentialError("ssl_cert_file, ssl_key_file and ssl_ca_file must be set together, but one of them is not set",
                               "Set all three, or none to use the cluster's secret.");
 }
 
@@ -44,7 +44,7 @@ struct stat look_at(const char *what, const std::string &path) {
     if (error != 0 || !S_ISREG(info.st_mode))
         throw CredentialError("could not read " + std::string(what) + " file " + quoted(path) + ": " +
                                   (error != 0 ? std::generic_category().message(error) : "it is not a regular file"),
-                              "It must be there, and the user that runs the server must be able to read it.");
+                              "The file must exist and be readable by the user that runs the server.");
     return info;
 }
 
@@ -92,15 +92,15 @@ Certificate::Certificate(const CertificateFiles &files, const std::string &host)
     loaded_.reset(SSL_CTX_new(TLS_method()));
     SSL_CTX *context = loaded_.get();
     if (context == nullptr)
-        throw CredentialError("could not set up TLS: " + last_reason(), "Is there memory left?");
+        throw CredentialError("could not set up TLS: " + last_reason(), "Check the available memory.");
     ERR_clear_error();
     SSL_CTX_set_default_passwd_cb(context, no_passphrase);
     loaded(SSL_CTX_use_certificate_chain_file(context, files.certificate.c_str()), "certificate", files.certificate,
-           "It must have the certificate in PEM, first its own, then those of authorities in between.");
+           "The file must contain this member's certificate in PEM format, followed by any intermediate certificates.");
     loaded(SSL_CTX_use_PrivateKey_file(context, files.key.c_str(), SSL_FILETYPE_PEM), "key", files.key,
-           "It must have the key of " + quoted(files.certificate) + " in PEM, without a passphrase.");
+           "The file must contain the private key of " + quoted(files.certificate) + " in PEM format, without a passphrase.");
     loaded(SSL_CTX_load_verify_file(context, files.authorities.c_str()), "authorities", files.authorities,
-           "It must have the certificates of the authorities in PEM.");
+           "The file must contain the CA certificates in PEM format.");
     X509_STORE_set_flags(SSL_CTX_get_cert_store(context), X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
     X509_STORE_set_verify_cb(SSL_CTX_get_cert_store(context), judge_list);
     for (const std::string &path : {files.certificate, files.authorities}) {
@@ -118,7 +118,7 @@ Certificate::Certificate(const CertificateFiles &files, const std::string &host)
     if (!names_host(own, host))
         throw CredentialError("certificate file " + quoted(files.certificate) + " cannot be used: it is for " + hosts_of(own) +
                                   ", but this member advertises " + quoted(host),
-                              "The subjectAltName must have what advertise_address says, without a wildcard.");
+                              "The subjectAltName must contain the value of advertise_address, without a wildcard.");
 }
 
 int Certificate::verify(X509 *certificate, STACK_OF(X509) * chain, unsigned long flags) const {
@@ -184,12 +184,12 @@ CertificateRefusal explain_certificate(long verify_result) {
     case X509_V_ERR_CERT_NOT_YET_VALID:
         return {"is not valid yet", "Compare the clocks of the hosts."};
     case X509_V_ERR_CERT_REVOKED:
-        return {"has been revoked", "Get a new one from the authority, and reload that member."};
+        return {"has been revoked", "Get a new certificate from the CA, and reload that member."};
     case X509_V_ERR_INVALID_PURPOSE:
-        return {"is not one for servers", "Its extended key usage must have serverAuth, or it must have none."};
+        return {"is not a server certificate", "Its extended key usage must include serverAuth, or be absent."};
     default:
         return {std::string("is not trusted: ") + X509_verify_cert_error_string(verify_result),
-                "ssl_ca_file must have the authority that issued it, on every member, and ssl_cert_file those in between."};
+                "On every member, ssl_ca_file must contain the issuing CA, and ssl_cert_file any intermediate certificates."};
     }
 }
 

@@ -21,9 +21,9 @@ bool same(const std::shared_ptr<const Certificate> &a, const std::shared_ptr<con
 
 std::string say_change(const Credentials &credentials) {
     if (!credentials.certificate)
-        return "members prove themselves by the cluster's secret alone";
-    return "this member proves itself by " + describe_certificate(credentials) +
-           (credentials.secret.keys.empty() ? "" : "; whoever knows the cluster's secret is let in, too, while its file has a line \"secret\"");
+        return "members authenticate with the cluster secret only";
+    return "this member authenticates with " + describe_certificate(credentials) +
+           (credentials.secret.keys.empty() ? "" : "; the cluster secret is also accepted while its file has a line \"secret\"");
 }
 
 } // namespace
@@ -43,17 +43,17 @@ Credentials reread_credentials(const Credentials &present, const CredentialFiles
     try {
         fresh.secret = read_secret(files.secret);
     } catch (const std::runtime_error &error) {
-        tell(std::string("the cluster's secret stays as it was: ") + error.what(), "The other members have the same file, with mode 0600.");
+        tell(std::string("the cluster secret was not reloaded: ") + error.what(), "The other members have the same file, with mode 0600.");
     }
     try {
         fresh.certificate = read_certificate(files);
     } catch (const CredentialError &error) {
-        tell(std::string("this member's certificate stays as it was: ") + error.what(), error.hint());
+        tell(std::string("this member's certificate was not reloaded: ") + error.what(), error.hint());
     }
     try {
         require_any(fresh, files.secret);
     } catch (const CredentialError &error) {
-        tell(std::string("secret and certificate stay as they were: ") + error.what(), error.hint());
+        tell(std::string("the secret and the certificate were not reloaded: ") + error.what(), error.hint());
         return present;
     }
     if (fresh.secret.cluster != present.secret.cluster)

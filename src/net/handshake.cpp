@@ -113,8 +113,7 @@ std::string explain(HandshakeRefusal refusal, const Greeting &mine, const Greeti
     case HandshakeRefusal::itself:
         return "this is the node itself. Nothing needs to be done.";
     case HandshakeRefusal::certificate:
-        return "the certificate is for no host of a member. Whoever joins, or has moved, must be in pg_ha.peers of the others, "
-               "by the name that its certificate has.";
+        return "the certificate matches no member's host. Add a new or moved member to pg_ha.peers of the others, with the name in its certificate.";
     }
     return "unknown reason";
 }

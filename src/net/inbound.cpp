@@ -77,7 +77,7 @@ void Inbound::greeted(std::string_view payload) {
         return;
     }
     if (!channel_->still_proven()) {
-        on_closed({Closure::Cause::unproven, "what proved it is not accepted any more", "A member dials again and proves itself anew."});
+        on_closed({Closure::Cause::unproven, "its credentials are no longer accepted", "A member reconnects and authenticates again."});
         channel_->close();
         return;
     }
@@ -225,7 +225,7 @@ void Listener::make_room() {
     const std::string from = printed((*oldest)->address());
     network_.log_stranger(NetLogLevel::warning, "crowd",
                           "refused a connection from " + from +
-                              ": too many connections that have not proven the cluster secret. Look who connects to this port.");
+                              ": too many unauthenticated connections. Check which clients connect to this port.");
     (*oldest)->close();
     inbound_.erase(oldest);
 }

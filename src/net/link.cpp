@@ -108,7 +108,7 @@ void Link::on_frame(std::string_view payload) {
         greeted(payload);
     else if (!network_.receive(peer_, payload)) // may have closed this link
         if (state_ == State::established)
-            refused("it broke the protocol");
+            refused("it violated the protocol");
 }
 
 void Link::greeted(std::string_view payload) {
@@ -223,7 +223,7 @@ void Link::not_taken(const std::string &refusal) {
     if (offer_ == 0)
         not_taken_because_ = refusal;
     else if (offer_ == 1 && tls.has_certificate()) // further keys are refused for the same reason as the first
-        not_taken_because_ += " Nor does the secret help: " + refusal;
+        not_taken_because_ += " Authentication with the secret failed too: " + refusal;
     if (++offer_ >= tls.offers()) {
         refused(not_taken_because_);
         return;
@@ -235,7 +235,7 @@ void Link::not_taken(const std::string &refusal) {
 }
 
 void Link::prove_anew() {
-    network_.log(NetLogLevel::debug, {}, "link to peer " + describe() + " is made anew");
+    network_.log(NetLogLevel::debug, {}, "link to peer " + describe() + " is closed in order to reconnect");
     channel_->close();
     channel_.reset();
     offer_ = 0;

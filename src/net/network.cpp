@@ -194,7 +194,7 @@ void Network::send(const Message &message) {
         return;
     // The receiver would close the link over these.
     if (message.from != greeting_.id || message.cluster != greeting_.cluster) {
-        log_.log(NetLogLevel::debug, {}, "message not sent: the peers have not been greeted by the new identity yet");
+        log_.log(NetLogLevel::debug, {}, "message not sent: the handshake under the new identity is not complete yet");
         return;
     }
     const std::string bytes = encode(message);
@@ -203,7 +203,7 @@ void Network::send(const Message &message) {
         return;
     }
     if (!channel->queue(bytes))
-        log_.log(NetLogLevel::debug, {}, "message dropped: its receiver does not take what is queued (" + std::to_string(shared_.frames_dropped) + " so far)");
+        log_.log(NetLogLevel::debug, {}, "message dropped: the send queue to its receiver is full (" + std::to_string(shared_.frames_dropped) + " so far)");
 }
 
 bool Network::receive(const Greeting &peer, std::string_view payload) {
@@ -215,8 +215,7 @@ bool Network::receive(const Greeting &peer, std::string_view payload) {
     if (message->from != peer.id || message->to != greeting_.id || message->cluster != greeting_.cluster) {
         log_.log(NetLogLevel::warning, "forged/" + peer.name,
                  "closed the link with peer \"" + peer.name +
-                     "\": it sent a message with another sender, receiver or cluster than its handshake named. "
-                     "Check that server; nobody should speak for another.");
+                     "\": it sent a message with another sender, receiver or cluster than its handshake named. Check that server.");
         return false;
     }
     if (callbacks_.received)

@@ -128,7 +128,7 @@ ClusterSecret read_secret(const std::string &path) {
         fail("open cluster secret file", path);
     struct stat info {};
     if (::fstat(fd.get(), &info) != 0)
-        fail("look at cluster secret file", path);
+        fail("stat cluster secret file", path);
     const auto refuse = [&path](const std::string &why) {
         throw std::runtime_error("cluster secret file \"" + path + "\" " + why);
     };

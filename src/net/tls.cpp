@@ -248,16 +248,16 @@ TlsFailure explain_certificates(long verified, int reason) {
     }
     switch (reason) { // what the peer said
     case SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE:
-        return {"it takes no certificates", "Set ssl_cert_file, ssl_key_file and ssl_ca_file there, too."};
+        return {"it does not accept certificates", "Set ssl_cert_file, ssl_key_file and ssl_ca_file there, too."};
     case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED:
-        return {"it says that this member's certificate has expired", "Renew it and reload, or compare the clocks of the hosts."};
+        return {"it reports that this member's certificate has expired", "Renew it and reload, or compare the clocks of the hosts."};
     case SSL_R_SSLV3_ALERT_BAD_CERTIFICATE:
     case SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED:
     case SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN:
     case SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE:
     case SSL_R_TLSV1_ALERT_DECRYPT_ERROR:
     case SSL_R_TLSV1_ALERT_UNKNOWN_CA:
-        return {"it does not trust this member's certificate", "Its ssl_ca_file must have the authority that issued it."};
+        return {"it does not trust this member's certificate", "Its ssl_ca_file must contain the CA that issued the certificate."};
     default:
         return {};
     }
@@ -269,7 +269,7 @@ TlsFailure explain_secret(const TlsSocket &socket, int reason, bool dialled) {
         return {"it belongs to another cluster",
                 "Take this node out of pg_ha.peers there, or clone that server from this cluster."};
     if (socket.unknown_key && socket.no_key)
-        return {"it proves itself by the cluster's secret, and only certificates count here",
+        return {"it authenticates with the cluster secret, but this member accepts only certificates",
                 "Set ssl_cert_file, ssl_key_file and ssl_ca_file there, too."};
     if (dialled && reason == SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE)
         return {"it does not know this cluster",
@@ -277,10 +277,10 @@ TlsFailure explain_secret(const TlsSocket &socket, int reason, bool dialled) {
     if (socket.unknown_key || reason == SSL_R_BINDER_DOES_NOT_VERIFY || reason == SSL_R_SSLV3_ALERT_ILLEGAL_PARAMETER ||
         reason == SSL_R_TLSV1_ALERT_DECRYPT_ERROR || reason == SSL_R_CERTIFICATE_VERIFY_FAILED)
         return {"its cluster secret differs from ours",
-                "All members need the same secret: copy the file that pg_ha.secret_file names from a member that the others hear. "
-                "If they have certificates instead, this one needs one, too."};
+                "All members need the same secret: copy the file that pg_ha.secret_file names from a working member. If the members use "
+                "certificates, this one needs one, too."};
     if (reason == SSL_R_NO_SUITABLE_SIGNATURE_ALGORITHM) // so OpenSSL says that it has no certificate here
-        return {"it does not prove the cluster's secret",
+        return {"it did not authenticate with the cluster secret",
                 "If it is a member with a certificate, this one needs one, too. Only pg_ha nodes should connect to this port."};
     return {};
 }

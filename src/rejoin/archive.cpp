@@ -58,7 +58,7 @@ void restore_segment(const std::string &command, const std::string &file, const 
         return os::move(path, wal + "/" + file);
     }
     os::remove_tree(path);
-    throw std::runtime_error("restore_command did not bring " + file + " back: " +
+    throw std::runtime_error("restore_command did not restore " + file + ": " +
                              (ran.status != 0 ? os::last_lines(ran.output.empty() ? "it failed" : ran.output)
                                               : "its file has " + std::to_string(bytes) + " bytes"));
 }

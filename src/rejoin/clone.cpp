@@ -52,7 +52,7 @@ void require_room(const RejoinJournal &journal, const std::vector<Tablespace> &t
                                                                                  : 0);
     }
     if (const auto shortage = room.shortage(10))
-        throw os::NoRoom("no room for a second copy: " + std::to_string(shortage->needed >> 20) + " MB needed in \"" +
+        throw os::NoRoom("not enough disk space for a second copy: " + std::to_string(shortage->needed >> 20) + " MB needed in \"" +
                              shortage->place + "\", " + std::to_string(shortage->free >> 20) + " MB free",
                          *shortage);
 }
@@ -100,14 +100,14 @@ bool copy_changes(const RejoinJournal &journal, const Plan &plan) {
         os::write_file(manifest(journal), manifest_of(journal.data_directory, journal.system_identifier, *old, whole));
         take_backup(journal, plan, changes_directory(journal), changes_in, {"--incremental=" + manifest(journal)});
         if (!std::ranges::includes(whole, shortened(begin_of_backup(changes_directory(journal)))))
-            throw std::runtime_error("a table was shortened meanwhile");
+            throw std::runtime_error("a table was truncated during the copy");
         os::say("copied " + std::to_string(os::tree_bytes(changes_directory(journal)) >> 20) + " MB that have changed since " + to_string(old->begin));
         combine(journal, *old, changes_directory(journal), plan.places, copy_directory(journal));
         os::remove_tree(changes_directory(journal));
         os::remove_tree(manifest(journal));
         return true;
     } catch (const std::runtime_error &error) {
-        os::say(std::string("copying everything, not only what has changed: ") + error.what());
+        os::say(std::string("taking a full copy instead of an incremental one: ") + error.what());
         remove_copies(journal);
         return false;
     }
@@ -115,7 +115,7 @@ bool copy_changes(const RejoinJournal &journal, const Plan &plan) {
 
 // A voter that still runs writes to the renamed file, which no start reads.
 void give_up_identity(const std::string &data, const std::string &state_directory) {
-    os::say("the copy is not known to be of an elected primary: this server gets a new identity");
+    os::say("the copy is not known to come from an elected primary: this server gets a new identity");
     if (os::exists(state_directory + "/state"))
         os::move(state_directory + "/state", state_directory + "/state.before_clone");
     os::remove_tree(data + "/pg_ha.echo");

@@ -15,7 +15,7 @@ namespace {
 std::string field(const std::string &output, const std::string &name) {
     const std::size_t begin = output.find(name + ":");
     if (begin == std::string::npos)
-        throw std::runtime_error("pg_controldata does not tell \"" + name + "\"");
+        throw std::runtime_error("pg_controldata did not report \"" + name + "\"");
     const std::size_t value = output.find_first_not_of(' ', begin + name.size() + 1);
     return output.substr(value, output.find('\n', value) - value);
 }
@@ -40,7 +40,7 @@ ControlData read_control_data(const std::string &program_directory, const std::s
     for (const char *name : {"Latest checkpoint location", "Minimum recovery ending location"})
         data.end = std::max(data.end, lsn(name));
     if (data.segment_bytes == 0)
-        throw std::runtime_error("pg_controldata does not tell the size of WAL segments");
+        throw std::runtime_error("pg_controldata did not report the size of WAL segments");
     return data;
 }
 

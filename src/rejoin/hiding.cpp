@@ -23,7 +23,7 @@ constexpr const char *stand_in = "pg_ha.stand_in";
 unsigned mode_of(const std::string &directory) {
     struct stat info;
     if (::stat(directory.c_str(), &info) != 0)
-        throw std::system_error(errno, std::generic_category(), "could not look at \"" + directory + "\"");
+        throw std::system_error(errno, std::generic_category(), "could not stat \"" + directory + "\"");
     return info.st_mode & 0777;
 }
 

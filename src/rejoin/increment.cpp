@@ -63,7 +63,7 @@ std::string line_of_label(const std::string &directory, const std::string &name)
     const std::string label = os::read_text(directory + "/backup_label");
     const std::size_t at = label.find(name);
     if (at == std::string::npos)
-        throw std::runtime_error("the backup does not tell its \"" + name + "\"");
+        throw std::runtime_error("the backup does not contain its \"" + name + "\"");
     return label.substr(at + name.size(), label.find_first_of(" \n", at + name.size()) - at - name.size());
 }
 
@@ -125,7 +125,7 @@ void combine(const RejoinJournal &journal, const OldCopy &old, const std::string
     require_one_history(old, changes);
     const auto checksums = [&](const std::string &data) { return read_control_data(journal.program_directory, data).checksums; };
     if (checksums(changes) != checksums(journal.data_directory)) // PostgreSQL would only warn
-        throw std::runtime_error("the primary has data checksums and the files here have none, or the other way round");
+        throw std::runtime_error("this server and the primary differ in whether data checksums are enabled");
     const std::string links = links_for_old_copy(journal);
     os::make_directory(links, 0700);
     for (const char *name : {"PG_VERSION", "global", "base", "pg_tblspc"})

@@ -44,7 +44,7 @@ Position end_on(const Places &places, Timeline timeline, Position own) {
         if (const auto read = parse_history_line(line.c_str()); read && read->timeline == timeline)
             return {timeline, read->end};
     }
-    throw std::runtime_error("timeline " + std::to_string(raw(timeline)) + " is no part of this server's history");
+    throw std::runtime_error("timeline " + std::to_string(raw(timeline)) + " is not part of this server's history");
 }
 
 // A recycled segment still has the address of its earlier position in the header of its first page.
@@ -177,7 +177,7 @@ void put_back_tail(const Places &places) {
 
 static void require_room(const Places &places, std::uint64_t needed) {
     if (const std::uint64_t free = os::free_bytes(places.state); free < needed)
-        throw std::runtime_error("no room to keep the diverged WAL: " + std::to_string(needed >> 20) + " MB needed in \"" +
+        throw std::runtime_error("not enough disk space to keep the diverged WAL: " + std::to_string(needed >> 20) + " MB needed in \"" +
                                  places.state + "\", " + std::to_string(free >> 20) + " MB free");
 }
 

@@ -28,7 +28,7 @@ bool take_lock(const std::string &state_directory) {
 
 int go(const std::string &state_directory) {
     if (!take_lock(state_directory)) {
-        os::say("another pg_ha_rejoin works in \"" + state_directory + "\"");
+        os::say("another pg_ha_rejoin is running in \"" + state_directory + "\"");
         return rejoin_exit_failed;
     }
     try {
@@ -39,7 +39,7 @@ int go(const std::string &state_directory) {
         require_server_down(data);
         return carry_out(state_directory) == Outcome::done ? rejoin_exit_done : rejoin_exit_given_up;
     } catch (const os::Stopped &) {
-        os::say("stopped; it goes on at the next start");
+        os::say("stopped; the rejoin continues at the next start");
         return rejoin_exit_stopped;
     } catch (const std::exception &error) {
         os::say(error.what());

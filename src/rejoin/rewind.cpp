@@ -118,8 +118,8 @@ bool Work::request(std::string &why) {
         check_source(journal_);
         if (!journal_.numbers_shared)
             return true;
-        why = "a promotion by hand made timeline " + std::to_string(raw(journal_.own.timeline)) +
-              " here, and pg_rewind compares numbers only";
+        why = "a manual promotion created timeline " + std::to_string(raw(journal_.own.timeline)) +
+              " here, and pg_rewind compares only timeline IDs";
     } catch (const CannotRewind &cannot) {
         why = cannot.what();
     } catch (const std::runtime_error &cannot) { // perhaps replication is all that it allows us
@@ -186,7 +186,7 @@ Lsn Work::redo_of(const Divergence &found, std::uint64_t segment_bytes) const {
             return *redo;
         why = os::last_lines(ran.output);
     }
-    throw std::runtime_error("pg_waldump does not tell where replay begins: " + why);
+    throw std::runtime_error("pg_waldump did not report where replay begins: " + why);
 }
 
 // A rewind that runs out of space half-way leaves a server that is down.  Much of what is copied takes the place of older
@@ -195,7 +195,7 @@ void Work::require_room(const std::string &output) const {
     const std::optional<std::uint64_t> needed = parse_need_mb(output);
     const std::uint64_t free = os::free_bytes(hidden()) >> 20;
     if (needed && free < *needed + room_to_leave_mb)
-        throw std::runtime_error("no room to rewind: " + std::to_string(*needed) + " MB to be copied into \"" + data() + "\", " +
+        throw std::runtime_error("not enough disk space to rewind: " + std::to_string(*needed) + " MB to be copied into \"" + data() + "\", " +
                                  std::to_string(free) + " MB free");
 }
 
@@ -332,13 +332,13 @@ void Work::finish() {
 void Work::begin_clone(const std::string &why) {
     if (journal_.needed && can_return()) {
         journal_.clone = why;
-        throw std::runtime_error("a clone would lose its vote, which " + journal_.primary + " needs while another server is missing; " + why);
+        throw std::runtime_error("a re-clone would cost this server its vote, which " + journal_.primary + " needs while another server is missing; " + why);
     }
     if (journal_.aside.empty())
         journal_.aside = keep_diverged_wal(places(), journal_);
     journal_.text = why;
     enter(RejoinPhase::cloning);
-    os::say("cloning anew: " + why);
+    os::say("re-cloning: " + why);
 }
 
 // As often as it takes, if there is no way back.
@@ -379,7 +379,7 @@ void Work::swap() {
     } catch (const std::runtime_error &error) {
         os::say(error.what());
     }
-    journal_.text = "cloned anew from the primary; own WAL up to " + to_string(journal_.own) + " is kept in " +
+    journal_.text = "re-cloned from the primary; own WAL up to " + to_string(journal_.own) + " is kept in " +
                     journal_.aside + "; not rewound because: " + journal_.text;
     enter(RejoinPhase::done);
 }

@@ -39,7 +39,7 @@ void require_server_down(const std::string &data_directory) {
     if (pid == 0 || pid == ::getpid() || pid == ::getppid() || ::kill(pid, 0) != 0)
         return;
     throw std::runtime_error("a server runs in \"" + data_directory + "\", or \"" + path + "\" is a leftover: process " +
-                             std::to_string(pid) + " lives. Stop the server; it finishes the rejoin itself when it is started");
+                             std::to_string(pid) + " is running. Stop the server; it finishes the rejoin itself when it is started");
 }
 
 } // namespace pg_ha::rejoin

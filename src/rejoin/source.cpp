@@ -111,7 +111,7 @@ void check_source(const RejoinJournal &journal) {
     // The control file comes from there, and says how all pages are read.
     const std::string checksums = read_control_data(journal.program_directory, journal.data_directory).checksums;
     if ((source.value("SHOW data_checksums") == "off") != (checksums == "0"))
-        throw CannotRewind("one of this server and " + journal.primary + " has data checksums, and the other has none");
+        throw CannotRewind("this server and " + journal.primary + " differ in whether data checksums are enabled");
     check_parameters(source, journal);
     await_checkpoint(source, journal);
 }

@@ -82,8 +82,8 @@ void warn_as_first_process() {
     if (IsUnderPostmaster || getpid() != 1)
         return;
     ereport(WARNING, (errmsg("pg_ha: this server is the first process of its container"),
-                      errdetail("PostgreSQL restarts when an orphaned process there fails, such as a health check that was "
-                                "cut off; a primary then hands over."),
+                      errdetail("PostgreSQL restarts when an orphaned process in the container fails, such as an interrupted health check. On a "
+                                "primary this causes a failover."),
                       errhint("Start the container with an init as its first process, as with \"docker run --init\".")));
 }
 

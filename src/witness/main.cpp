@@ -46,7 +46,7 @@ CommandLine parse_command_line(int argc, char **argv) {
     CommandLine result;
     options::options_description known("Options");
     known.add_options()("config", options::value(&result.config)->value_name("FILE"), "configuration file (required)")(
-        "check", options::bool_switch(&result.check), "look at configuration, secret and state, then end")(
+        "check", options::bool_switch(&result.check), "check the configuration, secret and state, then exit")(
         "help", "show this text")("version", "show the version");
     options::variables_map given;
     try {
@@ -147,9 +147,9 @@ private:
                     if (settings.section == witness->settings().section)
                         witness->reload(settings);
             if (fresh.size() != witnesses_.size())
-                write_log(LogLevel::warning, "", "clusters that were added or removed are noticed only at a restart");
+                write_log(LogLevel::warning, "", "adding or removing a cluster requires a restart");
         } catch (const SettingsError &error) {
-            report("", std::string("the configuration stays as it was: ") + error.what());
+            report("", std::string("the configuration was not reloaded: ") + error.what());
         }
     }
 

@@ -70,7 +70,7 @@ const std::map<std::string, Key> &keys() {
                                   s.listen_addresses = split_list(v);
                                   return !s.listen_addresses.empty();
                               },
-                              "numeric addresses with commas between, \"localhost\" or \"*\""}},
+                              "a comma-separated list of numeric addresses, \"localhost\" or \"*\""}},
         {"port", {[](S &s, const std::string &v) { return parse_port(v, s.port); }, "a number from 1 to 65535"}},
         {"advertise_address", {[](S &s, const std::string &v) {
                                    s.advertise_address = v;
@@ -83,7 +83,7 @@ const std::map<std::string, Key> &keys() {
                        s.peers = peers.value_or(std::vector<Endpoint>{});
                        return !s.peers.empty();
                    },
-                   "host:port of some or all servers, with commas between"}},
+                   "a comma-separated list of host:port of some or all servers"}},
         {"state_directory", {[](S &s, const std::string &v) { return (s.state_directory = v).starts_with('/'); }, "an absolute path"}},
         {"secret_file", {[](S &s, const std::string &v) { return (s.secret_file = v).starts_with('/'); }, "an absolute path"}},
         {"ssl_cert_file", {[](S &s, const std::string &v) { return (s.certificate.certificate = v).starts_with('/'); }, "an absolute path"}},
@@ -151,7 +151,7 @@ private:
             return problem(section, "unusable section name", "Use 1 to 63 of a-z, 0-9, _ and -.");
         const auto known = keys().find(key);
         if (known == keys().end())
-            return problem(section, "unknown key \"" + key + "\"", "There are: " + known_keys() + ".");
+            return problem(section, "unknown key \"" + key + "\"", "Valid keys are: " + known_keys() + ".");
         if (!seen_.insert(name).second)
             return problem(section, "key \"" + key + "\" is given twice", "Keep one of the lines.");
         WitnessSettings &settings = section.empty() ? common_ : clusters_.try_emplace(section, common_).first->second;
@@ -210,7 +210,7 @@ std::vector<WitnessSettings> read_settings(const std::string &path) {
     std::ifstream in(path);
     if (!in || in.peek() == std::ifstream::traits_type::eof())
         throw SettingsError("could not read configuration file \"" + path +
-                            "\", or it is empty\nHINT: Name the file with --config, and look at its permissions.");
+                            "\", or it is empty\nHINT: Name the file with --config, and check its permissions.");
     return parse_settings(in);
 }
 

@@ -76,8 +76,7 @@ DurableState choose_identity(StateFile &file, const WitnessSettings &settings, c
     if (!why.empty()) {
         write_log(LogLevel::warning, source,
                   "the state in \"" + settings.state_directory + "\" is not usable: " + why +
-                      ". It is kept aside there; the witness goes on under a new identity, without a vote, until the "
-                      "primary admits it.");
+                      ". The state file was set aside in that directory; the witness continues under a new identity, without a vote, until the primary admits it.");
         file.set_aside();
     }
     DurableState fresh;
@@ -95,7 +94,7 @@ Witness::Witness(WitnessSettings settings)
       file_(open_state(settings_)), state_(choose_identity(file_, settings_, credentials_.secret, source_)),
       postgres_({}, [this](const std::string &line) { write_log(LogLevel::info, source_, line); }), runtime_(callbacks()) {
     if (!begin_run(state_, file_))
-        fail("could not write the state file in \"" + settings_.state_directory + "\"", "Look at the disk and its free space.");
+        fail("could not write the state file in \"" + settings_.state_directory + "\"", "Check the disk and its free space.");
     wake_fd_ = ::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (wake_fd_ < 0)
         throw std::system_error(errno, std::generic_category(), "could not create an eventfd");
@@ -185,7 +184,7 @@ void Witness::take_requests() {
     reload_credentials();
     runtime_.set_seeds(net_options().seeds);
     driver_->reconfigure(core_settings(settings_, credentials_.secret.cluster));
-    write_log(LogLevel::info, source_, "configuration read again");
+    write_log(LogLevel::info, source_, "configuration reloaded");
 }
 
 void Witness::reload_credentials() {
@@ -231,7 +230,7 @@ std::string check_witness(const WitnessSettings &settings) {
         state = "its state is not usable and would be set aside: it would join as a new member";
     else if (view.condition == StateCondition::valid) {
         require_own_name(view.state, settings);
-        state = std::string(view.state.configuration.is_voter(view.state.self) ? "a voter" : "no voter") + " by its state, in term " +
+        state = std::string(view.state.configuration.is_voter(view.state.self) ? "a voter" : "not a voter") + " according to its state, in term " +
                 std::to_string(raw(view.state.term));
     }
     return "witness \"" + settings.node_name + "\" of cluster " + to_string(secret.cluster) + ": " + state +

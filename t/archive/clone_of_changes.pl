@@ -67,5 +67,5 @@ $cluster->wait_ready($primary);
 $cluster->stop('rome');
 for my $name (qw(london paris)) { $cluster->sql($name, $_) for 'ALTER SYSTEM SET summarize_wal = off', 'SELECT pg_reload_conf()'; }
 leave_behind($primary);
-come_back($primary, qr{copying everything, not only what has changed: .*summariz}s, 'without summaries everything is copied');
+come_back($primary, qr{taking a full copy instead of an incremental one: .*summariz}s, 'without summaries everything is copied');
 done_testing();

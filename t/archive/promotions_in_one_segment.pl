@@ -72,7 +72,7 @@ rename "$file.partial", $file or die "rename: $!\n";
 is(receive_wal(), 'all WAL', 'pg_receivewal follows all timelines');
 $cluster->start('rome');
 $cluster->poll('rome', 'SELECT count(*) FROM ledger', $rows, 'rome follows all timelines');
-unlike($cluster->log_text('rome'), qr/has already been removed|cloning anew/, 'rome was not re-cloned');
+unlike($cluster->log_text('rome'), qr/has already been removed|re-cloning/, 'rome was not re-cloned');
 
 # -- paris is promoted while its summarizer hangs, and dies before it has archived any WAL
 set_priority('paris', 100);

@@ -37,7 +37,7 @@ sub fail_over {
     $primary = $cluster->wait_primary(others());
     write_on($what);
     is($cluster->sql($primary, 'SELECT voters FROM ha_cluster'), 3, "$what: everybody has kept the vote");
-    is($cluster->sql($primary, "SELECT count(*) FROM ha_events WHERE reason LIKE '%by hand%'"), 0, 'nobody was taken for promoted by hand');
+    is($cluster->sql($primary, "SELECT count(*) FROM ha_events WHERE reason LIKE '%manual%'"), 0, 'nobody was taken for promoted by hand');
     $cluster->start($old);
     $primary = $cluster->wait_whole(120);
 }

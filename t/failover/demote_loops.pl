@@ -119,7 +119,7 @@ for my $loop (1 .. $loops) {
         return $old ne $primary && $cluster->streams($old, $primary);
     });
     $cluster->poll($old, 'SELECT pg_is_in_recovery()', 't', "$old is a standby");
-    my ($how) = $cluster->log_text($old, $log) =~ /pg_ha_rejoin: done: (rewound|cloned)/;
+    my ($how) = $cluster->log_text($old, $log) =~ /pg_ha_rejoin: done: (rewound|re-cloned)/;
     ++$came_home{"$way->{loses}, " . ($how // 'replayed')};
     if (!$killed) {
         push @same, $cluster->postmaster($old) == $pid && PgHaCluster::is_running($pid) ? 1 : 0;

@@ -53,7 +53,7 @@ my $term = $cluster->sql($new, 'SELECT term FROM ha_cluster');
 cmp_ok($term, '>', $old_term, 'the term grew');
 is($cluster->sql($new, "SELECT ('x' || substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8))::bit(32)::int"), $term, 'the timeline is the term');
 $cluster->poll($new, "SELECT count(*) > 0 FROM ha_events WHERE to_role = 'primary' AND reason <> ''", 't', 'ha_events tells the promotion with a reason');
-like($cluster->log_text($new), qr/sessions are let in, after \d+ ms/, 'sessions were held until a standby had what they see');
+like($cluster->log_text($new), qr/accepting sessions after \d+ ms/, 'sessions were held until a standby had what they see');
 $old = comes_home($old);
 
 # -- kill -9 of all its processes at once: nobody is left to say goodbye
@@ -87,7 +87,7 @@ $cluster->stop($old);
 $idle->leave;
 goes_on_without($old);
 my $primary = comes_home($old);
-unlike($cluster->log_text($old, $log), qr/pg_ha_rejoin: done: (?:rewound|cloned)/, "$old had no WAL that the others lack");
+unlike($cluster->log_text($old, $log), qr/pg_ha_rejoin: done: (?:rewound|re-cloned)/, "$old had no WAL that the others lack");
 
 # -- a standby that is away stops nobody, and returns by itself
 my ($away) = others($primary);

@@ -104,8 +104,8 @@ $log = $cluster->log_size($new);
 $cluster->start($new);
 my $last_rows = 'SELECT count(*) FROM filler WHERE id BETWEEN -200 AND -101';
 is($cluster->sql($new, $last_rows), 0, "PostgreSQL has opened $new before the end of its WAL");
-waits_for($new, $log, "$new (reads its own WAL)", $old, $other);
-lets_nobody_read($new, "$new (reads its own WAL)", $old, $other);
+waits_for($new, $log, "$new (replaying its local WAL)", $old, $other);
+lets_nobody_read($new, "$new (replaying its local WAL)", $old, $other);
 $cluster->start($other);
 my $elected = 0;
 for (1 .. 30) {

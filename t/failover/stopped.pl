@@ -43,7 +43,7 @@ for my $mode ($slow_flush ? qw(fast smart) : ()) {
     $cluster->until_true(60, "$old has heard of the stop", sub { $cluster->log_text($old, $log) =~ /received $mode shutdown request/ });
     unlink $held;
     has_stopped($old);
-    like($cluster->log_text($old, $log), qr/the stop goes on as an immediate one/, "a $mode stop of $old ends");
+    like($cluster->log_text($old, $log), qr/switching to an immediate shutdown: the request came before/, "a $mode stop of $old ends");
     $cluster->write_node_settings($old);
     $cluster->start($old);
 }
@@ -121,7 +121,7 @@ kill 'TERM', @walsenders;
 $ledger->start;
 $ledger->wait(100, 'on another server');
 $ledger->stop;
-like($cluster->log_text($old, $log), qr/the smart stop goes on as a fast one/, 'the old primary says why it did not wait');
+like($cluster->log_text($old, $log), qr/switching from smart to fast shutdown/, 'the old primary says why it did not wait');
 has_stopped($old);
 $session->leave;
 $cluster->start($old);
@@ -179,5 +179,5 @@ $cluster->start($second);
 $ledger->verify($cluster->wait_primary($first, $second));
 # An old primary may write a little WAL while it hands over.  Then it is rewound, and whoever is left when the new one is destroyed goes on alone.
 my $told = join '', map { $cluster->log_text($_, $all_logs->{$_}) } $cluster->names;
-ok($told !~ /write quorum lowered to 1/ || $told =~ /it is to be rewound/, 'at no time was one copy enough');
+ok($told !~ /write quorum lowered to 1/ || $told =~ /it will be rewound/, 'at no time was one copy enough');
 done_testing();

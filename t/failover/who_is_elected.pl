@@ -34,12 +34,12 @@ $ledger->wait(50, 'that paris does not get');
 $cluster->kill_everything('london');
 is($cluster->wait_primary('paris', 'rome'), 'rome', 'who has the commits leads, though it should not');
 $ledger->wait(50, 'on rome');
-like($cluster->log_text('rome'), qr/though its failover_priority is 0: hands over when another can lead/, 'and says why');
+like($cluster->log_text('rome'), qr/though its failover_priority is 0: will switch over when another member can be the primary/, 'and says why');
 
 $cluster->start('london');
 my $new = $cluster->wait_primary('london', 'paris');
 $ledger->wait(50, "on $new");
-like($cluster->log_text('rome'), qr/hands over to $new because its failover_priority is 0/, 'it has handed over');
+like($cluster->log_text('rome'), qr/switching over to $new because its failover_priority is 0/, 'it has handed over');
 $cluster->wait_standby_of($_, $new) for grep { $_ ne $new } $cluster->names;
 $cluster->wait_ready($new);
 $ledger->verify($new);

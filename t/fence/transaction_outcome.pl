@@ -30,7 +30,7 @@ $client->ask('ROLLBACK');
 is(outcome('london', $aborted), 'aborted', 'one that was rolled back');
 $cluster->poll('paris', "SELECT count(*) FROM pg_extension WHERE extname = 'pg_ha'", '1', 'the standby has the extension');
 my (undef, undef, $refusal) = $cluster->try_sql('paris', "SELECT ha_transaction_outcome('$committed')");
-like($refusal, qr/25006.*only the primary knows.*HINT:.*london/s, 'a standby names the primary');
+like($refusal, qr/25006.*only the primary can report.*HINT:.*london/s, 'a standby names the primary');
 
 # -- reading it on a standby
 my $reader = session('paris');
@@ -48,11 +48,11 @@ $cluster->sql('paris', 'SELECT pg_wal_replay_resume()');
 is($reader->answer(60), '', 'the wait ends with the replay');
 is($reader->ask('SELECT count(*) FROM payment'), '1', 'and the row is there');
 $reader->ask('COMMIT');
-like($reader->ask("BEGIN ISOLATION LEVEL REPEATABLE READ; CALL ha_wait_for('$written')"), qr/25001.*Call ha_wait_for.. before it begins/s,
+like($reader->ask("BEGIN ISOLATION LEVEL REPEATABLE READ; CALL ha_wait_for('$written')"), qr/25001.*Call ha_wait_for.. before the transaction begins/s,
     'in vain where a transaction sees nothing new');
 $reader->ask('ROLLBACK');
 is($client->ask("CALL ha_wait_for('$written')"), '', 'the primary has it anyway');
-like($client->ask($_), qr/22004.*ha_transaction_token.. gives a token/s, "an error, and no crash: $_") for 'CALL ha_wait_for(NULL)', "CALL ha_wait_for('$written', NULL)";
+like($client->ask($_), qr/22004.*Call ha_transaction_token/s, "an error, and no crash: $_") for 'CALL ha_wait_for(NULL)', "CALL ha_wait_for('$written', NULL)";
 $client->ask('CREATE FUNCTION pg_temp.wait_within(token text) RETURNS text LANGUAGE plpgsql AS '
         . q{$$ BEGIN CALL ha_wait_for(token); RETURN 'waited'; EXCEPTION WHEN OTHERS THEN RETURN SQLSTATE; END $$});
 is($client->ask("SELECT pg_temp.wait_within('$written')"), '25001', 'a query cannot wait: it holds a snapshot');
@@ -84,7 +84,7 @@ is(outcome($primary, $untold), 'committed', 'the one whose answer was lost is co
 is(outcome($primary, $committed), 'committed', 'so is the one before');
 is(outcome($primary, $aborted), 'aborted', 'and that which was rolled back is not');
 my ($standby) = grep { $_ ne $primary && $_ ne 'london' } $cluster->names;
-like(session($standby)->ask("CALL ha_wait_for('$unheard')"), qr/HA011.*no part of this cluster's history/s, 'a standby does not wait for what is lost');
+like(session($standby)->ask("CALL ha_wait_for('$unheard')"), qr/HA011.*no longer part of this cluster's history/s, 'a standby does not wait for what is lost');
 is(session($standby)->ask("CALL ha_wait_for('$untold')"), '', 'but for what is not');
 is($cluster->sql($primary, 'SELECT string_agg(id::text, \' \') FROM payment'), '0 -1', 'the rows say the same');
 $cluster->start('london');

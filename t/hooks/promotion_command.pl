@@ -48,7 +48,7 @@ unlink map { "$dir/no-$_" } @others;
 my $new = $cluster->wait_primary(@others);
 my $tries = asks(@others);
 cmp_ok($tries, '<', 12, "it was not asked all the time: $tries times");
-$cluster->wait_log($new, qr{lets this server lead.*\n.*would switch off london at london\.power\.example}, 'the old primary would have been switched off');
+$cluster->wait_log($new, qr{allows the promotion.*\n.*would switch off london at london\.power\.example}, 'the old primary would have been switched off');
 
 # -- a command that hangs
 

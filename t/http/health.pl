@@ -145,7 +145,7 @@ unlink "${held}_new" or die $!;
 $writer->answer(60);
 $writer->leave;
 
-begins('london', 'archive_failure_seconds', 'the WAL archive has not taken \w{24} for', 'no archive');
+begins('london', 'archive_failure_seconds', 'archiving of \w{24} has failed for', 'no archive');
 archive_by('true');
 ends('london', 'archive_failure_seconds');
 

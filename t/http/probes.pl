@@ -168,7 +168,7 @@ my $begun = time;
 is(status($primary, '/primary'), 200, '600 connections that say nothing keep nobody from asking');
 cmp_ok(time - $begun, '<', 2, 'nor delay the answer');
 $cluster->wait_log($primary, qr/HTTP: refused a connection from 127.0.0.1: $_/, "the log says: $_", $log)
-    for 'it sent no HTTP request', 'its request is too long', 'too many are open', 'it is too slow';
+    for 'it sent no HTTP request', 'its request is too long', 'too many connections are open', 'the client is too slow';
 is(scalar(() = $cluster->log_text($primary, $log) =~ /HTTP: refused/g), 4, 'each once');
 @silent = ();
 
@@ -202,13 +202,13 @@ like((PgHaCluster::run_command(10, qw(curl -s -m 5 --cacert), $first, "$url/clus
 PgHaCluster::write_file($certificate, 'no certificate');
 $log = $cluster->log_size($primary);
 reload();
-$cluster->wait_log($primary, qr/HTTP: certificate "server.crt" cannot be used.*It goes on as it was/s, 'a certificate that cannot be used is named', $log);
+$cluster->wait_log($primary, qr/HTTP: certificate "server.crt" cannot be used.*The previous HTTP settings stay/s, 'a certificate that cannot be used is named', $log);
 is(status_for($first), '200', 'and the one before stays');
 new_certificate($second);
 reload();
 $cluster->until_true(10, 'the new certificate is shown', sub { status_for($second) eq '200' });
 is(status_for($first), '000', 'and the old one no more');
-$cluster->wait_log($primary, qr/HTTP: refused a connection from \S+ TLS has failed/, 'the log tells of that client', $log);
+$cluster->wait_log($primary, qr/HTTP: refused a connection from \S+ the TLS handshake failed/, 'the log tells of that client', $log);
 $cluster->sql($primary, 'ALTER SYSTEM RESET pg_ha.http_ssl');
 reload();
 comes_to_say($primary, '/primary', 200);

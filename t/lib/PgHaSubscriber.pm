@@ -84,7 +84,7 @@ sub control {
 
 my $ready = qr/newly created replication slot "reader" is sync-ready/;
 my $gone = join '|', 'drops logical replication slot reader', 'dropped replication slot "reader"', 'invalidating obsolete replication slot "reader"',
-    'rewinding to timeline', 'cloning anew';
+    'rewinding to timeline', 're-cloning';
 my $promoted = qr/selected new timeline ID/;
 
 # Was anybody promoted since the last look that had no finished copy by then?  Logs say so.  Others than the members have none at first.

@@ -58,7 +58,7 @@ is(ask('eucjp', 'CREATE EXTENSION pg_ha'), "CREATE EXTENSION\n", 'a database of 
 secret_without_state();
 like(ask('postgres', 'SELECT reason FROM ha_cluster'), qr/"[^"]*\Q$name\E"/, 'valid characters are kept');
 like(ask('eucjp', 'SELECT reason FROM ha_cluster'), qr/"[^"]*st\?+te"/, 'others are question marks');
-like(ask('eucjp', 'SELECT ha_failover()'), qr/this server is no member/, 'in errors, too');
+like(ask('eucjp', 'SELECT ha_failover()'), qr/this server is not a member/, 'in errors, too');
 stop_without_secret();
 for my $more ('', 'x') {    # of two paths that differ by one byte, one is cut inside a character
     start_with_state_in("$dir/$name/" . ("\xc3\x9f" x 60) . "$more/" . ("\xc3\x9f" x 60));
@@ -128,7 +128,7 @@ is((stat $secret)[2] & 0777, 0600, 'the secret has mode 0600');
 isnt($status, 0, 'a second ha_bootstrap() is refused');
 like($error, qr/already/, 'and says why');
 $cluster->wait_log('london', qr/received SIGHUP/, 'the settings are read again', $log);
-unlike($cluster->log_text('london', $log), qr/secret stays as it was/, 'a reload meanwhile does not look for the secret');
+unlike($cluster->log_text('london', $log), qr/secret was not reloaded/, 'a reload meanwhile does not look for the secret');
 $cluster->power_off('london');
 $cluster->start('london');
 $cluster->poll('london', 'SELECT ha_is_primary()', 't', 'the new cluster outlives the power');

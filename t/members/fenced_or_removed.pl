@@ -79,7 +79,7 @@ is(of_app(), 42, 'also of the application');
 $cluster->freeze($_) for qw(london rome);
 $cluster->poll('paris', q{SELECT lease_left FROM ha_cluster}, '00:00:00', 'paris is alone');
 (undef, undef, $err) = $cluster->try_sql('paris', q{SELECT ha_fence('rome')});
-like($err, qr{the member is not fenced: the primary is fenced: .*HINT}s, 'without a majority nothing is ordered');
+like($err, qr{cannot fence the member: the primary is fenced: .*HINT}s, 'without a majority nothing is ordered');
 $cluster->thaw($_) for qw(london rome);
 $cluster->ledger->wait(100, 'in the end');
 
@@ -104,7 +104,7 @@ $cluster->ledger->wait(100, 'two again');
 # -- the primary of the pair is lost: the standby has everything, and says what to do
 $cluster->kill_everything($primary);
 $cluster->poll($standby, 'SELECT reason FROM ha_cluster',
-    "there is no primary: $primary is not heard; if $primary is gone for good, SELECT ha_failover(accept_data_loss => true) here",
+    "there is no primary: $primary is unreachable; if $primary is permanently lost, run SELECT ha_failover(accept_data_loss => true) here",
     'the standby says how to go on');
 my $sql = 'SELECT ha_failover(accept_data_loss => true)';
 $cluster->until_true(60, "$standby is the primary", sub { ($cluster->try_sql($standby, $sql, 70))[1] =~ /$standby is the primary/ });

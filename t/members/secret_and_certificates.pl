@@ -92,17 +92,17 @@ certificate($company, $_, "IP:$host{$_}") for @members;
 $before = state_now();
 for my $name (@members) {
     my $size = configure($name, files($company, $name));
-    $cluster->wait_log($name, qr/proves itself by a certificate that is valid until \d.*whoever knows the cluster's secret is let in, too/, "$name has one", $size);
+    $cluster->wait_log($name, qr/authenticates with a certificate that is valid until \d.*the cluster secret is also accepted/, "$name has one", $size);
     $cluster->ledger->wait(20, "after $name");
-    $cluster->poll('london', 'SELECT reason FROM ha_cluster', qr/links by the secret, not by certificates: paris/, 'one sees who has none') if $name eq 'london';
+    $cluster->poll('london', 'SELECT reason FROM ha_cluster', qr/use the cluster secret instead of a certificate: paris/, 'one sees who has none') if $name eq 'london';
 }
 for my $name (qw(london paris)) {
-    $cluster->until_true(20, "$name has links by certificate only", sub { reason($name) !~ /by the secret/ });
+    $cluster->until_true(20, "$name has links by certificate only", sub { reason($name) !~ /use the cluster secret/ });
 }
 give_secret($cluster_line, 0);
 wait_voters($cluster, 'london', 3);
 is(state_now(), $before, 'the same term, no lease lost');
-unlike(reason('london'), qr/by the secret/, 'and no link needs the secret');
+unlike(reason('london'), qr/use the cluster secret/, 'and no link needs the secret');
 
 # What is left of the secret's file makes a clone a member that has to prove itself.
 my $ctl = PgHaCtl->new($cluster);
@@ -128,10 +128,10 @@ my $other = "$dir/other";
 authority($other);
 certificate($company, 'web1', 'IP:127.0.0.9');
 certificate($other, 'sparta', 'IP:127.0.0.9');
-stays_out('the secret alone', "$cluster_line$secret_line", qr/it proves itself by the cluster's secret, and only certificates count here/,
+stays_out('the secret alone', "$cluster_line$secret_line", qr/it authenticates with the cluster secret, but this member accepts only certificates/,
     qr/this one needs one, too/);
-stays_out('another host of the company', $cluster_line, qr/the certificate is for no host of a member.*It is for "127\.0\.0\.9"/,
-    qr/it refused this node: the certificate is for no host of a member/,
+stays_out('another host of the company', $cluster_line, qr/the certificate matches no member's host.*It is for "127\.0\.0\.9"/,
+    qr/it refused this node: the certificate matches no member's host/,
     files($company, 'web1'));
 stays_out('another authority', $cluster_line, qr/refused a connection from .*(not trust|not trusted)/,
     qr/no link to peer .* certificate is not trusted/, files($other, 'sparta'));
@@ -165,12 +165,12 @@ my $links = $cluster->log_size('london');
 certificate($company, 'paris', "IP:$host{paris}", 3);
 chmod 0644, "$company/paris.key";
 $size = configure('paris', files($company, 'paris'));
-$cluster->wait_log('paris', qr/certificate stays as it was: key file "\S+" can be read by others.*HINT:  chown/s, 'a key that others can read is refused', $size);
+$cluster->wait_log('paris', qr/certificate was not reloaded: key file "\S+" can be read by others.*HINT:  chown/s, 'a key that others can read is refused', $size);
 is(shown(), $first, 'and the old certificate goes on');
 $ctl->says(1, qr{MEND +certificate .*can be read by others.*chown}s, 'pg_hactl doctor says so, too', 'doctor', '-D', $cluster->data('paris'));
 chmod 0600, "$company/paris.key";
 $size = configure('paris', files($company, 'paris'));
-$cluster->wait_log('paris', qr/proves itself by a certificate/, 'a renewed one is taken', $size);
+$cluster->wait_log('paris', qr/authenticates with a certificate/, 'a renewed one is taken', $size);
 isnt(shown(), $first, 'and shown');
 like(($ctl->run('doctor', '-D', $cluster->data('paris')))[1], qr{^ok +certificate }m, 'which pg_hactl doctor likes');
 unlike($cluster->log_text('london', $links), qr/(lost link|connected to) peer "paris"/, 'no link was lost for it');
@@ -191,7 +191,7 @@ wait_voters($cluster, 'paris', 3);
 give_secret($cluster_line . new_secret(), 1);
 for my $name (@members) {
     $size = configure($name);
-    $cluster->wait_log($name, qr/members prove themselves by the cluster's secret alone/, "$name has no certificate any more", $size);
+    $cluster->wait_log($name, qr/members authenticate with the cluster secret only/, "$name has no certificate any more", $size);
     $cluster->ledger->wait(20, "after $name");
 }
 wait_voters($cluster, 'paris', 3);

@@ -39,7 +39,7 @@ is($cluster->sql('london', q{SELECT sync_state FROM pg_stat_replication WHERE ap
 $cluster->until_true(20, 'it takes reads', sub { PgHaHttp::status($cluster, 'oslo', '/replica') == 200 });
 is(PgHaHttp::status($cluster, 'oslo', '/sync'), 503, 'but not those that need a synchronous standby');
 my ($status, undef, $err) = $cluster->try_sql('london', q{SELECT ha_switchover('oslo')});
-ok($status != 0 && $err =~ /oslo only reads: pg_ha.voter is off there.*HINT:/s, 'no operator hands over to it') or diag($err);
+ok($status != 0 && $err =~ /oslo is a read replica: pg_ha.voter is off there.*HINT:/s, 'no operator hands over to it') or diag($err);
 
 # -- it replays late: whether the row was still there after the primary had lost it
 $cluster->sql('london', 'CREATE TABLE precious AS SELECT 42 AS id');
@@ -86,9 +86,9 @@ wait_voters($new, 'london', 'oslo', $new);
 # -- also a primary: it hands over, and votes on where fewer than three would be left
 set_voter($new, 'off');
 my $last = $cluster->wait_primary(qw(london oslo));
-$cluster->wait_log($new, qr/hands over to $last because its pg_ha.voter is off/, "$new says why");
+$cluster->wait_log($new, qr/switching over to $last because its pg_ha.voter is off/, "$new says why");
 $cluster->wait_standby_of($new, $last);
-$cluster->poll($last, "SELECT voter, in_sync_set, reason FROM ha_members WHERE name = '$new'", qr/^t\|f\|.*votes until there are enough/,
+$cluster->poll($last, "SELECT voter, in_sync_set, reason FROM ha_members WHERE name = '$new'", qr/^t\|f\|.*keeps its vote until there are enough/,
     "$new keeps its vote");
 set_voter($other, 'on');
 wait_voters($last, 'london', 'oslo', $other);

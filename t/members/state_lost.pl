@@ -111,7 +111,7 @@ for my $starts (1, 2) {
     put_back('machine', @rome);
     # Whichever is noticed first: an older run, the identity of a newer one, or that a peer knows a later save.
     readmitted('rome', "machine put back by $starts starts", $before,
-        qr/does not accept this node: (another server runs with the same identity|its state directory is an old copy)|was put back to an earlier time/);
+        qr/does not accept this node: (another server runs with the same identity|its state directory is an old copy)|was restored from a snapshot/);
 }
 
 # -- the old primary's state names it the only voter, and nobody else is up: it opens for writes only if it believes that
@@ -139,7 +139,7 @@ my $primary = comes_back_alone($cluster, $cluster->ledger, sub {
     $cluster->poll('london', 'SELECT reason FROM ha_cluster', qr/its state was not usable: it is an old copy/, '... and the reason says why');
 });
 isnt($primary, 'london', 'who has all rows leads');
-like($cluster->log_text('london', $offset), qr/starting as a standby: its state directory and its data directory do not belong together/, 'the log says why, too');
+like($cluster->log_text('london', $offset), qr/starting as a standby: its state directory and its data directory no longer match/, 'the log says why, too');
 $cluster->wait_home('london');
 $primary = $cluster->wait_whole;
 $cluster->poll($primary, 'SELECT count(*) FROM ha_members WHERE voter', '3', 'three members, all of them vote');

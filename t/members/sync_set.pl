@@ -51,7 +51,7 @@ $cluster->poll('paris', "SELECT string_agg(name, ',' ORDER BY name) FROM ha_memb
 kill $_, $manager for qw(HUP CONT);
 setting_on(1, 'london,paris', qw(london paris));
 $cluster->ledger->wait(100, 'one standby is gone');
-like($cluster->log_text('london'), qr/sync set loses rome: not (heard|streaming) for 2\.0 s/, 'the log says who is lost, and why');
+like($cluster->log_text('london'), qr/sync set loses rome: (unreachable|not streaming) for 2\.0 s/, 'the log says who is lost, and why');
 
 # -- it is back: it counts again, but not before it streams.  Its log has a process of its own now, as on most sites.
 $cluster->write_node_settings('rome', logging_collector => 'on');
@@ -85,7 +85,7 @@ setting_on(2, 'london,paris,rome', qw(london paris rome));
 $cluster->ledger->wait(50, 'two standbys are demanded, and there');
 is($cluster->process('rome', $title), $logger, 'the process that writes the log has lived through all these reloads');
 $cluster->stop('rome', 'immediate');
-$cluster->poll('london', 'SELECT reason FROM ha_cluster', qr/^commits wait: min_sync_standbys = 2, and rome is not/,
+$cluster->poll('london', 'SELECT reason FROM ha_cluster', qr/^commits wait: min_sync_standbys = 2, and rome is (?:unreachable|not )/,
     'ha_cluster says what commits wait for');
 my ($status) = $cluster->try_sql('london', 'INSERT INTO ledger VALUES (-1, 0)', 3);
 is($status, 124, 'a commit waits');

@@ -49,7 +49,7 @@ sub still_follows {
         my $id = $cluster->sql($primary, 'INSERT INTO ledger SELECT -1 - count(*), 0 FROM ledger RETURNING id');
         $cluster->poll($name, "SELECT count(*) FROM ledger WHERE id = $id", 1, "$name replays the WAL of $primary");
     }
-    unlike($cluster->log_text($name), qr/promoted by hand|is not usable|trigger file found/, 'with its old identity');
+    unlike($cluster->log_text($name), qr/promoted manually|is not usable|trigger file found/, 'with its old identity');
     return;
 }
 
@@ -157,6 +157,6 @@ SKIP: {
     local $ENV{PG_HA_PLANTED_BUG} = 'manual_promotion';
     survivor_of_two(settings => $settings, bindir => $planted);
     $cluster->try_sql('paris', 'SELECT pg_promote(false)');
-    $cluster->wait_log('paris', qr/promoted by hand/, 'injected bug: pg_promote() promotes the member');
+    $cluster->wait_log('paris', qr/promoted manually/, 'injected bug: pg_promote() promotes the member');
 }
 done_testing();

@@ -53,7 +53,7 @@ is(voters($primary), "@second", 'only its servers vote');
 $cluster->ledger->stop;
 $cluster->poll($primary, 'SELECT bool_and(flush_lsn >= pg_current_wal_flush_lsn()) FROM pg_stat_replication', 't', 'the first site has everything');
 $cluster->power_off(@second, 'london');
-$ctl->comes_to_say(1, qr{price of a forced failover.*HINT}s, 'a failover says its price', site('failover', \@first));
+$ctl->comes_to_say(1, qr{Possible data loss.*HINT}s, 'a failover says its price', site('failover', \@first));
 is($cluster->find_primary(qw(paris rome)), undef, 'and the first site does not lead by itself');
 $ctl->comes_to_say(0, qr{gets a vote.*WARNING:  london cannot be asked, and is left out.*WARNING:  bern cannot be asked.*site switchover}s,
     'until that is accepted, without a server that is gone as well', site('failover', \@first, '--accept-data-loss'));

@@ -30,7 +30,7 @@ $ctl->says(0, qr{^lease_duration = 2s\n.*min_sync_standbys = 1\n}s, 'all are sho
 
 # -- what cannot work is refused and changes nothing
 for (
-    [ 'lease_duration', '100ms', qr{lease_duration stays as it is: lease_duration can be 300 ms to 60000 ms.*^HINT}ms ],
+    [ 'lease_duration', '100ms', qr{cannot change lease_duration: lease_duration can be 300 ms to 60000 ms.*^HINT}ms ],
     [ 'heartbeat_interval', '1s', qr{three heartbeats of 1000 ms do not fit into a lease of 2000 ms.*^HINT}ms ],
     [ 'min_sync_standbys', '7', qr{the cluster has 1 standby, not 7.*^HINT}ms ],
     [ 'synchronous', 'off', qr{min_sync_standbys = 1 needs synchronous commits.*^HINT}ms ],
@@ -127,7 +127,7 @@ $cluster->poll($here, $zones, '2', 'in both zones again');
 # -- the zone with the majority is lost: a person decides, and loses nothing
 $cluster->ledger->wait(100, 'before the disaster');
 $cluster->power_off($here, $near);
-$cluster->until_true(20, "the lease of $here has passed", sub { ($cluster->try_sql($far, 'SELECT ha_failover()'))[2] =~ /price/ });
+$cluster->until_true(20, "the lease of $here has passed", sub { ($cluster->try_sql($far, 'SELECT ha_failover()'))[2] =~ /Possible data loss/ });
 $cluster->sql($far, 'SELECT ha_failover(accept_data_loss => true)');
 $cluster->wait_primary($far);
 $cluster->ledger->wait(50, "on $far");

@@ -148,7 +148,7 @@ $cluster->sql($target, 'SELECT ha_pause()');
 $cluster->poll($_, 'SELECT paused FROM ha_cluster', 't', "$_ knows of the pause") for $behind, $ahead;
 my ($order, $writer) = map { session($_) } $behind, $target;
 $_->ask('SELECT 1') for $order, $writer;
-my $ended = "SELECT count(*) FROM ha_events WHERE reason LIKE '%order to stand has ended: $ahead has more WAL%'";
+my $ended = "SELECT count(*) FROM ha_events WHERE reason LIKE '%an operator requested has ended: $ahead has more WAL%'";
 my $ended_before = $cluster->sql($behind, $ended);
 
 # The primary says nothing any more, but writes on.
@@ -159,7 +159,7 @@ $cluster->hold_stream($target, $behind);
 my $halted = $cluster->process($ahead, 'pg_ha node');
 kill 'STOP', $halted;
 $order->begin('SELECT ha_failover()');
-$cluster->poll($behind, "SELECT reason FROM ha_members WHERE name = '$behind'", qr/^stands by an operator's order, and is not elected yet/,
+$cluster->poll($behind, "SELECT reason FROM ha_members WHERE name = '$behind'", qr/^is a candidate at an operator's request, and is not elected yet/,
     "$behind asks for votes, and asks again");
 $writer->begin('SELECT pg_switch_wal()');
 $cluster->until_true(30, "$ahead has more WAL than $behind", sub {
@@ -169,7 +169,7 @@ $cluster->until_true(30, "$ahead has more WAL than $behind", sub {
 $cluster->kill_everything($target);
 kill 'CONT', $halted;
 my $answer = $order->answer(40) // 'nothing';
-like($answer, qr/HA007: no election by order: $ahead has more WAL/, 'the order ends, and the answer says why');
+like($answer, qr/HA007: cannot elect this server: $ahead has more WAL/, 'the order ends, and the answer says why');
 my $port = $cluster->node($ahead)->{port};
 like($answer, qr/HINT:  Call it on "$ahead": host 127.0.0.1, port $port/, 'and where to call it');
 $cluster->poll($behind, $ended, $ended_before + 1, 'ha_events has it, too');

@@ -64,7 +64,7 @@ $cluster->kill_postmaster($old);
 like(PgHaCluster::read_file($cluster->data($old) . '/postmaster.pid'), qr{^1\n}, 'the killed container leaves a lock file of process 1');
 my $log = $cluster->log_size($old);
 $cluster->launch($old);
-$cluster->wait_log($old, qr{running pg_ha_rejoin to finish what was begun}, 'its next start goes on with the rewind', $log);
+$cluster->wait_log($old, qr{running pg_ha_rejoin to finish an interrupted rejoin}, 'its next start goes on with the rewind', $log);
 
 # -- the helper is killed, and its program with it: both are the postmaster's to collect
 my ($helper, $program);
@@ -91,7 +91,7 @@ $log = $cluster->log_size($old);
 my $second = $cluster->{root}->spawn($cluster->node($old)->{log}, $cluster->container($cluster->server_command($cluster->node($old)),
     '-c', "port=" . ($cluster->node($old)->{port} + 20)));
 $cluster->until_true(60, 'the second server has ended', sub { !PgHaCluster::is_running($second) });
-like($cluster->log_text($old, $log), qr{FATAL:  pg_ha: another server works in data directory}, 'a second server on one data directory refuses to start');
+like($cluster->log_text($old, $log), qr{FATAL:  pg_ha: another server is running in data directory}, 'a second server on one data directory refuses to start');
 unlike($cluster->log_text($old, $log), qr{starting PostgreSQL|entering standby mode}, 'before it touches anything');
 ok($cluster->streams($old, $primary), 'the first one goes on');
 

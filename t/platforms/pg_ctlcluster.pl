@@ -185,7 +185,7 @@ $cluster->must_systemctl('stop', $cluster->unit($old));    # or it might wait fo
 
 my $log = $cluster->log_size($old);
 $cluster->must_systemctl('start', '--no-block', $cluster->unit($old));
-$cluster->wait_log($old, qr{running pg_ha_rejoin to finish what was begun}, 'the next start goes on with it', $log);
+$cluster->wait_log($old, qr{running pg_ha_rejoin to finish an interrupted rejoin}, 'the next start goes on with it', $log);
 $cluster->until_true(60, 'pg_ctl has waited long enough', sub { $cluster->state_of($old) eq 'down,recovery' && !$cluster->processes_called($old, 'pg_ctl') });
 my $now = $cluster->properties($old);
 is("$now->{ActiveState} $now->{Result}", 'activating success', 'systemd waits longer than pg_ctl');
@@ -199,7 +199,7 @@ $cluster->wait_ready($primary);
 # -- where pg_rewind cannot work it clones itself anew
 $cluster->there(10, qw(mount --bind /bin/false), "/usr/lib/postgresql/$major/bin/pg_rewind");
 $old = $primary;
-$primary = depose($old, 2000, qr{pg_ha_rejoin: done: cloned anew});
+$primary = depose($old, 2000, qr{pg_ha_rejoin: done: re-cloned});
 $cluster->poll($old, 'SELECT current_setting(\'data_directory\'), current_setting(\'config_file\'), current_setting(\'hba_file\')',
     "/var/lib/postgresql/$major/$old|/etc/postgresql/$major/$old/postgresql.conf|/etc/postgresql/$major/$old/pg_hba.conf", 'with the settings that it had');
 $cluster->ledger->verify($_) for $cluster->names;

@@ -52,7 +52,7 @@ for my $diverged (0, 1) {
     my $new = lose_term($old);
     my $how = $diverged ? 'with WAL of its own' : 'without WAL of its own';
     $cluster->until_true(60, "$old ends, $how", sub { !PgHaCluster::is_running($cluster->postmaster($old)) });
-    like($cluster->log_text($old, $log), qr{restarting as a standby: .*restart_after_crash is off, so this server ends now}s,
+    like($cluster->log_text($old, $log), qr{restarting as a standby: .*restart_after_crash is off, so this server shuts down now}s,
         "$how: its log says that it ends and why");
     ok(-e $cluster->data($old) . '/standby.signal', 'standby.signal was written before');
     $cluster->start($old);

@@ -173,7 +173,7 @@ sub lose_two {
 is($still, 'f', 'what the rewound server needs was flushed');
 $cluster->wait_standby_of($old, $primary);
 is($cluster->sql($primary, 'SELECT count(*) FROM filler WHERE id < 0'), 200, 'and replicated');
-unlike($cluster->log_text($old, $log), qr/cloning anew|data files need/, "$old follows");
+unlike($cluster->log_text($old, $log), qr/re-cloning|data files need/, "$old follows");
 $cluster->start($gone);
 $primary = $cluster->wait_whole;
 
@@ -184,9 +184,9 @@ $cluster->sql($primary, "REVOKE EXECUTE ON FUNCTION pg_logical_emit_message($typ
 ($old, $gone, $primary, $log, $still) = lose_two(1);
 is($still, 't', 'what the rewound server needs was not flushed');
 is($cluster->sql($primary, 'SELECT count(*) FROM filler WHERE id BETWEEN -200 AND -1'), 0, 'and is lost');
-$cluster->wait_log($old, qr/diverged from $primary, which left that history at \S+ \d+ bytes before: its data files need that WAL, it is to be cloned anew/,
+$cluster->wait_log($old, qr/diverged from $primary, which left that history at \S+ \d+ bytes before: its data files need that WAL, so it will be re-cloned/,
     "$old does not follow", $log);
-$cluster->wait_log($old, qr/cloning anew: its data files need WAL that was lost with a primary/, "$old is cloned", $log);
+$cluster->wait_log($old, qr/re-cloning: its data files need WAL that was lost with a primary/, "$old is cloned", $log);
 $cluster->wait_standby_of($old, $primary, 120);
 $cluster->poll($primary, 'SELECT ha_is_primary()', 't', "$primary leads with its vote");
 unlike($cluster->log_text($old, $log), qr/PANIC/, 'its recovery has not ended it');

@@ -37,7 +37,7 @@ is($cluster->sql($third, 'SELECT failover_reason FROM ha_cluster') =~ /(london \
 
 # -- the rewind becomes a re-clone from the new primary, and the third server dies during that copy
 kill 'CONT', $rewind;
-$cluster->wait_log('london', qr/pg_ha_rejoin: cloning anew/, 'london is re-cloned');
+$cluster->wait_log('london', qr/pg_ha_rejoin: re-cloning/, 'london is re-cloned');
 $cluster->start($source);
 $cluster->poll($third, "SELECT liveness FROM ha_members WHERE name = '$source'", 'alive', "$source is back");
 $cluster->kill_everything($source);

@@ -43,11 +43,11 @@ sub checksums {
 my $before = checksums();
 $cluster->launch('london');
 $cluster->until_true(90, 'london gives up its rejoin', sub { $cluster->rejoin_phase('london') =~ /^given/ });
-like($cluster->log_text('london'), qr/pg_waldump does not tell/, 'the rejoin was given up after crash recovery');
+like($cluster->log_text('london'), qr/pg_waldump did not report/, 'the rejoin was given up after crash recovery');
 is_deeply(checksums(), $before, 'the WAL is as it was before crash recovery');
 
 unlink "$dir/give_up" or die "unlink: $!\n";
 ok($cluster->bring_back('london', $primary), 'london is rewound');
-unlike($cluster->log_text('london'), qr/pg_rewind failed|cloning anew/, 'the first run of pg_rewind succeeds');
+unlike($cluster->log_text('london'), qr/pg_rewind failed|re-cloning/, 'the first run of pg_rewind succeeds');
 $cluster->compare_data($primary, ['london'], 'filler');
 done_testing();

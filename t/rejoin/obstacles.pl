@@ -79,7 +79,7 @@ sub came_home {
 my $log;
 sub refused {
     my ($name, $pattern, $what) = @_;
-    $cluster->wait_log($name, qr{not rewound, as it was: [^\n]*$pattern}, $what, $log, 120);
+    $cluster->wait_log($name, qr{not rewound, data unchanged: [^\n]*$pattern}, $what, $log, 120);
     $cluster->poll($name, 'SELECT pg_is_in_recovery()', 't', 'it is a standby that can be looked at');
     my $data = $cluster->data($name);
     is(join(' ', grep { -e "$data/$_" } qw(pg_ha.rejoin pg_ha.clone pg_ha.old)), '', 'nothing is left half done');
@@ -114,7 +114,7 @@ SKIP: {
     $cluster->must_run('fallocate', '-l', '350M', "$dir/state/ballast");
     password('right');
     again();
-    refused('london', 'no room to keep the diverged WAL: \d+ MB needed in', 'without room for the diverged WAL it says so');
+    refused('london', 'not enough disk space to keep the diverged WAL: \d+ MB needed in', 'without room for the diverged WAL it says so');
     password('wrong');
     unlink "$dir/state/ballast";
 }
@@ -144,7 +144,7 @@ SKIP: {
     $cluster->must_run('fallocate', '-l', '450M', $cluster->data('london') . '/ballast');
     password('right');
     again();
-    refused('london', 'no room for a second copy: \d+ MB needed in', 'without room for a clone it says so');
+    refused('london', 'not enough disk space for a second copy: \d+ MB needed in', 'without room for a clone it says so');
     password('wrong');
     unlink $cluster->data('london') . '/ballast';
 }
@@ -157,7 +157,7 @@ $cluster->ledger->start;
 again();
 $cluster->sql($new, 'SELECT ha_resume()');
 came_home('london');
-like($cluster->log_text('london', $log), qr{cloning anew: role "replicator" of pg_ha.replication_conninfo may not execute pg_ls_dir},
+like($cluster->log_text('london', $log), qr{re-cloning: role "replicator" of pg_ha.replication_conninfo may not execute pg_ls_dir},
     'it says why it is cloned');
 is((stat $cluster->data('london'))[1], $inode, 'the data directory is where it was, mounted or not');
 is(readlink((glob $cluster->data('london') . '/pg_tblspc/*')[0]), "$dir/space-london", 'the tablespace is where it was');
@@ -175,6 +175,6 @@ $cluster->start($old);
 came_home($old);
 my $text = $cluster->log_text($old, $log);
 like($text, qr{pg_ha_rejoin: done: rewound to }, 'the role with these rights can be rewound with');
-unlike($text, qr{cloning anew}, 'and need not clone');
+unlike($text, qr{re-cloning}, 'and need not clone');
 is(readlink((glob $cluster->data($old) . '/pg_tblspc/*')[0]), $space, 'the tablespace is where it was');
 done_testing();

@@ -146,7 +146,7 @@ $cluster->until_true(60, "the rejoin of $old is under way", sub { $cluster->rejo
 my $begun = time;
 $cluster->stop($old);
 cmp_ok(time - $begun, '<', 20, 'a fast stop ends it');
-$cluster->wait_log($old, qr{the next start goes on with it|database system is shut down}, 'and it says so', $log);
+$cluster->wait_log($old, qr{it continues at the next start|database system is shut down}, 'and it says so', $log);
 $cluster->start($old);
 $cluster->wait_standby_of($old, $new);
 $cluster->until_true(20, 'the reader is let in again', sub { (read_as_reader($old))[0] == 0 });

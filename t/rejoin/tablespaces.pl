@@ -97,7 +97,7 @@ sub links { return scalar(() = glob $cluster->data($_[0]) . '/pg_tblspc/*'); }
 my $log;
 sub refused {
     my ($name, $pattern, $what) = @_;
-    $cluster->wait_log($name, qr{not rewound, as it was: [^\n]*$pattern}, $what, $log, 120);
+    $cluster->wait_log($name, qr{not rewound, data unchanged: [^\n]*$pattern}, $what, $log, 120);
     $cluster->poll($name, 'SELECT pg_is_in_recovery()', 't', 'it is a standby that can be looked at');
     is($cluster->sql($name, 'SELECT count(*) FROM in_common'), 15000, '... its tablespaces too');
     $log = $cluster->log_size($name);
@@ -152,7 +152,7 @@ my (undef, $free) = $cluster->must_run('df', '--output=avail', '-B1M', "$dir/pla
 $cluster->must_run('fallocate', '-l', ($free - 8) . 'M', $ballast);
 $log = $cluster->log_size($old);
 $cluster->start($old);
-refused($old, qr{no room for a second copy: \d+ MB needed in "\Q$dir/space/\E[a-z/]+", (?:7|8) MB free}, 'without room for tablespaces it says so');
+refused($old, qr{not enough disk space for a second copy: \d+ MB needed in "\Q$dir/space/\E[a-z/]+", (?:7|8) MB free}, 'without room for tablespaces it says so');
 is(join(' ', glob "$dir/places/$old/{common,after,later,deep/after}/pg_ha*"), '', 'and copies nothing');
 
 # -- nor does pg_hactl clone begin
@@ -165,7 +165,7 @@ unlink $ballast;
 $cluster->stop($old);
 $cluster->start($old);
 came_home($old, $new, qw(in_after in_deeper in_later));
-like($cluster->log_text($old, $log), qr{cloning anew: .*pg_hba.conf rejects connection}, 'it was cloned');
+like($cluster->log_text($old, $log), qr{re-cloning: .*pg_hba.conf rejects connection}, 'it was cloned');
 is(scalar(() = glob "$dir/places/$old/{common,after,later,deep/after}/PG_*"), 4, 'each tablespace where it was');
 is(join(' ', glob "$dir/places/$old/{common,after,later,deep/after}/pg_ha*"), '', 'and nothing else is left there');
 

@@ -67,14 +67,14 @@ my $segment = die_after_removal('london');
 my $text = comes_home('london', "'cp $dir/archive/%f %p'");
 like($text, qr{pg_ha_rejoin: took $segment from the archive}, 'it takes what is missing from the archive');
 like($text, qr{pg_ha_rejoin: done: rewound to }, 'and is rewound');
-unlike($text, qr{cloning anew}, 'without a clone');
+unlike($text, qr{re-cloning}, 'without a clone');
 is(readlink($cluster->data('london') . '/pg_wal'), '../london.wal', 'the link to its WAL is as it was');
 
 # -- the archive does not give it
 my $old = $cluster->wait_whole;
 die_after_removal($old);
 $text = comes_home($old, "'echo the archive is closed >&2; false'");
-like($text, qr{cloning anew: pg_rewind cannot be used: (?s:.*)restore_command did not bring [0-9A-F]{24} back: the archive is closed},
+like($text, qr{re-cloning: pg_rewind cannot be used: (?s:.*)restore_command did not restore [0-9A-F]{24}: the archive is closed},
     'without the archive it clones itself and says why');
 is(scalar(() = $text =~ /running pg_ha_rejoin/g), 1, 'at the first attempt');
 
@@ -87,7 +87,7 @@ $cluster->stop($standby);
 for (1 .. 5) { $cluster->sql($primary, $_) for $add, 'SELECT pg_switch_wal()'; }
 $cluster->poll($primary, "SELECT state FROM ha_slots WHERE member = '$standby'", 'dropped', "no more WAL is kept for $standby");
 for (1 .. 2) { $cluster->sql($primary, $_) for $add, 'CHECKPOINT'; }
-$cluster->poll($primary, "SELECT reason LIKE '%is gone%' FROM ha_slots WHERE member = '$standby'", 't', 'it is gone');
+$cluster->poll($primary, "SELECT reason LIKE '%has been removed%' FROM ha_slots WHERE member = '$standby'", 't', 'it is gone');
 $cluster->write_node_settings($standby, restore_command => "'false'");
 $cluster->start($standby);
 $cluster->poll($standby, 'SELECT reason FROM ha_members WHERE is_self',
@@ -100,10 +100,10 @@ my $log = $cluster->log_size($standby);
 $cluster->write_node_settings($standby);
 $cluster->sql($standby, 'SELECT pg_reload_conf()');
 $cluster->wait_standby_of($standby, $primary, 120);
-like($cluster->log_text($standby, $log), qr{restarting in place to be cloned anew: $primary no longer has the WAL}, 'it says why');
+like($cluster->log_text($standby, $log), qr{restarting in place to be re-cloned: $primary no longer has the WAL}, 'it says why');
 is($cluster->sql($standby, $identity_of_self), $identity, 'it is the same member');
 is($cluster->postmaster($standby), $postmaster, 'of the same process');
-$cluster->poll($standby, q{SELECT count(*) FROM ha_events WHERE reason LIKE 'cloned anew%no longer has the WAL%'}, '1', 'the events tell');
+$cluster->poll($standby, q{SELECT count(*) FROM ha_events WHERE reason LIKE 're-cloned%no longer has the WAL%'}, '1', 'the events tell');
 $cluster->compare_data($primary, [ $primary, $standby ], 'filler');
 $cluster->wait_ready($primary);
 $cluster->poll($primary, q{SELECT string_agg(state, ' ') FROM ha_slots WHERE member IS NOT NULL}, 'following following', 'and WAL is kept for it again');

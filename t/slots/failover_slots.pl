@@ -43,7 +43,7 @@ $cluster->sql('london', q{SELECT pg_create_physical_replication_slot('other' || 
 $cluster->stop('london');
 delete $cluster->node('london')->{command};
 $cluster->start('london');
-$cluster->wait_log('london', qr/logical subscribers have to wait: all replication slots are in use.*HINT:  max_replication_slots has to leave one/s,
+$cluster->wait_log('london', qr/logical subscribers have to wait: all replication slots are in use.*HINT:  Raise max_replication_slots/s,
     'the log says what is missing');
 my $worker = $cluster->process('london', 'pg_ha subscribers');
 $cluster->sql('london', q{SELECT pg_drop_replication_slot('other' || n) FROM generate_series(1, 10) n});

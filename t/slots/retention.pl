@@ -148,10 +148,10 @@ slot_state($primary, 'oslo', 'holding', 'it was stopped');
 set($primary, max_slot_wal_keep_size => "'200MB'");
 $cluster->poll($primary, q{SELECT limit_bytes FROM ha_slots WHERE member = 'oslo'}, 200 * 1024 * 1024, q{PostgreSQL's limit counts if it is lower});
 set($primary, 'pg_ha.retention_time' => "'2s'");
-$cluster->poll($primary, q{SELECT state, limit_time, reason LIKE 'away for%limit 2 s: it re-clones itself%' FROM ha_slots WHERE member = 'oslo'},
+$cluster->poll($primary, q{SELECT state, limit_time, reason LIKE 'disconnected for%limit 2 s: it re-clones itself%' FROM ha_slots WHERE member = 'oslo'},
     'dropped|00:00:02|t', 'too long away');
 is($cluster->sql($primary, q{SELECT count(*) FROM pg_replication_slots}), '2', 'its slot is gone');
-is($cluster->sql($primary, q{SELECT count(*) FROM ha_events WHERE reason LIKE 'keeps no more WAL for oslo: away for%'}), '1', 'told once');
+is($cluster->sql($primary, q{SELECT count(*) FROM ha_events WHERE reason LIKE 'no longer retains WAL for oslo: disconnected for%'}), '1', 'told once');
 set($primary, 'pg_ha.retention_time' => "'-1'");
 $cluster->poll($primary, q{SELECT state, limit_time FROM ha_slots WHERE member = 'oslo'}, 'holding|', 'a higher limit brings it back while the WAL is there');
 $cluster->start('oslo');
@@ -179,11 +179,11 @@ for my $name (@voters) {
     slot_state($name, 'oslo', 'dropped', 'it is more than 6 MB behind');
     $cluster->poll($name, q{SELECT count(*) FROM ha_slots JOIN pg_replication_slots USING (slot_name) WHERE member = 'oslo'}, '0', "$name has no slot for it");
     $cluster->poll($name, q{SELECT count(*) FROM ha_slots WHERE state = 'following'}, '2', '... but for the others');
-    $cluster->poll($name, q{SELECT count(*) FROM ha_events WHERE reason LIKE 'keeps no more WAL for oslo:%behind, limit%re-clones itself%'}, '1',
+    $cluster->poll($name, q{SELECT count(*) FROM ha_events WHERE reason LIKE 'no longer retains WAL for oslo:%behind, limit%re-clones itself%'}, '1',
         'told once, with what to do');
 }
 wal_goes('the WAL is gone', @voters);
-$cluster->poll($primary, q{SELECT reason LIKE '%is gone%' FROM ha_slots WHERE member = 'oslo'}, 't', 'and the view says so');
+$cluster->poll($primary, q{SELECT reason LIKE '%has been removed%' FROM ha_slots WHERE member = 'oslo'}, 't', 'and the view says so');
 $cluster->start('oslo');
 $cluster->wait_log($primary, qr{requested WAL segment \w+ has already been removed}, 'oslo cannot go on');
 $cluster->stop('oslo');

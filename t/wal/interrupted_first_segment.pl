@@ -42,6 +42,6 @@ for my $step (
     my $primary = $cluster->wait_whole(120);
     $cluster->switch_over($primary, $follower) if $primary ne $follower;
     is(rows_on($cluster, $cluster->wait_primary($follower)), $rows, "killed $what: it has every row");
-    unlike($cluster->log_text($follower), qr/PANIC|damaged or missing|cloning anew/, 'and needed no repair');
+    unlike($cluster->log_text($follower), qr/PANIC|damaged or missing|re-cloning/, 'and needed no repair');
 }
 done_testing();

@@ -58,9 +58,9 @@ for my $first_has_higher_term (1, 0) {
         $cluster->poll($stale, own_reason(), qr/^keeps its data: $working lacks commits of another forced.*ha_rejoin/,
             'also after a restart, and its status says what to do');
         is(rows_on($cluster, $stale), 15, 'a superuser can read its rows');
-        like(($cluster->try_sql($stale, 'SELECT ha_rejoin()'))[2], qr/no rejoin without data loss.*HINT/s,
+        like(($cluster->try_sql($stale, 'SELECT ha_rejoin()'))[2], qr/cannot rejoin without data loss.*HINT/s,
             'ha_rejoin() needs accept_data_loss');
-        like(($cluster->try_sql($working, 'SELECT ha_rejoin(true)'))[2], qr/no forced rejoin.*HINT/s,
+        like(($cluster->try_sql($working, 'SELECT ha_rejoin(true)'))[2], qr/cannot force a rejoin.*HINT/s,
             'and is refused on any other member');
         $cluster->sql($stale, 'SELECT ha_rejoin(accept_data_loss => true)');
         $cluster->poll($stale, 'SELECT count(*) FROM acked', 65, 'with it the member follows the primary', 120);

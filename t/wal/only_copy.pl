@@ -65,7 +65,7 @@ $cluster->poll($_, 'SELECT count(*) FROM ballast', 5000, "$_ has everything") fo
 # -- they lack less: what is lost is kept with its range on the old primary
 my $new = $cluster->wait_primary(die_ahead($cluster, $old, 200));
 $cluster->poll($new, 'SELECT count(*) FROM ballast', 5000, 'one that lacks 200 kB is elected, and these are lost');
-my ($at_risk) = $cluster->sql($new, 'SELECT at_risk FROM ha_failovers ORDER BY at DESC LIMIT 1') =~ /^up to (\d+) bytes of WAL that $old alone had, and what/;
+my ($at_risk) = $cluster->sql($new, 'SELECT at_risk FROM ha_failovers ORDER BY at DESC LIMIT 1') =~ /^up to (\d+) bytes of WAL that only $old had, and what/;
 cmp_ok($at_risk // 0, '>', 200_000, 'which ha_failovers says');
 $cluster->start($old);
 ok($cluster->bring_back($old, $new), 'the old primary is rewound');

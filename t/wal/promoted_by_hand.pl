@@ -46,7 +46,7 @@ sub promote_and_elect {
         return $cluster->log_text('paris') =~ /restarting as a standby/;
     });
     is($acknowledged, 0, 'it acknowledged nothing');
-    $cluster->wait_log('paris', qr/promoted by hand: it restarts as standby|is not usable: it knows terms up to 1, but the server is on timeline 2/,
+    $cluster->wait_log('paris', qr/promoted manually: it restarts as standby|is not usable: it knows terms up to 1, but the server is on timeline 2/,
         'it comes back without a vote');
     is($cluster->sql('london', 'SELECT ha_is_primary()'), 't', 'the primary goes on');
     $cluster->poll('london', 'SELECT reason FROM ha_members WHERE name = \'paris\'', qr/rewound/, 'and says what is to be done about paris');
@@ -103,7 +103,7 @@ $cluster->start('paris');
 $cluster->wait_log('paris', qr/removing the history file of timeline @{[hex $newest]}/, 'recovery is not shown a history that is not its own', $log);
 
 # pg_rewind would take the two timelines of the number 2 for one.
-$cluster->wait_log('paris', qr/cloning anew: a promotion by hand made timeline 2/, 'paris is cloned', $log);
+$cluster->wait_log('paris', qr/re-cloning: a manual promotion created timeline 2/, 'paris is cloned', $log);
 $cluster->wait_standby_of('paris', $primary, 120);
 $cluster->ledger->wait(50, 'with paris at home');
 $cluster->ledger->verify($primary);

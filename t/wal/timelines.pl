@@ -136,7 +136,7 @@ $cluster->stop($standby);
 unlink map { $cluster->data($standby) . "/pg_wal/$_" } grep { $_ ne $newest } keys %histories;
 $cluster->start($standby);
 is_deeply({ histories($standby) }, \%histories, 'what is missing is made from it');
-like($cluster->log_text($standby, $log), qr/pg_ha: \d+ missing timeline history files were made/, 'and said');
+like($cluster->log_text($standby, $log), qr/pg_ha: \d+ missing timeline history files were recreated/, 'and said');
 $cluster->end;
 
 # Where PostgreSQL chooses the segment at which a stream begins.

@@ -56,7 +56,7 @@ sub refuses_unreadable_echo {
 
 for my $end (qw(fast immediate)) {
     my $cluster = paris_returns($end);
-    $cluster->wait_log('paris', qr/is not usable: the server was promoted by hand, or has run as a primary without pg_ha/, "$end stop: paris has no vote");
+    $cluster->wait_log('paris', qr/is not usable: the server was promoted manually, or has run as a primary without pg_ha/, "$end stop: paris has no vote");
     is(promoted_within($cluster, 4, qw(paris rome)), undef, 'nobody is elected');
     $cluster->start('london');
     my $primary = $cluster->wait_primary(qw(london rome));

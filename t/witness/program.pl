@@ -41,7 +41,7 @@ like((run_witness($cluster, '--version'))[1], qr/^pg_ha_witness \(pg_ha\) \d/, '
 
 write_witness_config($cluster, 'athens', port => '74x', lease_duration => '100ms', text => "pears = 127.0.0.1\n");
 refused(2, qr/port.*lease|lease.*port/s, 'two bad numbers at once');
-refused(2, qr/unknown key "pears".*There are: .*peers/s, 'unknown key');
+refused(2, qr/unknown key "pears".*Valid keys are: .*peers/s, 'unknown key');
 write_witness_config($cluster, 'athens', secret_file => "$dir/nothing");
 refused(1, qr/could not open cluster secret file "\Q$dir\E\/nothing"/, 'no secret');
 refused(2, qr/could not open cluster secret file/, 'no secret, --check', '--config', $config, '--check');
@@ -72,7 +72,7 @@ delete $ENV{NOTIFY_SOCKET};
 wait_voters($cluster, 'london', 3);
 refused(1, qr/state directory "\S+" is in use by another process/, 'a second process with the same state');
 $cluster->until_true(20, '--check beside a running witness shows its vote',
-    sub { (run_witness($cluster, '--config', $config, '--check'))[1] =~ /: a voter by its state, in term \d/ });
+    sub { (run_witness($cluster, '--config', $config, '--check'))[1] =~ /: a voter according to its state, in term \d/ });
 
 my ($pss, $rss, $program) = witness_cost($cluster, 'athens');
 diag("witness: PSS $pss kB, RSS $rss kB, program $program kB without debug symbols");
@@ -81,11 +81,11 @@ cmp_ok($pss, '<=', 8 * 1024, 'it needs a few MB of memory') if $pss;
 # -- reload
 write_witness_config($cluster, 'athens', trace => 'on', port => 1);
 kill 'HUP', $pid;
-$cluster->wait_log('athens', qr/configuration read again/, 'SIGHUP reads the configuration again');
+$cluster->wait_log('athens', qr/configuration reloaded/, 'SIGHUP reads the configuration again');
 like($cluster->log_text('athens'), qr/"port" is used only after a restart/, 'and names what needs a restart');
 write_witness_config($cluster, 'athens', trace => 'maybe');
 kill 'HUP', $pid;
-$cluster->wait_log('athens', qr/the configuration stays as it was: .*"trace"/, 'a bad file changes nothing');
+$cluster->wait_log('athens', qr/the configuration was not reloaded: .*"trace"/, 'a bad file changes nothing');
 ok(PgHaCluster::is_running($pid), 'and ends nothing');
 write_witness_config($cluster, 'athens');
 

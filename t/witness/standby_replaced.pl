@@ -65,7 +65,7 @@ let_paris_stream();
 is($session->answer(60), '', 'it is acknowledged when paris streams');
 $cluster->poll('london', $rule, 'london, paris|2', 'the new paris is in the sync set');
 wait_voters($cluster, 'london', 3);
-is($cluster->sql('london', $continued), 'commits go on: enough standbys stream again', 'the event');
+is($cluster->sql('london', $continued), 'commits continue: enough standbys stream again', 'the event');
 unlike($cluster->log_text('london'), qr/write quorum lowered/, 'no commit has had a single copy');
 $session->leave;
 
@@ -79,7 +79,7 @@ is($cluster->sql('london', $rule), 'london|2', 'for a second copy');
 $cluster->sql('london', q{SELECT ha_set('min_sync_standbys', '0')});
 $cluster->poll('london', $rule, 'london|1', 'with 0 the primary commits alone');
 $cluster->sql('london', 'INSERT INTO ledger VALUES (2, 0)');
-like($cluster->sql('london', $continued), qr/commits go on: min_sync_standbys = 0$/, 'the event names the cause');
+like($cluster->sql('london', $continued), qr/commits continue: min_sync_standbys = 0$/, 'the event names the cause');
 
 # -- the only standby becomes a read replica: it stays in the sync set
 let_paris_stream();

@@ -41,7 +41,7 @@ is($cluster->sql('london', 'SELECT voters FROM ha_cluster'), 1, 'only the primar
 refused('london', 'SELECT ha_failover(accept_data_loss => true)', '55000', qr/not a standby/, 'not on the primary');
 refused('paris', "SELECT ha_failover('london', true)", '0A000', qr/this server is "paris"/, 'not for another server');
 refused('paris', "SELECT ha_failover('oslo', true)", '42704', qr/no member.*"oslo"/, 'not for a stranger');
-refused('paris', 'SELECT ha_failover(accept_data_loss => true)', 'HA007', qr/heard london|london is the primary/, 'not while the primary is heard');
+refused('paris', 'SELECT ha_failover(accept_data_loss => true)', 'HA007', qr/contact with london|london is the primary/, 'not while the primary is heard');
 is($cluster->sql('london', 'SELECT ha_is_primary()'), 't', 'london is still the primary');
 
 # -- the primary is lost: its standby does nothing by itself, and ha_failover() names the price, which is none, because commits waited for it
@@ -53,9 +53,9 @@ $cluster->sql('london', 'CREATE TABLE kept AS SELECT 1 AS x');
 $cluster->kill_everything('london');
 my $old_term = $cluster->sql('paris', 'SELECT term FROM ha_cluster');
 refused('paris', 'SELECT ha_failover()', 'HA007',
-    qr/heard london|london is the primary|voters not heard: london|started less than one lease ago/, 'not without accept_data_loss');
-$cluster->until_true(20, 'the lease of london has passed', sub { ($cluster->try_sql('paris', 'SELECT ha_failover()'))[2] =~ /price/ });
-refused('paris', 'SELECT ha_failover()', 'HA007', qr/voters not heard: london.*DETAIL:.*this node has every acknowledged commit/s, 'the price is named');
+    qr/contact with london|london is the primary|unreachable voters: london|started less than one lease ago/, 'not without accept_data_loss');
+$cluster->until_true(20, 'the lease of london has passed', sub { ($cluster->try_sql('paris', 'SELECT ha_failover()'))[2] =~ /Possible data loss/ });
+refused('paris', 'SELECT ha_failover()', 'HA007', qr/unreachable voters: london.*DETAIL:.*this node has every acknowledged commit/s, 'the price is named');
 is($cluster->sql('paris', 'SELECT pg_is_in_recovery()'), 't', 'paris is still a standby');
 
 # -- an operator accepts the price, and the survivor writes
@@ -93,7 +93,7 @@ $cluster->ledger->start;
 $cluster->ledger->wait(50, 'all there');
 $cluster->kill_everything('athens');
 $cluster->poll('paris', 'SELECT failover_possible FROM ha_cluster', 'f', 'without the witness no failover is possible');
-$cluster->poll('paris', 'SELECT failover_reason FROM ha_cluster', qr/athens \(not heard\)/, 'and why');
+$cluster->poll('paris', 'SELECT failover_reason FROM ha_cluster', qr/athens \(not reachable\)/, 'and why');
 $cluster->ledger->wait(50, 'without the witness');
 start_witness($cluster, 'athens');
 both_count('paris');
@@ -132,7 +132,7 @@ while (time < $end) {
 is($elected, 0, 'for six leases paris, which lacks commits, is not elected');
 $cluster->poll('paris', 'SELECT failover_possible FROM ha_cluster', 'f', 'failover_possible says so');
 $cluster->poll('paris', 'SELECT failover_reason FROM ha_cluster', qr/every commit: missing london/, 'failover_reason says why');
-like(($cluster->try_sql('paris', 'SELECT ha_failover()'))[2], qr/voters not heard: london.*are lost/s, 'and ha_failover() what it would cost');
+like(($cluster->try_sql('paris', 'SELECT ha_failover()'))[2], qr/unreachable voters: london.*are lost/s, 'and ha_failover() what it would cost');
 
 # -- the one that has everything comes back
 $cluster->start('london');

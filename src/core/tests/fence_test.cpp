@@ -104,7 +104,7 @@ TEST_F(Fence, IsRefusedWhileCommitsHaveNobodyElse) {
     go_on(seconds(1));
     EXPECT_EQ(obstacle(n3), "");
     step(PeerGone{id(2)});
-    EXPECT_EQ(obstacle(n3), "another standby is silent, and commits wait for n3 meanwhile: try again when it is back");
+    EXPECT_EQ(obstacle(n3), "another standby is unresponsive, and commits depend on n3: try again when that standby is back");
 }
 
 TEST_F(Fence, IsRefusedBesideAServerThatWouldForgetIt) {
@@ -112,7 +112,7 @@ TEST_F(Fence, IsRefusedBesideAServerThatWouldForgetIt) {
     MemberReport old = report(2, 1);
     old.keeps_record = false;
     hear(2, 1, HeartbeatReply{now, true, node->durable().configuration.version, old});
-    EXPECT_EQ(obstacle(n3), "n2 runs release 1.0, which would forget it: update that server first");
+    EXPECT_EQ(obstacle(n3), "n2 runs release 1.0, which cannot store this: update that server first");
 }
 
 TEST_F(Fence, AFencedMemberIsNoSuccessor) {

@@ -197,19 +197,19 @@ TEST_F(Forced, OnlyAStandbyThatKnowsItsPositionAndHasWaitedOneLeaseTakesOver) {
     now += seconds(3);
     local.position_known = false;
     step(Sampled{local, {}});
-    EXPECT_NE(obstacle().find("own WAL"), std::string::npos);
+    EXPECT_NE(obstacle().find("local WAL"), std::string::npos);
     EXPECT_EQ(first<Persist>(step(ForceFailover{})), nullptr);
     settings.kind = MemberKind::witness;
     start();
     now += seconds(3);
-    EXPECT_NE(obstacle().find("no data node"), std::string::npos);
+    EXPECT_NE(obstacle().find("not a data node"), std::string::npos);
 }
 
 TEST_F(Forced, APrimaryThatIsHeardIsNotDeposed) {
     start();
     now += seconds(3);
     receive(other, disk.term, heartbeat(other, Role::primary, {static_cast<Timeline>(3), static_cast<Lsn>(1000)}));
-    EXPECT_NE(obstacle().find("heard n2"), std::string::npos) << obstacle();
+    EXPECT_NE(obstacle().find("contact with n2"), std::string::npos) << obstacle();
     now += milliseconds(1900);
     EXPECT_NE(obstacle(), "");
     EXPECT_EQ(first<Persist>(step(ForceFailover{})), nullptr);
@@ -279,7 +279,7 @@ TEST_F(Forced, VotersThatCanElectAreLeftToDoIt) {
     receive(third, disk.term, heartbeat(third, Role::standby));
     EXPECT_EQ(obstacle(), "");
     EXPECT_NE(node->forced_failover(now).price.find("are lost"), std::string::npos);
-    EXPECT_EQ(node->status(now).failover_reason, "there is no primary: nobody who is heard is sure to have every commit: missing n2");
+    EXPECT_EQ(node->status(now).failover_reason, "there is no primary: no reachable member is sure to have every commit: missing n2");
 }
 
 // Two operators, or one script at two sites.  Those out of sight may have held elections.
@@ -338,7 +338,7 @@ TEST_F(Forced, TheSurvivorOfAPairSaysHowToGoOn) {
     disk.configuration.sync = {{self, other}, 2};
     start();
     now += seconds(3);
-    const std::string way_on = "if n2 is gone for good, SELECT ha_failover(accept_data_loss => true) here";
+    const std::string way_on = "if n2 is permanently lost, run SELECT ha_failover(accept_data_loss => true) here";
     EXPECT_EQ(node->status(now).failover_reason, "there is no primary, and no majority of the voters: missing n2; " + way_on);
     step(Sampled{local, {}});
     step(Tick{});
@@ -348,7 +348,7 @@ TEST_F(Forced, TheSurvivorOfAPairSaysHowToGoOn) {
     EXPECT_EQ(node->status(now).reason, "waits: there is no primary, and no majority of the voters: missing n2; " + way_on);
     EXPECT_EQ(obstacle(), "") << "and that is true";
     receive(other, disk.term, heartbeat(other, Role::standby));
-    EXPECT_EQ(node->status(now).failover_reason.find("gone for good"), std::string::npos) << "it is here again";
+    EXPECT_EQ(node->status(now).failover_reason.find("permanently lost"), std::string::npos) << "it is here again";
     disk.configuration.members.push_back(member(third, MemberKind::witness, true));
     start();
     now += seconds(3);
@@ -364,8 +364,8 @@ TEST_F(Forced, ALearnerWhosePrimaryIsLostSaysHowToGoOn) {
     EXPECT_EQ(node->status(now).reason, "follows n2");
     now += seconds(5);
     const Status status = node->status(now);
-    const std::string way_on = "; if n2 is gone for good, SELECT ha_failover(accept_data_loss => true) here";
-    EXPECT_EQ(status.reason, "there is no primary: n2 is not heard" + way_on);
+    const std::string way_on = "; if n2 is permanently lost, run SELECT ha_failover(accept_data_loss => true) here";
+    EXPECT_EQ(status.reason, "there is no primary: n2 is unreachable" + way_on);
     EXPECT_EQ(status.failover_reason, "automatic failover needs three voters, there is 1: add a server or a witness" + way_on);
     receive(other, disk.term, heartbeat(other, Role::primary, local.position));
     EXPECT_EQ(node->status(now).reason, "follows n2") << "it is back";

@@ -142,7 +142,7 @@ TEST_F(ObserverTest, nobody_is_elected_without_a_majority) {
     run(heartbeat);
     const Incident incident = only();
     EXPECT_EQ(incident.elected, "");
-    EXPECT_EQ(incident.why, "1 of 3 servers were heard, and 2 have to agree");
+    EXPECT_EQ(incident.why, "1 of 3 servers were reachable, and 2 are needed for a majority");
     EXPECT_EQ(incident.successor, "paris");
 }
 
@@ -209,7 +209,7 @@ TEST_F(ObserverTest, a_server_that_was_taken_away_counts_for_a_day) {
     run(seconds(1));
     take_away("oslo");
     run(seconds(3));
-    EXPECT_EQ(observer.summary(), "london (primary), oslo (not heard), paris, rome");
+    EXPECT_EQ(observer.summary(), "london (primary), oslo (not reachable), paris, rome");
     run(hours(25));
     EXPECT_EQ(observer.summary(), "london (primary), paris, rome");
 }

@@ -130,13 +130,13 @@ TEST_F(Operator, ASwitchoverThatTakesTooLongIsGivenUp) {
     EXPECT_TRUE(sent<Resign>().empty());
     EXPECT_EQ(role(), Role::primary);
     EXPECT_TRUE(has_lease());
-    EXPECT_NE(node->status(now).reason.find("given up"), std::string::npos);
+    EXPECT_NE(node->status(now).reason.find("canceled"), std::string::npos);
 }
 
 TEST_F(Operator, ASwitchoverIsRefusedWhereItCannotSucceed) {
     lead();
     EXPECT_EQ(obstacle(Switchover{id(1)}), "n1 is the primary already");
-    EXPECT_EQ(obstacle(Switchover{id(9)}), "node 9 is no member");
+    EXPECT_EQ(obstacle(Switchover{id(9)}), "node 9 is not a member");
     EXPECT_EQ(obstacle(Switchover{}), "");
     LocalState slow;
     slow.position_known = slow.streaming = true;
@@ -217,7 +217,7 @@ TEST_F(Operator, WhilePausedOnlyTheLastPrimaryStands) {
     hear(1, 1, Resign{false});
     pass(seconds(5));
     EXPECT_TRUE(sent<VoteRequest>().empty());
-    EXPECT_EQ(obstacle(StandByOrder{}), "not enough voters are heard for an election");
+    EXPECT_EQ(obstacle(StandByOrder{}), "not enough voters are reachable for an election");
     Heartbeat h;
     h.self = report(3, 1);
     h.self.local.position = position(1, 1500);

@@ -89,7 +89,7 @@ TEST(Retention, BeyondTheLimitInBytesTheSlotIsDroppedAndPeopleAreTold) {
     const RetentionDecision d = rule.decide(s);
     EXPECT_EQ(steps(d), "drop 3");
     EXPECT_EQ(state(d), "dropped");
-    EXPECT_NE(d.steps[0].event.find("keeps no more WAL for rome"), std::string::npos) << d.steps[0].event;
+    EXPECT_NE(d.steps[0].event.find("no longer retains WAL for rome"), std::string::npos) << d.steps[0].event;
     EXPECT_NE(d.steps[0].event.find("re-clones itself"), std::string::npos);
     s.slots.clear();
     EXPECT_EQ(steps(rule.decide(s)), "") << "told once, and not made again";
@@ -153,7 +153,7 @@ TEST(Retention, WhoNeedsWalThatIsGoneIsGivenUp) {
     const RetentionDecision d = RetentionRule().decide(s);
     EXPECT_EQ(steps(d), "");
     EXPECT_EQ(state(d), "dropped");
-    EXPECT_NE(d.rows[0].reason.find("is gone"), std::string::npos);
+    EXPECT_NE(d.rows[0].reason.find("has been removed"), std::string::npos);
     s.members[0].present = true; // what it says may be older than what it has
     EXPECT_EQ(steps(RetentionRule().decide(s)), "hold 3 at 51+0");
 }

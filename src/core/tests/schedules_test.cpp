@@ -464,7 +464,7 @@ TEST_F(Schedule, APausedClusterWithoutPrimarySaysSo) {
         hear(3, 1, HeartbeatReply{now, false, disk.configuration.version, report(3, 1)});
     }
     ASSERT_EQ(all<Note>().size(), 1u);
-    EXPECT_EQ(all<Note>()[0].reason, "waits: elections are paused and there is no primary: SELECT ha_failover() makes this server one");
+    EXPECT_EQ(all<Note>()[0].reason, "waits: elections are paused and there is no primary: SELECT ha_failover() promotes this server");
     EXPECT_EQ(node->status(now).reason, all<Note>()[0].reason);
 }
 

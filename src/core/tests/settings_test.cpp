@@ -171,7 +171,7 @@ TEST_F(ClusterSettings, AWinnerKeepsWhatTheRecordSays) {
     EXPECT_EQ(record().heartbeat_interval, milliseconds(50));
     bool told = false;
     for (const Note &note : all<Note>())
-        told |= note.reason == "the cluster keeps lease_duration = 2000 ms, min_sync_standbys = 1, whatever the settings of this server say: see ha_settings";
+        told |= note.reason == "the cluster keeps lease_duration = 2000 ms, min_sync_standbys = 1, regardless of this server's configuration: see ha_settings";
     EXPECT_TRUE(told);
 }
 
@@ -180,10 +180,10 @@ TEST_F(ClusterSettings, WhatCannotWorkIsRefused) {
     EXPECT_EQ(obstacle({.lease = seconds(5)}), "");
     EXPECT_EQ(obstacle({.lease = milliseconds(299)}), "lease_duration can be 300 ms to 60000 ms");
     EXPECT_EQ(obstacle({.heartbeat_interval = milliseconds(700)}),
-              "three heartbeats of 700 ms do not fit into a lease of 2000 ms, and a single lost one would end it");
+              "three heartbeats of 700 ms do not fit into a lease of 2000 ms, so a single lost heartbeat would end the lease");
     EXPECT_EQ(obstacle({.lease = milliseconds(300), .heartbeat_interval = milliseconds(100)}), "");
     EXPECT_EQ(obstacle({.min_sync_standbys = 2}), "");
-    EXPECT_EQ(obstacle({.min_sync_standbys = 3}), "commits would wait for ever: the cluster has 2 standbys, not 3");
+    EXPECT_EQ(obstacle({.min_sync_standbys = 3}), "commits would wait forever: the cluster has 2 standbys, not 3");
     EXPECT_EQ(obstacle({.synchronous = false, .min_sync_standbys = 1}), "min_sync_standbys = 1 needs synchronous commits");
 }
 
@@ -195,7 +195,7 @@ TEST_F(ClusterSettings, ALeaseIsNoShorterThanTheDistanceAllows) {
         for (unsigned n = 2; n <= 3; ++n)
             hear(n, 1, HeartbeatReply{asked, true, record().version, report(n, 1)});
     }
-    EXPECT_EQ(obstacle({.lease = milliseconds(300)}), "a majority of the voters answers in 100 ms only: the lease would end again and again");
+    EXPECT_EQ(obstacle({.lease = milliseconds(300)}), "a majority of the voters needs 100 ms to answer: the lease would expire repeatedly");
     EXPECT_EQ(obstacle({.lease = milliseconds(400)}), "");
 }
 
@@ -204,7 +204,7 @@ TEST_F(ClusterSettings, WhatRelease10WouldForgetIsNotSetBesideIt) {
     MemberReport old = report(3, 1);
     old.keeps_record = false;
     hear(3, 1, HeartbeatReply{now, true, record().version, old});
-    EXPECT_EQ(obstacle({.min_sync_standbys = 1}), "n3 runs release 1.0, which would forget it: update that server first");
+    EXPECT_EQ(obstacle({.min_sync_standbys = 1}), "n3 runs release 1.0, which cannot store this: update that server first");
     EXPECT_EQ(obstacle({.lease = seconds(5)}), "") << "it knows that one";
 }
 

@@ -207,7 +207,7 @@ protected:
     unsigned given_up() const {
         const std::vector<Note> notes = all<Note>();
         return static_cast<unsigned>(std::count_if(notes.begin(), notes.end(), [](const Note &note) {
-            return note.reason.find("given up") != std::string::npos;
+            return note.reason.find("canceled") != std::string::npos;
         }));
     }
     void lead_for(Duration time, bool third_has_replayed) { // n2 never replays the last byte
@@ -253,7 +253,7 @@ TEST_F(StandIn, SaysThatNobodyMayLead) {
     hear(2, 2, VoteReply{true, term(3), false, Refusal::none, local.position, {}});
     wait(seconds(3));
     EXPECT_EQ(node->status(now).failover_reason,
-              "there is no primary: nobody who is heard may lead, because of failover_priority 0: n2, n3");
+              "there is no primary: no reachable member may be promoted, because of failover_priority 0: n2, n3");
 }
 
 TEST_F(StandIn, SaysWhyNoOrderMakesItThePrimary) {

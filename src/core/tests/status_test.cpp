@@ -61,9 +61,9 @@ TEST_F(StatusForPeople, WhoCannotSaveItsStateWouldNotVote) {
     };
     say(2, false);
     say(3, false);
-    EXPECT_FALSE(says(node->status(now).failover_reason, "save"));
+    EXPECT_FALSE(says(node->status(now).failover_reason, "state file"));
     say(3, true);
-    EXPECT_TRUE(says(node->status(now).failover_reason, "missing n3 (cannot save its state)")) << node->status(now).failover_reason;
+    EXPECT_TRUE(says(node->status(now).failover_reason, "missing n3 (cannot write its state file)")) << node->status(now).failover_reason;
 }
 
 TEST_F(StatusForPeople, AStandbySaysThatItCannotSaveUntilItCan) {
@@ -169,13 +169,13 @@ TEST_F(StatusForPeople, AFencedPrimaryThatNeedsAnotherVoteSaysHowToGoOn) {
     for (int i = 0; i < 5; ++i)
         answers();
     EXPECT_GT(node->status(now).lease_until, now);
-    EXPECT_FALSE(says(node->status(now).reason, "gone for good"));
+    EXPECT_FALSE(says(node->status(now).reason, "permanently lost"));
     pass(seconds(5));
     const std::string reason = node->status(now).reason;
-    EXPECT_EQ("fenced: no majority of voters answers; if n2 is gone for good, restart this server, wait for one lease, then "
-              "SELECT ha_failover(accept_data_loss => true) here",
+    EXPECT_EQ("fenced: no majority of voters answers; if n2 is permanently lost, restart this server, wait for one lease, then "
+              "run SELECT ha_failover(accept_data_loss => true) here",
               reason);
     EXPECT_EQ(reason, row(node->status(now), 1).report.reason);
     answers();
-    EXPECT_FALSE(says(node->status(now).reason, "gone for good")) << "it is back";
+    EXPECT_FALSE(says(node->status(now).reason, "permanently lost")) << "it is back";
 }

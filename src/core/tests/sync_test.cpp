@@ -294,7 +294,7 @@ TEST_F(Sync, StreamsThatHangDoNotLookWellUnderANewRule) {
     }
     EXPECT_EQ(node->durable().configuration.sync.quorum, 1);
     for (const Note &note : all<Note>())
-        EXPECT_EQ(note.reason.find("given up"), std::string::npos) << note.reason;
+        EXPECT_EQ(note.reason.find("canceled"), std::string::npos) << note.reason;
 }
 
 TEST_F(Sync, TheReasonForWaitingCommitsIsTrueWhileAStandbyIsReplaced) {
@@ -311,7 +311,7 @@ TEST_F(Sync, TheReasonForWaitingCommitsIsTrueWhileAStandbyIsReplaced) {
         return node->status(now).reason;
     };
     const auto notes = [&](const std::string &code) { return std::ranges::count(all<Note>(), code, &Note::code); };
-    EXPECT_TRUE(witness_answers().starts_with("commits wait: min_sync_standbys = 1, and n2 is not heard"));
+    EXPECT_TRUE(witness_answers().starts_with("commits wait: min_sync_standbys = 1, and n2 is unreachable"));
     pass(seconds(10));
     ASSERT_FALSE(has_lease());
     EXPECT_TRUE(witness_answers().starts_with("commits wait: "));
@@ -327,7 +327,7 @@ TEST_F(Sync, TheReasonForWaitingCommitsIsTrueWhileAStandbyIsReplaced) {
 
     settings.min_sync_standbys = 0;
     node->reconfigure(settings);
-    EXPECT_EQ(witness_answers(), "commits go on: min_sync_standbys = 0");
+    EXPECT_EQ(witness_answers(), "commits continue: min_sync_standbys = 0");
     EXPECT_EQ(disk.configuration.sync, (SyncRule{{id(1)}, 1}));
     EXPECT_EQ(notes("commits_go_on"), 1);
 }

@@ -87,10 +87,10 @@ std::string at_risk(std::uint64_t london_at, std::uint64_t rome_at, std::vector<
 
 TEST(ClusterWatch, who_is_elected_knows_what_is_at_risk) {
     EXPECT_EQ(at_risk(5000, 2000, {london, paris, rome}), "nothing: commits had waited for standbys");
-    EXPECT_EQ(at_risk(5000, 2000, {}), "up to 3000 bytes of WAL that london alone had, and what london wrote after its last heartbeat");
+    EXPECT_EQ(at_risk(5000, 2000, {}), "up to 3000 bytes of WAL that only london had, and what london wrote after its last heartbeat");
     EXPECT_EQ(at_risk(2000, 2000, {}), "only what london wrote after its last heartbeat");
-    EXPECT_EQ(at_risk(0, 2000, {}), "what london alone had: how much is not known");
-    EXPECT_EQ(at_risk(2000, 2000, {}, {LossCause::switchover, "any wording"}), "nothing: london handed over");
+    EXPECT_EQ(at_risk(0, 2000, {}), "the WAL that only london had: the amount is unknown");
+    EXPECT_EQ(at_risk(2000, 2000, {}, {LossCause::switchover, "any wording"}), "nothing: london switched over");
     EXPECT_EQ(at_risk(2000, 2000, {}, {LossCause::clean_stop, "any wording"}), "nothing: any wording");
     EXPECT_EQ(at_risk(2000, 2000, {}, {LossCause::crash, "london hands over"}), "only what london wrote after its last heartbeat");
     ClusterWatch watch({"london", Term{1}});

@@ -59,7 +59,7 @@ TEST_F(Certificates, AreRefusedWithTheReasonAndWhatToDo) {
     EXPECT_SAYS("cannot be used", refusal({good.certificate, company_.issue().key, good.authorities})) << "another's key";
     EXPECT_SAYS("has expired | Renew it", refusal(company_.issue({"IP:127.0.0.1", -2h, -1h})));
     EXPECT_SAYS("is not valid yet | Compare the clocks", refusal(company_.issue({"IP:127.0.0.1", 1h, 2h})));
-    EXPECT_SAYS("is not one for servers", refusal(company_.issue({"IP:127.0.0.1", -1h, 1h, "clientAuth"})));
+    EXPECT_SAYS("is not a server certificate", refusal(company_.issue({"IP:127.0.0.1", -1h, 1h, "clientAuth"})));
     EXPECT_EQ("", refusal(company_.issue({"IP:127.0.0.1", -1h, 1h, ""})));
     CertificateFiles foreign = other_.issue();
     foreign.authorities = good.authorities;
@@ -127,8 +127,8 @@ TEST_F(Certificates, ProveMembersWithoutASecret) {
     TestNode secret(3, next_port(), {port_1}); // of the same cluster
     secret.open();
     ASSERT_TRUE(until({&n1, &n2, &secret}, [&] { return secret.warned() && n1.warned(); }));
-    EXPECT_TRUE(n1.logged("it proves itself by the cluster's secret, and only certificates count here")) << n1.dump();
-    EXPECT_TRUE(secret.logged("If they have certificates instead, this one needs one, too")) << secret.dump();
+    EXPECT_TRUE(n1.logged("it authenticates with the cluster secret, but this member accepts only certificates")) << n1.dump();
+    EXPECT_TRUE(secret.logged("If the members use certificates, this one needs one, too")) << secret.dump();
     EXPECT_TRUE(secret.up.empty());
 }
 
@@ -142,7 +142,7 @@ TEST_F(Certificates, OfStrangersOpenNothing) {
     CertificateFiles foreign = other_.issue();
     const Case cases[] = {
         {"another host of the same company", company_.issue({"DNS:web1.example.com"}), "web1.example.com",
-         "the certificate is for no host of a member", "it refused this node: the certificate is for no host of a member"},
+         "the certificate matches no member's host", "it refused this node: the certificate matches no member's host"},
         {"another authority", foreign, "127.0.0.1", "not trust", "its certificate is not trusted"},
     };
     for (const Case &each : cases) {
@@ -176,7 +176,7 @@ TEST_F(Certificates, OfAnotherHostAreNotTakenFromWhoIsDialledEither) {
     impostor.open();
     n1.open();
     ASSERT_TRUE(until({&n1, &impostor}, [&] { return n1.warned(); }));
-    EXPECT_TRUE(n1.logged("refused by this node: the certificate is for no host of a member")) << n1.dump();
+    EXPECT_TRUE(n1.logged("refused by this node: the certificate matches no member's host")) << n1.dump();
     EXPECT_TRUE(n1.up.empty());
 }
 
@@ -374,13 +374,13 @@ TEST_F(Certificates, ABadReloadLeavesWhatWasThere) {
 
     const CertificateFiles good = std::exchange(files.certificate, company_.issue({"IP:127.0.0.1", -2h, -1h}));
     EXPECT_EQ(first, reread_credentials(first, files, tell));
-    EXPECT_SAYS("this member's certificate stays as it was: certificate file", told.back());
+    EXPECT_SAYS("this member's certificate was not reloaded: certificate file", told.back());
     EXPECT_SAYS("has expired | Renew it", told.back());
 
     std::ofstream(secret) << text_of(no_secret());
     files.certificate = {};
     EXPECT_EQ(first, reread_credentials(first, files, tell)) << "nothing would be left";
-    EXPECT_SAYS("secret and certificate stay as they were", told.back());
+    EXPECT_SAYS("the secret and the certificate were not reloaded", told.back());
     EXPECT_THROW(read_credentials(files), CredentialError);
 
     files.certificate = good;
@@ -388,7 +388,7 @@ TEST_F(Certificates, ABadReloadLeavesWhatWasThere) {
     EXPECT_SAYS("the cluster's secret has changed: 0 accepted now", told.back());
     files.certificate = company_.issue();
     EXPECT_NE(first.certificate, reread_credentials(first, files, tell).certificate);
-    EXPECT_SAYS("this member proves itself by a certificate that is valid until 20", told.back());
+    EXPECT_SAYS("this member authenticates with a certificate that is valid until 20", told.back());
 }
 
 } // namespace

@@ -274,7 +274,7 @@ TEST(Hostile, StrangersAreLimitedAndMembersStillGetIn) {
     ASSERT_TRUE(until(
         {&n1}, [&] { return count_closed() == 16; }, 1500ms))
         << count_closed();
-    EXPECT_TRUE(n1.logged("too many connections")) << n1.dump();
+    EXPECT_TRUE(n1.logged("too many unauthenticated connections")) << n1.dump();
     TestNode n2(2, next_port(), {n1.options.port});
     n2.open();
     EXPECT_TRUE(until(
@@ -296,7 +296,7 @@ TEST(Hostile, FloodKeepsNoMemberOut) {
                 fd = tcp_connect(n1.options.port, "127.0.0.1", "127.0.0.3");
             }
     };
-    ASSERT_TRUE(until({&n1}, [&] { return flood(), n1.logged("too many connections"); }));
+    ASSERT_TRUE(until({&n1}, [&] { return flood(), n1.logged("too many unauthenticated connections"); }));
     n2.open();
     EXPECT_TRUE(until({&n1, &n2}, [&] { return flood(), !n2.up.empty(); })) << n2.dump();
     for (const int fd : strangers)

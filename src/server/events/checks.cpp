@@ -98,7 +98,7 @@ double archive_failure(HealthRow *row) {
     const double value = success.seconds(archiver->last_failed_timestamp > archiver->last_archived_timestamp,
                                          static_cast<uint64>(archiver->archived_count));
     if (value >= 60)
-        snprintf(row->problem, sizeof(row->problem), "the WAL archive has not taken %s for %.0f s", archiver->last_failed_wal, value);
+        snprintf(row->problem, sizeof(row->problem), "archiving of %s has failed for %.0f s", archiver->last_failed_wal, value);
     return value;
 }
 
@@ -192,7 +192,7 @@ double certificate_left(HealthRow *row) {
     if (end == 0)
         return NAN;
     if (now >= end)
-        strlcpy(row->problem, "this member's certificate has expired: a link that breaks does not come back", sizeof(row->problem));
+        strlcpy(row->problem, "this member's certificate has expired: lost links to other members cannot reconnect", sizeof(row->problem));
     else if (now >= static_cast<double>(pg_atomic_read_u64(&shared->certificate_renew_s)))
         snprintf(row->problem, sizeof(row->problem), "this member's certificate expires in %.1f days", (end - now) / 86400);
     return end - now;
@@ -205,15 +205,15 @@ struct Check {
 };
 
 constexpr Check checks[] = {
-    {"commit_wait_seconds", commit_wait, "See in ha_members which standby does not stream or lags, and why."},
-    {"wal_stall_seconds", wal_stall, "Look at the disk and the kernel's log. If it lasts, hand over: SELECT ha_switchover()."},
+    {"commit_wait_seconds", commit_wait, "Check ha_members for a standby that lags or does not stream."},
+    {"wal_stall_seconds", wal_stall, "Check the disk and the kernel log. If the stall continues, run SELECT ha_switchover()."},
     {"wal_disk_free_ratio", wal_disk_free,
-     "See in ha_slots for whom WAL is kept. Bring that member or archive back, lower pg_ha.retention_size, or enlarge the disk."},
+     "Check in ha_slots what retains WAL. Bring that member or archive back, lower pg_ha.retention_size, or enlarge the disk."},
     {"archive_failure_seconds", archive_failure, "The server log has the error of archive_command. WAL is kept until it works again."},
     {"vacuum_held_transactions", vacuum_held,
-     "Find it in pg_stat_activity, pg_prepared_xacts or pg_replication_slots, and end it if nobody needs it."},
+     "Find it in pg_stat_activity, pg_prepared_xacts or pg_replication_slots, and end it if it is not needed."},
     {"connections_used_ratio", connections_used, "Use a pooler such as PgBouncer, or raise max_connections on all members."},
-    {"clock_offset_seconds", clock_offset, "Let chrony or systemd-timesyncd keep the clocks. No promise of pg_ha rests on them."},
+    {"clock_offset_seconds", clock_offset, "Synchronize the clocks with chrony or systemd-timesyncd. No guarantee of pg_ha depends on them."},
     {"certificate_seconds_left", certificate_left, "Renew the file that pg_ha.ssl_cert_file names, then SELECT pg_reload_conf()."},
 };
 static_assert(std::size(checks) == ha_checks_max);

@@ -73,7 +73,7 @@ long keep_events() {
     static bool told = false;
     const Failure failure = run_cpp([] { write_down(log); });
     if (failure.failed && !told)
-        ereport(LOG, (errmsg("pg_ha: events are not kept over a restart: %s", failure.text), errdetail("It is tried again every second.")));
+        ereport(LOG, (errmsg("pg_ha: events will not survive a restart: %s", failure.text), errdetail("The write is retried every second.")));
     told = failure.failed;
     return failure.failed ? write_again_ms : idle_ms;
 }

@@ -174,7 +174,7 @@ void finish(Receiver &to, int status) {
     if (!done && (call.failures == 0 || given_up))
         ereport(LOG, (errmsg("%s failed for event %s (%s): %s %d", to.setting, event_id(call.event).c_str(), call.event.code.c_str(),
                              WIFEXITED(status) ? "exit status" : "signal", WIFEXITED(status) ? WEXITSTATUS(status) : WTERMSIG(status)),
-                      given_up ? errdetail("It is given up.") : errdetail("It is tried again, ever more seldom.")));
+                      given_up ? errdetail("It will not be retried.") : errdetail("It will be retried at increasing intervals.")));
     if (done || given_up) {
         to.waiting.pop_front();
         return;

@@ -216,7 +216,7 @@ void reap(HttpWorker &worker) {
         if (WIFSIGNALED(status))
             ereport(LOG, (errmsg("pg_ha: HTTP process was terminated by signal %d: %s", WTERMSIG(status),
                                  strsignal(WTERMSIG(status))),
-                          errdetail("It is started again. Nothing else is affected.")));
+                          errdetail("The process is restarted. Nothing else is affected.")));
     }
 }
 
@@ -227,8 +227,8 @@ void renew(HttpWorker &worker) {
     worker.renew = failure.failed && worker.child == 0;
     if (failure.failed && strcmp(told, failure.text) != 0)
         ereport(LOG, (errmsg("pg_ha: HTTP: %s", failure.text), worker.child != 0
-                                                                   ? errdetail("It goes on as it was.")
-                                                                   : errdetail("It is tried again every second.")));
+                                                                   ? errdetail("The previous HTTP settings stay in effect.")
+                                                                   : errdetail("It is retried every second.")));
     strlcpy(told, failure.text, sizeof(told));
 }
 

@@ -117,11 +117,11 @@ void forget(const char *slot) {
 
 void keep_as_standby(RetentionRow &row, const RetentionSight &sight, std::optional<Lsn> slot, ArchiveReport &report) {
     if (row.state == Retention::dropped && !debt.cut)
-        report.event = "keeps only the newest WAL for the archive: " + row.reason;
+        report.event = "retains only the newest WAL for the archive: " + row.reason;
     if (row.state == Retention::following && segment_of(row.from) < segment_of(sight.oldest)) {
         row.state = Retention::dropped;
         row.reason = "the WAL from " + to_string(row.from) + " to " + to_string(sight.oldest) +
-                     ", which is not archived yet, is gone here";
+                     ", which is not archived yet, has been removed here";
     }
     debt.cut = row.state == Retention::dropped;
     debt.from = std::max({row.from, debt.from, sight.oldest});
@@ -165,7 +165,7 @@ void settle(const Snapshot &snapshot, const RetentionSight &sight, std::vector<S
                        " WAL files that the last primary had not archived, from " + owed.front()->name + " on";
     if (debt.cut)
         report.event += (owed.empty() ? "" : "; ") +
-                        std::string("the archive lacks WAL from before that for good: take a base backup");
+                        std::string("earlier WAL is permanently missing from the archive: take a base backup");
     debt = {};
 }
 
@@ -193,11 +193,11 @@ void judge_refused(Segment &segment, ArchiveReport &report) {
     if (copy == ArchivedCopy::same)
         mark_done(segment);
     else if (copy == ArchivedCopy::different)
-        report.alarm = "the archive has another file " + segment.name +
-                       " than pg_wal: if it was cut short when a primary was lost, remove it from the archive";
+        report.alarm = "the archive has a file " + segment.name +
+                       " that differs from the one in pg_wal: if a failover left it incomplete, remove it from the archive";
     else if (copy == ArchivedCopy::unasked)
         report.alarm = "the archive refuses " + segment.name +
-                       ", which an earlier primary may have archived: set restore_command, and pg_ha compares";
+                       ", which an earlier primary may have archived: set restore_command, so that pg_ha can compare the files";
 }
 
 // The archiver tries histories before all WAL.  One that is left over from an earlier time as primary may have been archived by a
@@ -277,7 +277,7 @@ void say_what_was_archived() {
         say(*known);
     });
     if (failure.failed)
-        ereport(LOG, (errmsg("pg_ha: cannot tell what this server has archived: %s", failure.text)));
+        ereport(LOG, (errmsg("pg_ha: could not determine what this server has archived: %s", failure.text)));
 }
 
 // Recovery that finds no record after a shutdown checkpoint calls no resource manager, so it can end in a promotion without

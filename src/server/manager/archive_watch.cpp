@@ -33,8 +33,7 @@ void tell(TimeLineID newest) {
         return;
     char text[ha_text_bytes];
     snprintf(text, sizeof(text),
-             "the WAL archive has a timeline %u, which no primary has begun as far as this server knows: "
-             "does a restored copy archive there? The next primary takes a later number",
+             "the WAL archive has a timeline %u, which no known primary has created: check whether a restored copy archives there. The next primary skips that timeline",
              newest);
     (void)post_manager_note("archive", text);
 }

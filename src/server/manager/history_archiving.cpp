@@ -225,10 +225,9 @@ long wait_for_own_history() {
     gap.told = true;
     ereport(
         LOG,
-        (errmsg("pg_ha: the history of timeline %u cannot be archived, and no WAL before it is", gap.primary),
+        (errmsg("pg_ha: the history of timeline %u cannot be archived, and WAL archiving waits for it", gap.primary),
          errhint(
-             "If the archive works, it has another file of that name, from a restored copy that archives there. Stop "
-             "that copy, run ha_switchover(), and make a new base backup.")));
+             "If the archive works, a restored copy has archived another file of that name. Stop that copy, run ha_switchover(), and take a new base backup.")));
     return slow_poll_ms;
 }
 
@@ -240,7 +239,7 @@ void withdraw() {
 }
 
 long skip_refused() {
-    ereport(LOG, (errmsg("pg_ha: the archive refuses the history of timeline %u, as if it had one already", gap.refused)));
+    ereport(LOG, (errmsg("pg_ha: the archive refuses the history of timeline %u, probably because it has that file already", gap.refused)));
     std::erase(gap.owed, gap.refused);
     if (gap.can_ask || gap.after == gap.primary)
         return offer();

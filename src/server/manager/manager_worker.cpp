@@ -158,14 +158,14 @@ long change_setting(uint64 now) {
         signal_readers(now); // after the first time the file says what it should: a full disk shall not hold commits up
         if (rule.writes > 1 && complain_now(now))
             ereport(LOG, (errmsg("could not set synchronous_standby_names to \"%s\": %s", rule.value, text),
-                          errhint("The cluster keeps its present rule until postgresql.auto.conf can be written.")));
+                          errhint("The current value stays in effect until postgresql.auto.conf can be written.")));
         return poll_slow_ms;
     }
     if (rule.writes > 2 && complain_now(now))
         ereport(LOG, (errmsg("synchronous_standby_names stays \"%s\" instead of \"%s\"",
                              SyncRepStandbyNames ? SyncRepStandbyNames : "", rule.value),
-                      errhint("pg_ha manages this setting. Remove it from the server's command line. If the log tells of errors in configuration "
-                              "files, mend them: until then PostgreSQL takes no change.")));
+                      errhint("pg_ha manages this setting. Remove it from the server's command line. If the log reports errors in configuration "
+                              "files, fix them: until then PostgreSQL applies no change.")));
     rule.since = boot_now_ns();
     signal_readers(rule.since);
     return poll_ms;

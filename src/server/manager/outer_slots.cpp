@@ -123,7 +123,7 @@ void tell_slots(const std::vector<Found> &slots, const RetentionSight &sight, Ou
         if (is_logical(slot)) {
             row.state = Retention::none;
             const bool copied = is_failover_slot(slot.data) && slots_are_copied();
-            row.reason = copied ? "logical: goes on with a standby that has a finished copy" : "logical: it does not survive a failover";
+            row.reason = copied ? "logical: it survives a failover to a standby that has synchronized it" : "logical: it does not survive a failover";
             if (!copied && !is_of_table_copy(row.slot))
                 logical += (logical.empty() ? "" : ", ") + row.slot;
         } else if (table.count == ha_outer_slots_max) {
@@ -207,11 +207,11 @@ bool deal_with_logical(const Found &slot, const RetentionSight &sight, OuterSlot
     const auto known = former.find(NameStr(slot.data.name));
     bool decided = true;
     if (!standbys_decode || (known != former.end() && for_failover))
-        return drop_logical(slot, for_failover && slots_are_copied() ? "it is copied anew if the primary has it" : "it ended with this server's time as primary", report);
+        return drop_logical(slot, for_failover && slots_are_copied() ? "it is synchronized again if the primary has it" : "this server is no longer the primary", report);
     if (known != former.end()) {
         const std::optional<bool> stays = has_its_reader(slot, known->second);
         if (stays == false)
-            return drop_logical(slot, "it ended with this server's time as primary", report);
+            return drop_logical(slot, "this server is no longer the primary", report);
         decided = stays.has_value();
         if (decided)
             former.erase(known);
@@ -292,7 +292,7 @@ OuterSlotReport keep_outer_slots(const Snapshot &snapshot, const RetentionSight 
     if (done && of_primary)
         slots_dealt_with();
     if (report.alarm.empty() && copier_is_missing())
-        report.alarm = "PostgreSQL copies no logical slots from the primary: the log says why";
+        report.alarm = "PostgreSQL does not synchronize logical slots from the primary: see the server log";
     return report;
 }
 

@@ -92,7 +92,7 @@ void finish_stop_despite_waiting_commits() {
         if (!may_commit && !writers.any)
             return;
         if (writers.waiting_pid != 0 && boot_now_ns() >= deadline) {
-            ereport(LOG, (errmsg("pg_ha: the stop continues as an immediate one: process %d still waits for standbys", writers.waiting_pid),
+            ereport(LOG, (errmsg("pg_ha: switching to an immediate shutdown: process %d still waits for standbys", writers.waiting_pid),
                           errdetail("Its commit is not confirmed, and the next primary may lack it.")));
             kill(PostmasterPid, SIGQUIT);
             return;

@@ -59,8 +59,7 @@ Timeline from_control_file(Timeline (*read)()) {
 
 Identity replaced_state(StateFile &file, const std::string &why, const char *hint = nullptr) {
     ereport(LOG, (errmsg("pg_ha: the state in \"%s\" is not usable: %s", state_directory(), why.c_str()),
-                  errdetail("It is kept aside there. This server goes on under a new identity, without a vote, until the "
-                            "primary admits it."),
+                  errdetail("The state file was set aside in that directory. This server continues under a new identity, without a vote, until the primary admits it."),
                   hint ? errhint("%s", hint) : 0));
     file.set_aside();
     return {fresh_state(), why};
@@ -72,7 +71,7 @@ std::uint64_t strong_random() {
     std::uint64_t number = 0;
     while (number == 0)
         if (!pg_strong_random(&number, sizeof(number)))
-            throw std::runtime_error("no random numbers from the kernel");
+            throw std::runtime_error("could not get random numbers from the kernel");
     return number;
 }
 

@@ -35,7 +35,7 @@ bool LeaseControl::admit_sessions() const {
     const Instant now{std::chrono::nanoseconds(boot_now_ns())};
     const Duration held = holding_since_ < now ? now - holding_since_ : Duration{0};
     const long long held_ms = std::chrono::duration_cast<std::chrono::milliseconds>(held).count();
-    ereport(LOG, (errmsg("pg_ha: sessions are let in, after %lld ms", held_ms)));
+    ereport(LOG, (errmsg("pg_ha: accepting sessions after %lld ms", held_ms)));
     return true;
 }
 

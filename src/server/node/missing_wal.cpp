@@ -66,7 +66,7 @@ void NodeWorker::look_for_missing_wal() {
                                                     "follows a restart, or a pause of " +
                                                     std::to_string(stale_copy_pause_ / std::chrono::minutes(1)) + " min");
     clone_ = Rejoin{primary->id, primary->name, primary->postgres, status.term, timeline_of(status.term), position, position};
-    membership_->control.set_missing_wal(clone_because_ + ": it is cloned anew");
+    membership_->control.set_missing_wal(clone_because_ + ": it will be re-cloned");
 }
 
 } // namespace pg_ha

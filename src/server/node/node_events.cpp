@@ -60,13 +60,13 @@ void NodeWorker::raise_alarm(const std::string &alarm) {
     if (alarm == alarm_)
         return;
     alarm_ = alarm;
-    const std::string text = alarm.empty() ? "can follow every other again" : alarm;
+    const std::string text = alarm.empty() ? "can follow every other member again" : alarm;
     if (alarm.empty())
         ereport(LOG, (errmsg("pg_ha: this server %s", text.c_str())));
     else
         ereport(WARNING, (errmsg("pg_ha: this server %s", text.c_str()),
-                          errdetail("PostgreSQL stops recovery on a server where this is lower than on its primary."),
-                          errhint("\"pg_hactl doctor\" on this host says what to do.")));
+                          errdetail("PostgreSQL stops recovery on a standby where this setting is lower than on its primary."),
+                          errhint("Run \"pg_hactl doctor\" on this host.")));
     const EventRow row = event_row(note_now("cannot_follow", text));
     write_event(&row);
 }
@@ -80,7 +80,7 @@ void NodeWorker::report_rejoin() {
         if (later) // once only, so after the report is stored: a later worker does not know what this one has streamed
             membership_->control.now_fresh();
     } catch (const std::runtime_error &error) { // no reason not to take part
-        ereport(LOG, (errmsg("pg_ha: cannot tell what became of the rejoin: %s", error.what())));
+        ereport(LOG, (errmsg("pg_ha: could not determine the outcome of the rejoin: %s", error.what())));
     }
 }
 

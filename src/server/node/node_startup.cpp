@@ -45,7 +45,7 @@ void require_undone() {
 void keep_secret() {
     if (rename(unfinished_secret_file(), secret_file()) != 0 || !sync_directory(parent_of(secret_file())))
         throw std::system_error(errno, std::generic_category(),
-                                std::string("could not make file \"") + secret_file() + "\"");
+                                std::string("could not create file \"") + secret_file() + "\"");
 }
 
 // This server replays its own crash and will then open for writes by itself: no time to take part.
@@ -78,7 +78,7 @@ std::string NodeWorker::why_passive() const {
     const Standing found = standing();
     if (found == Standing::cut_off)
         return std::string("this server is a member of a cluster, but the cluster's secret is not in \"") +
-               secret_file() + "\": it goes on when it is there; if the file is lost or this is a base backup, copy it from a member";
+               secret_file() + "\": if the file is lost or this is a base backup, copy it from a member; the server then continues";
     if (found != Standing::member)
         return "no cluster yet: run SELECT ha_bootstrap() here, or clone this server from a member with pg_hactl clone";
     if (!RecoveryInProgress() && read_state(state_directory(), echo_file_name).condition != StateCondition::valid)
@@ -112,7 +112,7 @@ void NodeWorker::stay_passive(const std::string &why) {
     membership_.reset();
     if (why != passive_reason_ || bootstrap_)
         ereport(LOG, (errmsg("pg_ha: %s: %s", bootstrap_ ? "cannot bootstrap" : "not taking part in a cluster", why.c_str()),
-                      bootstrap_ ? 0 : errhint("\"pg_hactl doctor\" on this host says what to do.")));
+                      bootstrap_ ? 0 : errhint("Run \"pg_hactl doctor\" on this host.")));
     passive_reason_ = why;
     write_status();
     if (!bootstrap_)

@@ -76,7 +76,7 @@ void fence_now() {
 
 void throw_invariant(const char *text) { throw std::logic_error(std::string("broken invariant: ") + text); }
 
-int hint_doctor() { return errhint("\"pg_hactl doctor\" on this host says what to do."); }
+int hint_doctor() { return errhint("Run \"pg_hactl doctor\" on this host."); }
 int log_level(NetLogLevel level) { return level == NetLogLevel::debug ? DEBUG1 : LOG; }
 
 // A latch set by another process raises SIGURG only for a latch that says it may be slept on.
@@ -233,7 +233,7 @@ std::string links_by_secret(const std::vector<std::string> &names) {
     std::string list;
     for (const std::string &name : names)
         list += (list.empty() ? "" : ", ") + name;
-    return list.empty() ? "" : "links by the secret, not by certificates: " + list;
+    return list.empty() ? "" : "members that use the cluster secret instead of a certificate: " + list;
 }
 
 std::string slow_restore() {
@@ -368,7 +368,7 @@ void NodeWorker::hand_over_if_useless() {
         driver()->durable().configuration.paused || !driver()->obstacle(Switchover{}).empty())
         return;
     hand_over_due_ = now + hand_over_again;
-    ereport(LOG, (errmsg("pg_ha: a smart stop waits for sessions: another server takes over meanwhile")));
+    ereport(LOG, (errmsg("pg_ha: a smart shutdown waits for sessions: another server takes over meanwhile")));
     driver()->handle(Switchover{});
 }
 
@@ -379,7 +379,7 @@ void NodeWorker::stop_at_once_if_lonely() {
     lonely_since_ = lonely ? std::min(lonely_since_, runtime_.now()) : never;
     if (!lonely || runtime_.now() - lonely_since_ < smart_stop_patience)
         return;
-    ereport(LOG, (errmsg("pg_ha: the smart stop goes on as a fast one: no standby can connect any more, so none could take over")));
+    ereport(LOG, (errmsg("pg_ha: switching from smart to fast shutdown: no standby can connect any more, so none could take over")));
     kill(PostmasterPid, SIGINT);
 }
 
@@ -420,12 +420,12 @@ void NodeWorker::demote_if_asked() {
     const char *error = write_standby_signal();
     if (error != nullptr) {
         ereport(LOG, (errmsg("pg_ha: cannot become a standby: %s: %m", error),
-                      errdetail("No commit is acknowledged here. It is tried again.")));
+                      errdetail("No commit is acknowledged here. The attempt will be repeated.")));
         retry_due_ = runtime_.now() + retry_every;
         return;
     }
     ereport(LOG, (errmsg("pg_ha: restarting as a standby: %s", membership_->control.demotion().c_str()),
-                  restart_after_crash ? 0 : errhint("restart_after_crash is off, so this server ends now. Start it: it starts as a standby.")));
+                  restart_after_crash ? 0 : errhint("restart_after_crash is off, so this server shuts down now. Start it again, and it becomes a standby.")));
     _exit(exit_crash);
 }
 

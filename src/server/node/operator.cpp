@@ -83,7 +83,7 @@ void NodeWorker::answer_operator() {
     const bool names_member = asked.target[0] != '\0';
     const Member *target = names_member ? driver()->durable().configuration.find(std::string(asked.target)) : nullptr;
     if (names_member && !target)
-        return answer_request(asked.request, Said::refused, "", "it is no member any more");
+        return answer_request(asked.request, Said::refused, "", "it is no longer a member");
     const NodeId id = target ? target->id : NodeId::none;
     if (asked.what == Ask::successor)
         return answer_successor(asked, id);
@@ -120,8 +120,8 @@ void NodeWorker::answer_failover(const Asked &asked) {
         if (leads)
             ereport(WARNING, (errmsg("pg_ha: FORCED FAILOVER by an operator: this server becomes the primary of term %u",
                                      raw(status.term)),
-                              errdetail("Voters not heard: %s. Accepted: %s.", forced.missing.c_str(), forced.price.c_str()),
-                              errhint("Before another server that was a primary is used again, rewind it or clone it.")));
+                              errdetail("Unreachable voters: %s. Accepted: %s.", forced.missing.c_str(), forced.price.c_str()),
+                              errhint("Rewind or re-clone any former primary before you use it again.")));
         else
             forced.obstacle = status.reason;
     }

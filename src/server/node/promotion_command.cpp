@@ -99,7 +99,7 @@ PromotionCommand::Answer PromotionCommand::poll(Instant now) {
     const pid_t ended = waitpid(pid_, &status, WNOHANG);
     listen();
     if (ended < 0)
-        return finish("nobody knows how it ended", now);
+        return finish("its exit status is unknown", now);
     if (ended == 0 && now < give_up_)
         return Answer::none;
     if (ended == 0)
@@ -109,7 +109,7 @@ PromotionCommand::Answer PromotionCommand::poll(Instant now) {
 
 PromotionCommand::Answer PromotionCommand::finish(const std::string &refusal, Instant now) {
     const auto took = std::chrono::duration_cast<std::chrono::milliseconds>(now - began_);
-    ereport(LOG, (errmsg("pg_ha: pg_ha.promotion_command %s: %s", refusal.empty() ? "lets this server lead" : "says no",
+    ereport(LOG, (errmsg("pg_ha: pg_ha.promotion_command %s: %s", refusal.empty() ? "allows the promotion" : "refuses the promotion",
                          refusal.empty() ? (std::to_string(took.count()) + " ms").c_str() : refusal.c_str()),
                   said_.empty() ? 0 : errdetail("%s", said_.c_str())));
     refusal_ = refusal.empty() ? "" : "pg_ha.promotion_command: " + refusal + last_line(said_);

@@ -104,7 +104,7 @@ void rejoin_request(const Rejoin &rejoin, const Configuration &configuration, No
     journal.restore_command = setting("restore_command");
     const std::string helper = journal.program_directory + "/pg_ha_rejoin";
     if (access(helper.c_str(), X_OK) != 0)
-        throw std::runtime_error("the program \"" + helper + "\" is missing: make install of pg_ha puts it there");
+        throw std::runtime_error("the program \"" + helper + "\" is missing: install the pg_ha package, or run make install");
     write_rejoin_journal(state_directory(), journal);
 }
 
@@ -144,7 +144,7 @@ std::string rejoin_take_report() {
         return "";
     journal.reported = true;
     write_rejoin_journal(state_directory(), journal);
-    return (journal.phase == RejoinPhase::done ? "" : "not rewound, as it was: ") + journal.text;
+    return (journal.phase == RejoinPhase::done ? "" : "not rewound, data unchanged: ") + journal.text;
 }
 
 // The cycle that follows runs the helper before recovery begins (rejoin_postmaster.cpp).
@@ -166,7 +166,7 @@ void NodeWorker::rejoin_if_asked() {
     const bool rewind = asked.has_value();
     const Rejoin &wanted = rewind ? *asked : *clone_;
     const std::string clone = rewind ? why_only_a_clone(wanted, membership_->control.sample().local) : clone_because_;
-    const std::string what = clone.empty() ? "to be rewound to the history of " + wanted.primary_name : "to be cloned anew: " + clone;
+    const std::string what = clone.empty() ? "to be rewound to the history of " + wanted.primary_name : "to be re-cloned: " + clone;
     try {
         const Duration pause = rejoin_pause(!rewind, wanted.term);
         rejoin_due_ = now + std::max<Duration>(pause, retry_every);
@@ -174,13 +174,13 @@ void NodeWorker::rejoin_if_asked() {
             return;
         rejoin_request(wanted, driver()->durable().configuration, driver()->durable().self, clone, new_copy_);
     } catch (const std::runtime_error &error) {
-        ereport(LOG, (errmsg("pg_ha: cannot be %s: %s", clone.empty() ? "rewound" : "cloned anew", error.what())));
+        ereport(LOG, (errmsg("pg_ha: cannot be %s: %s", clone.empty() ? "rewound" : "re-cloned", error.what())));
         rejoin_due_ = now + rejoin_after_error;
         return;
     }
     if (!restart_after_crash) {
         ereport(LOG, (errmsg("pg_ha: this server has %s", what.c_str()),
-                      errhint("restart_after_crash is off, so restart the server: it is done before recovery begins.")));
+                      errhint("restart_after_crash is off, so restart the server. The rejoin runs before recovery begins.")));
         rejoin_due_ = now + rejoin_retry;
         return;
     }

@@ -71,7 +71,7 @@ private:
 Watcher::Watcher(int samples, const ClusterSecret &secret)
     : samples_(samples), cluster_(secret.cluster), runtime_(callbacks()), log_(std::string(state_directory()) + "/" + observed_file) {
     if (!valid_node_name(name_))
-        throw std::runtime_error("the name of this host, \"" + name_ + "\", is none for a server: set pg_ha.node_name");
+        throw std::runtime_error("the name of this host, \"" + name_ + "\", is not a valid node name: set pg_ha.node_name");
     NetOptions options;
     options.credentials.secret = secret;
     options.listen_addresses = split_list(guc_listen_addresses);
@@ -165,7 +165,7 @@ void Watcher::write_down(const Incident &incident) {
     const auto began = std::chrono::system_clock::now() - (runtime_.now() - incident.began);
     unsaved_ += observed_line({std::chrono::duration_cast<std::chrono::microseconds>(began.time_since_epoch()).count(), incident});
     ereport(LOG, (errmsg("pg_ha observes: primary \"%s\": %s", incident.primary.c_str(), to_string(incident.loss)),
-                  errhint("\"pg_hactl observed\" tells what pg_ha would have done.")));
+                  errhint("\"pg_hactl observed\" shows what pg_ha would have done.")));
 }
 
 // What cannot be written is tried again with the next heartbeat.

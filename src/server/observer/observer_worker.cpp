@@ -97,7 +97,7 @@ ServerSample look_at_server(uint64 life) {
     PGSharedMemoryDetach();
     set_ps_display("observing");
     const Failure failure = run_cpp([&] { observe(samples, secret); });
-    ereport(LOG, (errmsg("pg_ha observes nothing: %s", failure.text), errdetail("It is tried again. Nothing else is affected.")));
+    ereport(LOG, (errmsg("pg_ha cannot observe: %s", failure.text), errdetail("The attempt will be repeated. Nothing else is affected.")));
     _exit(1);
 }
 
@@ -159,7 +159,7 @@ void keep_child() {
     child.started_ms = now_ms();
     const Failure failure = run_cpp(start_child);
     if (failure.failed)
-        ereport(LOG, (errmsg("pg_ha observes nothing: %s", failure.text)));
+        ereport(LOG, (errmsg("pg_ha cannot observe: %s", failure.text)));
 }
 
 // A full pipe loses a sample: the child hangs.

@@ -41,18 +41,18 @@ void require_standby(const char *target) {
     if (!RecoveryInProgress())
         ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("this server is not a standby"),
                         errdetail("A failover makes a standby the primary."),
-                        errhint("To hand over to a standby, call ha_switchover() here.")));
+                        errhint("To make a standby the primary, call ha_switchover() here.")));
 }
 
 void refuse(Said answer, const char *missing, const char *text) {
     if (answer == Said::refused)
-        ereport(ERROR, (errcode(errcode_failover_refused), errmsg("no forced failover: %s", text),
-                        errhint("Nothing has been changed. SELECT * FROM ha_members shows who is heard.")));
+        ereport(ERROR, (errcode(errcode_failover_refused), errmsg("cannot force a failover: %s", text),
+                        errhint("Nothing has been changed. SELECT * FROM ha_members shows which members are reachable.")));
     ereport(ERROR, (errcode(errcode_failover_refused),
-                    missing[0] != '\0' ? errmsg("no failover without data loss: voters not heard: %s", missing)
-                                       : errmsg("no failover without data loss: the servers with every commit are gone"),
-                    errdetail("The price of a forced failover: %s.", text),
-                    errhint("Make sure that no other server runs as primary, nor will before it reaches this one. Then call "
+                    missing[0] != '\0' ? errmsg("cannot fail over without risking data loss: unreachable voters: %s", missing)
+                                       : errmsg("cannot fail over without risking data loss: the servers that have every commit are gone"),
+                    errdetail("Possible data loss: %s.", text),
+                    errhint("Make sure that no other server runs as primary, and that none starts as primary before it can reach this one. Then call "
                             "ha_failover(accept_data_loss => true).")));
 }
 
@@ -60,11 +60,11 @@ void refuse(Said answer, const char *missing, const char *text) {
     const char *ended = snapshot->order_ended;
     const MemberRow *ahead = member_called(snapshot, snapshot->order_ahead);
     ereport(ERROR, (errcode(errcode_failover_refused),
-                    ended[0] != '\0' ? errmsg("no election by order: %s", ended) : errmsg("the order to stand has led to no election"),
+                    ended[0] != '\0' ? errmsg("cannot elect this server: %s", ended) : errmsg("the requested election did not succeed"),
                     ended[0] == '\0' && snapshot->reason[0] != '\0' ? errdetail("%s.", snapshot->reason)
-                                                                    : errdetail("This server does not stand any more."),
+                                                                    : errdetail("This server is no longer a candidate."),
                     ahead ? errhint("Call it on \"%s\": host %s, port %d.", ahead->name, ahead->postgres_host, ahead->postgres_port)
-                          : errhint("The order has ended. SELECT * FROM ha_members shows who is heard.")));
+                          : errhint("The request has ended. SELECT * FROM ha_members shows which members are reachable.")));
 }
 
 bool still_opens(const Snapshot *snapshot) {
@@ -84,8 +84,8 @@ const Snapshot *wait_until_primary(const Reply &reply, bool ordered) {
             report_end_of_order(snapshot);
         if (over || boot_now_ns() >= end)
             ereport(ERROR, (errcode(errcode_failover_refused),
-                            over ? errmsg("the failover was begun, but this server has not become the primary")
-                                 : errmsg("the failover was begun, but this server is not open yet"),
+                            over ? errmsg("the failover has started, but this server has not become the primary")
+                                 : errmsg("the failover has started, but this server does not accept writes yet"),
                             errdetail("%s.", snapshot->reason), errhint("SELECT * FROM ha_cluster shows what it waits for.")));
         pfree(snapshot);
         pause_briefly();
@@ -96,10 +96,9 @@ const Snapshot *wait_until_primary(const Reply &reply, bool ordered) {
 Reply elect_by_order() {
     const Reply reply = ask_node_worker(Ask::stand, nullptr);
     if (reply.said != Said::begun)
-        ereport(ERROR, (errcode(errcode_failover_refused), errmsg("no election by order: %s", reply.text),
+        ereport(ERROR, (errcode(errcode_failover_refused), errmsg("cannot elect this server: %s", reply.text),
                         errdetail("Elections are paused in this cluster."),
-                        errhint("Nothing has been changed. Where too many voters are gone for good, ha_failover(accept_data_loss => "
-                                "true) remains.")));
+                        errhint("Nothing has been changed. If too many voters are permanently lost, use ha_failover(accept_data_loss => true).")));
     return reply;
 }
 
@@ -124,7 +123,7 @@ Datum ha_failover(PG_FUNCTION_ARGS) {
     const Snapshot *snapshot = wait_until_primary(reply, ordered);
     if (!ordered)
         ereport(WARNING, (errmsg("accepted: %s", reply.text),
-                          errhint("Before another server that was a primary is used again, rewind it or clone it.")));
+                          errhint("Rewind or re-clone any former primary before you use it again.")));
     PG_RETURN_TEXT_P(cstring_to_text(
         psprintf("%s is the primary of term %u", snapshot->node_name, static_cast<unsigned>(snapshot->term))));
 }

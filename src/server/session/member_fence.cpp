@@ -22,14 +22,14 @@ const char *checked_reason(const char *reason) {
     for (const char *at = reason; *at != '\0'; at++)
         good = good && static_cast<unsigned char>(*at) >= ' ';
     if (!good)
-        ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("the reason of a fence is one line of at most %zu bytes", fence_reason_max)));
+        ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("the reason for a fence must be one line of at most %zu bytes", fence_reason_max)));
     return reason;
 }
 
 void refuse_for_primary(const MemberRow *member) {
     if (member->is_primary)
-        ereport(ERROR, (errcode(errcode_order_refused), errmsg("the member is not fenced: %s is the primary", member->name),
-                        errhint("Hand over first, with SELECT ha_switchover() or \"pg_hactl switchover\".")));
+        ereport(ERROR, (errcode(errcode_order_refused), errmsg("cannot fence the member: %s is the primary", member->name),
+                        errhint("Switch over first, with SELECT ha_switchover() or \"pg_hactl switchover\".")));
 }
 
 struct Wanted {
@@ -58,7 +58,7 @@ PGDLLEXPORT Datum ha_unfence(PG_FUNCTION_ARGS);
 Datum ha_fence(PG_FUNCTION_ARGS) {
     using namespace pg_ha;
     if (PG_ARGISNULL(0))
-        ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("no member to fence was named")));
+        ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("the name of the member to fence must not be null")));
     const char *name = text_to_cstring(PG_GETARG_TEXT_PP(0));
     const char *reason = PG_ARGISNULL(1) ? "" : checked_reason(text_to_cstring(PG_GETARG_TEXT_PP(1)));
     const pg_ha::Snapshot *before = require_membership();
@@ -66,7 +66,7 @@ Datum ha_fence(PG_FUNCTION_ARGS) {
     require_primary(before);
     refuse_for_primary(member_called(before, name));
     const Reply reply = ask_node_worker(Ask::fence, psprintf("%s %s", name, reason));
-    refuse_if_told(reply, "the member is not fenced");
+    refuse_if_told(reply, "cannot fence the member");
     const Wanted wanted = {name, true};
     const pg_ha::Snapshot *after = wait_until(reply, "the fence", is_done, &wanted);
     if (!after->failover_possible)
@@ -82,7 +82,7 @@ Datum ha_unfence(PG_FUNCTION_ARGS) {
     require_member(before, name);
     require_primary(before);
     const Reply reply = ask_node_worker(Ask::unfence, name);
-    refuse_if_told(reply, "the fence stays");
+    refuse_if_told(reply, "cannot unfence the member");
     const Wanted wanted = {name, false};
     wait_until(reply, "the end of the fence", is_done, &wanted);
     PG_RETURN_TEXT_P(cstring_to_text(psprintf("%s is not fenced", name)));

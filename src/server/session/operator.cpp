@@ -31,7 +31,7 @@ Datum said(const char *text) { return PointerGetDatum(cstring_to_text(text)); }
 Datum set_paused(bool paused) {
     require_primary(require_membership());
     const Reply reply = ask_node_worker(paused ? Ask::pause : Ask::resume, nullptr);
-    refuse_if_told(reply, paused ? "elections cannot be paused" : "the pause cannot be ended");
+    refuse_if_told(reply, paused ? "cannot pause elections" : "cannot resume elections");
     wait_until(
         reply, paused ? "the pause" : "the end of the pause",
         [](const pg_ha::Snapshot *s, const void *wanted) { return s->paused == *static_cast<const bool *>(wanted) && s->configuration_in_force; }, &paused);
@@ -65,13 +65,13 @@ Datum ha_switchover(PG_FUNCTION_ARGS) {
     require_primary(before);
     end_wal_on_a_record();
     const Reply reply = ask_node_worker(Ask::switchover, target);
-    refuse_if_told(reply, "no switchover");
+    refuse_if_told(reply, "cannot switch over");
     const pg_ha::Snapshot *after = wait_until(reply, "the switchover", [](const pg_ha::Snapshot *s, const void *) {
         return strcmp(s->role, "primary") != 0 || !s->handing_over;
     });
     if (strcmp(after->role, "primary") == 0)
         ereport(ERROR, (errcode(errcode_order_refused), errmsg("%s", after->reason),
-                        errhint("Nothing has been changed. SELECT * FROM ha_members shows how far each standby is.")));
+                        errhint("Nothing has been changed. SELECT * FROM ha_members shows the lag of each standby.")));
     PG_RETURN_DATUM(said(psprintf("handed over in term %u: this server becomes a standby", before->term)));
 }
 
@@ -102,7 +102,7 @@ Datum ha_remove_member(PG_FUNCTION_ARGS) {
     require_member(before, name);
     const MemberRow *gone = member_called(before, name); // another server of that name may be waiting to take its place
     const Reply reply = ask_node_worker(Ask::removal, name);
-    refuse_if_told(reply, "the member is not removed");
+    refuse_if_told(reply, "cannot remove the member");
     wait_until(
         reply, "the removal", [](const pg_ha::Snapshot *s, const void *wanted) {
             const auto *member = static_cast<const MemberRow *>(wanted);

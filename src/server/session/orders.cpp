@@ -54,7 +54,7 @@ void give_up(int, Datum given) {
                       shared->desk.said == Said::begun;
     pg_atomic_write_u32(&shared->desk.busy, 0);
     if (made) // after the desk is free: a second interrupt may end this function here
-        ereport(WARNING, (errmsg("the cluster was made all the same"), errhint("SELECT * FROM ha_cluster shows it.")));
+        ereport(WARNING, (errmsg("the cluster was created despite the interruption"), errhint("SELECT * FROM ha_cluster shows it.")));
 }
 
 // The texts are copied while they are ours.
@@ -70,12 +70,12 @@ void hear(uint32 request, Reply *reply) {
 
 [[noreturn]] void report_silence(bool taken) {
     if (taken)
-        ereport(ERROR, (errcode(errcode_node_worker_silent), errmsg("the node worker took up the request, but did not answer"),
+        ereport(ERROR, (errcode(errcode_node_worker_silent), errmsg("the node worker accepted the request, but did not answer"),
                         errhint("The outcome is unknown. SELECT * FROM ha_cluster shows it.")));
     const Snapshot *snapshot = look_at_snapshot();
     ereport(ERROR, (errcode(errcode_node_worker_silent), errmsg("the node worker did not answer within 10 s"),
-                    snapshot->valid && snapshot->reason[0] != '\0' ? errdetail("It last said: %s", snapshot->reason) : 0,
-                    errhint("Nothing has been changed. The server log says why the node worker does not run.")));
+                    snapshot->valid && snapshot->reason[0] != '\0' ? errdetail("Its last status was: %s", snapshot->reason) : 0,
+                    errhint("Nothing has been changed. The server log shows why the node worker does not run.")));
 }
 
 } // namespace
@@ -103,7 +103,7 @@ const Snapshot *require_membership() {
     require_library();
     const Snapshot *snapshot = look_at_snapshot();
     if (!snapshot->valid || snapshot->cluster_id[0] == '\0')
-        ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("this server is no member of a cluster"),
+        ereport(ERROR, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("this server is not a member of a cluster"),
                         snapshot->valid && snapshot->reason[0] != '\0' ? errdetail("%s.", snapshot->reason) : 0,
                         errhint("SELECT * FROM ha_cluster shows what it waits for.")));
     return snapshot;
@@ -113,7 +113,7 @@ Reply ask_node_worker(Ask what, const char *target) {
     uint32 free = 0;
     if (!pg_atomic_compare_exchange_u32(&shared->desk.busy, &free, 1))
         ereport(ERROR, (errcode(ERRCODE_OBJECT_IN_USE), errmsg(what == Ask::bootstrap ? "another session is calling ha_bootstrap()"
-                                                                                      : "another session gives an order to pg_ha at this moment")));
+                                                                                      : "another session is running a pg_ha command")));
     const uint32 request = pg_atomic_add_fetch_u32(&shared->desk.numbers, 1) * ask_unit + static_cast<uint32>(what);
     volatile bool taken = false;
     Reply reply = {Said::pending, nullptr, nullptr, boot_now_ns()};
@@ -163,11 +163,11 @@ const Snapshot *wait_until(const Reply &reply, const char *what, Condition condi
         const bool primary = snapshot->valid && strcmp(snapshot->role, "primary") == 0;
         if (boot_now_ns() >= end || !primary)
             ereport(ERROR, (errcode(errcode_order_unfinished),
-                            primary ? errmsg("%s was begun, but is not done after 10 s", what)
-                                    : errmsg("%s was begun, but this server is not the primary any more", what),
+                            primary ? errmsg("%s has started, but has not finished after 10 s", what)
+                                    : errmsg("%s has started, but this server is no longer the primary", what),
                             errdetail("%s.", snapshot->reason),
-                            primary ? errhint("It goes on as long as this server is the primary. SELECT * FROM ha_events shows each step.")
-                                    : errhint("Look at ha_cluster on the new primary, and call it there again if need be.")));
+                            primary ? errhint("It continues as long as this server is the primary. SELECT * FROM ha_events shows each step.")
+                                    : errhint("Check ha_cluster on the new primary, and repeat the call there if necessary.")));
         pfree(snapshot);
         pause_briefly();
     }

@@ -50,7 +50,7 @@ XLogRecPtr write_and_flush_mark() {
 }
 
 [[noreturn]] void not_known(const char *why, const char *hint) {
-    ereport(ERROR, (errcode(errcode_outcome_unknown), errmsg("what became of the transaction is not known: %s", why),
+    ereport(ERROR, (errcode(errcode_outcome_unknown), errmsg("the outcome of the transaction is unknown: %s", why),
                     errhint("%s", hint)));
 }
 
@@ -59,10 +59,10 @@ void require_primary() {
         Snapshot *seen = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));
         (void)read_snapshot(seen);
         ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
-                        errmsg("only the primary knows what becomes of a transaction"), hint_primary(seen)));
+                        errmsg("only the primary can report the outcome of a transaction"), hint_primary(seen)));
     }
     if (fence_applies())
-        fence_check("tell what became of a transaction");
+        fence_check("report the outcome of a transaction");
 }
 
 // "in progress", "committed", "aborted" or null, as PostgreSQL's own function says.
@@ -79,7 +79,7 @@ void wait_for_quorum() {
     XLogRecPtr end = write_and_flush_mark();
     while (!quorum_has(end)) {
         CHECK_FOR_INTERRUPTS();
-        fence_check("tell what became of a transaction");
+        fence_check("report the outcome of a transaction");
         (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 2, PG_WAIT_EXTENSION);
         ResetLatch(MyLatch);
     }
@@ -110,17 +110,17 @@ Datum ha_transaction_outcome(PG_FUNCTION_ARGS) {
     case Place::here:
         status = status_of(token.xid);
         if (!status)
-            not_known("it is too old", "PostgreSQL forgets the ends of transactions when it freezes their rows.");
+            not_known("it is too old", "PostgreSQL discards the commit status of old transactions after it has frozen their rows.");
         break;
     case Place::not_yet:
-        not_known("this server has less WAL than the one that gave the token",
-                  "Ask again, or ask the present primary. A server that was restored from a copy never knows.");
+        not_known("this server has less WAL than the one that issued the token",
+                  "Try again, or query the current primary. A server that was restored from a backup cannot know the outcome.");
     case Place::nowhere:
         break;
     }
     if (strcmp(status, "in progress") != 0 && fence_applies())
         wait_for_quorum();
     if (fence_applies())
-        fence_check("tell what became of a transaction"); // nobody else was the primary before this look
+        fence_check("report the outcome of a transaction"); // nobody else was the primary before this look
     PG_RETURN_TEXT_P(cstring_to_text(status));
 }

@@ -49,9 +49,9 @@ void release_snapshot() {
                         errhint("CALL it as a statement of its own, before the query that reads.")));
     if (IsolationUsesXactSnapshot())
         ereport(ERROR, (errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
-                        errmsg("a transaction that is %s goes on seeing what it saw first",
+                        errmsg("a %s transaction keeps its first snapshot",
                                XactIsoLevel == XACT_SERIALIZABLE ? "serializable" : "repeatable read"),
-                        errhint("Call ha_wait_for() before it begins.")));
+                        errhint("Call ha_wait_for() before the transaction begins.")));
     ForgetPortalSnapshots();
     InvalidateCatalogSnapshot();
 }
@@ -63,9 +63,9 @@ bool has_record(const Token *token) {
     Place place = place_of(token, timeline, here);
     if (place == Place::nowhere)
         ereport(ERROR, (errcode(errcode_transaction_lost),
-                        errmsg("the transaction is no part of this cluster's history any more"),
+                        errmsg("the transaction is no longer part of this cluster's history"),
                         errdetail("Its primary was replaced before any other server had it."),
-                        errhint("Ask ha_transaction_outcome() on the primary, and repeat the transaction.")));
+                        errhint("Call ha_transaction_outcome() on the primary, and repeat the transaction.")));
     return place == Place::here;
 }
 
@@ -82,8 +82,8 @@ bool has_ended(uint64 xid) {
 Datum ha_wait_for(PG_FUNCTION_ARGS) {
     using namespace pg_ha;
     if (PG_ARGISNULL(0) || PG_ARGISNULL(1)) // a procedure cannot be STRICT
-        ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("ha_wait_for() needs a token, and a time if one is given"),
-                        errhint("ha_transaction_token() gives a token, in the transaction that writes.")));
+        ereport(ERROR, (errcode(ERRCODE_NULL_VALUE_NOT_ALLOWED), errmsg("the token and the timeout of ha_wait_for() must not be null"),
+                        errhint("Call ha_transaction_token() in the writing transaction to get a token.")));
     Token token = read_token(text_to_cstring(PG_GETARG_TEXT_PP(0)));
     const Interval *limit = PG_GETARG_INTERVAL_P(1);
     release_snapshot();

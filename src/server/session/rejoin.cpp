@@ -19,10 +19,10 @@ Datum ha_rejoin(PG_FUNCTION_ARGS) {
     (void)require_membership();
     const Reply reply = ask_node_worker(accept ? Ask::accept_rejoin : Ask::rejoin_check, nullptr);
     if (reply.said == Said::refused)
-        ereport(ERROR, (errcode(errcode_order_refused), errmsg("no forced rejoin: %s", reply.text),
+        ereport(ERROR, (errcode(errcode_order_refused), errmsg("cannot force a rejoin: %s", reply.text),
                         errhint("Call it on a member whose reason in ha_members begins with \"keeps its data\".")));
     if (reply.said != Said::begun)
-        ereport(ERROR, (errcode(errcode_order_refused), errmsg("no rejoin without data loss"),
+        ereport(ERROR, (errcode(errcode_order_refused), errmsg("cannot rejoin without data loss"),
                         errdetail("This server has commits that the primary lacks."),
                         errhint("Copy what you need from this server, then call "
                                 "ha_rejoin(accept_data_loss => true).")));

@@ -198,14 +198,14 @@ void explain(const Look *seen, const char **reason, const char **hint) {
         *hint = guc_missing_hint();
     } else if (seen->age_ms < 0) {
         *reason = "the node worker has not reported yet";
-        *hint = "If this lasts, the server log says why the node worker does not run.";
+        *hint = "If this persists, the server log shows why the node worker does not run.";
     } else if (seen->silent) {
         *reason = psprintf("the node worker has not reported for " INT64_FORMAT " s", seen->age_ms / 1000);
-        *hint = "It is stopped or hangs, and the rest of this row is as old. The server log may say why.";
+        *hint = "The node worker is stopped or hangs, so the rest of this row is equally old. Check the server log.";
     } else {
         *reason = seen->snapshot->reason;
         if (!armed())
-            *hint = "Before ha_bootstrap() was called, commits are not fenced and nothing fails over.";
+            *hint = "Until ha_bootstrap() is called, commits are not fenced and there is no failover.";
     }
 }
 

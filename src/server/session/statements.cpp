@@ -89,7 +89,7 @@ void wait_until_settled(const Node *statement) {
     Snapshot *seen = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));
     if (!wait_until(is_settled, fence_wait_ms(), seen))
         ereport(ERROR, (errcode(errcode_not_settled),
-                        errmsg("cannot execute %s: the standbys have not confirmed yet what this server would show",
+                        errmsg("cannot execute %s: the standbys have not yet confirmed the data that this server would return",
                                CreateCommandName(const_cast<Node *>(statement))),
                         detail_role(seen), hint_primary(seen)));
     pfree(seen);

@@ -46,12 +46,11 @@ Token read_token(const char *text) {
     if (sscanf(text, "%8x-%16" SCNx64 "-%16" SCNx64 "-%16" SCNx64 "-%n", &token.timeline, &token.begin, &token.xid,
                &token.record, &read) != 4 ||
         read == 0)
-        ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("\"%s\" is no token of a transaction", text),
-                        errhint("Take it as ha_transaction_token() gave it.")));
+        ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("\"%s\" is not a valid transaction token", text),
+                        errhint("Pass the value exactly as ha_transaction_token() returned it.")));
     if (strcmp(text + read, this_cluster()) != 0)
-        ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("this token is of another cluster"),
-                        errhint("Ask a server of the cluster that gave it. One that was restored from a backup and "
-                                "bootstrapped is another.")));
+        ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("this token belongs to another cluster"),
+                        errhint("Use a server of the cluster that issued it. A cluster that was bootstrapped from a backup counts as another cluster.")));
     return token;
 }
 

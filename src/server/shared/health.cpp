@@ -21,7 +21,7 @@ bool read_health(HealthTable *out) {
     HealthRow *row = &out->rows[ha_wal_stall_row];
     row->value = age;
     snprintf(row->problem, sizeof(row->problem), "the events worker has not reported for %.0f s", age);
-    strlcpy(row->hint, "A disk may not answer. Look at the kernel's log, and for the process \"pg_ha events\".", sizeof(row->hint));
+    strlcpy(row->hint, "A disk may be hanging. Check the kernel log and the process \"pg_ha events\".", sizeof(row->hint));
     return true;
 }
 

@@ -43,7 +43,7 @@ void assign(const char *value, void *) {
 void restore_command_install() {
     config_string *text = as_text(guc_find("restore_command"));
     if (text->check_hook || text->assign_hook)
-        ereport(FATAL, (errcode(ERRCODE_INTERNAL_ERROR), errmsg("something else checks and assigns restore_command"),
+        ereport(FATAL, (errcode(ERRCODE_INTERNAL_ERROR), errmsg("restore_command already has a check or assign hook"),
                         errhint("This server version is not supported.")));
     configured = recoveryRestoreCommand;
     text->variable = &configured;

@@ -27,7 +27,7 @@ void move_slot(const char *name, XLogRecPtr lsn, bool carried) {
     else
         acquire_slot(name);
     if (SlotIsLogical(MyReplicationSlot))
-        ereport(ERROR, (errmsg("replication slot \"%s\" is a logical one here, which somebody has made", name)));
+        ereport(ERROR, (errmsg("replication slot \"%s\" already exists here as a logical slot", name)));
     ReplicationSlot *slot = MyReplicationSlot;
     SpinLockAcquire(&slot->mutex);
     slot->data.restart_lsn = lsn;

@@ -166,7 +166,7 @@ const char *remove_foreign_histories() {
         if (!contradicts(readTimeLineHistory(timeline), control))
             break;
         ereport(LOG, (errmsg("pg_ha: removing the history file of timeline %u", timeline),
-                      errdetail("This server's WAL is no part of that history.")));
+                      errdetail("This server's WAL is not part of that history.")));
         if (unlink(path) != 0)
             return "could not remove a timeline history file";
     }

@@ -23,7 +23,7 @@ namespace {
 void finish_early_stop() {
     if (!AmStartupProcess() || shared->node_pid != 0 || getppid() != PostmasterPid || !postmaster_stops())
         return;
-    ereport(LOG, (errmsg("pg_ha: the stop goes on as an immediate one: it came before recovery had begun")));
+    ereport(LOG, (errmsg("pg_ha: switching to an immediate shutdown: the request came before recovery had begun")));
     kill(PostmasterPid, SIGQUIT);
 }
 

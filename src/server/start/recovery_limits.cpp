@@ -36,8 +36,8 @@ void raise_to(const char *name, int needed) {
         return;
     char value[12];
     snprintf(value, sizeof(value), "%d", needed);
-    ereport(LOG, (errmsg("pg_ha: %s is %s here, but this server starts with %s: recovery needs as much as the primary had", name, configured, value),
-                  errhint("To lower it for good see \"Lower a limit\" in docs/operations.md.")));
+    ereport(LOG, (errmsg("pg_ha: %s is %s here, but this server starts with %s: recovery needs at least the primary's value", name, configured, value),
+                  errhint("To lower it permanently, see \"Lower a limit\" in docs/operations.md.")));
     SetConfigOption(name, value, PGC_POSTMASTER, PGC_S_OVERRIDE);
 }
 

@@ -71,12 +71,12 @@ Look look_at_journal() {
         look.phase = journal.phase;
         look.run = rejoin_unfinished(journal.phase) || (journal.phase == RejoinPhase::requested && ours);
         if (look.run && journal.data_directory != DataDir)
-            throw std::runtime_error("the rejoin in \"" + std::string(state_directory()) + "\" is one of data directory \"" +
+            throw std::runtime_error("the rejoin in \"" + std::string(state_directory()) + "\" belongs to data directory \"" +
                                      journal.data_directory + "\"");
     });
     if (failure.failed)
         ereport(FATAL,
-                (errmsg("pg_ha: cannot tell whether the data directory may be opened: %s", failure.text),
+                (errmsg("pg_ha: could not determine whether the data directory is safe to open: %s", failure.text),
                  other_version ? errhint("Install the version of pg_ha that began this rejoin and start the server, "
                                          "which finishes it. Then change the version.")
                                : errhint("See \"A diverged old primary\" in docs/operations.md.")));
@@ -172,7 +172,7 @@ void end_voter() {
 // A start may have to copy a whole database; systemd would end it at TimeoutStartSec.  Each notice gives it a minute more.
 void notice(int polls) {
     if (polls % polls_between_notices == 0)
-        notify_systemd("EXTEND_TIMEOUT_USEC=60000000\nSTATUS=pg_ha_rejoin is at work, see the log");
+        notify_systemd("EXTEND_TIMEOUT_USEC=60000000\nSTATUS=pg_ha_rejoin is running, see the log");
 }
 
 void while_waiting(int polls) {
@@ -226,11 +226,11 @@ bool run_until_done() {
         if (!look_at_journal().run || status == rejoin_exit_given_up)
             return true;
         if (look_at_journal().phase == RejoinPhase::requested) {
-            ereport(LOG, (errmsg("pg_ha: pg_ha_rejoin could not do its work (status %d); nothing was touched", status)));
+            ereport(LOG, (errmsg("pg_ha: pg_ha_rejoin failed (status %d); nothing was changed", status)));
             return true;
         }
         ereport(LOG, (errmsg("pg_ha: pg_ha_rejoin has not finished (status %d); it is run again", status),
-                      errdetail("The data directory cannot be opened before it has.")));
+                      errdetail("The data directory cannot be opened until the rejoin has finished.")));
         if (!pause_before_retry())
             return false;
     }
@@ -248,7 +248,7 @@ void rejoin_now(const char *when) {
         open_ports();
         return;
     }
-    ereport(LOG, (errmsg("pg_ha: stopping before the rejoin is finished; the next start goes on with it")));
+    ereport(LOG, (errmsg("pg_ha: stopping before the rejoin is finished; it continues at the next start")));
     proc_exit(1);
 }
 
@@ -309,7 +309,7 @@ void rejoin_at_start(RejoinVoter voter) {
     if (access(state_directory(), F_OK) != 0 || !look_at_journal().run)
         return;
     block_stops();
-    rejoin_now("to finish what was begun");
+    rejoin_now("to finish an interrupted rejoin");
     start_anew(command, size);
 }
 

@@ -65,7 +65,7 @@ bool sync_path(const char *path, int flags) {
 // Null: this server alone is the cluster and may start as it is.  Otherwise why it must not.
 const char *why_standby() {
     if (standing() == Standing::cut_off)
-        return "the secret of its cluster is not to be found";
+        return "the cluster secret was not found";
     if (guc_node_name[0] == '\0')
         return "pg_ha.node_name is not set, so this server cannot know whether it may be the primary";
     const StateView view = read_state(state_directory(), echo_file_name);
@@ -74,7 +74,7 @@ const char *why_standby() {
     if (view.condition == StateCondition::corrupt)
         return "its state file is not readable";
     if (view.condition != StateCondition::valid)
-        return "its state directory and its data directory do not belong together any more";
+        return "its state directory and its data directory no longer match";
     const Configuration &configuration = view.state.configuration;
     if (configuration.cluster != read_secret(secret_file()).cluster ||
         configuration.system_identifier != GetSystemIdentifier() || view.state.node_name != guc_node_name)
@@ -106,7 +106,7 @@ void require_readable_state_directory() {
 void pin_conninfo() {
     if (PrimarySlotName && PrimarySlotName[0] != '\0' && strcmp(PrimarySlotName, confirmed_slot) != 0)
         ereport(LOG, (errmsg("pg_ha: primary_slot_name \"%s\" is not used", PrimarySlotName),
-                      errhint("Remove it from the configuration. pg_ha keeps WAL for absent members by slots of its own.")));
+                      errhint("Remove it from the configuration. pg_ha retains WAL for disconnected members with its own slots.")));
     SetConfigOption("primary_conninfo", placeholder_conninfo, PGC_POSTMASTER, PGC_S_OVERRIDE);
     SetConfigOption("primary_slot_name", "", PGC_POSTMASTER, PGC_S_OVERRIDE);
     SetConfigOption("wal_receiver_create_temp_slot", "off", PGC_POSTMASTER, PGC_S_OVERRIDE);
@@ -117,10 +117,8 @@ void tell_cut_off() {
     ereport(WARNING,
             (errmsg("pg_ha: this server is a member of a cluster, but the cluster's secret is not in \"%s\"", secret_file()),
              errdetail("It stays read-only until the secret is there."),
-             errhint("Mount the file system, move the state directory along with the data, or correct pg_ha.secret_file. "
-                     "If the file is lost, copy it from a member. "
-                     "If this is a copy of a member that is to live by "
-                     "itself, remove %s, standby.signal and \"%s\", then start it again.",
+             errhint("Mount the file system, move the state directory along with the data, or correct pg_ha.secret_file. If the file is lost, copy "
+                     "it from a member. To run a copy of a member as a separate server, remove %s, standby.signal and \"%s\", then start it again.",
                      echo_file_name, state_directory())));
 }
 
@@ -148,7 +146,7 @@ void leave_former_cluster() {
     if (failure.failed)
         ereport(FATAL, (errmsg("pg_ha: %s", failure.text), errdetail("It came with a copy of a member of a cluster.")));
     SetConfigOption("synchronous_standby_names", "", PGC_SIGHUP, PGC_S_FILE); // as postgresql.auto.conf says now
-    ereport(LOG, (errmsg("pg_ha: this is a copy of a member of a cluster, without its secret: it starts as a server of its own"),
+    ereport(LOG, (errmsg("pg_ha: this is a copy of a member of a cluster, without its secret: it starts as a standalone server"),
                   errhint("To make it a member, stop it and run pg_hactl clone, or pg_hactl clone --restored. To make it the "
                           "first server of another cluster, run SELECT ha_bootstrap().")));
 }
@@ -157,7 +155,7 @@ void leave_former_cluster() {
 bool is_member() {
     if (const char *path = undo_bootstrap())
         ereport(FATAL, (errcode_for_file_access(), errmsg("could not remove file \"%s\": %m", path),
-                        errdetail("It was made by a call of ha_bootstrap() that was cut off.")));
+                        errdetail("It was left by an interrupted call of ha_bootstrap().")));
     const Standing found = standing();
     if (found == Standing::copied)
         leave_former_cluster();
@@ -191,7 +189,7 @@ void start_gate_lock_directory() {
             ereport(FATAL, (errcode_for_file_access(), errmsg("could not lock file \"%s\": %m", lock_file)));
         if (tries == lock_tries)
             ereport(FATAL, (errcode(ERRCODE_LOCK_FILE_EXISTS),
-                            errmsg("pg_ha: another server works in data directory \"%s\"", DataDir),
+                            errmsg("pg_ha: another server is running in data directory \"%s\"", DataDir),
                             errhint("It may run in another container with the same volume.")));
         pg_usleep(10000);
     }
@@ -234,7 +232,7 @@ void echo_at_start() {
             fail("write file", echo_file_name);
     });
     if (failure.failed)
-        ereport(FATAL, (errmsg("pg_ha: %s", failure.text), errdetail("That file says for which timeline this server was elected."),
+        ereport(FATAL, (errmsg("pg_ha: %s", failure.text), errdetail("That file records the timeline for which this server was elected."),
                         errhint("Make sure that the server's user can read and write it, then start it again.")));
 }
 
@@ -278,7 +276,7 @@ void start_gate() {
         ereport(FATAL, (errmsg("pg_ha: %s", incomplete.text), errdetail("Recovery would not find the newest timeline."),
                         errhint("Make sure that the server can write to pg_wal, then start it again.")));
     if (made > 0)
-        ereport(LOG, (errmsg("pg_ha: %d missing timeline history files were made from the newest one", made)));
+        ereport(LOG, (errmsg("pg_ha: %d missing timeline history files were recreated from the newest one", made)));
     set_aside_damaged_fork_segments();
     ereport(LOG, (errmsg("pg_ha: starting as a standby: %s", failure.failed ? failure.text : reason),
                   was_standby ? 0 : errdetail("standby.signal was created.")));

@@ -96,7 +96,7 @@ bool slot_taken() {
     });
     if (failure.failed && strcmp(told, failure.text) != 0)
         ereport(LOG, (errmsg("pg_ha: logical subscribers have to wait: %s", failure.text),
-                      errhint("max_replication_slots has to leave one for pg_ha.")));
+                      errhint("Raise max_replication_slots: pg_ha needs one free slot.")));
     strlcpy(told, failure.text, sizeof(told));
     return !failure.failed;
 }
@@ -176,8 +176,8 @@ void move_copy_back(int, Datum) {
     SpinLockRelease(&slot->mutex);
     ReplicationSlotMarkDirty();
     ReplicationSlotSave();
-    ereport(LOG, (errmsg("pg_ha: moves the copy of replication slot \"%s\" back to where the primary has it", NameStr(slot->data.name)),
-                  errdetail("PostgreSQL would copy no other slots until its consumer reads again.")));
+    ereport(LOG, (errmsg("pg_ha: moving the copy of replication slot \"%s\" back to its position on the primary", NameStr(slot->data.name)),
+                  errdetail("Otherwise PostgreSQL would synchronize no other slots until this slot's consumer reads again.")));
 }
 
 } // namespace

@@ -177,7 +177,7 @@ void wait_for_gate() {
         if (connection_is_valid())
             return;
         if (!may_connect() || shared->upstream.version() != connection_version)
-            leave("another primary is to be followed");
+            leave("this server now follows another primary");
         (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, look_again_ms, PG_WAIT_EXTENSION);
     }
 }
@@ -193,7 +193,7 @@ WalReceiverConn *connect_to_copy_slots(const ConnectRequest &request) {
     Conninfo upstream;
     uint32 other = 0;
     if (!pg_atomic_compare_exchange_u32(&shared->slot_copier, &other, static_cast<uint32>(MyProcPid)) && other != static_cast<uint32>(MyProcPid)) {
-        *request.error = psprintf("process %u copies the slots already", other);
+        *request.error = psprintf("process %u is already synchronizing the slots", other);
         return nullptr;
     }
     static bool registered = false; // pg_sync_replication_slots() may be called again and again
@@ -293,7 +293,7 @@ bool gated_startstreaming(WalReceiverConn *conn, const WalRcvStreamOptions *opti
     pg_atomic_write_u32(&shared->has_streamed, 1);
     pg_memory_barrier();
     if (!connection_is_valid())
-        leave("another primary is to be followed");
+        leave("this server now follows another primary");
     WalRcvStreamOptions from = *options;
     stream_timeline = from.proto.physical.startpointTLI;
     note_stream_start({stream_timeline, from.startpoint});
@@ -363,7 +363,7 @@ void gated_send(WalReceiverConn *conn, const char *buffer, int nbytes) {
     pg_atomic_write_u32(&shared->gate_sending, 1);
     pg_memory_barrier();
     if (!connection_is_valid())
-        leave("the gate was shut");
+        leave("pg_ha has stopped WAL reception");
     stock.walrcv_send(conn, buffer, nbytes); // an ERROR ends the process, and at_exit() clears gate_sending
     pg_memory_barrier();
     pg_atomic_write_u32(&shared->gate_sending, 0);
@@ -390,7 +390,7 @@ int gated_receive(WalReceiverConn *conn, char **buffer, pgsocket *wait_fd) {
     if (conn != connection)
         return is_subscriber() ? receive_from_publisher(stock, conn, buffer, wait_fd) : stock.walrcv_receive(conn, buffer, wait_fd);
     if (!connection_is_valid())
-        leave("the gate was shut");
+        leave("pg_ha has stopped WAL reception");
     if (!segment_is_sound() && pg_atomic_read_u64(&WalRcv->writtenUpto) >= GetXLogReplayRecPtr(nullptr))
         pg_atomic_write_u32(&shared->segment_rewritten, 1);
     int length = receive_or_note(conn, buffer, wait_fd);

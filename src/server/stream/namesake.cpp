@@ -100,7 +100,7 @@ void replace_namesake(const char *name) {
     for (const MemberRow *member; read_snapshot(snapshot) && (member = find_member(snapshot, name)) && !may_stream(member); take_a_moment())
         if (boot_now_ns() >= give_up && !is_being_promoted(snapshot))
             ereport(FATAL, (errcode(ERRCODE_OBJECT_IN_USE), errmsg("\"%s\" is the name of a member, which does not stream from here now", name),
-                            errhint("Only that member may use it as its application_name. A copy of a server has its cluster_name: set another, or "
+                            errhint("Only that member may use it as its application_name. On a copy of a member, change cluster_name, or set "
                                     "application_name in primary_conninfo.")));
     while (const int pid = find_streaming(name)) {
         const uint64 now = boot_now_ns();

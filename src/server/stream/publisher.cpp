@@ -59,7 +59,7 @@ bool is_confirmed() {
 // An ERROR over a lost connection would end a subscription with disable_on_error for good.  After this there is a new worker.
 void begin_anew_after(uint64 since_ns) {
     if (boot_now_ns() - since_ns > publisher_waits_ns)
-        ereport(FATAL, (errcode(ERRCODE_CONNECTION_FAILURE), errmsg("pg_ha: the subscription connects anew, since no standby had confirmed its changes")));
+        ereport(FATAL, (errcode(ERRCODE_CONNECTION_FAILURE), errmsg("pg_ha: the subscription reconnects, because no standby had confirmed its changes")));
 }
 
 void send_report(const WalReceiverFunctionsType &stock, WalReceiverConn *conn) {

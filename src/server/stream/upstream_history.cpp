@@ -88,7 +88,7 @@ void refuse_if_diverged(TimeLineID primary_timeline, const char *history) {
     if (term != 0 && primary_timeline > term)
         ereport(FATAL,
                 (errmsg("pg_ha: the primary of term %u is on timeline %u", term, primary_timeline),
-                 errdetail("It was promoted by hand, or has been elected again and this server does not know yet.")));
+                 errdetail("It was promoted manually, or was elected again and this server does not know yet.")));
     const WalPosition replayed = replay_position();
     const WalPosition own = XLogRecPtrIsInvalid(replayed.lsn) ? wal_state().readable : replayed;
     List *theirs = parse_history(history);
@@ -106,7 +106,7 @@ void refuse_if_diverged(TimeLineID primary_timeline, const char *history) {
     if (!shared_history || (left ? left->tli : primary_timeline) != own.timeline) {
         if (primary_timeline == term) // that was elected; another server may have been met in its place
             pg_atomic_write_u32(&shared->foreign_timeline, own.timeline);
-        ereport(FATAL, (errmsg("pg_ha: timeline %u of this server is no part of the primary's history", own.timeline),
+        ereport(FATAL, (errmsg("pg_ha: timeline %u of this server is not part of the primary's history", own.timeline),
                         errdetail("The primary is on timeline %u.", primary_timeline),
                         errhint("A member rewinds or re-clones itself. If not, see its reason in ha_members.")));
     }
