@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Lease, promise and fence while one primary is taken over by another: rules I6 and I7 of
-// docs/protocol.md, and "What time does, and does not do".  Decides which answers the old primary's
+// docs/protocol.md, and "Clocks".  Decides which answers the old primary's
 // sessions can still give.  A commit is check, flush, in synchronous mode the wait for a standby,
 // check again, answer; every process may be paused for any time between any two of these.
 //

@@ -55,7 +55,7 @@ install -d -o pg_ha_witness -g pg_ha_witness -m 0700 /var/lib/pg_ha_witness
 
 %files
 %license LICENSE
-%doc README.md docs/operations.md docs/reference.md docs/upgrade.md contrib
+%doc README.md docs contrib
 %{pginstdir}/bin/pg_hactl
 %{pginstdir}/bin/pg_ha_rejoin
 %{pginstdir}/bin/pg_ha_webhook

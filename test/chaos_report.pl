@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# JSON lines of chaos.pl, on standard input, to rows of the table in docs/runs.md.  The last line of a run counts.  Runs of one commit
+# JSON lines of chaos.pl, on standard input, to rows of a table in Markdown.  The last line of a run counts.  Runs of one commit
 # with the same options share a row.
 use strict;
 use warnings;

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# A cluster of three goes to another major version by logical replication, as docs/operations.md says: people write until
+# A cluster of three goes to another major version by logical replication, as docs/upgrades.md says: people write until
 # the last step, and nothing is lost.  Started by scripts/major-upgrade, which has pg_ha built for both versions.
 use strict;
 use warnings;

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# A cluster of three goes to another major version by pg_upgrade, step by step as docs/operations.md says: nothing is lost,
+# A cluster of three goes to another major version by pg_upgrade, step by step as docs/upgrades.md says: nothing is lost,
 # and afterwards a failover works.  Started by scripts/major-upgrade, which has pg_ha built for both versions.
 use strict;
 use warnings;

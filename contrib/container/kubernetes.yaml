@@ -2,7 +2,7 @@
 #
 # Three servers, each with a volume; no operator.  Before:  kubectl create secret generic db --from-literal=password=...
 # Clients:  postgresql://app@db-0.db,db-1.db,db-2.db/app?target_session_attrs=read-write
-# That role and that database you make yourself: docs/operations.md, "In containers".
+# That role and that database you make yourself: docs/deployment.md, "Containers".
 apiVersion: v1
 kind: Service
 metadata: {name: db}

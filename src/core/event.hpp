@@ -203,7 +203,7 @@ struct ApplySync {
 struct SetPeers {
     std::vector<Member> members;
 };
-// One row for ha_events and one line for the server log.  `code`: for programs, listed in docs/reference.md.
+// One row for ha_events and one line for the server log.  `code`: for programs, listed in docs/reference/sql.md.
 struct Note {
     Role from;
     Role to;

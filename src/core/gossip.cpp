@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// SWIM in rounds.  Figures are from the arithmetic in docs/protocol.md, "Gossip".
+// SWIM in rounds.  The rules are in docs/protocol-membership.md, "Gossip".
 #include "gossip.hpp"
 #include "planted.hpp"
 #include "quorum.hpp"

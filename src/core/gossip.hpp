@@ -2,7 +2,7 @@
 //
 // Who lives, in clusters too large for everybody to speak to everybody in every round: SWIM (probe,
 // indirect probe, suspect, refute) with Lifeguard's local health.  Decides whom to greet and to probe,
-// whom to suspect and for how long, and which news to pass on.  docs/protocol.md, "Gossip".
+// whom to suspect and for how long, and which news to pass on.  docs/protocol-membership.md, "Gossip".
 //
 // Time is counted in own rounds: a node that is late has fewer of them, so it is slower to suspect.
 // It must never decide about roles, votes, leases or the configuration, and never sends anything itself.

@@ -136,7 +136,7 @@ struct MemberReport {
     bool operator==(const MemberReport &) const = default;
 };
 
-// Sent to every member once per heartbeat_interval, in large clusters to some (docs/protocol.md, "Gossip").
+// Sent to every member once per heartbeat_interval, in large clusters to some (docs/protocol-membership.md, "Gossip").
 // A primary's heartbeat renews its lease when a
 // majority answers; `sent` comes back in the answer, so that the lease counts from sending.
 struct Heartbeat {

@@ -7,7 +7,7 @@
 // never replace an election that can be won, and never promote a node while one that has more WAL is
 // heard.  It cannot know whether a primary that is not heard still runs: that is what the operator
 // answers for.  The new term lies well above those that members out of sight may reach by elections, so
-// that whoever of them comes back is deposed by this one (docs/protocol.md, "What an operator may override").
+// that whoever of them comes back is deposed by this one (docs/protocol-timelines.md, "Forced failover").
 #include "node_impl.hpp"
 
 #include <algorithm>

@@ -10,7 +10,7 @@
 
 namespace pg_ha {
 
-// docs/reference.md lists the codes.
+// docs/reference/sql.md lists the codes.
 enum class LossCause : std::uint8_t {
     unknown,
     switchover,

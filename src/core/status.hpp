@@ -22,7 +22,7 @@ struct MemberStatus {
     // Absent for a witness, and for a member that is not alive.
     std::optional<Fitness> fitness{};
 
-    // A code for each remark that was added to `report.reason`, separated by commas. See docs/reference.md.
+    // A code for each remark that was added to `report.reason`, separated by commas. See docs/reference/sql.md.
     std::string reason_codes{};
 };
 

@@ -6,7 +6,7 @@
 // acknowledged, and a cloned or rewound one is another server's.  None of them may vote.
 //
 // One save of difference is what a crash between the two writes leaves; everything else is refused.
-// Both copied together are not told here: the peers remember (docs/protocol.md, I2).
+// Both copied together are not told here: the peers remember (docs/protocol-timelines.md).
 #pragma once
 
 #include "core/event.hpp"

@@ -94,7 +94,7 @@ bool only_observes() {
     if (!has_traces_of_cluster())
         return true;
     ereport(WARNING, (errmsg("pg_ha.mode = observe has no effect: this server is, or was copied from, a member of a cluster of pg_ha"),
-                      errhint("See \"Turn it off\" in docs/operations.md.")));
+                      errhint("See \"Uninstalling\" in docs/members.md.")));
     return false;
 }
 

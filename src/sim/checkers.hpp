@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The promises, checked from outside: only what a client, a disk or a wire could see, never what the
-// core thinks.  Names of promises are those of docs/protocol.md and of the fault catalogue: S1 one
+// core thinks.  Names of promises are those of docs/simulator.md and of the fault catalogue: S1 one
 // primary per term, S2 one acknowledger, S3 leases never overlap, S4 no acknowledged loss, S6 a vote
 // cuts the WAL, S7 whoever elects sees every commit, S8 what was read stays, S9 timeline = term,
 // S12 one change at a time, L3 nobody raises the term unasked, S5 asynchronous mode loses no more than

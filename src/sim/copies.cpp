@@ -10,10 +10,10 @@
 namespace pg_ha::sim {
 
 namespace {
-constexpr int outages_counted = 3;    // a link that flaps is counted on ever later (docs/protocol.md, I9)
+constexpr int outages_counted = 3;    // a link that flaps is counted on ever later (docs/protocol-membership.md)
 constexpr int heartbeats_to_tell = 4; // from one report of news to the next, besides what the news itself takes
 
-// It could not save the record that admitted the other one, so it does not speak to it (docs/protocol.md, I10).
+// It could not save the record that admitted the other one, so it does not speak to it (docs/protocol-membership.md).
 bool could_not_learn_of(Host &host, const Host &other) {
     return host.disk.last_save_failed && !host.driver()->durable().configuration.find(other.id());
 }
@@ -176,7 +176,7 @@ void Copies::last_check(Host &primary, std::uint64_t commit) {
     int voters = 0, able = 0, copies = 0;
     const Host *able_elsewhere = nullptr;
     bool reached_elsewhere = false;
-    bool undisturbed = true;      // else nobody may know whose confirmation it is that does not get through (docs/protocol.md, Zones)
+    bool undisturbed = true;      // else nobody may know whose confirmation it is that does not get through (docs/protocol-membership.md)
     bool other_zone_hung = false; // the same: a standby of the primary's zone may be blamed with it
     for (int i = 0; i < world_.options.hosts; i++) {
         Host &host = world_.host(i);

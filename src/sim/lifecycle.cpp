@@ -75,7 +75,7 @@ void Host::start_worker() {
         return;
     disk.restarted();
     // A copy that is started again and again before anybody meets it counts its own starts as saves: beyond what peers
-    // can tell (docs/protocol.md, I2).
+    // can tell (docs/protocol-timelines.md).
     if (impostor != NodeId::none && known_by_peers_only && std::exchange(impostor_started, true))
         disk.lose();
     DurableState state;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// sim: runs seeds of the simulator and explains a failing one.  docs/testing.md says how to read it.
+// sim: runs seeds of the simulator and explains a failing one.  docs/simulator.md says how to read it.
 #include "plants.hpp"
 #include "runner.hpp"
 

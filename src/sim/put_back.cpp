@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Machines that are put back to an earlier time, in whole or in part.  Only where somebody can tell: by the
-// echo, or, of a whole machine, while every other worker remembers (docs/protocol.md, I2).  Beyond that
+// echo, or, of a whole machine, while every other worker remembers (docs/protocol-timelines.md).  Beyond that
 // nothing is promised, so a worker that starts while a whole copy is at large takes the copy away.
 #include "faults.hpp"
 #include "world.hpp"
@@ -80,7 +80,7 @@ bool Faults::remembered(const Host &host, NodeId identity, Heard copy) {
     return true;
 }
 
-// Beyond what peers can tell (docs/protocol.md, I2): by now the copy has come further than they remember of the original.
+// Beyond what peers can tell (docs/protocol-timelines.md): by now the copy has come further than they remember of the original.
 bool Faults::overtakes(Host &host, NodeId identity, Heard copy) {
     if (host.impostor == NodeId::none || host.impostor != identity || !host.known_by_peers_only || remembered(host, identity, copy))
         return false;

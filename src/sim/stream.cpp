@@ -62,7 +62,7 @@ bool Postgres::looks_alike(WalPoint theirs) const {
 }
 
 // It was put back to the very byte at which it began a timeline as primary, and promoted by hand.  A standby that comes for
-// the first of these cannot tell the second from it (docs/protocol.md, the limit of I4).
+// the first of these cannot tell the second from it (docs/protocol-timelines.md, "Known limits").
 bool Postgres::passes_for_primary() const {
     const WalTree &tree = world().wal;
     const Branch &own = tree.branch(wal.branch);
@@ -73,7 +73,7 @@ bool Postgres::passes_for_primary() const {
 }
 
 // An operator has forced a server that had been promoted by hand to this number: its timeline is part of the history now, and passes
-// for that of the primary who had the number (docs/protocol.md, the limit of I4).
+// for that of the primary who had the number (docs/protocol-timelines.md, "Known limits").
 bool Postgres::forced_on_hand_made(WalPoint theirs) const {
     const WalTree &tree = world().wal;
     for (BranchId b = wal.branch; world().forced && b != no_branch; b = tree.branch(b).fork.branch)

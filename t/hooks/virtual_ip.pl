@@ -94,7 +94,7 @@ follows($third, 'after all');
 
 if (-x '/usr/sbin/keepalived') {
     $address = '192.0.2.101';
-    my ($documented) = PgHaCluster::from_tree('docs/monitoring.md') =~ /^(    global_defs \{.*?)^\S/ms;
+    my ($documented) = PgHaCluster::from_tree('docs/clients.md') =~ /^(global_defs \{.*?)^```/ms;
     for my $name ($cluster->names) {
         my $file = "$cluster->{dir}/keepalived-$name";
         my $url = $cluster->host_of($name) . ":$first->{http_port}";

@@ -19,7 +19,7 @@ use Time::HiRes qw(sleep time);
 my $cluster = PgHaCluster->new(http => 1, more_ports => 1, files => ['pg_ha_witness']);
 $cluster->start_all;
 
-# -- a member that is removed, as docs/operations.md says
+# -- a member that is removed, as docs/members.md says
 
 $cluster->{nodes}{sparta} = { name => 'sparta', host => '127.0.0.1', peer_port => $cluster->{more_ports}[0], family => [] };
 add_witness($cluster, 'sparta', lease_duration => undef);

@@ -39,7 +39,7 @@ my $tree = dirname(abs_path(__FILE__)) . '/../..';    # of this repository
 # has a copy of these.
 sub tree { return ($_[0] =~ m{^build/} ? $tree : $ENV{PG_HA_TREE} // $tree) . "/$_[0]"; }
 sub from_tree { return read_file(tree($_[0])); }
-sub documented_grants { return from_tree('docs/operations.md') =~ m{-c "(GRANT EXECUTE ON FUNCTION .*? TO replicator)"}s; }
+sub documented_grants { return from_tree('docs/install.md') =~ m{-c "(GRANT EXECUTE ON FUNCTION .*? TO replicator)"}s; }
 
 # ---- this process -----------------------------------------------------------------------------------
 

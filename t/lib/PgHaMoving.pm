@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# A cluster of another tool, which a page of docs/moving.md makes one of pg_ha.  The page's commands are run as they stand there:
+# A cluster of another tool, which a page of docs/migration.md makes one of pg_ha.  The page's commands are run as they stand there:
 # each node has a directory with what they call, where systemctl, sudo and ssh do for one node of many on this host what the
 # real ones do for a host.
 package PgHaMoving;
@@ -33,7 +33,7 @@ use Time::HiRes qw(time);
 }
 my @made;
 
-# tool: a driver of test/compare; page: the heading in docs/moving.md.
+# tool: a driver of test/compare; page: the heading in docs/migration.md.
 sub new {
     my ($class, $tool, $page) = @_;
     require "$tool.pm";
@@ -73,11 +73,11 @@ END {    # before that of PgHaCluster
 # Its commands, under the headings that they stand under: { heading => [[command, where], ...] }.
 sub read_page {
     my ($page) = @_;
-    my ($text) = PgHaCluster::from_tree('docs/moving.md') =~ /^## \Q$page\E\n(.*?)(?=^## |\z)/ms or die "docs/moving.md has no \"$page\"\n";
+    my ($text) = PgHaCluster::from_tree('docs/migration.md') =~ /^## \Q$page\E\n(.*?)(?=^## |\z)/ms or die "docs/migration.md has no \"$page\"\n";
     my ($heading, %commands) = ('');
     for (split /\n/, $text) {
-        $heading = $1 if /^\*\*(.+?):?\*\*/;
-        push @{ $commands{$heading} }, [$1, $2] if /^    (\S.*?) +# (.*)/;
+        $heading = $1 if /^### (\w+)/;
+        push @{ $commands{$heading} }, [$1, $2] if /^([^#\s].*?) +# (.*)/;
     }
     return \%commands;
 }
@@ -228,7 +228,7 @@ sub run_over {
     $ledger->start;
     $ledger->wait(50, 'before the move');
     my $began = $ledger->now;
-    $self->run_page('Over', $primary);
+    $self->run_page('Migrating', $primary);
     $self->ctl->comes_to_say(0, qr{^healthy: primary $primary, .* 3 voters}m, 'a healthy cluster of pg_ha', 'status', '-d', $self->ctl->conninfo);
     note('write downtime: ' . $ledger->gap($began) . ' ms');
     is(scalar(grep { -e $cluster->data($_) . '/is_here' } $cluster->names), 3, 'no data was copied');

@@ -204,7 +204,7 @@ sub tidy_up {
     $self->see_off($primary) if -e $self->{cluster}->data($self->{guest}) && !$self->running_orders;
 }
 
-# Nothing else does that, and each rewind adds 16 MB or more: docs/operations.md, "A diverged old primary".
+# Nothing else does that, and each rewind adds 16 MB or more: docs/failover.md, "Rewind and re-clone".
 sub remove_diverged_wal {
     my ($self) = @_;
     $self->{cluster}->must_run('rm', '-rf', map { $self->{cluster}->state_directory($_) . '/diverged' } @{ $self->{servers} });

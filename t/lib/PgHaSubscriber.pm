@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# A PostgreSQL server without pg_ha that subscribes to the ledger's table through all failovers, as docs/operations.md says.
+# A PostgreSQL server without pg_ha that subscribes to the ledger's table through all failovers, as docs/replication-slots.md says.
 # It is outside the cluster, and no fault meets it.  For test/chaos.pl.
 #
 # It has to get each row once, and none that a later primary lacks.  Its slot goes on with each new primary that had a finished

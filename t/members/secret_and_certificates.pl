@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # Members prove themselves by the cluster's secret, or by certificates.  While a client writes, the secret is changed, certificates take its place,
-# are renewed, and go again: nobody loses its lease for it.  Strangers get nowhere.  The openssl commands are those of docs/operations.md.
+# are renewed, and go again: nobody loses its lease for it.  Strangers get nowhere.  The openssl commands are those of docs/security.md.
 use strict;
 use warnings;
 use FindBin;
@@ -14,9 +14,9 @@ use Test::More;
 # A host for each member: 127.0.0.1 is london's alone.
 my %host = (london => '127.0.0.1', paris => '127.0.0.2', athens => '127.0.0.3');
 { no warnings 'redefine'; *PgHaCluster::host_of = sub { return $host{ $_[1] } // '127.0.0.9' }; }
-my ($section) = PgHaCluster::from_tree('docs/operations.md') =~ /^## Certificates instead of the secret\n(.*?)^## /ms;
-my @advised = $section =~ /^\s+(openssl .*)$/mg;
-is(scalar @advised, 3, 'operations.md tells how to make an authority and a certificate');
+my ($section) = PgHaCluster::from_tree('docs/security.md') =~ /^### Creating certificates\n(.*?)^##/ms;
+my @advised = $section =~ /^(openssl .*)$/mg;
+is(scalar @advised, 3, 'security.md tells how to make an authority and a certificate');
 
 my $cluster = PgHaCluster->new(nodes => [qw(london paris)], files => ['pg_ha_witness'], settings => "pg_ha.lease_duration = '1s'\n");
 start_two_and_witness($cluster);

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Ordinary PostgreSQL standbys beside the cluster, without pg_ha, as docs/operations.md sets them up.  One is fed by other standbys, one by
+# Ordinary PostgreSQL standbys beside the cluster, without pg_ha, as docs/topologies.md sets them up.  One is fed by other standbys, one by
 # the WAL archive alone: both go on when their source dies, and after a failover.  Two controls, set up in the plain way, stand still.
 use strict;
 use warnings;

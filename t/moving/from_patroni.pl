@@ -2,7 +2,7 @@
 #
 # pg_ha.mode = observe beside a Patroni that rules the cluster.  After silence, a kill of the primary and a planned switchover the
 # standbys tell what pg_ha would have done, and what Patroni did.  Patroni finds nothing of pg_ha in its servers.  Then the
-# cluster moves over, as docs/operations.md says, without a copy of the data.
+# cluster moves over, as docs/migration.md says, without a copy of the data.
 use strict;
 use warnings;
 use FindBin;

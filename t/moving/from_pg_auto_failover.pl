@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# pg_ha.mode = observe beside pg_auto_failover tells of its failover and touches nothing.  Then docs/moving.md makes a cluster of
+# pg_ha.mode = observe beside pg_auto_failover tells of its failover and touches nothing.  Then docs/migration.md makes a cluster of
 # pg_ha of it, under a writing client and without a copy of the data.
 use strict;
 use warnings;

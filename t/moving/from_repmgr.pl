@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# pg_ha.mode = observe beside repmgr tells of its failover and touches nothing.  Then docs/moving.md makes a cluster of pg_ha of
+# pg_ha.mode = observe beside repmgr tells of its failover and touches nothing.  Then docs/migration.md makes a cluster of pg_ha of
 # it, under a writing client and without a copy of the data, and back.
 use strict;
 use warnings;
@@ -43,7 +43,7 @@ is($cluster->sql($last, q{SELECT count(*) FROM pg_extension WHERE extname = 'rep
 # -- and back
 
 $last = $cluster->wait_whole;
-$moving->run_page('Back', $last);
+$moving->run_page('Returning', $last);
 is($repmgr->wait_ready, $last, 'a cluster of repmgr again');
 $moving->is_untouched;
 done_testing;

@@ -93,7 +93,7 @@ pg_ha.lease_duration = '3s'
 END
 }
 
-# As docs/operations.md says: pg_createcluster for the settings, its data directory emptied, pg_hactl.
+# As docs/deployment.md says: pg_createcluster for the settings, its data directory emptied, pg_hactl.
 sub clone {
     my ($self, $name, $from) = @_;
     $self->init($name);
@@ -204,7 +204,7 @@ $cluster->poll($old, 'SELECT current_setting(\'data_directory\'), current_settin
     "/var/lib/postgresql/$major/$old|/etc/postgresql/$major/$old/postgresql.conf|/etc/postgresql/$major/$old/pg_hba.conf", 'with the settings that it had');
 $cluster->ledger->verify($_) for $cluster->names;
 
-# -- with the drop-in of docs/operations.md a killed server is started again
+# -- with the drop-in of docs/deployment.md a killed server is started again
 mkdir "$cluster->{machine}/units/postgresql\@.service.d" or die "mkdir: $!";
 $cluster->write_unit('postgresql@.service.d/restart.conf', "[Service]\nRestart=on-failure\nRestartSec=1s\n");
 $cluster->must_systemctl('daemon-reload');

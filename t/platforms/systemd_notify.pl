@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Under a real systemd, as units of Type=notify (and a start as Type=forking), with the settings that docs/operations.md gives: demotion and rewind
+# Under a real systemd, as units of Type=notify (and a start as Type=forking), with the settings that docs/deployment.md gives: demotion and rewind
 # in place go by unnoticed, a member that waits alone counts as started, and a start that has to finish a rejoin first
 # may take longer than TimeoutStartSec.
 use strict;
@@ -15,10 +15,9 @@ use Time::HiRes qw(sleep time);
 if (my $reason = PgHaMachine->unavailable) { plan skip_all => $reason; }
 my $built = PgHaCluster::default_bindir() . '/pg_config --configure';
 plan(skip_all => 'this PostgreSQL was built without systemd') unless `$built` =~ /with-systemd/;
-my $documented = PgHaCluster::from_tree('docs/operations.md') =~ m{^( {4}\[Unit\]\n[^#]*? {4}Type=notify\n.*?)\n\n(?! {4})}ms ? $1 : '';
-ok($documented, 'docs/operations.md has a unit of Type=notify');
+my $documented = PgHaCluster::from_tree('docs/deployment.md') =~ m{^(\[Unit\]\n[^#]*?^Type=notify\n.*?)^```}ms ? $1 : '';
+ok($documented, 'docs/deployment.md has a unit of Type=notify');
 my $cluster = PgHaMachine->new(settings => "pg_ha.lease_duration = '3s'\n", prepare => PgHaMachine::holding_pg_rewind());
-$documented =~ s{^ {4}}{}mg;
 $documented =~ s{^(After|Wants|WantedBy)=.*\n}{}mg;
 $documented =~ s{^\[Unit\]\n}{[Unit]\nDefaultDependencies=no\n}m;
 is($documented =~ s{^ExecStart=\S+ -D \S+$}{ExecStart=$cluster->{bindir}/postgres -D $cluster->{dir}/%i}mg, 1, 'which starts postgres -D');

@@ -36,7 +36,7 @@ sub let_in {
 }
 my %all = (postgres => 'scram-sha-256', replication => 'scram-sha-256');
 
-# The role has the rights of the GRANT in docs/operations.md and no more.  There is a tablespace, at another place on each server.
+# The role has the rights of the GRANT in docs/install.md and no more.  There is a tablespace, at another place on each server.
 password('right');
 my %state = $mounted ? ('pg_ha.state_directory' => "'$dir/state/pg_ha'") : ();
 my $state = $mounted ? "$dir/state/pg_ha" : $cluster->state_directory('london');
@@ -46,7 +46,7 @@ $cluster->start('london');
 let_in('london', %all);
 $cluster->sql('london', "SET password_encryption = 'scram-sha-256'; CREATE ROLE replicator REPLICATION LOGIN PASSWORD 'right'");
 my ($grant) = PgHaCluster::documented_grants();
-ok($grant, 'docs/operations.md has a GRANT');
+ok($grant, 'docs/install.md has a GRANT');
 $cluster->sql('london', $grant);
 mkdir "$dir/space-$_" for $cluster->names;
 $cluster->sql('london', "CREATE TABLESPACE elsewhere LOCATION '$dir/space-london'");

@@ -14,7 +14,7 @@ use PgHaCtl;
 use PgHaHttp;
 use Test::More;
 
-# Each is an upgrade step in docs/upgrade.md.
+# Each is an upgrade step in docs/upgrades.md.
 my %changed_since = (
     '1.0' => [
         'setting pg_ha.fence_wait default 5000',
@@ -114,7 +114,7 @@ sub metric_facts {
 
 # A server does not list its routes, so the documented and the recorded ones are tried.
 sub http_facts {
-    my %routes = map { $_ => 1 } PgHaCluster::from_tree('docs/monitoring.md') =~ m{`(/[a-z_-]*)`}g,
+    my %routes = map { $_ => 1 } PgHaCluster::from_tree('docs/reference/http.md') =~ m{`(/[a-z_-]*)`}g,
         map { /^route (\S+)$/ } map { @$_ } values %released;
     my @facts;
     for my $name ($cluster->names) {

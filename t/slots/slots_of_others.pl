@@ -96,7 +96,7 @@ my %numbers = map { hex(substr($_, 8, 8)) * 4096 + hex(substr($_, 16)) => 1 } se
 my ($first, $last) = (sort { $a <=> $b } keys %numbers)[ 0, -1 ];
 is(join(' ', grep { !$numbers{$_} } $first .. $last), '', 'pg_receivewal has gone on with the next primary, without a gap');
 
-# -- a subscription gets a new slot, as docs/operations.md says
+# -- a subscription gets a new slot, as docs/replication-slots.md says
 $cluster->sql('rome', q{SELECT pg_create_logical_replication_slot('reader', 'pgoutput')});
 $cluster->sql('rome', 'INSERT INTO news VALUES (3)');
 $cluster->poll('outside', 'SELECT count(*) FROM news WHERE id = 3', '1', 'with a new slot the subscription goes on');

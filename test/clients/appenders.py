@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # Clients of Jepsen's list-append workload: serializable transactions that append numbers to lists and read them.  Their history is
-# written as Jepsen writes it, so that Elle, a checker of others, can judge it (docs/jepsen.md).
+# written as Jepsen writes it, so that Elle, a checker of others, can judge it (docs/testing.md).
 # Arguments: conninfo, number of clients, file.  Ends when standard input does, after a last look at every list.
 import random
 import sys

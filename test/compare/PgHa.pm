@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# pg_ha: README.md's set-up by hand.  There is nothing but PostgreSQL to start.
+# pg_ha: the manual setup of docs/install.md.  There is nothing but PostgreSQL to start.
 package PgHa;
 
 use strict;

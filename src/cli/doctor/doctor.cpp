@@ -128,7 +128,7 @@ void check_cluster(const View &view, Report &report) {
         if (view.members.text(row, "kind") != "witness" && view.members.text(row, "liveness") == "alive" &&
             !view.members.is_true(row, "is_primary") && !view.members.is_true(row, "streaming"))
             report.find("streaming", view.members.text(row, "name"), "gets no WAL" + (reason.empty() ? "" : ": " + reason),
-                        "Check that pg_ha.replication_conninfo lets it connect to the primary. docs/troubleshooting.md explains this text; its log has more.");
+                        "Check that pg_ha.replication_conninfo lets it connect to the primary. docs/reference/messages.md explains this text; its log has more.");
     }
     std::vector<PlacedMember> placed;
     for (std::size_t row = 0; row < view.members.rows(); row++)
@@ -142,7 +142,7 @@ void check_cluster(const View &view, Report &report) {
                 !hint.empty()                                ? hint
                 : number(view.cluster.text(0, "voters")) < 3 ? "On another host: pg_hactl join " + view.asked + "; or run a witness."
                 : !defective_members(view.verdicts).empty()  ? "Fix the defects above, and start any member that is down."
-                                                             : "Start who is missing; docs/troubleshooting.md explains this text.");
+                                                             : "Start who is missing; docs/reference/messages.md explains this text.");
 }
 
 void check_running(const LocalServer &server, Report &report) {

@@ -155,7 +155,7 @@ void check_may_control(const LocalServer &server) {
     if (!service.empty() && service != server.unit() + ".service" && service != service_of("self") && is_active(service))
         throw Failure(server.name() + " was started by " + service + ", which pg_hactl would get in the way of",
                       "If that is another manager of clusters, such as Patroni, end it on all hosts first (\"systemctl disable --now\"), "
-                      "and run the same command again. If it only starts this server: docs/operations.md, \"By hand\".");
+                      "and run the same command again. If it only starts this server: docs/install.md, \"Manual setup\".");
 }
 
 void make_server(const LocalServer &server, const std::string &password_file) {

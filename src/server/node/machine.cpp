@@ -4,7 +4,7 @@
 // vote.  Where both the machine and the address have changed, it is such a copy, or the member has moved: only an operator
 // knows.  One of the two alone says nothing: a container gets a new machine each time, and a machine a new address.
 //
-// Not told: a copy with the address of the original, and one of a whole virtual machine (docs/protocol.md, I2).
+// Not told: a copy with the address of the original, and one of a whole virtual machine (docs/protocol-timelines.md).
 #include "machine.hpp"
 
 #include "os/descriptor.hpp"

@@ -194,7 +194,7 @@ void settle_secret() {
     if (remove_durably({former_secret_file}))
         fail("remove file", former_secret_file);
     ereport(LOG, (errmsg("pg_ha: moved the cluster's secret from \"%s/%s\" to \"%s\"", DataDir, former_secret_file, secret_file()),
-                  errhint("Earlier backups contain this secret. Change it: see \"The secret\" in docs/operations.md.")));
+                  errhint("Earlier backups contain this secret. Change it: see \"Rotating the secret\" in docs/security.md.")));
 }
 
 void warn_of_unused_secret() {

@@ -37,7 +37,7 @@ void raise_to(const char *name, int needed) {
     char value[12];
     snprintf(value, sizeof(value), "%d", needed);
     ereport(LOG, (errmsg("pg_ha: %s is %s here, but this server starts with %s: recovery needs at least the primary's value", name, configured, value),
-                  errhint("To lower it permanently, see \"Lower a limit\" in docs/operations.md.")));
+                  errhint("To lower it permanently, see \"Lowering a limit\" in docs/upgrades.md.")));
     SetConfigOption(name, value, PGC_POSTMASTER, PGC_S_OVERRIDE);
 }
 

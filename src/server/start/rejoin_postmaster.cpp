@@ -79,7 +79,7 @@ Look look_at_journal() {
                 (errmsg("pg_ha: could not determine whether the data directory is safe to open: %s", failure.text),
                  other_version ? errhint("Install the version of pg_ha that began this rejoin and start the server, "
                                          "which finishes it. Then change the version.")
-                               : errhint("See \"A diverged old primary\" in docs/operations.md.")));
+                               : errhint("See \"Rewind and re-clone\" in docs/failover.md.")));
     return look;
 }
 

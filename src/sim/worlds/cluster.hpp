@@ -61,7 +61,7 @@ private:
     bool running_ = false;
 };
 
-// What became of a world, judged by docs/protocol.md, "Small worlds".
+// What became of a world, judged by docs/simulator.md, "Exhaustive partitions".
 struct Outcome {
     std::string failure;       // empty: as it should be
     Duration until_primary{0}; // since the links broke
