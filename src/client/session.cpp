@@ -120,7 +120,7 @@ Session::Session(Conninfo conninfo, Kind kind, std::chrono::seconds answer_timeo
     ::PQsetNoticeProcessor(
         connection_.get(), [](void *, const char *) {}, nullptr);
     conninfo_.set_server(::PQhost(connection_.get()), ::PQport(connection_.get()));
-    if (kind == Kind::replication)
+    if (kind == Kind::replication || kind == Kind::probe)
         return;
     if (kind == Kind::brief)
         answer_timeout_ = std::chrono::seconds(connect_timeout_of(connection_.get()));

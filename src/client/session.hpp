@@ -42,9 +42,11 @@ class Session {
 public:
     // Both throw Failure with status exit_unreachable.  A session for replication takes replication
     // commands instead of SQL.  A brief session is for status queries: each answer has to arrive within the
-    // connect timeout, so that a server that hangs does not hold the caller.
+    // connect timeout, so that a server that hangs does not hold the caller.  A probe only connects and
+    // sends no query, so it fails only if the server does not admit it.
     enum class Kind { sql,
                       brief,
+                      probe,
                       replication };
     explicit Session(Conninfo conninfo, Kind kind = Kind::sql, std::chrono::seconds answer_timeout = {});
     ~Session();

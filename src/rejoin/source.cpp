@@ -87,7 +87,7 @@ std::string with_limits(const RejoinJournal &journal) {
 
 Door door_of(const RejoinJournal &journal) {
     try {
-        const Session session(Conninfo(with_limits(journal)), Session::Kind::brief);
+        const Session session(Conninfo(with_limits(journal)), Session::Kind::probe);
         return Door::open;
     } catch (const Failure &failure) {
         os::leave_if_stopped();
