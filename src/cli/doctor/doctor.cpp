@@ -138,11 +138,15 @@ void check_cluster(const View &view, Report &report) {
     if (view.cluster.is_true(0, "failover_possible"))
         return;
     const std::string reason = view.cluster.text(0, "failover_reason"), hint = view.cluster.text(0, "hint");
+    bool has_primary = false; // a server can join only through a primary
+    for (std::size_t row = 0; row < view.members.rows(); row++)
+        has_primary = has_primary || view.members.is_true(row, "is_primary");
+    const bool needs_voter = has_primary && number(view.cluster.text(0, "voters")) < 3;
     report.find("failover", "", "not possible: " + reason,
-                !hint.empty()                                ? hint
-                : number(view.cluster.text(0, "voters")) < 3 ? "On another host: pg_hactl join " + view.asked + "; or run a witness."
-                : !defective_members(view.verdicts).empty()  ? "Fix the defects above, and start any member that is down."
-                                                             : "Start who is missing; docs/reference/messages.md explains this text.");
+                !hint.empty()                               ? hint
+                : needs_voter                               ? "On another host: pg_hactl join " + view.asked + "; or run a witness."
+                : !defective_members(view.verdicts).empty() ? "Fix the defects above, and start any member that is down."
+                                                            : "Start who is missing; docs/reference/messages.md explains this text.");
 }
 
 void check_running(const LocalServer &server, Report &report) {
