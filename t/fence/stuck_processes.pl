@@ -32,7 +32,8 @@ subtest 'a fast stop of a partitioned primary ends' => sub {
         'the next commit waits');
     $cluster->kill_everything('paris');
     $cluster->stop('london');
-    like($cluster->log_text('london', $log), qr/switching to an immediate shutdown: process \d+ still waits/, 'the log says how it ended');
+    like($cluster->log_text('london', $log), qr/switching to an immediate shutdown: process \d+ still waits/,
+        'the log says how it ended');
     unlike($cluster->log_text('london', $log), $committed, 'the worker never took its commit for successful');
 };
 done_testing();

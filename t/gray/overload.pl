@@ -26,7 +26,8 @@ sub keeps_its_role {
     my $end = time + 8;
     $load->() while time < $end;
     is($cluster->sql('paris', 'SELECT term, primary_name FROM ha_cluster'), '1|london', "no failover $what");
-    unlike($cluster->log_text('london'), qr/postmaster_hangs|\(unreachable|hands over|switching over/, 'and no defect is reported');
+    unlike($cluster->log_text('london'), qr/postmaster_hangs|\(unreachable|hands over|switching over/,
+        'and no defect is reported');
     return;
 }
 

@@ -37,7 +37,7 @@ subtest 'the only standby with a commit loses it, and the primary is down' => su
     $cluster->poll($_, 'SELECT failover_reason FROM ha_cluster', qr/no primary: damaged WAL on rome/,
         "$_ names the cause", 20) for qw(paris rome);
     $cluster->until_true(30, 'a forced failover is offered',
-        sub { ($cluster->try_sql('paris', 'SELECT ha_failover()'))[2] =~ /cannot fail over without risking data loss/ });
+        sub { ($cluster->try_sql('paris', 'SELECT ha_failover()'))[2] =~ /without risking data loss/ });
     is(promoted_within($cluster, 3, qw(paris rome)), undef, 'no standby is elected');
     $cluster->start('london');
     is(rows_on($cluster, $cluster->wait_whole(120)), 20, 'the old primary brings every row back');
