@@ -223,6 +223,17 @@ target_link_libraries(probes_tests pg_ha_driver GTest::gtest GTest::gtest_main T
 target_compile_options(probes_tests PRIVATE -O0 -Wno-subobject-linkage)
 add_test(NAME probes COMMAND probes_tests)
 
+# The same for the cluster-wide configuration.
+file(GLOB config_tests_sources CONFIGURE_DEPENDS src/server/config/tests/*.cpp)
+foreach(part blocks content lines replace_file rules)
+  list(APPEND config_tests_sources src/server/config/${part}.cpp)
+endforeach()
+add_executable(config_tests ${config_tests_sources})
+target_include_directories(config_tests PRIVATE src/server)
+target_link_libraries(config_tests pg_ha_os GTest::gtest GTest::gtest_main Threads::Threads)
+target_compile_options(config_tests PRIVATE -O0 -Wno-subobject-linkage)
+add_test(NAME config COMMAND config_tests)
+
 # All that reads strangers' bytes: what was ever found runs as a test; scripts/fuzz looks for more, with clang.
 if(TARGET pg_ha_cli AND TARGET pg_ha_http)
   add_library(fuzz_parsers STATIC test/fuzz/parsers.cpp)
@@ -277,7 +288,7 @@ file(GLOB server_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/server/*.cpp 
 if(server_sources AND pg_include AND json_include)
   add_library(server_for_tools OBJECT EXCLUDE_FROM_ALL ${server_sources})
   target_include_directories(server_for_tools PRIVATE ${CMAKE_SOURCE_DIR}/src/server)
-  target_include_directories(server_for_tools SYSTEM PRIVATE ${pg_include})
+  target_include_directories(server_for_tools SYSTEM PRIVATE ${pg_include} ${libpq_include})
   target_compile_options(server_for_tools PRIVATE "SHELL:-include libintl.h" -Wno-register -Wno-unused-parameter) # as in the Makefile
   target_link_libraries(server_for_tools pg_ha_net pg_ha_http)
 endif()

@@ -21,9 +21,11 @@ override with_llvm = no
 ARCHIVES    = $(BUILD)/libpg_ha_http.a $(BUILD)/libpg_ha_net.a $(BUILD)/libpg_ha_driver.a $(BUILD)/libpg_ha_core.a $(BUILD)/libpg_ha_os.a
 
 PG_CPPFLAGS = -Isrc/server -I$(BUILD)/include/http -I$(BUILD)/include/net -I$(BUILD)/include/driver -I$(BUILD)/include/core -I$(BUILD)/include/os
+# For libpq-fe.h.  Its directory may have the pg_config.h of another major version, so it comes last.
+PG_CPPFLAGS += -idirafter $(includedir)
 # A PostgreSQL without translations makes macros of the names in libintl.h, which libstdc++ includes: it has to come first.
 PG_CXXFLAGS = -include libintl.h -std=c++20 -O2 -g -Wall -Wextra -Wno-register -Wno-unused-parameter -MMD -MP $(COPT)
-SHLIB_LINK  = $(ARCHIVES) -lprotobuf-lite -lssl -lcrypto -lstdc++ -Wl,--version-script=src/server/exports.map
+SHLIB_LINK  = $(ARCHIVES) -lprotobuf-lite $(libpq) -lssl -lcrypto -lstdc++ -Wl,--version-script=src/server/exports.map
 
 PG_CONFIG  ?= pg_config
 PGXS       := $(shell $(PG_CONFIG) --pgxs)

@@ -60,7 +60,8 @@ CREATE FUNCTION ha_resource_status(
     OUT disk_busy_ratio double precision, OUT io_pressure_ratio double precision,
     OUT sessions bigint, OUT max_connections bigint, OUT wal_bytes_per_second bigint, OUT commit_seconds double precision,
     OUT archive_mode boolean, OUT archive_failure_seconds bigint, OUT last_backup_time timestamptz,
-    OUT pending_restart boolean, OUT server_version bigint, OUT pg_ha_version bigint) RETURNS SETOF record
+    OUT pending_restart boolean, OUT server_version bigint, OUT pg_ha_version bigint,
+    OUT config_version bigint, OUT config_drift boolean) RETURNS SETOF record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 3;
 COMMENT ON FUNCTION ha_resource_status() IS 'The rows of the view ha_resources';
 CREATE VIEW ha_resources AS SELECT * FROM ha_resource_status();
@@ -71,3 +72,74 @@ REVOKE ALL ON FUNCTION ha_resource_status() FROM PUBLIC;
 REVOKE ALL ON ha_resources FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION ha_resource_status() TO pg_monitor;
 GRANT SELECT ON ha_resources TO pg_monitor;
+
+-- Only src/server/config/store.cpp reads and writes these rows, and says why this is not a table.
+CREATE MATERIALIZED VIEW ha_config_store USING heap AS
+SELECT NULL::bigint AS version, NULL::text AS id, NULL::bigint AS undo_to, NULL::timestamptz AS changed_at,
+       NULL::text AS changed_by, NULL::text AS changes, NULL::text AS settings, NULL::text AS hba, NULL::text AS ident
+WHERE false WITH NO DATA;
+ALTER MATERIALIZED VIEW ha_config_store ALTER changes SET STATISTICS 0, ALTER settings SET STATISTICS 0,
+    ALTER hba SET STATISTICS 0, ALTER ident SET STATISTICS 0;
+COMMENT ON MATERIALIZED VIEW ha_config_store IS 'Internal; read ha_config_history instead';
+REVOKE ALL ON ha_config_store FROM PUBLIC;
+
+CREATE FUNCTION ha_config_set(VARIADIC names_and_values text[]) RETURNS bigint
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_set(text[]) IS 'On the primary: sets settings of PostgreSQL on all members';
+CREATE FUNCTION ha_config_reset(VARIADIC names text[]) RETURNS bigint
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_reset(text[]) IS 'On the primary: returns settings to each member''s own value';
+CREATE FUNCTION ha_config_replace(settings text DEFAULT NULL, hba text DEFAULT NULL, ident text DEFAULT NULL,
+                                  expected_id text DEFAULT NULL) RETURNS bigint
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_replace(text, text, text, text) IS
+    'On the primary: replaces the cluster''s settings, or its lines of pg_hba.conf or pg_ident.conf';
+CREATE FUNCTION ha_config_undo(to_version bigint DEFAULT NULL) RETURNS bigint
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_undo(bigint) IS 'On the primary: takes back the last change, or returns to a version';
+CREATE FUNCTION ha_config_apply() RETURNS void AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_apply() IS 'Rewrites this member''s copy of the cluster''s configuration';
+CREATE FUNCTION ha_config_check() RETURNS void AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_check() IS 'Raises an error unless this member would start with its present files';
+-- It stays open to PUBLIC, and checks for REPLICATION itself: the members' role has a name of the site's choice.
+CREATE FUNCTION ha_config_peer(request text, payload text) RETURNS text
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_peer(text, text) IS 'Internal; members call it on each other';
+
+CREATE FUNCTION ha_config_versions(
+    OUT version bigint, OUT id text, OUT changed_at timestamptz, OUT changed_by text, OUT changes text,
+    OUT settings text, OUT hba text, OUT ident text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 20;
+COMMENT ON FUNCTION ha_config_versions() IS 'The rows of the view ha_config_history';
+CREATE VIEW ha_config_history AS SELECT * FROM ha_config_versions();
+COMMENT ON VIEW ha_config_history IS 'The newest 1,000 versions of the cluster''s configuration';
+CREATE VIEW ha_config_current AS
+SELECT version, id, settings, hba, ident FROM ha_config_versions()
+UNION ALL SELECT 0, '', '', '', '' ORDER BY 1 DESC LIMIT 1;
+COMMENT ON VIEW ha_config_current IS 'The newest version of the cluster''s configuration; 0: there is none';
+
+CREATE FUNCTION ha_config_status(
+    OUT member text, OUT name text, OUT cluster_value text, OUT value text, OUT configured_value text,
+    OUT source text, OUT pending_restart boolean, OUT overridden boolean) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 30;
+COMMENT ON FUNCTION ha_config_status() IS 'The rows of the view ha_config';
+CREATE VIEW ha_config AS SELECT * FROM ha_config_status();
+COMMENT ON VIEW ha_config IS 'Each member''s value of the cluster''s settings, and of any that needs a restart';
+COMMENT ON COLUMN ha_config.value IS 'The value that the member runs with';
+COMMENT ON COLUMN ha_config.configured_value IS 'The value in the member''s files';
+COMMENT ON COLUMN ha_config.source IS 'Of configured_value: cluster, ALTER SYSTEM, command line, default or a file';
+
+CREATE FUNCTION ha_config_member_status(
+    OUT member text, OUT reachable boolean, OUT version bigint, OUT up_to_date boolean, OUT delayed boolean,
+    OUT pending_restart boolean, OUT problem text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 3;
+COMMENT ON FUNCTION ha_config_member_status() IS 'The rows of the view ha_config_members';
+CREATE VIEW ha_config_members AS SELECT * FROM ha_config_member_status();
+COMMENT ON VIEW ha_config_members IS 'The version of the cluster''s configuration that each data node has loaded';
+
+REVOKE ALL ON FUNCTION ha_config_set(text[]), ha_config_reset(text[]), ha_config_replace(text, text, text, text),
+    ha_config_undo(bigint), ha_config_apply(), ha_config_check(), ha_config_versions(), ha_config_status(),
+    ha_config_member_status() FROM PUBLIC;
+REVOKE ALL ON ha_config_history, ha_config_current, ha_config, ha_config_members FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION ha_config_check(), ha_config_status(), ha_config_member_status() TO pg_monitor;
+GRANT SELECT ON ha_config, ha_config_members TO pg_monitor;

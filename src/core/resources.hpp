@@ -37,8 +37,10 @@ enum class Resource : std::uint8_t {
     pending_restart,
     server_version,
     pg_ha_version,
+    config_version,
+    config_drift,
 };
-inline constexpr std::size_t resource_count = static_cast<std::size_t>(Resource::pg_ha_version) + 1;
+inline constexpr std::size_t resource_count = static_cast<std::size_t>(Resource::config_drift) + 1;
 
 enum class ResourceType : std::uint8_t {
     real,
@@ -86,6 +88,8 @@ inline constexpr std::array<ResourceInfo, resource_count> resource_table = {{
     {"pending_restart", ResourceType::flag, 1, "1 if a changed setting takes effect only after a restart."},
     {"server_version", ResourceType::integer, 1, "Version of PostgreSQL, as in server_version_num."},
     {"pg_ha_version", ResourceType::integer, 1, "Version of the pg_ha library, two digits for each of three parts."},
+    {"config_version", ResourceType::integer, 1, "Version of the cluster's settings and rules that is loaded."},
+    {"config_drift", ResourceType::flag, 1, "1 if the member overrides that version, or could not apply it."},
 }};
 
 // Plain data, fit for shared memory. All zero means that nothing is known.

@@ -6,6 +6,7 @@
 // set up, which is before recovery, at a start and in every crash restart.
 //
 // With pg_ha.mode = observe there are settings and one worker, and nothing of all the rest.
+#include "config/config.hpp"
 #include "session/admission.hpp"
 #include "shared/compat.hpp"
 #include "stream/failover_slots.hpp"
@@ -115,7 +116,10 @@ void _PG_init(void) {
 #ifdef PG_HA_PLANTED
     plant_from_environment();
 #endif
+    config::define_setting();
     guc_define();
+    if (config::install_in_trial())
+        return;
     if (only_observes())
         return register_worker("pg_ha observer", "pg_ha_observer_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_ConsistentState);
     require_server_version();
@@ -140,6 +144,7 @@ void _PG_init(void) {
     probe_log_install();
     catalog_changes_install();
     replay_waits_install();
+    config::install();
     // The node worker votes from the first moment of recovery on; the manager needs a database.
     register_worker("pg_ha node", "pg_ha_node_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_PostmasterStart);
     register_worker("pg_ha manager", "pg_ha_manager_main", BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION,

@@ -27,6 +27,8 @@
  * @property {?boolean} pending_restart
  * @property {?number} server_version
  * @property {?number} pg_ha_version
+ * @property {?number} config_version
+ * @property {?boolean} config_drift
  */
 
 /**

@@ -17,6 +17,7 @@
 #include "manager_worker.hpp"
 
 #include "archive_watch.hpp"
+#include "config/config.hpp"
 #include "shared/compat.hpp"
 #include "history_archiving.hpp"
 #include "probes/catalog_scan.hpp"
@@ -262,6 +263,7 @@ void pg_ha_manager_main(Datum) {
         timeout = std::min(timeout, watch_archive());
         timeout = std::min(timeout, archive_histories());
         timeout = std::min(timeout, scan_catalogs());
+        timeout = std::min(timeout, config::keep_worker());
         if (!shared->node_latch) {
             remind_postmaster();
             timeout = std::min(timeout, node_missing_ms);

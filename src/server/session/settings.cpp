@@ -76,7 +76,7 @@ int setting_called(const char *name) {
         if (strcmp(known_settings[setting].name, name) == 0)
             return setting;
     ereport(ERROR, (errcode(ERRCODE_UNDEFINED_OBJECT), errmsg("the cluster has no setting \"%s\"", name),
-                    errhint("SELECT name FROM ha_settings lists them. All others are set in postgresql.conf of each server.")));
+                    errhint("SELECT name FROM ha_settings lists them. Use ha_config_set() for all other settings.")));
 }
 
 // As postgresql.conf takes them.

@@ -5,6 +5,7 @@
 // when the node worker is dead.  Then the ages keep growing and the reason says so.
 //
 // Plain C in C++: nothing here has a destructor, so an ERROR may leave from anywhere.
+#include "config/config.hpp"
 #include "shared/events.hpp"
 #include "shared/health.hpp"
 #include "shared/guc.hpp"
@@ -443,7 +444,7 @@ Datum ha_health_status(PG_FUNCTION_ARGS) {
     InitMaterializedSRF(fcinfo, 0);
     if (!read_health(table))
         return static_cast<Datum>(0);
-    for (const HealthRow &check : table->rows) {
+    const auto put_check = [fcinfo](const HealthRow &check) {
         Row row = {};
         add_text(&row, check.name);
         if (std::isnan(check.value))
@@ -453,7 +454,11 @@ Datum ha_health_status(PG_FUNCTION_ARGS) {
         add_text(&row, check.problem);
         add_text(&row, check.hint);
         put_row(reinterpret_cast<ReturnSetInfo *>(fcinfo->resultinfo), &row);
-    }
+    };
+    for (const HealthRow &check : table->rows)
+        put_check(check);
+    if (HealthRow drift; config::read_drift(&drift))
+        put_check(drift);
     Look seen = look();
     Row row = {};
     add_own_defects(&row, &seen);

@@ -31,12 +31,20 @@ extern "C" {
 }
 
 #include <algorithm>
+#include <span>
 
 #if PG_VERSION_NUM < 160000
 #define guc_free free // a setting's value, and what its check hook gives as `extra`
 #define guc_malloc(level, size) malloc(size)
 #define guc_strdup(level, text) strdup(text)
 #define pgstat_get_local_beentry_by_index pgstat_fetch_stat_local_beentry
+#endif
+
+// Who the authentication method found the client to be, or null.
+#if PG_VERSION_NUM >= 160000
+#define authenticated_identity(port) MyClientConnectionInfo.authn_id
+#else
+#define authenticated_identity(port) ((port)->authn_id)
 #endif
 
 #if PG_VERSION_NUM >= 180000
@@ -195,7 +203,8 @@ inline void set_extra(config_generic *setting, void *extra) {
 #endif
 }
 
-inline bool restart_is_pending() {
+// From 16 on the array is palloc'ed.
+inline std::span<config_generic *> all_settings() {
 #if PG_VERSION_NUM >= 160000
     int count = 0;
     config_generic **settings = get_guc_variables(&count);
@@ -203,8 +212,12 @@ inline bool restart_is_pending() {
     config_generic **settings = get_guc_variables();
     const int count = GetNumConfigOptions();
 #endif
-    for (int i = 0; i < count; i++) // raised by recovery_limits.cpp: a restart helps once the WAL asks for less
-        if ((settings[i]->status & GUC_PENDING_RESTART) != 0 && settings[i]->source != PGC_S_OVERRIDE)
+    return {settings, static_cast<std::size_t>(count)};
+}
+
+inline bool restart_is_pending() {
+    for (const config_generic *setting : all_settings()) // raised by recovery_limits.cpp: a restart helps once the WAL asks for less
+        if ((setting->status & GUC_PENDING_RESTART) != 0 && setting->source != PGC_S_OVERRIDE)
             return true;
     return false;
 }

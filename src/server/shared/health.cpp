@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "health.hpp"
 
+#include "config_state.hpp"
+
 namespace pg_ha {
 
 namespace {
@@ -29,6 +31,9 @@ ResourceReport own_resources() {
     MeasuredResources measured{};
     if (!shared->resources.read(&measured))
         return {};
+    const ConfigStatus config = config_status(); // not measured: the next heartbeat has a change
+    measured.report.set(Resource::config_version, static_cast<double>(config.version));
+    measured.report.set(Resource::config_drift, config.drift[0] != '\0');
     return measured.report.older_by_ms(static_cast<int64>(boot_now_ns() - measured.taken_ns) / 1000000);
 }
 

@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The cluster-wide configuration: what the rest of the server calls.
+#pragma once
+
+#include "shared/shmem.hpp"
+
+namespace pg_ha::config {
+
+// From _PG_init, in this order. If install_in_trial() returns true, this is a trial start and needs no more of pg_ha.
+void define_setting();
+bool install_in_trial();
+void install();
+
+// In the manager worker: starts the config worker when it is needed. Returns the time until the next call, in ms.
+long keep_worker();
+
+// Raises an ERROR unless this member would start with its files as they are now. In a client's session.
+void require_startable();
+
+// The row of ha_health. Returns false while the feature is unused. It may raise.
+bool read_drift(HealthRow *row);
+
+} // namespace pg_ha::config

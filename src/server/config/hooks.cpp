@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Installs the setting, the shared memory and the hooks of the cluster-wide configuration. The hooks warn about ALTER
+// SYSTEM, and keep statements from emptying the store, which would remove the rules for logins on every member.
+#include "config.hpp"
+
+#include "admission.hpp"
+#include "lines.hpp"
+#include "logins.hpp"
+#include "member_files.hpp"
+#include "rules.hpp"
+#include "shared/compat.hpp"
+#include "store.hpp"
+
+extern "C" {
+#undef ENABLE_GSS // libpq/auth.h would need the Kerberos headers for one pointer that is not used here
+#include "catalog/namespace.h"
+#include "catalog/objectaccess.h"
+#include "libpq/auth.h"
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "tcop/utility.h"
+}
+
+namespace pg_ha::config {
+
+namespace {
+
+shmem_request_hook_type next_request_hook = nullptr;
+shmem_startup_hook_type next_startup_hook = nullptr;
+ClientAuthentication_hook_type next_authentication_hook = nullptr;
+ProcessUtility_hook_type next_utility_hook = nullptr;
+object_access_hook_type next_access_hook = nullptr;
+
+void request_state() {
+    if (next_request_hook != nullptr)
+        next_request_hook();
+    RequestAddinShmemSpace(MAXALIGN(sizeof(ConfigState)));
+}
+
+void create_state() {
+    bool found = false;
+    config_state = static_cast<ConfigState *>(ShmemInitStruct("pg_ha config", sizeof(ConfigState), &found));
+    if (!found) {
+        memset(static_cast<void *>(config_state), 0, sizeof(ConfigState));
+        ConfigStatus status = {};
+        status.version = strtoll(loaded_stamp, nullptr, 10);
+        strlcpy(status.stamp, loaded_stamp, sizeof(status.stamp));
+        config_state->status.write(status);
+    }
+    if (next_startup_hook != nullptr)
+        next_startup_hook();
+}
+
+void after_authentication(Port *port, int status) {
+    if (next_authentication_hook != nullptr)
+        next_authentication_hook(port, status);
+    if (status != STATUS_OK)
+        return;
+    admit_client(port);
+    keep_parsed_rules();
+}
+
+bool is_in_use() { return loaded_stamp[0] != '\0' && pg_atomic_read_u32(&shared->armed) != 0; }
+
+void warn_of_alter_system(const VariableSetStmt *change) {
+    const std::string name = lower_case(change->name);
+    if (!refusal_of_name(name))
+        emit(WARNING, "ALTER SYSTEM sets " + name + " on this server only",
+             "After a failover, the new primary has its own value. This value overrides the cluster's.",
+             "For all members, use \"pg_hactl config set\" or ha_config_set().");
+}
+
+void protect_store(Oid relation) {
+    if (!OidIsValid(relation) || relation != store_relation() || newest_version().version.content == Content{})
+        return;
+    throw Refusal(
+        "cannot remove the cluster's configuration while it is in use",
+        "Every member would lose these settings and rules for logins.",
+        "Copy what you need from ha_config_current to each member's files, then run SELECT ha_config_undo(0).",
+        ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST);
+}
+
+void around_utility(PlannedStmt *planned, const char *query, bool read_only_tree, ProcessUtilityContext context,
+                    ParamListInfo parameters, QueryEnvironment *environment, DestReceiver *destination,
+                    QueryCompletion *completion) {
+    const ::Node *statement = planned->utilityStmt;
+    const VariableSetStmt *change = nullptr;
+    if (IsA(statement, AlterSystemStmt) && is_in_use())
+        change = reinterpret_cast<const AlterSystemStmt *>(statement)->setstmt;
+    if (IsA(statement, RefreshMatViewStmt) && is_in_use()) {
+        const Oid relation =
+            RangeVarGetRelid(reinterpret_cast<const RefreshMatViewStmt *>(statement)->relation, NoLock, true);
+        raise_on_failure([relation] { protect_store(relation); });
+    }
+    const ProcessUtility_hook_type next = next_utility_hook != nullptr ? next_utility_hook : standard_ProcessUtility;
+    next(planned, query, read_only_tree, context, parameters, environment, destination, completion);
+    if (change != nullptr && change->kind == VAR_SET_VALUE)
+        raise_on_failure([change] { warn_of_alter_system(change); });
+}
+
+void before_drop(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument) {
+    if (next_access_hook != nullptr)
+        next_access_hook(access, catalog, object, column, argument);
+    if (access == OAT_DROP && catalog == RelationRelationId && is_in_use() &&
+        get_rel_relkind(object) == RELKIND_MATVIEW)
+        raise_on_failure([object] { protect_store(object); });
+}
+
+} // namespace
+
+void define_setting() {
+    DefineCustomStringVariable(version_setting,
+                               "The version of the cluster's configuration that this server has loaded.",
+                               "pg_ha writes it to pg_ha.cluster.conf.", &loaded_stamp, "", PGC_SIGHUP,
+                               GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_AUTO_FILE, nullptr, nullptr, nullptr);
+}
+
+void install() {
+    next_request_hook = std::exchange(shmem_request_hook, request_state);
+    next_startup_hook = std::exchange(shmem_startup_hook, create_state);
+    next_authentication_hook = std::exchange(ClientAuthentication_hook, after_authentication);
+    next_utility_hook = std::exchange(ProcessUtility_hook, around_utility);
+    next_access_hook = std::exchange(object_access_hook, before_drop);
+    prepare_fallback();
+}
+
+} // namespace pg_ha::config

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// What PostgreSQL accepts and a cluster must not have: settings that belong to one host or to pg_ha, and values that
+// break replication, the next start or every login.
+#pragma once
+
+#include "content.hpp"
+
+#include <optional>
+
+namespace pg_ha::config {
+
+// Why the cluster cannot have a setting of this name (in lower case), if it cannot.
+std::optional<Refusal> refusal_of_name(const std::string &name);
+
+// What a member needs room for.
+struct Needs {
+    long data_members = 1;
+    long slots = 0, logical_slots = 0;
+    long prepared_transactions = 0;
+};
+
+// The settings that check_values() and the trial's other checks read.
+const Names &examined_settings();
+
+// `values` has those settings as PostgreSQL has parsed them: numbers in base units, on and off. Only settings in
+// `changed` are examined, so a member's existing oddity blocks no other change. Throws a Refusal.
+void check_values(const Settings &values, const Names &changed, const Needs &needs);
+
+} // namespace pg_ha::config

@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The SQL functions that change the cluster's configuration. Each derives new content from the newest version, has it
+// validated, and stores it in the caller's transaction. No file changes before the commit.
+#include "blocks.hpp"
+#include "member_files.hpp"
+#include "shared/compat.hpp"
+#include "shared/refusal.hpp"
+#include "sql_values.hpp"
+#include "store.hpp"
+#include "validation.hpp"
+#include "worker.hpp"
+
+extern "C" {
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "replication/syncrep.h"
+#include "tcop/utility.h"
+
+PG_FUNCTION_INFO_V1(ha_config_set);
+PG_FUNCTION_INFO_V1(ha_config_reset);
+PG_FUNCTION_INFO_V1(ha_config_replace);
+PG_FUNCTION_INFO_V1(ha_config_undo);
+PG_FUNCTION_INFO_V1(ha_config_apply);
+}
+
+#include <csignal>
+
+namespace pg_ha::config {
+
+namespace {
+
+bool transaction_has_change = false;
+
+void at_transaction_end(XactEvent event, void *) {
+    if (!transaction_has_change)
+        return;
+    if (event == XACT_EVENT_PRE_PREPARE)
+        ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                        errmsg("cannot PREPARE a transaction that has changed the cluster's configuration")));
+    if (event == XACT_EVENT_COMMIT)
+        wake_worker();
+    if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT)
+        transaction_has_change = false;
+}
+
+// The primary applies a change when it becomes visible. That must not be before the quorum has it.
+void note_change() {
+    static bool registered = false;
+    if (!std::exchange(registered, true))
+        RegisterXactCallback(at_transaction_end, nullptr);
+    transaction_has_change = true;
+    if (synchronous_commit < SYNCHRONOUS_COMMIT_ON)
+        (void)set_config_option("synchronous_commit", "on", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, ERROR,
+                                false);
+}
+
+void require_writable_primary() {
+    if (RecoveryInProgress()) {
+        auto *seen = static_cast<pg_ha::Snapshot *>(palloc0(sizeof(pg_ha::Snapshot)));
+        seen->valid = read_snapshot_head(seen) && seen->valid;
+        ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+                        errmsg("cannot change the cluster's configuration on a standby"), hint_primary(seen)));
+    }
+    refuse_without_lease("change the cluster's configuration", ERROR, ERRCODE_READ_ONLY_SQL_TRANSACTION);
+    PreventCommandIfReadOnly("a change of the cluster's configuration");
+}
+
+void announce_restart(const Names &changed) {
+    Fields names;
+    for (const std::string &name : changed)
+        if (const config_generic *setting = setting_named(name);
+            setting != nullptr && setting->context == PGC_POSTMASTER)
+            names.push_back(name);
+    if (!names.empty())
+        emit(NOTICE, "a restart is needed for " + joined(names), "", "Run \"pg_hactl restart --rolling\".");
+}
+
+struct Draft {
+    const StoredVersion &newest;
+    Content content;
+    int64 undo_to;
+};
+
+// edit(Draft &) makes the change. Returns the number of the newest version.
+template <class Edit> Datum change_configuration(FunctionCallInfo fcinfo, const Edit &edit) {
+    require_superuser(fcinfo);
+    require_cluster();
+    require_writable_primary();
+    int64 number = 0;
+    raise_on_failure([&] {
+        require_home_database();
+        lock_store();
+        const StoredVersion newest = newest_version();
+        Draft draft{newest, newest.version.content, newest.version.number};
+        edit(draft);
+        number = newest.version.number;
+        if (draft.content == newest.version.content)
+            return;
+        clean_text(settings_text(draft.content.settings), "the settings"); // for its limit
+        if (data_members().empty())
+            throw Refusal("this server does not know the cluster's members yet", "", "Try again.",
+                          ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
+        validate_everywhere(newest.version.content, draft.content);
+        guarded([] { note_change(); });
+        number = store_version(newest.version, draft.content, draft.undo_to);
+        announce_restart(changed_names(newest.version.content.settings, draft.content.settings));
+    });
+    return Int64GetDatum(number);
+}
+
+void set_or_reset(Settings &settings, const Nullable &given_name, const Nullable &value) {
+    if (!given_name)
+        throw Refusal("the name of a setting cannot be null", "", "");
+    const std::string name = lower_case(*given_name);
+    if (value)
+        settings[name] = *value;
+    else if (settings.erase(name) == 0)
+        emit(NOTICE, in_quotes(name) + " is not set for the cluster");
+}
+
+void replace_rules(std::string &rules, const Nullable &text, const std::string &part) {
+    if (!text)
+        return;
+    rules = clean_text(*text, part);
+    check_block_body(rules, part);
+}
+
+StoredVersion version_numbered(int64 number) {
+    if (number == 0)
+        return {};
+    for (StoredVersion &stored : stored_versions())
+        if (stored.version.number == number)
+            return std::move(stored);
+    throw Refusal("the cluster's configuration has no version " + std::to_string(number), "",
+                  "The view ha_config_history lists the versions.");
+}
+
+} // namespace
+
+} // namespace pg_ha::config
+
+Datum ha_config_set(PG_FUNCTION_ARGS) {
+    using namespace pg_ha::config;
+    return change_configuration(fcinfo, [fcinfo](Draft &draft) {
+        const std::vector<Nullable> items = text_array_argument(fcinfo, 0);
+        if (items.empty() || items.size() % 2 != 0)
+            throw Refusal("ha_config_set() needs a value for each name", "",
+                          "For example: SELECT ha_config_set('work_mem', '64MB', 'jit', 'off').");
+        for (std::size_t i = 0; i < items.size(); i += 2)
+            set_or_reset(draft.content.settings, items[i], items[i + 1]);
+    });
+}
+
+Datum ha_config_reset(PG_FUNCTION_ARGS) {
+    using namespace pg_ha::config;
+    return change_configuration(fcinfo, [fcinfo](Draft &draft) {
+        for (const Nullable &name : text_array_argument(fcinfo, 0))
+            set_or_reset(draft.content.settings, name, std::nullopt);
+    });
+}
+
+Datum ha_config_replace(PG_FUNCTION_ARGS) {
+    using namespace pg_ha::config;
+    return change_configuration(fcinfo, [fcinfo](Draft &draft) {
+        if (const Nullable expected = text_argument(fcinfo, 3); expected && *expected != draft.newest.version.id)
+            throw Refusal("the cluster's configuration has changed since it was read",
+                          "It is now at version " + std::to_string(draft.newest.version.number) + ".",
+                          "Read it again, and repeat the edit.", ERRCODE_T_R_SERIALIZATION_FAILURE);
+        if (const Nullable settings = text_argument(fcinfo, 0))
+            draft.content.settings = parse_settings(clean_text(*settings, "the settings"));
+        replace_rules(draft.content.hba, text_argument(fcinfo, 1), "pg_hba.conf");
+        replace_rules(draft.content.ident, text_argument(fcinfo, 2), "pg_ident.conf");
+    });
+}
+
+// A plain undo inherits the restored version's own target, so that the next one goes further back.
+Datum ha_config_undo(PG_FUNCTION_ARGS) {
+    using namespace pg_ha::config;
+    return change_configuration(fcinfo, [fcinfo](Draft &draft) {
+        const StoredVersion restored = version_numbered(PG_ARGISNULL(0) ? draft.newest.undo_to : PG_GETARG_INT64(0));
+        draft.content = restored.version.content;
+        if (!PG_ARGISNULL(0))
+            return;
+        if (draft.content == draft.newest.version.content)
+            throw Refusal("there is no change to undo", "", "The view ha_config_history lists the versions.",
+                          ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
+        draft.undo_to = restored.undo_to;
+    });
+}
+
+Datum ha_config_apply(PG_FUNCTION_ARGS) {
+    using namespace pg_ha::config;
+    require_superuser(fcinfo);
+    require_cluster();
+    raise_on_failure([] {
+        require_home_database();
+        if (transaction_has_change)
+            throw Refusal("cannot apply a change that is not committed", "", "Members apply it after the commit.",
+                          ERRCODE_ACTIVE_SQL_TRANSACTION);
+        const FilesLock lock;
+        const Version version = newest_version().version;
+        if (files_are_outdated(version))
+            validate_unless_done(version.content);
+        write_files(version, true);
+        kill(PostmasterPid, SIGHUP);
+        wake_worker();
+    });
+    PG_RETURN_VOID();
+}

@@ -1,0 +1,202 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "store.hpp"
+
+#include "member_files.hpp"
+#include "shared/compat.hpp"
+
+extern "C" {
+#include "access/genam.h"
+#include "access/heapam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/dependency.h"
+#include "catalog/pg_extension.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+}
+
+namespace pg_ha::config {
+
+namespace {
+
+constexpr int64 versions_kept = 1000;
+
+enum StoreColumn {
+    number_column,
+    id_column,
+    undo_to_column,
+    changed_at_column,
+    changed_by_column,
+    changes_column,
+    settings_column,
+    hba_column,
+    ident_column,
+    store_columns,
+};
+
+struct Extension {
+    Oid oid = InvalidOid, schema = InvalidOid;
+};
+
+// May raise.
+Extension find_extension() {
+    Extension found;
+    Relation catalog = table_open(ExtensionRelationId, AccessShareLock);
+    SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, nullptr, 0, nullptr);
+    while (HeapTuple tuple = systable_getnext(scan)) {
+        const auto *row = reinterpret_cast<Form_pg_extension>(GETSTRUCT(tuple));
+        if (strcmp(NameStr(row->extname), "pg_ha") == 0)
+            found = {row->oid, row->extnamespace};
+    }
+    systable_endscan(scan);
+    table_close(catalog, AccessShareLock);
+    return found;
+}
+
+// Calls visit(relation, tuple, values) for each row that is committed now, or is this transaction's. It may raise.
+template <class Visit> void scan_store(const Visit &visit) {
+    const Oid store = store_relation();
+    if (!OidIsValid(store))
+        return;
+    guarded([&] {
+        Relation relation = table_open(store, AccessShareLock);
+        if (RelationGetDescr(relation)->natts != store_columns)
+            elog(ERROR, "ha_config_store has unexpected columns");
+        PushActiveSnapshot(GetLatestSnapshot());
+        SysScanDesc scan = systable_beginscan(relation, InvalidOid, false, GetActiveSnapshot(), 0, nullptr);
+        while (HeapTuple tuple = systable_getnext(scan)) {
+            Datum values[store_columns];
+            bool nulls[store_columns];
+            heap_deform_tuple(tuple, RelationGetDescr(relation), values, nulls);
+            visit(relation, tuple, values);
+        }
+        systable_endscan(scan);
+        PopActiveSnapshot();
+        table_close(relation, AccessShareLock);
+    });
+}
+
+Version newest_number_and_id() {
+    Version newest;
+    scan_store([&newest](Relation, HeapTuple, const Datum *values) {
+        if (DatumGetInt64(values[number_column]) <= newest.number)
+            return;
+        newest.number = DatumGetInt64(values[number_column]);
+        newest.id = TextDatumGetCString(values[id_column]);
+    });
+    return newest;
+}
+
+std::vector<StoredVersion> versions_from(int64 first) {
+    std::map<int64, std::pair<StoredVersion, std::string>> rows;
+    scan_store([&rows, first](Relation, HeapTuple, const Datum *values) {
+        const int64 number = DatumGetInt64(values[number_column]);
+        if (number < first)
+            return;
+        auto &[stored, settings] = rows[number];
+        stored.version.number = number;
+        stored.version.id = TextDatumGetCString(values[id_column]);
+        stored.undo_to = DatumGetInt64(values[undo_to_column]);
+        stored.changed_at = DatumGetTimestampTz(values[changed_at_column]);
+        stored.changed_by = TextDatumGetCString(values[changed_by_column]);
+        stored.changes = TextDatumGetCString(values[changes_column]);
+        settings = TextDatumGetCString(values[settings_column]);
+        stored.version.content.hba = TextDatumGetCString(values[hba_column]);
+        stored.version.content.ident = TextDatumGetCString(values[ident_column]);
+    });
+    std::vector<StoredVersion> versions;
+    for (auto &[number, row] : rows) {
+        row.first.version.content.settings = parse_settings(row.second);
+        versions.push_back(std::move(row.first));
+    }
+    return versions;
+}
+
+} // namespace
+
+// Any role may have created a relation of this name while the extension was at 1.1.
+Oid store_relation() {
+    Oid store = InvalidOid;
+    guarded([&store] {
+        const Extension extension = find_extension();
+        const Oid named = get_relname_relid("ha_config_store", extension.schema);
+        if (OidIsValid(named) && getExtensionOfObject(RelationRelationId, named) == extension.oid)
+            store = named;
+    });
+    return store;
+}
+
+std::string extension_schema() {
+    const char *name = nullptr;
+    guarded([&name] {
+        const char *plain = get_namespace_name(find_extension().schema);
+        name = plain != nullptr ? quote_identifier(plain) : "public";
+    });
+    return name;
+}
+
+void require_home_database() {
+    const char *name = nullptr;
+    guarded([&name] { name = get_database_name(MyDatabaseId); });
+    if (name == nullptr || strcmp(name, home_database) != 0)
+        throw Refusal("the cluster's configuration is in the database \"postgres\"", "",
+                      "Connect to that database. It needs the extension pg_ha, at version 1.2 or later.",
+                      ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
+}
+
+std::string newest_stamp() { return newest_number_and_id().stamp(); }
+
+StoredVersion newest_version() {
+    const std::vector<StoredVersion> versions = versions_from(newest_number_and_id().number);
+    return versions.empty() ? StoredVersion{} : versions.back();
+}
+
+std::vector<StoredVersion> stored_versions() { return versions_from(1); }
+
+void lock_store() {
+    const Oid store = store_relation();
+    if (!OidIsValid(store))
+        throw Refusal("the extension pg_ha has no relation \"ha_config_store\"", "", "Was it renamed or moved?",
+                      ERRCODE_UNDEFINED_TABLE);
+    guarded([store] { LockRelationOid(store, ExclusiveLock); });
+}
+
+int64 store_version(const Version &newest, const Content &content, int64 undo_to) {
+    const int64 number = newest.number + 1;
+    const std::string settings = settings_text(content.settings);
+    const std::string changes = describe_change(newest.content, content);
+    const Oid store = store_relation();
+    scan_store([number](Relation relation, HeapTuple tuple, const Datum *values) {
+        if (DatumGetInt64(values[number_column]) <= number - versions_kept)
+            simple_heap_delete(relation, &tuple->t_self);
+    });
+    guarded([&] {
+        uint32 random[2];
+        if (!pg_strong_random(random, sizeof(random)))
+            elog(ERROR, "could not generate a random number");
+        Datum values[store_columns];
+        bool nulls[store_columns] = {};
+        values[number_column] = Int64GetDatum(number);
+        values[id_column] = CStringGetTextDatum(psprintf("%08x%08x", random[0], random[1]));
+        values[undo_to_column] = Int64GetDatum(undo_to);
+        values[changed_at_column] = TimestampTzGetDatum(GetCurrentTimestamp());
+        values[changed_by_column] = CStringGetTextDatum(GetUserNameFromId(GetSessionUserId(), false));
+        values[changes_column] = CStringGetTextDatum(changes.c_str());
+        values[settings_column] = CStringGetTextDatum(settings.c_str());
+        values[hba_column] = CStringGetTextDatum(content.hba.c_str());
+        values[ident_column] = CStringGetTextDatum(content.ident.c_str());
+        Relation relation = table_open(store, RowExclusiveLock);
+        // Logical decoding must not show the row: a rule can contain a password.
+        heap_insert(relation, heap_form_tuple(RelationGetDescr(relation), values, nulls), GetCurrentCommandId(true),
+                    HEAP_INSERT_NO_LOGICAL, nullptr);
+        table_close(relation, NoLock);
+        CommandCounterIncrement();
+    });
+    return number;
+}
+
+} // namespace pg_ha::config

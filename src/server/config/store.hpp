@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The versions of the configuration, as rows in the database postgres. The WAL takes them to every member, so a change
+// is as atomic and as durable as any commit. All functions need a transaction.
+//
+// The rows are in a materialized view that is never populated, and only this file reads and writes them. A table would
+// be open to pg_read_all_data and pg_write_all_data, and every publication FOR ALL TABLES would include it.
+#pragma once
+
+#include "server.hpp"
+
+namespace pg_ha::config {
+
+struct StoredVersion {
+    Version version;
+    int64 undo_to = 0;    // the version that an undo of this one restores
+    int64 changed_at = 0; // TimestampTz
+    std::string changed_by, changes;
+};
+
+// InvalidOid if this database has no pg_ha, or one before 1.2.
+Oid store_relation();
+// The extension's schema, quoted for SQL.
+std::string extension_schema();
+// Throws a Refusal in any database but postgres.
+void require_home_database();
+
+// Cheap enough to be polled.
+std::string newest_stamp();
+// Version 0 if there is none.
+StoredVersion newest_version();
+// Oldest first.
+std::vector<StoredVersion> stored_versions();
+
+// Keeps other changes out until the end of the transaction.
+void lock_store();
+// Adds the version after `newest`, and returns its number.
+int64 store_version(const Version &newest, const Content &content, int64 undo_to);
+
+} // namespace pg_ha::config

@@ -1,0 +1,263 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "validation.hpp"
+
+#include "blocks.hpp"
+#include "config.hpp"
+#include "logins.hpp"
+#include "member_files.hpp"
+#include "peers.hpp"
+#include "os/files.hpp"
+#include "rules.hpp"
+#include "shared/compat.hpp"
+#include "shared/guc.hpp"
+#include "trial.hpp"
+#include "worker.hpp"
+
+extern "C" {
+#include "miscadmin.h"
+}
+
+#include <system_error>
+
+namespace pg_ha::config {
+
+namespace {
+
+constexpr int validate_timeout_s = 45;
+constexpr int confirm_timeout_s = 10;
+constexpr uint64 notice_loss_ns = 5 * second_ns;
+
+struct Proposal {
+    Content content;
+    std::vector<Login> logins;
+};
+
+std::string pack_proposal(const Proposal &proposal) {
+    Fields fields = {settings_text(proposal.content.settings), proposal.content.hba, proposal.content.ident};
+    for (const Login &login : proposal.logins)
+        fields.push_back(pack({login.role, login.address, login.identity, login.is_member ? "member" : ""}));
+    return pack(fields);
+}
+
+Proposal unpack_proposal(const std::string &packed) {
+    const Fields fields = unpack(packed);
+    Proposal proposal{{parse_settings(fields.at(0)), fields.at(1), fields.at(2)}, {}};
+    for (std::size_t i = 3; i < fields.size(); i++) {
+        const Fields login = unpack(fields[i]);
+        proposal.logins.push_back({login.at(0), login.at(1), login.at(2), !login.at(3).empty()});
+    }
+    return proposal;
+}
+
+// ---- on each member ----
+
+struct Findings {
+    bool ssl = EnableSSL;
+    bool changes_logins = false;
+    Fields overrides;
+};
+
+bool block_differs(const char *path, const std::string &body) {
+    return find_block(os::read_text(path), path).value_or(Block{}).body != body;
+}
+
+// All but the logins. A value that this member overrides is tried too, because the override may be removed.
+Findings validate_content(const Content &content) {
+    rehearse_writing(content);
+    Findings findings;
+    const Lines before = read_lines(), after = with_cluster_settings(before, content.settings);
+    const Names changed = changed_names(cluster_settings_in(before), content.settings);
+    if (!changed.empty())
+        findings.ssl = try_settings(after, changed);
+    Lines without_overrides = after;
+    for (const Line &line : overrides_in(after)) {
+        if (!changed.contains(line.name))
+            continue;
+        findings.overrides.push_back(line.name + " by " + line.source());
+        std::erase_if(without_overrides, [&line](const Line &other) {
+            return other.name == line.name && other.origin != Origin::cluster;
+        });
+    }
+    if (!findings.overrides.empty())
+        try_settings(without_overrides, changed);
+    findings.changes_logins = findings.ssl != EnableSSL || block_differs(HbaFileName, content.hba) ||
+                              block_differs(IdentFileName, content.ident);
+    if (findings.changes_logins)
+        check_rule_syntax(content, findings.ssl);
+    return findings;
+}
+
+// Returns the settings that this member overrides.
+std::string validate_proposal(const Proposal &proposal) {
+    require_worker();
+    const FilesLock lock;
+    const Findings findings = validate_content(proposal.content);
+    if (findings.changes_logins)
+        check_logins(proposal.content, findings.ssl, proposal.logins);
+    config_state->validated.write(digest_of(proposal.content));
+    return joined(findings.overrides);
+}
+
+// ---- on the primary ----
+
+// As ALTER SYSTEM checks a value, with the catalogs at hand.
+void check_value(const std::string &name, const std::string &value) {
+    if (const std::optional<Refusal> refusal = refusal_of_name(name))
+        throw Refusal(*refusal);
+    if (value.find_first_of("\r\n") != std::string::npos)
+        throw Refusal("the value for " + name + " contains a line break", "", "Write it on one line.");
+    const config_generic *setting = setting_named(name);
+    if (setting == nullptr && name.find('.') == std::string::npos)
+        throw Refusal("unrecognized configuration parameter " + in_quotes(name), "",
+                      "The view pg_settings lists the names.");
+    if (setting != nullptr && (setting->flags & GUC_DISALLOW_IN_FILE) != 0)
+        throw Refusal(name + " cannot be set in a configuration file", "", "Leave this setting out.");
+    ErrorData *error = nullptr;
+    guarded([&] {
+        MemoryContext context = CurrentMemoryContext;
+        PG_TRY();
+        {
+            (void)set_config_option(name.c_str(), value.c_str(), PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET, false,
+                                    ERROR, false);
+        }
+        PG_CATCH();
+        {
+            MemoryContextSwitchTo(context);
+            error = CopyErrorData(); // a BackendError would lose the detail and the hint
+            FlushErrorState();
+        }
+        PG_END_TRY();
+    });
+    if (error != nullptr)
+        throw Refusal(error->message, error->detail != nullptr ? error->detail : "",
+                      error->hint != nullptr ? error->hint : "The view pg_settings shows what each setting accepts.",
+                      error->sqlerrcode == ERRCODE_QUERY_CANCELED ? error->sqlerrcode : 0);
+}
+
+[[noreturn]] void refuse_for(const std::string &member, const Refusal &reason) {
+    throw Refusal("member " + in_quotes(member) + " refuses the change: " + reason.what(), reason.detail, reason.hint,
+                  reason.sqlstate);
+}
+
+// A member that has just stopped still counts as streaming for a moment.
+bool keeps_streaming(uint64 id) {
+    const auto streams = [id](const MemberRow &member) {
+        return member.id == id && is_alive(member) && member.streaming;
+    };
+    for (const uint64 end = boot_now_ns() + notice_loss_ns; boot_now_ns() < end; pause_ms(50))
+        if (std::ranges::none_of(data_members(), streams))
+            return false;
+    return true;
+}
+
+void warn_of_absence(const std::string &member, const std::string &reason) {
+    emit(WARNING, "member " + in_quotes(member) + " did not validate the change: " + reason,
+         "It validates and applies the change when it is back.");
+}
+
+void judge(const Answer &answer) {
+    const std::string name = answer.member.name;
+    if (!answer.error) {
+        if (!answer.text.empty())
+            emit(WARNING, "member " + in_quotes(name) + " overrides " + answer.text, "",
+                 "Remove the override there, for example with ALTER SYSTEM RESET, and reload.");
+    } else if (answer.error->sqlstate != 0) {
+        refuse_for(name, *answer.error);
+    } else if (keeps_streaming(answer.member.id)) {
+        throw Refusal("member " + in_quotes(name) + " could not be asked to validate the change", answer.error->what(),
+                      "Each member must admit the role of pg_ha.replication_conninfo to the database \"postgres\".",
+                      ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
+    } else {
+        warn_of_absence(name, answer.error->what());
+    }
+}
+
+class Announcement {
+public:
+    explicit Announcement(const std::string &proposal) { config_state->proposed.write(digest_of(proposal)); }
+    ~Announcement() { config_state->proposed.write({}); }
+    Announcement(const Announcement &) = delete;
+    Announcement &operator=(const Announcement &) = delete;
+};
+
+} // namespace
+
+void validate_everywhere(const Content &before, const Content &content) {
+    for (const std::string &name : changed_names(before.settings, content.settings))
+        if (content.settings.contains(name))
+            check_value(name, content.settings.at(name));
+    const Proposal proposal{content, logins_to_keep()};
+    std::vector<Answer> answers;
+    std::vector<MemberRow> others;
+    for (const MemberRow &member : data_members()) {
+        if (!member.self && is_alive(member))
+            others.push_back(member);
+        else
+            answers.push_back({member});
+    }
+    for (Answer &answer : answers) {
+        try {
+            if (answer.member.self)
+                answer.text = validate_proposal(proposal);
+            else
+                answer.error = Refusal("it sends no heartbeats", "", "");
+        } catch (const Refusal &refusal) {
+            refuse_for(guc_node_name, refusal);
+        } catch (const std::system_error &error) {
+            refuse_for(guc_node_name, {error.what(), "", "", ERRCODE_IO_ERROR});
+        }
+    }
+    const std::string packed = pack_proposal(proposal);
+    const Announcement announcement(packed);
+    for (const Answer &answer : ask_members(others, "validate", packed, validate_timeout_s))
+        judge(answer);
+    for (const Answer &answer : answers)
+        judge(answer);
+}
+
+std::string answer_validate(const std::string &proposal) {
+    std::vector<MemberRow> primary = data_members();
+    std::erase_if(primary, [](const MemberRow &member) { return !member.is_primary || member.self; });
+    const std::vector<Answer> answers = ask_members(primary, "confirm", proposal, confirm_timeout_s);
+    if (answers.empty() || answers[0].text != "proposed")
+        throw Refusal("the primary has not confirmed that a superuser proposes this change",
+                      !answers.empty() && answers[0].error ? answers[0].error.value().what() : "",
+                      "The primary must admit the role of pg_ha.replication_conninfo to the database \"postgres\".",
+                      ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
+    Proposal unpacked = unpack_proposal(proposal);
+    for (const Login &login : own_login(true))
+        unpacked.logins.push_back(login);
+    return validate_proposal(unpacked);
+}
+
+std::string answer_confirm(const std::string &proposal) {
+    return holds(config_state->proposed, digest_of(proposal)) ? "proposed" : "";
+}
+
+void validate_unless_done(const Content &content) {
+    if (!holds(config_state->validated, digest_of(content)))
+        validate_content(content);
+}
+
+void require_startable() {
+    require_cluster();
+    const bool is_superuser = superuser();
+    const bool key_needs_passphrase = GetConfigOption("ssl_passphrase_command", false, false)[0] != '\0';
+    raise_on_failure([=] {
+        Names examined = {"hot_standby", "logging_collector", "max_prepared_transactions", "max_replication_slots",
+                          "wal_level"};
+        if (!key_needs_passphrase)
+            examined.insert("ssl");
+        try {
+            const FilesLock lock;
+            try_settings(read_lines(), examined);
+            check_rules_load();
+        } catch (Refusal &refusal) {
+            if (!is_superuser) // it may quote the member's files
+                refusal.detail = "A superuser's call of ha_config_check() shows the details.";
+            throw;
+        }
+    });
+}
+
+} // namespace pg_ha::config

@@ -1,0 +1,257 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "worker.hpp"
+
+#include "config.hpp"
+#include "member_files.hpp"
+#include "shared/compat.hpp"
+#include "store.hpp"
+#include "validation.hpp"
+
+extern "C" {
+#include "access/xact.h"
+#include "access/xlogrecovery.h"
+#include "miscadmin.h"
+#include "postmaster/bgworker.h"
+#include "postmaster/interrupt.h"
+#include "storage/ipc.h"
+#include "utils/snapmgr.h"
+#include "utils/wait_event.h"
+
+PGDLLEXPORT void pg_ha_config_main(Datum);
+}
+
+#include <csignal>
+#include <system_error>
+
+namespace pg_ha::config {
+
+namespace {
+
+constexpr long worker_tick_ms = 50;
+constexpr long launcher_tick_ms = 500;
+constexpr uint64 drift_interval_ns = second_ns;
+constexpr uint64 retry_interval_ns = 5 * second_ns;
+constexpr uint64 reload_timeout_ns = 5 * second_ns;
+constexpr uint64 start_timeout_ns = 10 * second_ns;
+constexpr uint64 stay_after_change_ns = 60 * second_ns;
+
+bool worker_is_wanted() {
+    return loaded_stamp[0] != '\0' || config_status().failed ||
+           boot_now_ns() < pg_atomic_read_u64(&config_state->worker_wanted_until_ns) ||
+           newest_reported_version(*cluster_snapshot()) > 0;
+}
+
+class Keeper {
+public:
+    // Whether the store or the files may have changed.
+    bool is_due() {
+        const XLogRecPtr replayed = RecoveryInProgress() ? GetXLogReplayRecPtr(nullptr) : InvalidXLogRecPtr;
+        const bool has_replayed = std::exchange(replayed_, replayed) != replayed;
+        const uint32 changes = pg_atomic_read_u32(&config_state->changes);
+        if (std::exchange(changes_, changes) != changes)
+            drift_due_ns_ = retry_due_ns_ = 0;
+        return has_replayed || boot_now_ns() >= drift_due_ns_;
+    }
+
+    // Needs a transaction. Files are written only for a new version: an editor may be writing them at other times.
+    void keep() {
+        if (!stored_ || newest_stamp() != stored_->stamp()) {
+            stored_ = newest_version().version;
+            applied_ = false;
+            retry_due_ns_ = drift_due_ns_ = 0;
+        }
+        if (!applied_ && boot_now_ns() >= retry_due_ns_)
+            apply(*stored_);
+        if (boot_now_ns() < drift_due_ns_)
+            return;
+        drift_due_ns_ = boot_now_ns() + drift_interval_ns;
+        drift_ = applied_ ? drift_from(*stored_) : "";
+    }
+
+    void note_failure(const Refusal &failure) {
+        retry_due_ns_ = boot_now_ns() + retry_interval_ns;
+        drift_due_ns_ = boot_now_ns() + drift_interval_ns;
+        const std::string message =
+            "pg_ha: could not apply the cluster's configuration: " + std::string(failure.what());
+        if (std::exchange(logged_, message + failure.detail) != message + failure.detail && !ShutdownRequestPending)
+            emit(LOG, message, failure.detail, failure.hint);
+    }
+
+    void publish() const {
+        if (!stored_)
+            return;
+        const bool loaded = stored_->stamp() == loaded_stamp;
+        if (applied_ && !loaded && boot_now_ns() < reload_due_ns_)
+            return;
+        const std::string version = "version " + std::to_string(stored_->number);
+        std::string drift = drift_;
+        if (!applied_)
+            drift = "could not apply " + version + "; its log has the reason";
+        else if (!loaded && drift.empty())
+            drift = "has not loaded " + version + "; pg_file_settings shows errors in its files";
+        ConfigStatus status = config_status();
+        if (strcmp(status.stamp, loaded_stamp) != 0)
+            status.loaded_ns = boot_now_ns();
+        status.version = strtoll(loaded_stamp, nullptr, 10);
+        strlcpy(status.stamp, loaded_stamp, sizeof(status.stamp));
+        status.compared = true;
+        status.failed = !applied_ || !loaded;
+        strlcpy(status.drift, drift.c_str(), sizeof(status.drift));
+        config_state->status.write(status);
+    }
+
+    bool is_unused() const { return applied_ && stored_ && stored_->number == 0; }
+
+private:
+    void apply(const Version &version) {
+        const FilesLock lock;
+        update_fallback();
+        if (files_are_outdated(version)) {
+            validate_unless_done(version.content);
+            write_files(version, false);
+            emit(LOG, "pg_ha: applied version " + std::to_string(version.number) + " of the cluster's configuration");
+            reload();
+        } else if (version.stamp() != loaded_stamp) {
+            reload();
+        }
+        applied_ = true;
+        logged_.clear();
+    }
+
+    void reload() {
+        kill(PostmasterPid, SIGHUP);
+        reload_due_ns_ = boot_now_ns() + reload_timeout_ns;
+    }
+
+    static std::string drift_from(const Version &version) {
+        try {
+            return version.number != 0 ? find_drift(version) : "";
+        } catch (const Refusal &refusal) {
+            return refusal.what();
+        } catch (const std::system_error &error) {
+            return error.what();
+        }
+    }
+
+    std::optional<Version> stored_;
+    bool applied_ = false;
+    std::string drift_, logged_;
+    XLogRecPtr replayed_ = InvalidXLogRecPtr;
+    uint32 changes_ = 0;
+    uint64 drift_due_ns_ = 0, retry_due_ns_ = 0, reload_due_ns_ = 0;
+};
+
+void keep_in_transaction(Keeper &keeper) {
+    guarded([] {
+        SetCurrentStatementStartTimestamp();
+        StartTransactionCommand();
+    });
+    try {
+        keeper.keep();
+        guarded([] { CommitTransactionCommand(); });
+        return;
+    } catch (const Refusal &refusal) {
+        keeper.note_failure(refusal);
+    } catch (const std::exception &error) {
+        keeper.note_failure({error.what(), "", ""});
+    }
+    guarded([] { AbortCurrentTransaction(); });
+}
+
+void run_worker() {
+    Keeper keeper;
+    while (!ShutdownRequestPending) {
+        if (keeper.is_due())
+            keep_in_transaction(keeper);
+        keeper.publish();
+        if (keeper.is_unused() && !worker_is_wanted())
+            return;
+        guarded([] {
+            (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, worker_tick_ms,
+                            PG_WAIT_EXTENSION);
+            ResetLatch(MyLatch);
+            CHECK_FOR_INTERRUPTS();
+            if (ConfigReloadPending) {
+                ConfigReloadPending = false;
+                ProcessConfigFile(PGC_SIGHUP);
+            }
+        });
+    }
+}
+
+void note_worker_exit(int, Datum) { pg_atomic_write_u32(&config_state->worker_runs, 0); }
+
+// Returns false if no worker slot is free.
+bool launch_worker(BackgroundWorkerHandle **handle) {
+    BackgroundWorker worker = {};
+    strlcpy(worker.bgw_name, "pg_ha config", BGW_MAXLEN);
+    strlcpy(worker.bgw_type, "pg_ha config", BGW_MAXLEN);
+    strlcpy(worker.bgw_library_name, "pg_ha", BGW_MAXLEN);
+    strlcpy(worker.bgw_function_name, "pg_ha_config_main", BGW_MAXLEN);
+    worker.bgw_flags = BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION;
+    worker.bgw_start_time = BgWorkerStart_ConsistentState;
+    worker.bgw_restart_time = BGW_NEVER_RESTART;
+    return RegisterDynamicBackgroundWorker(&worker, handle);
+}
+
+} // namespace
+
+void wake_worker() {
+    pg_atomic_write_u64(&config_state->worker_wanted_until_ns, boot_now_ns() + stay_after_change_ns);
+    pg_atomic_fetch_add_u32(&config_state->changes, 1);
+    if (Latch *manager = shared->manager_latch)
+        SetLatch(manager);
+}
+
+void require_worker() {
+    wake_worker();
+    const uint64 end = boot_now_ns() + start_timeout_ns;
+    for (; pg_atomic_read_u32(&config_state->worker_runs) == 0; pause_ms(5))
+        if (boot_now_ns() > end)
+            throw Refusal("the config worker of pg_ha does not start", "",
+                          "Raise max_worker_processes with ALTER SYSTEM on each member, and restart them.",
+                          ERRCODE_CONFIGURATION_LIMIT_EXCEEDED);
+}
+
+// A promoted standby may have replayed a first change that no member has reported. It looks after its first commits.
+long keep_worker() {
+    static BackgroundWorkerHandle *handle = nullptr;
+    static bool look_once = true, was_standby = RecoveryInProgress();
+    static uint64 not_before_ns = 0;
+    if (pg_atomic_read_u32(&shared->armed) == 0)
+        return launcher_tick_ms;
+    if (was_standby && !RecoveryInProgress()) {
+        was_standby = false;
+        look_once = true;
+        return launcher_tick_ms;
+    }
+    if (pid_t pid = 0; handle != nullptr && GetBackgroundWorkerPid(handle, &pid) != BGWH_STOPPED)
+        return launcher_tick_ms;
+    if (handle != nullptr)
+        pfree(std::exchange(handle, nullptr));
+    if (pg_atomic_read_u32(&config_state->worker_runs) != 0 || boot_now_ns() < not_before_ns)
+        return launcher_tick_ms;
+    bool wanted = look_once;
+    if (!wanted)
+        (void)run_cpp([&wanted] { wanted = worker_is_wanted(); });
+    if (wanted && launch_worker(&handle)) {
+        not_before_ns = look_once ? 0 : boot_now_ns() + second_ns;
+        look_once = false;
+    }
+    return launcher_tick_ms;
+}
+
+} // namespace pg_ha::config
+
+void pg_ha_config_main(Datum) {
+    using namespace pg_ha;
+    pqsignal(SIGHUP, SignalHandlerForConfigReload);
+    pqsignal(SIGTERM, SignalHandlerForShutdownRequest);
+    BackgroundWorkerUnblockSignals();
+    BackgroundWorkerInitializeConnection(config::home_database, nullptr, BGWORKER_BYPASS_ALLOWCONN);
+    SetConfigOption("default_transaction_isolation", "read committed", PGC_SUSET, PGC_S_OVERRIDE);
+    before_shmem_exit(config::note_worker_exit, 0);
+    pg_atomic_write_u32(&config_state->worker_runs, 1);
+    config::raise_on_failure(config::run_worker);
+    proc_exit(0);
+}
