@@ -3,6 +3,7 @@
 
 #include "failure.hpp"
 #include "os/process.hpp"
+#include "session_defaults.hpp"
 
 #include <libpq-fe.h>
 
@@ -124,11 +125,52 @@ Session::Session(Conninfo conninfo, Kind kind, std::chrono::seconds answer_timeo
         return;
     if (kind == Kind::brief)
         answer_timeout_ = std::chrono::seconds(connect_timeout_of(connection_.get()));
-    // What a site sets for all sessions: a standby answers no query of a serializable transaction.
-    ask("SET default_transaction_isolation = 'read committed'");
-    // Nobody else's functions may answer; and a server that hangs must not hold us for ever.
-    value("SELECT pg_catalog.set_config('search_path', '', false)");
-    value("SELECT pg_catalog.set_config('statement_timeout', '300s', false)");
+    override_defaults();
+}
+
+void Session::override_defaults() {
+    const std::string commands = session_defaults(version(), reported("server_encoding"));
+    // A very short default statement_timeout can cancel even the command that lifts it.
+    for (int attempts_left = 10; attempts_left > 0; attempts_left--) {
+        Result last(nullptr, ::PQclear);
+        for (bool more = ::PQsendQuery(connection_.get(), commands.c_str()) == 1; more;) {
+            await_result();
+            PGresult *next = ::PQgetResult(connection_.get());
+            if (next != nullptr)
+                last.reset(next);
+            more = next != nullptr && ::PQstatus(connection_.get()) == CONNECTION_OK;
+        }
+        if (::PQresultStatus(last.get()) == PGRES_COMMAND_OK) {
+            try_ask(reset_default_role); // a site may have revoked access to pg_roles
+            return;
+        }
+        if (const char *state = ::PQresultErrorField(last.get(), PG_DIAG_SQLSTATE); !state || state != sqlstate::query_canceled)
+            break;
+    }
+    throw Failure(server() + ": " + trimmed(::PQerrorMessage(connection_.get())), "",
+                  ::PQstatus(connection_.get()) == CONNECTION_OK ? exit_failed : exit_unreachable);
+}
+
+std::string Session::reported(const char *setting) const {
+    const char *value = ::PQparameterStatus(connection_.get(), setting);
+    return value ? value : "";
+}
+
+Answer Session::ask_verbatim(const std::string &query, const std::vector<std::string> &parameters) {
+    const std::string usual = reported("client_encoding"), stored = reported("server_encoding");
+    if (usual == stored)
+        return ask(query, parameters);
+    const std::string set = "SELECT pg_catalog.set_config('client_encoding', $1, false)";
+    ask(set, {stored});
+    try {
+        Answer answer = ask(query, parameters);
+        ask(set, {usual});
+        return answer;
+    } catch (const Failure &) {
+        if (::PQtransactionStatus(connection_.get()) == PQTRANS_IDLE)
+            ask(set, {usual});
+        throw;
+    }
 }
 
 Session::~Session() = default;

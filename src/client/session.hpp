@@ -55,6 +55,8 @@ public:
     Session &operator=(const Session &) = delete;
 
     Answer ask(const std::string &query, const std::vector<std::string> &parameters = {}); // throws Failure
+    // Texts are UTF-8, except here: a file name must keep its bytes, whatever the database's encoding is.
+    Answer ask_verbatim(const std::string &query, const std::vector<std::string> &parameters = {});
     // Nothing if the server refuses: no such function, no right.
     std::optional<Answer> try_ask(const std::string &query, const std::vector<std::string> &parameters = {});
     std::string value(const std::string &query, const std::vector<std::string> &parameters = {}); // of one row
@@ -78,6 +80,9 @@ public:
     bool only_observes();          // pg_ha.mode = observe
 
 private:
+    void override_defaults();
+    std::string reported(const char *setting) const; // to the client by the server; empty if it is not
+
     void connect();            // throws Failure
     void await_result() const; // throws Failure
 

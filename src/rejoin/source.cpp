@@ -65,7 +65,7 @@ void check_parameters(Session &source, const RejoinJournal &journal) {
 
 // Those that lie elsewhere; pg_tablespace_size() fails without these rights.
 std::vector<Tablespace> ask_tablespaces(Session &session) {
-    const auto found = session.ask(
+    const auto found = session.ask_verbatim(
         "SELECT oid, pg_catalog.pg_tablespace_location(oid) AS location,"
         " CASE WHEN pg_catalog.pg_has_role('pg_read_all_stats', 'USAGE') OR"
         " pg_catalog.has_tablespace_privilege(oid, 'CREATE') THEN pg_catalog.pg_tablespace_size(oid) END AS bytes"

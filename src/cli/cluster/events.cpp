@@ -33,6 +33,7 @@ std::string moment(Session &session, const std::string &since) {
 void add_events(const Conninfo &conninfo, const std::string &since, std::vector<Line> &lines) {
     Session session(conninfo);
     const std::string schema = session.required_schema();
+    session.ask("SET TimeZone TO DEFAULT"); // people type and read these times, and compare them with the server's log
     const Answer events = session.ask(
         "SELECT *, pg_catalog.date_part('epoch', at) AS epoch, at::pg_catalog.timestamptz(3) AS moment, pg_catalog.row_to_json(e) AS json"
         " FROM (SELECT (SELECT node_name FROM " +
