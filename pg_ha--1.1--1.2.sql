@@ -143,3 +143,46 @@ REVOKE ALL ON FUNCTION ha_config_set(text[]), ha_config_reset(text[]), ha_config
 REVOKE ALL ON ha_config_history, ha_config_current, ha_config, ha_config_members FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION ha_config_check(), ha_config_status(), ha_config_member_status() TO pg_monitor;
 GRANT SELECT ON ha_config, ha_config_members TO pg_monitor;
+
+CREATE FUNCTION ha_failover_check(OUT obstacle text, OUT missing_voters text, OUT data_loss text) RETURNS record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_failover_check() IS
+    'Why a forced failover to this server would be refused, or else what it could lose; changes nothing';
+REVOKE ALL ON FUNCTION ha_failover_check() FROM PUBLIC;
+
+CREATE FUNCTION ha_set_voter(voter boolean) RETURNS void
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE SECURITY DEFINER;
+COMMENT ON FUNCTION ha_set_voter(boolean) IS 'Sets pg_ha.voter on this server, as ALTER SYSTEM and a reload would';
+REVOKE ALL ON FUNCTION ha_set_voter(boolean) FROM PUBLIC;
+
+CREATE FUNCTION ha_drill_table(writer text) RETURNS void
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE SECURITY DEFINER
+    SET search_path = pg_catalog, pg_temp SET client_min_messages = warning;
+COMMENT ON FUNCTION ha_drill_table(text) IS
+    'For pg_hactl drill: drops public.pg_ha_drill, and creates it again for this role unless that is null';
+REVOKE ALL ON FUNCTION ha_drill_table(text) FROM PUBLIC;
+
+-- src/server/session/requests.cpp describes these three.  The replication role has no fixed name, so the first and the
+-- last are executable by PUBLIC and check the REPLICATION attribute themselves.
+CREATE FUNCTION ha_request_challenge() RETURNS text
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_request_challenge() IS 'For pg_hactl: the challenge for the next request of this session';
+CREATE FUNCTION ha_authorize_request(challenge text, target text, operation text, arguments text[]) RETURNS text
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_authorize_request(text, text, text, text[]) IS
+    'For pg_hactl, as a superuser: authorizes one request to another member, and returns the current user';
+REVOKE ALL ON FUNCTION ha_authorize_request(text, text, text, text[]) FROM PUBLIC;
+CREATE FUNCTION ha_run_request(requester text, operation text, arguments text[],
+    OUT row_number integer, OUT column_name text, OUT value text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 1;
+COMMENT ON FUNCTION ha_run_request(text, text, text[]) IS
+    'For pg_hactl: runs a request that a superuser has authorized on another member';
+
+CREATE FUNCTION ha_grant_operator() RETURNS void
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE
+    SET search_path = pg_catalog, pg_temp SET client_min_messages = warning;
+COMMENT ON FUNCTION ha_grant_operator() IS 'Creates the role ha_operator if it is missing, and grants its privileges';
+REVOKE ALL ON FUNCTION ha_grant_operator() FROM PUBLIC;
+
+-- This statement stays last: it grants the functions that src/server/session/operator_role.cpp lists.
+SELECT ha_grant_operator();

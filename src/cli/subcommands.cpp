@@ -23,6 +23,7 @@ std::span<const Subcommand> subcommands() {
         {"doctor", COMMAND(doctor_command), "Check this host and the cluster for problems"},
         {"events", COMMAND(events_command), "Show the event history of the members"},
         {"switchover", COMMAND(switchover_command), "Make a standby the primary, without data loss"},
+        {"failover", COMMAND(failover_command), "Force a failover, which can lose data"},
         {"restart", COMMAND(restart_command), "Restart the servers one at a time"},
         {"drill", COMMAND(drill_command), "Test a failover and measure the write downtime"},
         {"site", COMMAND(site_command), "Switch over or fail over to another site"},

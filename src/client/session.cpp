@@ -13,6 +13,7 @@
 #include <chrono>
 #include <cstdlib>
 #include <cstring>
+#include <iostream>
 #include <poll.h>
 
 namespace pg_ha {
@@ -73,6 +74,14 @@ std::string hint_for(const std::string &state, Session::Kind kind) {
     return "";
 }
 
+void ignore_notice(void *, const PGresult *) {}
+
+// A server that becomes a standby ends its sessions with a warning of class 57, which describes a crash.
+void print_notice(void *, const PGresult *notice) {
+    if (const char *state = ::PQresultErrorField(notice, PG_DIAG_SQLSTATE); !state || !std::string_view(state).starts_with("57"))
+        std::cerr << ::PQresultErrorMessage(notice);
+}
+
 constexpr const char *hint_for_a_hang = "The server hangs or is overloaded. \"pg_hactl status\" on another member may say why.";
 
 } // namespace
@@ -118,8 +127,7 @@ Session::Session(Conninfo conninfo, Kind kind, std::chrono::seconds answer_timeo
     }
     connect();
     // A server that becomes a standby ends sessions with a WARNING of a crash; what concerns us comes as an error.
-    ::PQsetNoticeProcessor(
-        connection_.get(), [](void *, const char *) {}, nullptr);
+    ::PQsetNoticeReceiver(connection_.get(), ignore_notice, nullptr);
     conninfo_.set_server(::PQhost(connection_.get()), ::PQport(connection_.get()));
     if (kind == Kind::replication || kind == Kind::probe)
         return;
@@ -221,9 +229,19 @@ void Session::await_result() const {
 }
 
 Answer Session::ask(const std::string &query, const std::vector<std::string> &parameters) {
+    return execute(query, {parameters.begin(), parameters.end()}, false);
+}
+
+Answer Session::run(const std::string &statement, const Parameters &parameters) {
+    ask("SET client_min_messages = notice");
+    return execute(statement, parameters, true);
+}
+
+Answer Session::execute(const std::string &query, const Parameters &parameters, bool print_notices) {
+    ::PQsetNoticeReceiver(connection_.get(), print_notices ? print_notice : ignore_notice, nullptr);
     std::vector<const char *> values;
-    for (const std::string &parameter : parameters)
-        values.push_back(parameter.c_str());
+    for (const std::optional<std::string> &parameter : parameters)
+        values.push_back(parameter ? parameter->c_str() : nullptr);
     Result result(nullptr, ::PQclear);
     // A walsender takes only the simple query protocol.
     if (kind_ == Kind::replication
@@ -244,9 +262,9 @@ Answer Session::ask(const std::string &query, const std::vector<std::string> &pa
         const char *text = ::PQresultErrorField(result.get(), code);
         return std::string(text ? text : "");
     };
-    const std::string detail = field(PG_DIAG_MESSAGE_DETAIL);
+    const std::string detail = field(PG_DIAG_MESSAGE_DETAIL), hint = field(PG_DIAG_MESSAGE_HINT), state = field(PG_DIAG_SQLSTATE);
     throw Failure(server() + ": " + field(PG_DIAG_MESSAGE_PRIMARY) + (detail.empty() ? "" : "\nDETAIL:  " + detail),
-                  field(PG_DIAG_MESSAGE_HINT), exit_failed, field(PG_DIAG_SQLSTATE));
+                  hint.empty() && state == sqlstate::insufficient_privilege ? permission_hint_ : hint, exit_failed, state);
 }
 
 std::optional<Answer> Session::try_ask(const std::string &query, const std::vector<std::string> &parameters) {
@@ -290,6 +308,8 @@ bool Session::is_primary() const {
     const char *standby = ::PQparameterStatus(connection_.get(), "in_hot_standby");
     return standby && std::string_view(standby) == "off";
 }
+
+bool Session::is_superuser() const { return reported("is_superuser") == "on"; }
 
 std::string Session::server() const { return conninfo_.get("host") + ":" + conninfo_.get("port"); }
 

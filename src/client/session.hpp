@@ -19,6 +19,8 @@ struct pg_result;
 namespace pg_ha {
 inline namespace client {
 
+using Parameters = std::vector<std::optional<std::string>>; // std::nullopt is NULL
+
 class Answer {
 public:
     explicit Answer(pg_result *result);
@@ -61,6 +63,11 @@ public:
     std::optional<Answer> try_ask(const std::string &query, const std::vector<std::string> &parameters = {});
     std::string value(const std::string &query, const std::vector<std::string> &parameters = {}); // of one row
 
+    // As ask(), for a statement that the user has requested: its notices and warnings go to standard error.
+    Answer run(const std::string &statement, const Parameters &parameters);
+    // The hint of a Failure for missing privileges, unless the server gives one.
+    void set_permission_hint(std::string hint) { permission_hint_ = std::move(hint); }
+
     // Sends a query and ignores its result.  Does nothing while the previous one is still running.
     void send_if_idle(const std::string &query);
     // Zero: none.  A query with a timeout also ends, with os::Stopped, when the process is asked to stop.
@@ -74,6 +81,7 @@ public:
     int version() const;                                   // 150020
     std::string server() const;                            // "db1:5432", for people
     bool is_primary() const;
+    bool is_superuser() const;
     // pg_ha's schema, quoted and with a dot; nothing if this database has no extension pg_ha.
     std::optional<std::string> schema();
     std::string required_schema(); // throws Failure with exit_unreachable
@@ -85,10 +93,12 @@ private:
 
     void connect();            // throws Failure
     void await_result() const; // throws Failure
+    Answer execute(const std::string &query, const Parameters &parameters, bool print_notices);
 
     std::chrono::seconds answer_timeout_;
     Kind kind_;
     Conninfo conninfo_;
+    std::string permission_hint_;
     std::unique_ptr<pg_conn, void (*)(pg_conn *)> connection_;
 };
 

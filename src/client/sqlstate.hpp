@@ -16,6 +16,8 @@ inline constexpr std::string_view invalid_password = "28P01";
 
 inline constexpr std::string_view invalid_authorization = "28000";
 inline constexpr std::string_view insufficient_privilege = "42501";
+inline constexpr std::string_view undefined_function = "42883";
+inline constexpr std::string_view undefined_table = "42P01";
 inline constexpr std::string_view too_many_connections = "53300";
 inline constexpr std::string_view query_canceled = "57014";
 inline constexpr std::string_view order_refused = "HA008";

@@ -93,6 +93,8 @@ template <typename Wire> void put_outside(Wire &heartbeat) {
     if (!own.resources.empty())
         out.mutable_resources()->Add(own.resources.codes.begin(), own.resources.codes.end());
     out.set_resources_age_s(own.resources.age_s);
+    for (const RequestDigest &digest : own.authorizations)
+        out.add_authorizations(digest.data(), digest.size());
     if (own.slots)
         for (const OuterSlot &slot : *own.slots) {
             out.add_slot_name(slot.name);
@@ -111,6 +113,9 @@ bool get(const wire::Outside &in, Outside &out) {
     // ResourceReport treats a code outside its range as unknown, so a bad measurement costs no heartbeat.
     std::copy_n(in.resources().begin(), std::min<std::size_t>(in.resources().size(), resource_count), out.resources.codes.begin());
     out.resources.age_s = in.resources_age_s();
+    for (const std::string &digest : in.authorizations())
+        if (digest.size() == sizeof(RequestDigest) && out.authorizations.size() < authorizations_max)
+            std::copy(digest.begin(), digest.end(), out.authorizations.emplace_back().begin());
     if (in.slots_known())
         out.slots.emplace(static_cast<std::size_t>(count));
     for (int i = 0; i < count && out.slots; ++i) {

@@ -7,6 +7,7 @@
 
 #include "core/outer_slots.hpp"
 #include "core/resources.hpp"
+#include "request_digest.hpp"
 
 #include <map>
 
@@ -25,6 +26,10 @@ struct Outside {
     std::optional<std::string> requirements{};
 
     ResourceReport resources{};
+
+    // The requests that superusers have authorized on this member (server/session/requests.cpp).
+    std::vector<RequestDigest> authorizations{};
+
     bool operator==(const Outside &) const = default;
 };
 

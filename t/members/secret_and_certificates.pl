@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCtl;
+use PgHaSession;
 use PgHaWitness;
 use Test::More;
 
@@ -103,6 +104,10 @@ give_secret($cluster_line, 0);
 wait_voters($cluster, 'london', 3);
 is(state_now(), $before, 'the same term, no lease lost');
 unlike(reason('london'), qr/use the cluster secret/, 'and no link needs the secret');
+my $session = PgHaSession->new($cluster, 'user=postgres port=' . $cluster->node('london')->{port});
+$cluster->sql('paris', "SELECT ha_authorize_request('" . $session->ask('SELECT ha_request_challenge()') . "', 'london', 'resume', '{}')");
+is($session->ask(q{SELECT value FROM ha_run_request('postgres', 'resume', '{}')}), 'elections go on', 'certificates carry an authorization, too');
+$session->end;
 
 # What is left of the secret's file makes a clone a member that has to prove itself.
 my $ctl = PgHaCtl->new($cluster);

@@ -9,7 +9,10 @@
 namespace pg_ha::cli {
 
 inline constexpr const char *any_members_help =
-    "one or more members, e.g. \"host=db1,db2,db3 user=postgres\" (default: libpq's environment variables)";
+    "one or more members, e.g. \"host=db1,db2,db3 user=alice\" (default: libpq's environment variables)";
+
+inline constexpr const char *privileges_help =
+    "Run it on any member as root or as the server's user, or with -d as a member of ha_operator.";
 
 // The Action that calls `run`. Without a connection string, root connects as the user of the server on this host.
 template <class Options>

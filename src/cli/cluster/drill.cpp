@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "drill.hpp"
 
-#include "cli/command/command_line.hpp"
+#include "cli/host/account.hpp"
+#include "connection_option.hpp"
 #include "drill_client.hpp"
 #include "client/failure.hpp"
 #include "operator.hpp"
@@ -34,9 +35,9 @@ void wait_until(const std::string &what, const std::function<bool()> &true_now) 
     }
 }
 
-bool healthy(const Conninfo &conninfo) {
+bool healthy(Cluster &cluster) {
     try {
-        return obstacle_in(look(conninfo)).empty();
+        return obstacle_in(look(cluster)).empty();
     } catch (const Failure &) {
         return false; // a server restarts as a standby
     }
@@ -47,34 +48,34 @@ void write_some(const DrillClient &client) {
     wait_until("the client's rows are written", [&] { return client.acknowledged() >= before + rows_between; });
 }
 
-std::uint64_t term_now(const Conninfo &conninfo) {
+std::uint64_t term_now(Cluster &cluster) {
     try {
-        return std::strtoull(look(conninfo).cluster.text(0, "term").c_str(), nullptr, 10);
+        return std::strtoull(look(cluster).cluster.text(0, "term").c_str(), nullptr, 10);
     } catch (const Failure &) {
         return 0;
     }
 }
 
-void kill_primary(const DrillOptions &options) {
-    const View view = look(options.conninfo);
-    const std::uint64_t term = term_now(options.conninfo);
+void kill_primary(Cluster &cluster, const DrillOptions &options) {
+    const View view = look(cluster);
+    const std::uint64_t term = term_now(cluster);
     for (std::size_t row = 0; row < view.members.rows(); row++)
         if (view.members.is_true(row, "is_primary")) {
             const std::string command = fill_in(options.kill, view.members.text(row, "name"), view.members.text(row, "postgres_host"),
                                                 view.members.text(row, "postgres_port"));
             std::cout << "killing " << view.members.text(row, "name") << ": " << command << std::endl;
-            const os::Ran ran = os::run({"/bin/sh", "-c", command}, os::Echo::off);
+            const os::Ran ran = run_as_caller(command, step_patience);
             if (ran.status != 0)
                 throw Failure("the command failed: " + os::last_lines(ran.output), "See whether that server still runs.");
         }
-    wait_until("a new primary is elected", [&] { return term_now(options.conninfo) > term; });
-    std::cout << look(options.conninfo).cluster.text(0, "primary_name") << " is the primary" << std::endl;
+    wait_until("a new primary is elected", [&] { return term_now(cluster) > term; });
+    std::cout << look(cluster).cluster.text(0, "primary_name") << " is the primary" << std::endl;
 }
 
 // `take_away`: the primary, in whatever way.
-void interrupt(const DrillOptions &options, DrillClient &client, const std::function<void()> &take_away) {
+void interrupt(Cluster &cluster, DrillClient &client, const std::function<void()> &take_away) {
     write_some(client);
-    if (!healthy(options.conninfo)) // a server that has just died is known by now
+    if (!healthy(cluster)) // a server that has just died is known by now
         throw Failure("no drill: the cluster is not healthy any more", "\"pg_hactl doctor\" says how to mend it.");
     client.longest_pause();
     take_away();
@@ -82,17 +83,17 @@ void interrupt(const DrillOptions &options, DrillClient &client, const std::func
     char seconds[32];
     std::snprintf(seconds, sizeof seconds, "%.2f s", client.longest_pause());
     std::cout << "  the client could not write for " << seconds << std::endl;
-    wait_until("the cluster is healthy again", [&] { return healthy(options.conninfo); });
+    wait_until("the cluster is healthy again", [&] { return healthy(cluster); });
 }
 
 // Throws nothing away that the report needs: the number of rows that are missing anywhere.
-std::uint64_t compare(const DrillOptions &options, const DrillClient &client) {
+std::uint64_t compare(Cluster &cluster, const Conninfo &writer, const DrillClient &client) {
     std::uint64_t missing = 0;
-    const Answer members = look(options.conninfo).members;
+    const Answer members = look(cluster).members;
     for (std::size_t row = 0; row < members.rows(); row++) {
         if (members.text(row, "kind") == "witness")
             continue;
-        Conninfo conninfo = options.conninfo;
+        Conninfo conninfo = writer;
         conninfo.set_server(members.text(row, "postgres_host"), members.text(row, "postgres_port"));
         Session session(conninfo);
         std::uint64_t here = 0;
@@ -107,47 +108,57 @@ std::uint64_t compare(const DrillOptions &options, const DrillClient &client) {
 
 class Table {
 public:
-    explicit Table(Conninfo conninfo) : conninfo_(std::move(conninfo)) {
-        Session session(conninfo_);
-        session.ask(std::string("DROP TABLE IF EXISTS ") + table); // of a drill that was cut off
-        session.ask(std::string("CREATE TABLE ") + table + " (id bigint PRIMARY KEY)");
+    // `own_login`: the client has the user's login, so a table that the user creates is of use to it.
+    Table(Cluster &cluster, const std::string &writer, bool own_login) : cluster_(cluster) {
+        Connection primary = cluster_.primary();
+        if (own_login)
+            cluster_.call_or_run(primary, "drill_table", {writer},
+                                 {std::string("DROP TABLE IF EXISTS ") + table, // of a drill that was cut off
+                                  std::string("CREATE TABLE ") + table + " (id bigint PRIMARY KEY)"});
+        else
+            cluster_.call(primary, "drill_table", {writer});
     }
     ~Table() {
         try {
-            Session(conninfo_).ask(std::string("DROP TABLE ") + table);
+            Connection primary = cluster_.primary();
+            cluster_.call_or_run(primary, "drill_table", {std::nullopt}, {std::string("DROP TABLE ") + table});
         } catch (const std::exception &error) {
             std::cerr << "WARNING:  table " << table << " stays: " << error.what() << "\n";
+        } catch (const os::Stopped &) {
+            std::cerr << "WARNING:  table " << table << " stays: interrupted\n";
         }
     }
     Table(const Table &) = delete;
     Table &operator=(const Table &) = delete;
 
 private:
-    Conninfo conninfo_;
+    Cluster &cluster_;
 };
 
 } // namespace
 
 int run_drill(const DrillOptions &options) {
-    const View before = look(options.conninfo);
+    Cluster cluster(options.conninfo);
+    const View before = look(cluster);
     if (const std::string obstacle = obstacle_in(before); !obstacle.empty())
         throw Failure("no drill: " + obstacle, "Nothing has been done. \"pg_hactl doctor\" says how to mend it.");
     std::cout << format_status(before, judge(before)) << std::endl;
     const std::string first = before.cluster.text(0, "primary_name");
-    Conninfo writer = options.conninfo;
+    Conninfo writer = cluster.client_conninfo();
+    const bool own_login = writer.text() == options.conninfo.text();
     writer.set("target_session_attrs", "read-write");
-    const Table made(writer);
+    const Table made(cluster, Session(writer).value("SELECT current_user"), own_login);
     DrillClient client(writer, table);
-    const auto hand_over_to = [&](const std::string &name) { return [&options, name] { run_order({Order::switchover, options.conninfo, name}); }; };
+    const auto hand_over_to = [&](const std::string &name) { return [&cluster, name] { switch_over(cluster, name); }; };
     if (options.kill.empty())
-        interrupt(options, client, hand_over_to(""));
+        interrupt(cluster, client, hand_over_to(""));
     else
-        interrupt(options, client, [&] { kill_primary(options); });
-    interrupt(options, client, hand_over_to(first));
+        interrupt(cluster, client, [&] { kill_primary(cluster, options); });
+    interrupt(cluster, client, hand_over_to(first));
     client.stop();
     for (const auto &[text, count] : client.errors())
         std::cout << "the client got " << count << (count == 1 ? " time: " : " times: ") << text << std::endl;
-    const std::uint64_t missing = compare(options, client);
+    const std::uint64_t missing = compare(cluster, writer, client);
     std::cout << (missing == 0 ? "passed: nothing was lost" : "FAILED: acknowledged rows are missing") << std::endl;
     return missing == 0 ? exit_done : exit_failed;
 }
@@ -155,23 +166,20 @@ int run_drill(const DrillOptions &options) {
 Action drill_command(CommandLine &line) {
     DrillOptions drill;
     std::string conninfo;
-    line.option("dbname,d", "CONNINFO", conninfo, "all servers, e.g. \"host=db1,db2,db3 user=operator\" (required)");
+    line.option("dbname,d", "CONNINFO", conninfo, "all servers, e.g. \"host=db1,db2,db3 user=alice\" (default: libpq's environment variables)");
     line.option("kill", "COMMAND", drill.kill, "kill the primary with this shell command instead of switching over; {host}, {port} and {name} are replaced");
     line.parse({
         .description = "pg_hactl drill tests a failover. It switches over to another server and back while a test\n"
                        "client writes to a table of its own. It then reports the write downtime, the errors that\n"
                        "the client received, and whether every server has every acknowledged row. Clients of the\n"
-                       "primary are disconnected twice.\n"
-                       "The role needs pg_monitor, EXECUTE on ha_switchover() and CREATE on the schema public.",
-        .usage = {"-d CONNINFO >report",
-                  "-d CONNINFO --kill 'ssh {host} systemctl kill -s KILL postgresql@15-main' >report"},
+                       "primary are disconnected twice.\n" +
+                       std::string(privileges_help),
+        .usage = {"[-d CONNINFO] >report",
+                  "[-d CONNINFO] --kill 'ssh {host} systemctl kill -s KILL postgresql@15-main' >report"},
         .exit_status = "0 passed, 1 refused or failed, 2 no primary, 3 no server reachable,\n"
                        "4 invalid command line.",
     });
-    if (conninfo.empty())
-        line.misuse("the servers were not named (-d)");
-    drill.conninfo = Conninfo(conninfo);
-    return [drill] { return run_drill(drill); };
+    return with_members(run_drill, drill, conninfo);
 }
 
 } // namespace pg_ha::cli

@@ -13,7 +13,7 @@
 namespace pg_ha::cli {
 
 struct DrillOptions {
-    Conninfo conninfo; // of all servers, with a role that may switch over and make a table
+    Conninfo conninfo; // of all servers, or of the local one
     std::string kill;  // for the shell, with {host}, {port} and {name} of the primary; empty: hand over
 };
 int run_drill(const DrillOptions &options); // throws Failure

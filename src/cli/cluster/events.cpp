@@ -2,6 +2,7 @@
 #include "events.hpp"
 
 #include "client/failure.hpp"
+#include "cluster.hpp"
 #include "connection_option.hpp"
 #include "os/process.hpp"
 #include "cli/output/table.hpp"
@@ -31,8 +32,9 @@ std::string moment(Session &session, const std::string &since) {
 }
 
 void add_events(const Conninfo &conninfo, const std::string &since, std::vector<Line> &lines) {
-    Session session(conninfo);
-    const std::string schema = session.required_schema();
+    Connection server = Cluster(conninfo).connect();
+    Session &session = server.session;
+    const std::string &schema = server.schema;
     session.ask("SET TimeZone TO DEFAULT"); // people type and read these times, and compare them with the server's log
     const Answer events = session.ask(
         "SELECT *, pg_catalog.date_part('epoch', at) AS epoch, at::pg_catalog.timestamptz(3) AS moment, pg_catalog.row_to_json(e) AS json"

@@ -10,7 +10,6 @@
 #include <cstdint>
 #include <cstdio>
 #include <iostream>
-#include <memory>
 #include <optional>
 #include <set>
 #include <unistd.h>
@@ -24,65 +23,12 @@ using Clock = std::chrono::steady_clock;
 
 constexpr auto successor_within = std::chrono::seconds(60);
 
-struct Primary {
-    std::unique_ptr<Session> session;
-    std::string schema, name;
-};
-
-// What everybody may ask.
-std::optional<Primary> primary_at(const Conninfo &conninfo, std::optional<Conninfo> *says = nullptr) {
-    auto session = std::make_unique<Session>(conninfo);
-    const std::string schema = session->required_schema();
-    const Answer answer = session->ask("SELECT " + schema + "ha_is_primary() AS here, name, host, port FROM " + schema + "ha_primary()");
-    if (answer.is_true(0, "here"))
-        return Primary{std::move(session), schema, answer.text(0, "name")};
-    if (says && answer.get(0, "host")) {
-        *says = conninfo;
-        (*says)->set_server(answer.text(0, "host"), answer.text(0, "port"));
-    }
-    return std::nullopt;
-}
-
-// Through any member: it is the primary, or says who is.
-Primary find_primary(const Conninfo &conninfo) {
-    std::string why, hint;
-    bool answered = false;
-    const auto failed = [&](const Failure &failure) {
-        os::leave_if_stopped();
-        if (why.find(failure.what()) == std::string::npos) // several may send us to the same primary
-            why += (why.empty() ? "" : "\n") + std::string(failure.what());
-        hint = failure.hint();
-    };
-    for (const Conninfo &one : conninfo.single_hosts()) {
-        std::optional<Conninfo> says;
-        try {
-            if (auto primary = primary_at(one, &says))
-                return std::move(*primary);
-            answered = true;
-            if (says)
-                if (auto primary = primary_at(*says))
-                    return std::move(*primary);
-        } catch (const Failure &failure) {
-            failed(failure);
-        }
-    }
-    if (!answered)
-        throw Failure(why, hint, exit_unreachable);
-    throw Failure("no primary can be asked" + (why.empty() ? "" : ":\n" + why),
-                  "\"pg_hactl status\" shows whether there is one, and what an election waits for." + (hint.empty() ? "" : " " + hint), exit_no_primary);
-}
-
-// Who may know the successor: every server that is named, or that the primary knows.  Not all may let us in.
-std::vector<Conninfo> servers_of(const Conninfo &conninfo, Primary &primary) {
-    std::vector<Conninfo> servers = conninfo.single_hosts();
-    if (const auto members = primary.session->try_ask("SELECT postgres_host, postgres_port FROM " + primary.schema +
-                                                      "ha_members WHERE kind = 'data' AND liveness = 'alive'"))
-        for (std::size_t row = 0; row < members->rows(); row++) {
-            servers.push_back(conninfo);
-            servers.back().set_server(members->text(row, "postgres_host"), members->text(row, "postgres_port"));
-        }
-    for (Conninfo &server : servers)
-        server.set("connect_timeout", "2"); // one that hangs must not hide the successor for long
+// Who may know the successor, besides the servers that are named.  Not all may let us in.
+std::vector<Address> live_servers(Connection &primary) {
+    std::vector<Address> servers;
+    if (const auto members = primary.session.try_ask("SELECT * FROM " + primary.schema + "ha_members WHERE kind = 'data' AND liveness = 'alive'"))
+        for (std::size_t row = 0; row < members->rows(); row++)
+            servers.push_back(address_of(*members, row));
     return servers;
 }
 
@@ -96,9 +42,9 @@ std::string term_of(Session &session, const std::string &schema) {
 }
 
 // A primary of a later term that is open, as this server knows it; whoever may see no terms asks each whether it is one.
-std::optional<Successor> successor_known_to(const Conninfo &conninfo, const Successor &before) {
-    Session session(conninfo);
-    const std::string schema = session.required_schema();
+std::optional<Successor> successor_known_to(Connection &server, const Successor &before) {
+    Session &session = server.session;
+    const std::string &schema = server.schema;
     const auto told = session.try_ask("SELECT name, term FROM " + schema +
                                       "ha_members WHERE is_primary AND role = 'primary' AND liveness = 'alive'");
     if (told && !before.term.empty()) {
@@ -112,29 +58,36 @@ std::optional<Successor> successor_known_to(const Conninfo &conninfo, const Succ
     return std::nullopt;
 }
 
-std::optional<Successor> wait_for_successor(const std::vector<Conninfo> &servers, const Successor &before, Clock::time_point end) {
-    while (Clock::now() < end) {
-        for (const Conninfo &server : servers) {
-            os::leave_if_stopped();
-            try {
-                if (auto successor = successor_known_to(server, before))
-                    return successor;
-            } catch (const Failure &) {
-                // it restarts as a standby, is not open yet, or lets us not in
-            }
+std::optional<Successor> wait_for_successor(Cluster cluster, const std::vector<Address> &servers, const Successor &before, Clock::time_point end) {
+    cluster.set_connect_timeout(2); // one that hangs must not hide the successor for long
+    std::optional<Successor> successor;
+    const auto knows = [&](Connection &server) { return (successor = successor_known_to(server, before)).has_value(); };
+    const auto attempt = [&successor](const std::function<void()> &ask) {
+        os::leave_if_stopped();
+        try {
+            if (!successor)
+                ask();
+        } catch (const Failure &) {
+            // it restarts as a standby, is not open yet, or lets us not in
         }
-        ::usleep(20000);
+    };
+    for (; !successor && Clock::now() < end; ::usleep(successor ? 0 : 20000)) {
+        attempt([&] { cluster.visit(knows); });
+        for (const Address &address : servers)
+            attempt([&] {
+                Connection server = cluster.connect(address);
+                knows(server);
+            });
     }
-    return std::nullopt;
+    return successor;
 }
 
+std::optional<std::string> null_if_empty(const std::string &text) { return text.empty() ? std::nullopt : std::optional(text); }
+
 // True: it has handed over; false: no answer came, for the server may have become a standby before that had left.
-bool ask_to_hand_over(Primary &primary, const std::string &to) {
+bool ask_to_hand_over(Cluster &cluster, Connection &primary, const std::string &to) {
     try {
-        if (to.empty())
-            primary.session->ask("SELECT " + primary.schema + "ha_switchover()");
-        else
-            primary.session->ask("SELECT " + primary.schema + "ha_switchover($1::pg_catalog.text)", {to});
+        cluster.call(primary, "switchover", {null_if_empty(to)});
         return true;
     } catch (const Failure &failure) {
         if (failure.status() != exit_unreachable)
@@ -145,33 +98,15 @@ bool ask_to_hand_over(Primary &primary, const std::string &to) {
 
 // Who hands over replays its WAL from the last checkpoint on before it follows.  Not every role may order one; and a disk that
 // hangs is a reason to hand over.
-void write_out(Session &session) {
-    session.value("SELECT pg_catalog.set_config('statement_timeout', '30s', false)");
-    session.try_ask("CHECKPOINT");
-    session.value("SELECT pg_catalog.set_config('statement_timeout', '300s', false)");
-}
-
-int switch_over(Primary primary, const OrderOptions &options) {
-    const std::vector<Conninfo> servers = servers_of(options.conninfo, primary);
-    write_out(*primary.session);
-    const Successor before{primary.name, term_of(*primary.session, primary.schema)};
-    const auto begun = Clock::now();
-    const bool answered = ask_to_hand_over(primary, options.name);
-    const auto after = wait_for_successor(servers, before, begun + successor_within);
-    const std::chrono::duration<double> took = Clock::now() - begun;
-    if (!after)
-        throw Failure(before.name + (answered ? " has handed over, but no server that can be asked knows a new primary after 60 s"
-                                              : " was asked to hand over and did not answer, and no other primary was found within 60 s"),
-                      "\"pg_hactl status\" shows who is the primary, or what an election waits for.", exit_no_primary);
-    if (after->name == before.name)
-        throw Failure("no switchover: " + before.name + " is the primary again", "SELECT * FROM ha_events on it shows each step.");
-    char seconds[32];
-    std::snprintf(seconds, sizeof seconds, "%.2f s", took.count());
-    std::cout << after->name << " is the primary" << (after->term.empty() ? "" : " of term " + after->term) << ", after " << before.name
-              << "; the switchover took " << seconds << "\n";
-    if (!options.name.empty() && after->name != options.name)
-        throw Failure(after->name + " was elected instead of " + options.name, "SELECT * FROM ha_events there shows why.");
-    return exit_done;
+void request_checkpoint(Cluster &cluster, Connection &primary) {
+    primary.session.value("SELECT pg_catalog.set_config('statement_timeout', '30s', false)");
+    try {
+        cluster.call(primary, "checkpoint");
+    } catch (const Failure &failure) {
+        if (failure.status() == exit_unreachable)
+            throw;
+    }
+    primary.session.value("SELECT pg_catalog.set_config('statement_timeout', '300s', false)");
 }
 
 // ---- what a switchover would do: the primary says who and why not, as it would for the order ----------------------
@@ -204,36 +139,33 @@ std::set<std::string> logical_slots(Session &session, const std::string &conditi
     return names;
 }
 
-void tell_slots(Session &session, const std::string &successor, const Conninfo &conninfo) {
+void tell_slots(Cluster &cluster, Session &session, const Address &successor) {
     try {
-        if (const std::string lost = lost_slots(session, {conninfo}); !lost.empty())
+        if (const std::string lost = lost_slots(cluster, session, {successor}); !lost.empty())
             std::cout << "  logical replication slots that would be lost: " << lost << "\n";
     } catch (const Failure &failure) { // it need not let this role in
-        std::cout << "  logical replication slots may be lost: " << successor << " cannot be asked for its copies: " << failure.what() << "\n";
+        std::cout << "  logical replication slots may be lost: " << successor.name << " cannot be asked for its copies: " << failure.what() << "\n";
     }
 }
 
-int foresee_switchover(Primary &primary, const std::string &to) {
-    Session &session = *primary.session;
+int foresee_switchover(Cluster &cluster, Connection &primary, const std::string &to) {
+    Session &session = primary.session;
     const std::string &schema = primary.schema, &name = primary.name;
-    const std::string function = schema + "ha_switchover_check(";
-    const Answer found = to.empty() ? session.ask("SELECT * FROM " + function + ")") : session.ask("SELECT * FROM " + function + "$1::pg_catalog.text)", {to});
+    const Answer found = cluster.call(primary, "switchover_check", {null_if_empty(to)});
     if (found.get(0, "obstacle"))
         throw Failure("a switchover would be refused: " + found.text(0, "obstacle"), "\"pg_hactl status\" shows the state of each member.");
     const std::string successor = found.text(0, "successor");
     std::cout << successor << " would become the primary instead of " << name << "; nothing has been changed\n";
-    const Answer member = session.ask("SELECT lag_bytes, postgres_host, postgres_port FROM " + schema + "ha_members WHERE name = $1", {successor});
+    const Answer member = session.ask("SELECT * FROM " + schema + "ha_members WHERE name = $1", {successor});
     std::cout << "  WAL that " << successor << " lacks: " << format_bytes(number(member.text(0, "lag_bytes")))
               << "; commits would wait until it has replayed all, and if that took 3 s, " << name << " would go on\n";
     tell_sessions(session);
     tell_prepared(session, successor);
     tell_backups(name, session);
-    Conninfo conninfo = session.conninfo();
-    conninfo.set_server(member.text(0, "postgres_host"), member.text(0, "postgres_port"));
-    tell_slots(session, successor, conninfo);
+    tell_slots(cluster, session, address_of(member, 0));
     try {
-        Session there(conninfo);
-        tell_backups(successor, there);
+        Connection there = cluster.connect(address_of(member, 0));
+        tell_backups(successor, there.session);
     } catch (const Failure &) { // it need not let this role in
     }
     if (session.value("SELECT paused FROM " + schema + "ha_cluster") == "t")
@@ -245,51 +177,74 @@ int foresee_switchover(Primary &primary, const std::string &to) {
     return exit_done;
 }
 
-int call(Primary &primary, const std::string &function, const std::vector<std::string> &parameters) {
-    std::cout << primary.session->value("SELECT " + primary.schema + function, parameters) << "\n";
+int call(Cluster &cluster, Connection &primary, const char *operation, const Parameters &arguments = {}) {
+    std::cout << cluster.call(primary, operation, arguments).text(0, "result") << "\n";
     return exit_done;
 }
 
 // With one member less a failover may not be possible any more.
-int take_out(Primary &primary, const std::string &function, const std::vector<std::string> &parameters) {
-    call(primary, function, parameters);
-    const auto cluster = primary.session->try_ask("SELECT failover_possible, failover_reason FROM " + primary.schema + "ha_cluster");
-    if (cluster && !cluster->is_true(0, "failover_possible"))
-        std::cerr << "WARNING:  a failover is not possible: " << cluster->text(0, "failover_reason") << "\n";
+int take_out(Cluster &cluster, Connection &primary, const char *operation, const Parameters &arguments) {
+    call(cluster, primary, operation, arguments);
+    const auto after = primary.session.try_ask("SELECT failover_possible, failover_reason FROM " + primary.schema + "ha_cluster");
+    if (after && !after->is_true(0, "failover_possible"))
+        std::cerr << "WARNING:  a failover is not possible: " << after->text(0, "failover_reason") << "\n";
     return exit_done;
 }
 
 // It is one member's secret as much as another's.
-int remove(Primary &primary, const std::string &name) {
-    const int status = take_out(primary, "ha_remove_member($1::pg_catalog.text)", {name});
+int remove(Cluster &cluster, Connection &primary, const std::string &name) {
+    const int status = take_out(cluster, primary, "remove_member", {name});
     std::cout << "If somebody else may have its disk: change the cluster's secret and the password of the members' role, or it can come back.\n";
     return status;
 }
 
-int show_settings(Primary &primary) {
-    const Answer answer = primary.session->ask("SELECT name, coalesce(value, own) AS value FROM " + primary.schema + "ha_settings");
+int show_settings(Connection &primary) {
+    const Answer answer = primary.session.ask("SELECT name, coalesce(value, own) AS value FROM " + primary.schema + "ha_settings");
     for (std::size_t row = 0; row < answer.rows(); row++)
         std::cout << answer.text(row, "name") << " = " << answer.text(row, "value") << "\n";
     return exit_done;
 }
 
-int set(Primary &primary, const std::string &assignment) {
+int set(Cluster &cluster, Connection &primary, const std::string &assignment) {
     if (assignment.empty())
         return show_settings(primary);
     const std::size_t sign = assignment.find('=');
-    return call(primary, "ha_set($1::pg_catalog.text, $2::pg_catalog.text)", {assignment.substr(0, sign), assignment.substr(sign + 1)});
+    return call(cluster, primary, "set", {assignment.substr(0, sign), assignment.substr(sign + 1)});
 }
 
 } // namespace
 
-std::string lost_slots(Session &primary, const std::vector<Conninfo> &successors) {
+void switch_over(Cluster &cluster, const std::string &to) {
+    Connection primary = cluster.primary();
+    const std::vector<Address> servers = live_servers(primary);
+    request_checkpoint(cluster, primary);
+    const Successor before{primary.name, term_of(primary.session, primary.schema)};
+    const auto begun = Clock::now();
+    const bool answered = ask_to_hand_over(cluster, primary, to);
+    const auto after = wait_for_successor(cluster, servers, before, begun + successor_within);
+    const std::chrono::duration<double> took = Clock::now() - begun;
+    if (!after)
+        throw Failure(before.name + (answered ? " has handed over, but no server that can be asked knows a new primary after 60 s"
+                                              : " was asked to hand over and did not answer, and no other primary was found within 60 s"),
+                      "\"pg_hactl status\" shows who is the primary, or what an election waits for.", exit_no_primary);
+    if (after->name == before.name)
+        throw Failure("no switchover: " + before.name + " is the primary again", "SELECT * FROM ha_events on it shows each step.");
+    char seconds[32];
+    std::snprintf(seconds, sizeof seconds, "%.2f s", took.count());
+    std::cout << after->name << " is the primary" << (after->term.empty() ? "" : " of term " + after->term) << ", after " << before.name
+              << "; the switchover took " << seconds << "\n";
+    if (!to.empty() && after->name != to)
+        throw Failure(after->name + " was elected instead of " + to, "SELECT * FROM ha_events there shows why.");
+}
+
+std::string lost_slots(Cluster &cluster, Session &primary, const std::vector<Address> &successors) {
     const std::set<std::string> slots = logical_slots(primary, "");
     std::set<std::string> lost;
-    for (const Conninfo &successor : successors) {
+    for (const Address &successor : successors) {
         std::set<std::string> copied; // by PostgreSQL, from 17 on
         if (!slots.empty() && primary.version() >= 170000) {
-            Session standby(successor);
-            copied = logical_slots(standby, " AND synced AND invalidation_reason IS NULL");
+            Connection standby = cluster.connect(successor);
+            copied = logical_slots(standby.session, " AND synced AND invalidation_reason IS NULL");
         }
         for (const std::string &slot : slots)
             if (!copied.contains(slot))
@@ -302,17 +257,20 @@ std::string lost_slots(Session &primary, const std::vector<Conninfo> &successors
 }
 
 int run_order(const OrderOptions &options) {
-    Primary primary = find_primary(options.conninfo);
+    Cluster cluster(options.conninfo);
+    if (options.order == Order::switchover && !options.dry_run) {
+        switch_over(cluster, options.name);
+        return exit_done;
+    }
+    Connection primary = cluster.primary();
     switch (options.order) {
-    case Order::switchover:
-        return options.dry_run ? foresee_switchover(primary, options.name)
-                               : switch_over(std::move(primary), options);
-    case Order::pause: return call(primary, "ha_pause()", {});
-    case Order::resume: return call(primary, "ha_resume()", {});
-    case Order::remove: return remove(primary, options.name);
-    case Order::fence: return take_out(primary, "ha_fence($1::pg_catalog.text, $2::pg_catalog.text)", {options.name, options.reason});
-    case Order::unfence: return call(primary, "ha_unfence($1::pg_catalog.text)", {options.name});
-    case Order::set: return set(primary, options.name);
+    case Order::switchover: return foresee_switchover(cluster, primary, options.name);
+    case Order::pause: return call(cluster, primary, "pause");
+    case Order::resume: return call(cluster, primary, "resume");
+    case Order::remove: return remove(cluster, primary, options.name);
+    case Order::fence: return take_out(cluster, primary, "fence", {options.name, options.reason});
+    case Order::unfence: return call(cluster, primary, "unfence", {options.name});
+    case Order::set: return set(cluster, primary, options.name);
     }
     return exit_failed;
 }

@@ -7,7 +7,7 @@
 // lost connection took the request along is looked up, not guessed.
 #pragma once
 
-#include "client/session.hpp"
+#include "cluster.hpp"
 
 #include <string>
 #include <vector>
@@ -30,7 +30,10 @@ struct OrderOptions {
 };
 int run_order(const OrderOptions &options); // throws Failure
 
+// Returns when the new primary accepts writes. `to`: its name; empty: the best standby. Throws Failure.
+void switch_over(Cluster &cluster, const std::string &to);
+
 // The primary's logical replication slots that end when one of these standbys takes over; empty: none.  Throws Failure.
-std::string lost_slots(Session &primary, const std::vector<Conninfo> &successors);
+std::string lost_slots(Cluster &cluster, Session &primary, const std::vector<Address> &successors);
 
 } // namespace pg_ha::cli

@@ -13,7 +13,7 @@ std::string parse_order(CommandLine &line, const std::string &description, const
     std::string conninfo;
     line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
     line.parse({
-        .description = description + "\nThe role must be a superuser or have EXECUTE on the corresponding function.",
+        .description = description + "\n" + privileges_help,
         .usage = {"[-d CONNINFO]" + usage},
         .exit_status = "0 success, 1 refused or failed, 2 no primary, 3 no server reachable,\n"
                        "4 invalid command line.",

@@ -2,6 +2,7 @@
 #include "rolling.hpp"
 
 #include "reason_codes.hpp"
+#include "cli/host/account.hpp"
 #include "client/failure.hpp"
 #include "connection_option.hpp"
 #include "operator.hpp"
@@ -121,8 +122,7 @@ void restart(const RollingOptions &options, const Server &server) {
     } else {
         const std::string command = fill_in(options.command, server.name, server.host, server.port);
         std::cout << "restarting " << server.name << ": " << command << std::endl;
-        const os::Ran ran = os::run({"/bin/sh", "-c", command}, os::Echo::off, {}, os::Family::single,
-                                    std::chrono::seconds(options.patience));
+        const os::Ran ran = run_as_caller(command, std::chrono::seconds(options.patience));
         if (ran.status != 0)
             throw Failure("the command for " + server.name + " failed: " + os::last_lines(ran.output),
                           "The others go on. See that this server runs. " + std::string(go_on));
@@ -152,16 +152,13 @@ std::optional<Server> next_of(const std::vector<Server> &servers, const RollingO
 
 // Whoever votes may take over.
 std::string slots_lost_with(const std::vector<Server> &servers, const RollingOptions &options) {
-    Conninfo primary = options.conninfo;
-    std::vector<Conninfo> successors;
-    for (const Server &server : servers) {
-        if (server.primary)
-            primary.set_server(server.host, server.port);
-        else if (server.voter)
-            successors.emplace_back(options.conninfo).set_server(server.host, server.port);
-    }
-    Session session(primary);
-    return lost_slots(session, successors);
+    std::vector<Address> successors;
+    for (const Server &server : servers)
+        if (!server.primary && server.voter)
+            successors.push_back({server.name, server.host, server.port});
+    Cluster cluster(options.conninfo);
+    Connection primary = cluster.primary();
+    return lost_slots(cluster, primary.session, successors);
 }
 
 void print_plan(const std::vector<Server> &servers, const RollingOptions &options) {

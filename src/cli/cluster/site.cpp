@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "site.hpp"
 
-#include "cli/command/command_line.hpp"
 #include "client/failure.hpp"
+#include "connection_option.hpp"
 #include "net/addresses.hpp"
 #include "operator.hpp"
 #include "os/process.hpp"
@@ -24,7 +24,7 @@ constexpr const char *site_go_on = "The same command goes on where it stopped. \
 
 struct SiteServer {
     std::string name;
-    Conninfo conninfo;
+    Address address;
     bool chosen = false, voter = false, counts = false, primary = false;
 };
 
@@ -36,8 +36,8 @@ std::vector<SiteServer> servers_in(const View &view, const SiteOptions &options)
         if (view.members.text(row, "kind") == "witness")
             continue;
         const bool counts = view.members.is_true(row, "in_sync_set") || !view.cluster.is_true(0, "synchronous"); // then nobody has to
-        SiteServer server{name, options.conninfo, options.to.contains(name), view.members.is_true(row, "voter"), counts, view.members.is_true(row, "is_primary")};
-        server.conninfo.set_server(view.members.text(row, "postgres_host"), view.members.text(row, "postgres_port"));
+        SiteServer server{name, address_of(view.members, row), options.to.contains(name),
+                          view.members.is_true(row, "voter"), counts, view.members.is_true(row, "is_primary")};
         servers.push_back(server);
         unknown.erase(name);
     }
@@ -46,22 +46,21 @@ std::vector<SiteServer> servers_in(const View &view, const SiteOptions &options)
     return servers;
 }
 
-void set_voter(const SiteServer &server, bool on) {
-    Session session(server.conninfo);
+void set_voter(Cluster &cluster, const SiteServer &server, bool on) {
+    Connection member = cluster.connect(server.address);
     const std::string wanted = on ? "on" : "off";
-    if (session.value("SELECT pg_catalog.current_setting('pg_ha.voter')") == wanted)
+    if (member.session.value("SELECT pg_catalog.current_setting('pg_ha.voter')") == wanted)
         return;
     std::cout << server.name << (on ? " gets a vote" : " follows without a vote") << std::endl;
-    session.ask("ALTER SYSTEM SET pg_ha.voter = " + wanted);
-    session.value("SELECT pg_catalog.pg_reload_conf()");
+    cluster.call_or_run(member, "set_voter", {wanted}, {"ALTER SYSTEM SET pg_ha.voter = " + wanted, "SELECT pg_catalog.pg_reload_conf()"});
 }
 
 // why_not: empty when it has come about.
-View wait_until(const SiteOptions &options, const std::string &what, const std::function<std::string(const View &)> &why_not) {
+View wait_until(Cluster &cluster, const std::string &what, const std::function<std::string(const View &)> &why_not) {
     std::string why, said;
     for (const auto end = std::chrono::steady_clock::now() + patience; std::chrono::steady_clock::now() < end; os::wait_a_second()) {
         try {
-            View view = look(options.conninfo);
+            View view = look(cluster);
             why = why_not(view);
             if (why.empty())
                 return view;
@@ -91,12 +90,12 @@ std::string why_not_whole(const View &view, const SiteOptions &options) {
 }
 
 // False: not all could be asked.
-bool give_votes(const SiteOptions &options, bool to_chosen) {
+bool give_votes(Cluster &cluster, const SiteOptions &options, bool to_chosen) {
     bool all = true;
-    for (const SiteServer &server : servers_in(look(options.conninfo), options))
+    for (const SiteServer &server : servers_in(look(cluster), options))
         if (server.chosen == to_chosen) {
             try {
-                set_voter(server, to_chosen);
+                set_voter(cluster, server, to_chosen);
             } catch (const Failure &failure) {
                 if (to_chosen || failure.status() != exit_unreachable)
                     throw;
@@ -122,8 +121,8 @@ std::string why_not_ready(const View &view, const SiteOptions &options) {
     return why;
 }
 
-void hand_over(const SiteOptions &options) {
-    const View ready = wait_until(options, "one of them can take over", [&](const View &view) { return why_not_ready(view, options); });
+void hand_over(Cluster &cluster, const SiteOptions &options) {
+    const View ready = wait_until(cluster, "one of them can take over", [&](const View &view) { return why_not_ready(view, options); });
     std::string successor;
     for (const SiteServer &server : servers_in(ready, options)) {
         if (server.chosen && server.primary)
@@ -131,35 +130,33 @@ void hand_over(const SiteOptions &options) {
         if (server.chosen && server.voter && server.counts && successor.empty())
             successor = server.name;
     }
-    run_order({Order::switchover, options.conninfo, successor});
+    switch_over(cluster, successor);
 }
 
 // The one with the most WAL, by itself or because somebody accepts the price.
-void force(const SiteOptions &options) {
-    const View view = look(options.conninfo);
+void force(Cluster &cluster, const SiteOptions &options) {
+    const View view = look(cluster);
     const SiteServer *best = nullptr;
     const std::vector<SiteServer> servers = servers_in(view, options);
-    Session session(options.conninfo);
-    const Answer order = session.ask("SELECT name FROM " + session.required_schema() +
-                                     "ha_members WHERE kind = 'data' AND liveness = 'alive' ORDER BY timeline DESC, lsn DESC, name");
+    Connection any = cluster.connect();
+    const Answer order = any.session.ask("SELECT name FROM " + any.schema +
+                                         "ha_members WHERE kind = 'data' AND liveness = 'alive' ORDER BY timeline DESC, lsn DESC, name");
     for (std::size_t row = 0; row < order.rows() && !best; row++)
         for (const SiteServer &server : servers)
             if (server.chosen && server.name == order.text(row, "name"))
                 best = &server;
     if (!best)
         throw Failure("none of these servers is alive", "\"pg_hactl status\" shows who is.", exit_no_primary);
-    Session chosen(best->conninfo);
-    std::cout << chosen.value("SELECT " + chosen.required_schema() + "ha_failover(accept_data_loss => $1::pg_catalog.bool)",
-                              {options.accept_data_loss ? "true" : "false"})
-              << std::endl;
+    Connection chosen = cluster.connect(best->address);
+    std::cout << cluster.call(chosen, "failover", {options.accept_data_loss ? "true" : "false"}).text(0, "result") << std::endl;
 }
 
 // Nothing begins that a server which cannot be asked would leave half done.  A failover goes on without it.
-void check_chosen(SiteOptions &options, const std::vector<SiteServer> &servers) {
+void check_chosen(Cluster &cluster, SiteOptions &options, const std::vector<SiteServer> &servers) {
     for (const SiteServer &server : servers)
         if (server.chosen) {
             try {
-                Session session(server.conninfo);
+                cluster.connect(server.address);
             } catch (const Failure &failure) {
                 options.to.erase(server.name);
                 if (options.order == SiteOrder::switchover || options.to.empty())
@@ -188,8 +185,9 @@ void check_primary(const std::vector<SiteServer> &servers, bool failover) {
 
 int run_site(const SiteOptions &asked) {
     SiteOptions options = asked;
+    Cluster cluster(options.conninfo);
     const bool failover = options.order == SiteOrder::failover;
-    const View view = look(options.conninfo);
+    const View view = look(cluster);
     const std::vector<SiteServer> servers = servers_in(view, options);
     const bool headless = judge(view).status == exit_no_primary;
     if (headless && !failover)
@@ -198,15 +196,15 @@ int run_site(const SiteOptions &asked) {
         check_primary(servers, failover);
     if (!failover)
         check_number(view, options);
-    check_chosen(options, servers);
+    check_chosen(cluster, options, servers);
     if (headless)
-        force(options);
-    give_votes(options, true);
-    wait_until(options, "they vote", [&](const View &now) { return why_not_voting(now, options); });
+        force(cluster, options);
+    give_votes(cluster, options, true);
+    wait_until(cluster, "they vote", [&](const View &now) { return why_not_voting(now, options); });
     if (!failover)
-        hand_over(options);
-    const bool all = give_votes(options, false);
-    const View done = wait_until(options, "the cluster is whole", [&](const View &now) { return all ? why_not_whole(now, options) : ""; });
+        hand_over(cluster, options);
+    const bool all = give_votes(cluster, options, false);
+    const View done = wait_until(cluster, "the cluster is whole", [&](const View &now) { return all ? why_not_whole(now, options) : ""; });
     std::cout << "\n"
               << format_status(done, judge(done)) << std::flush;
     return exit_done;
@@ -216,7 +214,7 @@ Action site_command(CommandLine &line) {
     SiteOptions site;
     std::string what, to, conninfo;
     line.operand("what", what);
-    line.option("dbname,d", "CONNINFO", conninfo, "servers of both sites, e.g. \"host=db1,db2,db3,db4 user=postgres\" (required)");
+    line.option("dbname,d", "CONNINFO", conninfo, "servers of both sites, e.g. \"host=db1,db2,db3,db4 user=alice\" (default: libpq's environment variables)");
     line.option("to", "NAME,...", to, "members of the site that becomes active: three or more, or two and a witness (required)");
     line.flag("accept-data-loss", site.accept_data_loss, "failover only: accept the loss of commits that only the lost site has");
     line.parse({
@@ -224,11 +222,10 @@ Action site_command(CommandLine &line) {
                        "of the active site vote (pg_ha.voter); the others are read replicas.\n"
                        "\"switchover\" loses no data. Use \"failover\" if the active site is lost; without\n"
                        "--accept-data-loss it only reports the possible data loss. After an interruption, run the\n"
-                       "command again to continue.\n"
-                       "The role must be allowed to set pg_ha.voter with ALTER SYSTEM and to reload the\n"
-                       "configuration.",
-        .usage = {"switchover -d CONNINFO --to NAME,...",
-                  "failover -d CONNINFO --to NAME,... [--accept-data-loss]"},
+                       "command again to continue.\n" +
+                       std::string(privileges_help),
+        .usage = {"switchover [-d CONNINFO] --to NAME,...",
+                  "failover [-d CONNINFO] --to NAME,... [--accept-data-loss]"},
         .exit_status = "0 success, 1 refused or failed, 2 no primary, 3 no server reachable,\n"
                        "4 invalid command line.",
     });
@@ -239,10 +236,9 @@ Action site_command(CommandLine &line) {
         line.misuse("a switchover loses no data, so there is none to accept");
     for (const std::string &name : split_list(to))
         site.to.insert(name);
-    if (site.to.empty() || conninfo.empty())
-        line.misuse(conninfo.empty() ? "the servers were not named (-d)" : "the members of the new active site were not named (--to)");
-    site.conninfo = Conninfo(conninfo);
-    return [site] { return run_site(site); };
+    if (site.to.empty())
+        line.misuse("the members of the new active site were not named (--to)");
+    return with_members(run_site, site, conninfo);
 }
 
 } // namespace pg_ha::cli

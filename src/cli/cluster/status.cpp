@@ -129,9 +129,7 @@ std::string format_details(const Answer &members) {
     return text;
 }
 
-View look_at_one(const Conninfo &conninfo) {
-    Session session(conninfo, Session::Kind::brief);
-    const std::string schema = session.required_schema();
+View look_at_one(Session &session, const std::string &schema) {
     View view;
     view.cluster = session.ask("SELECT * FROM " + schema + "ha_cluster");
     view.members = session.ask("SELECT * FROM " + schema + "ha_members ORDER BY name");
@@ -256,28 +254,22 @@ std::string format_json(const View &view, const Health &health) {
 }
 
 // A cut-off member answers, too; so the others are asked as long as nobody knows of a primary.
-View look(const Conninfo &conninfo) {
+View look(Cluster &cluster) {
     std::optional<View> best;
-    std::string why, hint;
-    for (const Conninfo &one : conninfo.single_hosts()) {
-        try {
-            View view = look_at_one(one);
-            const bool good = judge(view).status != exit_no_primary;
-            if (good || !best)
-                best = std::move(view);
-            if (good)
-                return *best;
-        } catch (const Failure &failure) {
-            os::leave_if_stopped();
-            if (!why.empty())
-                why += "\n";
-            why += failure.what();
-            hint = failure.hint();
-        }
-    }
-    if (!best)
-        throw Failure(why, hint, exit_unreachable);
+    const auto knows_primary = [&best](Connection &server) {
+        View view = look_at_one(server.session, server.schema);
+        const bool good = judge(view).status != exit_no_primary;
+        if (good || !best)
+            best = std::move(view);
+        return good;
+    };
+    cluster.visit(knows_primary, Session::Kind::brief);
     return *best;
+}
+
+View look(const Conninfo &conninfo) {
+    Cluster cluster(conninfo);
+    return look(cluster);
 }
 
 int run_status(const StatusOptions &options) {

@@ -8,6 +8,7 @@
 
 #include "client/failure.hpp"
 #include "client/session.hpp"
+#include "cluster.hpp"
 #include "verdicts.hpp"
 
 #include <string>
@@ -41,7 +42,8 @@ struct StatusOptions {
     double interval = 2; // of watch, seconds
     unsigned count = 0;  // of watch; 0: without end
 };
-View look(const Conninfo &conninfo); // throws Failure with exit_unreachable
+View look(Cluster &cluster); // throws Failure with exit_unreachable
+View look(const Conninfo &conninfo);
 int run_status(const StatusOptions &options);
 int run_watch(const StatusOptions &options);
 

@@ -5,18 +5,33 @@
 #include "os/process.hpp"
 
 #include <cstdlib>
+#include <filesystem>
 #include <grp.h>
+#include <optional>
 #include <pwd.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 namespace pg_ha::cli {
 
 namespace {
 
+struct Caller {
+    std::string directory, home;
+};
+std::optional<Caller> caller; // as it was before work_as()
+
+// The C library's functions would change all threads, and another thread may be reading the files of the server's user.
+#ifdef SYS_setresuid32
+constexpr long set_users = SYS_setresuid32, set_groups = SYS_setresgid32;
+#else
+constexpr long set_users = SYS_setresuid, set_groups = SYS_setresgid;
+#endif
+
 // Real and effective together: PostgreSQL's programs refuse to run where they differ.  Root stays the saved one, which no
 // program that we run inherits.
 bool change_to(uid_t user, gid_t group) {
-    return ::setresuid(0, 0, 0) == 0 && ::setresgid(group, group, 0) == 0 && ::setresuid(user, user, 0) == 0;
+    return ::syscall(set_users, 0, 0, 0) == 0 && ::syscall(set_groups, group, group, 0) == 0 && ::syscall(set_users, user, user, 0) == 0;
 }
 
 } // namespace
@@ -31,9 +46,22 @@ void work_as(uid_t user) {
     const passwd *found = ::getpwuid(user);
     if (!found)
         throw Failure("the server's user has no name");
+    if (const char *home = std::getenv("HOME"); !caller) {
+        std::error_code removed;
+        const std::string directory = std::filesystem::current_path(removed);
+        caller = {removed ? "/" : directory, home ? home : "/root"};
+    }
     ::setenv("HOME", found->pw_dir, 1); // libpq looks for files there, and stumbles over root's
     if (::initgroups(found->pw_name, found->pw_gid) != 0 || !change_to(user, found->pw_gid) || ::chdir("/") != 0)
         throw Failure("could not become user \"" + std::string(found->pw_name) + "\"");
+}
+
+os::Ran run_as_caller(const std::string &command, std::chrono::seconds limit) {
+    std::vector<std::string> words = {"/bin/sh", "-c", command};
+    if (caller)
+        words = {"/bin/sh", "-c", R"(cd "$1" && HOME=$2 exec /bin/sh -c "$3")", "sh", caller->directory, caller->home, command};
+    const AsRoot root;
+    return os::run(words, os::Echo::off, {}, os::Family::single, limit);
 }
 
 AsRoot::AsRoot() : user_(::geteuid()), group_(::getegid()) {

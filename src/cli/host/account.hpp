@@ -4,6 +4,9 @@
 // and every program that it runs is the server's user's, except what stands in the life of an AsRoot.
 #pragma once
 
+#include "os/process.hpp"
+
+#include <chrono>
 #include <string>
 #include <sys/types.h>
 
@@ -12,6 +15,10 @@ namespace pg_ha::cli {
 void work_as(uid_t user);                  // root only; throws Failure
 uid_t user_named(const std::string &name); // throws Failure
 
+// Runs a shell command of the user's as if work_as() had not been called: as root, with its home and working directory.
+os::Ran run_as_caller(const std::string &command, std::chrono::seconds limit);
+
+// Affects only the thread that has made it.
 class AsRoot {
 public:
     AsRoot(); // no effect for others than root

@@ -44,14 +44,6 @@ std::string errors_in_hba(Session &server) {
     return errors_in(server, "'pg_hba.conf, line ' || line_number || ': ' || error, ', ') AS found FROM pg_catalog.pg_hba_file_rules WHERE error IS NOT NULL");
 }
 
-std::string answer_of_user() {
-    std::string line;
-    for (char c = 0; ::read(STDIN_FILENO, &c, 1) == 1 && c != '\n' && c != '\r';)
-        line += c;
-    os::leave_if_stopped();
-    return line;
-}
-
 void ask_for_restart(const LocalServer &server, const std::string &reason, bool allowed) {
     Session session(server.conninfo());
     for (const std::string &broken : {errors_in_settings(session), errors_in_hba(session)})

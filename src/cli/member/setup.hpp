@@ -4,6 +4,7 @@
 // has done it: so both can be interrupted anywhere and called again.  With --dry-run the steps are only said.
 #pragma once
 
+#include "cli/output/prompt.hpp"
 #include "cli/host/member_settings.hpp"
 #include "client/session.hpp"
 
@@ -35,7 +36,6 @@ private:
 // That somebody has made in its files since its start.  Not every role is told.
 std::string errors_in_settings(Session &server);
 std::string errors_in_hba(Session &server);
-std::string answer_of_user(); // a line from the terminal; throws Stopped at once when that is wanted
 // Of a server that somebody may be working with, since it `holds data` or `is a standby`.  Throws Failure if not allowed.
 void ask_for_restart(const LocalServer &server, const std::string &why, bool allowed);
 void warn_of_state(const LocalServer &server, const Settings &asked); // if the server's vote may be lost without its data

@@ -442,6 +442,12 @@ TEST(Codec, WhatAMemberTellsOfItsSurroundingsIsKept) {
         needs.requirements = std::string(size, 'e');
         EXPECT_EQ(heard(needs).requirements, size <= requirements_bytes_max ? needs.requirements : std::nullopt);
     }
+    Outside authorizing;
+    authorizing.authorizations = {RequestDigest{1, 0, 2}, RequestDigest{3}};
+    EXPECT_EQ(heard(authorizing).authorizations, authorizing.authorizations);
+    authorizing.authorizations.resize(authorizations_max + 1);
+    EXPECT_EQ(heard(authorizing).authorizations.size(), authorizations_max);
+    EXPECT_TRUE(heard({}).authorizations.empty());
     Outside measured;
     measured.resources.set(Resource::cpu_used, 0.5);
     measured.resources.set(Resource::pg_ha_version, 10200);

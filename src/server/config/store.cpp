@@ -2,6 +2,7 @@
 #include "store.hpp"
 
 #include "member_files.hpp"
+#include "shared/requester.hpp"
 #include "shared/compat.hpp"
 
 extern "C" {
@@ -184,7 +185,7 @@ int64 store_version(const Version &newest, const Content &content, int64 undo_to
         values[id_column] = CStringGetTextDatum(psprintf("%08x%08x", random[0], random[1]));
         values[undo_to_column] = Int64GetDatum(undo_to);
         values[changed_at_column] = TimestampTzGetDatum(GetCurrentTimestamp());
-        values[changed_by_column] = CStringGetTextDatum(GetUserNameFromId(GetSessionUserId(), false));
+        values[changed_by_column] = CStringGetTextDatum(requesting_user());
         values[changes_column] = CStringGetTextDatum(changes.c_str());
         values[settings_column] = CStringGetTextDatum(settings.c_str());
         values[hba_column] = CStringGetTextDatum(content.hba.c_str());

@@ -11,6 +11,7 @@
 // exits with status 1 and the postmaster starts it again.  Never by a signal or another status,
 // which would restart every session - except where that is the purpose (demotion, SIGQUIT).
 #include "node_worker.hpp"
+#include "authorizations.hpp"
 #include "core/invariants.hpp"
 #include "core/node_rejoin.hpp"
 #include "shared/entry.hpp"
@@ -273,6 +274,7 @@ void NodeWorker::write_status() {
         if (const std::string &why = membership_->identity.why_new; status.role == Role::joining && !why.empty())
             status.reason += "; its state was not usable: " + why;
         fill_snapshot(status, now, snapshot_.get());
+        publish_received_authorizations(status);
         for (const MemberStatus &member : status.members) // who is no member knows nothing of a fence
             if (member.self)
                 pg_atomic_write_u32(&shared->fenced, member.fenced);

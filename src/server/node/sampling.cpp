@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "sampling.hpp"
 
+#include "authorizations.hpp"
 #include "driver/outside.hpp"
 #include "shared/backend.hpp"
 #include "shared/guc.hpp"
@@ -73,6 +74,7 @@ void publish_outside(const Prober &prober) {
     if (!RecoveryInProgress())
         seen.requirements = prober.requirements_met();
     seen.resources = own_resources();
+    seen.authorizations = own_authorizations();
     OuterSlotTable table;
     if (!RecoveryInProgress() && shared->outer_slots.read(&table) && table.known) {
         seen.slots.emplace();

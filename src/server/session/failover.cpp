@@ -11,7 +11,9 @@
 
 extern "C" {
 #include "access/xlog.h"
+#include "access/htup_details.h"
 #include "fmgr.h"
+#include "funcapi.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
 }
@@ -108,7 +110,9 @@ Reply elect_by_order() {
 
 extern "C" {
 PG_FUNCTION_INFO_V1(ha_failover);
+PG_FUNCTION_INFO_V1(ha_failover_check);
 PGDLLEXPORT Datum ha_failover(PG_FUNCTION_ARGS);
+PGDLLEXPORT Datum ha_failover_check(PG_FUNCTION_ARGS);
 }
 
 Datum ha_failover(PG_FUNCTION_ARGS) {
@@ -120,10 +124,23 @@ Datum ha_failover(PG_FUNCTION_ARGS) {
     const Reply reply = ordered ? elect_by_order() : ask_node_worker(accept ? Ask::forced_failover : Ask::price, nullptr);
     if (reply.said != Said::begun)
         refuse(reply.said, reply.detail, reply.text);
-    const Snapshot *snapshot = wait_until_primary(reply, ordered);
+    const pg_ha::Snapshot *snapshot = wait_until_primary(reply, ordered);
     if (!ordered)
         ereport(WARNING, (errmsg("accepted: %s", reply.text),
                           errhint("Rewind or re-clone any former primary before you use it again.")));
     PG_RETURN_TEXT_P(cstring_to_text(
         psprintf("%s is the primary of term %u", snapshot->node_name, static_cast<unsigned>(snapshot->term))));
+}
+
+Datum ha_failover_check(PG_FUNCTION_ARGS) {
+    using namespace pg_ha;
+    (void)require_membership();
+    const Reply reply = ask_node_worker(Ask::price, nullptr);
+    TupleDesc description;
+    if (get_call_result_type(fcinfo, nullptr, &description) != TYPEFUNC_COMPOSITE)
+        elog(ERROR, "return type must be a row type");
+    const bool refused = reply.said == Said::refused;
+    Datum values[] = {CStringGetTextDatum(reply.text), CStringGetTextDatum(reply.detail), CStringGetTextDatum(reply.text)};
+    bool nulls[] = {!refused, reply.detail[0] == '\0', refused};
+    PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(description), values, nulls)));
 }

@@ -13,6 +13,7 @@ extern "C" {
 #include "storage/spin.h"
 }
 
+#include "authorizations.hpp"
 #include "core/resources.hpp"
 #include "relay_mailbox.hpp"
 #include "versioned.hpp"
@@ -387,6 +388,7 @@ struct Shared {
     pg_atomic_uint32 sync_done;
 
     OperatorDesk desk;
+    AuthorizationBoard authorizations;
 
     // -- rejoins.  Writer: manager worker.  Reader: node worker, which says whether there is anything to look for: 1 while
     // a data member is not heard.

@@ -1,0 +1,119 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// pg_hactl failover: makes a standby the primary where the members cannot elect one. It shows what may be lost, and
+// must never accept that loss unless the user has, by an option or at a prompt.
+#include "cli/output/prompt.hpp"
+#include "cluster.hpp"
+#include "connection_option.hpp"
+#include "status.hpp"
+
+#include <iostream>
+#include <unistd.h>
+
+namespace pg_ha::cli {
+
+namespace {
+
+struct FailoverOptions {
+    Conninfo conninfo;
+    std::string to; // empty: the live standby with the most WAL
+    bool accept_data_loss = false;
+    bool dry_run = false;
+};
+
+Address choose_standby(Cluster &cluster, const std::string &name) {
+    Connection any = cluster.connect();
+    const Answer members = any.session.ask(
+        "SELECT * FROM " + any.schema +
+        "ha_members WHERE kind = 'data' ORDER BY liveness = 'alive' DESC, fenced, timeline DESC NULLS LAST,"
+        " lsn DESC NULLS LAST, is_self DESC, name");
+    for (std::size_t row = 0; row < members.rows(); row++)
+        if (name.empty() || members.text(row, "name") == name)
+            return address_of(members, row);
+    if (name.empty())
+        throw Failure(any.session.server() + " is not a member of a cluster");
+    throw Failure("no server of this cluster is called \"" + name + "\"", "\"pg_hactl status\" shows their names.");
+}
+
+// Without a primary the extension cannot be updated, so the usual hint would not help.
+Answer check_failover(Cluster &cluster, Connection &standby) {
+    try {
+        return cluster.call(standby, "failover_check");
+    } catch (const Failure &failure) {
+        if (failure.sqlstate() != sqlstate::undefined_function)
+            throw;
+        throw Failure("pg_hactl failover needs version 1.2 of the extension",
+                      "Run SELECT ha_failover() on " + standby.name + ". It shows what may be lost and how to go on.");
+    }
+}
+
+void print_loss(const std::string &name, const Answer &check) {
+    std::cout << "A forced failover makes " << name << " the primary and the only voter.\n";
+    if (const auto missing = check.get(0, "missing_voters"))
+        std::cout << "  unreachable voters: " << *missing << "\n";
+    std::cout << "  possible data loss: " << check.text(0, "data_loss") << "\n"
+              << "Power off the old primary first. If it still runs, the cluster has two primaries." << std::endl;
+}
+
+void confirm(const std::string &name) {
+    if (::isatty(STDIN_FILENO) == 0)
+        throw Failure("a forced failover can lose data",
+                      "Nothing has been changed. To accept the loss, run the same command with --accept-data-loss.");
+    std::cout << "To accept the loss, type the name of the new primary (" << name << "): " << std::flush;
+    if (answer_of_user() != name)
+        throw Failure("the failover was not confirmed", "Nothing has been changed.");
+}
+
+int run_failover(const FailoverOptions &options) {
+    Cluster cluster(options.conninfo);
+    const View view = look(cluster);
+    if (judge(view).status != exit_no_primary)
+        throw Failure(view.cluster.text(0, "primary_name") + " is the primary, so no failover is needed",
+                      "\"pg_hactl switchover\" moves the primary role without losing data.");
+    const Address address = choose_standby(cluster, options.to);
+    Connection standby = cluster.connect(address);
+    const Answer check = check_failover(cluster, standby);
+    const std::optional<std::string> obstacle = check.get(0, "obstacle");
+    if (obstacle && !view.cluster.is_true(0, "paused"))
+        throw Failure("no forced failover to " + address.name + ": " + *obstacle,
+                      "Nothing has been changed. \"pg_hactl status\" shows the state of each member.");
+    if (obstacle) // the server refuses the election, too, if the pause is not the only obstacle
+        std::cout << "Elections are paused. An ordinary election of " << address.name << " loses no data.\n";
+    else
+        print_loss(address.name, check);
+    if (options.dry_run) {
+        std::cout << "Nothing has been changed.\n";
+        return exit_done;
+    }
+    if (!obstacle && !options.accept_data_loss)
+        confirm(address.name);
+    Connection again = cluster.connect(address); // the user may have taken longer than idle_session_timeout
+    std::cout << cluster.call(again, "failover", {obstacle ? "false" : "true"}).text(0, "result") << "\n";
+    return exit_done;
+}
+
+} // namespace
+
+Action failover_command(CommandLine &line) {
+    FailoverOptions failover;
+    std::string conninfo;
+    line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
+    line.option("to", "NAME", failover.to, "promote this member (default: the standby with the most WAL)");
+    line.flag("accept-data-loss", failover.accept_data_loss, "accept the possible data loss without a prompt");
+    line.flag("dry-run", failover.dry_run, "only show the new primary and the possible data loss");
+    line.parse({
+        .description =
+            std::string("pg_hactl failover forces a failover when too many members are permanently lost to elect a\n"
+                        "primary. It shows the possible data loss and asks for confirmation. Power off the old\n"
+                        "primary first. In maintenance mode it starts an ordinary election if one can be won.\n") +
+            privileges_help,
+        .usage = {"[-d CONNINFO] [--to NAME] [--accept-data-loss] [--dry-run]"},
+        .exit_status = "0 success, 1 refused, failed or not confirmed, 3 no server reachable,\n"
+                       "4 invalid command line.",
+    });
+    if (line.given("to") && failover.to.empty())
+        line.misuse("the name of the member is empty");
+    return with_members(run_failover, failover, conninfo);
+}
+
+} // namespace pg_ha::cli
