@@ -10,7 +10,7 @@ use PgHaConfig;
 use PgHaSession;
 use Test::More;
 
-my $cluster = PgHaConfig->new(files => ['rmgr_module.so']);
+my $cluster = PgHaConfig->new(files => ['rmgr_module.so'], settings => "max_connections = 12\n");
 $cluster->start_with_roles;
 my @files = qw(postgresql.conf pg_hba.conf pg_ident.conf);
 my $drift = q{SELECT problem FROM ha_health WHERE "check" = 'config_drift'};
@@ -105,6 +105,10 @@ chmod 0555, $etc;
 like(admin(q{SELECT ha_config_set('jit', 'on')}), qr/member "rome" refuses.*could not replace file/,
     'a member that could not write its files refuses');
 chmod 0755, $etc;
+admin('ALTER FUNCTION ha_config_peer RENAME TO of_a_later_release');
+$cluster->poll($_, q{SELECT to_regproc('ha_config_peer')}, '', "$_ lacks the function") for qw(paris rome);
+like(admin(q{SELECT ha_config_set('jit', 'on')}), qr/55000: member "paris".*before 1.2/, 'an older release is named');
+admin('ALTER FUNCTION of_a_later_release RENAME TO ha_config_peer');
 is(all_files(), $before, 'no file was touched, and none is left over');
 restart('paris');
 is($cluster->as_role($_, 'app', 'SELECT 1'), '1', "$_ admits clients") for $cluster->names;
@@ -190,6 +194,25 @@ $cluster->poll('rome', $drift, qr/does not include/, 'a replaced postgresql.conf
 admin('SELECT ha_config_apply()', $_) for qw(paris rome);
 $cluster->everywhere('work_mem', '10MB', 'repaired');
 $cluster->poll('london', $drift, '', 'the drift is gone');
+
+# -- SSL, with a certificate at the default path in each data directory
+$cluster->must_run(qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test -keyout),
+    "$dir/server.key", '-out', "$dir/server.crt");
+$cluster->must_run('cp', '-p', "$dir/server.key", "$dir/server.crt", $cluster->data($_)) for $cluster->names;
+like(admin(q{SELECT ha_config_replace('work_mem = 10MB' || E'\nssl = on', 'hostnossl all replicator all reject')}),
+    qr/\A\d+\z/, 'SSL and a rule that needs it are one change');
+$cluster->wait_applied('london');
+like(admin(q{SELECT ha_config_reset('ssl')}), qr/would lock out a member/, 'SSL cannot be turned off under that rule');
+admin('SELECT ha_config_undo()');
+$cluster->wait_applied('london');
+
+# -- clients have taken all connections of the primary
+my @clients;
+do { push @clients, PgHaSession->new($cluster, 'user=app port=' . $cluster->node('london')->{port}) }
+    while $clients[-1]->ask('SELECT 1') eq '1';
+like(admin(q{SELECT ha_config_set('max_connections', '30')}), qr/^\d+\z/m, 'max_connections can still be raised');
+$_->end for @clients;
+admin(q{SELECT ha_config_reset('max_connections')});
 
 # -- a setting that needs a restart, and that the set-up has put into postgresql.auto.conf
 admin('ALTER SYSTEM SET max_locks_per_transaction = 70', 'paris');

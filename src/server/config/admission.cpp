@@ -47,7 +47,7 @@ int64 version_of_primary(const pg_ha::Snapshot &snapshot) {
 
 Verdict judge_member() {
     const ConfigStatus status = config_status();
-    const uint64 waited_ns = boot_now_ns() - pg_atomic_read_u64(&config_state->first_client_ns);
+    const uint64 waited_ns = time_since_opening_ns();
     const auto snapshot = cluster_snapshot();
     const bool in_use = status.version > 0 || loaded_stamp[0] != '\0' || newest_reported_version(*snapshot) > 0;
     const Verdict wait = in_use ? Verdict::behind : Verdict::unknown;
@@ -64,8 +64,6 @@ Verdict judge_member() {
 }
 
 Verdict wait_for_verdict(bool is_privileged) {
-    uint64 never = 0;
-    pg_atomic_compare_exchange_u64(&config_state->first_client_ns, &never, boot_now_ns());
     const uint64 end = boot_now_ns() + session_wait_ns;
     for (;; pause_ms(10)) {
         const Verdict verdict = judge_member();
@@ -76,6 +74,12 @@ Verdict wait_for_verdict(bool is_privileged) {
 }
 
 } // namespace
+
+uint64 time_since_opening_ns() {
+    uint64 never = 0;
+    pg_atomic_compare_exchange_u64(&config_state->opened_ns, &never, boot_now_ns());
+    return boot_now_ns() - pg_atomic_read_u64(&config_state->opened_ns);
+}
 
 void admit_client(const Port *port) {
     if (pg_atomic_read_u32(&shared->armed) == 0 || pg_atomic_read_u32(&config_state->clients_admitted) != 0 ||

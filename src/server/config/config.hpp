@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The cluster-wide configuration: what the rest of the server calls.
+// The cluster-wide configuration (docs/configuration.md): what the rest of the server calls.
 #pragma once
 
 #include "shared/shmem.hpp"

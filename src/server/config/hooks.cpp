@@ -8,6 +8,7 @@
 #include "lines.hpp"
 #include "logins.hpp"
 #include "member_files.hpp"
+#include "peers.hpp"
 #include "rules.hpp"
 #include "shared/compat.hpp"
 #include "store.hpp"
@@ -20,6 +21,7 @@ extern "C" {
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "tcop/utility.h"
+#include "utils/acl.h"
 }
 
 namespace pg_ha::config {
@@ -57,6 +59,10 @@ void after_authentication(Port *port, int status) {
         next_authentication_hook(port, status);
     if (status != STATUS_OK)
         return;
+    // Clients may have taken every connection, and the change may be the one that raises max_connections.
+    if (port->application_name != nullptr && strcmp(port->application_name, peer_application_name) == 0 &&
+        has_rolreplication(get_role_oid(port->user_name, true)))
+        open_reserved_connections();
     admit_client(port);
     keep_parsed_rules();
 }

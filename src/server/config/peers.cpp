@@ -25,11 +25,12 @@ class Call {
 public:
     Call(const MemberRow &member, const std::string &sql, const char *request, const std::string &payload)
         : answer{member}, sql_(sql), parameters_{request, payload.c_str()}, connection_(nullptr, PQfinish) {
-        const std::string conninfo =
-            std::string(guc_replication_conninfo) + " host=" + quote_conninfo(member.postgres_host) +
-            " port=" + std::to_string(member.postgres_port) + " dbname=" + home_database +
-            " application_name=pg_ha_config target_session_attrs=any client_encoding=" + GetDatabaseEncodingName() +
-            " options=" + quote_conninfo(peer_options);
+        const std::string conninfo = std::string(guc_replication_conninfo) +
+                                     " host=" + quote_conninfo(member.postgres_host) +
+                                     " port=" + std::to_string(member.postgres_port) + " dbname=" + home_database +
+                                     " application_name=" + peer_application_name +
+                                     " target_session_attrs=any client_encoding=" + GetDatabaseEncodingName() +
+                                     " options=" + quote_conninfo(peer_options);
         connection_.reset(PQconnectStart(conninfo.c_str()));
         if (PQstatus(connection_.get()) == CONNECTION_BAD)
             give_up(PQerrorMessage(connection_.get()));

@@ -24,7 +24,9 @@ namespace pg_ha::config {
 namespace {
 
 constexpr int validate_timeout_s = 45;
-constexpr int confirm_timeout_s = 10;
+constexpr int confirm_timeout_s = 5;
+constexpr int confirm_attempts = 5;
+constexpr long confirm_retry_ms = 50;
 constexpr uint64 notice_loss_ns = 5 * second_ns;
 
 struct Proposal {
@@ -218,7 +220,14 @@ void validate_everywhere(const Content &before, const Content &content) {
 std::string answer_validate(const std::string &proposal) {
     std::vector<MemberRow> primary = data_members();
     std::erase_if(primary, [](const MemberRow &member) { return !member.is_primary || member.self; });
-    const std::vector<Answer> answers = ask_members(primary, "confirm", proposal, confirm_timeout_s);
+    // All members ask at once, and the primary may have only one connection left.
+    std::vector<Answer> answers;
+    for (int attempt = 0; attempt < confirm_attempts; attempt++) {
+        pause_ms(attempt * (confirm_retry_ms + MyProcPid % confirm_retry_ms));
+        answers = ask_members(primary, "confirm", proposal, confirm_timeout_s);
+        if (answers.empty() || !answers[0].error)
+            break;
+    }
     if (answers.empty() || answers[0].text != "proposed")
         throw Refusal("the primary has not confirmed that a superuser proposes this change",
                       !answers.empty() && answers[0].error ? answers[0].error.value().what() : "",

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "worker.hpp"
 
+#include "admission.hpp"
 #include "config.hpp"
 #include "member_files.hpp"
 #include "shared/compat.hpp"
@@ -220,6 +221,7 @@ long keep_worker() {
     static uint64 not_before_ns = 0;
     if (pg_atomic_read_u32(&shared->armed) == 0)
         return launcher_tick_ms;
+    (void)time_since_opening_ns();
     if (was_standby && !RecoveryInProgress()) {
         was_standby = false;
         look_once = true;

@@ -45,8 +45,10 @@ struct ConfigState {
     // Counts the commits of changes, and calls of ha_config_apply(). Writers: sessions.
     pg_atomic_uint32 changes;
 
-    // When the first client arrived (BOOTTIME), and 1 once clients are admitted. Writers: new sessions.
-    pg_atomic_uint64 first_client_ns;
+    // When the member began to accept connections (BOOTTIME). Writer: the manager worker or a session, once.
+    pg_atomic_uint64 opened_ns;
+
+    // 1 once ordinary clients are admitted. Writers: new sessions.
     pg_atomic_uint32 clients_admitted;
 };
 
