@@ -21,7 +21,7 @@ sub change { my ($call) = @_; return $cluster->as_role($primary, 'postgres', "SE
 sub first_answer {
     my ($name) = @_;
     my $answer;
-    my $again = qr/not accepted now|starting up|not yet accepting|recovery mode|Connection refused|closed the connection/;
+    my $again = qr/not accepted now|starting up|not yet accepting|recovery mode|Connection refused|server closed/;
     $cluster->until_true(120, "$name answers a client",
         sub { ($answer = $cluster->as_role($name, 'app', 'SHOW work_mem')) !~ $again });
     return $answer;
