@@ -80,6 +80,9 @@ struct WalAppended {
 // This server goes down.  clean: fast or smart stop; otherwise crash, immediate stop, dead postmaster.
 struct ShuttingDown {
     bool clean;
+
+    // A primary restarts at once, and asks the standbys to wait for it.
+    bool keeps_role = false;
 };
 // PostgreSQL's synchronous_standby_names now says `rule` in every process that reads it.
 struct SyncInEffect {

@@ -218,7 +218,7 @@ struct VoteReply {
 
 // The primary of `term` is gone and says so.  clean: it stops with all WAL sent; wait for the end
 // of the stream before electing.
-// successor: by a switchover; the others let it stand first.
+// successor: by a switchover; the others let it stand first.  The sender itself: it restarts, and will stand again.
 struct Resign {
     bool clean = false;
     NodeId successor = NodeId::none;

@@ -168,7 +168,7 @@ void Node::Impl::dispatch(const Event &event) {
         void operator()(const StreamEnded &e) { n.stream_end(e.finished); }
         void operator()(const Promoted &e) { n.promoted(e.local, e.history); }
         void operator()(const PromotionFailed &e) { n.promotion_failed(e); }
-        void operator()(const ShuttingDown &e) { n.shutting_down(e.clean); }
+        void operator()(const ShuttingDown &e) { n.shutting_down(e.clean, e.keeps_role); }
         void operator()(const SyncInEffect &e) { n.sync_in_effect_now(e.rule); }
         void operator()(const Bootstrap &e) { n.bootstrap(e); }
         void operator()(const ForceFailover &) { n.force_failover(); }
@@ -468,11 +468,11 @@ void Node::Impl::sampled(const Sampled &seen) {
     tell_of_refusal(seen.stream_error);
 }
 
-void Node::Impl::shutting_down(bool clean) {
+void Node::Impl::shutting_down(bool clean, bool keeps_role) {
     const bool led = acts();
     leave_office();
     if (led)
-        send_members(Resign{clean});
+        send_members(Resign{clean, keeps_role ? durable.self : NodeId::none});
     if (!clean)
         shut_gate(); // on a clean stop the server itself ends the stream, after the last byte
     following.gate_open = false;

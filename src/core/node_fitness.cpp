@@ -137,6 +137,8 @@ bool Node::Impl::verdict_is_overridden() const {
 Instant Node::Impl::defers_until() const {
     if (verdict_is_overridden() || now < election.invited_until)
         return long_ago;
+    if (now < election.primary_returns_until)
+        return election.primary_returns_until;
     if (now < election.receiver_wins_until && !health.own.can_be_promoted())
         return election.receiver_wins_until;
     const Duration longest = leases_for_better_candidate * lease();

@@ -106,7 +106,7 @@ struct Node::Impl : Decisions {
     bool sync_protects() const { return configuration().synchronous && configuration().sync.quorum >= 2; }
     void bootstrap(const Bootstrap &event);
     void sampled(const Sampled &seen);
-    void shutting_down(bool clean);
+    void shutting_down(bool clean, bool keeps_role);
     void persist_failed();
     Role resting_role() const;
 

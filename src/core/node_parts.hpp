@@ -163,8 +163,9 @@ struct Election {
     NodeId predecessor = NodeId::none;            // it handed over to this node, and restarts now
     std::optional<EarlyRequest> too_early;        // the last one
     Vote last_vote;
-    Instant invited_until = long_ago;       // a candidate has found that only this node can win
-    Instant receiver_wins_until = long_ago; // another member is fetching this node's WAL in order to stand
+    Instant invited_until = long_ago;         // a candidate has found that only this node can win
+    Instant receiver_wins_until = long_ago;   // another member is fetching this node's WAL in order to stand
+    Instant primary_returns_until = long_ago; // the primary restarts, and has to be elected again
     Instant relay_again_at = long_ago;
 };
 

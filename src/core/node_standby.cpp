@@ -18,6 +18,7 @@ namespace {
 constexpr Duration clean_stop_wait = seconds(2);
 // How long the others wait for the successor that a primary has named.
 constexpr Duration successor_first = milliseconds(500);
+constexpr Duration primary_restart_timeout = std::chrono::seconds(30); // includes its shutdown checkpoint
 // Heartbeats for which a diverged position must stand still: so long the others read why this node goes.
 constexpr int heartbeats_diverged = 2;
 } // namespace
@@ -157,6 +158,7 @@ void Node::Impl::promise(Duration asked) {
     promised.over = false;
     election.ordered_until = long_ago;
     election.predecessor = NodeId::none;
+    election.primary_returns_until = long_ago;
     promised.clean_stop_until = never;
     const bool more_than_least = asked > heartbeats_per_lease * voters_interval();
     if (more_than_least && now - started < settings.learns_for)
@@ -370,6 +372,8 @@ void Node::Impl::on_resign(const Message &message, const Resign &resign) {
     if (resign.successor == durable.self) {
         election.ordered_until = now + order_holds;
         election.predecessor = message.from;
+    } else if (resign.successor == message.from) {
+        election.primary_returns_until = now + primary_restart_timeout;
     } else if (election.due != never) // it is the successor's turn first
         election.due = std::max(election.due, now + successor_first + jitter(successor_first));
 }

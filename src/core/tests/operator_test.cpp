@@ -176,6 +176,31 @@ TEST_F(Operator, TheOthersLetTheSuccessorStandFirst) {
     EXPECT_FALSE(sent<VoteRequest>().empty()) << "the successor has died meanwhile";
 }
 
+TEST_F(Operator, APrimaryThatKeepsItsRoleNamesItselfAsTheSuccessor) {
+    lead();
+    step(ShuttingDown{.clean = true, .keeps_role = true});
+    ASSERT_EQ(sent<Resign>().size(), 2u);
+    EXPECT_EQ(sent<Resign>()[0].successor, id(1));
+}
+
+TEST_F(Operator, StandbysWaitForARestartingPrimaryForALimitedTime) {
+    start(2);
+    hear(1, 1, Resign{true, id(1)});
+    pass(seconds(25));
+    EXPECT_TRUE(sent<VoteRequest>().empty());
+    pass(seconds(10));
+    EXPECT_FALSE(sent<VoteRequest>().empty()) << "the primary has not come back";
+}
+
+TEST_F(Operator, TheWaitForARestartingPrimaryDoesNotDelayTheNextFailover) {
+    start(2);
+    hear(1, 1, Resign{true, id(1)});
+    pass(seconds(3));
+    hear(1, 2, primary_heartbeat(1, 2));
+    pass(seconds(5));
+    EXPECT_FALSE(sent<VoteRequest>().empty());
+}
+
 TEST_F(Operator, APauseIsRecordedAndEnded) {
     lead();
     order(SetPaused{true});
