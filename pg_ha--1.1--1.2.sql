@@ -178,6 +178,18 @@ CREATE FUNCTION ha_run_request(requester text, operation text, arguments text[],
 COMMENT ON FUNCTION ha_run_request(text, text, text[]) IS
     'For pg_hactl: runs a request that a superuser has authorized on another member';
 
+CREATE FUNCTION ha_restart(lower_limits boolean DEFAULT false) RETURNS void
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
+    SECURITY DEFINER SET search_path = pg_catalog, pg_temp;
+COMMENT ON FUNCTION ha_restart(boolean) IS 'Restarts this server in place, so that new settings take effect';
+CREATE FUNCTION ha_restart_status(
+    OUT pending text[], OUT limits integer[], OUT configured_limits integer[], OUT wal_limits integer[],
+    OUT failure text)
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE SECURITY DEFINER SET search_path = pg_catalog, pg_temp;
+COMMENT ON FUNCTION ha_restart_status() IS 'The settings that a restart of this server would change';
+REVOKE ALL ON FUNCTION ha_restart(boolean), ha_restart_status() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION ha_restart_status() TO pg_monitor;
+
 CREATE FUNCTION ha_grant_operator() RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE
     SET search_path = pg_catalog, pg_temp SET client_min_messages = warning;

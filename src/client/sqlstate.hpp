@@ -15,11 +15,13 @@ inline constexpr std::string_view connection_timeout = "08006";
 inline constexpr std::string_view invalid_password = "28P01";
 
 inline constexpr std::string_view invalid_authorization = "28000";
+inline constexpr std::string_view serialization_failure = "40001";
 inline constexpr std::string_view insufficient_privilege = "42501";
 inline constexpr std::string_view undefined_function = "42883";
 inline constexpr std::string_view undefined_table = "42P01";
 inline constexpr std::string_view too_many_connections = "53300";
 inline constexpr std::string_view query_canceled = "57014";
+inline constexpr std::string_view admin_shutdown = "57P01";
 inline constexpr std::string_view order_refused = "HA008";
 
 } // namespace pg_ha::sqlstate

@@ -49,6 +49,11 @@ inline constexpr Operation operations[] = {
      Privilege::superuser},
     {"config_undo", "SELECT @ha_config_undo($1::bigint) AS result", Privilege::superuser},
     {"config_current", "SELECT * FROM @ha_config_current", Privilege::superuser},
+    {"config_at",
+     "SELECT settings FROM @ha_config_history WHERE changed_at <= pg_catalog.to_timestamp($1::float8)"
+     " ORDER BY version DESC LIMIT 1",
+     Privilege::superuser},
+    {"restart", "SELECT @ha_restart($1::boolean)"},
     {"config_check", "SELECT @ha_config_check()"},
     {"config_apply", "SELECT @ha_config_apply()", Privilege::superuser},
 };

@@ -20,6 +20,7 @@
 #include "start/promotion_guard.hpp"
 #include "start/recovery_limits.hpp"
 #include "start/rejoin.hpp"
+#include "start/restart.hpp"
 #include "shared/restore_command.hpp"
 #include "shared/sample_store.hpp"
 #include "shared/shmem.hpp"
@@ -122,6 +123,7 @@ void _PG_init(void) {
         return;
     if (only_observes())
         return register_worker("pg_ha observer", "pg_ha_observer_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_ConsistentState);
+    restart_install();
     require_server_version();
     layout_check_install();
     rejoin_at_start(rejoin_voter_main);

@@ -182,9 +182,9 @@ SKIP: {
 
     # -- it restarts nobody without need, stops where a server does not come back, and goes on
     my @others = grep { $_ ne $primary } $cluster->names;
-    needs_restart($_, 'max_connections = 120') for @others;
+    needs_restart($_, 'max_files_per_process = 900') for @others;
     $before = started();
-    restart_rolling(1, qr{the command for $others[0] failed: no such host.*^HINT:.*goes on where it stopped}ms, 'it stops where a restart fails',
+    restart_rolling(1, qr{the command for $others[0] failed: no such host.*^HINT:.*continues where it stopped}ms, 'it stops where a restart fails',
         '--command', 'echo no such host; exit 1');
     restart_rolling(1, qr{$others[0] did not come back within 2 s: $others[0] has not been restarted}, 'and where nothing was restarted',
         qw(--patience 2 --command true));
@@ -192,11 +192,6 @@ SKIP: {
     $said = restart_rolling(0, qr{done: 2 restarted}, 'called again it goes on', @command);
     like($said, qr{^$primary \(primary\): nothing to do$}m, 'with those that need it');
     is($cluster->wait_whole, $primary, 'the primary stays');
-
-    # -- the primary has lower limits than the others: it hands over by its restart
-    needs_restart($primary, 'max_connections = 120');
-    restart_rolling(0, qr{^restarting $primary:.*done: 1 restarted}ms, 'a primary that could follow nobody is restarted', @command);
-    $primary = $cluster->wait_whole;
 
     # -- a logical slot
     $cluster->sql($primary, q{SELECT pg_create_logical_replication_slot('feed', 'test_decoding')});

@@ -80,7 +80,7 @@ $ctl->comes_to_say(1, qr/^  ! paris has paused replay \(replay_paused\)\n.*^pari
     'status names the member and the reason, and shows both lags', status_of('london'));
 is(PgHaHttp::status($cluster, 'paris', '/replica?lag=0.05+MB'), 503, 'a lag limit with a fraction applies to replay');
 is(PgHaHttp::status($cluster, 'paris', '/replica?lag=1.5MB'), 200, '... and passes if it is high enough');
-$ctl->says(1, qr/waiting: paris has paused replay.*not whole within 1 s: paris has paused replay/s,
+$ctl->says(1, qr/waiting: paris has paused replay.*not ready within 1 s: paris has paused replay/s,
     'a rolling restart says which defect it waits for',
     qw(restart --rolling --all --patience 1 --command false -d), $ctl->conninfo('london'));
 $cluster->sql('paris', 'SELECT pg_wal_replay_resume()');

@@ -70,6 +70,15 @@ like($cluster->log_text($frozen, $log), qr{pg_ha_rejoin: done: rewound}, "$froze
 unbroken($frozen, $unit, 'a rewind in place');
 $cluster->wait_ready($next);
 
+# -- a restart in place for new settings
+$unit = $cluster->identity($frozen);
+$log = $cluster->log_size($frozen);
+$cluster->try_sql($frozen, 'SELECT ha_restart()');
+$cluster->wait_log($frozen, qr{executing the postmaster again.*ready to accept}s, "$frozen has restarted", $log);
+$cluster->wait_standby_of($frozen, $next);
+unbroken($frozen, $unit, 'a restart in place');
+$cluster->wait_ready($next);
+
 # -- a crash is something else, and this test would see it
 $unit = $cluster->identity($frozen);
 $cluster->kill_postmaster($frozen);

@@ -121,14 +121,10 @@ like($cluster->log_text($old, $log), qr{max_connections is 80 here, but this ser
 is($cluster->sql($old, 'SHOW max_connections'), 150, 'with what its recovery needs');
 $cluster->wait_standby_of($old, $new);
 my @standbys = grep { $_ ne $new } $cluster->names;
-$cluster->stop($_) for @standbys, $new;
-my $data = $cluster->data($new);
-unlink "$data/standby.signal";
-$cluster->must_run("$cluster->{bindir}/postgres", '--single', '-D', $data, 'postgres');
-$cluster->start($_) for $new, $standbys[0];    # a majority that elects nobody else: the others lack that WAL
+$cluster->wait_ready($new);
+$cluster->try_sql($new, 'SELECT ha_restart(lower_limits => true)');
+$cluster->poll($new, 'SHOW max_connections', 80, "$new restarts with the lower limit");
 $cluster->wait_primary($new);
-$cluster->start($standbys[1]);
-is($cluster->sql($new, 'SHOW max_connections'), 80, "$new leads with the lower limit");
 $cluster->wait_standby_of($_, $new) for @standbys;
 $cluster->stop($old);
 $cluster->start($old);

@@ -51,6 +51,11 @@ void CommandLine::operand(const char *name, std::string &target) {
     parser_->positions.add(name, 1);
 }
 
+void CommandLine::operands(const char *name, std::vector<std::string> &target) {
+    parser_->operands.add_options()(name, po::value(&target));
+    parser_->positions.add(name, -1);
+}
+
 void CommandLine::parse(const Help &help) {
     parser_->options.add_options()("help", "show this help");
     po::options_description all;

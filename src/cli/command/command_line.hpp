@@ -48,6 +48,9 @@ public:
     // The next argument that is not an option. It may be missing.
     void operand(const char *name, std::string &target);
 
+    // All remaining arguments that are not options.
+    void operands(const char *name, std::vector<std::string> &target);
+
     // Fills the targets. Throws HelpText for --help, and Failure with exit_misused for a syntax error.
     void parse(const Help &help);
 

@@ -4,12 +4,15 @@
 #include "client/failure.hpp"
 #include "os/process.hpp"
 
+#include <cerrno>
+#include <csignal>
 #include <cstdlib>
 #include <filesystem>
 #include <grp.h>
 #include <optional>
 #include <pwd.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 namespace pg_ha::cli {
@@ -32,6 +35,12 @@ constexpr long set_users = SYS_setresuid, set_groups = SYS_setresgid;
 // program that we run inherits.
 bool change_to(uid_t user, gid_t group) {
     return ::syscall(set_users, 0, 0, 0) == 0 && ::syscall(set_groups, group, group, 0) == 0 && ::syscall(set_users, user, user, 0) == 0;
+}
+
+std::vector<std::string> callers_shell(const std::string &command) {
+    if (!caller)
+        return {"/bin/sh", "-c", command};
+    return {"/bin/sh", "-c", R"(cd "$1" && HOME=$2 exec /bin/sh -c "$3")", "sh", caller->directory, caller->home, command};
 }
 
 } // namespace
@@ -57,11 +66,33 @@ void work_as(uid_t user) {
 }
 
 os::Ran run_as_caller(const std::string &command, std::chrono::seconds limit) {
-    std::vector<std::string> words = {"/bin/sh", "-c", command};
-    if (caller)
-        words = {"/bin/sh", "-c", R"(cd "$1" && HOME=$2 exec /bin/sh -c "$3")", "sh", caller->directory, caller->home, command};
     const AsRoot root;
-    return os::run(words, os::Echo::off, {}, os::Family::single, limit);
+    return os::run(callers_shell(command), os::Echo::off, {}, os::Family::single, limit);
+}
+
+// The terminal sends SIGINT and SIGQUIT to both processes, and an editor may use their keys.
+bool run_on_terminal_as_caller(const std::string &command) {
+    std::vector<std::string> words = callers_shell(command);
+    std::vector<char *> arguments;
+    for (std::string &word : words)
+        arguments.push_back(word.data());
+    arguments.push_back(nullptr);
+    const AsRoot root;
+    const pid_t child = ::fork();
+    if (child == 0) {
+        ::execv(arguments[0], arguments.data());
+        ::_exit(127);
+    }
+    struct sigaction ignore = {}, interrupt = {}, quit = {};
+    ignore.sa_handler = SIG_IGN;
+    ::sigaction(SIGINT, &ignore, &interrupt);
+    ::sigaction(SIGQUIT, &ignore, &quit);
+    int status = -1;
+    while (child > 0 && ::waitpid(child, &status, 0) < 0 && errno == EINTR)
+        continue;
+    ::sigaction(SIGINT, &interrupt, nullptr);
+    ::sigaction(SIGQUIT, &quit, nullptr);
+    return status == 0;
 }
 
 AsRoot::AsRoot() : user_(::geteuid()), group_(::getegid()) {

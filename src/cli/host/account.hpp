@@ -17,6 +17,8 @@ uid_t user_named(const std::string &name); // throws Failure
 
 // Runs a shell command of the user's as if work_as() had not been called: as root, with its home and working directory.
 os::Ran run_as_caller(const std::string &command, std::chrono::seconds limit);
+// The same with this process's input and output, as for an editor.  True if it has succeeded.
+bool run_on_terminal_as_caller(const std::string &command);
 
 // Affects only the thread that has made it.
 class AsRoot {

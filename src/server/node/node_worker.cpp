@@ -20,6 +20,7 @@
 #include "shared/guc.hpp"
 #include "process.hpp"
 #include "snapshot.hpp"
+#include "start/recovery_limits.hpp"
 #include "start/start_gate.hpp"
 
 extern "C" {
@@ -345,7 +346,7 @@ void NodeWorker::keep_network_current() {
 void NodeWorker::shut_down(bool clean) {
     if (!driver())
         return;
-    driver()->handle(ShuttingDown{clean});
+    driver()->handle(ShuttingDown{clean, clean && is_lowering_limits()});
     write_status();
     runtime_.flush(last_words);
     if (DurableState last = driver()->durable(); clean)

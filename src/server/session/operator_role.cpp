@@ -44,6 +44,7 @@ constexpr const char *operator_functions[] = {
     "ha_set_voter(boolean)",
     "ha_drill_table(text)",
     "ha_rejoin(boolean)",
+    "ha_restart(boolean)",
 };
 
 // Whether a grant to the role would reach any user.

@@ -3,6 +3,9 @@
 // The control file has the limits that recovery asks for.  Shared memory is measured after this.
 //
 // Limits that replay has not reached yet are requested in a file in the state directory, which counts for one start.
+//
+// Since every member starts in recovery, a limit can fall only if the primary writes the lower value to the WAL and the
+// control file before it restarts. PostgreSQL itself writes it at the end of a start.
 #include "recovery_limits.hpp"
 
 #include "os/descriptor.hpp"
@@ -13,9 +16,13 @@
 #include "start_gate.hpp"
 
 extern "C" {
+#include "access/xlog_internal.h"
+#include "access/xloginsert.h"
 #include "common/controldata_utils.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
+#include "storage/lwlock.h"
+#include "storage/shmem.h"
 #include "utils/guc.h"
 }
 
@@ -29,6 +36,8 @@ namespace {
 shmem_startup_hook_type earlier_limits_hook = nullptr;
 char request_file[MAXPGPATH];
 bool restart_failed = false; // the workers inherit it
+std::array<std::optional<std::uint32_t>, recovery_parameter_names.size()> command_line_limits;
+ControlFileData *shared_control_file = nullptr;
 
 void raise_to(const char *name, int needed) {
     const char *configured = GetConfigOption(name, false, false);
@@ -37,7 +46,7 @@ void raise_to(const char *name, int needed) {
     char value[12];
     snprintf(value, sizeof(value), "%d", needed);
     ereport(LOG, (errmsg("pg_ha: %s is %s here, but this server starts with %s: recovery needs at least the primary's value", name, configured, value),
-                  errhint("To lower it permanently, see \"Lowering a limit\" in docs/upgrades.md.")));
+                  errhint("To lower it, configure that value on all members and run \"pg_hactl restart --rolling\".")));
     SetConfigOption(name, value, PGC_POSTMASTER, PGC_S_OVERRIDE);
 }
 
@@ -72,6 +81,11 @@ void watch_for_request() {
     static bool first_cycle = true;
     if (earlier_limits_hook)
         earlier_limits_hook();
+    bool found = false;
+    void *control = ShmemInitStruct("Control File", sizeof(ControlFileData), &found);
+    if (!found)
+        elog(FATAL, "pg_ha: could not find the control file in shared memory");
+    shared_control_file = static_cast<ControlFileData *>(control);
     if (std::exchange(first_cycle, false))
         (void)unlink(request_file);
     on_shmem_exit(restart_for_request, 0);
@@ -89,13 +103,42 @@ void request_limits(const RecoveryParameters &limits) {
 
 bool limits_restart_failed() { return restart_failed; }
 
+// Without the lock, for which the node worker must not wait. Each field is read whole.
+RecoveryParameters limits_in_wal() { return limits_in(*shared_control_file); }
+
+std::optional<std::uint32_t> limit_on_command_line(std::size_t index) { return command_line_limits[index]; }
+
+// A promotion compares the control file with the running values. So whichever server is elected next writes its own
+// limits to the WAL before any commit, if they differ from these.
+void lower_limits_in_wal(const RecoveryParameters &configured) {
+    xl_parameter_change change = {};
+    change.wal_level = wal_level;
+    change.wal_log_hints = wal_log_hints;
+    change.track_commit_timestamp = shared_control_file->track_commit_timestamp;
+    RecoveryParameters limits = running_limits();
+    for (std::size_t i = 0; i < limits.size(); i++)
+        limits[i] = std::min(limits[i], configured[i]);
+    set_limits_in(change, limits);
+    XLogBeginInsert();
+    XLogRegisterData(reinterpret_cast<char *>(&change), sizeof(change));
+    XLogFlush(XLogInsert(RM_XLOG_ID, XLOG_PARAMETER_CHANGE));
+    LWLockAcquire(ControlFileLock, LW_EXCLUSIVE);
+    set_limits_in(*shared_control_file, limits);
+    update_controlfile(DataDir, shared_control_file, true);
+    LWLockRelease(ControlFileLock);
+}
+
+bool is_lowering_limits() { return !RecoveryInProgress() && limits_in_wal() != running_limits(); }
+
 void recovery_limits_at_start() {
     if (IsUnderPostmaster)
         return;
+    for (std::size_t i = 0; i < command_line_limits.size(); i++)
+        if (find_setting(recovery_parameter_names[i])->source == PGC_S_ARGV)
+            command_line_limits[i] = running_limits()[i];
     snprintf(request_file, sizeof(request_file), "%s/limits", state_directory());
     earlier_limits_hook = shmem_startup_hook;
     shmem_startup_hook = watch_for_request;
-    reexec_install();
     if (!starts_as_standby())
         return;
     raise_to_request();

@@ -6,6 +6,8 @@
 
 #include "core/recovery_parameters.hpp"
 
+#include <optional>
+
 namespace pg_ha {
 
 void recovery_limits_at_start(); // from _PG_init
@@ -14,5 +16,15 @@ void recovery_limits_at_start(); // from _PG_init
 void request_limits(const RecoveryParameters &limits);
 // True if this postmaster has tried to take requested limits, and could not.
 bool limits_restart_failed();
+
+// What the control file has, and so the least that the next start takes.
+RecoveryParameters limits_in_wal();
+// The value that the postmaster's command line sets for this index of recovery_parameter_names, even if it was raised.
+std::optional<std::uint32_t> limit_on_command_line(std::size_t index);
+
+// On a primary that shuts down at once: lets it, and then its standbys, start with these limits. May raise an ERROR.
+void lower_limits_in_wal(const RecoveryParameters &configured);
+// True on a primary after that call.
+bool is_lowering_limits();
 
 } // namespace pg_ha

@@ -3,7 +3,7 @@
 // A crash-restart cycle keeps the settings that size shared memory. Only a new execution reads them again. It must
 // never turn a running server into one that does not start because an operator is halfway through editing a file.
 //
-// Runs in the postmaster. No object here has a destructor.
+// Runs in the postmaster, except for reexec_is_possible(). No object here has a destructor.
 #include "reexec.hpp"
 
 #include "rejoin.hpp"
@@ -36,6 +36,9 @@ struct CommandLine {
 
     void append(const char *argument) { size += strlcpy(text + size, argument, sizeof(text) - size) + 1; }
 };
+
+// As the postmaster was started. Its children overwrite theirs with their process titles.
+CommandLine original_command;
 
 // The postmaster's output before it was redirected to the logging collector, or -1.
 int original_stdout = -1;
@@ -79,7 +82,7 @@ bool would_start(CommandLine &command) {
 
 // A relative -D or PGDATA referred to the directory that the postmaster was started in, and it has left that.
 bool find_command_line(CommandLine &command) {
-    command.size = read_command(command.text, sizeof(command.text) - 2 * static_cast<size_t>(MAXPGPATH));
+    command = original_command;
     if (finds_this_server(command))
         return true;
     char directory[MAXPGPATH];
@@ -90,9 +93,19 @@ bool find_command_line(CommandLine &command) {
     return finds_this_server(command);
 }
 
+// The old logging collector exits when its pipe has no writer left.
+void restore_output() {
+    if (original_stdout >= 0)
+        dup2(original_stdout, STDOUT_FILENO);
+    if (original_stderr >= 0)
+        dup2(original_stderr, STDERR_FILENO);
+}
+
 } // namespace
 
 void reexec_install() {
+    original_command.size =
+        read_command(original_command.text, sizeof(original_command.text) - 2 * static_cast<size_t>(MAXPGPATH));
     if (!Logging_collector)
         return;
     original_stdout = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 3);
@@ -109,11 +122,22 @@ void reexec_postmaster(int code) {
         return;
     }
     shmem_exit(code);
-    // The old logging collector exits when its pipe has no writer left.
-    if (original_stdout >= 0)
-        dup2(original_stdout, STDOUT_FILENO);
-    if (original_stderr >= 0)
-        dup2(original_stderr, STDERR_FILENO);
+    restore_output();
+    start_anew(command.text, command.size);
+}
+
+bool reexec_is_possible() {
+    static CommandLine command;
+    return find_command_line(command);
+}
+
+void reexec_at_exit(void (*end_children)()) {
+    static CommandLine command;
+    if (!find_command_line(command))
+        return;
+    restore_output();
+    if (end_children != nullptr)
+        end_children();
     start_anew(command.text, command.size);
 }
 

@@ -1,0 +1,171 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "change.hpp"
+
+#include "client/failure.hpp"
+#include "os/process.hpp"
+#include "text.hpp"
+
+#include <chrono>
+#include <iostream>
+#include <set>
+#include <unistd.h>
+
+namespace pg_ha::cli {
+
+namespace {
+
+using Clock = std::chrono::steady_clock;
+
+constexpr auto apply_timeout = std::chrono::seconds(30);
+constexpr auto report_wait_after = std::chrono::seconds(2);
+constexpr useconds_t poll_interval_us = 50000;
+
+std::string comma_list(const std::set<std::string> &items) {
+    std::string text;
+    for (const std::string &item : items)
+        text += (text.empty() ? "" : ", ") + item;
+    return text;
+}
+
+// The live members that have yet to load the version, each with its problem if it reports one.
+std::set<std::string> members_behind(const Answer &members, const std::string &version) {
+    std::set<std::string> behind;
+    for (std::size_t row = 0; row < members.rows(); row++) {
+        const bool has_it =
+            members.is_true(row, "up_to_date") && number(members.text(row, "version")) >= number(version);
+        if (has_it || !members.is_true(row, "reachable") || members.is_true(row, "delayed"))
+            continue;
+        const std::optional<std::string> problem = members.get(row, "problem");
+        behind.insert(members.text(row, "member") + (problem ? " (" + *problem + ")" : ""));
+    }
+    return behind;
+}
+
+struct Outcome {
+    Answer members;  // ha_config_members
+    Answer settings; // ha_config
+};
+
+// A failover meanwhile only delays the answer.
+Outcome wait_until_loaded(Cluster &cluster, const std::string &version) {
+    const Clock::time_point start = Clock::now();
+    for (std::string obstacle, reported;; usleep(poll_interval_us)) {
+        os::leave_if_stopped();
+        try {
+            Connection primary = cluster.primary();
+            Answer members = primary.session.ask("SELECT * FROM " + primary.schema + "ha_config_members");
+            const std::set<std::string> behind = members_behind(members, version);
+            if (behind.empty())
+                return {std::move(members), primary.session.ask("SELECT * FROM " + primary.schema + "ha_config")};
+            obstacle = "it is not yet in effect on " + comma_list(behind);
+        } catch (const Failure &failure) {
+            obstacle = failure.what();
+        }
+        if (Clock::now() - start >= apply_timeout)
+            throw Failure("the change is stored, but " + obstacle,
+                          "\"pg_hactl config show\" reports each member's state, and \"pg_hactl config undo\" takes "
+                          "the change back.");
+        if (Clock::now() - start >= report_wait_after && obstacle != std::exchange(reported, obstacle))
+            std::cout << "  waiting: " << obstacle << std::endl;
+    }
+}
+
+void print_members(const Answer &members, const std::string &heading) {
+    std::set<std::string> loaded;
+    std::string others;
+    for (std::size_t row = 0; row < members.rows(); row++) {
+        const std::string name = members.text(row, "member");
+        if (members.is_true(row, "up_to_date"))
+            loaded.insert(name);
+        else if (members.is_true(row, "reachable"))
+            others += "  " + name + " gets it when its replay reaches it\n";
+        else
+            others += "  " + name + " is not reachable, and gets it when it is back\n";
+    }
+    std::cout << heading << " is in effect on " << comma_list(loaded) << "\n" << others;
+}
+
+std::string pending_restarts(const Answer &settings) {
+    std::set<std::string> members;
+    std::set<std::string> names;
+    for (std::size_t row = 0; row < settings.rows(); row++) {
+        if (!settings.is_true(row, "pending_restart"))
+            continue;
+        members.insert(settings.text(row, "member"));
+        names.insert(settings.text(row, "name"));
+    }
+    if (members.empty())
+        return "";
+    return "A restart is pending on " + comma_list(members) + " for " + comma_list(names) +
+           ". Run: pg_hactl restart --rolling\n";
+}
+
+// The change is done, so it is no failure if the member that is asked does not have the version, or has gone.
+void print_changes(Cluster &cluster, const std::string &version) {
+    try {
+        Connection member = cluster.connect();
+        const Answer found = member.session.ask("SELECT changes FROM " + member.schema +
+                                                    "ha_config_history WHERE version = $1::pg_catalog.int8",
+                                                {version});
+        if (found.rows() == 1)
+            std::cout << found.text(0, "changes") << "\n";
+    } catch (const Failure &) {
+        os::leave_if_stopped();
+    }
+}
+
+} // namespace
+
+ConfigVersion current_config(Cluster &cluster) {
+    Connection primary = cluster.primary();
+    const Answer row = cluster.call(primary, "config_current", {});
+    return {
+        row.text(0, "version"), row.text(0, "id"), {row.text(0, "settings"), row.text(0, "hba"), row.text(0, "ident")}};
+}
+
+std::string store_config(Cluster &cluster, const std::string &operation, const Parameters &arguments) {
+    Connection primary = cluster.primary();
+    try {
+        return cluster.call(primary, operation, arguments).text(0, "result");
+    } catch (const Failure &failure) {
+        if (failure.status() != exit_unreachable)
+            throw;
+        throw Failure(failure.what(),
+                      "The change is stored for all members or for none. \"pg_hactl config history\" shows which.",
+                      exit_unreachable);
+    }
+}
+
+std::string replace_config(Cluster &cluster, const ConfigVersion &base, const ConfigParts &parts) {
+    return store_config(cluster, "config_replace", {parts.settings, parts.hba, parts.ident, base.id});
+}
+
+int report_change(Cluster &cluster, const ConfigVersion &before, const std::string &version) {
+    if (version == "0") {
+        std::cout << "nothing changed: the cluster has no configuration" << std::endl;
+        return exit_done;
+    }
+    const Outcome outcome = wait_until_loaded(cluster, version);
+    if (version != before.number)
+        print_changes(cluster, version);
+    print_members(outcome.members, (version == before.number ? "nothing changed: version " : "version ") + version);
+    std::cout << pending_restarts(outcome.settings) << std::flush;
+    return exit_done;
+}
+
+void wait_for_config(Cluster &cluster) { wait_until_loaded(cluster, "0"); }
+
+bool roll_back_settings(Cluster &cluster, const std::vector<std::string> &names, const std::string &time) {
+    const ConfigVersion current = current_config(cluster);
+    Connection primary = cluster.primary();
+    const std::string earlier = cluster.call(primary, "config_at", {time}).text(0, "settings");
+    std::string settings = current.parts.settings.value_or("");
+    for (const std::string &name : names)
+        settings = with_setting_of(earlier, settings, name);
+    if (settings == current.parts.settings)
+        return false;
+    wait_until_loaded(cluster, replace_config(cluster, current, {.settings = settings}));
+    return true;
+}
+
+} // namespace pg_ha::cli

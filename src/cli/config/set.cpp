@@ -1,0 +1,193 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// pg_hactl config set, reset and undo. Each command is one change, which is stored whole or not at all.
+#include "change.hpp"
+#include "cli/cluster/connection_option.hpp"
+#include "client/failure.hpp"
+#include "text.hpp"
+
+#include <algorithm>
+#include <iostream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr int attempts_beside_other_changes = 5;
+
+struct SetOptions {
+    Conninfo conninfo;
+    bool resets = false;
+    std::vector<Assignment> settings; // without values for a reset
+    std::vector<std::string> hba;
+    std::vector<std::string> ident;
+    bool first = false;
+};
+
+// ---- settings ----
+
+// The name under which ha_set() knows this setting, or an empty string.
+std::string name_in_ha_settings(Cluster &cluster, const std::string &name) {
+    Connection member = cluster.connect();
+    const Answer found = member.session.ask("SELECT name FROM " + member.schema +
+                                                "ha_settings WHERE pg_catalog.lower($1 COLLATE pg_catalog.\"C\")"
+                                                " IN (name, 'pg_ha.' || name)",
+                                            {name});
+    return found.text(0, "name");
+}
+
+// The members agree on these settings by their own protocol, so no transaction can include one.
+int set_protocol_setting(Cluster &cluster, const SetOptions &options, const std::string &name) {
+    if (options.resets)
+        throw Failure("pg_ha." + name + " cannot be reset, because all members must have the same value",
+                      "Set the value that you want. \"pg_hactl set\" shows the current one.");
+    if (options.settings.size() > 1)
+        throw Failure("pg_ha." + name + " cannot be changed together with other settings",
+                      "Set it with a command of its own. Nothing has been changed.");
+    Connection primary = cluster.primary();
+    std::cout << cluster.call(primary, "set", {name, options.settings.front().value}).text(0, "result") << std::endl;
+    return exit_done;
+}
+
+int change_settings(const SetOptions &options) {
+    Cluster cluster(options.conninfo);
+    Parameters items;
+    for (const Assignment &setting : options.settings) {
+        if (const std::string name = name_in_ha_settings(cluster, setting.name); !name.empty())
+            return set_protocol_setting(cluster, options, name);
+        items.emplace_back(setting.name);
+        if (!options.resets)
+            items.emplace_back(setting.value);
+    }
+    const ConfigVersion before = current_config(cluster);
+    const std::string version =
+        store_config(cluster, options.resets ? "config_reset" : "config_set", {text_array(items)});
+    return report_change(cluster, before, version);
+}
+
+// ---- lines of pg_hba.conf and pg_ident.conf ----
+
+// A missing line is an error, because the login that it was meant to remove may still work.
+std::string changed_rules(std::string rules, const std::vector<std::string> &lines, const SetOptions &options,
+                          const std::string &file) {
+    if (!options.resets)
+        return with_rules(rules, lines, options.first);
+    for (const std::string &line : lines) {
+        const std::optional<std::string> rest = without_rule(rules, line);
+        if (!rest)
+            throw Failure(
+                "the cluster's part of " + file + " has no line \"" += line + "\"",
+                "\"pg_hactl config show\" lists its lines. Remove a member's own line in that member's file.");
+        rules = *rest;
+    }
+    return rules;
+}
+
+int change_rules(const SetOptions &options) {
+    Cluster cluster(options.conninfo);
+    for (int attempt = 1;; attempt++) {
+        const ConfigVersion before = current_config(cluster);
+        const ConfigParts parts{
+            .hba = changed_rules(before.parts.hba.value_or(""), options.hba, options, "pg_hba.conf"),
+            .ident = changed_rules(before.parts.ident.value_or(""), options.ident, options, "pg_ident.conf")};
+        try {
+            return report_change(cluster, before, replace_config(cluster, before, parts));
+        } catch (const Failure &failure) {
+            if (failure.sqlstate() != sqlstate::serialization_failure || attempt == attempts_beside_other_changes)
+                throw;
+        }
+    }
+}
+
+Action checked_change(const CommandLine &line, SetOptions options, const std::string &conninfo) {
+    const bool has_rules = !options.hba.empty() || !options.ident.empty();
+    if (has_rules == !options.settings.empty())
+        line.misuse(has_rules ? "change settings and lines with separate commands"
+                              : "name a setting, or give --hba or --ident");
+    if (options.first && !has_rules)
+        line.misuse("--first needs --hba or --ident");
+    for (const auto *rules : {&options.hba, &options.ident})
+        for (const std::string &rule : *rules)
+            if (normalized_rule(rule).empty() || rule.find('\n') < rule.find_last_not_of("\r\n"))
+                line.misuse("--hba and --ident each take one line that is not a comment");
+    options.conninfo = Conninfo(conninfo);
+    return [options = std::move(options), has_rules] {
+        return has_rules ? change_rules(options) : change_settings(options);
+    };
+}
+
+} // namespace
+
+Action config_set_command(CommandLine &line) {
+    SetOptions options;
+    std::string conninfo;
+    std::vector<std::string> assignments;
+    line.operands("setting", assignments);
+    line.option("hba", "LINE", options.hba, "add this line to pg_hba.conf; can be repeated");
+    line.option("ident", "LINE", options.ident, "add this line to pg_ident.conf; can be repeated");
+    line.flag("first", options.first, "put the lines before the cluster's other lines instead of after them");
+    line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
+    line.parse({
+        .description = "pg_hactl config set changes settings, or adds lines to pg_hba.conf and pg_ident.conf, on all\n"
+                       "members. Every live member validates the change first. The command waits until the change is\n"
+                       "in effect, and lists the members that need a restart.",
+        .usage = {"NAME=VALUE... [-d CONNINFO]", "--hba 'host app app 10.0.0.0/24 scram-sha-256' [--first]"},
+        .exit_status = change_exit_status,
+    });
+    for (const std::string &text : assignments) {
+        const std::optional<Assignment> assignment = parse_assignment(text);
+        if (!assignment)
+            line.misuse("\"" + text + "\" is not of the form NAME=VALUE, such as work_mem=64MB");
+        options.settings.push_back(*assignment);
+    }
+    return checked_change(line, std::move(options), conninfo);
+}
+
+Action config_reset_command(CommandLine &line) {
+    SetOptions options;
+    options.resets = true;
+    std::string conninfo;
+    std::vector<std::string> names;
+    line.operands("setting", names);
+    line.option("hba", "LINE", options.hba, "remove this line from pg_hba.conf; can be repeated");
+    line.option("ident", "LINE", options.ident, "remove this line from pg_ident.conf; can be repeated");
+    line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
+    line.parse({
+        .description =
+            "pg_hactl config reset removes settings or lines that \"pg_hactl config\" has added. Each member\n"
+            "returns to the value in its own files.",
+        .usage = {"NAME... [-d CONNINFO]", "--hba 'host app app 10.0.0.0/24 scram-sha-256'"},
+        .exit_status = change_exit_status,
+    });
+    for (const std::string &name : names) {
+        if (name.find('=') != std::string::npos)
+            line.misuse("give only the name, without a value: \"" + name + "\"");
+        options.settings.push_back({name, ""});
+    }
+    return checked_change(line, std::move(options), conninfo);
+}
+
+Action config_undo_command(CommandLine &line) {
+    std::string conninfo;
+    std::string target;
+    line.option("to-version", "NUMBER", target, "return to this version; 0 is the empty configuration");
+    line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
+    line.parse({
+        .description = "pg_hactl config undo takes back the last change of the cluster's configuration, as a new\n"
+                       "version. Run it again to take back the change before.",
+        .usage = {"[--to-version NUMBER] [-d CONNINFO]"},
+        .exit_status = change_exit_status,
+    });
+    std::optional<std::string> version;
+    if (line.given("to-version"))
+        version = target;
+    if (version && (target.empty() || target.find_first_not_of("0123456789") != std::string::npos))
+        line.misuse("--to-version takes a number from \"pg_hactl config history\"");
+    return [members = Conninfo(conninfo), version] {
+        Cluster cluster(members);
+        const ConfigVersion before = current_config(cluster);
+        return report_change(cluster, before, store_config(cluster, "config_undo", {version}));
+    };
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "text.hpp"
+
+#include <algorithm>
+#include <sstream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr const char *blanks = " \t\r\n";
+
+std::string trimmed(const std::string &text) {
+    const std::size_t start = text.find_first_not_of(blanks);
+    return start == std::string::npos ? "" : text.substr(start, text.find_last_not_of(blanks) + 1 - start);
+}
+
+// Absent unless the whole text is one string in single quotes, in which a doubled quote stands for one.
+std::optional<std::string> unquoted(const std::string &text) {
+    if (text.size() < 2 || text.front() != '\'' || text.back() != '\'')
+        return std::nullopt;
+    std::string value;
+    for (std::size_t at = 1; at + 1 < text.size(); at++) {
+        if (text[at] == '\'' && (at + 2 == text.size() || text[++at] != '\''))
+            return std::nullopt;
+        value += text[at];
+    }
+    return value;
+}
+
+// A line that ends in a backslash continues on the next one. Each entry ends in a newline.
+std::vector<std::string> entries_of(const std::string &text) {
+    std::vector<std::string> entries;
+    std::istringstream stream(text);
+    for (std::string line; std::getline(stream, line);) {
+        if (entries.empty() || !entries.back().ends_with("\\\n"))
+            entries.emplace_back();
+        entries.back() += line + "\n";
+    }
+    return entries;
+}
+
+template <class Keep> std::string entries_where(const std::string &text, const Keep &keep) {
+    std::string kept;
+    for (const std::string &entry : entries_of(text))
+        if (keep(entry))
+            kept += entry;
+    return kept;
+}
+
+} // namespace
+
+std::optional<Assignment> parse_assignment(const std::string &text) {
+    const std::size_t sign = text.find('=');
+    const std::string name = trimmed(text.substr(0, sign));
+    if (sign == std::string::npos || name.empty())
+        return std::nullopt;
+    const std::string value = text.substr(sign + 1);
+    const bool is_spaced = text[sign - 1] == ' ' || text[sign - 1] == '\t'; // otherwise blanks belong to the value
+    return Assignment{name, unquoted(trimmed(value)).value_or(is_spaced ? trimmed(value) : value)};
+}
+
+std::string normalized_rule(const std::string &line) {
+    std::string rule;
+    bool quoted = false;
+    for (std::size_t at = 0; at < line.size() && (quoted || line[at] != '#'); at++) {
+        if (line.compare(at, 2, "\\\n") == 0) {
+            at++;
+        } else if (quoted || std::string_view(blanks).find(line[at]) == std::string_view::npos) {
+            quoted = quoted != (line[at] == '"');
+            rule += line[at];
+        } else if (!rule.ends_with(' ')) {
+            rule += ' ';
+        }
+    }
+    return trimmed(rule);
+}
+
+std::string with_rules(const std::string &rules, const std::vector<std::string> &lines, bool first) {
+    std::string added;
+    std::string kept = rules;
+    for (const std::string &line : lines) {
+        if (first) // a rule that is there already moves to the start
+            kept = without_rule(kept, line).value_or(kept);
+        if (!without_rule(kept + added, line))
+            added += trimmed(line) + "\n";
+    }
+    return first ? added + kept : kept + added;
+}
+
+std::optional<std::string> without_rule(const std::string &rules, const std::string &line) {
+    const std::string rule = normalized_rule(line);
+    const auto is_other = [&rule](const std::string &entry) { return normalized_rule(entry) != rule; };
+    if (std::ranges::all_of(entries_of(rules), is_other))
+        return std::nullopt;
+    return entries_where(rules, is_other);
+}
+
+std::string with_setting_of(const std::string &earlier, const std::string &current, const std::string &name) {
+    const auto sets_name = [prefix = name + " ="](const std::string &entry) { return entry.starts_with(prefix); };
+    const std::string line = entries_where(earlier, sets_name);
+    if (line == entries_where(current, sets_name))
+        return current;
+    return entries_where(current, [&sets_name](const std::string &entry) { return !sets_name(entry); }) + line;
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,437 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// pg_hactl restart --rolling takes the steps of plan.hpp, and surveys the cluster again before each one.
+//
+// It must never restart a server while another is down, or continue after a server has failed to start. A server
+// restarts in place for new settings. Otherwise pg_hactl runs the user's command, or prompts the user.
+#include "cli/cluster/connection_option.hpp"
+#include "cli/cluster/operator.hpp"
+#include "cli/cluster/reason_codes.hpp"
+#include "cli/cluster/rolling.hpp"
+#include "cli/config/change.hpp"
+#include "cli/host/account.hpp"
+#include "os/process.hpp"
+#include "survey.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <cstdio>
+#include <iostream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+using Clock = std::chrono::steady_clock;
+
+struct RollingOptions {
+    Conninfo conninfo;
+    std::string command;     // for the shell, with {host}, {port} and {name}
+    unsigned patience = 600; // seconds for one server to return
+    bool all = false;
+    bool lose_slots = false;
+    bool dry_run = false;
+};
+
+constexpr const char *repeat_hint = "Run the same command again afterwards: it continues where it stopped.";
+
+// An interrupted run may have left a server in the middle of its restart.
+constexpr unsigned first_survey_timeout_s = 15;
+
+constexpr auto usual_restart_time = std::chrono::seconds(5);
+
+bool has_primary(const Survey &survey) {
+    return judge(survey.view).status != exit_no_primary && survey.primary() != nullptr;
+}
+
+bool all_are_alive(const Survey &survey) {
+    const Answer &members = survey.view.members;
+    for (std::size_t row = 0; row < members.rows(); row++)
+        if (members.text(row, "liveness") != "alive")
+            return false;
+    return true;
+}
+
+// Waiting does not help against these.
+bool is_lasting(const Failure &failure) {
+    const std::string &state = failure.sqlstate();
+    return failure.status() == exit_misused || state == sqlstate::invalid_authorization ||
+           state == sqlstate::invalid_password || state == sqlstate::insufficient_privilege;
+}
+
+// The settings that no member runs with yet.
+std::vector<std::string> pending_everywhere(const RollingServers &servers) {
+    std::map<std::string, std::size_t> counts;
+    for (const RollingServer &server : servers) {
+        for (const std::string &name : server.pending)
+            counts[name]++;
+        for (std::size_t i = 0; server.limits && i < recovery_parameter_names.size(); i++)
+            counts[recovery_parameter_names[i]] += server.limits->configured[i] != server.limits->running[i];
+    }
+    std::vector<std::string> names;
+    for (const auto &[name, count] : counts)
+        if (count == servers.size())
+            names.push_back(name);
+    return names;
+}
+
+class RollingRestart {
+public:
+    explicit RollingRestart(const RollingOptions &options) : options_(options), cluster_(options.conninfo) {}
+    int run();
+
+private:
+    // Returns why the survey does not satisfy the caller yet, or an empty string.
+    using Obstacle = std::function<std::string(const Survey &)>;
+
+    Survey wait_until(const Obstacle &obstacle_of, const std::function<Failure(const Failure &)> &at_timeout,
+                      unsigned seconds);
+    Survey first_survey();
+    std::optional<Step> step_in(const Survey &survey) const;
+    Survey wait_for_step();
+    Survey wait_for_return(const Survey &before, const std::string &name);
+
+    std::string slots_lost_with(const Survey &survey);
+    void print_plan(const Survey &survey);
+    bool relieve_primary(const Survey &survey);
+
+    bool restart_in_place(const Address &address, bool lower_limits);
+    void check_configuration(const Address &address);
+    std::string run_command(const Address &address);
+    std::string restart_by_command(const Survey &before, const std::string &name);
+    std::string begin(const Survey &before, const Step &step);
+    [[noreturn]] void roll_back(const Survey &before, const std::string &name, const std::string &cause);
+    void take(const Survey &before, const Step &step);
+
+    const RollingOptions &options_;
+    Cluster cluster_;
+    std::set<std::string> forced_; // by --all, and not restarted yet
+    std::set<std::string> restarted_;
+    std::set<std::pair<std::string, std::string>> tried_; // each server's name, with what its restart was to renew
+};
+
+// ---- waiting ----
+
+Survey RollingRestart::wait_until(const Obstacle &obstacle_of,
+                                  const std::function<Failure(const Failure &)> &at_timeout, unsigned seconds) {
+    const auto start = Clock::now(), end = start + std::chrono::seconds(seconds);
+    for (std::string said;; os::wait_a_second()) {
+        try {
+            Survey survey = take_survey(cluster_);
+            const std::string obstacle = obstacle_of(survey);
+            if (obstacle.empty())
+                return survey;
+            throw Failure(obstacle);
+        } catch (const Failure &obstacle) {
+            os::leave_if_stopped();
+            if (Clock::now() >= end || is_lasting(obstacle))
+                throw is_lasting(obstacle) ? obstacle : at_timeout(obstacle);
+            const bool may_be_restarting =
+                obstacle.status() == exit_unreachable && Clock::now() - start < usual_restart_time;
+            if (!may_be_restarting && std::exchange(said, obstacle.what()) != obstacle.what())
+                std::cout << "  waiting: " << said << std::endl;
+        }
+    }
+}
+
+Survey RollingRestart::first_survey() {
+    const auto obstacle_of = [](const Survey &survey) {
+        if (!has_primary(survey))
+            throw Failure("there is no primary", "\"pg_hactl status\" shows what an election waits for.",
+                          exit_no_primary);
+        return std::string();
+    };
+    return wait_until(obstacle_of, std::identity(), std::min(options_.patience, first_survey_timeout_s));
+}
+
+std::optional<Step> RollingRestart::step_in(const Survey &survey) const {
+    if (obstacle_in(survey.view).empty())
+        return next_step(survey.servers, forced_);
+    return has_primary(survey) && all_are_alive(survey) ? repair_step(survey.servers) : std::nullopt;
+}
+
+// Until the next step may begin, or the cluster is healthy and none is left. A restart or a promotion would end a base
+// backup.
+Survey RollingRestart::wait_for_step() {
+    const auto obstacle_of = [this](const Survey &survey) -> std::string {
+        if (step_in(survey)) {
+            for (const auto &[name, postmaster] : survey.postmasters)
+                if (postmaster.sends_base_backup)
+                    return "a base backup of " + name + " is being taken";
+            return "";
+        }
+        const std::string obstacle = obstacle_in(survey.view), behind = standby_behind_limits(survey.servers);
+        return obstacle.empty() && !behind.empty() ? behind + " has not replayed the primary's lower limits" : obstacle;
+    };
+    const auto at_timeout = [this](const Failure &obstacle) {
+        return Failure("the cluster was not ready within " + std::to_string(options_.patience) +
+                           " s: " + obstacle.what(),
+                       std::string("\"pg_hactl doctor\" has hints. ") + repeat_hint);
+    };
+    return wait_until(obstacle_of, at_timeout, options_.patience);
+}
+
+// In a cluster that was degraded before, the next standby may be what keeps it so.
+Survey RollingRestart::wait_for_return(const Survey &before, const std::string &name) {
+    const auto obstacle_of = [&](const Survey &survey) -> std::string {
+        const RollingServer &server = survey.server(name);
+        const Postmaster &postmaster = survey.postmasters.at(name);
+        if (postmaster.started == before.postmasters.at(name).started)
+            return name + " has not been restarted";
+        if (!server.primary && !server.streams && postmaster.failure.empty())
+            return name + " does not stream";
+        const bool degraded_before = !obstacle_in(before.view).empty();
+        return degraded_before && has_primary(survey) ? "" : obstacle_in(survey.view);
+    };
+    const auto at_timeout = [&](const Failure &obstacle) {
+        return Failure(
+            name + " did not come back within " + std::to_string(options_.patience) + " s: " + obstacle.what(),
+            std::string("The other members keep running. Check that server's log, and start it. ") + repeat_hint);
+    };
+    return wait_until(obstacle_of, at_timeout, options_.patience);
+}
+
+// ---- the switchover ----
+
+// Any voter may take over.
+std::string RollingRestart::slots_lost_with(const Survey &survey) {
+    std::vector<Address> successors;
+    for (const RollingServer &server : survey.servers)
+        if (!server.primary && server.voter)
+            successors.push_back(survey.postmasters.at(server.name).address);
+    Connection primary = cluster_.primary();
+    return lost_slots(cluster_, primary.session, successors);
+}
+
+void RollingRestart::print_plan(const Survey &survey) {
+    for (const RollingServer &server : survey.servers) {
+        const std::string changes = planned_changes(server, survey.servers);
+        std::cout << server.name << (server.primary ? " (primary)" : "") << ": "
+                  << (!changes.empty() ? "restart, " + changes
+                      : options_.all   ? "restart"
+                                       : "nothing to do")
+                  << std::endl;
+        const std::optional<Step> step = server.primary ? step_of_primary(survey.servers, forced_) : std::nullopt;
+        if (step && step->kind == StepKind::lower_limits)
+            std::cout
+                << "  a lower limit needs a restart of the primary without a switchover; writes stop until it is back"
+                << std::endl;
+        else if (const std::string lost = step ? slots_lost_with(survey) : ""; !lost.empty())
+            std::cout << "  logical replication slots that would be lost with the switchover: " << lost << std::endl;
+    }
+}
+
+// Returns false if the primary needs its higher limits to follow a standby. Its shutdown then causes the switchover.
+bool RollingRestart::relieve_primary(const Survey &survey) {
+    const std::string lost = options_.lose_slots ? "" : slots_lost_with(survey);
+    if (!lost.empty())
+        throw Failure("these logical replication slots would be lost with the switchover: " + lost,
+                      "To keep them, run \"pg_hactl pause\", restart the primary yourself, and run \"pg_hactl resume\" "
+                      "when it is the primary again. "
+                      "To give them up, add --accept-slot-loss.");
+    try {
+        switch_over(cluster_, "");
+    } catch (const Failure &failure) {
+        const Answer members = failure.sqlstate() == sqlstate::order_refused ? look(cluster_).members : Answer{{}, {}};
+        for (std::size_t row = 0; row < members.rows(); row++)
+            if (members.is_true(row, "is_primary") && has_reason(members, row, Reason::lower_limits))
+                return false;
+        throw;
+    }
+    return true;
+}
+
+// ---- one restart ----
+
+// False if the role may not do that. The restart may end the session before its answer has left.
+bool RollingRestart::restart_in_place(const Address &address, bool lower_limits) {
+    Connection member = cluster_.connect(address);
+    bool is_sent = false;
+    try {
+        cluster_.call(member, "checkpoint"); // shortens the shutdown
+        std::cout << "restarting " << address.name << " in place" << (lower_limits ? ", as the primary" : "")
+                  << std::endl;
+        is_sent = true;
+        cluster_.call(member, "restart", {lower_limits ? "true" : "false"});
+    } catch (const Failure &failure) {
+        if (failure.sqlstate() == sqlstate::insufficient_privilege && !lower_limits)
+            return false;
+        if (!is_sent || (failure.status() != exit_unreachable && failure.sqlstate() != sqlstate::admin_shutdown))
+            throw Failure(address.name + " was not restarted: " + failure.what(), failure.hint(), failure.status());
+    }
+    return true;
+}
+
+void RollingRestart::check_configuration(const Address &address) {
+    Connection member = cluster_.connect(address);
+    try {
+        cluster_.call(member, "config_check");
+    } catch (const Failure &failure) {
+        throw Failure(address.name + " was not restarted: " + failure.what(), failure.hint(), failure.status());
+    }
+}
+
+// Returns the command's last output if it has failed, and otherwise an empty string.
+std::string RollingRestart::run_command(const Address &address) {
+    const std::string command = fill_in(options_.command, address.name, address.host, address.port);
+    std::cout << "restarting " << address.name << ": " << command << std::endl;
+    const os::Ran ran = run_as_caller(command, std::chrono::seconds(options_.patience));
+    const std::string output = os::last_lines(ran.output);
+    return ran.status == 0 ? "" : output.empty() ? "it printed nothing" : output;
+}
+
+// A postmaster that fails with the cluster's new settings restores the previous ones, so a second start can succeed.
+// Returns why the first one failed, or an empty string.
+std::string RollingRestart::restart_by_command(const Survey &before, const std::string &name) {
+    const Postmaster &old = before.postmasters.at(name);
+    std::string failure = run_command(old.address);
+    if (failure.empty())
+        return "";
+    std::optional<std::string> started; // absent: it is down
+    try {
+        started = start_time_of(cluster_, old.address);
+    } catch (const Failure &) {
+        os::leave_if_stopped();
+    }
+    const bool may_fall_back = before.server(name).limits && !pending_everywhere(before.servers).empty();
+    if (started == old.started || !may_fall_back || (!started && !run_command(old.address).empty()))
+        throw Failure("the command for " + name + " failed: " + failure,
+                      "The other members keep running. Check that this server runs. " + std::string(repeat_hint));
+    return failure;
+}
+
+// Returns why the --command failed at first, or an empty string.
+std::string RollingRestart::begin(const Survey &before, const Step &step) {
+    const RollingServer &server = before.server(step.name);
+    const Address &address = before.postmasters.at(step.name).address;
+    const bool lowers = step.kind == StepKind::lower_limits;
+    const bool only_settings = server.limits && server.outdated.empty() && !forced_.contains(step.name);
+    if ((lowers || (only_settings && options_.command.empty())) && restart_in_place(address, lowers))
+        return "";
+    if (server.limits)
+        check_configuration(address);
+    if (!options_.command.empty())
+        return restart_by_command(before, step.name);
+    std::cout << "restart " << step.name << " now, on host " << address.host << std::endl;
+    if (restarted_.empty())
+        std::cout << "  HINT:  A restart in place applies only settings, and needs pg_ha 1.2 and the role ha_operator. "
+                     "To have this done for you, "
+                     "add --command 'ssh {host} systemctl restart UNIT'."
+                  << std::endl;
+    return "";
+}
+
+// Only a change that no member runs with is taken back. If another member has started with it, the cause is on this
+// host.
+void RollingRestart::roll_back(const Survey &before, const std::string &name, const std::string &cause) {
+    std::string hint =
+        "Correct the settings on " + name + ", or its next ordinary start fails the same way. " + repeat_hint;
+    try {
+        const std::vector<std::string> names = pending_everywhere(before.servers);
+        if (!names.empty() &&
+            roll_back_settings(cluster_, names, before.postmasters.at(before.primary()->name).started))
+            hint =
+                "The change of the cluster's configuration has been rolled back; \"pg_hactl config history\" shows it.";
+    } catch (const Failure &failure) {
+        os::leave_if_stopped();
+        std::cerr << "WARNING:  could not roll back the cluster's configuration: " << failure.what() << std::endl;
+        hint = "If \"pg_hactl config\" made the change, take it back with \"pg_hactl config undo\". Otherwise correct "
+               "the files on " +
+               name + ".";
+    }
+    throw Failure(name + " did not start with the new settings, and runs with the previous ones: " + cause, hint);
+}
+
+void RollingRestart::take(const Survey &before, const Step &step) {
+    const RollingServer &old = before.server(step.name);
+    const bool lowers = step.kind == StepKind::lower_limits;
+    if (const std::string changes = due_changes(old, before.servers);
+        !lowers && !tried_.emplace(step.name, changes).second)
+        throw Failure(step.name + " was restarted and still has " + changes, "See that server's log.");
+    const auto begun = Clock::now();
+    const std::string command_failure = begin(before, step);
+    Survey after = wait_for_return(before, step.name);
+    if (!command_failure.empty()) { // the new settings are pending again only once it has fetched them again
+        wait_for_config(cluster_);
+        after = wait_for_return(before, step.name);
+    }
+    const RollingServer &server = after.server(step.name);
+    if (const std::string &failure = after.postmasters.at(step.name).failure; !failure.empty())
+        roll_back(before, step.name, failure);
+    if (!command_failure.empty() && server.pending == old.pending && !due_changes(server, after.servers).empty())
+        roll_back(before, step.name, command_failure);
+    if (lowers &&
+        (!server.primary || !server.limits || server.limits->running != old.limits.value_or(Limits{}).configured))
+        throw Failure(step.name + " did not return as the primary with the lower limits",
+                      std::string("The standbys wait 30 s for it. \"pg_hactl events\" shows what happened. ") +
+                          repeat_hint);
+    forced_.erase(step.name);
+    restarted_.insert(step.name);
+    char seconds[32];
+    std::snprintf(seconds, sizeof seconds, "%.1f s", std::chrono::duration<double>(Clock::now() - begun).count());
+    std::cout << "  " << step.name
+              << (server.primary ? " is the primary again after " : " streams and counts again after ") << seconds
+              << std::endl;
+}
+
+int RollingRestart::run() {
+    Survey survey = first_survey();
+    for (const RollingServer &server : survey.servers)
+        if (options_.all)
+            forced_.insert(server.name);
+    refuse_unequal_limits(survey.servers);
+    print_plan(survey);
+    if (!next_step(survey.servers, forced_) && standby_behind_limits(survey.servers).empty()) {
+        require_configured_limits(survey.servers);
+        std::cout << "no server had to be restarted" << std::endl;
+        return exit_done;
+    }
+    if (!can_ever_switch_over(survey.view))
+        throw Failure("no server could take over from the primary: that takes three voters",
+                      "Restart each standby yourself, wait until \"pg_hactl status\" shows that it streams, and "
+                      "restart the primary last. "
+                      "Writes stop until it is back. To lower a limit, begin with SELECT ha_restart(lower_limits => "
+                      "true) on the primary.");
+    if (options_.dry_run)
+        return exit_done;
+    for (survey = wait_for_step(); const std::optional<Step> step = step_in(survey); survey = wait_for_step()) {
+        refuse_unequal_limits(survey.servers);
+        if (step->kind == StepKind::lower_limits || !survey.server(step->name).primary || !relieve_primary(survey))
+            take(survey, *step);
+    }
+    std::cout << "done: " << restarted_.size() << " restarted" << std::endl;
+    require_configured_limits(survey.servers);
+    return exit_done;
+}
+
+} // namespace
+
+Action restart_command(CommandLine &line) {
+    RollingOptions rolling;
+    bool is_rolling = false;
+    line.flag("rolling", is_rolling, "restart one server at a time (required)");
+    std::string conninfo;
+    line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
+    line.option("command", "COMMAND", rolling.command,
+                "shell command that restarts one server; {host}, {port} and {name} are replaced (default: restart in "
+                "place for settings, otherwise prompt)");
+    line.flag("all", rolling.all, "also restart servers that have no pending restart");
+    line.flag("accept-slot-loss", rolling.lose_slots, "switch over even if logical replication slots are lost");
+    line.option("patience", "SECONDS", rolling.patience, "timeout for each server to return (default: 600)");
+    line.flag("dry-run", rolling.dry_run, "only show what would be done");
+    line.parse({
+        .description = "pg_hactl restart --rolling restarts the servers that need it after a change of settings or a\n"
+                       "package update. It restarts the standbys one at a time, switches over, and restarts the old\n"
+                       "primary. To lower a limit such as max_connections, it restarts the primary first. It stops\n"
+                       "if a server does not return; run it again to continue.",
+        .usage = {"--rolling [-d CONNINFO]", "--rolling --command 'ssh {host} systemctl restart postgresql@15-main'"},
+        .exit_status = "0 success, 1 failed, 2 no primary, 3 a server is unreachable,\n"
+                       "4 invalid command line.",
+    });
+    if (!is_rolling)
+        line.misuse("--rolling is missing");
+    rolling.conninfo = Conninfo(conninfo);
+    return [rolling] { return RollingRestart(rolling).run(); };
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "survey.hpp"
+
+#include <algorithm>
+#include <sstream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr const char *start_time_query = "SELECT extract(epoch FROM pg_catalog.pg_postmaster_start_time()) AS started";
+constexpr const char *other_columns =
+    ", pg_catalog.current_setting('pg_ha.replaced_files', true) AS replaced,"
+    " pg_catalog.current_setting('recovery_min_apply_delay') <> '0' AS delayed,"
+    " ARRAY(SELECT name FROM pg_catalog.pg_settings WHERE pending_restart AND source <> 'override') AS pending,"
+    " EXISTS (SELECT FROM pg_catalog.pg_stat_wal_receiver WHERE status = 'streaming') AS streams,"
+    " EXISTS (SELECT FROM pg_catalog.pg_stat_progress_basebackup) AS backs_up,"
+    " pg_catalog.to_regproc($1) IS NOT NULL AS has_status";
+
+// Of an array of numbers or of settings' names, which need no quotes.
+std::vector<std::string> elements_of(const std::string &array) {
+    std::vector<std::string> elements;
+    std::istringstream stream(array.size() > 2 ? array.substr(1, array.size() - 2) : "");
+    for (std::string element; std::getline(stream, element, ',');)
+        elements.push_back(element);
+    return elements;
+}
+
+RecoveryParameters limits_of_array(const std::string &array) {
+    RecoveryParameters limits{};
+    const std::vector<std::string> elements = elements_of(array);
+    for (std::size_t i = 0; i < std::min(limits.size(), elements.size()); i++)
+        limits[i] = static_cast<std::uint32_t>(number(elements[i]));
+    return limits;
+}
+
+std::string outdated_software(const std::optional<std::string> &replaced) {
+    if (!replaced)
+        return "a pg_ha before 1.1";
+    return replaced->empty() ? "" : *replaced + " replaced since its start";
+}
+
+// The extension may have been updated although this server still runs the library of an earlier release.
+std::optional<Answer> restart_status(Connection &member, const Answer &general) {
+    if (!general.is_true(0, "has_status"))
+        return std::nullopt;
+    try {
+        return member.session.ask("SELECT * FROM " + member.schema + "ha_restart_status()");
+    } catch (const Failure &failure) {
+        if (failure.sqlstate() != sqlstate::undefined_function)
+            throw;
+        return std::nullopt;
+    }
+}
+
+void query_member(Cluster &cluster, RollingServer &server, Postmaster &postmaster) {
+    Connection member = cluster.connect(postmaster.address, Session::Kind::brief);
+    const Answer general =
+        member.session.ask(std::string(start_time_query) + other_columns, {member.schema + "ha_restart_status"});
+    postmaster.started = general.text(0, "started");
+    postmaster.sends_base_backup = general.is_true(0, "backs_up");
+    server.outdated = outdated_software(general.get(0, "replaced"));
+    server.streams = server.streams && general.is_true(0, "streams"); // a heartbeat may predate its restart
+    server.delayed = general.is_true(0, "delayed");
+    const std::optional<Answer> status = restart_status(member, general);
+    server.pending = elements_of(status.value_or(general).text(0, "pending"));
+    if (!status)
+        return;
+    postmaster.failure = status->text(0, "failure");
+    server.limits = {limits_of_array(status->text(0, "limits")), limits_of_array(status->text(0, "configured_limits")),
+                     limits_of_array(status->text(0, "wal_limits"))};
+    for (const char *limit : recovery_parameter_names)
+        std::erase(server.pending, limit);
+}
+
+} // namespace
+
+const RollingServer &Survey::server(const std::string &name) const {
+    const auto found = std::ranges::find(servers, name, &RollingServer::name);
+    if (found == servers.end())
+        throw Failure(name + " is no longer a member");
+    return *found;
+}
+
+const RollingServer *Survey::primary() const {
+    const auto found = std::ranges::find_if(servers, &RollingServer::primary);
+    return found == servers.end() ? nullptr : &*found;
+}
+
+Survey take_survey(Cluster &cluster) {
+    Survey survey{look(cluster), {}, {}};
+    const Answer &members = survey.view.members;
+    const std::vector<DefectiveMember> defective = defective_members(survey.view.verdicts);
+    for (std::size_t row = 0; row < members.rows(); row++) {
+        if (members.text(row, "kind") == "witness")
+            continue;
+        RollingServer &server = survey.servers.emplace_back();
+        server.name = members.text(row, "name");
+        server.primary = members.is_true(row, "is_primary");
+        server.voter = members.is_true(row, "voter");
+        server.may_lead = members.text(row, "priority") != "0" && !only_reads(members, row);
+        server.streams = members.is_true(row, "streaming");
+        server.has_low_limits = std::ranges::any_of(defective, [&server](const DefectiveMember &member) {
+            return member.name == server.name && std::ranges::count(member.codes, "limits_too_low") > 0;
+        });
+        Postmaster &postmaster = survey.postmasters[server.name];
+        postmaster.address = address_of(members, row);
+        query_member(cluster, server, postmaster);
+    }
+    return survey;
+}
+
+std::string start_time_of(Cluster &cluster, const Address &address) {
+    return cluster.connect(address, Session::Kind::brief).session.value(start_time_query);
+}
+
+} // namespace pg_ha::cli

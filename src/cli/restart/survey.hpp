@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Queries every data member for what a rolling restart has to know. It changes nothing.
+#pragma once
+
+#include "cli/cluster/cluster.hpp"
+#include "plan.hpp"
+#include "cli/cluster/status.hpp"
+
+#include <map>
+
+namespace pg_ha::cli {
+
+// One run of a member's postmaster.
+struct Postmaster {
+    Address address;
+    std::string started; // in seconds since 1970
+
+    // Why it runs with the previous settings after a restart in place. Empty if it does not.
+    std::string failure;
+
+    bool sends_base_backup = false;
+};
+
+struct Survey {
+    View view;
+    RollingServers servers;
+    std::map<std::string, Postmaster> postmasters;
+
+    const RollingServer &server(const std::string &name) const; // throws Failure if it has left the cluster
+    const RollingServer *primary() const;                       // null if there is none
+};
+
+// Throws Failure if a data member cannot be queried.
+Survey take_survey(Cluster &cluster);
+
+// As Postmaster::started. Throws Failure.
+std::string start_time_of(Cluster &cluster, const Address &address);
+
+} // namespace pg_ha::cli
