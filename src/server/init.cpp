@@ -24,6 +24,8 @@
 #include "shared/restore_command.hpp"
 #include "shared/sample_store.hpp"
 #include "shared/shmem.hpp"
+#include "shared/workers.hpp"
+#include "start/settings_trial.hpp"
 #include "start/start_gate.hpp"
 #include "session/statements.hpp"
 #include "stream/replay_waits.hpp"
@@ -60,7 +62,21 @@ void register_worker(const char *name, const char *function, int flags, BgWorker
     worker.bgw_restart_time = 1;
     strlcpy(worker.bgw_library_name, "pg_ha", BGW_MAXLEN);
     strlcpy(worker.bgw_function_name, function, BGW_MAXLEN);
-    RegisterBackgroundWorker(&worker);
+    register_or_note_missing(&worker);
+}
+
+void register_workers() {
+    // The node worker votes from the first moment of recovery on; the manager needs a database.
+    register_worker("pg_ha node", "pg_ha_node_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_PostmasterStart);
+    register_worker("pg_ha manager", "pg_ha_manager_main", BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION,
+                    BgWorkerStart_ConsistentState);
+    register_worker("pg_ha events", "pg_ha_events_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_PostmasterStart);
+    if (failover_slots_possible())
+        register_worker("pg_ha subscribers", "pg_ha_subscribers_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_ConsistentState);
+    if (guc_http_port != 0) {
+        create_sample_store();
+        register_worker("pg_ha http", "pg_ha_http_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_PostmasterStart);
+    }
 }
 
 static_assert(PG_VERSION_NUM >= server_version_min, "pg_ha is built with the headers of a newer minor release");
@@ -118,6 +134,7 @@ void _PG_init(void) {
     plant_from_environment();
 #endif
     config::define_setting();
+    run_settings_trial_if_requested(register_workers);
     guc_define();
     if (config::install_in_trial())
         return;
@@ -147,15 +164,5 @@ void _PG_init(void) {
     catalog_changes_install();
     replay_waits_install();
     config::install();
-    // The node worker votes from the first moment of recovery on; the manager needs a database.
-    register_worker("pg_ha node", "pg_ha_node_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_PostmasterStart);
-    register_worker("pg_ha manager", "pg_ha_manager_main", BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION,
-                    BgWorkerStart_ConsistentState);
-    register_worker("pg_ha events", "pg_ha_events_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_PostmasterStart);
-    if (failover_slots_possible())
-        register_worker("pg_ha subscribers", "pg_ha_subscribers_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_ConsistentState);
-    if (guc_http_port != 0) {
-        create_sample_store();
-        register_worker("pg_ha http", "pg_ha_http_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_PostmasterStart);
-    }
+    register_workers();
 }

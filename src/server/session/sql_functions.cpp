@@ -10,6 +10,7 @@
 #include "shared/health.hpp"
 #include "shared/guc.hpp"
 #include "shared/shmem.hpp"
+#include "shared/workers.hpp"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -296,6 +297,19 @@ void add_own_defects(Row *row, const Look *seen) {
     }
 }
 
+// The events worker, which measures the other rows of ha_health, may be among the missing ones.
+void put_missing_workers(ReturnSetInfo *result) {
+    const MissingWorkers &missing = missing_workers();
+    if (missing.count == 0)
+        return;
+    Row row = {};
+    add_text(&row, "missing_workers");
+    add(&row, Float8GetDatum(missing.count));
+    add_text(&row, psprintf("max_worker_processes leaves no slot for %s", missing.names));
+    add_text(&row, psprintf("Raise max_worker_processes by at least %d on all members, and restart them.", missing.count));
+    put_row(result, &row);
+}
+
 void add_slot(Row *row, const SlotRow *slot, int32 limit_time_s) {
     uint64 now = boot_now_ns();
     int64 away_us = slot->away_since_ns == 0 ? -1 : static_cast<int64>((now - Min(now, slot->away_since_ns)) / 1000);
@@ -442,6 +456,7 @@ Datum ha_health_status(PG_FUNCTION_ARGS) {
     require_library();
     HealthTable *table = static_cast<HealthTable *>(palloc0(sizeof(HealthTable)));
     InitMaterializedSRF(fcinfo, 0);
+    put_missing_workers(reinterpret_cast<ReturnSetInfo *>(fcinfo->resultinfo));
     if (!read_health(table))
         return static_cast<Datum>(0);
     const auto put_check = [fcinfo](const HealthRow &check) {

@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// PostgreSQL drops a background worker for which max_worker_processes has no slot, and starts without it.
+// The postmaster notes those workers here, and its children inherit the note.
+#pragma once
+
+struct BackgroundWorker;
+
+namespace pg_ha {
+
+void register_or_note_missing(BackgroundWorker *worker);
+
+struct MissingWorkers {
+    int count = 0;
+    char names[200] = ""; // quoted, and separated by commas
+};
+const MissingWorkers &missing_workers();
+
+} // namespace pg_ha
