@@ -55,8 +55,12 @@ std::string Conninfo::get(const std::string &keyword) const {
     return found == options_.end() ? "" : found->second;
 }
 
-void Conninfo::set(const std::string &keyword, const std::string &value) {
+void Conninfo::remove(const std::string &keyword) {
     std::erase_if(options_, [&](const auto &option) { return option.first == keyword; });
+}
+
+void Conninfo::set(const std::string &keyword, const std::string &value) {
+    remove(keyword);
     options_.emplace_back(keyword, value);
 }
 

@@ -20,6 +20,7 @@ public:
     std::string get(const std::string &keyword) const; // empty: not given
     void set(const std::string &keyword, const std::string &value);
     void set_default(const std::string &keyword, const std::string &value);
+    void remove(const std::string &keyword);
     void set_server(const std::string &host, const std::string &port); // that server and no other
     // One for each host that is named.  Throws Failure if the numbers of hosts and ports do not fit.
     std::vector<Conninfo> single_hosts() const;

@@ -2,7 +2,7 @@
 #
 # pg_hactl create and pg_hactl join, without Debian's tools: from nothing to a cluster with one command for each server.
 # An existing server is taken over with its data, and restarted only when that is allowed.  Both can be repeated and
-# interrupted.  No secret appears in a log or in a list of processes.
+# interrupted.  No secret appears in a log or in a list of processes.  All of it runs in German, with unusual defaults for sessions.
 use strict;
 use warnings;
 use FindBin;
@@ -16,14 +16,22 @@ my $cluster = PgHaCluster->new(nodes => [qw(london paris rome oslo bern)], limit
 my $ctl = PgHaCtl->new($cluster);
 my $dir = $cluster->dir;
 my $here = '127.0.0.1';
+local %ENV = $ctl->german_environment;
+my %unusual = (
+    datestyle => 'SQL, DMY', timezone => 'Asia/Shanghai', intervalstyle => 'iso_8601', client_encoding => 'LATIN1', search_path => 'nowhere',
+    bytea_output => 'escape', extra_float_digits => -15, standard_conforming_strings => 'off', array_nulls => 'off', quote_all_identifiers => 'on',
+    default_transaction_read_only => 'on', default_transaction_isolation => 'serializable', password_encryption => 'md5',
+);
 
 sub options_for {
     my ($name) = @_;
     return ('-D', $cluster->data($name), $ctl->own_settings($name), '--advertise-address', $here);
 }
-my @own = map { ('-c', $_) } "unix_socket_directories=$dir", "listen_addresses=$here", "pg_ha.listen_addresses=$here", 'fsync=off';
+my @own = map { ('-c', $_) } "unix_socket_directories=$dir", "listen_addresses=$here", "pg_ha.listen_addresses=$here", 'fsync=off',
+    map { "$_=$unusual{$_}" } sort keys %unusual;
 sub ask {
     my ($name, $sql) = @_;
+    local $ENV{PGOPTIONS} = '-c search_path=public -c default_transaction_read_only=off -c default_transaction_isolation=read\\ committed';
     my ($status, $out, $err) = PgHaCluster::run_command(60, "$cluster->{bindir}/psql", qw(-XAtq -d postgres -h), $dir, '-p',
         $cluster->node($name)->{port}, '-c', $sql);
     chomp $out;
@@ -55,7 +63,7 @@ PgHaCluster::write_file("$dir/invitation", $invitation);
 sub join_of { my ($name, @more) = @_; return ('join', "$here:$port", options_for($name), '--invitation', "$dir/invitation", @more); }
 
 PgHaCluster::write_file("$dir/other", $invitation =~ s/password=./password=x/r);
-$ctl->says(3, qr{password authentication failed.*invitation is of another cluster}s, 'a password that is not the members\'',
+$ctl->says(3, qr{ha_replicator.*invitation is of another cluster}s, 'a password that is not the members\'',
     'join', "$here:$port", options_for('paris'), '--invitation', "$dir/other");
 PgHaCluster::write_file("$dir/other", "nonsense\n");
 $ctl->says(1, qr{this is no invitation.*HINT}s, 'what is no invitation', 'join', "$here:$port", options_for('paris'), '--invitation', "$dir/other");
@@ -101,7 +109,7 @@ note_process('london');
 my $oslo = $cluster->data('oslo');
 $cluster->must_run("$cluster->{bindir}/initdb", '-D', $oslo, qw(-A trust --no-sync));
 PgHaCluster::append("$oslo/postgresql.conf", "port = " . $cluster->node('oslo')->{port} . "\nunix_socket_directories = '$dir'\nfsync = off\n"
-    . "listen_addresses = '$here'\nshared_preload_libraries = 'auto_explain'\n");
+    . "listen_addresses = '$here'\nshared_preload_libraries = 'auto_explain'\n" . join '', map { "$_ = '$unusual{$_}'\n" } sort keys %unusual);
 $cluster->must_run("$cluster->{bindir}/pg_ctl", '-D', $oslo, '-l', "$oslo.log", '-w', 'start');
 note_process('oslo');
 ask('oslo', 'CREATE TABLE old AS SELECT 7 AS id');
@@ -117,12 +125,12 @@ PgHaCluster::write_file("$oslo/postgresql.conf", PgHaCluster::read_file("$oslo/p
 PgHaCluster::append("$oslo/pg_hba.conf", "nonsense\n");
 $ctl->says(1, qr{would not start again: pg_hba.conf, line \d+: }, 'a mistake that somebody has saved is found before the restart', @take_over, '--restart');
 PgHaCluster::write_file("$oslo/pg_hba.conf", PgHaCluster::read_file("$oslo/pg_hba.conf") =~ s/nonsense\n//r);
-$ctl->says(1, qr{could not start.*It has its former settings again, and runs}s, 'a setting with which it does not start',
-    @take_over, '--restart', '-c', 'shared_buffers=much');
+$ctl->says(1, qr{could not start.*The changes have been undone}s, 'a setting with which it does not start',
+    @take_over, '--restart', '-c', 'unix_socket_group=no_such_group');
 is(PgHaCluster::read_file("$oslo/postgresql.auto.conf"), $settings, '... is taken back');
 is(ask('oslo', 'SELECT id FROM old'), 7, '... and the server runs');
 my $taken = IO::Socket::INET->new(LocalAddr => $here, LocalPort => $cluster->node('oslo')->{peer_port}, Listen => 1, ReuseAddr => 1) or die $!;
-$ctl->says(1, qr{could not start the cluster.*Address already in use}s, 'a port that another program has is named', @take_over, '--restart');
+$ctl->says(1, qr{pg_ha.port \d+ is in use}, 'a port that another program has is named', @take_over, '--restart');
 close $taken;
 $ctl->says(0, qr{primary oslo}, 'create --restart takes it over', @take_over, '--restart');
 note_process('oslo');

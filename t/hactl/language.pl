@@ -17,10 +17,7 @@ my $dir = $cluster->dir;
 my $data = $cluster->data('london');
 my $port = $cluster->node('london')->{port};
 
-$cluster->must_run('mkdir', "$dir/locales");
-$cluster->must_run(qw(localedef -i de_DE -f UTF-8), "$dir/locales/de_DE.UTF-8");
-delete local @ENV{ 'LANGUAGE', grep { /^LC_/ } keys %ENV };
-local @ENV{qw(LOCPATH LANG)} = ("$dir/locales", 'de_DE.UTF-8');
+local %ENV = $ctl->german_environment;
 
 sub options_for {
     my ($name) = @_;

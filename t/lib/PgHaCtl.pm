@@ -52,6 +52,15 @@ sub start {
     return $pid;
 }
 
+# The environment of a German user. Messages are in German where PostgreSQL was built with translations.
+sub german_environment {
+    my ($self) = @_;
+    my $locales = $self->{cluster}->dir . '/locales';
+    mkdir $locales or die "$locales: $!";
+    $self->{cluster}->must_run(qw(localedef -i de_DE -f UTF-8), "$locales/de_DE.UTF-8");
+    return ((map { $_ => $ENV{$_} } grep { !/^(LC_|LANGUAGE$)/ } keys %ENV), LOCPATH => $locales, LANG => 'de_DE.UTF-8');
+}
+
 # A connection string for members, all or those named.
 sub conninfo {
     my ($self, @names) = @_;

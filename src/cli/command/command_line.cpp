@@ -95,6 +95,7 @@ std::string absolute(const std::string &path) {
         if (error)
             throw Failure("could not determine the current directory: " + error.message());
     }
+    whole = std::filesystem::path(whole).lexically_normal();
     while (whole.size() > 1 && whole.ends_with('/'))
         whole.pop_back();
     return whole;

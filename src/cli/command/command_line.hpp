@@ -67,7 +67,7 @@ private:
     std::unique_ptr<Parser> parser_;
 };
 
-// The path from the root directory, without a trailing slash.
+// The path from the root directory as PostgreSQL writes it: without ".", ".." and a trailing slash.
 std::string absolute(const std::string &path);
 
 // As absolute(), but an empty path stays empty.

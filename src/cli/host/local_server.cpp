@@ -3,12 +3,15 @@
 
 #include "account.hpp"
 #include "client/failure.hpp"
+#include "libraries.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "programs.hpp"
 
 #include <algorithm>
+#include <csignal>
 #include <cstdlib>
+#include <filesystem>
 #include <fstream>
 #include <sstream>
 #include <sys/stat.h>
@@ -56,7 +59,31 @@ LocalServer debian_server(const std::string &cluster) {
 // PostgreSQL's own files have lower numbers.
 bool is_made_by_user(const std::string &name) { return std::strtoul(name.c_str(), nullptr, 10) >= 16384; }
 
-std::string first_line(const std::string &text) { return text.substr(0, text.find('\n')); }
+// postmaster.pid.  What the server has not written yet is empty.
+struct LockFile {
+    std::string process, directory, start_time, port, socket_directory, listen_address;
+};
+
+LockFile read_lock_file(const std::string &directory) {
+    std::istringstream lines(os::read_text(directory + "/postmaster.pid"));
+    LockFile lock;
+    for (std::string *line : {&lock.process, &lock.directory, &lock.start_time, &lock.port, &lock.socket_directory, &lock.listen_address})
+        std::getline(lines, *line);
+    return lock;
+}
+
+// The state directory is named after the server's own path to its data, which may lead through a symbolic link.
+std::string as_server_spells(const std::string &directory) {
+    const std::string spelled = read_lock_file(directory).directory;
+    std::error_code ignored;
+    const std::filesystem::path real = std::filesystem::canonical(directory, ignored);
+    return spelled.starts_with('/') && !real.empty() && std::filesystem::canonical(spelled, ignored) == real ? spelled : directory;
+}
+
+std::string first_entry(const std::optional<std::string> &list) {
+    const std::vector<std::string> entries = path_entries(list.value_or(""));
+    return entries.empty() ? "" : entries.front();
+}
 
 // That a process runs in; empty: none.
 std::string service_of(const std::string &process) {
@@ -77,7 +104,12 @@ std::vector<std::string> control_command(const LocalServer &server, const std::s
     const std::size_t slash = server.debian.find('/');
     if (!server.debian.empty())
         return {"/usr/bin/pg_ctlcluster", server.debian.substr(0, slash), server.debian.substr(slash + 1), step};
-    return {program_directory() + "/pg_ctl", "-D", server.directory, "-l", server.log_file(), "-w", "-t", "3600", "-m", "fast", step};
+    std::vector<std::string> command = {"/usr/bin/env"};
+    // These are meant for pg_hactl's sessions.  The server would take them for its defaults and its own connections.
+    for (const char *name : {"PGCLIENTENCODING", "PGDATESTYLE", "PGOPTIONS", "PGPASSWORD", "PGSERVICE", "PGTARGETSESSIONATTRS", "PGTZ", "PGUSER"})
+        command.insert(command.end(), {"-u", name});
+    command.insert(command.end(), {program_directory() + "/pg_ctl", "-D", server.directory, "-l", server.log_file(), "-w", "-t", "3600", "-m", "fast", step});
+    return command;
 }
 
 std::string debian_name_of(const std::string &directory) {
@@ -119,14 +151,27 @@ std::string LocalServer::secret_file() const {
     return set.empty() ? state_directory() + "/secret" : set;
 }
 
+// A running server may have been started with other values than its files have now.
 Conninfo LocalServer::conninfo() const {
-    const std::string sockets = setting("unix_socket_directories").value_or("");
+    LockFile lock = read_lock_file(directory);
+    const pid_t process = std::atoi(lock.process.c_str());
+    if (process <= 0 || ::kill(process, 0) != 0 || (lock.socket_directory.empty() && lock.listen_address.empty())) {
+        lock.port = setting("port").value_or("5432");
+        lock.socket_directory = first_entry(setting("unix_socket_directories"));
+        lock.listen_address = lock.socket_directory.empty() ? first_entry(setting("listen_addresses")) : "";
+    }
+    std::string host = lock.socket_directory;
+    if (host.empty())
+        host = lock.listen_address;
+    else if (!host.starts_with('/') && !host.starts_with('@'))
+        host = directory + "/" + host;
     Conninfo conninfo;
-    conninfo.set_server(sockets.empty() ? "localhost" : sockets.substr(0, sockets.find(',')), setting("port").value_or("5432"));
+    conninfo.set_server(host.empty() || host == "*" || host == "0.0.0.0" || host == "::" ? "localhost" : host, lock.port);
     return conninfo;
 }
 
-LocalServer find_local_server(const std::string &directory) {
+LocalServer find_local_server(const std::string &named) {
+    const std::string directory = named.empty() ? "" : as_server_spells(named);
     const char *chosen = std::getenv("PGCLUSTER");
     if (!directory.empty())
         if (const std::string name = debian_name_of(directory); !name.empty())
@@ -151,7 +196,7 @@ void check_may_control(const LocalServer &server) {
         throw Failure("systemd starts PostgreSQL on this host, which takes root", "Run the same command with sudo.");
     if (!is_running(server))
         return;
-    const std::string service = service_of(first_line(os::read_text(server.directory + "/postmaster.pid")));
+    const std::string service = service_of(read_lock_file(server.directory).process);
     if (!service.empty() && service != server.unit() + ".service" && service != service_of("self") && is_active(service))
         throw Failure(server.name() + " was started by " + service + ", which pg_hactl would get in the way of",
                       "If that is another manager of clusters, such as Patroni, end it on all hosts first (\"systemctl disable --now\"), "
@@ -160,18 +205,33 @@ void check_may_control(const LocalServer &server) {
 
 void make_server(const LocalServer &server, const std::string &password_file) {
     const std::string what = "could not make " + server.name();
+    const std::vector<std::string> texts = options_for_texts(std::getenv("LANG"));
     if (server.debian.empty()) {
         std::vector<std::string> command = {program_directory() + "/initdb", "-D", server.directory, "--auth-local=peer",
                                             "--auth-host=scram-sha-256", "--data-checksums"};
-        const std::vector<std::string> texts = options_for_texts(std::getenv("LANG"));
         command.insert(command.end(), texts.begin(), texts.end());
         if (!password_file.empty())
             command.push_back("--pwfile=" + password_file);
         return must(command, what);
     }
     const std::size_t slash = server.debian.find('/');
+    std::vector<std::string> command = {debian_tools, server.debian.substr(0, slash), server.debian.substr(slash + 1)};
+    command.insert(command.begin() + 1, texts.begin(), texts.end());
     const AsRoot root;
-    must({debian_tools, server.debian.substr(0, slash), server.debian.substr(slash + 1)}, what);
+    must(command, what);
+}
+
+void remove_new_server(const LocalServer &server) {
+    if (holds_data(server))
+        throw Failure(server.name() + " holds data by now");
+    if (server.debian.empty()) {
+        for (const std::string &name : os::entries(server.directory))
+            os::remove_tree(server.directory + "/" + name);
+        return;
+    }
+    const std::size_t slash = server.debian.find('/');
+    const AsRoot root;
+    must({"/usr/bin/pg_dropcluster", server.debian.substr(0, slash), server.debian.substr(slash + 1)}, "could not remove " + server.name());
 }
 
 bool holds_data(const LocalServer &server) {
@@ -227,14 +287,6 @@ void let_come_back(const LocalServer &server) {
     os::make_directory(directory, 0755);
     os::write_file(directory + "/restart.conf", "[Unit]\nStartLimitIntervalSec=0\n\n[Service]\nRestart=on-failure\nRestartSec=1s\n");
     must({"/usr/bin/systemctl", "daemon-reload"}, "systemd did not read " + directory);
-}
-
-std::string set_data_aside(const LocalServer &server) {
-    std::string place = server.directory + ".before_join";
-    for (int number = 2; os::exists(place); number++)
-        place = server.directory + ".before_join" + std::to_string(number);
-    must({"/usr/bin/env", "mv", server.directory, place}, "could not set the data directory aside"); // in a container it may have to copy
-    return place;
 }
 
 } // namespace pg_ha::cli

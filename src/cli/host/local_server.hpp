@@ -41,12 +41,12 @@ void work_as_local_user();
 void check_may_control(const LocalServer &server); // throws Failure if another user has to start it, or another program does
 // password_file: with the password of the superuser; empty: none, only the user of the same name is let in.
 void make_server(const LocalServer &server, const std::string &password_file = "");
-bool holds_data(const LocalServer &server); // tables or databases that somebody has made; also while it is down
+void remove_new_server(const LocalServer &server); // what make_server() has just made, but not the directory itself
+bool holds_data(const LocalServer &server);        // tables or databases that somebody has made; also while it is down
 bool is_running(const LocalServer &server);
 void control(const LocalServer &server, const std::string &action); // start, stop, restart; returns when it is done
 std::string end_of_log(const LocalServer &server);                  // empty: there is none, or not for us
 bool comes_back(const LocalServer &server);                         // systemd starts it again after a crash; Debian's unit does not by itself
 void let_come_back(const LocalServer &server);
-std::string set_data_aside(const LocalServer &server); // returns where it is now
 
 } // namespace pg_ha::cli

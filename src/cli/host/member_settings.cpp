@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "member_settings.hpp"
 
-#include "driver/conninfo_value.hpp"
 #include "driver/state_file.hpp"
 #include "client/failure.hpp"
+#include "libraries.hpp"
 #include "net/addresses.hpp"
+#include "os/descriptor.hpp"
 #include "os/files.hpp"
-#include "programs.hpp"
 #include "client/session.hpp"
+#include "reach.hpp"
 
 #include <algorithm>
 #include <cstdlib>
+#include <fcntl.h>
 #include <iterator>
 #include <regex>
 #include <sys/stat.h>
@@ -20,7 +22,8 @@ namespace pg_ha::cli {
 
 namespace {
 
-constexpr int few = 5; // two members and a clone need more
+constexpr int few = 5;             // two members and a clone need more
+constexpr int default_workers = 8; // max_worker_processes
 
 // "db1" of db1.example.com, "10-0-0-1" of an address: its first part may be that of all.
 std::string name_of_host(std::string host) {
@@ -33,12 +36,22 @@ std::string name_of_host(std::string host) {
     return host;
 }
 
-// As pg_hba.conf reads it back.
-std::string hba_word(const std::string &word) {
-    std::string text = "\"";
-    for (const char c : word)
-        text += c == '"' ? "\"\"" : std::string(1, c);
-    return word.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_") == std::string::npos ? word : text + "\"";
+// It listens on this host only, although it advertises another address.
+bool needs_wider_listening(const std::string &listens, const std::string &advertised) {
+    const std::vector<std::string> hosts = path_entries(listens);
+    const auto is_advertised = [&](const std::string &host) { return host == advertised || (host == "localhost" && advertised == "127.0.0.1"); };
+    return std::ranges::all_of(hosts, is_loopback) && std::ranges::none_of(hosts, is_advertised);
+}
+
+bool is_cluster_name_tag(const std::string &tag) { return std::regex_search(tag, std::regex("^scope\\s*=")); }
+
+// The space is reserved first, so that a full disk cannot leave half a file.
+void write_in_place(const std::string &file, const std::string &text) {
+    const Fd fd(::open(file.c_str(), O_WRONLY | O_CLOEXEC));
+    const auto size = static_cast<off_t>(text.size());
+    if (fd.get() < 0 || (size > 0 && (errno = ::posix_fallocate(fd.get(), 0, size)) != 0) || !write_at(fd.get(), text, 0) ||
+        ::ftruncate(fd.get(), size) != 0 || ::fsync(fd.get()) != 0)
+        fail("write", file);
 }
 
 // A colon would end the field.
@@ -60,6 +73,37 @@ std::string host_name() {
     return name;
 }
 
+ReadSetting settings_of(const LocalServer &server) {
+    return [server, known = std::make_shared<std::map<std::string, std::optional<std::string>>>()](const std::string &name) {
+        const auto found = known->find(name);
+        return found != known->end() ? found->second : (*known)[name] = server.setting(name);
+    };
+}
+
+ReadSetting overlay(const Settings &first, ReadSetting then) {
+    return [&first, then = std::move(then)](const std::string &name) {
+        const auto found = first.find(name);
+        return found == first.end() ? then(name) : found->second;
+    };
+}
+
+bool is_on(const std::string &value) { return std::regex_match(value, std::regex("on|1|t|tr|tru|true|y|ye|yes", std::regex::icase)); }
+
+std::string cluster_name_in(const std::string &tags) {
+    for (const std::string &tag : split_list(tags))
+        if (is_cluster_name_tag(tag))
+            return tag.substr(std::min(tag.find_first_not_of(" \t", tag.find('=') + 1), tag.size()));
+    return "";
+}
+
+std::string with_cluster_name(const std::string &tags, const std::string &name) {
+    std::string result = "scope=" + name;
+    for (const std::string &tag : split_list(tags))
+        if (!is_cluster_name_tag(tag))
+            result += ", " + tag;
+    return result;
+}
+
 Settings identity_settings(const ReadSetting &present, const Settings &asked, const std::string &host) {
     Settings settings = asked;
     const auto prefer = [&](const char *name, const std::string &otherwise) {
@@ -73,17 +117,12 @@ Settings identity_settings(const ReadSetting &present, const Settings &asked, co
     return settings;
 }
 
-std::string with_pg_ha(const std::string &libraries) {
-    const std::vector<std::string> loaded = split_list(libraries);
-    return std::find(loaded.begin(), loaded.end(), "pg_ha") != loaded.end() ? libraries : libraries + (loaded.empty() ? "" : ", ") + "pg_ha";
-}
+std::string with_pg_ha(const std::string &libraries) { return with_library(libraries, "pg_ha"); }
 
 std::string all_libraries(const std::string &theirs, const std::string &own) {
     std::string all = with_pg_ha(theirs);
-    const std::vector<std::string> known = split_list(all);
-    for (const std::string &library : split_list(own))
-        if (std::find(known.begin(), known.end(), library) == known.end())
-            all += ", " + library;
+    for (const std::string &library : path_entries(own))
+        all = with_library(all, library);
     return all;
 }
 
@@ -92,10 +131,11 @@ Settings common_settings(const ReadSetting &present) {
     const std::string libraries = present("shared_preload_libraries").value_or("");
     if (with_pg_ha(libraries) != libraries)
         settings["shared_preload_libraries"] = with_pg_ha(libraries);
-    if (const auto listens = present("listen_addresses"); !listens || *listens == "localhost" || listens->empty())
-        settings["listen_addresses"] = "*";
-    if (const auto listens = present("pg_ha.listen_addresses"); !listens || listens->empty())
-        settings["pg_ha.listen_addresses"] = "*";
+    for (const char *name : {"listen_addresses", "pg_ha.listen_addresses"})
+        if (needs_wider_listening(present(name).value_or("localhost"), present("pg_ha.advertise_address").value_or("")))
+            settings[name] = "*";
+    if (const auto most = present("max_worker_processes"); most && std::atoi(most->c_str()) < default_workers)
+        settings["max_worker_processes"] = std::to_string(default_workers);
     if (present("wal_keep_size").value_or("0") == "0")
         settings["wal_keep_size"] = "1GB"; // for new clones and rewinds
     if (present("wal_log_hints").value_or("off") == "off")
@@ -110,16 +150,6 @@ Settings common_settings(const ReadSetting &present) {
     if (present("hot_standby") == "off")
         settings["hot_standby"] = "on";
     return settings;
-}
-
-std::string admit(const std::string &hba, const std::string &role, const std::vector<std::string> &networks) {
-    std::string added;
-    for (const std::string &network : networks) {
-        const std::string line = "host  replication,postgres  " + hba_word(role) + "  " + network + "  scram-sha-256\n";
-        if (("\n" + hba).find("\n" + line) == std::string::npos && added.find(line) == std::string::npos)
-            added += line;
-    }
-    return added.empty() ? hba : "# pg_ha: members reach each other\n" + added + hba;
 }
 
 // Without options: some are passwords.
@@ -146,12 +176,6 @@ std::vector<std::string> missing_rules(const ClientRules &theirs, const ClientRu
 std::string password_file(const LocalServer &server, const Settings &asked) {
     const auto place = asked.find("pg_ha.state_directory");
     return (place == asked.end() ? server.state_directory() : place->second) + "/password";
-}
-
-std::string replication_conninfo(const std::string &role, const std::string &file) {
-    return "user=" + quote_conninfo(role) + " passfile=" + quote_conninfo(file) + " sslmode=prefer" +
-           // Never in clear text, whoever answers there.  The server's own programs read this, too.
-           (local_version() >= 160000 && libpq_knows("require_auth") ? " require_auth=!password" : "");
 }
 
 void write_password(const std::string &file, const std::string &role, const std::string &password) {
@@ -182,9 +206,17 @@ void write_configuration(const std::string &file, const std::string &text) {
     const std::string place = os::real_path(file); // it may be a link to where somebody manages it
     if (::stat(place.c_str(), &info) != 0)
         throw Failure("could not look at \"" + place + "\"");
+    // A new file would have another owner or group, or cannot be made there.
+    if (info.st_uid != ::geteuid() || (info.st_gid != ::getegid() && !::group_member(info.st_gid)) || ::access(parent_of(place).c_str(), W_OK) != 0)
+        return write_in_place(place, text);
     os::write_file(place, text);
-    if (::chmod(place.c_str(), info.st_mode & 0777) != 0)
+    if (::chown(place.c_str(), info.st_uid, info.st_gid) != 0 || ::chmod(place.c_str(), info.st_mode & 0777) != 0)
         throw Failure("could not change the mode of \"" + place + "\"");
+}
+
+void check_can_write(const std::string &path, const std::string &hint) {
+    if (const std::string there = os::existing_part_of(path); ::access(there.c_str(), W_OK) != 0)
+        throw Failure("the server's user cannot write \"" + there + "\"" + (there == path ? "" : " to create \"" + path + "\""), hint);
 }
 
 } // namespace pg_ha::cli

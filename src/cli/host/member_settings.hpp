@@ -7,6 +7,7 @@
 
 #include "client/session.hpp"
 #include "local_server.hpp"
+#include "member_login.hpp"
 
 #include <functional>
 #include <map>
@@ -20,7 +21,13 @@ namespace pg_ha::cli {
 using Settings = std::map<std::string, std::string>;
 using ReadSetting = std::function<std::optional<std::string>(const std::string &name)>;
 
-inline constexpr const char *members_role = "ha_replicator"; // by which members stream, rewind and clone
+ReadSetting settings_of(const LocalServer &server);           // as its files have them; each is read once
+ReadSetting overlay(const Settings &first, ReadSetting then); // follows later changes of `first`
+bool is_on(const std::string &value);                         // a Boolean in any of PostgreSQL's spellings
+
+// The cluster's name is the tag "scope" in pg_ha.tags.
+std::string cluster_name_in(const std::string &tags); // empty: none
+std::string with_cluster_name(const std::string &tags, const std::string &name);
 
 // What tells this server from the others; `asked` comes from the command line.
 Settings identity_settings(const ReadSetting &present, const Settings &asked, const std::string &host_name);
@@ -30,10 +37,6 @@ std::string all_libraries(const std::string &theirs, const std::string &own);
 // What every member has, beyond what it has already.
 Settings common_settings(const ReadSetting &present);
 
-// The text of pg_hba.conf that lets a role in from these networks; the same text if it does so already.  A network is
-// written as PostgreSQL does: "10.0.0.0/24", "samenet".  First, because the first line that fits decides.
-std::string admit(const std::string &hba, const std::string &role, const std::vector<std::string> &networks);
-
 // Lines of pg_hba.conf for clients on other hosts.  Nothing: the role may not see them.
 using ClientRules = std::optional<std::set<std::string>>;
 ClientRules client_rules(Session &server, const std::string &members_role);
@@ -41,14 +44,16 @@ std::vector<std::string> missing_rules(const ClientRules &theirs, const ClientRu
 
 // Of the members' role.
 std::string password_file(const LocalServer &server, const Settings &asked);
-std::string replication_conninfo(const std::string &role, const std::string &password_file);
 void write_password(const std::string &file, const std::string &role, const std::string &password);
 std::string password_in(std::string text); // of such a file; empty: there is none
 
 // Those that the server's files do not say already.
 Settings missing_settings(const LocalServer &server, Settings settings);
 std::string listed(const Settings &settings);                               // for a screen, each in a line; no secrets
-void write_configuration(const std::string &file, const std::string &text); // keeps its mode
+void write_configuration(const std::string &file, const std::string &text); // keeps its owner and mode
+// Throws Failure unless the server's user can write or create this file or directory.
+void check_can_write(const std::string &path, const std::string &hint);
+inline constexpr const char *hint_for_state_directory = "Create the state directory for that user, or name another with -c pg_ha.state_directory=DIRECTORY.";
 std::string host_name();
 
 } // namespace pg_ha::cli

@@ -19,6 +19,10 @@ os::Ran show_setting(const std::string &config_file, const std::string &name, co
                    os::Echo::off);
 }
 
+std::string shell_word(const std::string &text) {
+    return "'" + std::regex_replace(text, std::regex("'"), "'\\''") + "'";
+}
+
 } // namespace
 
 std::string program_directory() {
@@ -50,8 +54,11 @@ std::string start_command(const std::string &data_directory, const std::string &
     std::smatch parts;
     if (std::regex_match(config_file, parts, std::regex("/etc/postgresql/([0-9]+)/([^/]+)/postgresql\\.conf")))
         return "systemctl start postgresql@" + parts[1].str() + "-" + parts[2].str();
-    return program_directory() + "/pg_ctl -D '" + data_directory + "' -l '" + data_directory + ".log'" +
-           (config_file.empty() ? "" : " -o '-c config_file=" + config_file + "'") + " start";
+    // pg_ctl passes its option -o to a shell.
+    const bool is_plain = std::regex_match(config_file, std::regex("[-+./:_[:alnum:]]*"));
+    const std::string option = "-c config_file=" + (is_plain ? config_file : shell_word(config_file));
+    return program_directory() + "/pg_ctl -D " + shell_word(data_directory) + " -l " +
+           shell_word(data_directory + ".log") + (config_file.empty() ? "" : " -o " + shell_word(option)) + " start";
 }
 
 std::optional<std::string> read_setting(const std::string &config_file, const std::string &name) {

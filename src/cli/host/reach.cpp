@@ -5,6 +5,7 @@
 
 #include <cerrno>
 #include <cstring>
+#include <ifaddrs.h>
 #include <memory>
 #include <netdb.h>
 #include <poll.h>
@@ -33,7 +34,59 @@ std::string try_address(const addrinfo &address) {
     return error == 0 ? "" : std::strerror(error);
 }
 
+using AddressList = std::unique_ptr<addrinfo, void (*)(addrinfo *)>;
+
+AddressList addresses_to_bind(const std::string &host, std::uint16_t port) {
+    addrinfo hints = {}, *first = nullptr;
+    hints.ai_socktype = SOCK_STREAM;
+    hints.ai_flags = AI_PASSIVE;
+    const bool found = ::getaddrinfo(host == "*" ? nullptr : host.c_str(), std::to_string(port).c_str(), &hints, &first) == 0;
+    return {found ? first : nullptr, ::freeaddrinfo};
+}
+
+// Empty for another family than IP.
+std::string numeric_text(const sockaddr *address) {
+    char text[NI_MAXHOST] = "";
+    if (address && (address->sa_family == AF_INET || address->sa_family == AF_INET6))
+        ::getnameinfo(address, address->sa_family == AF_INET ? sizeof(sockaddr_in) : sizeof(sockaddr_in6), text, sizeof text, nullptr, 0, NI_NUMERICHOST);
+    return text;
+}
+
 } // namespace
+
+bool is_loopback(const std::string &host) { return host == "localhost" || host == "::1" || host.starts_with("127."); }
+
+std::vector<std::string> numeric_addresses(const std::string &host) {
+    const AddressList found = addresses_to_bind(host, 0);
+    std::vector<std::string> addresses;
+    for (const addrinfo *address = found.get(); address; address = address->ai_next)
+        addresses.push_back(numeric_text(address->ai_addr));
+    return addresses;
+}
+
+// A trial bind() would not do: hosts with a virtual IP often set ip_nonlocal_bind.
+bool is_local_address(const std::string &address) {
+    ifaddrs *first = nullptr;
+    if (::getifaddrs(&first) != 0)
+        fail("list the network interfaces for", address);
+    const std::unique_ptr<ifaddrs, void (*)(ifaddrs *)> interfaces(first, ::freeifaddrs);
+    for (const ifaddrs *interface = first; interface; interface = interface->ifa_next)
+        if (numeric_text(interface->ifa_addr) == address)
+            return true;
+    return is_loopback(address);
+}
+
+int listen_at(const std::string &address, std::uint16_t port) {
+    const AddressList place = addresses_to_bind(address, port);
+    errno = EADDRNOTAVAIL;
+    Fd fd(place ? ::socket(place->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0) : -1);
+    const int on = 1;
+    const bool listens = fd.get() >= 0 &&
+                         (place->ai_family != AF_INET6 || ::setsockopt(fd.get(), IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on) == 0) && // IPv4 has its own
+                         ::setsockopt(fd.get(), SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
+                         ::bind(fd.get(), place->ai_addr, place->ai_addrlen) == 0 && ::listen(fd.get(), 16) == 0;
+    return listens ? fd.release() : -1;
+}
 
 std::string why_unreachable(const Endpoint &endpoint) {
     addrinfo hints = {}, *first = nullptr;

@@ -43,7 +43,7 @@ std::vector<Part> parts_of(const CloneSource &source, const CloneOptions &option
     return parts;
 }
 
-void check_parts(const CloneSource &source, const CloneOptions &options, const CloneTarget &target) {
+void check_parts(const CloneSource &source, const CloneOptions &options, const CloneTarget &target, const std::string &vacated) {
     std::map<std::string, std::string> taken;
     for (const Part &part : parts_of(source, options)) {
         if ((part.place + "/").starts_with(options.directory + "/"))
@@ -51,7 +51,8 @@ void check_parts(const CloneSource &source, const CloneOptions &options, const C
                           "Choose another place with " + part.option + "=NEW.");
         if (const auto [other, fresh] = taken.emplace(part.place, part.what); !fresh)
             throw Failure(other->second + " and " + part.what + " would both go to \"" + part.place + "\"");
-        target.check_place(part.place, part.what, part.option);
+        if (part.place != vacated)
+            target.check_place(part.place, part.what, part.option);
     }
 }
 
@@ -86,8 +87,10 @@ os::Amount copy(const CloneSource &source, const CloneOptions &options, CloneTar
     }
     display.end();
     seconds = display.seconds();
-    if (ran.status == 0)
+    if (ran.status == 0) {
+        std::cerr << ran.output; // its warnings, such as of a symbolic link that it has left out
         return display.last();
+    }
     target.remove();
     throw Failure("pg_basebackup failed: " + os::last_lines(ran.output),
                   "What had been copied is removed. Run the same command again when the cause is.");
@@ -106,8 +109,6 @@ void make_copy(NewServer &server, CloneTarget &target, const CloneOptions &optio
     target.finish();
     std::cerr << "copied " << format_bytes(copied.done_kb * 1024) << " in " << static_cast<int>(seconds + 0.5) << " s\n";
 }
-
-} // namespace
 
 void check_mapping(const CloneSource &source, const CloneOptions &options) {
     for (const auto &[from, to] : options.mapping) {
@@ -139,6 +140,18 @@ void check_space(const CloneSource &source, const CloneOptions &options) {
                       "Free some, name another directory, or map tablespaces elsewhere with --tablespace-mapping.");
 }
 
+} // namespace
+
+void check_copy(CloneSource &source, const CloneOptions &options, const CloneTarget &target, const std::string &vacated) {
+    check_mapping(source, options);
+    check_parts(source, options, target, vacated);
+    if (const std::string there = os::existing_part_of(options.directory); ::access(there.c_str(), W_OK | X_OK) != 0)
+        throw Failure("directory \"" + options.directory + "\" cannot be made: \"" + there + "\" is not writable",
+                      "Run pg_hactl as the server's user.");
+    check_space(source, options);
+    check_room_on_source(source);
+}
+
 int run_clone(const CloneOptions &options) {
     if (::geteuid() == 0)
         throw Failure("pg_hactl clone must not be run as root", "Run it as the server's user: sudo -u postgres pg_hactl clone ...");
@@ -157,13 +170,7 @@ int run_clone(const CloneOptions &options) {
         target.remove_leftovers();
     }
     NewServer server(options, open_source(options, version));
-    check_mapping(server.source, options);
-    check_parts(server.source, options, target);
-    if (const std::string there = os::existing_part_of(options.directory); ::access(there.c_str(), W_OK | X_OK) != 0)
-        throw Failure("directory \"" + options.directory + "\" cannot be made: \"" + there + "\" is not writable",
-                      "Run pg_hactl as the server's user.");
-    check_space(server.source, options);
-    check_room_on_source(server.source);
+    check_copy(server.source, options, target);
     check_new_server(server);
     if (options.check_only) {
         std::cout << "nothing stands in the way of this clone\n";

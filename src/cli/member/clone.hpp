@@ -15,9 +15,9 @@ namespace pg_ha::cli {
 int run_clone(const CloneOptions &options); // throws Failure
 
 struct CloneSource;
-void check_mapping(const CloneSource &source, const CloneOptions &options); // its tablespaces exist; throws Failure
-void check_space(const CloneSource &source, const CloneOptions &options);   // for the copy; throws Failure
-
-CloneOptions parse_clone(CommandLine &line);
+class CloneTarget;
+// That the copy has a place for each of its parts, enough disk space, and a WAL sender.  `vacated` is a directory that will be
+// empty by then.  Throws Failure.
+void check_copy(CloneSource &source, const CloneOptions &options, const CloneTarget &target, const std::string &vacated = "");
 
 } // namespace pg_ha::cli

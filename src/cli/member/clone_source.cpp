@@ -82,8 +82,8 @@ void ask_sizes(CloneSource &source) {
     source.bytes = number(source.session->value(
         "SELECT coalesce(sum(pg_catalog.pg_database_size(oid)), 0) FROM pg_catalog.pg_database "
         "WHERE pg_catalog.has_database_privilege(oid, 'CONNECT') OR pg_catalog.pg_has_role('pg_read_all_stats', 'USAGE')"));
-    const Answer found = source.session->ask("SELECT oid, spcname, pg_catalog.pg_tablespace_location(oid) AS location FROM "
-                                             "pg_catalog.pg_tablespace WHERE pg_catalog.pg_tablespace_location(oid) LIKE '/%'");
+    const Answer found = source.session->ask_verbatim("SELECT oid, spcname, pg_catalog.pg_tablespace_location(oid) AS location FROM "
+                                                      "pg_catalog.pg_tablespace WHERE pg_catalog.pg_tablespace_location(oid) LIKE '/%'");
     for (std::size_t row = 0; row < found.rows(); row++) {
         Tablespace tablespace{found.text(row, "spcname"), found.text(row, "location")};
         const auto size = source.session->try_ask("SELECT pg_catalog.pg_tablespace_size($1::oid) AS size", {found.text(row, "oid")});

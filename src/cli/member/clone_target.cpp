@@ -41,6 +41,9 @@ CloneTarget::CloneTarget(std::string directory) : directory_(std::move(directory
     if (!os::exists(directory_))
         return;
     struct stat info;
+    if (const std::string link = os::link_target(directory_); !link.empty() && ::stat(directory_.c_str(), &info) != 0)
+        throw Failure("\"" + directory_ + "\" is a symbolic link to \"" + link + "\", which is missing",
+                      "Mount that disk, or create the directory for the server's user.");
     if (::stat(directory_.c_str(), &info) != 0)
         fail("look at", directory_);
     if (!S_ISDIR(info.st_mode))

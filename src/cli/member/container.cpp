@@ -2,6 +2,7 @@
 #include "container.hpp"
 
 #include "cli/host/programs.hpp"
+#include "cli/host/trial.hpp"
 #include "create.hpp"
 #include "client/failure.hpp"
 #include "join.hpp"
@@ -73,13 +74,16 @@ void take_over_lock_file(const std::string &directory) {
 }
 
 // PostgreSQL would not start with a mistake among them, nor read the file again in which they are mended.
-void check_settings(const LocalServer &server, const Settings &settings) {
-    const std::string volume = server.directory.substr(0, server.directory.rfind('/') + 1);
-    std::vector<std::string> command = {program_directory() + "/postgres", "-C", "port", "-D", volume, "-c", "config_file=/dev/null", "-c", "log_min_messages=fatal"};
-    for (const auto &[name, value] : settings)
-        command.insert(command.end(), {"-c", name + "=" + value});
-    if (const os::Ran ran = os::run(command, os::Echo::off); ran.status != 0)
-        throw Failure("PostgreSQL refuses a setting: " + os::last_lines(ran.output), "Nothing has been changed.", exit_misused);
+// A member has to start also with a value that pg_ha ignores.
+void check_settings(const LocalServer &server, const Settings &settings, bool member) {
+    try {
+        if (member)
+            try_postgres_settings({server.directory, server.config_file, edit_settings(os::read_text(server.directory + "/postgresql.auto.conf"), settings)});
+        else
+            try_all_settings({server.directory, "", edit_settings("", settings)}, "");
+    } catch (const Failure &failure) {
+        throw Failure(failure.what(), failure.hint(), exit_misused);
+    }
 }
 
 // With its secret, or with a setting that says where that is.
@@ -150,6 +154,7 @@ void create(const ContainerOptions &options, const LocalServer &server) {
     create.directory = options.directory;
     create.settings = options.settings;
     create.networks = {"all"}; // what an address of a container says changes
+    create.checks_address = false;
     create_cluster(create, server);
     control(server, "stop");
 }
@@ -162,6 +167,7 @@ void join(const ContainerOptions &options, const Endpoint &member) {
     join.port = port_of(member);
     join.superuser_password = options.password;
     join.caller_starts = true;
+    join.checks_address = false;
     run_join(join);
 }
 
@@ -292,7 +298,6 @@ int run_container(const ContainerOptions &asked) {
     check_volume(asked.directory);
     const Fd lock(::open((asked.directory + ".lock").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
     lock_volume(lock, asked.directory);
-    take_over_lock_file(asked.directory);
     const bool member = was_member(server);
     const ReadSetting kept = [&](const std::string &name) { // its vote is in that name, also where the host gets another one
         return member && name == "pg_ha.node_name" ? server.setting(name) : std::nullopt;
@@ -302,7 +307,10 @@ int run_container(const ContainerOptions &asked) {
     options.settings["port"] = port_of(self);
     if (const auto libraries = options.settings.find("shared_preload_libraries"); libraries != options.settings.end())
         libraries->second = with_pg_ha(libraries->second);
-    check_settings(server, options.settings);
+    if (const auto login = options.settings.find("pg_ha.replication_conninfo"); login != options.settings.end())
+        login->second = login_of_first_member(login->second, password_file(server, options.settings)).text();
+    check_settings(server, options.settings, member);
+    take_over_lock_file(asked.directory);
     for (const char *name : {"PGPASSWORD", "PGUSER", "PGSERVICE", "PGTARGETSESSIONATTRS"})
         ::unsetenv(name); // meant for psql in this container; the server's own connections would take them, too
     if (!member)

@@ -1,13 +1,19 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "create.hpp"
 
+#include "cli/host/trial.hpp"
 #include "client/failure.hpp"
+#include "driver/state_file.hpp"
+#include "host_software.hpp"
 #include "net/runtime.hpp"
+#include "os/descriptor.hpp"
 #include "os/files.hpp"
+#include "own_address.hpp"
 #include "server_options.hpp"
 #include "server_settings.hpp"
 
 #include <iostream>
+#include <regex>
 
 namespace pg_ha::cli {
 
@@ -24,14 +30,41 @@ std::string make_password() {
 void check_is_no_standby(const LocalServer &server) {
     if (os::exists(server.directory + "/standby.signal"))
         throw Failure(server.name() + " is a standby", "Run pg_hactl create on its primary, and pg_hactl join here.");
+    if (os::exists(server.directory + "/recovery.signal"))
+        throw Failure(server.name() + " has not finished its recovery",
+                      "Start it, wait until it accepts writes, and run the same command again. If it pauses at its target: SELECT pg_wal_replay_resume().");
+}
+
+// A member's vote is in its state directory, under its name.
+void check_keeps_identity(const LocalServer &server, const ReadSetting &planned) {
+    const StateView view = read_state(server.state_directory());
+    if (view.condition != StateCondition::valid)
+        return;
+    if (view.state.node_name != planned("pg_ha.node_name"))
+        throw Failure(server.name() + " is member \"" + view.state.node_name + "\" of a cluster, and a member cannot be renamed",
+                      "Use --node-name " + view.state.node_name + ". If the data was restored from a backup, stop the server and move \"" +
+                          server.state_directory() + "\" away first.");
+    if (const std::string place = planned("pg_ha.state_directory").value_or(""); !place.empty() && !os::exists(place + "/state"))
+        throw Failure("the state of this member is in \"" + server.state_directory() + "\", not in \"" + place + "\"",
+                      "To move it, stop the server, move the directory, and set pg_ha.state_directory.");
+}
+
+// ha_bootstrap() would refuse these only after the restart.
+void check_can_be_primary(const ReadSetting &planned) {
+    if (!is_on(planned("pg_ha.voter").value_or("on")))
+        throw Failure("pg_ha.voter is off, but the first member has to be the primary", "Add -c pg_ha.voter=on.");
+    if (planned("pg_ha.failover_priority") == "0")
+        throw Failure("pg_ha.failover_priority is 0, but the first member has to be the primary", "Add -c pg_ha.failover_priority=100.");
 }
 
 struct Plan {
     std::string role, password_file;
-    bool own_role = false;     // ours to make
-    Settings settings;         // that are missing
-    std::string targets;       // of a recovery that is over, to be removed
-    std::string hba_file, hba; // as it has to be
+    bool own_role = false;               // ours to make
+    Settings settings;                   // that are missing
+    std::string targets;                 // of a recovery that is over, to be removed
+    std::set<std::string> of_other_host; // to be removed as well
+    std::string auto_conf;               // as it has to be
+    HbaChange hba;
 };
 
 // Names those in postgresql.auto.conf.  Elsewhere they are the administrator's.
@@ -47,33 +80,66 @@ std::string old_targets(const LocalServer &server) {
     return names;
 }
 
-Plan make_plan(const LocalServer &server, const CreateOptions &options) {
-    const ReadSetting present = [&](const std::string &name) { return server.setting(name); };
-    Settings settings = identity_settings(present, options.settings, host_name());
-    settings.merge(common_settings(present));
+// Sets the role and the lines of pg_hba.conf.  Returns pg_ha.replication_conninfo.
+std::string plan_login(Plan &plan, const ReadSetting &planned, const CreateOptions &options) {
+    const std::string wanted = planned("pg_ha.replication_conninfo").value_or("");
+    Conninfo login = login_of_first_member(wanted, plan.password_file);
+    plan.role = login.get("user");
+    plan.own_role = plan.role == members_role && login.get("passfile") == plan.password_file;
+    if (!plan.role.empty())
+        plan.hba = plan_hba_change(planned, {plan.role, options.networks, {}, login});
+    if (std::ranges::count(plan.hba.rules, "hostssl", &HbaRule::type) > 0 && !demands_tls(login))
+        login.set("sslmode", "require");
+    return Conninfo(login.text()).text() == Conninfo(wanted).text() ? wanted : login.text();
+}
+
+// Everything that can be checked without a session.  Changes nothing.
+Plan make_plan(const LocalServer &server, const CreateOptions &options, bool member) {
     Plan plan;
+    if (!member)
+        plan.of_other_host = settings_of_other_host(server, options.settings);
+    const ReadSetting in_files = settings_of(server);
+    const ReadSetting present = [&](const std::string &name) { return plan.of_other_host.contains(name) ? std::nullopt : in_files(name); };
+    Settings settings = identity_settings(present, options.settings, host_name());
+    const ReadSetting planned = overlay(settings, present);
+    settings.merge(common_settings(planned));
+    settings["shared_preload_libraries"] = with_pg_ha(planned("shared_preload_libraries").value_or(""));
+    const std::string tags = planned("pg_ha.tags").value_or("");
+    if (!options.cluster_name.empty() && cluster_name_in(tags) != options.cluster_name)
+        settings["pg_ha.tags"] = with_cluster_name(tags, options.cluster_name);
+    else if (const std::string name = cluster_name_in(in_files("pg_ha.tags").value_or("")); !name.empty() && cluster_name_in(tags).empty())
+        settings["pg_ha.tags"] = with_cluster_name(tags, name);
     plan.password_file = password_file(server, options.settings);
-    const std::string theirs = present("pg_ha.replication_conninfo").value_or("");
-    const Conninfo login(theirs);
-    plan.own_role = theirs.empty() || (login.get("user") == members_role && login.get("passfile") == plan.password_file);
-    plan.role = plan.own_role ? members_role : login.get("user");
-    if (theirs.empty()) // somebody may have asked for more in it, such as sslmode=verify-full
-        settings["pg_ha.replication_conninfo"] = replication_conninfo(members_role, plan.password_file);
-    plan.settings = missing_settings(server, settings);
+    settings["pg_ha.replication_conninfo"] = plan_login(plan, planned, options);
+    plan.settings = settings;
+    std::erase_if(plan.settings, [&](const auto &setting) { return present(setting.first) == setting.second; });
     plan.targets = old_targets(server);
-    plan.hba_file = server.setting("hba_file").value_or("pg_hba.conf");
-    plan.hba = admit(os::read_text(plan.hba_file), plan.role, options.networks);
+    plan.auto_conf = edit_settings(without_settings(os::read_text(settings_file(server)), plan.of_other_host), plan.settings);
+
+    try_all_settings({server.directory, server.config_file, plan.auto_conf}, settings["shared_preload_libraries"]);
+    if (member)
+        check_keeps_identity(server, planned);
+    else
+        check_can_be_primary(planned);
+    check_needed_files(planned, server.directory);
+    check_can_write(parent_of(plan.password_file), hint_for_state_directory);
+    check_log_file(server);
+    if (!plan.settings.empty() && server.exists())
+        check_can_write(settings_file(server), "Give the file to that user: ALTER SYSTEM needs it, too.");
+    if (options.checks_address && (server.exists() || server.debian.empty())) // pg_createcluster chooses a port
+        check_own_address(planned, server);
     return plan;
 }
 
-void make_role(Session &session, const Plan &plan) {
-    session.ask("SET default_transaction_read_only = off"); // where that is on for everybody
+void make_role(Session &session, const Plan &plan, bool exists, Undo &undo) {
+    undo.keep_absent(parent_of(plan.password_file));
+    undo.keep_file(plan.password_file);
     if (password_in(os::read_text(plan.password_file)).empty())
         write_password(plan.password_file, plan.role, make_password());
-    const std::string exists = session.value("SELECT count(*) FROM pg_catalog.pg_roles WHERE rolname = $1", {plan.role});
-    session.ask((exists == "1" ? "ALTER ROLE " : "CREATE ROLE ") + plan.role + " REPLICATION LOGIN PASSWORD '" +
+    session.ask((exists ? "ALTER ROLE " : "CREATE ROLE ") + plan.role + " REPLICATION LOGIN PASSWORD '" +
                 session.scrambled(password_in(os::read_text(plan.password_file)), plan.role) + "'");
     // To see the cluster, to be asked for its files by those who join and by doctor, and for pg_rewind.
+    session.ask("GRANT CONNECT ON DATABASE postgres TO " + plan.role);
     session.ask("GRANT pg_monitor TO " + plan.role);
     session.ask("GRANT SELECT ON pg_catalog.pg_hba_file_rules, pg_catalog.pg_file_settings TO " + plan.role);
     session.ask("GRANT EXECUTE ON FUNCTION pg_catalog.pg_hba_file_rules(), pg_catalog.pg_show_all_file_settings(), pg_catalog.pg_ls_dir(text,boolean,boolean), "
@@ -82,52 +148,128 @@ void make_role(Session &session, const Plan &plan) {
                 plan.role);
 }
 
-// So that nobody has to wait for all of it while the server stops.  It is stopped as well if it cannot be asked now.
-void write_out(const LocalServer &server) {
-    try {
-        Session(server.conninfo()).ask("CHECKPOINT");
-    } catch (const Failure &) {
+// Returns its schema, quoted and with a dot.
+std::string make_extension(Session &session, const Plan &plan) {
+    if (!session.schema()) {
+        const bool has_public = session.value("SELECT pg_catalog.to_regnamespace('public') IS NOT NULL") == "t";
+        if (!has_public) {
+            std::cout << "  the extension goes into schema ha, because there is no schema public" << std::endl;
+            session.ask("CREATE SCHEMA IF NOT EXISTS ha");
+        }
+        session.ask(std::string("CREATE EXTENSION pg_ha SCHEMA ") + (has_public ? "public" : "ha"));
     }
+    std::string schema = session.required_schema();
+    if (plan.own_role)
+        session.ask("GRANT USAGE ON SCHEMA " + schema.substr(0, schema.size() - 1) + " TO " + plan.role);
+    return schema;
 }
 
-// People may work with this server: it must not stay down because of a setting.
-void start(const LocalServer &server, bool running, const std::string &settings_before) {
-    try {
-        if (running)
-            write_out(server);
-        control(server, running ? "restart" : "start");
-    } catch (const Failure &failure) {
-        write_configuration(settings_file(server), settings_before);
-        if (running && !is_running(server))
-            control(server, "start");
-        throw Failure(std::string(failure.what()) + "\nIt has its former settings again" + (running ? ", and runs" : ""), failure.hint());
-    }
-}
-
-void start_cluster(const Steps &steps, const LocalServer &server, const Plan &plan) {
-    std::unique_ptr<Session> session = steps.only_say() ? nullptr : wait_for(server);
-    if (session && is_member(*session)) {
-        std::cout << server.name() << " is a member of a cluster already\n";
-        return;
+// `session` is null in a dry run on a server that does not run.
+void start_cluster(const Steps &steps, Session *session, const Plan &plan, Undo &undo) {
+    const bool role_exists = session && session->value("SELECT count(*) FROM pg_catalog.pg_roles WHERE rolname = $1", {plan.role}) == "1";
+    if (!steps.only_say()) {
+        session->set_answer_timeout(std::chrono::minutes(10)); // so that a signal ends the wait for a lock
+        session->ask("BEGIN");
+        session->ask("SET LOCAL synchronous_commit = local"); // a standby in synchronous_standby_names may be away
     }
     if (plan.own_role)
-        steps.take("make the role " + plan.role + ", by which members reach each other, with a password of its own",
-                   [&] { make_role(*session, plan); });
+        steps.take(role_exists ? "set the password and the privileges of the role " + plan.role
+                               : "make the role " + plan.role + ", by which members reach each other, with a password of its own",
+                   [&] { make_role(*session, plan, role_exists, undo); });
     steps.take("make this server the primary of a new cluster", [&] {
-        session->ask("CREATE EXTENSION IF NOT EXISTS pg_ha SCHEMA public");
-        session->value("SELECT " + session->required_schema() + "ha_bootstrap()");
+        const std::string schema = make_extension(*session, plan);
+        undo.commit();
+        session->ask("COMMIT");
+        session->value("SELECT " + schema + "ha_bootstrap()");
     });
 }
 
-void write_files(const Steps &steps, const LocalServer &server, const Plan &plan) {
+void write_files(const Steps &steps, const LocalServer &server, const Plan &plan, Undo &undo) {
     const std::string file = settings_file(server);
-    const auto write = [&] { write_configuration(file, edit_settings(os::read_text(file), plan.settings)); };
+    const auto write = [&] {
+        undo.keep_file(file);
+        write_configuration(file, plan.auto_conf);
+    };
+    std::string foreign;
+    for (const std::string &name : plan.of_other_host)
+        foreign += (foreign.empty() ? "" : ", ") + name;
+    if (!foreign.empty())
+        steps.take("remove " + foreign + " from " + file + ": they describe another host", write);
     if (!plan.targets.empty())
         steps.take("remove " + plan.targets + " from " + file + ": as a standby it would stop following there", write);
     if (!plan.settings.empty())
         steps.take("write its settings to " + file + ":" + listed(plan.settings), write);
-    if (plan.hba != os::read_text(plan.hba_file))
-        steps.take("let the other members in, in " + plan.hba_file, [&] { write_configuration(plan.hba_file, plan.hba); });
+    take_hba_change(steps, plan.hba, undo);
+}
+
+void check_restart(const LocalServer &server, const CreateOptions &options) {
+    check_command_line(server, options.settings);
+    if (!options.dry_run && holds_data(server))
+        ask_for_restart(server, "holds data", options.restart);
+}
+
+// People may work with a server that runs: it must not stay down because of a setting, nor be restarted twice.
+void start(const Steps &steps, const LocalServer &server, bool running, Undo &undo) {
+    steps.take((running ? "restart " : "start ") + server.name(), [&] {
+        if (running)
+            write_out(server);
+        control(server, running ? "restart" : "start");
+        if (running)
+            undo.commit();
+        else
+            undo.add([&server] { control(server, "stop"); });
+    });
+}
+
+// Returns whether new settings wait for a restart.
+bool set_up(const Steps &steps, const CreateOptions &options, const LocalServer &server, Undo &undo) {
+    const bool running = is_running(server);
+    std::unique_ptr<Session> session = running ? std::make_unique<Session>(superuser_session(server)) : nullptr;
+    const bool member = os::exists(server.secret_file()) || (session && is_member(*session));
+    if (!member)
+        check_is_no_standby(server);
+    Plan plan = make_plan(server, options, member);
+    if (!server.exists()) {
+        take_new_server(steps, server, undo);
+        plan = make_plan(server, options, member);
+    }
+    const bool changes = !plan.settings.empty() || !plan.targets.empty();
+    const bool restarts = session && !member && (changes || !has_pg_ha(*session));
+    if (const std::string standbys = server.setting("synchronous_standby_names").value_or(""); !member && !standbys.empty())
+        std::cerr << "WARNING:  pg_ha replaces synchronous_standby_names ('" << standbys << "'): commits will wait for members only\n";
+    if (restarts && !options.dry_run)
+        session.reset(); // it is not one of the sessions that the restart ends
+    if (restarts) {
+        check_restart(server, options);
+        undo.add([&server] {
+            if (!is_running(server))
+                control(server, "start");
+        });
+    }
+    write_files(steps, server, plan, undo);
+    if (!running || restarts)
+        start(steps, server, running, undo);
+    else
+        steps.take("reload " + server.name(), [&] { session->value("SELECT pg_catalog.pg_reload_conf()"); });
+    if (member || running)
+        undo.commit();
+    if (!session && !options.dry_run)
+        session = wait_for(server);
+    if (session && is_member(*session))
+        std::cout << server.name() << " is a member of a cluster already\n";
+    else
+        start_cluster(steps, session.get(), plan, undo);
+    return member && running && changes;
+}
+
+// A site's own role, certificates and networks can only be tried now.
+void warn_of_members_login(const LocalServer &server) {
+    try {
+        const Conninfo login = members_login_at(server);
+        const Session to_database(login), to_replicate(login, Session::Kind::replication);
+    } catch (const Failure &failure) {
+        std::cerr << "WARNING:  pg_ha.replication_conninfo does not log in from this host, so other members may fail, too: " << failure.what() << "\n";
+    }
 }
 
 } // namespace
@@ -136,35 +278,20 @@ bool create_cluster(const CreateOptions &options, const LocalServer &server) {
     const Steps steps(options.dry_run);
     check_may_control(server);
     warn_of_state(server, options.settings);
-    bool member = os::exists(server.secret_file());
-    if (!member)
-        check_is_no_standby(server);
-    if (!server.exists())
-        steps.take("make " + server.name(), [&] { make_server(server); });
-    const bool running = is_running(server);
-    const Plan plan = make_plan(server, options);
-    const bool changes = !plan.settings.empty() || !plan.targets.empty();
-    bool restarts = changes;
-    if (running) {
-        Session session(server.conninfo());
-        member = member || is_member(session);
-        restarts = restarts || !has_pg_ha(session);
-    }
-    if (running && restarts && !member && !options.dry_run && holds_data(server))
-        ask_for_restart(server, "holds data", options.restart);
-    const std::string settings_before = os::read_text(settings_file(server));
-    write_files(steps, server, plan);
+    bool waits = false;
+    Undo undo;
+    undo.on_failure_of([&] { waits = set_up(steps, options, server, undo); });
     see_to_unit(steps, server);
-    if (!running || (restarts && !member))
-        steps.take((running ? "restart " : "start ") + server.name(), [&] { start(server, running, settings_before); });
-    else
-        steps.take("reload " + server.name(), [&] { Session(server.conninfo()).value("SELECT pg_catalog.pg_reload_conf()"); });
-    start_cluster(steps, server, plan);
-    if (!options.dry_run)
-        wait_and_show(server, "no primary", [](const Answer &cluster, const Answer &) {
-            return cluster.get(0, "primary_name") && cluster.is_true(0, "quorum");
-        });
-    return member && running && changes;
+    if (options.dry_run)
+        return waits;
+    wait_and_show(server, "no primary", [](const Answer &cluster, const Answer &) {
+        return cluster.get(0, "primary_name") && cluster.is_true(0, "quorum");
+    });
+    if (options.checks_address && !waits) {
+        connect_to_own_address(server);
+        warn_of_members_login(server);
+    }
+    return waits;
 }
 
 int run_create(const CreateOptions &options) {
@@ -183,6 +310,7 @@ int run_create(const CreateOptions &options) {
 Action create_command(CommandLine &line) {
     CreateOptions create;
     SetupArguments setup(line, create);
+    line.option("cluster-name", "NAME", create.cluster_name, "name of the cluster in metrics, alerts and webhooks");
     line.parse({
         .description = "pg_hactl create makes the server on this host the first member of a new cluster. An\n"
                        "existing server keeps all its data; the command adds a replication role and the extension\n"
@@ -192,8 +320,8 @@ Action create_command(CommandLine &line) {
                        "4 invalid command line.",
     });
     setup.fill(line, create);
-    if (create.networks.empty())
-        create.networks = {"samenet"};
+    if (line.given("cluster-name") && !std::regex_match(create.cluster_name, std::regex("[-._A-Za-z0-9]{1,63}")))
+        line.misuse("a cluster name has 1 to 63 letters, digits, dots, hyphens and underscores");
     return [create] { return run_create(create); };
 }
 

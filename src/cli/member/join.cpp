@@ -1,24 +1,27 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "join.hpp"
 
+#include "cli/host/libraries.hpp"
 #include "cli/host/programs.hpp"
+#include "clone_target.hpp"
 #include "core/recovery_parameters.hpp"
-#include "driver/conninfo_value.hpp"
 #include "clone.hpp"
 #include "client/failure.hpp"
+#include "host_software.hpp"
 #include "invitation.hpp"
 #include "net/addresses.hpp"
 #include "new_server.hpp"
 #include "cli/host/reach.hpp"
-#include "rejoin/control_data.hpp"
+#include "os/descriptor.hpp"
+#include "own_address.hpp"
 #include "os/files.hpp"
 #include "restored.hpp"
 #include "cli/cluster/status.hpp"
 #include "server_options.hpp"
+#include "set_aside.hpp"
 
 #include <cstdlib>
 #include <iostream>
-#include <sys/stat.h>
 
 namespace pg_ha::cli {
 
@@ -34,11 +37,14 @@ bool is_plain_standby(const LocalServer &server) {
 
 struct Join {
     const LocalServer &server;
-    const Invitation &invitation;
-    bool keeps_data;                   // a standby of this cluster already
-    CloneOptions clone;                // with what tells this server from the others
-    std::vector<std::string> networks; // that the other members let in
-    ClientRules clients;               // as well
+    const JoinOptions &options;
+    bool keeps_data;               // a standby of this cluster already
+    std::optional<SetAside> aside; // of an empty server
+    Invitation invitation{};
+    CloneOptions clone{}; // with what tells this server from the others
+    std::string password_file{}, secret_file{};
+    HbaChange hba{};
+    ClientRules clients{}; // that the other members let in
 
     bool configured() const { return keeps_data || !server.debian.empty(); }
 };
@@ -53,35 +59,67 @@ void take_over_limits(Settings &settings, const ReadSetting &present, Session &s
 }
 
 // After a failover extensions have to work here, too.
-void take_over_libraries(Settings &settings, const ReadSetting &present, Session &source) {
-    if (const auto theirs = source.try_ask("SELECT pg_catalog.current_setting('shared_preload_libraries') AS libraries"))
-        settings.emplace("shared_preload_libraries", all_libraries(theirs->text(0, "libraries"), present("shared_preload_libraries").value_or("")));
+void take_over_libraries(Join &join, Session &source) {
+    const std::string name = "shared_preload_libraries";
+    Settings &settings = join.clone.settings;
+    const std::string own = overlay(settings, settings_of(join.server))(name).value_or("");
+    if (join.options.settings.contains(name))
+        settings[name] = with_pg_ha(own);
+    else if (const auto theirs = source.try_ask("SELECT pg_catalog.current_setting('shared_preload_libraries') AS libraries"))
+        settings[name] = all_libraries(theirs->text(0, "libraries"), own);
     else
         std::cerr << "WARNING:  the role may not see shared_preload_libraries of " << source.server() << ", so this server may lack some of them\n";
 }
 
-std::vector<std::string> networks_of(Session &source, const std::string &role) {
-    std::vector<std::string> networks;
-    const auto rules = source.try_ask("SELECT DISTINCT pg_catalog.concat_ws(' ', address, netmask) AS network FROM pg_catalog.pg_hba_file_rules "
-                                      "WHERE user_name = ARRAY[$1] AND address IS NOT NULL AND auth_method <> 'reject'",
-                                      {role});
-    for (std::size_t row = 0; rules && row < rules->rows(); row++)
-        networks.push_back(rules->text(row, "network"));
-    return networks;
+// With the settings that restrict access to it.
+void take_over_http_port(Settings &settings, const ReadSetting &present, Session &source) {
+    const auto theirs = [&source](const char *name) { return source.value("SELECT pg_catalog.current_setting($1)", {name}); };
+    if (present("pg_ha.http_port") || theirs("pg_ha.http_port") == "0")
+        return;
+    settings["pg_ha.http_port"] = theirs("pg_ha.http_port");
+    if (!present("pg_ha.http_ssl") && is_on(theirs("pg_ha.http_ssl")))
+        settings["pg_ha.http_ssl"] = "on";
+    const std::vector<std::string> addresses = path_entries(theirs("pg_ha.http_address"));
+    if (!present("pg_ha.http_address") && !addresses.empty() && std::ranges::all_of(addresses, is_loopback))
+        settings["pg_ha.http_address"] = theirs("pg_ha.http_address");
 }
 
-CloneOptions clone_options(const JoinOptions &options, const LocalServer &server, const Invitation &invitation) {
+// What the copy would replace: whatever was set here by ALTER SYSTEM, and where this server listens.
+Settings own_settings(const LocalServer &server) {
+    const std::string directory = was_cloned(server) ? last_set_aside(server.directory) : server.directory;
+    if (directory.empty())
+        return {};
+    Settings own = values_in(edit_settings(os::read_text(directory + "/postgresql.auto.conf"), {}));
+    own.erase("synchronous_standby_names");
+    const std::string config_file = server.debian.empty() ? directory + "/postgresql.conf" : server.config_file;
+    if (!os::exists(config_file))
+        return own;
+    for (const char *name : {"listen_addresses", "port", "unix_socket_directories", "pg_ha.listen_addresses", "pg_ha.port", "pg_ha.http_address",
+                             "pg_ha.http_port", "pg_ha.state_directory"})
+        if (const auto value = read_setting(config_file, name); value && value != read_setting("/dev/null", name))
+            own.emplace(name, *value);
+    if (!server.debian.empty() && server.setting("ssl") == "on")
+        own.emplace("ssl", "on");
+    return own;
+}
+
+CloneOptions clone_options(const Join &join) {
+    const LocalServer &server = join.server;
     CloneOptions clone;
-    static_cast<CopyOptions &>(clone) = options;
+    static_cast<CopyOptions &>(clone) = join.options;
     clone.directory = server.directory;
     clone.config_file = server.debian.empty() || !server.exists() ? "" : server.config_file;
-    clone.secret = invitation.secret;
+    clone.secret = join.invitation.secret;
+    clone.restored = join.keeps_data;
     clone.caller_starts = true;
-    clone.from.set_server(options.host, options.port);
-    clone.from.set("user", invitation.role);
-    clone.from.set("password", invitation.password);
-    const ReadSetting present = [&](const std::string &name) { return server.setting(name); };
-    clone.settings = identity_settings(present, options.settings, host_name());
+    if (clone.wal_directory.empty() && !join.keeps_data)
+        clone.wal_directory = join.aside ? join.aside->vacated_wal_directory() : former_wal_directory(server.directory);
+    Settings own = join.keeps_data ? Settings{} : own_settings(server);
+    const std::set<std::string> foreign = settings_of_other_host(server, join.options.settings);
+    std::erase_if(own, [&foreign](const auto &setting) { return foreign.contains(setting.first); });
+    const ReadSetting present = [&](const std::string &name) { return foreign.contains(name) ? std::nullopt : server.setting(name); };
+    clone.settings = identity_settings(overlay(own, present), join.options.settings, host_name());
+    clone.settings.merge(own);
     return clone;
 }
 
@@ -93,9 +131,18 @@ void check_ports(const std::vector<MemberInfo> &members) {
                           "into DNS or /etc/hosts on every host.");
 }
 
-CloneSource open_invited(const CloneOptions &planned) {
+// To the member that was named, with all the TLS options of the members' own connections.
+Conninfo invited_login(const Join &join, Conninfo login) {
+    login.set_server(join.options.host, join.options.port);
+    login.set("password", join.invitation.password);
+    login.remove("dbname");
+    return login;
+}
+
+// Empty if the role may not see it.
+std::string cluster_conninfo(const Conninfo &login) {
     try {
-        return open_source(planned, local_version());
+        return Session(login).ask_verbatim("SELECT setting FROM pg_catalog.pg_settings WHERE name = 'pg_ha.replication_conninfo'").text(0, "setting");
     } catch (const Failure &failure) {
         if (failure.sqlstate() != sqlstate::invalid_password)
             throw;
@@ -104,32 +151,67 @@ CloneSource open_invited(const CloneOptions &planned) {
     }
 }
 
+void complete_settings(Join &join, NewServer &server) {
+    Settings &settings = join.clone.settings;
+    const ReadSetting planned = settings_of(server);
+    Session &source = *server.source.session;
+    if (join.configured() || settings.contains("shared_preload_libraries"))
+        take_over_libraries(join, source);
+    take_over_limits(settings, planned, source);
+    take_over_http_port(settings, planned, source);
+    if (join.configured() || join.aside)
+        for (const auto &[name, value] : common_settings(planned))
+            if (!join.options.settings.contains(name))
+                settings[name] = value;
+}
+
+void check_data(const Join &join, NewServer &server) {
+    if (!join.keeps_data) {
+        const CloneTarget target(join.aside ? join.aside->place() : join.server.directory); // that place is free, as this one will be
+        return check_copy(server.source, join.clone, target, join.aside && !join.aside->vacated_wal_directory().empty() ? join.clone.wal_directory : "");
+    }
+    const bool running = is_running(join.server);
+    if (running) {
+        check_command_line(join.server, join.clone.settings);
+        write_out(join.server); // so that its control file shows how far it has replayed
+    }
+    check_adoptable(server, running);
+}
+
 // Everything that can be checked, with nothing written yet.
-void check(Join &join, const JoinOptions &options) {
-    CloneOptions planned = join.clone;
-    planned.settings["pg_ha.replication_conninfo"] = "user=" + quote_conninfo(join.invitation.role) + " password=" + quote_conninfo(join.invitation.password);
-    NewServer server(planned, open_invited(planned));
+void check(Join &join) {
+    const std::string setting = "pg_ha.replication_conninfo", &role = join.invitation.role;
+    Settings &settings = join.clone.settings;
+    const std::string own = overlay(settings, settings_of(join.server))(setting).value_or("");
+    const std::string theirs = cluster_conninfo(invited_login(join, login_of_new_member(own, "", role, "")));
+    join.clone.from = invited_login(join, login_of_new_member(own, theirs, role, ""));
+    NewServer server(join.clone, open_source(join.clone, local_version()));
+    Session &source = *server.source.session;
     check_ports(server.source.members);
-    if (join.configured()) {
-        const ReadSetting present = [&](const std::string &name) { return join.server.setting(name); };
-        take_over_libraries(join.clone.settings, present, *server.source.session);
-        take_over_limits(join.clone.settings, present, *server.source.session);
-        join.clone.settings.merge(common_settings(present));
-        planned.settings.merge(Settings(join.clone.settings));
-        join.clients = client_rules(*server.source.session, join.invitation.role);
-    }
-    if (join.keeps_data) {
-        check_system(server.source, join.server.directory, rejoin::read_control_data(program_directory(), join.server.directory));
-    } else {
-        check_mapping(server.source, planned);
-        check_space(server.source, planned);
-        check_room_on_source(server.source);
-    }
+    complete_settings(join, server);
+    check_data(join, server);
+
+    join.password_file = state_directory_of(server) + "/password";
+    const Conninfo login = login_of_new_member(own, theirs, role, join.password_file);
+    Conninfo before_password_file = login;
+    if (login.get("passfile") == join.password_file)
+        before_password_file.set_default("password", join.invitation.password);
+    settings[setting] = before_password_file.text();
     check_new_server(server);
-    join.networks = networks_of(*server.source.session, join.invitation.role);
-    join.networks.insert(join.networks.end(), options.networks.begin(), options.networks.end());
-    if (join.networks.empty())
-        join.networks = {"samenet"}; // a role of the administrator's own, whose rules we may not see
+    settings[setting] = login.text();
+    join.secret_file = server.secret.path;
+
+    check_log_file(join.server);
+    if (join.options.checks_address)
+        check_own_address(settings_of(server), join.server);
+    if (join.configured() && join.server.exists()) {
+        join.hba = plan_hba_change(settings_of(server), {role, join.options.networks, replication_rules_of(source, role), login});
+        join.clients = client_rules(source, role);
+        if (!source.value("SELECT pg_catalog.current_setting('pg_ha.config_version', true)").empty())
+            for (const std::string &path : {parent_of(join.server.config_file), join.server.config_file})
+                check_can_write(path, "The cluster uses the cluster-wide configuration, which each member writes there. Give it to that user.");
+    }
+    compare_software(source);
 }
 
 void check_is_empty(const LocalServer &server) {
@@ -138,51 +220,56 @@ void check_is_empty(const LocalServer &server) {
                       "If nobody needs it, stop the server, move \"" + server.directory + "\" away, and run the same command again.");
 }
 
-// A file system of its own cannot be renamed.
-void check_can_move(const LocalServer &server) {
-    struct stat data, parent;
-    if (os::exists(server.directory + "/PG_VERSION") && !was_cloned(server) && !is_plain_standby(server) &&
-        ::stat(server.directory.c_str(), &data) == 0 && ::stat((server.directory + "/..").c_str(), &parent) == 0 && data.st_dev != parent.st_dev)
-        throw Failure("\"" + server.directory + "\" is a file system of its own, so the empty server in it cannot be set aside",
-                      "Stop that server, remove what is in the directory, and run the same command again.");
-}
-
-void make_room(const Steps &steps, const Join &join, bool may_restart) {
+void make_room(const Steps &steps, const Join &join, Undo &undo) {
     const LocalServer &server = join.server;
-    if (!os::exists(server.directory + "/PG_VERSION") || was_cloned(server))
-        return;
-    if (is_running(server)) {
+    if ((join.keeps_data || join.aside) && is_running(server)) {
         if (join.keeps_data && !steps.only_say())
-            ask_for_restart(server, "is a standby", may_restart);
-        steps.take("stop " + server.name() + (join.keeps_data ? ", a standby, which keeps its data" : ", which is empty"), [&] { control(server, "stop"); });
+            ask_for_restart(server, "is a standby", join.options.restart);
+        steps.take("stop " + server.name() + (join.keeps_data ? ", a standby, which keeps its data" : ", which is empty"), [&] {
+            control(server, "stop");
+            undo.add([&server] { control(server, "start"); });
+        });
     }
-    if (join.keeps_data)
+    if (!join.aside)
         return;
     steps.take("set its data directory aside", [&] {
-        const std::string place = set_data_aside(server);
-        std::cout << "  it is " << place << " now" << std::endl;
+        undo.add([&join] { join.aside->move_back(); });
+        join.aside->move();
+        std::cout << "  it is " << join.aside->place() << " now" << std::endl;
     });
 }
 
-void write_files(const Steps &steps, const Join &join) {
-    const std::string file = password_file(join.server, join.clone.settings);
-    steps.take("write the password of " + join.invitation.role + " to " + file,
-               [&] { write_password(file, join.invitation.role, join.invitation.password); });
-    if (!join.configured())
-        return;
-    const std::string hba = join.server.setting("hba_file").value_or("pg_hba.conf");
-    steps.take("let the other members in, in " + hba,
-               [&] { write_configuration(hba, admit(os::read_text(hba), join.invitation.role, join.networks)); });
+void write_files(const Steps &steps, const Join &join, Undo &undo) {
+    steps.take("write the password of " + join.invitation.role + " to " + join.password_file, [&] {
+        undo.keep_absent(parent_of(join.password_file));
+        undo.keep_absent(join.secret_file);
+        undo.keep_file(join.password_file);
+        write_password(join.password_file, join.invitation.role, join.invitation.password);
+    });
+    take_hba_change(steps, join.hba, undo);
 }
 
-void make_member(const Join &join) {
-    try {
-        run_clone(join.clone);
-    } catch (const Failure &) {
-        if (join.keeps_data)
-            control(join.server, "start"); // it is a standby as before
-        throw;
+void plan_set_aside(Join &join) {
+    if (os::exists(join.server.directory + "/PG_VERSION") && !was_cloned(join.server) && !join.keeps_data)
+        join.aside.emplace(join.server.directory, join.options.wal_directory);
+}
+
+// Returns the replication slot that a standby has used so far.
+std::string make_member(const Steps &steps, Join &join, Undo &undo) {
+    if (!join.server.debian.empty() && !join.server.exists()) {
+        take_new_server(steps, join.server, undo);
+        plan_set_aside(join);
     }
+    join.clone = clone_options(join);
+    check(join);
+    std::string slot = join.keeps_data ? join.server.setting("primary_slot_name").value_or("") : "";
+    make_room(steps, join, undo);
+    write_files(steps, join, undo);
+    std::string what = join.keeps_data ? "bring the cluster's secret" : "copy the data from " + join.options.host;
+    if (!join.clone.wal_directory.empty())
+        what += ", with the WAL in " + join.clone.wal_directory;
+    steps.take(what, [&] { run_clone(join.clone); });
+    return slot;
 }
 
 // This server streams, and votes unless the number of voters would be even.
@@ -204,7 +291,9 @@ bool done_before(const LocalServer &server) {
     if (!is_running(server))
         return os::exists(server.directory + "/PG_VERSION") && os::exists(server.directory + "/standby.signal") &&
                os::exists(server.secret_file());
-    Session session(server.conninfo());
+    if (!os::exists(server.secret_file()))
+        return false;
+    Session session(login_to_watch(server));
     if (!is_member(session))
         return false;
     if (session.value("SELECT members FROM " + session.required_schema() + "ha_cluster") == "1")
@@ -227,12 +316,15 @@ Invitation invitation_for(const JoinOptions &options) {
 void start_and_wait(const LocalServer &server) {
     if (!is_running(server))
         control(server, "start");
+    if (!is_running(server)) // systemd does not start a unit that is active
+        throw Failure("another server runs in place of " + server.name(), "Stop it, and run the same command again.");
     wait_and_show(server, "the server was cloned and started, but has not joined", has_joined);
+    connect_to_own_address(server);
 }
 
 // They are not copied: what PostgreSQL tells of a line lacks its quotes, without which it may mean something else.
 void tell_missing_clients(const Join &join) {
-    Session here(join.server.conninfo());
+    Session here(login_to_watch(join.server));
     const std::vector<std::string> missing = missing_rules(join.clients, client_rules(here, join.invitation.role));
     if (missing.empty())
         return;
@@ -250,25 +342,20 @@ int run_join(const JoinOptions &options) {
     check_may_control(server);
     if (done_before(server)) {
         std::cout << server.name() << " is a member of a cluster already\n";
+        see_to_unit(steps, server);
         if (!options.dry_run)
             start_and_wait(server);
         return exit_done;
     }
     check_is_empty(server);
-    check_can_move(server);
+    Join join{server, options, is_plain_standby(server), {}};
+    plan_set_aside(join);
     warn_of_state(server, options.settings);
-    const Invitation invitation = invitation_for(options);
-    if (!server.debian.empty() && !server.exists())
-        steps.take("make " + server.name(), [&] { make_server(server); });
-    Join join{server, invitation, is_plain_standby(server), clone_options(options, server, invitation), {}, {}};
-    join.clone.restored = join.keeps_data;
-    check(join, options);
-    const std::string slot = join.keeps_data ? server.setting("primary_slot_name").value_or("") : "";
-    make_room(steps, join, options.restart);
-    join.clone.settings["pg_ha.replication_conninfo"] = replication_conninfo(invitation.role, password_file(server, options.settings));
-    write_files(steps, join);
+    join.invitation = invitation_for(options);
+    std::string slot;
+    Undo undo;
+    undo.on_failure_of([&] { slot = make_member(steps, join, undo); });
     see_to_unit(steps, server);
-    steps.take(join.keeps_data ? "bring the cluster's secret" : "copy the data from " + options.host, [&] { make_member(join); });
     if (!options.caller_starts)
         steps.take("start " + server.name(), [&] { start_and_wait(server); });
     if (!slot.empty())

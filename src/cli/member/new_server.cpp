@@ -5,9 +5,10 @@
 #include "driver/rejoin_journal.hpp"
 #include "driver/state_file.hpp"
 #include "client/failure.hpp"
-#include "cli/host/member_settings.hpp"
+#include "host_software.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
+#include "own_address.hpp"
 
 #include <cstdio>
 #include <iostream>
@@ -16,13 +17,10 @@ namespace pg_ha::cli {
 
 namespace {
 
-// What people say of one server alone, and what holds where they say nothing.
-const Settings of_one_server = {
-    {"pg_ha.failover_priority", "100"}, {"pg_ha.tags", ""}, {"pg_ha.voter", "on"}, {"pg_ha.zone", ""}, {"recovery_min_apply_delay", "0"}};
-
 // A state directory that another server left may stay: pg_ha sees that it is not this one's and gives the
 // clone a new identity.  But not under another name, and not with a rejoin that waits to be finished.
 void check_state_directory(const std::string &directory, const std::string &name) {
+    check_can_write(directory, hint_for_state_directory);
     if (!os::exists(directory))
         return;
     const std::string hint = "Remove it if that server is gone for good, or set -c pg_ha.state_directory=... for the new one.";
@@ -35,14 +33,16 @@ void check_state_directory(const std::string &directory, const std::string &name
 
 // Of the settings that came with the copy.
 std::set<std::string> not_for_this_server(const std::string &text, const NewServer &server) {
-    const std::set<std::string> there = settings_in(text);
+    const Settings there = values_in(text);
     std::set<std::string> names;
     if (!server.settings.from_source())
-        names = {"listen_addresses", "pg_ha.advertise_address", "pg_ha.listen_addresses", "pg_ha.node_name", "pg_ha.peers", "pg_ha.port", "port"};
+        names = of_one_host;
     std::string left;
     for (const auto &[name, usual] : of_one_server) {
         names.insert(name);
-        if (!server.options.settings.contains(name) && (there.contains(name) || server.to_write.contains(name)))
+        const auto written = server.to_write.find(name);
+        const bool differs = written == server.to_write.end() ? there.contains(name) : !there.contains(name) || there.at(name) != written->second;
+        if (!server.options.settings.contains(name) && differs)
             left += (left.empty() ? "" : ", ") + name;
     }
     for (const auto &[name, value] : server.options.settings)
@@ -52,7 +52,20 @@ std::set<std::string> not_for_this_server(const std::string &text, const NewServ
     return names;
 }
 
+// Metrics and alerts group the servers by it.
+void take_cluster_name(NewServer &server) {
+    const std::string name = cluster_name_in(server.source.session->value("SELECT pg_catalog.current_setting('pg_ha.tags')"));
+    const auto written = server.to_write.find("pg_ha.tags");
+    const std::string own = written != server.to_write.end() ? written->second : server.settings.get("pg_ha.tags").value_or("");
+    if (!name.empty() && cluster_name_in(own).empty())
+        server.to_write["pg_ha.tags"] = with_cluster_name(own, name);
+}
+
 } // namespace
+
+ReadSetting settings_of(NewServer &server) {
+    return [&server](const std::string &name) { return server.settings.get(name); };
+}
 
 std::string state_directory_of(NewServer &server) {
     const std::string set = server.settings.get("pg_ha.state_directory").value_or("");
@@ -63,7 +76,12 @@ void check_new_server(NewServer &server) {
     const NewNode node = server.settings.node();
     check_identity(node, server.source.members);
     server.settings.check(*server.source.session);
+    check_needed_files(settings_of(server), server.options.restored ? server.options.directory : "");
     check_state_directory(state_directory_of(server), node.name);
+    if (!server.options.caller_starts) { // such a caller has checked these before its own changes
+        compare_software(*server.source.session);
+        warn_of_own_address(settings_of(server));
+    }
     if (const auto conninfo = server.settings.get("pg_ha.replication_conninfo"))
         for (const std::string &warning : check_streaming(server.source, *conninfo))
             std::cerr << "WARNING:  " << warning << "\n";
@@ -74,6 +92,7 @@ void check_new_server(NewServer &server) {
         for (const auto &[name, usual] : of_one_server)
             if (!server.options.settings.contains(name) && server.settings.get(name).value_or(usual) != usual)
                 server.to_write[name] = usual;
+    take_cluster_name(server);
     if (!server.options.settings.contains("pg_ha.peers"))
         if (const auto peers = peers_to_write(server.settings.get("pg_ha.peers").value_or(""), node, server.source.members))
             server.to_write["pg_ha.peers"] = *peers;

@@ -4,6 +4,7 @@
 // cluster, given its settings, and handed over to whoever starts it.
 #pragma once
 
+#include "cli/host/member_settings.hpp"
 #include "clone_options.hpp"
 #include "clone_source.hpp"
 #include "new_secret.hpp"
@@ -24,6 +25,7 @@ struct NewServer {
     NewSecret secret;                            // as well
 };
 std::string state_directory_of(NewServer &server);
+ReadSetting settings_of(NewServer &server); // that it will have
 
 void check_new_server(NewServer &server); // throws Failure
 void write_secret(NewServer &server);     // before the directory is whole: a member without it would join nobody

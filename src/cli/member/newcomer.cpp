@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "newcomer.hpp"
 
+#include "cli/host/reach.hpp"
 #include "client/failure.hpp"
 #include "net/addresses.hpp"
 
 #include <cerrno>
 #include <cstring>
-#include <memory>
-#include <netdb.h>
 #include <poll.h>
 #include <string_view>
 #include <sys/socket.h>
@@ -21,32 +20,17 @@ namespace {
 // Of the protocol between clients and PostgreSQL, version 3.
 constexpr std::uint32_t wants_ssl = 80877103, wants_gss = 80877104, longest_greeting = 10000;
 
-bool listens(int fd, const addrinfo &place) {
-    const int on = 1;
-    return fd >= 0 && (place.ai_family != AF_INET6 || ::setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on) == 0) && // IPv4 has its own
-           ::setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 && ::bind(fd, place.ai_addr, place.ai_addrlen) == 0 && ::listen(fd, 16) == 0;
-}
-
 // As PostgreSQL does: wherever it can, but somewhere.
 std::list<Fd> open_listeners(const std::string &addresses, const std::string &port) {
     std::list<Fd> listeners;
     std::string why = "listen_addresses is empty";
     for (const std::string &host : split_list(addresses)) {
-        addrinfo hints = {}, *first = nullptr;
-        hints.ai_socktype = SOCK_STREAM;
-        hints.ai_flags = AI_PASSIVE;
-        if (const int error = ::getaddrinfo(host == "*" ? nullptr : host.c_str(), port.c_str(), &hints, &first)) {
-            why = "\"" + host + "\": " + ::gai_strerror(error);
-            continue;
-        }
-        const std::unique_ptr<addrinfo, void (*)(addrinfo *)> found(first, ::freeaddrinfo);
-        for (const addrinfo *place = first; place; place = place->ai_next) {
-            Fd fd(::socket(place->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
-            if (listens(fd.get(), *place))
-                listeners.emplace_back(fd.release());
+        why = "\"" + host + "\" cannot be resolved";
+        for (const std::string &address : numeric_addresses(host))
+            if (const int fd = listen_at(address, static_cast<std::uint16_t>(std::atoi(port.c_str()))); fd >= 0)
+                listeners.emplace_back(fd);
             else
                 why = std::strerror(errno);
-        }
     }
     if (listeners.empty())
         throw Failure("could not listen at port " + port + ": " + why, "PostgreSQL would need that port. What else uses it?");

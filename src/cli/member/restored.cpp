@@ -36,8 +36,15 @@ void check_directory(const std::string &directory, int local_version) {
                       std::to_string(local_version / 10000));
 }
 
+// The way out if the directory cannot be kept.  pg_hactl join has no option --restored.
+std::string copy_instead(const CloneOptions &options) {
+    return options.caller_starts ? "stop the server, move \"" + options.directory + "\" away and run the same command again."
+                                 : "clone without --restored.";
+}
+
 // Where the directory's own history ends, as far as it can be known without replaying it.
-Position position_of(const std::string &directory, const rejoin::ControlData &control) {
+Position position_of(const CloneOptions &options, const rejoin::ControlData &control) {
+    const std::string &directory = options.directory;
     if (os::exists(directory + "/backup_label")) {
         if (const auto position = parse_backup_label(os::read_text(directory + "/backup_label")))
             return *position;
@@ -46,30 +53,32 @@ Position position_of(const std::string &directory, const rejoin::ControlData &co
     if (control.state != "shut down" && control.state != "shut down in recovery")
         throw Failure("\"" + directory + "\" is no backup: it has no backup_label, and its server was not shut down (\"" +
                           control.state + "\")",
-                      "A copy of a running server's files is not usable. Restore a backup, or clone without --restored.");
+                      options.caller_starts ? "If it is a standby that has crashed, start it and run the same command again."
+                                            : "A copy of a running server's files is not usable. Restore a backup, or clone without --restored.");
     return {control.recovery_timeline, control.end};
 }
 
-void check_history(const CloneSource &source, Position position) {
+void check_history(const CloneSource &source, Position position, const CloneOptions &options) {
+    const std::string subject = "\"" + options.directory + "\"";
     const auto current = static_cast<Timeline>(std::strtoul(source.timeline.c_str(), nullptr, 10));
     if (position.timeline > current)
-        throw Failure("the restored directory is on timeline " + std::to_string(raw(position.timeline)) +
+        throw Failure(subject + " is on timeline " + std::to_string(raw(position.timeline)) +
                           ", which is newer than the cluster's, " + source.timeline,
-                      "It is of another history than this cluster: clone without --restored.");
+                      "It is of another history than this cluster. To discard it, " + copy_instead(options));
     Session replication(source.session->conninfo(), Session::Kind::replication);
     if (position.timeline == current) {
         const auto end = rejoin::parse_lsn(replication.ask("IDENTIFY_SYSTEM").text(0, "xlogpos"));
         if (end && position.lsn > *end)
-            throw Failure("the restored directory is at " + to_string(position.lsn) + ", further than the cluster, which is at " +
+            throw Failure(subject + " is at " + to_string(position.lsn) + ", further than the cluster, which is at " +
                               to_string(*end),
-                          "It has WAL that the cluster has lost: look at it before you clone without --restored.");
+                          "It has WAL that the cluster has lost, so inspect it first. To discard it, " + copy_instead(options));
         return;
     }
     const Answer answer = replication.ask("TIMELINE_HISTORY " + source.timeline);
     if (!history_contains(answer.text(0, "content"), current, position))
-        throw Failure("the restored directory, at " + to_string(position) + ", is not part of the history of the cluster's timeline " +
+        throw Failure(subject + ", at " + to_string(position) + ", is not part of the history of the cluster's timeline " +
                           source.timeline,
-                      "It was backed up from a server that the cluster left behind: restore another backup, or clone without --restored.");
+                      "It has changes that the cluster has abandoned. To discard them, " + copy_instead(options));
 }
 
 void check_recovery_settings(NewServer &server) {
@@ -93,9 +102,16 @@ void check_wal(NewServer &server, Position position, std::uint64_t segment_bytes
         std::cerr << "WARNING:  the role may not list WAL, so it is not known whether the cluster has all since "
                   << to_string(position.lsn) << "\n";
     else if (oldest->text(0, "oldest") > needed)
-        throw Failure("the restored directory needs WAL from " + to_string(position.lsn) + " on, which " +
+        throw Failure("\"" + server.options.directory + "\" needs WAL from " + to_string(position.lsn) + " on, which " +
                           server.source.session->server() + " has removed",
-                      "Set restore_command to read it from the archive, or clone without --restored.");
+                      "Set restore_command to read it from the archive, or " + copy_instead(server.options));
+}
+
+void check_system(const CloneSource &source, const std::string &directory, const rejoin::ControlData &control) {
+    if (source.system_identifier != std::to_string(control.system_identifier))
+        throw Failure("\"" + directory + "\" is of database system " + std::to_string(control.system_identifier) + ", and the cluster of " +
+                          source.system_identifier,
+                      "It belongs to another cluster.");
 }
 
 } // namespace
@@ -126,22 +142,21 @@ bool history_contains(const std::string &history, Timeline current, Position pos
     return false;
 }
 
-void check_system(const CloneSource &source, const std::string &directory, const rejoin::ControlData &control) {
-    if (source.system_identifier != std::to_string(control.system_identifier))
-        throw Failure("\"" + directory + "\" is of database system " + std::to_string(control.system_identifier) + ", and the cluster of " +
-                          source.system_identifier,
-                      "It belongs to another cluster.");
+void check_adoptable(NewServer &server, bool running) {
+    const CloneOptions &options = server.options;
+    const rejoin::ControlData control = rejoin::read_control_data(program_directory(), options.directory);
+    const Position position = running ? Position{control.recovery_timeline, control.end} : position_of(options, control);
+    check_system(server.source, options.directory, control);
+    check_history(server.source, position, options);
+    check_recovery_settings(server);
+    if (!running)
+        check_wal(server, position, control.segment_bytes);
 }
 
 int adopt_restored(const CloneOptions &options, int local_version) {
     check_directory(options.directory, local_version);
-    const rejoin::ControlData control = rejoin::read_control_data(program_directory(), options.directory);
-    const Position position = position_of(options.directory, control);
     NewServer server(options, open_source(options, local_version));
-    check_system(server.source, options.directory, control);
-    check_history(server.source, position);
-    check_recovery_settings(server);
-    check_wal(server, position, control.segment_bytes);
+    check_adoptable(server, false);
     check_new_server(server);
     if (options.check_only) {
         std::cout << "nothing stands in the way of adopting this directory\n";

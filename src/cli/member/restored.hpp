@@ -7,7 +7,6 @@
 
 #include "clone_options.hpp"
 #include "core/types.hpp"
-#include "rejoin/control_data.hpp"
 
 #include <optional>
 
@@ -18,9 +17,10 @@ std::optional<Position> parse_backup_label(const std::string &text);
 // Does the history of timeline `current` (text of its history file) contain that position?
 bool history_contains(const std::string &history, Timeline current, Position position);
 
-// Is the directory of the cluster that the source is in?  Throws Failure.
-struct CloneSource;
-void check_system(const CloneSource &source, const std::string &directory, const rejoin::ControlData &control);
+// That the directory is of the source's cluster, and that the cluster's WAL continues it.  While its server is `running`, only
+// its last restartpoint is known.  Throws Failure.
+struct NewServer;
+void check_adoptable(NewServer &server, bool running);
 int adopt_restored(const CloneOptions &options, int local_version); // throws Failure
 
 } // namespace pg_ha::cli

@@ -12,11 +12,12 @@ namespace pg_ha::cli {
 namespace {
 
 // The options that stand for one setting each.
-constexpr std::array<std::pair<const char *, const char *>, 4> setting_options = {{
+constexpr std::array<std::pair<const char *, const char *>, 5> setting_options = {{
     {"node-name", "pg_ha.node_name"},
     {"advertise-address", "pg_ha.advertise_address"},
     {"port", "port"},
     {"peer-port", "pg_ha.port"},
+    {"http-port", "pg_ha.http_port"},
 }};
 
 std::pair<std::string, std::string> split_pair(const CommandLine &line, const std::string &text, const char *option) {
@@ -47,6 +48,8 @@ IdentityArguments::IdentityArguments(CommandLine &line, const char *name_help) {
                 "address at which other members reach this server");
     line.option("port", "PORT", by_option_["port"], "PostgreSQL port of this server");
     line.option("peer-port", "PORT", by_option_["peer-port"], "port for traffic between members (pg_ha.port)");
+    line.option("http-port", "PORT", by_option_["http-port"],
+                "port for health checks, metrics and the dashboard (pg_ha.http_port)");
     line.option("setting,c", "NAME=VALUE", assignments_, "any other setting; can be repeated");
 }
 

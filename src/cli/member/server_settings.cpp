@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "server_settings.hpp"
 
+#include "cli/host/libraries.hpp"
 #include "cli/host/programs.hpp"
+#include "cli/host/reach.hpp"
+#include "cli/host/trial.hpp"
 #include "core/recovery_parameters.hpp"
 #include "client/failure.hpp"
 #include "net/addresses.hpp"
@@ -10,6 +13,7 @@
 #include <algorithm>
 #include <cstdlib>
 #include <sstream>
+#include <utility>
 
 namespace pg_ha::cli {
 
@@ -45,8 +49,6 @@ std::string to_string(const Endpoint &endpoint) {
     return (bare_ipv6 ? "[" + endpoint.host + "]" : endpoint.host) + ":" + std::to_string(endpoint.port);
 }
 
-bool loopback(const std::string &host) { return host == "localhost" || host == "::1" || host.starts_with("127."); }
-
 bool name_fits(const std::string &name) {
     return !name.empty() && name.size() <= 63 && name[0] != '_' && name[0] != '-' &&
            name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_-") == std::string::npos;
@@ -56,16 +58,35 @@ std::uint16_t port_of(const std::optional<std::string> &text, std::uint16_t othe
     return text ? static_cast<std::uint16_t>(std::strtoul(text->c_str(), nullptr, 10)) : otherwise;
 }
 
-// Beside pg_ha, where PostgreSQL looks for those without a path.
-void check_installed(const std::vector<std::string> &libraries) {
-    for (const char *place : {"/../lib/", "/../lib/postgresql/"})
-        for (std::string name : libraries) {
-            std::erase(name, '"');
-            const std::string directory = program_directory() + place, file = directory + name;
-            if (os::exists(directory + "pg_ha.so") && name.find('/') == std::string::npos && !os::exists(file) && !os::exists(file + ".so"))
-                throw Failure("library \"" + name + "\" of shared_preload_libraries is not installed on this host",
-                              "Install the package that it comes from. The new server would not start without it.");
-        }
+std::string value_in(const std::string &line) {
+    const std::size_t after_name = line.find_first_of(" \t=", line.find_first_not_of(" \t"));
+    std::size_t at = line.find_first_not_of(" \t=", after_name);
+    if (at == std::string::npos)
+        return "";
+    if (line[at] != '\'')
+        return line.substr(at, line.find_first_of(" \t\r#", at) - at);
+    std::string value;
+    while (++at < line.size() && (line[at] != '\'' || line[at + 1] == '\''))
+        value += line[line[at] == '\'' || line[at] == '\\' ? ++at : at];
+    return value;
+}
+
+// Empty if the role may not read it.  The file need not be valid in any encoding.
+std::string auto_conf_of(Session &server) {
+    const auto file = server.try_ask("SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file('postgresql.auto.conf'), 'hex') AS digits");
+    const std::string digits = file ? file->text(0, "digits") : "";
+    std::string text;
+    for (std::size_t at = 0; at < digits.size(); at += 2)
+        text += static_cast<char>(std::stoi(digits.substr(at, 2), nullptr, 16));
+    return text;
+}
+
+std::map<std::string, std::string> settings_where(Session &server, const std::string &condition) {
+    std::map<std::string, std::string> settings;
+    const Answer found = server.ask("SELECT name, reset_val FROM pg_catalog.pg_settings WHERE " + condition);
+    for (std::size_t row = 0; row < found.rows(); row++)
+        settings[found.text(row, "name")] = found.text(row, "reset_val");
+    return settings;
 }
 
 } // namespace
@@ -87,6 +108,15 @@ std::set<std::string> settings_in(const std::string &text) {
     return names;
 }
 
+std::map<std::string, std::string> values_in(const std::string &text) {
+    std::map<std::string, std::string> values;
+    std::istringstream lines(text);
+    for (std::string line; std::getline(lines, line);)
+        if (const std::string name = name_in(line); !name.empty() && name != "\r")
+            values[name] = value_in(line);
+    return values;
+}
+
 std::string edit_settings(const std::string &text, const std::map<std::string, std::string> &set) {
     std::set<std::string> replaced = managed_by_pg_ha;
     replaced.insert(recovery_targets.begin(), recovery_targets.end());
@@ -106,7 +136,7 @@ void check_identity(const NewNode &node, const std::vector<MemberInfo> &members)
                       "Use 1 to 63 of a-z, 0-9, _ and -, starting with a letter or digit.");
     bool all_local = true;
     for (const MemberInfo &member : members) {
-        all_local = all_local && loopback(member.peer.host);
+        all_local = all_local && is_loopback(member.peer.host);
         if (member.gone && member.name == node.name && member.peer != node.peer)
             throw Failure("the cluster has a member \"" + node.name + "\", which is not heard, at " + to_string(member.peer) +
                               ", and the new server would be at " + to_string(node.peer),
@@ -125,7 +155,7 @@ void check_identity(const NewNode &node, const std::vector<MemberInfo> &members)
                               member.name + "\" is",
                           "Set --advertise-address to this host, or --port if both are on one.");
     }
-    if (loopback(node.peer.host) && !all_local)
+    if (is_loopback(node.peer.host) && !all_local)
         throw Failure("the new server would tell the others to reach it at \"" + node.peer.host + "\"",
                       "Set --advertise-address to a name or an address of this host that the others can reach.");
 }
@@ -161,21 +191,41 @@ NewSettings::NewSettings(const CloneOptions &options, Session &source)
         config_file_.clear(); // the copy brings it along
     if (options.restored && config_file_.empty() && os::exists(inside))
         config_file_ = inside;
+    in_file_ = settings_of(LocalServer{options.directory, config_file_, ""});
+    read_from_source();
+}
+
+void NewSettings::read_from_source() {
+    if (from_source()) {
+        copied_ = settings_where(source_, "name IN ('lc_messages', 'lc_monetary', 'lc_numeric', 'lc_time', 'pg_ha.lease_duration')"
+                                          " AND source IN ('configuration file', 'session')");
+        return;
+    }
+    std::string needed = "'shared_preload_libraries'";
+    for (const char *name : recovery_parameter_names)
+        needed += std::string(", '") + name + "'";
+    cluster_wide_ = settings_where(source_, "name IN (" + needed + ") AND sourcefile LIKE '%/pg_ha.cluster.conf'");
+    if (options_.restored)
+        return;
+    copied_ = values_in(edit_settings(auto_conf_of(source_), {}));
+    std::erase_if(copied_, [](const auto &setting) { return of_one_host.contains(setting.first) || of_one_server.contains(setting.first); });
 }
 
 std::optional<std::string> NewSettings::get(const std::string &name) {
-    if (const auto given = options_.settings.find(name); given != options_.settings.end())
-        return given->second;
+    for (const auto *settings : {&options_.settings, &std::as_const(cluster_wide_), &std::as_const(copied_)})
+        if (const auto found = settings->find(name); found != settings->end())
+            return found->second;
     if (!config_file_.empty())
-        return read_setting(config_file_, name);
+        return in_file_(name);
     const auto answer = source_.try_ask("SELECT pg_catalog.current_setting($1, true) AS value", {name});
     return answer ? answer->get(0, "value") : std::nullopt;
 }
 
 std::map<std::string, std::string> NewSettings::to_write() {
     std::map<std::string, std::string> wanted = options_.settings;
+    wanted.insert(cluster_wide_.begin(), cluster_wide_.end());
     if (!from_source())
-        std::erase_if(wanted, [this](const auto &setting) { return read_setting(config_file_, setting.first) == setting.second; });
+        std::erase_if(wanted, [this](const auto &setting) { return in_file_(setting.first) == setting.second; });
     return wanted;
 }
 
@@ -196,12 +246,10 @@ NewNode NewSettings::node() {
 
 void NewSettings::check(Session &source) {
     // The source has loaded it, or it would not be one; its setting is not for every role to see.
-    const std::vector<std::string> libraries = split_list(get("shared_preload_libraries").value_or(from_source() ? "pg_ha" : ""));
-    if (std::find(libraries.begin(), libraries.end(), "pg_ha") == libraries.end())
+    const std::string libraries = get("shared_preload_libraries").value_or(from_source() ? "pg_ha" : "");
+    if (!lists_library(libraries, "pg_ha"))
         throw Failure("the new server's configuration does not load pg_ha",
                       "Set shared_preload_libraries = 'pg_ha' in \"" + config_file_ + "\".");
-    if (get("dynamic_library_path").value_or("$libdir") == "$libdir")
-        check_installed(libraries);
     if (!from_source()) {
         const std::string place = get("data_directory").value_or("");
         if (!place.empty() && place != options_.directory && place != config_file_.substr(0, config_file_.rfind('/')))
@@ -219,6 +267,11 @@ void NewSettings::check(Session &source) {
             throw Failure(std::string(name) + " of the new server is " + own + " and of " + source.server() + " " + theirs,
                           "A standby must not have less than its primary: raise it.");
     }
+    std::map<std::string, std::string> planned = options_.settings;
+    planned.insert(cluster_wide_.begin(), cluster_wide_.end());
+    planned.insert(copied_.begin(), copied_.end());
+    const std::string kept = options_.restored ? os::read_text(options_.directory + "/postgresql.auto.conf") : "";
+    try_all_settings({options_.directory, config_file_, edit_settings(kept, planned)}, libraries);
 }
 
 } // namespace pg_ha::cli

@@ -5,6 +5,7 @@
 // last wherever postgresql.conf lies; what is right already is not written a second time.
 #pragma once
 
+#include "cli/host/member_settings.hpp"
 #include "clone_options.hpp"
 #include "core/configuration.hpp"
 #include "client/session.hpp"
@@ -19,6 +20,14 @@ namespace pg_ha::cli {
 std::string edit_settings(const std::string &text, const std::map<std::string, std::string> &set);
 std::string without_settings(const std::string &text, const std::set<std::string> &names); // in lower case
 std::set<std::string> settings_in(const std::string &text);                                // their names, in lower case
+std::map<std::string, std::string> values_in(const std::string &text);                     // without their quotes
+
+// What people say of one server alone, and what holds where they say nothing.
+inline const std::map<std::string, std::string> of_one_server = {
+    {"pg_ha.failover_priority", "100"}, {"pg_ha.tags", ""}, {"pg_ha.voter", "on"}, {"pg_ha.zone", ""}, {"recovery_min_apply_delay", "0"}};
+// A server with a configuration file of its own does not get these from the source.
+inline const std::set<std::string> of_one_host = {
+    "listen_addresses", "pg_ha.advertise_address", "pg_ha.listen_addresses", "pg_ha.node_name", "pg_ha.peers", "pg_ha.port", "port"};
 
 // What a recovery to a point in time leaves behind.  Each member starts as a standby, and would stop following there.
 inline const std::set<std::string> recovery_targets = {"recovery_target", "recovery_target_lsn", "recovery_target_name", "recovery_target_time",
@@ -58,9 +67,14 @@ public:
     void check(Session &source);
 
 private:
+    void read_from_source();
+
     const CloneOptions &options_;
     std::string config_file_;
     Session &source_;
+    ReadSetting in_file_;
+    std::map<std::string, std::string> cluster_wide_; // that it needs for its first start, before it has the cluster's configuration
+    std::map<std::string, std::string> copied_;       // that come with the copy, as far as a check needs them
 };
 
 } // namespace pg_ha::cli

@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "setup.hpp"
 
+#include "cli/host/reach.hpp"
 #include "client/failure.hpp"
 #include "cli/host/volumes.hpp"
+#include "os/files.hpp"
 #include "os/process.hpp"
 #include "cli/cluster/status.hpp"
+#include "own_address.hpp"
+#include "server_settings.hpp"
 
 #include <chrono>
 #include <iostream>
@@ -22,6 +26,10 @@ constexpr auto defects_may_pass = std::chrono::seconds(3); // such as not_ready,
 std::string errors_in(Session &server, const std::string &rows) {
     const auto answer = server.try_ask("SELECT pg_catalog.string_agg(" + rows);
     return answer ? answer->text(0, "found") : "";
+}
+
+bool refuses_login(const Failure &failure) {
+    return failure.sqlstate() == sqlstate::invalid_authorization || failure.sqlstate() == sqlstate::invalid_password;
 }
 
 } // namespace
@@ -45,7 +53,7 @@ std::string errors_in_hba(Session &server) {
 }
 
 void ask_for_restart(const LocalServer &server, const std::string &reason, bool allowed) {
-    Session session(server.conninfo());
+    Session session = superuser_session(server);
     for (const std::string &broken : {errors_in_settings(session), errors_in_hba(session)})
         if (!broken.empty())
             throw Failure(server.name() + " would not start again: " + broken, "Mend that first. Nothing has been changed.");
@@ -61,6 +69,22 @@ void ask_for_restart(const LocalServer &server, const std::string &reason, bool 
         throw Failure("not restarted", "Nothing has been changed.");
 }
 
+void check_command_line(const LocalServer &server, const Settings &asked) {
+    const Answer given = superuser_session(server).ask(
+        "SELECT name, reset_val FROM pg_catalog.pg_settings WHERE source = 'command line' AND pg_catalog.strpos(name, '.') = 0");
+    for (std::size_t row = 0; row < given.rows(); row++)
+        if (const std::string name = given.text(row, "name"); !asked.contains(name) && server.setting(name) != given.text(row, "reset_val"))
+            throw Failure(server.name() + " was started with " + name + " on its command line, which a restart by pg_hactl would lose",
+                          "Put that setting into its configuration, or give it to pg_hactl with -c. Nothing has been changed.");
+}
+
+void write_out(const LocalServer &server) {
+    try {
+        Session(server.conninfo()).ask("CHECKPOINT");
+    } catch (const Failure &) {
+    }
+}
+
 void warn_of_state(const LocalServer &server, const Settings &asked) {
     const std::string file = password_file(server, asked);
     if (const std::string why = why_vote_may_go(file.substr(0, file.rfind('/')), server.directory); !why.empty())
@@ -70,6 +94,58 @@ void warn_of_state(const LocalServer &server, const Settings &asked) {
 void see_to_unit(const Steps &steps, const LocalServer &server) {
     if (!server.unit().empty() && !comes_back(server))
         steps.take("let systemd start " + server.unit() + " again after a crash", [&] { let_come_back(server); });
+}
+
+void take_new_server(const Steps &steps, const LocalServer &server, Undo &undo) {
+    steps.take("make " + server.name(), [&] {
+        const bool adopts_data = os::exists(server.directory + "/PG_VERSION"); // as pg_createcluster does
+        const bool has_directory = os::exists(server.directory);
+        make_server(server);
+        if (!adopts_data)
+            undo.add([&server, has_directory] {
+                remove_new_server(server);
+                if (!has_directory)
+                    os::remove_tree(server.directory);
+            });
+    });
+}
+
+void check_log_file(const LocalServer &server) {
+    if (server.debian.empty())
+        check_can_write(server.log_file(), "pg_hactl starts the server with that log file. Create it for that user.");
+}
+
+std::set<std::string> settings_of_other_host(const LocalServer &server, const Settings &asked) {
+    const std::string name = "pg_ha.advertise_address";
+    const Settings written = values_in(os::read_text(server.directory + "/postgresql.auto.conf"));
+    const std::string address = written.contains(name) ? written.at(name) : "";
+    if (address.empty() || is_this_host(address) || (asked.contains(name) && asked.at(name) == address))
+        return {};
+    std::set<std::string> names;
+    for (const auto &[setting, value] : written)
+        if (setting == name || setting == "pg_ha.node_name" || of_one_server.contains(setting))
+            names.insert(setting);
+    return names;
+}
+
+HbaChange plan_hba_change(const ReadSetting &planned, MemberAccess access) {
+    const auto file = planned("hba_file");
+    access.has_tls = is_on(planned("ssl").value_or("on")); // not known before the server exists
+    access.on_loopback = is_loopback(planned("pg_ha.advertise_address").value_or(""));
+    if (!file)
+        return {"pg_hba.conf", rules_for_members({}, access)};
+    HbaChange change{*file, rules_for_members(read_hba_rules(*file), access)};
+    if (!change.rules.empty())
+        check_can_write(*file, "Put these lines at its top yourself, and run the same command again:\n" + members_block(change.rules));
+    return change;
+}
+
+void take_hba_change(const Steps &steps, const HbaChange &change, Undo &undo) {
+    if (!change.rules.empty())
+        steps.take("let the other members in, in " + change.file, [&] {
+            undo.keep_file(change.file);
+            write_configuration(change.file, members_block(change.rules) + os::read_text(change.file));
+        });
 }
 
 bool has_pg_ha(Session &server) {
@@ -82,28 +158,54 @@ bool is_member(Session &server) {
     return schema && server.value("SELECT role <> 'passive' FROM " + *schema + "ha_cluster") == "t";
 }
 
+Session superuser_session(const LocalServer &server) {
+    const char *hint = "pg_hactl logs in as the role that has the name of the server's user, and needs a superuser. Allow that in pg_hba.conf "
+                       "(\"local all postgres peer\"), or name a superuser and its password in PGUSER and PGPASSWORD.";
+    try {
+        Session session(server.conninfo());
+        if (session.value("SELECT pg_catalog.current_setting('is_superuser')") != "on")
+            throw Failure("role \"" + session.value("SELECT CURRENT_USER") + "\" is not a superuser", hint);
+        return session;
+    } catch (const Failure &failure) {
+        if (!refuses_login(failure))
+            throw;
+        throw Failure(failure.what(), hint, failure.status(), failure.sqlstate());
+    }
+}
+
 std::unique_ptr<Session> wait_for(const LocalServer &server) {
-    const Conninfo conninfo = server.conninfo();
     for (const auto end = Clock::now() + std::chrono::minutes(1);; ::usleep(100000)) { // whoever started it has waited
         os::leave_if_stopped();
         try {
-            return std::make_unique<Session>(conninfo);
+            return std::make_unique<Session>(superuser_session(server));
         } catch (const Failure &failure) {
-            if (Clock::now() >= end)
+            if (Clock::now() >= end || refuses_login(failure) || failure.status() != exit_unreachable)
                 throw;
         }
     }
 }
 
+Conninfo login_to_watch(const LocalServer &server) {
+    try {
+        return superuser_session(server).conninfo();
+    } catch (const Failure &failure) {
+        if (!refuses_login(failure) && failure.status() == exit_unreachable)
+            throw;
+    }
+    return Session(members_login_at(server)).conninfo();
+}
+
 void wait_and_show(const LocalServer &server, const std::string &what, const Enough &enough) {
     std::string why, said;
-    const Conninfo conninfo = server.conninfo();
+    std::optional<Conninfo> conninfo;
     const auto begun = Clock::now();
     auto enough_since = Clock::time_point::max();
     while (Clock::now() < begun + start_patience) {
         os::leave_if_stopped();
         try {
-            const View view = look(conninfo);
+            if (!conninfo)
+                conninfo = login_to_watch(server);
+            const View view = look(*conninfo);
             const std::vector<DefectiveMember> defective = defective_members(view.verdicts);
             if (enough(view.cluster, view.members)) {
                 enough_since = std::min(enough_since, Clock::now());
@@ -117,6 +219,9 @@ void wait_and_show(const LocalServer &server, const std::string &what, const Eno
             for (const DefectiveMember &member : defective)
                 why += "; " + member.name + " " + member.text;
         } catch (const Failure &failure) {
+            if (refuses_login(failure))
+                throw Failure(server.name() + " has started, but pg_hactl cannot log in to it: " + failure.what(),
+                              "Run \"pg_hactl status\" on another member to see whether it has joined.", failure.status());
             why = failure.what();
         }
         if (why != said && Clock::now() > begun + silence)

@@ -5,8 +5,10 @@
 #pragma once
 
 #include "cli/output/prompt.hpp"
+#include "cli/host/hba_rules.hpp"
 #include "cli/host/member_settings.hpp"
 #include "client/session.hpp"
+#include "undo.hpp"
 
 #include <functional>
 #include <memory>
@@ -20,7 +22,8 @@ struct SetupOptions {
     Settings settings;                 // that were asked for
     std::vector<std::string> networks; // from which members may come
     bool dry_run = false;
-    bool restart = false; // without a question, also a server that somebody may be working with
+    bool restart = false;       // without a question, also a server that somebody may be working with
+    bool checks_address = true; // false in a container, where pg_hactl holds the ports and the other hosts test the address
 };
 
 class Steps {
@@ -38,12 +41,32 @@ std::string errors_in_settings(Session &server);
 std::string errors_in_hba(Session &server);
 // Of a server that somebody may be working with, since it `holds data` or `is a standby`.  Throws Failure if not allowed.
 void ask_for_restart(const LocalServer &server, const std::string &why, bool allowed);
+// Throws Failure if a restart would lose a setting that is only on the running server's command line.
+void check_command_line(const LocalServer &server, const Settings &asked);
+void write_out(const LocalServer &server);                            // a checkpoint, so that the stop is short; does nothing if the server cannot be reached
 void warn_of_state(const LocalServer &server, const Settings &asked); // if the server's vote may be lost without its data
 void see_to_unit(const Steps &steps, const LocalServer &server);
+void take_new_server(const Steps &steps, const LocalServer &server, Undo &undo); // runs initdb or pg_createcluster
+void check_log_file(const LocalServer &server);                                  // throws Failure if pg_ctl could not write it
+
+// A backup brings along the postgresql.auto.conf of the host on which it was made.  Returns the settings in it that describe that
+// other host, if its advertised address is not this host's.
+std::set<std::string> settings_of_other_host(const LocalServer &server, const Settings &asked);
+
+// The lines that pg_hba.conf lacks.
+struct HbaChange {
+    std::string file;
+    HbaRules rules;
+};
+HbaChange plan_hba_change(const ReadSetting &planned, MemberAccess access); // fills what `planned` tells; throws Failure
+void take_hba_change(const Steps &steps, const HbaChange &change, Undo &undo);
 
 bool has_pg_ha(Session &server);                              // loaded
 bool is_member(Session &server);                              // of a cluster
-std::unique_ptr<Session> wait_for(const LocalServer &server); // until it can be asked; throws Failure
+Session superuser_session(const LocalServer &server);         // throws Failure
+std::unique_ptr<Session> wait_for(const LocalServer &server); // for a superuser_session(); throws Failure
+// The local login, or the members' login if the server refuses that.  Throws Failure.
+Conninfo login_to_watch(const LocalServer &server);
 
 // Waits until `enough` of what this server sees, and shows the cluster; throws Failure if that does not come.
 using Enough = std::function<bool(const Answer &cluster, const Answer &members)>;

@@ -74,12 +74,9 @@ TEST(MemberSettings, NameAndAddressComeFromTheUserThenTheFileThenTheHost) {
     EXPECT_EQ(identity_settings(reading({{"pg_ha.node_name", "london"}}), {{"pg_ha.node_name", "paris"}}, "db1").at("pg_ha.node_name"), "paris");
 }
 
-TEST(MemberSettings, AdmitsOnceAndFirst) {
-    const std::string before = "local all all peer\n", after = admit(before, "ha_replicator", {"samenet", "10.0.0.0/8"});
-    EXPECT_TRUE(after.ends_with(before));
-    EXPECT_NE(after.find("\nhost  replication,postgres  ha_replicator  10.0.0.0/8  scram-sha-256\n"), std::string::npos);
-    EXPECT_EQ(admit(after, "ha_replicator", {"10.0.0.0/8", "samenet"}), after);
-    EXPECT_NE(admit("", "The \"copy\" role", {"samenet"}).find("  \"The \"\"copy\"\" role\"  "), std::string::npos);
+TEST(MemberSettings, ListensBeyondLoopbackUnlessThatIsAdvertised) {
+    EXPECT_EQ(common_settings(reading({{"listen_addresses", "127.0.0.1, ::1"}, {"pg_ha.advertise_address", "db1"}})).at("listen_addresses"), "*");
+    EXPECT_FALSE(common_settings(reading({{"listen_addresses", "localhost"}, {"pg_ha.advertise_address", "127.0.0.1"}})).contains("listen_addresses"));
 }
 
 TEST(Invitation, ComesBackWhole) {

@@ -1,0 +1,271 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "hba_rules.hpp"
+
+#include "client/failure.hpp"
+#include "member_login.hpp"
+#include "net/addresses.hpp"
+#include "os/descriptor.hpp"
+#include "os/files.hpp"
+#include "reach.hpp"
+
+#include <algorithm>
+#include <bit>
+#include <sstream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+// A comma-separated list.
+using HbaField = std::vector<std::string>;
+
+constexpr int include_depth_max = 10;
+constexpr const char *default_method = "scram-sha-256";
+
+std::vector<HbaField> hba_fields(const std::string &line) {
+    std::vector<HbaField> fields;
+    bool in_quotes = false;
+    bool in_word = false;
+    bool list_continues = false;
+    for (std::size_t at = 0; at < line.size() && (in_quotes || line[at] != '#'); at++) {
+        const char c = line[at];
+        if (!in_quotes && (c == ' ' || c == '\t' || c == ',')) {
+            list_continues = list_continues || (c == ',' && in_word);
+            in_word = false;
+            continue;
+        }
+        if (!std::exchange(in_word, true)) {
+            if (!std::exchange(list_continues, false))
+                fields.emplace_back();
+            fields.back().emplace_back();
+        }
+        if (c != '"' || (in_quotes && line[at + 1] == '"'))
+            fields.back().back() += line[c == '"' ? at++ : at];
+        else
+            in_quotes = !in_quotes;
+    }
+    return fields;
+}
+
+// 10.0.0.0 and 255.255.0.0 give 10.0.0.0/16.
+std::string in_cidr_notation(const std::string &address, const std::string &mask) {
+    const bool ipv6 = mask.find(':') != std::string::npos;
+    std::istringstream groups(mask);
+    int bits = 0;
+    for (std::string group; std::getline(groups, group, ipv6 ? ':' : '.');)
+        bits += std::popcount(std::strtoul(group.c_str(), nullptr, ipv6 ? 16 : 10));
+    return address + "/" + std::to_string(bits);
+}
+
+void add_hba_rule(HbaRules &rules, std::vector<HbaField> fields) {
+    if (fields.size() > 5 && is_network(fields[3][0] + "/0")) {
+        fields[3][0] = in_cidr_notation(fields[3][0], fields[4][0]);
+        fields.erase(fields.begin() + 4);
+    }
+    if (fields.size() < 5 || !fields[0][0].starts_with("host"))
+        return;
+    HbaRule rule{fields[0][0], fields[1], fields[2], fields[3][0], fields[4][0], {}};
+    for (std::size_t i = 5; i < fields.size(); i++)
+        rule.options.insert(rule.options.end(), fields[i].begin(), fields[i].end());
+    rules.push_back(rule);
+}
+
+// The files that a line includes, in PostgreSQL 16 and later.
+std::vector<std::string> included_by(const std::vector<HbaField> &fields, const std::string &file) {
+    if (fields.size() != 2 || !fields[0][0].starts_with("include"))
+        return {};
+    const std::string path = fields[1][0].starts_with('/') ? fields[1][0] : parent_of(file) + "/" + fields[1][0];
+    if (fields[0][0] != "include_dir" || !os::exists(path))
+        return {path};
+    std::vector<std::string> files;
+    for (const std::string &name : os::entries(path))
+        if (name.ends_with(".conf") && !name.starts_with('.'))
+            files.push_back(std::string(path).append("/").append(name));
+    return files;
+}
+
+void add_hba_file(HbaRules &rules, const std::string &file, int depth) {
+    std::istringstream lines(os::read_text(file));
+    std::string whole;
+    for (std::string line; std::getline(lines, line);) {
+        whole += line.substr(0, line.find_last_not_of('\r') + 1);
+        if (whole.ends_with('\\')) {
+            whole.pop_back();
+            continue;
+        }
+        const std::vector<HbaField> fields = hba_fields(std::exchange(whole, ""));
+        add_hba_rule(rules, fields);
+        if (depth < include_depth_max)
+            for (const std::string &included : included_by(fields, file))
+                add_hba_file(rules, included, depth + 1);
+    }
+}
+
+bool field_has(const HbaField &field, const std::string &word) { return std::ranges::count(field, word) > 0; }
+
+bool admits_members(const HbaRule &rule, const MemberAccess &access) {
+    const bool local = is_loopback(rule.address.substr(0, rule.address.find('/'))) || rule.address == "samehost";
+    return rule.method != "reject" && (!local || access.on_loopback);
+}
+
+// The site's own role may be in a group, a file or a pattern. pg_hactl's role needs a line that takes its password.
+bool applies_to_role(const HbaRule &rule, const std::string &role) {
+    return std::ranges::any_of(rule.users, [&role](const std::string &user) {
+        return user == role || (role != members_role && (user == "all" || user.find_first_of("+@/") == 0));
+    });
+}
+
+HbaRules rules_admitting(const HbaRules &site, const MemberAccess &access, const std::string &database) {
+    HbaRules found;
+    for (const HbaRule &rule : site) {
+        const bool covered =
+            field_has(rule.databases, database) || (database != "replication" && field_has(rule.databases, "all"));
+        if (covered && admits_members(rule, access) && applies_to_role(rule, access.role))
+            found.push_back(rule);
+    }
+    return found;
+}
+
+bool site_rejects(const HbaRules &site, const char *type) {
+    return std::ranges::any_of(site, [type](const HbaRule &r) { return r.type == type && r.method == "reject"; });
+}
+
+// The option clientcert=..., if every line for other hosts demands a certificate. Otherwise empty.
+std::string certificate_option(const HbaRules &site, const MemberAccess &access) {
+    std::string option;
+    for (const HbaRule &rule : site) {
+        if (!admits_members(rule, access))
+            continue;
+        if (field_has(rule.options, "clientcert=verify-ca"))
+            option = "clientcert=verify-ca";
+        else if (rule.method != "cert" && !field_has(rule.options, "clientcert=verify-full"))
+            return "";
+        else if (option.empty())
+            option = "clientcert=verify-full";
+    }
+    return option;
+}
+
+// Adds what the site demands of all connections.
+void apply_site_demands(HbaRule &rule, const HbaRules &site, const MemberAccess &access) {
+    const bool uses_tls = access.has_tls && std::ranges::any_of(site, [&access](const HbaRule &other) {
+                              return other.type == "hostssl" && admits_members(other, access);
+                          });
+    if (site_rejects(site, "hostnogssenc"))
+        rule.type = "hostgssenc";
+    else if (uses_tls || site_rejects(site, "hostnossl") || demands_tls(access.login))
+        rule.type = "hostssl";
+    if (rule.type == "hostssl" && !access.has_tls)
+        throw Failure("members have to connect with TLS, but ssl is off on this server",
+                      "Give it a certificate and set ssl = on. Nothing has been changed.");
+    const std::string option = rule.type == "hostssl" ? certificate_option(site, access) : "";
+    const auto is_clientcert = [](const std::string &other) { return other.starts_with("clientcert="); };
+    if (option.empty() || std::ranges::any_of(rule.options, is_clientcert))
+        return;
+    if (access.login.get("sslcert").empty())
+        throw Failure("pg_hba.conf demands a client certificate, and role \"" + access.role + "\" has none",
+                      "Add -c \"pg_ha.replication_conninfo=sslcert=FILE sslkey=FILE\". Nothing has been changed.");
+    rule.options.push_back(option);
+}
+
+// pg_hba_file_rules does not show the options of the other methods in a form that PostgreSQL reads back.
+HbaRule copy_from_other_member(HbaRule rule, const std::string &role) {
+    if (rule.method != default_method && rule.method != "md5" && rule.method != "cert" && rule.method != "trust")
+        throw Failure("the cluster authenticates role \"" + role + "\" with " + rule.method +
+                          ", and pg_hba.conf has no line for it here",
+                      "Copy that role's lines from a member's pg_hba.conf. Nothing has been changed.");
+    return rule;
+}
+
+// As pg_hba.conf reads it back.
+std::string hba_word(const std::string &word) {
+    if (word.find_first_of(" \t,#\"") == std::string::npos)
+        return word;
+    std::string text = "\"";
+    for (const char c : word)
+        text.append(c == '"' ? 2 : 1, c);
+    return text + '"';
+}
+
+// Quotes take away the special meaning of a keyword or a first character.
+std::string hba_role(const std::string &role) {
+    const std::string word = hba_word(role);
+    return word == "all" || word.find_first_of("+@") == 0 ? '"' + word + '"' : word;
+}
+
+} // namespace
+
+HbaRules read_hba_rules(const std::string &file) {
+    HbaRules rules;
+    add_hba_file(rules, file, 0);
+    return rules;
+}
+
+HbaRules replication_rules_of(Session &member, const std::string &role) {
+    const auto found = member.try_ask(
+        "SELECT type, address, netmask, auth_method, pg_catalog.array_to_string(options, ',') AS options"
+        " FROM pg_catalog.pg_hba_file_rules WHERE $1 = ANY (user_name) AND 'replication' = ANY (database)"
+        " AND address IS NOT NULL AND auth_method <> 'reject'",
+        {role});
+    HbaRules rules;
+    for (std::size_t row = 0; found && row < found->rows(); row++) {
+        const std::string address = found->text(row, "address");
+        const std::string mask = found->text(row, "netmask");
+        rules.push_back({found->text(row, "type"),
+                         {"replication"},
+                         {role},
+                         mask.empty() ? address : in_cidr_notation(address, mask),
+                         found->text(row, "auth_method"),
+                         split_list(found->text(row, "options"))});
+    }
+    return rules;
+}
+
+HbaRules rules_for_members(const HbaRules &site, const MemberAccess &access) {
+    const HbaRules own = rules_admitting(site, access, "replication");
+    HbaRules added;
+    const auto add = [&](HbaRule rule, const std::string &address) {
+        if (std::ranges::count(own, address, &HbaRule::address) + std::ranges::count(added, address, &HbaRule::address))
+            return;
+        rule = {rule.type,
+                {"replication", "postgres"},
+                {access.role},
+                address,
+                rule.method == "trust" ? default_method : rule.method,
+                rule.options};
+        apply_site_demands(rule, site, access);
+        added.push_back(rule);
+    };
+
+    if (own.empty() || access.role == members_role)
+        for (const HbaRule &rule : access.on_other_member)
+            if (admits_members(rule, access))
+                add(copy_from_other_member(rule, access.role), rule.address);
+    const HbaRule model = !own.empty()     ? own.front()
+                          : !added.empty() ? added.front()
+                                           : HbaRule{"host", {}, {}, "", default_method, {}};
+    for (const std::string &network : access.networks)
+        add(model, network);
+    if (own.empty() && added.empty())
+        add(model, "samenet");
+
+    // pg_rewind and pg_hactl also log in to a database, on the terms that the site has set for replication.
+    if (rules_admitting(site, access, "postgres").empty())
+        for (const HbaRule &rule : own)
+            added.push_back({rule.type, {"postgres"}, {access.role}, rule.address, rule.method, rule.options});
+    return added;
+}
+
+std::string members_block(const HbaRules &rules) {
+    std::string text;
+    for (const HbaRule &rule : rules) {
+        text.append(rule.type).append(rule.databases.size() == 1 ? "  postgres  " : "  replication,postgres  ");
+        text.append(hba_role(rule.users.front())).append("  ").append(rule.address).append("  ").append(rule.method);
+        for (const std::string &option : rule.options)
+            text.append("  ").append(hba_word(option));
+        text += '\n';
+    }
+    return text.empty() ? "" : "# pg_ha: members reach each other\n" + text;
+}
+
+} // namespace pg_ha::cli

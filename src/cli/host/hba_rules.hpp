@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The lines of pg_hba.conf by which members log in to each other. They go on top, where they overrule the site's
+// lines, so they must never accept a connection on weaker terms than the site does.
+//
+// The file is parsed here because the server may be stopped.
+#pragma once
+
+#include "client/session.hpp"
+
+#include <string>
+#include <vector>
+
+namespace pg_ha::cli {
+
+// A line for TCP connections.
+struct HbaRule {
+    std::string type; // host, hostssl, ...
+    std::vector<std::string> databases;
+    std::vector<std::string> users;
+    std::string address; // in CIDR notation, a host name or a keyword
+    std::string method;
+    std::vector<std::string> options; // name=value
+};
+using HbaRules = std::vector<HbaRule>;
+
+// With the files that it includes. Lines that are not understood are left out.
+HbaRules read_hba_rules(const std::string &file);
+
+// The lines of another member that name `role` and let it replicate. Empty if the session may not see them.
+HbaRules replication_rules_of(Session &member, const std::string &role);
+
+struct MemberAccess {
+    std::string role;
+
+    // The networks that were asked for.
+    std::vector<std::string> networks;
+
+    // The result of replication_rules_of(), if this server joins a cluster.
+    HbaRules on_other_member;
+
+    // pg_ha.replication_conninfo
+    Conninfo login;
+
+    // This server has ssl = on.
+    bool has_tls = false;
+
+    // All members run on this host.
+    bool on_loopback = false;
+};
+
+// The lines that `site` lacks. Throws Failure if members could only be admitted on weaker terms than the site's.
+HbaRules rules_for_members(const HbaRules &site, const MemberAccess &access);
+
+// The lines as they go on top of the file, under a comment. Empty if there are none.
+std::string members_block(const HbaRules &rules);
+
+} // namespace pg_ha::cli

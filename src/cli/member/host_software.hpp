@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// What a server and its data need of this host: libraries, certificates, locales and extensions.
+#pragma once
+
+#include "cli/host/member_settings.hpp"
+
+namespace pg_ha::cli {
+
+// Throws Failure if a library or a TLS file is missing, without which the server would not start or take sessions.
+// `data_directory` is empty if files with relative paths will come with a copy.
+void check_needed_files(const ReadSetting &planned, const std::string &data_directory);
+
+// Warns of the locales and extensions that the source's host has and this one lacks.
+// Throws Failure if the database postgres could not be opened here.
+void compare_software(Session &source);
+
+} // namespace pg_ha::cli

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Makes room for a copy where a data directory is, by renaming it. If the data directory or its pg_wal is a symbolic
+// link, the directory that the link leads to is renamed, so that the copy goes to the same disks.
+//
+// Must never remove anything.
+#pragma once
+
+#include <string>
+
+namespace pg_ha::cli {
+
+class SetAside {
+public:
+    // `wal_directory` is the result of --waldir, or empty. Changes nothing. Throws Failure if renaming is impossible.
+    SetAside(const std::string &directory, const std::string &wal_directory);
+
+    // Where the data will be.
+    const std::string &place() const { return place_; }
+
+    // The directory that pg_wal leads to, if that is set aside as well. Otherwise empty.
+    const std::string &vacated_wal_directory() const { return wal_; }
+
+    void move() const;
+
+    // The data directory and the WAL directory must be empty or missing again.
+    void move_back() const;
+
+private:
+    std::string directory_;
+    std::string place_;
+    bool is_linked_;
+
+    std::string wal_link_;
+    std::string wal_;
+    std::string wal_place_;
+};
+
+// Where the data directory was last set aside. Empty if it never was.
+std::string last_set_aside(const std::string &directory);
+
+// Where the WAL of that directory was before. Empty if it was inside.
+std::string former_wal_directory(const std::string &directory);
+
+} // namespace pg_ha::cli

@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The lines of pg_hba.conf and the login that members get are never weaker than the site's own.
+#include "cli/command/command_line.hpp"
+#include "cli/host/hba_rules.hpp"
+#include "cli/host/libraries.hpp"
+#include "cli/host/member_settings.hpp"
+#include "cli/host/programs.hpp"
+#include "cli/member/server_settings.hpp"
+#include "client/failure.hpp"
+#include "os/files.hpp"
+
+#include <gtest/gtest.h>
+
+#include <unistd.h>
+
+using namespace pg_ha;
+using namespace pg_ha::cli;
+
+namespace {
+
+// The lines that are added to a file with this text, without their comment.
+std::string lines_added_to(const std::string &text, const MemberAccess &access) {
+    const std::string file = testing::TempDir() + "pg_hba." + std::to_string(::getpid());
+    os::write_file(file, text);
+    const HbaRules site = read_hba_rules(file);
+    os::remove_tree(file);
+    const std::string block = members_block(rules_for_members(site, access));
+    return block.substr(block.find('\n') + 1);
+}
+
+MemberAccess access_of(const std::string &role, bool has_tls = true) {
+    MemberAccess access;
+    access.role = role;
+    access.has_tls = has_tls;
+    return access;
+}
+
+} // namespace
+
+TEST(HbaRules, AdmitsEachNetworkOnce) {
+    MemberAccess access = access_of(members_role);
+    const std::string debian = "local all all peer\nhost all,replication all 127.0.0.1/32 scram-sha-256\n";
+    EXPECT_EQ(lines_added_to(debian, access), "host  replication,postgres  ha_replicator  samenet  scram-sha-256\n");
+    const std::string before = "host replication, postgres ha_replicator \\\r\n 10.0.0.0 255.0.0.0 md5 # old\r\n";
+    EXPECT_EQ(lines_added_to(before, access), "") << "a second run must not add the default network";
+    access.networks = {"10.0.0.0/8", "fd00::/8", "fd00::/8"};
+    EXPECT_EQ(lines_added_to(before, access), "host  replication,postgres  ha_replicator  fd00::/8  md5\n");
+}
+
+TEST(HbaRules, DemandsTlsWhereTheSiteDoes) {
+    MemberAccess access = access_of(members_role);
+    for (const char *site : {"hostnossl all all all reject\n", "hostssl all all 10.0.0.0/8 md5\n"})
+        EXPECT_TRUE(lines_added_to(site, access).starts_with("hostssl  ")) << site;
+    EXPECT_TRUE(lines_added_to("hostnogssenc all all all reject\n", access).starts_with("hostgssenc  "));
+    EXPECT_THROW(lines_added_to("hostnossl all all all reject\n", access_of(members_role, false)), Failure);
+    access.login = Conninfo("sslmode=require");
+    EXPECT_TRUE(lines_added_to("", access).starts_with("hostssl  "));
+}
+
+TEST(HbaRules, DemandsACertificateWhereTheSiteDoes) {
+    MemberAccess access = access_of(members_role);
+    EXPECT_THROW(lines_added_to("hostssl all all all cert\n", access), Failure);
+    access.login = Conninfo("sslcert=/c sslkey=/k");
+    EXPECT_EQ(lines_added_to("hostssl all all all md5 clientcert=verify-ca\n", access),
+              "hostssl  replication,postgres  ha_replicator  samenet  scram-sha-256  clientcert=verify-ca\n");
+}
+
+TEST(HbaRules, LeavesTheSitesRoleItsMethod) {
+    const MemberAccess access = access_of("repl");
+    EXPECT_EQ(lines_added_to("host replication,postgres repl samenet md5\n", access), "");
+    EXPECT_EQ(lines_added_to("host replication +copiers all gss\nhost all all all gss\n", access), "");
+    EXPECT_EQ(lines_added_to("hostssl replication repl 10.0.0.0/8 cert map=\"a b\"\n", access),
+              "hostssl  postgres  repl  10.0.0.0/8  cert  \"map=a b\"\n");
+    EXPECT_NE(lines_added_to("", access_of("The \"copy\" role")).find(R"(  "The ""copy"" role"  )"), std::string::npos);
+}
+
+TEST(HbaRules, FollowsTheClusterButNeverTrusts) {
+    MemberAccess access = access_of("repl");
+    access.on_other_member = {{"hostssl", {"replication"}, {"repl"}, "10.0.0.0/8", "md5", {}},
+                              {"host", {"replication"}, {"repl"}, "db3", "trust", {}}};
+    EXPECT_EQ(lines_added_to("", access), "hostssl  replication,postgres  repl  10.0.0.0/8  md5\n"
+                                          "host  replication,postgres  repl  db3  scram-sha-256\n");
+    access.has_tls = false;
+    EXPECT_THROW(lines_added_to("", access), Failure);
+    access.on_other_member = {{"host", {"replication"}, {"repl"}, "all", "ldap", {}}};
+    EXPECT_THROW(lines_added_to("", access), Failure);
+}
+
+TEST(MemberLogin, KeepsTheStricterSslmode) {
+    const auto sslmode = [](const char *own, const char *cluster) {
+        return login_of_new_member(own, cluster, "repl", "/p").get("sslmode");
+    };
+    EXPECT_EQ(sslmode("", ""), "prefer");
+    EXPECT_EQ(sslmode("sslmode=require", "sslmode=prefer"), "require");
+    EXPECT_EQ(sslmode("sslmode=disable", "sslmode=verify-ca"), "verify-ca");
+}
+
+TEST(MemberLogin, UsesThePasswordOfThisHost) {
+    const Conninfo copied = login_of_new_member("user=repl passfile=/lost", "user=repl password=x", "repl", "/p");
+    EXPECT_EQ(copied.get("passfile"), "/p");
+    EXPECT_EQ(copied.get("password"), "");
+    EXPECT_EQ(login_of_new_member("user=repl password=own", "", "repl", "/p").get("password"), "own");
+    EXPECT_EQ(login_of_first_member("user=repl sslcert=/c", "/p").get("passfile"), "");
+}
+
+TEST(Libraries, HaveOneNameInAllSpellings) {
+    for (const char *list : {"pg_ha", "a,$libdir/pg_ha", " \"pg_ha\" ", "/opt/lib/pg_ha.so, b"})
+        EXPECT_EQ(with_library(list, "pg_ha"), list);
+    EXPECT_EQ(with_library("pg_hash", "pg_ha"), "pg_hash, pg_ha");
+    EXPECT_EQ(path_entries(" \"/a, \"\"b\" , /c d ,"), (std::vector<std::string>{"/a, \"b", "/c d"}));
+}
+
+TEST(Settings, AreReadBackAsWritten) {
+    const Settings settings = {{"a.b", "it's \\ # here"}, {"port", "5433"}};
+    EXPECT_EQ(values_in(edit_settings("# comment\n\nWork_Mem 4MB # more\n", settings)),
+              (Settings{{"a.b", "it's \\ # here"}, {"port", "5433"}, {"work_mem", "4MB"}}));
+}
+
+TEST(Settings, NameTheCluster) {
+    EXPECT_EQ(cluster_name_in("telescope=a, scope = b"), "b");
+    EXPECT_EQ(with_cluster_name("noloadbalance, scope=old", "new"), "scope=new, noloadbalance");
+}
+
+TEST(Paths, AreCanonicalAndQuoted) {
+    EXPECT_EQ(absolute("/srv//a/../main/./"), "/srv/main");
+    EXPECT_NE(start_command("/it's", "").find(R"( -D '/it'\''s' )"), std::string::npos);
+}

@@ -1,0 +1,101 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# pg_hactl create and join with Debian's cluster tools, where the configuration in /etc is not copied.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use PgHaHost;
+use PgHaCluster;
+use PgHaCtl;
+use PgHaRoot;
+use Test::More;
+
+# Installs pg_ha on overlays, and gives this test empty directories for its clusters.
+my $install = <<'END';
+major=$1 stage=$2
+test -x /usr/bin/pg_createcluster -a -d "$stage/usr/share/postgresql/$major"
+mkdir "$PG_HA_TMP/layers"
+mount -t tmpfs none "$PG_HA_TMP/layers"
+for tree in lib share; do
+    layer=$PG_HA_TMP/layers/$tree real=/usr/$tree/postgresql/$major
+    mkdir "$layer" "$layer.work"
+    (cd "$stage$real" && find . -type f -name 'pg_ha*' -exec cp -p --parents -t "$layer" {} +)
+    chmod -R a+rX "$layer"
+    mount -t overlay none -o "lowerdir=$real,upperdir=$layer,workdir=$layer.work" "$real"
+done
+mount -t tmpfs -o mode=755 none /run
+mkdir /run/postgresql
+for place in /etc /var/lib /var/log /run; do
+    mount -t tmpfs -o "mode=755,uid=$(id -u postgres),gid=$(id -g postgres)" none $place/postgresql
+done
+END
+my $major = PgHaCluster::major();
+my $stage = PgHaCluster::default_bindir() =~ s{/usr/lib/postgresql/$major/bin$}{}r;
+my ($failed, undef, $why) = PgHaCluster::run_command(60, 'sh', '-ec', $install, 'sh', $major, $stage);
+plan skip_all => "this test needs Debian's PostgreSQL and overlays: $why" if $failed;
+
+my $root = PgHaRoot->new(sub { });
+my $cluster = PgHaCluster->new(nodes => [qw(one two)], bindir => "/usr/lib/postgresql/$major/bin");
+my $ctl = PgHaCtl->new($cluster);
+my $dir = $cluster->dir;
+my $etc = "/etc/postgresql/$major/two";
+local $ENV{LC_ALL} = 'C';
+
+sub psql {
+    my ($conninfo, $sql) = @_;
+    my @psql = ("$cluster->{bindir}/psql", '-XAtq', "dbname=postgres $conninfo");
+    my (undef, $out, $err) = PgHaCluster::run_command(60, @psql, '-c', $sql);
+    return "$out$err" =~ s/\n\z//r;
+}
+sub files { return PgHaHost::snapshot(map { "$_/postgresql/$major" } qw(/etc /var/lib)); }
+sub refuses { my (@arguments) = @_; return PgHaHost::refuses($ctl, \&files, @arguments); }
+
+local $ENV{PGCLUSTER} = "$major/one";
+$ctl->says(0, qr{primary db1}, 'create makes a cluster of Debian\'s', 'create', '--cluster-name', 'orders',
+    '--network', '10.77.0.0/24', '--advertise-address', '10.77.0.1', '-c', 'pg_ha.http_address=127.0.0.1');
+is(psql('port=5432', 'SHOW server_encoding'), 'UTF8', 'its texts have an encoding');
+
+# The cluster-wide configuration has settings that a standby needs at its first start.
+psql('port=5432', q{SELECT ha_config_set('max_connections', '120', 'shared_preload_libraries', 'pg_ha, auto_explain')});
+$cluster->until_true(60, 'the primary has loaded it',
+    sub { psql('port=5432', 'SELECT up_to_date FROM ha_config_members') eq 't' });
+$cluster->must_run('pg_ctlcluster', $major, 'one', 'restart');
+my (undef, $invitation) = $ctl->run('invite');
+PgHaCluster::write_file("$dir/invitation", $invitation);
+
+local $ENV{PGCLUSTER} = "$major/two";
+my @join = ('join', '10.77.0.1', '--invitation', "$dir/invitation", '--node-name', 'db2');
+refuses(qr{where member "db1" is.*have been undone}s, 'a join for which the cluster had to be made',
+    @join, '--advertise-address', '10.77.0.1');
+push @join, '--advertise-address', '10.77.0.2', '--peer-port', 7433;
+
+# -- root owns the configuration, and no local login works without a password
+
+$cluster->must_run('pg_createcluster', $major, 'two', '--', '--no-sync');
+PgHaCluster::write_file("$etc/pg_hba.conf", "local all all scram-sha-256\n");
+PgHaCluster::append("/var/lib/postgresql/$major/two/postgresql.auto.conf", "port = 5440\nlisten_addresses = '*'\n");
+$root->run(20, qw(chown root), $etc, "$etc/pg_hba.conf");
+my $line = 'host  replication,postgres  ha_replicator  10.77.0.0/24  scram-sha-256';
+refuses(qr{cannot write "$etc/pg_hba.conf".*^\Q$line\E$}ms, 'a pg_hba.conf that only root can write', @join);
+my $one = "/var/lib/postgresql/$major/one";
+PgHaCluster::write_file("$dir/three.conf", "port = 5441\npg_ha.port = 7441\npg_ha.node_name = db3\n"
+    . "pg_ha.advertise_address = '10.77.0.2'\n");
+$ctl->says(0, qr{nothing stands in the way}, 'clone takes the limits and libraries of the cluster', 'clone', '--check',
+    '-D', "$dir/three", '--config-file', "$dir/three.conf", '--secret-file', "$one.pg_ha/secret",
+    '--from', "host=10.77.0.1 user=ha_replicator passfile=$one.pg_ha/password");
+$root->run(20, qw(chmod 660), "$etc/pg_hba.conf");
+refuses(qr{cannot write "$etc".*cluster-wide}s, 'a directory that cannot take the cluster-wide configuration', @join);
+$root->run(20, qw(chown postgres), $etc);
+$ctl->says(0, qr{primary db1.*\bdb2\b}s, 'join works without a local login', @join);
+is(sprintf('%d %o', (stat "$etc/pg_hba.conf")[ 4, 2 ]), '0 100660', 'pg_hba.conf keeps its owner and mode');
+my $two = "host=10.77.0.2 port=5440 user=ha_replicator passfile=/var/lib/postgresql/$major/two.pg_ha/password";
+is(psql($two, 'SHOW pg_ha.tags'), 'scope=orders', 'it listens where ALTER SYSTEM said, and has the cluster name');
+my $source = q{SELECT sourcefile FROM pg_settings WHERE name = 'max_connections'};
+$cluster->until_true(60, 'it has the configuration of the cluster',
+    sub { psql($two, $source) eq "$etc/pg_ha.cluster.conf" });
+is(psql($two, 'SHOW shared_preload_libraries'), 'pg_ha, auto_explain', '... and its libraries');
+
+$cluster->must_run('pg_ctlcluster', $major, $_, qw(stop -m immediate)) for qw(two one);
+$root->leave;
+done_testing();

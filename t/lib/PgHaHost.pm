@@ -1,0 +1,70 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# A host of a test's own, for pg_hactl create and join. `use PgHaHost` before PgHaCluster runs the test file again in
+# new namespaces: its name is db1, its addresses are 10.77.0.1 and 10.77.0.2, and no packet leaves it.
+package PgHaHost;
+
+use strict;
+use warnings;
+use Digest::MD5 qw(md5_hex);
+use File::Basename qw(dirname);
+use File::Find qw(find);
+use File::Path qw(remove_tree);
+use File::Temp qw(tempdir);
+use Test::More;
+
+my @unshare = qw(unshare --net --uts --mount --propagation private);
+
+# As in Debian, the host's own name resolves to a loopback address.
+my $prepare = <<'END';
+ip link set lo up
+ip addr add 10.77.0.1/32 dev lo
+ip addr add 10.77.0.2/32 dev lo
+echo db1 >/proc/sys/kernel/hostname
+printf '127.0.0.1 localhost\n127.0.1.1 db1\n' >"$PG_HA_TMP/hosts"
+chmod 644 "$PG_HA_TMP/hosts"
+mount --bind "$PG_HA_TMP/hosts" /etc/hosts
+exec "$@"
+END
+
+sub import {
+    return if $ENV{PG_HA_OWN_HOST};
+    my $base = tempdir('pg_ha-h-XXXXXX', DIR => $ENV{PG_HA_TMP} // $ENV{TMPDIR} // '/tmp');
+    local @ENV{qw(PG_HA_OWN_HOST PG_HA_TMP)} = (1, $base);
+    if ($> != 0 || system(@unshare, 'sh', '-ec', $prepare, 'sh', 'true') != 0) {
+        remove_tree($base);
+        plan skip_all => 'a host of its own needs root and namespaces';
+    }
+    chown +(getpwnam 'postgres')[ 2, 3 ], $base;
+    chmod 0755, $base;
+    my $status = system @unshare, 'sh', '-ec', $prepare, 'sh', $^X, $0, @ARGV;
+    remove_tree($base) if $status == 0;
+    exit($status >> 8 || $status & 127);
+}
+
+# Owner, mode and content of everything below these paths. postmaster.pid shows whether a server runs, and since when.
+# Logs are left out, and so are the subdirectories of a running server.
+sub snapshot {
+    my (@paths) = @_;
+    my %files;
+    my $note = sub {
+        return if /[.]log$/;
+        my (undef, undef, $mode, undef, $owner, $group) = lstat or return;
+        my $content = -l _ ? readlink : -f _ ? md5_hex(PgHaCluster::read_file($_)) : '';
+        $files{$_} = sprintf '%o %d:%d %s', $mode, $owner, $group, $content;
+        $File::Find::prune = 1 if -e dirname($_) . '/postmaster.pid';
+    };
+    find({ no_chdir => 1, wanted => $note }, grep { -e } @paths);
+    return \%files;
+}
+
+# pg_hactl fails with a message that matches, and leaves what the function `files` returns as it was.
+sub refuses {
+    my ($ctl, $files, $pattern, $what, @arguments) = @_;
+    my $before = $files->();
+    my ($status, $out, $err) = $ctl->run(@arguments);
+    ok($status != 0 && $err =~ $pattern, "refused: $what") or diag("status $status:\n$out$err");
+    return is_deeply($files->(), $before, '... and the host is as it was');
+}
+
+1;
