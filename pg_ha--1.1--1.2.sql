@@ -11,6 +11,16 @@ CREATE FUNCTION ha_rejoin(accept_data_loss boolean DEFAULT false) RETURNS text
 COMMENT ON FUNCTION ha_rejoin(boolean) IS 'rewind or re-clone this member although the primary lacks commits that it has';
 REVOKE ALL ON FUNCTION ha_rejoin(boolean) FROM PUBLIC;
 
+CREATE FUNCTION ha_reinit() RETURNS text
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_reinit() IS 'On a standby: restarts it in place, and replaces its data with a new copy';
+REVOKE ALL ON FUNCTION ha_reinit() FROM PUBLIC;
+
+CREATE FUNCTION ha_set_replication_password(verifier text) RETURNS void
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_set_replication_password(text) IS 'A step of pg_hactl rotate: sets the role''s SCRAM verifier';
+REVOKE ALL ON FUNCTION ha_set_replication_password(text) FROM PUBLIC;
+
 CREATE FUNCTION ha_fitness_status(
     OUT name text, OUT can_serve boolean, OUT can_be_promoted boolean, OUT reasons text[], OUT detail text,
     OUT promotion_time interval, OUT received_lag_bytes bigint, OUT replay_lag_bytes bigint) RETURNS SETOF record

@@ -17,6 +17,9 @@ std::span<const Subcommand> subcommands() {
     static const std::vector<Subcommand> table = {
         {"create", COMMAND(create_command), "Create a cluster from the server on this host"},
         {"join", COMMAND(join_command), "Add the server on this host to a cluster"},
+        {"reinit", COMMAND(reinit_command), "Re-clone the standby on this host"},
+        {"leave", COMMAND(leave_command), "Take the server on this host out of its cluster"},
+        {"rotate", COMMAND(rotate_command), "Change the cluster secret and the replication password"},
         {"run", COMMAND(container_command), "Run a member as the entry point of a container"},
         {"status", COMMAND(status_command), "Show the health of the cluster and its members"},
         {"watch", COMMAND(watch_command), "Show the status repeatedly"},

@@ -43,6 +43,7 @@ inline constexpr Operation operations[] = {
     {"set_voter", "SELECT @ha_set_voter($1::boolean)"},
     {"drill_table", "SELECT @ha_drill_table($1::text)"},
     {"rejoin", "SELECT @ha_rejoin($1::boolean) AS result"},
+    {"set_replication_password", "SELECT @ha_set_replication_password($1::text)", Privilege::superuser},
     {"config_set", "SELECT @ha_config_set(VARIADIC $1::text[]) AS result", Privilege::superuser},
     {"config_reset", "SELECT @ha_config_reset(VARIADIC $1::text[]) AS result", Privilege::superuser},
     {"config_replace", "SELECT @ha_config_replace($1::text, $2::text, $3::text, $4::text) AS result",

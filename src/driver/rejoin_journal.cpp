@@ -124,6 +124,8 @@ void set(RejoinJournal &j, const std::string &name, const std::string &value) {
         j.fork = position(value);
     else if (name == "numbers_shared")
         j.numbers_shared = value == "1";
+    else if (name == "by_operator")
+        j.by_operator = value == "1";
     else if (name == "needed")
         j.needed = value == "1";
     else if (name == "restore_command")
@@ -174,6 +176,8 @@ std::string to_text(const RejoinJournal &j) {
     add("fork", text_of(j.fork));
     add("numbers_shared", j.numbers_shared ? "1" : "0");
     const bool begun = j.phase == RejoinPhase::requested || rejoin_unfinished(j.phase);
+    if (j.by_operator && begun)
+        add("by_operator", "1");
     if (j.needed && begun)
         add("needed", "1");
     for (const auto &[name, value] : j.candidates)

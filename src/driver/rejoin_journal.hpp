@@ -35,6 +35,9 @@ enum RejoinExit { rejoin_exit_done = 0,
 inline constexpr const char *rejoin_application_name = "pg_ha_rejoin";
 inline constexpr const char *rejoin_progress_format = "SELECT 1 /* rejoin of member %llx, clone %u: %u %% of %u MB */";
 
+// RejoinJournal::clone of pg_hactl reinit.
+inline constexpr const char *reinit_reason = "an operator has requested it";
+
 enum class RejoinPhase : std::uint8_t {
     none,       // nothing asked
     requested,  // nothing touched yet
@@ -62,6 +65,7 @@ struct RejoinJournal {
     std::string data_directory, config_file, program_directory;
     std::uint64_t system_identifier = 0;
     std::string clone;          // why nothing but a clone helps; empty: rewind if possible
+    bool by_operator = false;   // the old files may be damaged, so the copy reuses none of them
     NodeId self = NodeId::none; // whose rejoin it is
     std::string primary;        // name of the primary to follow
     std::string conninfo;       // how to reach it

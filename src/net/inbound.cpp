@@ -55,13 +55,36 @@ void Inbound::check_deadlines(SteadyClock::time_point now) {
 
 void Inbound::on_frame(std::string_view payload) {
     if (!channel_->established()) {
-        greeted(payload);
+        if (const std::optional<MemberRequest> request = decode_request(payload))
+            answer(*request);
+        else
+            greeted(payload);
         return;
     }
     last_heard_ = SteadyClock::now();
     const std::shared_ptr<Inbound> self = shared_from_this();
     if (listener_.network().receive(peer_, payload) || channel_->closed())
         return;
+    close();
+    listener_.remove(*this);
+}
+
+// A request needs the same authentication as a member's greeting.
+void Inbound::answer(const MemberRequest &request) {
+    Network &network = listener_.network();
+    const std::shared_ptr<Inbound> self = shared_from_this();
+    MemberReply reply = {ReplyStatus::refused, "it does not take requests while it is rewound or re-cloned"};
+    if (!channel_->still_proven() || !network.expects(*channel_)) {
+        reply.text = "it does not accept this host's certificate or secret";
+    } else if (request.member != network.greeting().name) {
+        reply.text = "the member at that address is " + network.greeting().name;
+    } else if (network.callbacks().requested) {
+        if (const std::string subject(subject_of(request.kind)); !subject.empty())
+            network.log(NetLogLevel::info, "request/" + subject + printed(address_), "pg_hactl at " + printed(address_) + " requests " + subject);
+        reply = network.callbacks().requested(request);
+    }
+    channel_->queue(encode(reply));
+    channel_->flush();
     close();
     listener_.remove(*this);
 }

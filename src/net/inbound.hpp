@@ -42,6 +42,7 @@ public:
 
 private:
     void greeted(std::string_view payload);
+    void answer(const MemberRequest &request);
 
     Listener &listener_;
     const boost::asio::ip::address address_;

@@ -11,6 +11,7 @@
 #pragma once
 
 #include "credentials.hpp"
+#include "member_request.hpp"
 
 #include "driver/ports.hpp"
 
@@ -47,6 +48,7 @@ struct NetCallbacks {
     std::function<void(NodeId, const std::string &name)> link_up; // dialled link passed the handshake
     std::function<void(NodeId)> peer_gone;                        // reset or closed, and reconnect refused
     std::function<void(NetLogLevel, const std::string &)> log;    // one line, rate-limited per peer and cause
+    std::function<MemberReply(const MemberRequest &)> requested;  // by pg_hactl; empty: all are refused
 };
 
 class Runtime final : public Clock, public Transport {

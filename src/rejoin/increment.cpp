@@ -87,6 +87,8 @@ std::string label_of(const OldCopy &old) {
 } // namespace
 
 std::optional<OldCopy> find_old_copy(const RejoinJournal &journal) {
+    if (journal.by_operator)
+        return std::nullopt;
     if (journal.numbers_shared || journal.own != journal.fork) // it has WAL of another history, and its files what that changed
         return std::nullopt;
     if (!os::exists(journal.program_directory + "/pg_combinebackup") || journal.hidden || os::exists(journal.data_directory + "/backup_label"))

@@ -16,8 +16,10 @@
 
 #include "archive.hpp"
 #include "clone.hpp"
+#include "client/member_password.hpp"
 #include "client/tool_conninfo.hpp"
 #include "control_data.hpp"
+#include "driver/password_file.hpp"
 #include "driver/state_file.hpp"
 #include "os/files.hpp"
 #include "hiding.hpp"
@@ -62,6 +64,7 @@ private:
     Outcome give_up(const std::string &why);
     Outcome take_back();
     void tell_primary_from_now_on();
+    void use_password_of_primary() const;
 
     bool run_pg_rewind();
     void end_on_a_record();
@@ -100,6 +103,16 @@ void Work::wait_for(const std::string &what) {
         os::say("waits: " + what);
     }
     os::wait_a_second();
+    use_password_of_primary();
+}
+
+// The password may be in the middle of a change, and the primary may be another member by now.
+void Work::use_password_of_primary() const {
+    if (other_passwords(state_).empty())
+        return;
+    for (const auto &[name, conninfo] : journal_.candidates)
+        if (use_accepted_password(state_, Conninfo(conninfo + " target_session_attrs=primary")))
+            return;
 }
 
 // False: there is a primary, but pg_rewind cannot work with it, and `why` says why not.
@@ -334,7 +347,7 @@ void Work::begin_clone(const std::string &why) {
         journal_.clone = why;
         throw std::runtime_error("a re-clone would cost this server its vote, which " + journal_.primary + " needs while another server is missing; " + why);
     }
-    if (journal_.aside.empty())
+    if (journal_.aside.empty() && !(journal_.by_operator && journal_.own == journal_.fork))
         journal_.aside = keep_diverged_wal(places(), journal_);
     journal_.text = why;
     enter(RejoinPhase::cloning);
@@ -379,8 +392,11 @@ void Work::swap() {
     } catch (const std::runtime_error &error) {
         os::say(error.what());
     }
-    journal_.text = "re-cloned from the primary; own WAL up to " + to_string(journal_.own) + " is kept in " +
-                    journal_.aside + "; not rewound because: " + journal_.text;
+    if (journal_.aside.empty())
+        journal_.text = "re-cloned from the primary: " + journal_.text;
+    else
+        journal_.text = "re-cloned from the primary; own WAL up to " + to_string(journal_.own) + " is kept in " +
+                        journal_.aside + "; not rewound because: " + journal_.text;
     enter(RejoinPhase::done);
 }
 
@@ -466,6 +482,7 @@ Outcome Work::go_on() {
     if (journal_.phase == RejoinPhase::returning)
         return take_back();
     try {
+        use_password_of_primary();
         while (step())
             continue;
         return journal_.phase == RejoinPhase::done ? Outcome::done : Outcome::given_up;

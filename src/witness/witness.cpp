@@ -121,6 +121,12 @@ NetCallbacks Witness::callbacks() {
     calls.link_up = [this](NodeId peer, const std::string &) { driver_->handle(LinkUp{peer}); };
     calls.peer_gone = [this](NodeId peer) { driver_->handle(PeerGone{peer}); };
     calls.log = [this](NetLogLevel level, const std::string &line) { write_log(log_level(level), source_, line); };
+    calls.requested = [this](const MemberRequest &request) {
+        return keeper_.answer(request, {settings_.secret_file, "", ""}, [this] {
+            reload_credentials();
+            return credentials_.secret;
+        });
+    };
     return calls;
 }
 

@@ -13,6 +13,7 @@
 #include "driver/driver.hpp"
 #include "driver/no_postgres.hpp"
 #include "driver/state_file.hpp"
+#include "net/credential_keeper.hpp"
 #include "net/runtime.hpp"
 
 #include <mutex>
@@ -44,6 +45,7 @@ private:
 
     WitnessSettings settings_;
     std::string source_;
+    CredentialKeeper keeper_;
     Credentials credentials_;
     StateFile file_;
     DurableState state_;

@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaCtl;
 use PgHaWal qw(block_replay commit_rows flip_byte own_reason prefer rows_on wait_flushed);
 use Test::More;
 
@@ -53,13 +54,19 @@ for my $first_has_higher_term (1, 0) {
         $cluster->poll($working, 'SELECT count(*) FROM acked', 65, 'with all its rows', 10);
         ok(keeps_data($cluster, $stale, $log{$stale}), 'the other one keeps its data') or return $cluster->end;
 
+        my @reinit = ('reinit', '--yes', '-D', $cluster->data($stale));
+        my $refusal = qr/$stale may have acknowledged commits that the primary $working lacks/;
+        PgHaCtl->new($cluster)->says(1, $refusal, 'pg_hactl reinit refuses to replace it', @reinit);
         $cluster->stop($stale);
+        PgHaCtl->new($cluster)->says(1, $refusal, 'also while the server is stopped', @reinit);
         $cluster->start($stale);
         $cluster->poll($stale, own_reason(), qr/^keeps its data: $working lacks commits of another forced.*ha_rejoin/,
             'also after a restart, and its status says what to do');
         is(rows_on($cluster, $stale), 15, 'a superuser can read its rows');
         like(($cluster->try_sql($stale, 'SELECT ha_rejoin()'))[2], qr/cannot rejoin without data loss.*HINT/s,
             'ha_rejoin() needs accept_data_loss');
+        like(($cluster->try_sql($stale, 'SELECT ha_reinit()'))[2], qr/cannot be re-cloned in place/,
+            'ha_reinit() is no way around it');
         like(($cluster->try_sql($working, 'SELECT ha_rejoin(true)'))[2], qr/cannot force a rejoin.*HINT/s,
             'and is refused on any other member');
         $cluster->sql($stale, 'SELECT ha_rejoin(accept_data_loss => true)');

@@ -52,6 +52,8 @@ uid_t user_named(const std::string &name) {
 }
 
 void work_as(uid_t user) {
+    if (::geteuid() == user) // pg_hactl reinit calls join, which looks for the server again
+        return;
     const passwd *found = ::getpwuid(user);
     if (!found)
         throw Failure("the server's user has no name");

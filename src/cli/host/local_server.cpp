@@ -21,6 +21,7 @@ namespace pg_ha::cli {
 
 namespace {
 
+constexpr const char *restart_drop_in = "[Unit]\nStartLimitIntervalSec=0\n\n[Service]\nRestart=on-failure\nRestartSec=1s\n";
 constexpr const char *debian_tools = "/usr/bin/pg_createcluster";
 
 void must(const std::vector<std::string> &command, const std::string &what) {
@@ -111,6 +112,8 @@ std::vector<std::string> control_command(const LocalServer &server, const std::s
     command.insert(command.end(), {program_directory() + "/pg_ctl", "-D", server.directory, "-l", server.log_file(), "-w", "-t", "3600", "-m", "fast", step});
     return command;
 }
+
+std::string drop_in_directory(const LocalServer &server) { return "/etc/systemd/system/" + server.unit() + ".service.d"; }
 
 std::string debian_name_of(const std::string &directory) {
     const std::string file = debian_config_file(directory);
@@ -283,10 +286,23 @@ bool comes_back(const LocalServer &server) {
 
 void let_come_back(const LocalServer &server) {
     const AsRoot root;
-    const std::string directory = "/etc/systemd/system/" + server.unit() + ".service.d";
+    const std::string directory = drop_in_directory(server);
     os::make_directory(directory, 0755);
-    os::write_file(directory + "/restart.conf", "[Unit]\nStartLimitIntervalSec=0\n\n[Service]\nRestart=on-failure\nRestartSec=1s\n");
+    os::write_file(directory + "/restart.conf", restart_drop_in);
     must({"/usr/bin/systemctl", "daemon-reload"}, "systemd did not read " + directory);
+}
+
+bool has_restart_drop_in(const LocalServer &server) {
+    const AsRoot root;
+    return !server.unit().empty() && os::read_text(drop_in_directory(server) + "/restart.conf") == restart_drop_in;
+}
+
+void remove_restart_drop_in(const LocalServer &server) {
+    const AsRoot root;
+    const std::string directory = drop_in_directory(server);
+    os::remove_tree(directory + "/restart.conf");
+    ::rmdir(directory.c_str()); // unless it has other drop-ins
+    must({"/usr/bin/systemctl", "daemon-reload"}, "systemd did not reload its units");
 }
 
 } // namespace pg_ha::cli

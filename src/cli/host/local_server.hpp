@@ -48,5 +48,7 @@ void control(const LocalServer &server, const std::string &action); // start, st
 std::string end_of_log(const LocalServer &server);                  // empty: there is none, or not for us
 bool comes_back(const LocalServer &server);                         // systemd starts it again after a crash; Debian's unit does not by itself
 void let_come_back(const LocalServer &server);
+bool has_restart_drop_in(const LocalServer &server); // as let_come_back() has written it
+void remove_restart_drop_in(const LocalServer &server);
 
 } // namespace pg_ha::cli

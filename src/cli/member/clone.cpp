@@ -16,6 +16,7 @@
 #include "server_options.hpp"
 
 #include <algorithm>
+#include <cstdlib>
 #include <iostream>
 #include <map>
 #include <unistd.h>
@@ -85,6 +86,7 @@ os::Amount copy(const CloneSource &source, const CloneOptions &options, CloneTar
         throw Failure("interrupted; the unfinished copy is still in \"" + options.directory + "\"",
                       "Run the same command again: it removes it and begins anew.");
     }
+    ::unsetenv("PGPASSWORD"); // a server that inherited it would ignore its password file
     display.end();
     seconds = display.seconds();
     if (ran.status == 0) {

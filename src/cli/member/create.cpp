@@ -5,6 +5,7 @@
 #include "client/failure.hpp"
 #include "driver/state_file.hpp"
 #include "host_software.hpp"
+#include "invitation.hpp"
 #include "net/runtime.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
@@ -20,12 +21,6 @@ namespace pg_ha::cli {
 namespace {
 
 std::string settings_file(const LocalServer &server) { return server.directory + "/postgresql.auto.conf"; }
-
-// Random, and of digits and letters only.
-std::string make_password() {
-    const std::string text = text_of(make_secret());
-    return text.substr(text.rfind(' ') + 1, 64);
-}
 
 void check_is_no_standby(const LocalServer &server) {
     if (os::exists(server.directory + "/standby.signal"))

@@ -75,6 +75,11 @@ Conninfo login_of(Session &member) {
 
 } // namespace
 
+std::string make_password() {
+    const std::string text = text_of(make_secret());
+    return text.substr(text.rfind(' ') + 1, 64);
+}
+
 std::string to_text(const Invitation &invitation) {
     const std::string secret = replaced(replaced(invitation.secret, '\n', ','), ' ', '=');
     return secret + std::string(role_word) + invitation.role + std::string(password_word) + invitation.password;

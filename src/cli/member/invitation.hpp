@@ -11,6 +11,8 @@
 
 namespace pg_ha::cli {
 
+std::string make_password(); // random, and of hexadecimal digits only
+
 struct Invitation {
     std::string secret; // text of the file
     std::string role, password;

@@ -304,6 +304,8 @@ bool done_before(const LocalServer &server) {
 }
 
 Invitation invitation_for(const JoinOptions &options) {
+    if (options.own_invitation)
+        return *options.own_invitation;
     if (options.superuser_password.empty())
         return get_invitation(options.invitation, options.host, options.port);
     Conninfo superuser;

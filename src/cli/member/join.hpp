@@ -8,15 +8,17 @@
 
 #include "cli/command/command_line.hpp"
 #include "clone.hpp"
+#include "invitation.hpp"
 #include "setup.hpp"
 
 namespace pg_ha::cli {
 
 struct JoinOptions : SetupOptions, CopyOptions {
-    std::string host, port;         // of any member
-    std::string invitation;         // a file; "-": standard input; empty: by ssh, or typed in
-    std::string superuser_password; // with it the member itself is asked for the invitation
-    bool caller_starts = false;     // the server, when it is ready
+    std::string host, port;                   // of any member
+    std::string invitation;                   // a file; "-": standard input; empty: by ssh, or typed in
+    std::string superuser_password;           // with it the member itself is asked for the invitation
+    std::optional<Invitation> own_invitation; // of a member that joins again
+    bool caller_starts = false;               // the server, when it is ready
 };
 int run_join(const JoinOptions &options); // throws Failure
 

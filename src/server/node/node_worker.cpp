@@ -125,6 +125,7 @@ NetCallbacks NodeWorker::callbacks() {
     calls.log = [](NetLogLevel level, const std::string &line) { // ereport below ERROR returns
         ereport(log_level(level), (errmsg("pg_ha: %s", line.c_str()), level == NetLogLevel::warning ? hint_doctor() : 0));
     };
+    calls.requested = [this](const MemberRequest &request) { return answer_member_request(request); };
     return calls;
 }
 

@@ -9,6 +9,7 @@
 #include "control.hpp"
 #include "desk.hpp"
 #include "identity.hpp"
+#include "net/credential_keeper.hpp"
 #include "net/runtime.hpp"
 #include "shared/wake_sources.hpp"
 
@@ -57,6 +58,7 @@ private:
     bool must_not_demote();
     void demote_if_asked();
     void rejoin_if_asked();
+    std::string request_reinit(); // returns why it is refused, or nothing
     [[noreturn]] void restart_in_place();
     std::string why_replay_is_stuck(); // replay_restart.cpp
     void restart_if_replay_is_stuck();
@@ -70,7 +72,8 @@ private:
     void tell_new_primary(const Change &change);
     void tell_health();
     void tell_changes(Instant now);
-    void look_for_missing_wal(); // missing_wal.cpp
+    MemberReply answer_member_request(const MemberRequest &request); // member_requests.cpp
+    void look_for_missing_wal();                                     // missing_wal.cpp
     // operator.cpp
     void answer_operator();
     void answer(const Asked &asked, const Command &command);
@@ -96,6 +99,8 @@ private:
     Instant retry_due_{};
     Instant rejoin_due_ = never; // an attempt that has to wait
     Instant rejoin_wanted_since_ = never;
+    Instant reinit_due_ = never; // the restart for a re-clone that an operator has requested
+    CredentialKeeper keeper_;
     // A standby that its primary cannot send the next WAL: where, since when, and what follows.
     Position stuck_at_;
     Instant stuck_since_ = never;

@@ -78,6 +78,10 @@ void NodeWorker::answer_operator() {
         const std::string obstacle = driver()->obstacle(AcceptRejoin{});
         return answer_request(asked.request, obstacle.empty() ? Said::priced : Said::refused, "", obstacle.c_str());
     }
+    if (asked.what == Ask::reinit) {
+        const std::string refusal = request_reinit();
+        return answer_request(asked.request, refusal.empty() ? Said::begun : Said::refused, "", refusal.c_str());
+    }
     if (asked.what == Ask::setting)
         return answer(asked, settings_wanted(asked.target));
     const bool names_member = asked.target[0] != '\0';

@@ -35,7 +35,8 @@ constexpr seconds pause_clone{3600}; // what is there can be read meanwhile
 constexpr seconds pause_stale_copy{120};
 constexpr seconds pause_unheard{30};
 constexpr unsigned doublings_max = 6;
-constexpr Duration rejoin_retry = seconds(60); // where a person has to do something
+constexpr Duration rejoin_retry = seconds(60);                          // where a person has to do something
+constexpr Duration reinit_answer_time = std::chrono::milliseconds(200); // for the session that has requested it
 constexpr Duration rejoin_after_error = seconds(10);
 
 std::string setting(const char *name) {
@@ -73,7 +74,7 @@ Duration rejoin_pause(bool clone, Term term) {
 // Writes the request for this postmaster; with restart_after_crash off for the next one.
 // clone: why rewinding is no use; empty: it may be.  stale_copy: the last re-clone never caught up.
 void rejoin_request(const Rejoin &rejoin, const Configuration &configuration, NodeId self,
-                    const std::string &clone, bool stale_copy) {
+                    const std::string &clone, bool stale_copy, bool by_operator = false) {
     const RejoinJournal last = read_rejoin_journal(state_directory());
     RejoinJournal journal;
     journal.phase = RejoinPhase::requested;
@@ -84,6 +85,7 @@ void rejoin_request(const Rejoin &rejoin, const Configuration &configuration, No
     journal.program_directory = directory_of_programs();
     journal.system_identifier = GetSystemIdentifier();
     journal.clone = clone;
+    journal.by_operator = by_operator;
     journal.self = self;
     journal.primary = rejoin.primary_name;
     journal.conninfo = conninfo_of(rejoin.postgres);
@@ -147,9 +149,32 @@ std::string rejoin_take_report() {
     return (journal.phase == RejoinPhase::done ? "" : "not rewound, data unchanged: ") + journal.text;
 }
 
+// An open WAL gate shows that all of this server's WAL is in the primary's history (I4).
+std::string NodeWorker::request_reinit() {
+    const Status status = driver()->status();
+    const Member *primary = status.configuration.find(status.primary);
+    if (status.role != Role::standby || primary == nullptr || pg_atomic_read_u32(&shared->gate_term) != raw(status.term))
+        return "it is not a standby that follows a primary";
+    if (!restart_after_crash)
+        return "restart_after_crash is off";
+    const Position own = membership_->control.sample().local.position;
+    try {
+        rejoin_request({primary->id, primary->name, primary->postgres, status.term, timeline_of(status.term), own, own}, status.configuration, status.self,
+                       reinit_reason, false, true);
+    } catch (const std::runtime_error &error) {
+        return error.what();
+    }
+    reinit_due_ = runtime_.now() + reinit_answer_time;
+    return "";
+}
+
 // The cycle that follows runs the helper before recovery begins (rejoin_postmaster.cpp).
 void NodeWorker::rejoin_if_asked() {
     const Instant now = runtime_.now();
+    if (now >= reinit_due_ && !postmaster_stops()) {
+        ereport(LOG, (errmsg("pg_ha: restarting in place to be re-cloned: %s", reinit_reason)));
+        restart_in_place();
+    }
     if (!driver() || !(membership_->control.wanted_rejoin() || clone_)) {
         rejoin_wanted_since_ = never;
         return;

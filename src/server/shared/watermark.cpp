@@ -14,6 +14,7 @@
 
 #include "wal_files.hpp"
 
+#include "driver/watermark_block.hpp"
 #include "os/descriptor.hpp"
 
 extern "C" {
@@ -32,29 +33,9 @@ namespace pg_ha {
 
 namespace {
 
-constexpr const char *watermark_path = XLOGDIR "/pg_ha.watermark";
-constexpr uint32 watermark_magic = 0x57684770; // "pGhW"
-constexpr uint32 watermark_format = 1;
 constexpr uint64 writeback_every_ns = UINT64CONST(1000000000);
 
-// Smaller than a sector and written in place, so a crash leaves the old block or the new one.
-struct WatermarkBlock {
-    uint32 magic;
-    uint32 format;
-    uint64 reported_lsn;
-    uint64 acknowledged_lsn;
-    uint32 reported_timeline;
-    uint32 acknowledged_timeline;
-    uint32 forced_timeline;
-    uint32 as_primary;
-    uint32 boot;     // a checksum of the kernel's boot ID; 0: the watermark may be too low
-    uint32 checksum; // CRC-32C of all before it
-};
-static_assert(sizeof(WatermarkBlock) == 48);
-
 uint32 this_boot = 0; // set in the postmaster
-
-uint32 checksum_of(const WatermarkBlock &block) { return crc32c(0, &block, offsetof(WatermarkBlock, checksum)); }
 
 uint32 read_boot() {
     char id[64];
@@ -127,8 +108,7 @@ void watermark_load() {
     const ssize_t got = read_start_of(watermark_path, &block, sizeof(block));
     if (got < 0 && errno == ENOENT)
         return;
-    if (got != sizeof(block) || block.magic != watermark_magic || block.format != watermark_format ||
-        block.checksum != checksum_of(block)) {
+    if (got != sizeof(block) || !is_intact(block)) {
         ereport(LOG, (errmsg("pg_ha: ignoring unreadable file \"%s\"", watermark_path),
                       errdetail("This server cannot check whether it still has all WAL that it has acknowledged.")));
         return;

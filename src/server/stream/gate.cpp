@@ -19,6 +19,7 @@
 #include "archive_restore.hpp"
 #include "failover_slots.hpp"
 #include "fork_segment.hpp"
+#include "other_passwords.hpp"
 #include "publisher.hpp"
 #include "relayed_wal.hpp"
 #include "restreamed_segment.hpp"
@@ -234,6 +235,8 @@ WalReceiverConn *gated_connect(const ConnectRequest &request) {
     pg_atomic_write_u32(&shared->gate_connected, connection_version);
     pg_atomic_write_u64(&shared->stream_silent_since_ns, boot_now_ns());
     connection = connect_by(stock.walrcv_connect, request, upstream);
+    if (!connection)
+        connection = connect_with_other_password(stock.walrcv_connect, request, upstream, [] { return shared->upstream.version() == connection_version; });
     if (connection)
         wait_for_gate();
     return connection; // null: walreceiver raises an error with *err, and at_exit() counts it

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "consent.hpp"
+
+#include "cli/output/prompt.hpp"
+#include "client/failure.hpp"
+
+#include <iostream>
+#include <unistd.h>
+
+namespace pg_ha::cli {
+
+void Consent::declare(CommandLine &line) {
+    line.flag("yes,y", yes, "do not prompt for confirmation");
+    line.flag("dry-run", dry_run, "only show what would be done");
+}
+
+void Consent::require(const std::string &question) const {
+    if (yes || dry_run)
+        return;
+    if (::isatty(STDIN_FILENO) == 0)
+        throw Failure("this command needs confirmation, and there is no terminal",
+                      "Nothing has been changed. Run the same command with --yes.");
+    std::cout << question << " [y/N] " << std::flush;
+    if (const std::string answer = answer_of_user(); answer != "y" && answer != "Y" && answer != "yes")
+        throw Failure("not confirmed", "Nothing has been changed.");
+}
+
+} // namespace pg_ha::cli

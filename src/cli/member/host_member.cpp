@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "host_member.hpp"
+
+#include "cli/host/libraries.hpp"
+#include "client/failure.hpp"
+#include "client/member_password.hpp"
+#include "driver/password_file.hpp"
+#include "driver/state_file.hpp"
+#include "os/files.hpp"
+#include "os/process.hpp"
+#include "rejoin/running.hpp"
+
+#include <algorithm>
+#include <deque>
+#include <set>
+#include <thread>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr std::chrono::milliseconds request_poll_interval{20};
+
+// Relative paths are relative to the data directory, as for the server.
+std::string file_setting(const LocalServer &server, const char *name) {
+    const std::string path = server.setting(name).value_or("");
+    return path.empty() || path.starts_with('/') ? path : server.directory + "/" + path;
+}
+
+std::string primary_query(const std::string &schema) {
+    return "SELECT " + schema + "ha_is_primary() AS here, * FROM " + schema + "ha_primary()";
+}
+
+} // namespace
+
+bool HostMember::is_only_data_member() const {
+    return std::ranges::all_of(members(), [this](const Member &member) {
+        return (member.id == state.self) == (member.kind == MemberKind::data);
+    });
+}
+
+Credentials HostMember::credentials() const {
+    const Member *self = state.configuration.find(name());
+    const CertificateFiles certificate = {file_setting(server, "pg_ha.ssl_cert_file"),
+                                          file_setting(server, "pg_ha.ssl_key_file"),
+                                          file_setting(server, "pg_ha.ssl_ca_file")};
+    try {
+        return read_credentials({server.secret_file(), certificate, self != nullptr ? self->peer.host : ""});
+    } catch (const CredentialError &error) {
+        throw Failure(error.what(), error.hint());
+    } catch (const std::runtime_error &error) {
+        throw Failure(error.what(), "Copy the secret file from another member, with mode 0600.");
+    }
+}
+
+Conninfo HostMember::login() const {
+    Conninfo login(server.setting("pg_ha.replication_conninfo").value_or(""));
+    if (const std::optional<PasswordFile> file = read_password_file(state_directory); file && login.text().empty()) {
+        login.set("user", file->role);
+        login.set("passfile", password_path(state_directory));
+    }
+    if (!login.get("passfile").empty())
+        login.set("password", login.get("password")); // even an empty one overrides the caller's PGPASSWORD
+    return login;
+}
+
+std::optional<HostMember> find_host_member(const LocalServer &server) {
+    const std::string directory = server.state_directory();
+    const StateView view = read_state(directory);
+    if (view.condition != StateCondition::valid || view.state.configuration.members.empty())
+        return std::nullopt;
+    return HostMember{server, directory, view.state};
+}
+
+ReachedPrimary reach_primary(const HostMember &member) {
+    std::deque<Endpoint> servers;
+    for (const Member &other : member.members())
+        if (other.kind == MemberKind::data)
+            servers.insert(other.id == member.state.configuration.recorded_by ? servers.begin() : servers.end(),
+                           other.postgres);
+    std::set<std::string> tried;
+    std::string errors;
+    Conninfo login = member.login();
+    while (!servers.empty()) {
+        os::leave_if_stopped();
+        const Endpoint server = servers.front();
+        servers.pop_front();
+        if (!tried.insert(address_text(server)).second)
+            continue;
+        login.set_server(server.host, std::to_string(server.port));
+        try {
+            use_accepted_password(member.state_directory, login);
+            Session session(login);
+            const std::string schema = session.required_schema();
+            const Answer known = session.ask(primary_query(schema));
+            if (known.is_true(0, "here"))
+                return {known.text(0, "name"), std::move(session), schema};
+            if (known.get(0, "host")) // it may have joined since this member stored its state
+                servers.push_front({known.text(0, "host"), static_cast<std::uint16_t>(number(known.text(0, "port")))});
+        } catch (const Failure &failure) {
+            errors += std::string("\n") + failure.what();
+        }
+    }
+    throw Failure("no primary is reachable" + (errors.empty() ? "" : ":" + errors),
+                  "\"pg_hactl status\" on another member shows whether there is one. If this member has missed a "
+                  "rotation, see --invitation in \"pg_hactl rotate --help\".",
+                  exit_no_primary);
+}
+
+std::string address_text(const Endpoint &endpoint) {
+    return host_and_port(endpoint.host, std::to_string(endpoint.port));
+}
+
+bool preloads_pg_ha(const LocalServer &server) {
+    return lists_library(server.setting("shared_preload_libraries").value_or(""), "pg_ha");
+}
+
+bool has_postmaster(const LocalServer &server) { return rejoin::member_runs(server.directory) || is_running(server); }
+
+void refuse_to_stop_container(const LocalServer &server, const std::string &hint) {
+    if (os::exists(server.directory + ".lock") && has_postmaster(server))
+        throw Failure("this command would stop the server, and with it the container", hint);
+}
+
+void stop_host_server(const LocalServer &server) {
+    if (!has_postmaster(server) && server.unit().empty())
+        return;
+    try {
+        control(server, "stop");
+    } catch (const Failure &) {
+        if (has_postmaster(server))
+            throw;
+    }
+}
+
+MemberReply complete_request(const Credentials &credentials, const Member &member, RequestKind kind,
+                             const std::string &value, std::chrono::seconds timeout) {
+    const auto deadline = std::chrono::steady_clock::now() + timeout;
+    for (;; std::this_thread::sleep_for(request_poll_interval)) {
+        MemberReply reply = send_request(credentials, member.peer, {kind, member.name, value});
+        os::leave_if_stopped();
+        if (reply.status != ReplyStatus::pending || std::chrono::steady_clock::now() >= deadline)
+            return reply;
+    }
+}
+
+} // namespace pg_ha::cli

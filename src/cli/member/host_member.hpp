@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The member on this host as its state directory describes it, for commands that must also work while its server is
+// stopped or has lost its data.
+#pragma once
+
+#include "cli/host/local_server.hpp"
+#include "client/session.hpp"
+#include "core/event.hpp"
+#include "net/member_request.hpp"
+
+#include <chrono>
+
+namespace pg_ha::cli {
+
+struct HostMember {
+    LocalServer server;
+    std::string state_directory;
+    DurableState state;
+
+    [[nodiscard]] const std::string &name() const { return state.node_name; }
+    [[nodiscard]] const std::vector<Member> &members() const { return state.configuration.members; }
+    [[nodiscard]] bool is_only_data_member() const;
+
+    // For the peer port. Throws Failure.
+    [[nodiscard]] Credentials credentials() const;
+
+    // The replication role's login, without a host.
+    [[nodiscard]] Conninfo login() const;
+};
+
+// Nothing unless the state directory has a usable state of a cluster.
+std::optional<HostMember> find_host_member(const LocalServer &server);
+
+// A session of the replication role with a primary that holds its lease.
+struct ReachedPrimary {
+    std::string name;
+    Session session;
+    std::string schema;
+};
+
+// It may be this member. Throws Failure with exit_no_primary.
+ReachedPrimary reach_primary(const HostMember &member);
+
+std::string address_text(const Endpoint &endpoint); // "db1:7432"
+
+// Whether the configuration files list pg_ha in shared_preload_libraries.
+bool preloads_pg_ha(const LocalServer &server);
+
+// Also true if the data directory is too damaged for pg_ctl.
+bool has_postmaster(const LocalServer &server);
+
+// Throws Failure with `hint` if the server is that of pg_hactl run, whose container would end with it.
+void refuse_to_stop_container(const LocalServer &server, const std::string &hint);
+
+// Also ends systemd's attempts to start a server that keeps failing.
+void stop_host_server(const LocalServer &server);
+
+// Repeats the request while it is pending, up to `timeout`.
+MemberReply complete_request(const Credentials &credentials, const Member &member, RequestKind kind,
+                             const std::string &value, std::chrono::seconds timeout = std::chrono::seconds(60));
+
+} // namespace pg_ha::cli

@@ -1,0 +1,367 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// pg_hactl leave: takes the server on this host out of its cluster, and undoes what create or join did here.
+// The state file is removed late, so a repeated command can tell how far an interrupted one has come.
+//
+// Must never leave a writable server at a member's address: standby.signal is written before pg_ha is removed from
+// the libraries. Only the last data member becomes an ordinary server.
+#include "cli/cluster/operator.hpp"
+#include "cli/cluster/status.hpp"
+#include "cli/host/member_settings.hpp"
+#include "client/failure.hpp"
+#include "consent.hpp"
+#include "driver/operations.hpp"
+#include "driver/rejoin_journal.hpp"
+#include "driver/state_echo.hpp"
+#include "host_member.hpp"
+#include "member_traces.hpp"
+#include "os/files.hpp"
+#include "os/process.hpp"
+#include "setup.hpp"
+
+#include <iostream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr std::chrono::seconds removal_timeout{60};
+
+struct LeaveOptions {
+    std::string directory;
+    Consent consent;
+    bool local_only = false;
+};
+
+// The cluster without this member, as the primary sees it.
+struct Remaining {
+    bool is_listed = false;
+    bool is_live_voter = false;
+    bool is_in_sync_set = false;
+    unsigned voters = 0; // with this member
+
+    unsigned live_voters = 0;
+    unsigned in_sync_set = 0;
+    unsigned data = 0;
+    unsigned may_vote = 0;
+};
+
+Remaining remaining_without(const std::string &name, const Answer &members) {
+    Remaining rest;
+    for (std::size_t row = 0; row < members.rows(); row++) {
+        const bool live_voter = members.is_true(row, "voter") && members.text(row, "liveness") == "alive";
+        rest.voters += members.is_true(row, "voter") ? 1 : 0;
+        if (members.text(row, "name") == name) {
+            rest.is_listed = true;
+            rest.is_live_voter = live_voter;
+            rest.is_in_sync_set = members.is_true(row, "in_sync_set");
+            continue;
+        }
+        rest.live_voters += live_voter ? 1 : 0;
+        rest.in_sync_set += members.is_true(row, "in_sync_set") ? 1 : 0;
+        if (!only_reads(members, row)) {
+            rest.may_vote++;
+            rest.data += members.text(row, "kind") == "data" ? 1 : 0;
+        }
+    }
+    return rest;
+}
+
+Member peer_of(ReachedPrimary &primary) {
+    const Answer row = primary.session.ask("SELECT * FROM " + primary.schema + "ha_members WHERE is_self");
+    Member member;
+    member.name = primary.name;
+    member.peer = {row.text(0, "peer_host"), static_cast<std::uint16_t>(number(row.text(0, "peer_port")))};
+    return member;
+}
+
+void check_can_switch_over(const HostMember &member) {
+    Session session(member.server.conninfo());
+    const Answer check = session.ask("SELECT * FROM " + session.required_schema() + "ha_switchover_check()");
+    if (check.get(0, "obstacle"))
+        throw Failure(member.name() + " is the primary, and cannot switch over: " + check.text(0, "obstacle"),
+                      "Nothing has been changed. To dissolve the cluster, run \"pg_hactl leave\" on the standbys "
+                      "first, and \"pg_hactl remove\" for those that are lost. To keep it, add a voter first.");
+}
+
+// Returns whether this member is the primary.
+bool check_cluster_can_spare(const HostMember &member) {
+    ReachedPrimary primary = [&member] {
+        try {
+            return reach_primary(member);
+        } catch (const Failure &failure) {
+            throw Failure(failure.what(),
+                          "Nothing has been changed. Repeat the command when the cluster has a primary. If the "
+                          "cluster is gone, or has removed this member, use --local-only.",
+                          failure.status());
+        }
+    }();
+    const bool is_primary = primary.name == member.name();
+    if (is_primary)
+        check_can_switch_over(member);
+    const MemberReply reply = complete_request(member.credentials(), peer_of(primary), RequestKind::check_secret, "");
+    if (reply.status >= ReplyStatus::old_release)
+        throw Failure("the primary " + primary.name + " cannot take the request: " + reply.text,
+                      "Nothing has been changed. Run \"pg_hactl leave --local-only\" here, and then \"pg_hactl "
+                      "remove " +
+                          member.name() + "\" on the primary.");
+
+    const Remaining rest =
+        remaining_without(member.name(), primary.session.ask("SELECT * FROM " + primary.schema + "ha_members"));
+    if (rest.is_live_voter && 2 * rest.live_voters <= rest.voters)
+        throw Failure("without " + member.name() + ", only " + std::to_string(rest.live_voters) + " of " +
+                          std::to_string(rest.voters) + " voters would be reachable, and all writes would stop",
+                      "Nothing has been changed. Start the missing members, or run \"pg_hactl remove\" for them.");
+    const std::string needed = primary.session.value("SELECT coalesce(value, own) FROM " + primary.schema +
+                                                     "ha_settings WHERE name LIKE '%min_sync_standbys'");
+    if (rest.is_in_sync_set && rest.in_sync_set <= number(needed))
+        throw Failure("commits need " + member.name() + ", because min_sync_standbys is " + needed,
+                      "Nothing has been changed. Add a standby, or lower it with \"pg_hactl set\".");
+    if (rest.is_listed && (rest.may_vote < 3 || rest.data < 2))
+        std::cerr << "WARNING:  without " << member.name() << ", the cluster has no automatic failover until you add "
+                  << (rest.data < 2 ? "a server" : "a server or a witness") << "\n";
+    return is_primary;
+}
+
+// The primary refuses for one lease after the stop, and may itself be new.
+void remove_from_cluster(const HostMember &member) {
+    const Credentials credentials = member.credentials();
+    const auto deadline = std::chrono::steady_clock::now() + removal_timeout;
+    std::string reason;
+    do {
+        try {
+            ReachedPrimary primary = reach_primary(member);
+            const MemberReply reply = complete_request(credentials, peer_of(primary), RequestKind::remove_member,
+                                                       std::to_string(raw(member.state.self)), removal_timeout);
+            if (reply.status == ReplyStatus::done)
+                return;
+            reason = reply.text;
+        } catch (const Failure &failure) {
+            reason = failure.what();
+        }
+        os::wait_a_second();
+    } while (std::chrono::steady_clock::now() < deadline);
+    throw Failure("the cluster has not removed " + member.name() + ": " + reason,
+                  "The server is stopped. Run the same command again, or start the server to stay a member.");
+}
+
+void make_standby(const LocalServer &server) {
+    if (os::exists(server.directory + "/PG_VERSION"))
+        os::write_file(server.directory + "/standby.signal", "");
+}
+
+void unload_pg_ha(const LocalServer &server, const Steps &steps) {
+    steps.take("remove pg_ha from shared_preload_libraries, and its replication slots", [&] {
+        remove_library(server);
+        remove_data_traces(server);
+    });
+}
+
+bool is_acting_primary(const LocalServer &server) {
+    try {
+        Session session(server.conninfo());
+        return has_pg_ha(session) && session.value("SELECT " + session.required_schema() + "ha_is_primary()") == "t";
+    } catch (const Failure &) {
+        return false;
+    }
+}
+
+void leave_as_standby(const LocalServer &server, const std::optional<HostMember> &member, const LeaveOptions &options) {
+    const bool tells_cluster = member && !options.local_only;
+    if (!tells_cluster && is_acting_primary(server))
+        throw Failure(server.name() + " is the primary", "Run the command without --local-only.");
+    const bool is_primary = tells_cluster && check_cluster_can_spare(*member);
+    std::cout << server.name() << " leaves its cluster. It keeps its data, and is stopped.\n" << std::flush;
+    options.consent.require("Leave the cluster?");
+
+    const Steps steps(options.consent.dry_run);
+    if (is_primary)
+        steps.take("switch over to another member", [&] {
+            Cluster cluster(server.conninfo());
+            switch_over(cluster, "");
+        });
+    steps.take("stop " + server.name(), [&] {
+        stop_host_server(server);
+        make_standby(server);
+    });
+    if (tells_cluster)
+        steps.take("remove " + member->name() + " from the cluster",
+                   [&] { remove_from_cluster(find_host_member(server).value_or(*member)); });
+    unload_pg_ha(server, steps);
+}
+
+// A site's synchronous_standby_names and read-only default apply again, now that pg_ha is not loaded.
+Session session_for_drops(const LocalServer &server, const std::string &database) {
+    Conninfo conninfo = server.conninfo();
+    conninfo.set("dbname", database);
+    Session session(conninfo);
+    session.ask("SET synchronous_commit = local");
+    session.ask("SET default_transaction_read_only = off");
+    return session;
+}
+
+// Nothing is dropped with CASCADE. Returns what had to be kept.
+std::vector<std::string> drop_sql_objects(const LocalServer &server) {
+    std::vector<std::string> kept;
+    Session home = session_for_drops(server, "postgres");
+    const auto has_role = [&home](const std::string &role, const std::string &condition) {
+        return home.ask("SELECT FROM pg_catalog.pg_roles r WHERE rolname = $1" + condition, {role}).rows() == 1;
+    };
+    std::vector<std::string> roles;
+    if (has_role(members_role, ""))
+        roles.emplace_back(members_role);
+    if (has_role(operator_role_name, " AND NOT EXISTS (SELECT FROM pg_catalog.pg_auth_members WHERE roleid = r.oid)"))
+        roles.emplace_back(operator_role_name);
+    else if (has_role(operator_role_name, ""))
+        kept.push_back(std::string("the role ") + operator_role_name + ", which has members");
+
+    const Answer databases = home.ask("SELECT datname FROM pg_catalog.pg_database WHERE datallowconn");
+    for (std::size_t row = 0; row < databases.rows(); row++) {
+        const std::string database = databases.text(row, "datname");
+        try {
+            Session session = session_for_drops(server, database);
+            for (const std::string &role : roles) {
+                session.ask("REASSIGN OWNED BY " + role + " TO CURRENT_USER");
+                session.ask("DROP OWNED BY " + role);
+            }
+            session.ask("DROP EXTENSION IF EXISTS pg_ha");
+        } catch (const Failure &failure) {
+            kept.push_back("the extension in database \"" + database + "\", if it has one: " + failure.what());
+        }
+    }
+    for (const std::string &role : roles)
+        if (!home.try_ask("DROP ROLE " + role))
+            kept.push_back("the role " + role + ", which still has privileges");
+    return kept;
+}
+
+// The state file alone is no proof that no other server is the primary, so the server has to be elected first.
+std::vector<std::string> dissolve_cluster(const HostMember &member, const Consent &consent) {
+    const LocalServer &server = member.server;
+    std::cout << member.name() << " is the last server of its cluster. It restarts as an ordinary PostgreSQL server, "
+              << "which ends its sessions.\n";
+    if (member.members().size() > 1)
+        std::cout << "Stop the witnesses afterwards, and remove their state directories.\n";
+    std::cout << std::flush;
+    consent.require("Dissolve the cluster?");
+
+    const Steps steps(consent.dry_run);
+    if (preloads_pg_ha(server) && !is_acting_primary(server))
+        steps.take("wait until " + server.name() + " is the primary", [&] {
+            if (!has_postmaster(server))
+                control(server, "start");
+            wait_and_show(server, "the server is not the primary", [](const Answer &cluster, const Answer &) {
+                return cluster.text(0, "role") == "primary" && cluster.is_true(0, "quorum");
+            });
+        });
+    steps.take("stop " + server.name(), [&] {
+        stop_host_server(server);
+        if (!find_host_member(server).value_or(member).is_only_data_member()) {
+            control(server, "start");
+            throw Failure("another server has just joined", "Run the same command again.");
+        }
+    });
+    unload_pg_ha(server, steps);
+    steps.take("start " + server.name(), [&] {
+        os::remove_tree(server.directory + "/standby.signal");
+        control(server, "start");
+        wait_for(server);
+    });
+    std::vector<std::string> kept;
+    steps.take("drop the extension and pg_ha's roles", [&] { kept = drop_sql_objects(server); });
+    return kept;
+}
+
+void clean_host(const LocalServer &server, const Steps &steps) {
+    steps.take("remove the members' lines from pg_hba.conf", [&] { remove_member_rules(server); });
+    if (has_restart_drop_in(server))
+        steps.take("remove the systemd drop-in of " + server.unit(), [&] { remove_restart_drop_in(server); });
+    steps.take("remove the secret, the password and the state in " + server.state_directory(),
+               [&] { remove_member_state(server); });
+    steps.take("remove pg_ha's settings from postgresql.auto.conf", [&] {
+        remove_pg_ha_settings(server);
+        if (has_postmaster(server))
+            Session(server.conninfo()).value("SELECT pg_catalog.pg_reload_conf()");
+    });
+}
+
+void check_can_leave(const LocalServer &server, bool has_state, bool local_only) {
+    if (rejoin_unfinished(read_rejoin_journal(server.state_directory()).phase))
+        throw Failure(server.name() + " is in the middle of a rewind or re-clone",
+                      "Nothing has been changed. \"pg_hactl reinit\" finishes it.");
+    if (!has_state && preloads_pg_ha(server)) {
+        if (!os::exists(server.secret_file()) && !os::exists(server.directory + "/" + echo_file_name))
+            throw Failure(server.name() + " is not a member of a cluster",
+                          "To unload pg_ha, remove it from shared_preload_libraries and restart the server.");
+        if (!local_only)
+            throw Failure("there is no member's state in \"" + server.state_directory() + "\"",
+                          "Run \"pg_hactl leave --local-only\" here, and then \"pg_hactl remove\" on a member.");
+    }
+    refuse_to_stop_container(server, "Remove the container and its volume, and take it out of PG_HA_HOSTS. Then run "
+                                     "\"pg_hactl remove\" in another container.");
+    check_may_control(server);
+    check_can_edit_configuration(server);
+}
+
+void report_what_is_left(const LocalServer &server, const std::vector<std::string> &kept, bool local_only) {
+    const bool is_standby = os::exists(server.directory + "/standby.signal");
+    std::cout << "\n" << server.name() << " is not a member of a cluster.\n";
+    if (!kept.empty())
+        std::cout << "Kept:\n";
+    for (const std::string &line : kept)
+        std::cout << "  " << line << "\n";
+    if (is_standby)
+        std::cout << "If it is started, it is a read-only standby with the data of today. Remove it from the clients' "
+                     "host lists and from\npg_ha.peers. Only then may you remove standby.signal to make it writable. "
+                     "If its disk leaves your control,\nrun \"pg_hactl rotate\" on a member.\n";
+    if (local_only)
+        std::cout << "If the cluster still lists it, run \"pg_hactl remove\" on a member.\n";
+}
+
+int run_leave(const LeaveOptions &options) {
+    const LocalServer server = find_local_server(options.directory);
+    const std::optional<HostMember> member = find_host_member(server);
+    const std::string state_directory = server.state_directory(), secret_file = server.secret_file();
+    if (!server.exists() && !os::exists(state_directory))
+        throw Failure(server.name() + " does not exist", "Name its data directory with -D.");
+    check_can_leave(server, member.has_value(), options.local_only);
+    std::vector<std::string> kept;
+    if (member && member->is_only_data_member() && !options.local_only) {
+        kept = dissolve_cluster(*member, options.consent);
+    } else if (member || preloads_pg_ha(server)) {
+        leave_as_standby(server, member, options);
+    } else {
+        std::cout << server.name() << " does not load pg_ha. What is left of a membership is removed.\n" << std::flush;
+        options.consent.require("Continue?");
+    }
+    clean_host(server, Steps(options.consent.dry_run));
+    if (options.consent.dry_run)
+        return exit_done;
+    const std::vector<std::string> files = kept_traces(server, state_directory, secret_file);
+    kept.insert(kept.begin(), files.begin(), files.end());
+    report_what_is_left(server, kept, options.local_only);
+    return exit_done;
+}
+
+} // namespace
+
+Action leave_command(CommandLine &line) {
+    LeaveOptions options;
+    line.option("pgdata,D", "DIRECTORY", options.directory, local_directory_help);
+    line.flag("local-only", options.local_only,
+              "do not contact the cluster, because it is gone or has removed this member");
+    options.consent.declare(line);
+    line.parse({
+        .description = "pg_hactl leave removes the server on this host from its cluster, and undoes what create or\n"
+                       "join did here. A primary switches over first. The server keeps its data and stays a stopped\n"
+                       "standby. The last server of a cluster becomes an ordinary PostgreSQL server instead. It is\n"
+                       "safe to run the command again.",
+        .usage = {"[--yes | --dry-run] [OPTION]..."},
+        .exit_status = "0 success, 1 refused or failed, 2 no primary, 3 a server is unreachable,\n"
+                       "4 invalid command line.",
+    });
+    options.directory = absolute_if_given(options.directory);
+    return [options] { return run_leave(options); };
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,205 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "member_traces.hpp"
+
+#include "cli/host/libraries.hpp"
+#include "cli/host/member_settings.hpp"
+#include "client/failure.hpp"
+#include "driver/state_echo.hpp"
+#include "driver/watermark_block.hpp"
+#include "os/descriptor.hpp"
+#include "os/files.hpp"
+#include "server_settings.hpp"
+
+#include <filesystem>
+#include <regex>
+#include <sstream>
+#include <unistd.h>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr const char *libraries_setting = "shared_preload_libraries";
+
+// As in src/server/config.
+constexpr std::string_view block_begin = "# BEGIN pg_ha ";
+constexpr std::string_view block_end = "# END pg_ha";
+constexpr const char *cluster_settings_name = "pg_ha.cluster.conf";
+
+std::vector<std::string> lines_with_ends(const std::string &text) {
+    std::vector<std::string> lines;
+    std::istringstream in(text);
+    for (std::string line; std::getline(in, line);)
+        lines.push_back(in.eof() ? line : line + "\n");
+    return lines;
+}
+
+std::set<std::string> pg_ha_settings_in(const std::string &text) {
+    std::set<std::string> names = settings_in(text);
+    std::erase_if(names, [](const std::string &name) { return !name.starts_with("pg_ha."); });
+    return names;
+}
+
+std::string without_pg_ha_settings(const std::string &text) { return without_settings(text, pg_ha_settings_in(text)); }
+
+std::string auto_conf_of(const LocalServer &server) { return server.directory + "/postgresql.auto.conf"; }
+
+std::string cluster_settings_of(const LocalServer &server) {
+    return parent_of(server.config_file) + "/" + cluster_settings_name;
+}
+
+std::vector<std::string> rules_files_of(const LocalServer &server) {
+    std::vector<std::string> files;
+    for (const char *name : {"hba_file", "ident_file"})
+        if (const std::string file = server.setting(name).value_or(""); os::exists(file))
+            files.push_back(file);
+    return files;
+}
+
+void replace_if_different(const std::string &file, const std::string &text) {
+    if (os::exists(file) && os::read_text(file) != text)
+        write_configuration(file, text);
+}
+
+std::vector<std::string> entries_if_any(const std::string &directory) {
+    return os::exists(directory + "/.") ? os::entries(directory) : std::vector<std::string>{};
+}
+
+} // namespace
+
+std::string without_member_rules(const std::string &text) {
+    static const std::regex members_rule("^host[a-z]*  (replication,)?postgres  ");
+    std::string result;
+    bool after_comment = false;
+    for (const std::string &line : lines_with_ends(text)) {
+        after_comment = line.starts_with("# pg_ha: members reach each other") ||
+                        (after_comment && std::regex_search(line, members_rule));
+        if (!after_comment && !line.starts_with(block_begin) && !line.starts_with(block_end))
+            result += line;
+    }
+    return result;
+}
+
+std::string with_cluster_settings_inlined(const std::string &text, const std::string &cluster_settings) {
+    std::string inlined;
+    for (const std::string &line : lines_with_ends(cluster_settings))
+        if (!line.starts_with('#'))
+            inlined += line;
+    std::string result;
+    bool in_block = false;
+    for (const std::string &line : lines_with_ends(text)) {
+        const bool is_include = line.starts_with("include") && line.find(cluster_settings_name) != std::string::npos;
+        if (line.starts_with(block_begin) || line.starts_with(block_end))
+            in_block = line.starts_with(block_begin);
+        else if (in_block)
+            result += without_settings(without_pg_ha_settings(is_include ? inlined : line), {libraries_setting});
+        else
+            result += line;
+    }
+    return result;
+}
+
+void check_can_edit_configuration(const LocalServer &server) {
+    const auto check = [](const std::string &file, const std::string &text) {
+        if (os::read_text(file) != text && ::access(parent_of(os::real_path(file)).c_str(), W_OK | X_OK) != 0)
+            throw Failure("the server's user cannot replace \"" + file + "\"",
+                          "Nothing has been changed. Make its directory writable, or remove pg_ha's lines from it.");
+    };
+    for (const std::string &file : rules_files_of(server))
+        check(file, without_member_rules(os::read_text(file)));
+    check(server.config_file, with_cluster_settings_inlined(os::read_text(server.config_file), ""));
+}
+
+// The other libraries stay loaded at every step. The override remains only if the site's files need it.
+void remove_library(const LocalServer &server) {
+    const std::string file = auto_conf_of(server);
+    if (!os::exists(server.directory + "/PG_VERSION"))
+        return;
+    std::vector<std::string> others = path_entries(server.setting(libraries_setting).value_or(""));
+    std::erase_if(others, [](const std::string &entry) { return library_name(entry) == "pg_ha"; });
+    std::string list;
+    for (const std::string &entry : others)
+        list +=
+            (list.empty() ? "" : ", ") + (entry.find_first_of(", ") == std::string::npos ? entry : '"' + entry + '"');
+    const std::string with_override = edit_settings(os::read_text(file), {{libraries_setting, list}});
+    os::write_file(file, with_override);
+
+    const std::string managed = cluster_settings_of(server);
+    replace_if_different(server.config_file,
+                         with_cluster_settings_inlined(os::read_text(server.config_file), os::read_text(managed)));
+    os::remove_tree(managed + ".previous");
+    os::remove_tree(managed);
+
+    os::write_file(file, without_settings(with_override, {libraries_setting}));
+    if (path_entries(server.setting(libraries_setting).value_or("")) != others)
+        os::write_file(file, with_override);
+}
+
+void remove_member_rules(const LocalServer &server) {
+    for (const std::string &file : rules_files_of(server))
+        replace_if_different(file, without_member_rules(os::read_text(file)));
+}
+
+void remove_data_traces(const LocalServer &server) {
+    // PostgreSQL does not start with half a slot, but removes one whose name ends with .tmp.
+    const std::string slots = server.directory + "/pg_replslot/";
+    for (const std::string &name : entries_if_any(slots))
+        if (name.starts_with("pg_ha_") && !name.ends_with(".tmp")) {
+            const std::string slot = slots + name;
+            os::remove_tree(slot + ".tmp");
+            os::move(slot, slot + ".tmp");
+            os::remove_tree(slot + ".tmp");
+        }
+    for (const char *name : {echo_file_name, "pg_ha.members", "pg_ha.lock", watermark_path})
+        os::remove_tree(server.directory + "/" + name);
+}
+
+// The state file goes first: as long as it exists, a repeated pg_hactl leave needs the secret.
+void remove_member_state(const LocalServer &server) {
+    const std::string directory = server.state_directory();
+    const bool is_private = directory == server.directory + ".pg_ha";
+    os::remove_tree(directory + "/state");
+    for (const std::string &name : entries_if_any(directory)) {
+        const std::string stem = name.substr(0, name.find('.'));
+        if (is_private ? name != "diverged" && name != "lost+found"
+                       : stem == "state" || stem == "secret" || stem == "password")
+            os::remove_tree(std::filesystem::path(directory) / name);
+    }
+    if (const std::string secret = server.secret_file(); secret.starts_with(server.directory + "/"))
+        os::remove_tree(secret);
+    ::rmdir((directory + "/diverged").c_str()); // each only if it is empty
+    ::rmdir(directory.c_str());
+}
+
+void remove_pg_ha_settings(const LocalServer &server) {
+    replace_if_different(auto_conf_of(server), without_pg_ha_settings(os::read_text(auto_conf_of(server))));
+}
+
+std::vector<std::string> kept_traces(const LocalServer &server, const std::string &state_directory,
+                                     const std::string &secret_file) {
+    std::vector<std::string> kept;
+    if (os::exists(server.directory + "/PG_VERSION")) {
+        kept.push_back("the data in " + server.directory);
+        const std::string data = os::real_path(server.directory);
+        for (const std::string &name : os::entries(parent_of(data)))
+            if (const std::string path = parent_of(data) + "/" + name; path.starts_with(data + ".before_join"))
+                kept.push_back(path + ", which pg_hactl has set aside");
+    }
+    if (os::exists(state_directory + "/diverged"))
+        kept.push_back(state_directory + "/diverged, the WAL that was saved before a rewind or re-clone");
+    else if (os::exists(state_directory))
+        kept.push_back("the directory " + state_directory + ", without secret and password");
+    if (os::exists(secret_file))
+        kept.push_back("the cluster secret in " + secret_file + ", which you should remove");
+    std::string names;
+    for (const std::string &name : settings_in(os::read_text(auto_conf_of(server))))
+        if (!name.empty())
+            names += (names.empty() ? "" : ", ") + name;
+    if (!names.empty())
+        kept.push_back("these settings in postgresql.auto.conf: " + names);
+    if (!pg_ha_settings_in(os::read_text(server.config_file)).empty())
+        kept.push_back("your own pg_ha settings in " + server.config_file + ", which have no effect");
+    return kept;
+}
+
+} // namespace pg_ha::cli

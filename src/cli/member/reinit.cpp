@@ -1,0 +1,383 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// pg_hactl reinit: replaces the data of this standby with a new copy of the primary's.
+//
+// It uses the re-clone of a rejoin (src/rejoin), which keeps the old data until the copy is complete. A server that
+// follows the primary does that in place, and votes meanwhile. For any other, this command writes the request and runs
+// the helper. If the server's settings are lost as well, it joins again under its old name.
+//
+// Must never replace data that has acknowledged commits which the primary lacks (I13).
+#include "client/failure.hpp"
+#include "consent.hpp"
+#include "core/wal_safety.hpp"
+#include "driver/password_file.hpp"
+#include "driver/rejoin_journal.hpp"
+#include "driver/timeline_history.hpp"
+#include "driver/watermark_block.hpp"
+#include "host_member.hpp"
+#include "join.hpp"
+#include "cli/host/programs.hpp"
+#include "os/files.hpp"
+#include "os/process.hpp"
+#include "set_aside.hpp"
+
+#include <algorithm>
+#include <cstring>
+#include <iostream>
+#include <sstream>
+#include <thread>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr std::chrono::milliseconds reinit_poll_interval{200};
+constexpr std::chrono::seconds reinit_start_timeout{120};
+
+// A postmaster notices within a minute that its data directory is gone.
+constexpr std::chrono::seconds lost_server_timeout{120};
+
+struct ReinitOptions {
+    std::string directory;
+    Consent consent;
+};
+
+// All zeros if the file is missing or damaged.
+WatermarkBlock read_watermark(const LocalServer &server) {
+    const std::string bytes = os::read_text(server.directory + "/" + watermark_path);
+    WatermarkBlock block = {};
+    if (bytes.size() == sizeof block)
+        std::memcpy(&block, bytes.data(), sizeof block);
+    return is_intact(block) ? block : WatermarkBlock{};
+}
+
+History history_of(const HostMember &member, const ReachedPrimary &primary) {
+    Session stream(primary.session.conninfo(), Session::Kind::replication);
+    const Answer system = stream.ask("IDENTIFY_SYSTEM");
+    if (number(system.text(0, "systemid")) != member.state.configuration.system_identifier)
+        throw Failure("the server at " + stream.server() + " belongs to another cluster");
+    const std::string timeline = system.text(0, "timeline");
+    History history;
+    std::istringstream lines(timeline == "1" ? "" : stream.ask("TIMELINE_HISTORY " + timeline).text(0, "content"));
+    for (std::string line; std::getline(lines, line);)
+        if (const std::optional<HistoryLine> entry = parse_history_line(line.c_str()))
+            history.push_back({entry->timeline, entry->end});
+    history.push_back({static_cast<Timeline>(number(timeline)), Lsn::none});
+    return history;
+}
+
+// Where this member's WAL ends, and where it leaves the primary's history. They are equal if it has not diverged.
+struct OwnWal {
+    Position end, fork;
+};
+
+// Throws Failure if the member must keep its data. Only a running member can learn that an operator has accepted
+// the loss in a forced failover, so this check is stricter than the server's.
+OwnWal check_own_wal(const HostMember &member, const WatermarkBlock &mark, const History &history,
+                     const std::string &primary) {
+    const Position end = {static_cast<Timeline>(mark.reported_timeline), static_cast<Lsn>(mark.reported_lsn)};
+    const CommitEvidence evidence = {
+        {static_cast<Timeline>(mark.acknowledged_timeline), static_cast<Lsn>(mark.acknowledged_lsn)},
+        static_cast<Timeline>(mark.forced_timeline)};
+    const Timeline current = history.back().timeline;
+    if (timeline_of(member.state.term) > current ||
+        reason_to_keep(evidence, end, {history, Timeline::none, member.state.by_hand}) != KeepReason::none)
+        throw Failure(member.name() + " may have acknowledged commits that the primary " + primary + " lacks",
+                      "Nothing has been changed. Start this server if it is stopped, and copy what you need from it. "
+                      "Unless it then rejoins automatically, run SELECT ha_rejoin(accept_data_loss => true) on it. "
+                      "If it does not start, move its data directory away and run this command again.");
+    if (end.timeline == Timeline::none)
+        return {{current, Lsn::none}, {current, Lsn::none}};
+    const auto entry = std::ranges::find(history, end.timeline, &TimelineEnd::timeline);
+    if (entry == history.end())
+        return {end, {}};
+    return {end, {end.timeline, entry->end == Lsn::none ? end.lsn : std::min(end.lsn, entry->end)}};
+}
+
+// What stopping the server and the swap of a re-clone expect to find.
+void repair_layout(const LocalServer &server) {
+    for (const char *name : {"", "/global", "/pg_wal"}) {
+        const std::string path = server.directory + name, target = os::link_target(path);
+        os::make_directory(target.starts_with('/') ? target : path, 0700);
+    }
+    if (!os::exists(server.directory + "/global/pg_control"))
+        os::write_file(server.directory + "/global/pg_control", "");
+    const std::string version = std::to_string(local_version() / 10000);
+    if (const std::string found = os::read_text(server.directory + "/PG_VERSION"); number(found) == 0)
+        os::write_file(server.directory + "/PG_VERSION", version + "\n");
+}
+
+bool is_under_way(const RejoinJournal &journal) {
+    return journal.phase == RejoinPhase::requested || rejoin_unfinished(journal.phase);
+}
+
+void check_outcome(const HostMember &member, bool stopped) {
+    const RejoinJournal journal = read_rejoin_journal(member.state_directory);
+    if (journal.phase == RejoinPhase::done)
+        return;
+    throw Failure("the re-clone has failed: " + journal.text,
+                  std::string(stopped ? "The server is stopped. " : "") +
+                      (rejoin_unfinished(journal.phase) ? "" : "It has its old data. ") +
+                      "Fix the cause, and run the same command again.");
+}
+
+// The primary knows the progress.
+void await_in_place(const HostMember &member, ReachedPrimary &primary) {
+    const auto begun = std::chrono::steady_clock::now();
+    std::string shown;
+    for (;; std::this_thread::sleep_for(reinit_poll_interval)) {
+        os::leave_if_stopped();
+        const RejoinJournal journal = read_rejoin_journal(member.state_directory);
+        if (!is_under_way(journal))
+            return check_outcome(member, false);
+        const bool late = std::chrono::steady_clock::now() - begun > reinit_start_timeout;
+        if (!has_postmaster(member.server) || (late && journal.phase == RejoinPhase::requested))
+            throw Failure("the server does not carry out the re-clone",
+                          "Its log has the reason. Stop it if it runs, and run the same command again.");
+        try {
+            const std::string query = "SELECT reason FROM " + primary.schema + "ha_members WHERE name = $1 AND " +
+                                      "'recloning' = ANY (reason_codes)";
+            if (const std::string reason = primary.session.ask(query, {member.name()}).text(0, "reason");
+                !reason.empty() && reason != std::exchange(shown, reason))
+                std::cout << "  " << member.name() << " " << reason << std::endl;
+        } catch (const Failure &) { // the re-clone survives a failover, and the role may lack pg_monitor
+            continue;
+        }
+    }
+}
+
+// False if the server does not accept the request, so that it has to be stopped.
+bool request_in_place(const HostMember &member) {
+    try {
+        Session session(member.server.conninfo());
+        session.value("SELECT " + session.required_schema() + "ha_reinit()");
+        return true;
+    } catch (const Failure &failure) {
+        if (is_under_way(read_rejoin_journal(member.state_directory)) && failure.status() == exit_unreachable)
+            return true;
+        std::cout << "  not in place: " << failure.what() << std::endl;
+        return false;
+    }
+}
+
+RejoinJournal request_for(const HostMember &member, const ReachedPrimary &primary, Timeline timeline, OwnWal own) {
+    RejoinJournal journal;
+    journal.phase = RejoinPhase::requested;
+    journal.data_directory = member.server.directory;
+    journal.config_file = member.server.config_file;
+    journal.program_directory = program_directory();
+    journal.system_identifier = member.state.configuration.system_identifier;
+    journal.clone = reinit_reason;
+    journal.by_operator = true;
+    journal.self = member.state.self;
+    journal.primary = primary.name;
+    Conninfo login = member.login();
+    for (const Member &other : member.members()) {
+        login.set_server(other.postgres.host, std::to_string(other.postgres.port));
+        if (other.kind == MemberKind::data && other.name != member.name())
+            journal.candidates[other.name] = login.text();
+    }
+    login.set_server(primary.session.conninfo().get("host"), primary.session.conninfo().get("port"));
+    journal.conninfo = journal.candidates[primary.name] = login.text();
+    journal.term = static_cast<Term>(raw(timeline));
+    journal.timeline = timeline;
+    journal.own = own.end;
+    journal.fork = own.fork;
+    journal.began_at = journal.at = std::time(nullptr);
+    return journal;
+}
+
+void run_rejoin_helper(const HostMember &member) {
+    const os::Ran ran = os::run(
+        {program_directory() + "/pg_ha_rejoin", "--state-directory", member.state_directory}, os::Echo::off,
+        [](const std::string &line) {
+            std::cout << "  " << line << std::flush;
+            return os::Heard::a_line;
+        },
+        os::Family::group);
+    if (ran.status != rejoin_exit_done && ran.status != rejoin_exit_given_up)
+        throw Failure("pg_ha_rejoin has failed: " + os::last_lines(ran.output),
+                      "The server is stopped. Fix the cause, and run the same command again.");
+    check_outcome(member, true);
+}
+
+// The member's evidence can grow until the server has stopped, so it is checked again.
+void reclone_stopped(const HostMember &running, const ReachedPrimary &primary, const Steps &steps) {
+    const LocalServer &server = running.server;
+    refuse_to_stop_container(server, "Remove the container and its volume. A new one clones the data at its start.");
+    check_may_control(server);
+    if (has_postmaster(server) || !server.unit().empty())
+        steps.take("stop " + server.name(), [&] { stop_host_server(server); });
+    steps.take("copy the data from " + primary.name + ", then remove the old data", [&] {
+        const HostMember member = find_host_member(server).value_or(running);
+        if (!rejoin_unfinished(read_rejoin_journal(member.state_directory).phase)) {
+            const History history = history_of(member, primary);
+            const OwnWal own = check_own_wal(member, read_watermark(server), history, primary.name);
+            write_rejoin_journal(member.state_directory, request_for(member, primary, history.back().timeline, own));
+        }
+        run_rejoin_helper(member);
+    });
+    steps.take("start " + server.name(), [&] { control(server, "start"); });
+}
+
+// What the cluster remembers of this member.
+Settings remembered_settings(const HostMember &member, ReachedPrimary &primary) {
+    const Member *self = member.state.configuration.find(member.name());
+    if (self == nullptr)
+        throw Failure("the cluster has not admitted this server", "Run \"pg_hactl join " + primary.name + "\".");
+    Settings settings = {{"pg_ha.node_name", self->name},
+                         {"pg_ha.advertise_address", self->peer.host},
+                         {"pg_ha.port", std::to_string(self->peer.port)},
+                         {"port", std::to_string(self->postgres.port)}};
+    const Answer row =
+        primary.session.try_ask("SELECT * FROM " + primary.schema + "ha_members WHERE name = $1", {self->name})
+            .value_or(Answer({}, {}));
+    if (!row.text(0, "zone").empty())
+        settings["pg_ha.zone"] = row.text(0, "zone");
+    if (row.text(0, "reason_codes").find("read_replica") != std::string::npos)
+        settings["pg_ha.voter"] = "off";
+    else if (self->priority != Member{}.priority)
+        settings["pg_ha.failover_priority"] = std::to_string(self->priority);
+    return settings;
+}
+
+// Until then, join would take the old member for another server with the same name.
+void await_unreachable(const HostMember &member, ReachedPrimary &primary) {
+    const std::string query =
+        "SELECT FROM " + primary.schema + "ha_members WHERE name = $1 AND liveness <> 'unreachable'";
+    const auto deadline = std::chrono::steady_clock::now() + lost_server_timeout;
+    while (primary.session.ask(query, {member.name()}).rows() > 0) {
+        os::leave_if_stopped();
+        if (std::chrono::steady_clock::now() >= deadline)
+            throw Failure("a server still runs as " + member.name(), "Stop it, and run the same command again.");
+        std::this_thread::sleep_for(reinit_poll_interval);
+    }
+}
+
+// create and join write them to postgresql.auto.conf, in the data directory.
+bool has_lost_settings(const HostMember &member) {
+    const LocalServer &server = member.server;
+    if (!server.exists() || os::exists(server.directory + "/pg_hactl.clone"))
+        return true;
+    return os::read_text(server.directory + "/postgresql.auto.conf").empty() &&
+           (!preloads_pg_ha(server) || server.setting("pg_ha.node_name") != member.name());
+}
+
+int join_again(const HostMember &member, ReachedPrimary &primary, const ReinitOptions &options) {
+    const LocalServer &server = member.server;
+    const Consent &consent = options.consent;
+    const std::optional<PasswordFile> password = read_password_file(member.state_directory);
+    if (!password)
+        throw Failure("the settings of " + member.name() + " are lost, and pg_hactl has no password for the copy",
+                      "Clone the server with \"pg_hactl clone\", as when you added it.");
+    refuse_to_stop_container(server, "Remove the container and its volume. A new one clones the data at its start.");
+    check_may_control(server);
+    JoinOptions join;
+    join.directory = options.directory;
+    join.host = primary.session.conninfo().get("host");
+    join.port = primary.session.conninfo().get("port");
+    join.settings = remembered_settings(member, primary);
+    join.own_invitation = {text_of(member.credentials().secret), password->role, password->passwords.front()};
+    std::optional<SetAside> rest;
+    if (os::exists(server.directory + "/base") || os::exists(server.directory + "/global"))
+        if (!os::exists(server.directory + "/pg_hactl.clone"))
+            rest.emplace(server.directory, "");
+    std::cout << member.name() << " has lost its data directory or the settings in it. It joins again with a copy from "
+              << primary.name << ", and with:" << listed(join.settings)
+              << "\nFor other settings, --waldir or --tablespace-mapping, use \"pg_hactl join\" instead.\n";
+    consent.require("Re-clone " + member.name() + "?");
+    const Steps steps(consent.dry_run);
+    steps.take("stop " + server.name() + ", and wait until the cluster has noticed", [&] {
+        stop_host_server(server);
+        await_unreachable(member, primary);
+    });
+    if (rest)
+        steps.take("rename what is left of the data directory to " + rest->place(), [&] { rest->move(); });
+    steps.take("join the cluster", [&] { run_join(join); });
+    return exit_done;
+}
+
+void warn_of_replication(const HostMember &member, ReachedPrimary &primary) {
+    const auto others = primary.session.try_ask(
+        "SELECT count(*) AS streaming, (SELECT coalesce(value, own) FROM " + primary.schema +
+            "ha_settings WHERE name LIKE '%min_sync_standbys') AS needed FROM " + primary.schema +
+            "ha_members WHERE streaming AND liveness = 'alive' AND in_sync_set AND NOT is_primary AND name <> $1",
+        {member.name()});
+    if (others && number(others->text(0, "streaming")) < number(others->text(0, "needed")))
+        std::cerr << "WARNING:  commits wait until the copy is complete, because of min_sync_standbys\n";
+    else if (others && others->text(0, "streaming") == "0")
+        std::cerr << "WARNING:  no other standby confirms commits, so no failover is possible during the copy\n";
+}
+
+bool streams_again(const Answer & /*cluster*/, const Answer &members) {
+    for (std::size_t row = 0; row < members.rows(); row++)
+        if (members.is_true(row, "is_self"))
+            return members.is_true(row, "streaming") || members.is_true(row, "is_primary");
+    return false;
+}
+
+int run_reinit(const ReinitOptions &options) {
+    const LocalServer server = find_local_server(options.directory);
+    const std::optional<HostMember> member = find_host_member(server);
+    if (!member)
+        throw Failure("there is no member's state in \"" + server.state_directory() + "\"",
+                      "To add this server to a cluster, run \"pg_hactl join HOST\". Move a damaged data directory "
+                      "away first.");
+    const WatermarkBlock mark = read_watermark(server); // before the history, which must not be older
+    ReachedPrimary primary = reach_primary(*member);
+    if (primary.name == member->name())
+        throw Failure(member->name() + " is the primary", "Run \"pg_hactl switchover\" first.");
+    const bool resumes = rejoin_unfinished(read_rejoin_journal(member->state_directory).phase);
+    if (!resumes)
+        check_own_wal(*member, mark, history_of(*member, primary), primary.name);
+    if (has_lost_settings(*member))
+        return join_again(*member, primary, options);
+
+    const bool runs = has_postmaster(server);
+    if (!runs && !preloads_pg_ha(server))
+        throw Failure(server.name() + " does not load pg_ha", "Add it to shared_preload_libraries first.");
+    if (!runs)
+        check_may_control(server);
+    std::cout << (resumes ? "A rewind or re-clone of " + member->name() + " is unfinished, and continues.\n"
+                          : member->name() + " gets a new copy of the data from " + primary.name +
+                                ". Its sessions end, and its old data is removed when the copy is complete.\n")
+              << std::flush;
+    warn_of_replication(*member, primary);
+    options.consent.require("Re-clone " + member->name() + "?");
+
+    const Steps steps(options.consent.dry_run);
+    if (!resumes && !steps.only_say())
+        repair_layout(server);
+    bool in_place = runs;
+    if (runs)
+        steps.take("re-clone " + server.name() + " in place; it continues to vote", [&] {
+            in_place = resumes || request_in_place(*member);
+            if (in_place)
+                await_in_place(*member, primary);
+        });
+    if (!in_place)
+        reclone_stopped(*member, primary, steps);
+    if (!steps.only_say())
+        wait_and_show(server, "the server was re-cloned, but does not stream", streams_again);
+    return exit_done;
+}
+
+} // namespace
+
+Action reinit_command(CommandLine &line) {
+    ReinitOptions options;
+    line.option("pgdata,D", "DIRECTORY", options.directory, local_directory_help);
+    options.consent.declare(line);
+    line.parse({
+        .description = "pg_hactl reinit replaces the data of the standby on this host with a new copy from the\n"
+                       "primary. The member keeps its name and its settings. The server may be running or stopped,\n"
+                       "and its data directory damaged or missing. It is safe to run the command again.",
+        .usage = {"[--yes | --dry-run] [OPTION]..."},
+        .exit_status = "0 success, 1 refused or failed, 2 no primary, 3 a server is unreachable,\n"
+                       "4 invalid command line.",
+    });
+    options.directory = absolute_if_given(options.directory);
+    return [options] { return run_reinit(options); };
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,161 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# Under a writing client, pg_hactl reinit re-clones a standby that runs, is damaged or has lost its data directory.
+# Then pg_hactl leave dissolves the cluster, one server after the other. No acknowledged row is lost.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use File::Path qw(remove_tree);
+use PgHaCluster;
+use PgHaCtl;
+use PgHaInstalled qw(install_all start_by_pg_ctl);
+use Test::More;
+
+my $cluster = PgHaCluster->new(limit => 900);
+$cluster->hold_pg_basebackup;
+my $ctl = PgHaCtl->new($cluster);
+my $dir = $cluster->dir;
+my @servers = $cluster->names;
+my $primary = install_all($cluster, $ctl,
+    london => [ '-c', 'shared_preload_libraries=auto_explain,pg_ha' ],
+    rome => [ '-c', 'pg_ha.zone=south', '-c', 'pg_ha.failover_priority=50' ]);
+
+sub on { my ($name, $command, @more) = @_; return ($command, '-D', $cluster->data($name), @more); }
+sub file_of { my ($name, $file) = @_; return PgHaCluster::read_file($cluster->data($name) . "/$file"); }
+sub files_of { my ($name) = @_; return [ map { file_of($name, $_) } qw(postgresql.auto.conf pg_hba.conf) ]; }
+sub rome_is { my ($list) = @_; return $cluster->sql($primary, "SELECT $list FROM ha_members WHERE name = 'rome'"); }
+sub precious { return ($cluster->try_sql('rome', 'SELECT count(*) FROM precious'))[1]; }
+
+$cluster->sql($primary, 'CREATE TABLE precious AS SELECT generate_series(1, 1000)');
+my $table = $cluster->data('rome') . '/' . $cluster->sql($primary, q{SELECT pg_relation_filepath('precious')});
+$cluster->ledger->start;
+$cluster->ledger->wait(20, 'before');
+
+subtest 'reinit of a running standby' => sub {
+    $ctl->says(1, qr{$primary is the primary\nHINT:.*switchover}, 'is refused on the primary',
+        on($primary, 'reinit', '--yes'));
+    like(($cluster->try_sql($primary, 'SELECT ha_reinit()'))[2], qr/cannot be re-cloned in place/, 'also in SQL');
+    $ctl->says(1, qr{needs confirmation.*--yes}s, 'needs confirmation', on('rome', 'reinit'));
+    $ctl->says(0, qr{would re-clone}, 'has a dry run', on('rome', 'reinit', '--dry-run'));
+    is($cluster->rejoin_phase('rome'), '', 'none of them has requested anything');
+
+    $cluster->poll('rome', 'SELECT count(*) FROM precious', 1000, 'rome has the table');
+    unlink $table or die "$table: $!";
+    isnt(precious(), 1000, 'control: without its file, it cannot be read');
+    my ($identity, $files) = (rome_is('node_id'), files_of('rome'));
+    PgHaCluster::write_file("$dir/hold_copy", '');
+    my $pid = $ctl->start("$dir/reinit.log", on('rome', 'reinit', '--yes'));
+    $cluster->until_true(60, 'the copy has begun', sub { $cluster->rejoin_phase('rome') eq 'cloning' });
+    $cluster->poll($primary, q{SELECT liveness, voter, 'recloning' = ANY (reason_codes) FROM ha_members}
+        . q{ WHERE name = 'rome'}, 'alive|t|t', 'it votes during the copy');
+    $cluster->ledger->wait(20, 'during the copy');
+    kill 'KILL', $pid;
+    $pid = $ctl->start("$dir/repeated.log", on('rome', 'reinit', '--yes'));
+    $cluster->until_true(60, 'it continues', sub { PgHaCluster::read_file("$dir/repeated.log") =~ /and continues/ });
+    unlink "$dir/hold_copy" or die $!;
+    $cluster->until_true(120, 'it ends', sub { !PgHaCluster::is_running($pid) });
+    like(PgHaCluster::read_file("$dir/repeated.log"), qr/primary $primary/, 'a repeated command waits for the end');
+    is(precious(), 1000, 'the table is back');
+    is(rome_is('node_id'), $identity, 'the member has kept its identity');
+    is_deeply(files_of('rome'), $files, 'and its settings');
+    ok(PgHaCluster::is_running($cluster->postmaster('rome')), 'and its postmaster');
+};
+
+subtest 'reinit of a standby that cannot start' => sub {
+    my $files = files_of('rome');
+    $cluster->stop('rome', 'immediate');
+    remove_tree(map { $cluster->data('rome') . "/$_" } qw(global PG_VERSION pg_xact pg_wal));
+    $ctl->says(0, qr{copy the data from $primary.*start .*primary $primary}s, 'reinit', on('rome', 'reinit', '--yes'));
+    $cluster->adopt('rome');
+    is(precious(), 1000, 'it has the data');
+    is_deeply(files_of('rome'), $files, 'and its settings');
+};
+
+subtest 'reinit without a data directory' => sub {
+    $cluster->stop('rome', 'immediate');
+    remove_tree($cluster->data('rome'));
+    $ctl->says(0, qr{has lost its data directory.*pg_ha.zone = south}s, 'reinit', on('rome', 'reinit', '--yes'));
+    $cluster->adopt('rome');
+    $primary = $cluster->wait_whole;
+    is(precious(), 1000, 'it has the data');
+    is(rome_is('zone, priority, postgres_port'), 'south|50|' . $cluster->node('rome')->{port}, 'and its settings');
+};
+
+# Whether the server of a former member is an ordinary one, and in recovery.
+sub after_leaving {
+    my ($name) = @_;
+    my $files = join '', @{ files_of($name) }, file_of($name, 'postgresql.conf');
+    unlike($files =~ s/\Q$dir\E//gr, qr/pg_ha|ha_replicator/,
+        "the configuration of $name has no trace of pg_ha");
+    is_deeply([ grep { -e } $cluster->state_directory($name), glob($cluster->data($name) . '/{,pg_replslot/}pg_ha*') ],
+        [], 'its state, secret, slots and files are gone');
+    is($cluster->sql($name, 'SHOW work_mem'), '9MB', 'the cluster-wide setting is now its own');
+    like(file_of($name, 'pg_hba.conf'), qr/^host all app/m, 'and so is the cluster-wide rule');
+    return $cluster->sql($name, q{SELECT current_setting('shared_preload_libraries'), pg_is_in_recovery()});
+}
+
+$cluster->sql($primary, q{SELECT ha_config_set('work_mem', '9MB')});
+$cluster->sql($primary, q{SELECT ha_config_replace(hba => 'host all app 127.0.0.1/32 scram-sha-256')});
+$cluster->poll($_, 'SHOW work_mem', '9MB', "$_ has the cluster-wide configuration") for @servers;
+
+subtest 'leave is refused' => sub {
+    my ($standby, $other) = grep { $_ ne $primary } @servers;
+    my $files = files_of($standby);
+    $ctl->says(1, qr{needs confirmation}, 'without confirmation', on($standby, 'leave'));
+    $ctl->says(0, qr{would stop.*would remove $standby from the cluster.*no automatic failover}s, 'a dry run warns',
+        on($standby, 'leave', '--dry-run'));
+    $cluster->sql($primary, q{SELECT ha_set('min_sync_standbys', '2')});
+    $ctl->says(1, qr{commits need $standby}, 'if commits need the member', on($standby, 'leave', '--yes'));
+    $cluster->sql($primary, q{SELECT ha_set('min_sync_standbys', '0')});
+    $ctl->says(1, qr{is the primary}, 'with --local-only on the primary', on($primary, qw(leave --yes --local-only)));
+    $cluster->stop($other);
+    $cluster->poll($primary, "SELECT liveness FROM ha_members WHERE name = '$other'", 'unreachable', "$other is down");
+    $ctl->says(1, qr{only 1 of 3 voters would be reachable}, 'if the primary would lose its majority',
+        on($standby, 'leave', '--yes'));
+    is_deeply(files_of($standby), $files, 'nothing has changed');
+    ok($cluster->streams($standby, $primary), 'and the member still streams');
+    start_by_pg_ctl($cluster, $other);
+    $primary = $cluster->wait_whole;
+};
+
+subtest 'the primary leaves' => sub {
+    my $former = $primary;
+    $ctl->comes_to_say(0, qr{would switch over}, 'it would switch over', on($former, 'leave', '--dry-run'));
+    $ctl->says(0, qr{switch over.*is not a member.*Kept:\n  the data in}s, 'leave', on($former, 'leave', '--yes'));
+    @servers = grep { $_ ne $former } @servers;
+    $primary = $cluster->wait_primary(@servers);
+    is($cluster->sql($primary, 'SELECT members FROM ha_cluster'), 2, 'two members remain');
+    $cluster->ledger->wait(20, 'without it');
+    start_by_pg_ctl($cluster, $former);
+    is(after_leaving($former), 'auto_explain|t', 'started again, it is read-only and keeps its other library');
+    $ctl->says(0, qr{is not a member}, 'the command can be repeated', on($former, 'leave', '--yes'));
+    $cluster->stop($former);
+};
+
+subtest 'a standby leaves, and is interrupted' => sub {
+    my ($standby) = grep { $_ ne $primary } @servers;
+    $cluster->poll($primary, 'SELECT voters FROM ha_cluster', 1, 'the primary is the only voter');
+    $ctl->says(1, qr{cannot switch over.*HINT:.*on the standbys}s, 'the primary cannot leave first',
+        on($primary, 'leave', '--yes'));
+    my $pid = $ctl->start("$dir/leave.log", on($standby, 'leave', '--yes'));
+    $cluster->until_true(60, 'it is stopped', sub { PgHaCluster::read_file("$dir/leave.log") =~ /from the cluster/ });
+    kill 'KILL', $pid;
+    $ctl->says(0, qr{is not a member}, 'the next call finishes', on($standby, 'leave', '--yes'));
+    is($cluster->sql($primary, 'SELECT members FROM ha_cluster'), 1, 'one member remains');
+    ok(-e $cluster->data($standby) . '/standby.signal', 'the server cannot open for writes');
+    $cluster->ledger->wait(20, 'without it');
+};
+
+subtest 'the last server leaves' => sub {
+    my $objects = q{SELECT (SELECT count(*) FROM pg_extension WHERE extname = 'pg_ha'),}
+        . q{ (SELECT count(*) FROM pg_roles WHERE rolname LIKE 'ha\_%')};
+    is($cluster->sql($primary, $objects), '1|2', 'control: it has the extension and two roles');
+    $ctl->says(0, qr{last server.*drop the extension}s, 'leave', on($primary, 'leave', '--yes'));
+    $cluster->adopt($primary);
+    is(after_leaving($primary), 'auto_explain|f', 'it is an ordinary, writable server');
+    is($cluster->sql($primary, $objects), '0|0', 'without the extension and the roles');
+};
+
+$cluster->ledger->verify($primary);
+done_testing();
