@@ -63,14 +63,14 @@ std::string hint_for(const std::string &state, Session::Kind kind) {
         return "Add a line for this host, role and database (\"replication\" for streaming) to pg_hba.conf there, above the one that rejects it "
                "if there is one, and reload that server. Also check that the role exists and has LOGIN.";
     if (state == sqlstate::invalid_password)
-        return "Put the password into a file that \"passfile\" in the connection string names, mode 0600.";
+        return "Put the password into ~/.pgpass, or into the file that \"passfile\" names in the connection string, with mode 0600.";
     if (state == sqlstate::insufficient_privilege)
-        return kind == Session::Kind::replication ? "Give the role the right: ALTER ROLE ... REPLICATION."
-                                                  : "Give the role the right: GRANT CONNECT ON DATABASE ... TO ...";
+        return kind == Session::Kind::replication ? "Grant the privilege: ALTER ROLE ... REPLICATION."
+                                                  : "Grant the privilege: GRANT CONNECT ON DATABASE ... TO ...";
     if (state == sqlstate::connection_timeout)
-        return "The server hangs, its host is down, or a firewall drops packets. \"pg_hactl status\" on another member may say which.";
+        return "The server hangs, its host is down, or a firewall drops packets. \"pg_hactl status\" on another member may show which.";
     if (state == sqlstate::unable_to_connect)
-        return "If it runs: its port has to be open in the firewall, and its listen_addresses to include this address.";
+        return "Check that the server runs, that the firewall allows its port, and that its listen_addresses includes this address.";
     return "";
 }
 
@@ -82,7 +82,7 @@ void print_notice(void *, const PGresult *notice) {
         std::cerr << ::PQresultErrorMessage(notice);
 }
 
-constexpr const char *hint_for_a_hang = "The server hangs or is overloaded. \"pg_hactl status\" on another member may say why.";
+constexpr const char *hint_for_a_hang = "The server hangs or is overloaded. \"pg_hactl status\" on another member may show why.";
 
 } // namespace
 

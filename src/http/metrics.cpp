@@ -7,8 +7,10 @@
 #include "core/version.hpp"
 #include "documents.hpp"
 #include "health.hpp"
+#include "json.hpp"
 #include "resources.hpp"
 
+#include <algorithm>
 #include <charconv>
 #include <cmath>
 
@@ -18,9 +20,15 @@ namespace {
 
 constexpr double unknown = NAN;
 
+// Prometheus rejects the whole page for one byte that is not UTF-8.  Such bytes are replaced, as in JSON.
+std::string valid_utf8(const std::string &value) {
+    const bool ascii = std::ranges::all_of(value, [](unsigned char c) { return c < 0x80; });
+    return ascii ? value : Json::parse(json_text(value)).get<std::string>();
+}
+
 std::string escaped(const std::string &value) {
     std::string out;
-    for (const char c : value) {
+    for (const char c : valid_utf8(value)) {
         if (c == '\\' || c == '"')
             out += '\\';
         out += c == '\n' ? ' ' : c;

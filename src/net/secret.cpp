@@ -2,9 +2,10 @@
 //
 // The cluster secret and its file.  Who holds the file is a member, so it is as private as a TLS
 // key: 0600 or 0400, owned by the server's user, and never shown in a setting, log line or error.
-#include "credentials.hpp"
+#include "secret.hpp"
 
 #include "os/descriptor.hpp"
+#include "os/user_text.hpp"
 
 #include <cerrno>
 #include <fcntl.h>
@@ -23,9 +24,6 @@ constexpr std::string_view cluster_word = "cluster ";
 constexpr std::string_view secret_word = "secret ";
 constexpr std::size_t cluster_digits = 32;
 constexpr std::size_t secret_digits = 64;
-constexpr std::size_t cluster_line = cluster_word.size() + cluster_digits + 1;
-constexpr std::size_t secret_line = secret_word.size() + secret_digits + 1;
-constexpr std::size_t secret_file_bytes_max = cluster_line + secret_keys_max * secret_line;
 
 void fill_random(void *data, std::size_t size) {
     auto *bytes = static_cast<unsigned char *>(data);
@@ -55,6 +53,8 @@ bool digit(char c, std::uint8_t &out) {
         out = static_cast<std::uint8_t>(c - '0');
     else if (c >= 'a' && c <= 'f')
         out = static_cast<std::uint8_t>(c - 'a' + 10);
+    else if (c >= 'A' && c <= 'F')
+        out = static_cast<std::uint8_t>(c - 'A' + 10);
     else
         return false;
     return true;
@@ -71,8 +71,13 @@ bool parse_bytes(std::string_view text, std::uint8_t *out) {
     return true;
 }
 
-bool parse_line(std::string_view line, std::string_view word, std::uint8_t *out) {
-    return line.starts_with(word) && line.back() == '\n' && parse_bytes(line.substr(word.size(), line.size() - word.size() - 1), out);
+// A word, blanks and that many hexadecimal digits.
+void parse_line(std::string_view line, std::size_t number, std::string_view word, std::size_t digits, std::uint8_t *out) {
+    word = os::trim_blanks(word);
+    const std::string_view value = line.starts_with(word) ? os::trim_blanks(line.substr(word.size())) : "";
+    if (value.size() != digits || !parse_bytes(value, out))
+        throw os::TextError("is damaged: line " + std::to_string(number) + " must be \"" + std::string(word) + "\" and " +
+                            std::to_string(digits) + " hexadecimal digits");
 }
 
 std::uint64_t big_endian(const std::uint8_t *bytes) {
@@ -84,20 +89,37 @@ std::uint64_t big_endian(const std::uint8_t *bytes) {
 
 } // namespace
 
-std::optional<ClusterSecret> parse_secret(std::string_view text) {
-    std::array<std::uint8_t, 16> cluster{};
-    if (text.size() < cluster_line || text.size() > secret_file_bytes_max ||
-        !parse_line(text.substr(0, cluster_line), cluster_word, cluster.data()))
-        return std::nullopt;
-    ClusterSecret out;
-    out.cluster = {big_endian(cluster.data()), big_endian(cluster.data() + 8)};
-    for (text.remove_prefix(cluster_line); !text.empty(); text.remove_prefix(secret_line)) {
-        SecretKey key{};
-        if (text.size() < secret_line || !parse_line(text.substr(0, secret_line), secret_word, key.data()))
-            return std::nullopt;
-        out.keys.push_back(key);
+ClusterSecret secret_from_text(std::string_view text) {
+    std::optional<ClusterSecret> secret;
+    std::size_t number = 0;
+    for (const std::string &written : os::text_lines(text, secret_text_bytes_max)) {
+        const std::string_view line = os::trim_blanks(written);
+        number++;
+        if (line.empty())
+            continue;
+        if (secret) {
+            parse_line(line, number, secret_word, secret_digits, secret->keys.emplace_back().data());
+            continue;
+        }
+        std::array<std::uint8_t, 16> cluster{};
+        parse_line(line, number, cluster_word, cluster_digits, cluster.data());
+        secret = ClusterSecret{{big_endian(cluster.data()), big_endian(cluster.data() + 8)}};
     }
-    return out.cluster != no_cluster ? std::optional(out) : std::nullopt;
+    if (!secret)
+        throw os::TextError("is damaged: it is empty");
+    if (secret->cluster == no_cluster)
+        throw os::TextError("is damaged: the cluster ID is zero");
+    if (secret->keys.size() > secret_keys_max)
+        throw os::TextError("is damaged: it has more than " + std::to_string(secret_keys_max) + " lines \"secret\"");
+    return *secret;
+}
+
+std::optional<ClusterSecret> parse_secret(std::string_view text) {
+    try {
+        return secret_from_text(text);
+    } catch (const os::TextError &) {
+        return std::nullopt;
+    }
 }
 
 ClusterSecret make_secret() {
@@ -129,19 +151,18 @@ ClusterSecret read_secret(const std::string &path) {
     struct stat info {};
     if (::fstat(fd.get(), &info) != 0)
         fail("stat cluster secret file", path);
-    const auto refuse = [&path](const std::string &why) {
-        throw std::runtime_error("cluster secret file \"" + path + "\" " + why);
-    };
+    const auto refusal = [&path](const std::string &why) { return std::runtime_error("cluster secret file \"" + path + "\" " + why); };
     if (!S_ISREG(info.st_mode))
-        refuse("is not a regular file");
+        throw refusal("is not a regular file");
     if (info.st_uid != ::geteuid())
-        refuse("does not belong to the user that runs the server");
+        throw refusal("does not belong to the user that runs the server");
     if ((info.st_mode & 07777) != 0600 && (info.st_mode & 07777) != 0400)
-        refuse("must have mode 0600 or 0400");
-    const std::optional<ClusterSecret> secret = parse_secret(read_up_to(fd.get(), secret_file_bytes_max + 1, path));
-    if (!secret)
-        refuse("is damaged: it must have a line \"cluster\" (32 digits) and a line \"secret\" (64 digits)");
-    return *secret;
+        throw refusal("must have mode 0600 or 0400");
+    try {
+        return secret_from_text(os::read_limited(fd.get(), path, secret_text_bytes_max));
+    } catch (const os::TextError &error) {
+        throw refusal(error.what());
+    }
 }
 
 } // namespace pg_ha

@@ -60,7 +60,7 @@ bool exists(const std::string &path) {
     if (::lstat(path.c_str(), &info) == 0)
         return true;
     if (errno != ENOENT && errno != ENOTDIR)
-        fail("look at", path);
+        fail("stat", path);
     return false;
 }
 
@@ -86,7 +86,7 @@ std::vector<std::string> entries(const std::string &directory) {
 std::uint64_t size_of(const std::string &path) {
     struct stat info;
     if (::stat(path.c_str(), &info) != 0)
-        fail("look at", path);
+        fail("stat", path);
     return static_cast<std::uint64_t>(info.st_size);
 }
 
@@ -98,7 +98,7 @@ std::uint64_t tree_bytes(const std::string &directory) {
         const std::string path = directory + "/" + name;
         struct stat info;
         if (::lstat(path.c_str(), &info) != 0)
-            fail("look at", path);
+            fail("stat", path);
         sum += S_ISDIR(info.st_mode) ? tree_bytes(path) : static_cast<std::uint64_t>(info.st_size);
     }
     return sum;
@@ -120,7 +120,7 @@ std::string real_path(const std::string &path) {
 std::uint64_t free_bytes(const std::string &directory) {
     struct statvfs info;
     if (::statvfs(directory.c_str(), &info) != 0)
-        fail("look at the file system of", directory);
+        fail("stat the file system of", directory);
     return static_cast<std::uint64_t>(info.f_bavail) * info.f_frsize;
 }
 
@@ -212,7 +212,7 @@ void remove_tree(const std::string &path) {
     if (::lstat(path.c_str(), &info) != 0) {
         if (errno == ENOENT)
             return;
-        fail("look at", path);
+        fail("stat", path);
     }
     if (S_ISDIR(info.st_mode)) {
         for (const std::string &name : entries(path))

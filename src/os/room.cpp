@@ -13,7 +13,7 @@ void RoomNeeded::add(const std::string &place, std::uint64_t bytes) {
     const std::string there = existing_part_of(place);
     struct stat info;
     if (::stat(there.c_str(), &info) != 0)
-        throw std::system_error(errno, std::generic_category(), "could not look at \"" + there + "\"");
+        throw std::system_error(errno, std::generic_category(), "could not stat \"" + there + "\"");
     Need &need = needs_[info.st_dev];
     if (need.place.empty())
         need.place = there;

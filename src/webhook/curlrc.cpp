@@ -3,6 +3,8 @@
 // The syntax and the locations are those that the manual of curl describes under --config.
 #include "curlrc.hpp"
 
+#include "os/user_text.hpp"
+
 #include <algorithm>
 #include <cstdlib>
 #include <pwd.h>
@@ -38,13 +40,21 @@ std::string value_at(std::string_view text) {
 
 } // namespace
 
-std::vector<CurlrcOption> parse_curlrc(std::istream &file) {
+std::vector<std::string> read_curl_file(const std::string &path) {
+    constexpr std::size_t bytes_max = std::size_t{1024} * 1024;
+    try {
+        return os::text_lines(os::read_limited(path, bytes_max), bytes_max);
+    } catch (const os::TextError &error) {
+        throw std::runtime_error("file \"" + path + "\" " + error.what());
+    }
+}
+
+std::vector<CurlrcOption> parse_curlrc(const std::vector<std::string> &lines) {
     std::vector<CurlrcOption> options;
     int number = 0;
-    for (std::string line; std::getline(file, line);) {
+    for (const std::string &line : lines) {
         ++number;
-        std::string_view rest = line;
-        skip_any_of(rest, blanks);
+        std::string_view rest = os::trim_blanks(line);
         if (rest.empty() || rest.starts_with('#'))
             continue;
         // The value of a short option may follow its letter directly.

@@ -4,7 +4,6 @@
 // libcurl does not read this file.
 #pragma once
 
-#include <istream>
 #include <string>
 #include <vector>
 
@@ -16,7 +15,10 @@ struct CurlrcOption {
     std::string value; // empty for a flag
 };
 
-std::vector<CurlrcOption> parse_curlrc(std::istream &file);
+// The lines of that file, or of a file with headers. Throws std::runtime_error.
+std::vector<std::string> read_curl_file(const std::string &path);
+
+std::vector<CurlrcOption> parse_curlrc(const std::vector<std::string> &lines);
 
 // Returns the path of the file that the curl program would read, or an empty string if there is none.
 std::string find_curlrc();

@@ -5,7 +5,6 @@
 // printed.
 #include "request.hpp"
 
-#include <fstream>
 #include <iostream>
 #include <iterator>
 
@@ -26,9 +25,10 @@ void report(bool quiet, const std::string &message) {
 
 void apply_curlrc(Request &request, bool quiet) {
     const std::string path = find_curlrc();
-    std::ifstream file(path);
+    if (path.empty())
+        return;
     // The line may hold a secret, so only its number is reported.
-    for (const CurlrcOption &option : parse_curlrc(file))
+    for (const CurlrcOption &option : parse_curlrc(read_curl_file(path)))
         if (!request.apply(option))
             report(quiet, "ignoring the unsupported option in line " + std::to_string(option.line) + " of " + path);
 }
@@ -54,5 +54,8 @@ int main(int argc, char **argv) {
     } catch (const RequestError &error) {
         report(quiet, error.what());
         return error.code;
+    } catch (const std::runtime_error &error) {
+        report(quiet, error.what());
+        return CURLE_READ_ERROR;
     }
 }

@@ -4,9 +4,10 @@
 // the proxy variables of the environment.
 #include "request.hpp"
 
+#include "os/user_text.hpp"
+
 #include <cstdlib>
 #include <cstring>
-#include <fstream>
 #include <set>
 #include <string_view>
 #include <strings.h>
@@ -125,14 +126,9 @@ void Request::append(CURLoption list, const std::string &item) {
 void Request::append_headers(CURLoption list, const std::string &value) {
     if (!value.starts_with('@'))
         return append(list, value);
-    std::ifstream file(value.substr(1));
-    if (!file)
-        throw RequestError(CURLE_READ_ERROR, "could not read the headers in \"" + value.substr(1) + "\"");
-    for (std::string line; std::getline(file, line);) {
-        std::erase(line, '\r');
-        if (!line.empty())
-            append(list, line);
-    }
+    for (const std::string &line : read_curl_file(value.substr(1)))
+        if (const std::string_view header = os::trim_blanks(line); !header.empty())
+            append(list, std::string(header));
 }
 
 // The value is FILE or FILE:PASSWORD.

@@ -46,7 +46,7 @@ CommandLine parse_command_line(int argc, char **argv) {
     CommandLine result;
     options::options_description known("Options");
     known.add_options()("config", options::value(&result.config)->value_name("FILE"), "configuration file (required)")(
-        "check", options::bool_switch(&result.check), "check the configuration, secret and state, then exit")(
+        "check", options::bool_switch(&result.check), "check the configuration, secret, state and port, then exit")(
         "help", "show this text")("version", "show the version");
     options::variables_map given;
     try {

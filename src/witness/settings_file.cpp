@@ -1,29 +1,27 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Boost.Program_options takes the lines apart; the keys are ours, because sections are named by the
-// operator.
+// The syntax is that of an INI file, with values quoted or not.  A message never quotes a whole line.
 #include "settings_file.hpp"
 
 #include "net/addresses.hpp"
-
-#include <boost/program_options/errors.hpp>
-#include <boost/program_options/options_description.hpp>
-#include <boost/program_options/parsers.hpp>
+#include "net/host_name.hpp"
+#include "os/user_text.hpp"
 
 #include <algorithm>
+#include <cctype>
 #include <charconv>
-#include <fstream>
 #include <functional>
 #include <map>
 #include <set>
+#include <system_error>
 
 namespace pg_ha {
-
-namespace options = boost::program_options;
 
 namespace {
 
 constexpr std::uint16_t default_port = 7432;
+constexpr std::size_t file_bytes_max = 1024 * 1024;
+constexpr int problems_max = 20;
 
 template <class Number> bool parse_number(const std::string &text, Number &out, std::string &rest) {
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), out);
@@ -57,6 +55,25 @@ bool parse_switch(const std::string &text, bool &out) {
     return out || text == "off";
 }
 
+bool parse_optional_path(const std::string &text, std::string &out) { return (out = text).empty() || text.starts_with('/'); }
+
+// The text after "=", without its comment.  As in postgresql.conf, a quoted value may contain # and a doubled quote.
+// Nothing if the closing quote is missing, or is followed by more text.
+std::optional<std::string> parse_value(std::string_view text) {
+    text = os::trim_blanks(text);
+    if (!text.starts_with('\'') && !text.starts_with('"'))
+        return std::string(os::trim_blanks(text.substr(0, text.find('#'))));
+    std::string value;
+    for (std::size_t at = 1; at < text.size(); at++) {
+        if (text[at] == text[0] && (++at == text.size() || text[at] != text[0])) {
+            const std::string_view rest = os::trim_blanks(text.substr(at));
+            return rest.empty() || rest.starts_with('#') ? std::optional(value) : std::nullopt;
+        }
+        value += text[at];
+    }
+    return std::nullopt;
+}
+
 struct Key {
     std::function<bool(WitnessSettings &, const std::string &)> take;
     const char *form; // what a good value looks like
@@ -72,12 +89,7 @@ const std::map<std::string, Key> &keys() {
                               },
                               "a comma-separated list of numeric addresses, \"localhost\" or \"*\""}},
         {"port", {[](S &s, const std::string &v) { return parse_port(v, s.port); }, "a number from 1 to 65535"}},
-        {"advertise_address", {[](S &s, const std::string &v) {
-                                   s.advertise_address = v;
-                                   const bool port = std::count(v.begin(), v.end(), ':') == 1; // IPv6 has more
-                                   return !port && parse_peers("[" + v + "]", default_port).has_value();
-                               },
-                               "one host name or address, without a port"}},
+        {"advertise_address", {[](S &s, const std::string &v) { return is_host(s.advertise_address = v) || v.empty(); }, "one host name or address, without a port"}},
         {"peers", {[](S &s, const std::string &v) {
                        const auto peers = parse_peers(v, default_port);
                        s.peers = peers.value_or(std::vector<Endpoint>{});
@@ -86,12 +98,12 @@ const std::map<std::string, Key> &keys() {
                    "a comma-separated list of host:port of some or all servers"}},
         {"state_directory", {[](S &s, const std::string &v) { return (s.state_directory = v).starts_with('/'); }, "an absolute path"}},
         {"secret_file", {[](S &s, const std::string &v) { return (s.secret_file = v).starts_with('/'); }, "an absolute path"}},
-        {"ssl_cert_file", {[](S &s, const std::string &v) { return (s.certificate.certificate = v).starts_with('/'); }, "an absolute path"}},
-        {"ssl_key_file", {[](S &s, const std::string &v) { return (s.certificate.key = v).starts_with('/'); }, "an absolute path"}},
-        {"ssl_ca_file", {[](S &s, const std::string &v) { return (s.certificate.authorities = v).starts_with('/'); }, "an absolute path"}},
+        {"ssl_cert_file", {[](S &s, const std::string &v) { return parse_optional_path(v, s.certificate.certificate); }, "an absolute path"}},
+        {"ssl_key_file", {[](S &s, const std::string &v) { return parse_optional_path(v, s.certificate.key); }, "an absolute path"}},
+        {"ssl_ca_file", {[](S &s, const std::string &v) { return parse_optional_path(v, s.certificate.authorities); }, "an absolute path"}},
         {"heartbeat_interval", {[](S &s, const std::string &v) { return parse_duration(v, s.heartbeat_interval); }, "a time such as 200ms"}},
         {"lease_duration", {[](S &s, const std::string &v) { return parse_duration(v, s.lease_duration); }, "a time such as 2s"}},
-        {"zone", {[](S &s, const std::string &v) { return valid_node_name(s.zone = v); }, "1 to 63 of a-z, 0-9, _ and -, starting with a letter or digit"}},
+        {"zone", {[](S &s, const std::string &v) { return valid_node_name(s.zone = v) || v.empty(); }, "1 to 63 of a-z, 0-9, _ and -, starting with a letter or digit"}},
         {"trace", {[](S &s, const std::string &v) { return parse_switch(v, s.trace); }, "on or off"}},
     };
     return all;
@@ -106,9 +118,12 @@ std::string known_keys() {
 
 class Reader {
 public:
-    std::vector<WitnessSettings> read(std::istream &in) {
-        for (const auto &[name, value] : lines(in))
-            take(name, value);
+    std::vector<WitnessSettings> read(std::string_view text) {
+        for (const std::string &line : lines(text)) {
+            line_number_++;
+            take_line(line);
+        }
+        line_number_ = 0;
         std::vector<WitnessSettings> all;
         if (clusters_.empty())
             clusters_.emplace("", common_);
@@ -124,23 +139,42 @@ public:
     }
 
 private:
-    using Lines = std::vector<std::pair<std::string, std::string>>;
-
-    static Lines lines(std::istream &in) {
-        Lines found;
+    static std::vector<std::string> lines(std::string_view text) {
         try {
-            const auto parsed = options::parse_config_file(in, options::options_description(), true);
-            for (const auto &option : parsed.options)
-                found.emplace_back(option.string_key, option.value.empty() ? "" : option.value.front());
-        } catch (const options::error &error) {
-            throw SettingsError(std::string(error.what()) + "\nHINT: Each line is \"key = value\", \"[section]\" or a comment.");
+            return os::text_lines(text, file_bytes_max);
+        } catch (const os::TextError &error) {
+            throw SettingsError(std::string("the configuration file ") + error.what() + "\nHINT: Check that --config names the right file.");
         }
-        return found;
     }
 
     void problem(const std::string &section, const std::string &what, const std::string &hint) {
-        const std::string where = section.empty() ? "" : " in section [" + section + "]";
-        problems_ += (problems_.empty() ? "" : "\n") + what + where + "\nHINT: " + hint;
+        if (++problem_count_ > problems_max) {
+            problems_ += problem_count_ == problems_max + 1 ? "\nfurther problems are not shown" : "";
+            return;
+        }
+        const std::string line = line_number_ == 0 ? "" : "line " + std::to_string(line_number_) + ": ";
+        const std::string where = section.empty() ? "" : " in section [" + os::excerpt(section) + "]";
+        problems_ += (problems_.empty() ? "" : "\n") + line + what + where + "\nHINT: " + hint;
+    }
+
+    void take_line(std::string_view line) {
+        const std::string_view bare = os::trim_blanks(line.substr(0, line.find('#')));
+        if (bare.empty())
+            return;
+        if (bare.starts_with('[') && bare.ends_with(']')) {
+            prefix_ = os::trim_blanks(bare.substr(1, bare.size() - 2));
+            prefix_ += prefix_.ends_with('.') ? "" : ".";
+            return;
+        }
+        if (bare.find('=') == std::string_view::npos)
+            return problem("", "syntax error", "Each line is \"key = value\", \"[section]\" or a comment that starts with #.");
+        const std::size_t equals = line.find('=');
+        const std::optional<std::string> value = parse_value(line.substr(equals + 1));
+        if (!value)
+            return problem("", "unbalanced quotes", "Put one pair of quotes around the whole value, or none.");
+        std::string key(os::trim_blanks(line.substr(0, equals)));
+        std::ranges::transform(key, key.begin(), [](unsigned char c) { return static_cast<char>(std::tolower(c)); });
+        take(prefix_ + key, *value);
     }
 
     void take(const std::string &name, const std::string &value) {
@@ -151,12 +185,12 @@ private:
             return problem(section, "unusable section name", "Use 1 to 63 of a-z, 0-9, _ and -.");
         const auto known = keys().find(key);
         if (known == keys().end())
-            return problem(section, "unknown key \"" + key + "\"", "Valid keys are: " + known_keys() + ".");
+            return problem(section, "unknown key \"" + os::excerpt(key) + "\"", "Valid keys are: " + known_keys() + ".");
         if (!seen_.insert(name).second)
             return problem(section, "key \"" + key + "\" is given twice", "Keep one of the lines.");
         WitnessSettings &settings = section.empty() ? common_ : clusters_.try_emplace(section, common_).first->second;
         if (!known->second.take(settings, value))
-            problem(section, "value \"" + value + "\" of \"" + key + "\" is not usable",
+            problem(section, "value \"" + os::excerpt(value) + "\" of \"" + key + "\" is not usable",
                     std::string("It must be ") + known->second.form + ".");
     }
 
@@ -177,8 +211,8 @@ private:
         const bool wildcard = first == "*" || first == "0.0.0.0" || first == "::";
         if (settings.advertise_address.empty() && !wildcard)
             settings.advertise_address = first;
-        require("advertise_address", !settings.advertise_address.empty(),
-                "Set advertise_address to the address at which the servers reach this host.");
+        if (settings.advertise_address.empty())
+            problem(section, "key \"advertise_address\" is missing", "Set advertise_address to the address at which the servers reach this host.");
         if (valid_node_name(settings.node_name)) // otherwise it has been said
             for (const SettingError &error : validate(core_settings(settings, no_cluster)))
                 problem(section, error.message, error.hint);
@@ -188,7 +222,7 @@ private:
         std::set<std::string> directories, ports;
         for (const WitnessSettings &settings : all) {
             if (!settings.state_directory.empty() && !directories.insert(settings.state_directory).second)
-                problem(settings.section, "state_directory \"" + settings.state_directory + "\" is used twice",
+                problem(settings.section, "state_directory \"" + os::excerpt(settings.state_directory) + "\" is used twice",
                         "Give each cluster a state directory of its own.");
             if (!ports.insert(std::to_string(settings.port)).second)
                 problem(settings.section, "port " + std::to_string(settings.port) + " is used twice",
@@ -199,19 +233,25 @@ private:
     WitnessSettings common_;
     std::map<std::string, WitnessSettings> clusters_;
     std::set<std::string> seen_;
+    std::string prefix_; // of the keys in the current section
+    std::size_t line_number_ = 0;
     std::string problems_;
+    int problem_count_ = 0;
 };
 
 } // namespace
 
-std::vector<WitnessSettings> parse_settings(std::istream &in) { return Reader().read(in); }
+std::vector<WitnessSettings> parse_settings(std::string_view text) { return Reader().read(text); }
 
 std::vector<WitnessSettings> read_settings(const std::string &path) {
-    std::ifstream in(path);
-    if (!in || in.peek() == std::ifstream::traits_type::eof())
-        throw SettingsError("could not read configuration file \"" + path +
-                            "\", or it is empty\nHINT: Name the file with --config, and check its permissions.");
-    return parse_settings(in);
+    std::string why = "it is empty";
+    try {
+        if (const std::string text = os::read_limited(path, file_bytes_max); !text.empty())
+            return parse_settings(text);
+    } catch (const std::system_error &error) {
+        why = error.code().message();
+    }
+    throw SettingsError("could not read configuration file \"" + path + "\": " + why + "\nHINT: Name the file with --config, and check its permissions.");
 }
 
 Settings core_settings(const WitnessSettings &settings, ClusterId cluster) {

@@ -10,9 +10,9 @@
 #include "core/settings.hpp"
 #include "net/credentials.hpp"
 
-#include <istream>
 #include <stdexcept>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace pg_ha {
@@ -42,7 +42,7 @@ public:
     using std::runtime_error::runtime_error;
 };
 
-std::vector<WitnessSettings> parse_settings(std::istream &in);       // throws SettingsError
+std::vector<WitnessSettings> parse_settings(std::string_view text);  // throws SettingsError
 std::vector<WitnessSettings> read_settings(const std::string &path); // and if the file can't be read
 
 // For the core; cluster is the secret's.

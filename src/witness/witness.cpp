@@ -4,9 +4,12 @@
 #include "witness.hpp"
 
 #include "log.hpp"
+#include "os/descriptor.hpp"
 
 #include <cerrno>
+#include <fcntl.h>
 #include <sys/eventfd.h>
+#include <sys/file.h>
 #include <system_error>
 #include <unistd.h>
 #include <utility>
@@ -26,7 +29,7 @@ LogLevel log_level(NetLogLevel level) {
     return LogLevel::info;
 }
 
-[[noreturn]] void fail(const std::string &what, const std::string &hint) {
+[[noreturn]] void refuse(const std::string &what, const std::string &hint) {
     throw std::runtime_error(what + "\nHINT: " + hint);
 }
 
@@ -38,27 +41,71 @@ Credentials credentials_of(const WitnessSettings &settings) {
     try {
         return read_credentials(credential_files(settings));
     } catch (const CredentialError &error) {
-        fail(error.what(), error.hint());
+        refuse(error.what(), error.hint());
     } catch (const std::exception &error) {
-        fail(error.what(), "Copy the file secret from the state directory of a server to this host; the file must belong to "
-                           "the user that runs the witness, with mode 0600.");
+        refuse(error.what(), "Copy the file secret from the state directory of a server to this host; the file must belong to "
+                             "the user that runs the witness, with mode 0600.");
     }
 }
+
+constexpr const char *state_hint = "Give this witness a state directory of its own, which belongs to its user, with mode 0700.";
 
 StateFile open_state(const WitnessSettings &settings) {
     try {
         return StateFile(settings.state_directory);
     } catch (const std::exception &error) {
-        fail(error.what(), "Give this witness a state directory of its own, which belongs to its user, with mode 0700. Is it "
-                           "running already?");
+        refuse(error.what(), std::string(state_hint) + " Is it running already?");
+    }
+}
+
+[[noreturn]] void fail_to_listen(const std::system_error &error, const WitnessSettings &settings) {
+    refuse(error.what(), error.code() == std::errc::address_in_use
+                             ? "Another process uses port " + std::to_string(settings.port) + ". Stop it, or set another port."
+                             : "Set listen_addresses to numeric addresses of this host, or to *, and use a port above 1023.");
+}
+
+// The checks of open_state(), without creating anything.
+void check_state_directory(const std::string &directory) {
+    try {
+        const bool exists = ::access(directory.c_str(), F_OK) == 0;
+        if (exists)
+            make_state_directory(directory);
+        else if (errno != ENOENT || ::access(parent_of(directory).c_str(), W_OK | X_OK) != 0)
+            fail("create state directory", directory);
+        for (const std::string &path : {directory, directory + "/lock", directory + "/state"})
+            if (::access(path.c_str(), R_OK | W_OK) != 0 && errno != ENOENT)
+                fail("write to", path);
+    } catch (const std::system_error &error) {
+        refuse(error.what(), state_hint);
+    }
+}
+
+bool is_running(const WitnessSettings &settings) {
+    const Fd lock(::open((settings.state_directory + "/lock").c_str(), O_RDONLY | O_CLOEXEC));
+    return lock.get() >= 0 && ::flock(lock.get(), LOCK_SH | LOCK_NB) != 0;
+}
+
+// Opens the port as a start does, but accepts and makes no connection.
+void check_port(const WitnessSettings &settings, const Credentials &credentials) {
+    NetOptions options;
+    options.credentials = credentials;
+    options.listen_addresses = settings.listen_addresses;
+    options.port = is_running(settings) ? 0 : settings.port; // a running witness holds its port
+    options.node_name = settings.node_name;
+    NetCallbacks calls;
+    calls.log = [](NetLogLevel, const std::string &) {};
+    try {
+        Runtime(calls).open(options);
+    } catch (const std::system_error &error) {
+        fail_to_listen(error, settings);
     }
 }
 
 void require_own_name(const DurableState &state, const WitnessSettings &settings) {
     if (state.node_name != settings.node_name)
-        fail("state directory \"" + settings.state_directory + "\" belongs to node \"" + state.node_name +
-                 "\", but node_name is \"" + settings.node_name + "\"",
-             "Set the old name again, or give this witness a state directory of its own.");
+        refuse("state directory \"" + settings.state_directory + "\" belongs to node \"" + state.node_name +
+                   "\", but node_name is \"" + settings.node_name + "\"",
+               "Set the old name again, or give this witness a state directory of its own.");
 }
 
 // A vote that was forgotten must never be cast again: without a good state it is a new member.
@@ -94,7 +141,7 @@ Witness::Witness(WitnessSettings settings)
       file_(open_state(settings_)), state_(choose_identity(file_, settings_, credentials_.secret, source_)),
       postgres_({}, [this](const std::string &line) { write_log(LogLevel::info, source_, line); }), runtime_(callbacks()) {
     if (!begin_run(state_, file_))
-        fail("could not write the state file in \"" + settings_.state_directory + "\"", "Check the disk and its free space.");
+        refuse("could not write the state file in \"" + settings_.state_directory + "\"", "Check the disk and its free space.");
     wake_fd_ = ::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (wake_fd_ < 0)
         throw std::system_error(errno, std::generic_category(), "could not create an eventfd");
@@ -102,8 +149,7 @@ Witness::Witness(WitnessSettings settings)
     try {
         open_network();
     } catch (const std::system_error &error) {
-        fail(error.what(), "Is another process using port " + std::to_string(settings_.port) +
-                               "? Set port and listen_addresses to what is free on this host.");
+        fail_to_listen(error, settings_);
     }
     driver_.emplace(Ports{runtime_, file_, runtime_, postgres_}, core_settings(settings_, credentials_.secret.cluster), state_, LocalState{},
                     make_secret().cluster.high);
@@ -230,6 +276,8 @@ void Witness::reload(const WitnessSettings &fresh) {
 std::string check_witness(const WitnessSettings &settings) {
     const Credentials credentials = credentials_of(settings);
     const ClusterSecret &secret = credentials.secret;
+    check_state_directory(settings.state_directory);
+    check_port(settings, credentials);
     const StateView view = read_state(settings.state_directory);
     std::string state = "no state yet: it will join as a new member";
     if (view.condition == StateCondition::corrupt || !why_foreign(view.state, secret.cluster, 0).empty())

@@ -51,9 +51,9 @@ my $as = sub { "host=127.0.0.1 port=$port user=$_[0]" };
 $cluster->until_true(20, 'the new pg_hba.conf is in effect',
     sub { ($ctl->run($ctl->clone('paris', $as->('shut_out'))))[2] =~ /pg_hba/ });
 
-refuses(3, qr{password authentication failed.*HINT:  Put the password into a file}s, 'a wrong password', 'paris', $as->('replicator') . ' password=wrong');
+refuses(3, qr{password authentication failed.*HINT:  Put the password into}s, 'a wrong password', 'paris', $as->('replicator') . ' password=wrong');
 refuses(3, qr{pg_hba\.conf rejects replication.*HINT:  Add a line}s, 'pg_hba.conf without replication', 'paris', $as->('shut_out'));
-refuses(3, qr{replication.*HINT:  Give the role the right}si, 'a role that may not replicate', 'paris', $as->('reader'));
+refuses(3, qr{replication.*HINT:  Grant the privilege}si, 'a role that may not replicate', 'paris', $as->('reader'));
 refuses(3, qr{Connection refused}, 'a server that is down', 'paris', 'host=127.0.0.1 port=1 user=postgres');
 refuses(4, qr{invalid connection string.*HINT}s, 'a connection string that is none', 'paris', 'nonsense');
 $ctl->says(1, qr{the new server has no name.*--node-name}s, 'no name',

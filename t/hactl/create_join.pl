@@ -66,7 +66,7 @@ PgHaCluster::write_file("$dir/other", $invitation =~ s/password=./password=x/r);
 $ctl->says(3, qr{ha_replicator.*invitation is of another cluster}s, 'a password that is not the members\'',
     'join', "$here:$port", options_for('paris'), '--invitation', "$dir/other");
 PgHaCluster::write_file("$dir/other", "nonsense\n");
-$ctl->says(1, qr{this is no invitation.*HINT}s, 'what is no invitation', 'join', "$here:$port", options_for('paris'), '--invitation', "$dir/other");
+$ctl->says(1, qr{invalid invitation.*HINT}s, 'what is no invitation', 'join', "$here:$port", options_for('paris'), '--invitation', "$dir/other");
 $ctl->says(1, qr{library "nowhere" of shared_preload_libraries is not installed.*HINT}s, 'a library that this host lacks',
     join_of('paris', '-c', 'shared_preload_libraries=pg_ha, nowhere'));
 {   # Debian's tools choose the cluster by the port.

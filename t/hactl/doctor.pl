@@ -53,8 +53,12 @@ sub set {
 # -- settings
 sub settings {
     my ($text) = @_;
-    my @orders = $text =~ /On (\w+): ALTER SYSTEM SET (\S+ = \S+); then (restart it|SELECT pg_reload_conf\(\))/g or return fail("no order in: $text");
-    my %restart;
+    my @orders = $text =~ /On (\w+): ALTER SYSTEM SET (\S+ = \S+); then (restart it|SELECT pg_reload_conf\(\))/g;
+    my %shared = $text =~ /pg_hactl config set (\w+)=([\w,]+)/g;
+    return fail("no order in: $text") if !@orders || !%shared;
+    my %restart = map { $_ => 1 } $text =~ /restart --rolling/ ? $cluster->names : ();
+    $cluster->sql($cluster->wait_whole, 'SELECT ha_config_set(' . join(', ', map { "'$_'" } %shared) . ')');
+    $cluster->poll('london', 'SELECT bool_and(up_to_date) FROM ha_config_members', 't', 'all members have the change');
     while (my ($name, $setting, $then) = splice @orders, 0, 3) {
         note("    $name=# ALTER SYSTEM SET $setting;");
         set($name, $setting);
@@ -66,7 +70,7 @@ mended('london', \&settings,
     [ 'restart_after_crash',
         sub { set('paris', 'restart_after_crash = off', 'max_connections = 120', 'shared_preload_libraries = pg_ha, auto_explain'); restart('paris') },
         qr{^MEND +crash +paris: restart_after_crash is off}m ],
-    [ 'limits', sub { }, qr{^MEND +limits +london: max_connections is 100 and on paris 120}m ],
+    [ 'limits', sub { }, qr{^MEND +limits +london: max_connections is 100, but 120 on paris}m ],
     [ 'libraries', sub { }, qr{^MEND +libraries +london: shared_preload_libraries lacks auto_explain \(as on paris\)}m ],
     [ 'synchronous_commit', sub { set('london', 'synchronous_commit = off') }, qr{^MEND +settings +london: synchronous_commit is off}m ],
     [ 'wal_log_hints', sub { set('rome', 'wal_log_hints = off', 'max_replication_slots = 3'); restart('rome') }, qr{^MEND +rewind +rome: wal_log_hints is off}m ],
@@ -91,7 +95,19 @@ my $settings = $cluster->data('paris') . '/node.conf';
 my $right = PgHaCluster::read_file($settings);
 mended('rome', sub { PgHaCluster::write_file($settings, $right) },
     [ 'an error in a configuration file', sub { PgHaCluster::append($settings, "work_mam = '8MB'\n") },
-        qr{^MEND +settings +paris: PostgreSQL takes no change from its files: \S+node\.conf, line \d+: unrecognized}m ]);
+        qr{^MEND +settings +paris: PostgreSQL cannot reload its configuration files: \S+node\.conf, line \d+: unrecognized}m ]);
+
+# -- lines without effect, values that differ, and a check that fails
+my $main = $cluster->data('rome') . '/postgresql.conf';
+my $before = PgHaCluster::read_file($main);
+mended('rome', sub { PgHaCluster::write_file($main, $before) },
+    [ 'a library in an overridden line', sub { PgHaCluster::write_file($main, "shared_preload_libraries = '\$libdir/seg'\nwork_mem = 1MB\n$before") },
+        qr{^MEND +libraries +rome: \S+postgresql\.conf:1 does not load seg, because \S+:\d+ overrides}m ],
+    [ 'another overridden line', sub { set('rome', "work_mem = '32MB'") }, qr{^ +work_mem in \S+postgresql\.conf:2, by \S+auto\.conf:\d+$}m ],
+    [ 'a value with its unit', sub { }, qr{^ +work_mem is (?:32MB on rome, and 4MB on \w+|4MB on \w+, and 32MB on rome)$}m ]);
+sub rename_view { my ($from, $to) = @_; $cluster->sql($cluster->wait_whole, "ALTER VIEW $from RENAME TO $to"); }
+mended('rome', sub { rename_view('hidden', 'ha_slots') },
+    [ 'a check that fails, and the others', sub { rename_view('ha_slots', 'hidden') }, qr{^MEND +slots +rome: could not be checked: .*^ok +clocks }ms ]);
 
 # -- a member that lets another one not in, a client that only the primary lets in, an archive that fails, a setting that waits
 my $primary = $cluster->wait_whole;
@@ -109,9 +125,9 @@ mended($asks, sub { put_first('host replication postgres 127.0.0.1/32 trust'); s
     [ 'pg_hba.conf', sub { put_first('host replication all 127.0.0.1/32 reject') },
         qr{^MEND +access +$closed: .*Add a line for this host.*above the one that rejects it}m ],
     [ 'clients', sub { let_in($primary) },
-        qr{^MEND +clients +$asks: its pg_hba\.conf lacks what that of $primary has: host  all  app  10\.1\.2\.0 255\.255\.255\.0  scram-sha-256}m ],
+        qr{^MEND +clients +$asks: its pg_hba\.conf lacks these lines of $primary: host  all  app  10\.1\.2\.0 255\.255\.255\.0  scram-sha-256}m ],
     [ 'a setting that waits for a restart', sub { set($asks, "shared_buffers = '17MB'") },
-        qr{^MEND +restart +$asks: a new value of shared_buffers waits for a restart\. Restart it}m ],
+        qr{^MEND +restart +$asks: a new value of shared_buffers waits for a restart\. Run: pg_hactl restart --rolling}m ],
     [ 'an archiver that fails', sub { set($primary, "archive_command = 'false'"); $cluster->sql($primary, 'SELECT pg_switch_wal()') },
         qr{^MEND +archive +$primary: the archiver fails at}m ]);
 
@@ -119,5 +135,6 @@ mended($asks, sub { put_first('host replication postgres 127.0.0.1/32 trust'); s
 mended('rome', sub { $_[0] =~ /Start it: (.* start)\b/ ? $cluster->must_run('sh', '-c', "$1 >/dev/null") : fail("no command in: $_[0]") },
     [ 'a server that is down', sub { $cluster->stop('rome') }, qr{^MEND +server .*does not run\. Start it}m ]);
 $cluster->adopt('rome');
-mended('paris', sub { $cluster->start('rome') }, [ 'the same, as another sees it', sub { $cluster->stop('rome') }, qr{^MEND +ports +\w+: does not hear rome\. Start}m ]);
+mended('paris', sub { $cluster->start('rome') }, [ 'the same, as another sees it', sub { $cluster->stop('rome') },
+        qr{^MEND +ports +\w+: receives no heartbeats from rome\. Start}m ]);
 done_testing();

@@ -130,15 +130,15 @@ PgHaCluster::write_file("$kept/000000010000000000000000", "\0" x 2**20);
 is(decode_json($ctl->says(0, qr{^\{}, 'an empty segment beside them', @show, '--json'))->{unreadable}, undef, '... does no harm');
 unlink "$kept/000000010000000000000000";
 rename $segments[-1], "$kept/away" or die $!;
-$ctl->says(1, qr{records +[1-9].*not all of it can be read: the segment that contains \S+ of timeline 1 is missing.*^HINT}ms,
+$ctl->says(1, qr{records +[1-9].*the WAL cannot be read completely: the segment that contains \S+ of timeline 1 is missing.*^HINT}ms,
     'the last segment is missing: the others are read', @show);
 rename "$kept/away", $segments[-1] or die $!;
 rename $segments[0], "$kept/away" or die $!;
-$ctl->says(1, qr{not all of it can be read: the segment that contains \Q$list->[0]{from}\E of timeline 1 is missing.*^HINT}ms, 'the first one is missing', @show);
-$ctl->says(1, qr{error: not all of it can be read.*^HINT}ms, '... with --records', @show, '--records');
+$ctl->says(1, qr{the WAL cannot be read completely: the segment that contains \Q$list->[0]{from}\E of timeline 1 is missing.*^HINT}ms, 'the first one is missing', @show);
+$ctl->says(1, qr{error: the WAL cannot be read completely.*^HINT}ms, '... with --records', @show, '--records');
 rename "$kept/away", $segments[0] or die $!;
 mkdir "$state/diverged/7-1" or die $!;
-$ctl->says(0, qr{^NAME.*WARNING:  "\Q$state\E/diverged/7-1" is left out}s, 'a directory without a range is told of', 'diverged', 'list', '--state-directory', $state);
+$ctl->says(0, qr{^NAME.*WARNING:  "\Q$state\E/diverged/7-1" is skipped}s, 'a directory without a range is told of', 'diverged', 'list', '--state-directory', $state);
 $ctl->says(1, qr{no diverged WAL called "7-1".*^HINT}ms, '... and cannot be shown', @show, '7-1');
 PgHaCluster::write_file("$state/diverged/7-1/range.txt", "primary   rome, timeline 7\ntimeline  1\nfrom      0/100\nto        0/200\n");
 $ctl->says(1, qr{7-1" contains no WAL.*^HINT}ms, 'an empty one', @show, '7-1');

@@ -117,6 +117,13 @@ sub switch_off {
     return "$status $out" . join '', $told =~ /^-H london\.power\.example chassis power (off)$/mg;
 }
 is(switch_off('on', 30), "0 london is off\noff", 'a host is switched off, and that is looked at');
+for my $saved ("\xEF\xBB\xBFlondon london.power.example\r\n", "paris x\r'london' 'london.power.example'",
+    "\xFF\xFE" . "london london.power.example\r\n" =~ s/(.)/$1\0/gsr) {
+    my $clean = PgHaCluster::read_file("$dir/devices");
+    PgHaCluster::write_file("$dir/devices", $saved);
+    is(switch_off('on', 30), "0 london is off\noff", '... also with a list of devices from another editor');
+    PgHaCluster::write_file("$dir/devices", $clean);
+}
 is(switch_off('off', 30), "0 london is off\n", 'one that is off is left alone');
 is(switch_off('dead', 30), '1 off', 'no answer from the device is a no');
 is(switch_off('on, whatever it is told', 3), '124 off', 'nor is there a yes while the host stays on');

@@ -52,7 +52,14 @@ chmod 0600, "$dir/secret";
 my $squatter = IO::Socket::INET->new(LocalAddr => '127.0.0.1', LocalPort => $cluster->node('athens')->{peer_port}, Listen => 1, ReuseAddr => 1)
     or die "cannot listen: $!";
 refused(1, qr/could not listen on 127.0.0.1, port \d+: Address already in use/, 'a port that is taken');
+my @check = ('--config', $config, '--check');
+refused(2, qr/Address already in use/, 'a port that is taken, --check', @check);
 close $squatter;
+write_witness_config($cluster, 'athens', listen_addresses => 'athens');
+refused(2, qr/listen address "athens" is not numeric/, 'a name to listen on, --check', @check);
+write_witness_config($cluster, 'athens', state_directory => "$dir/missing/state");
+refused(2, qr/could not create state directory/, 'a state directory without a parent, --check', @check);
+write_witness_config($cluster, 'athens');
 my ($status, $out) = run_witness($cluster, '--config', $config, '--check');
 is($status, 0, 'a good configuration passes --check');
 like($out, qr/witness "athens" of cluster [0-9a-f]{32}/, 'which says what it found');

@@ -187,7 +187,7 @@ void events(std::string_view bytes) {
 
 void secret(std::string_view bytes) {
     if (const std::optional<ClusterSecret> read = parse_secret(bytes))
-        must(text_of(*read) == bytes, "a secret is written as it was read");
+        must(parse_secret(text_of(*read)) == read, "a secret is read as it was written");
 }
 
 // ---- what people and other programs have written -----------------------------------------------------------------
@@ -201,9 +201,8 @@ void invitation(std::string_view bytes) {
 }
 
 void witness_settings(std::string_view bytes) {
-    std::istringstream in{std::string(bytes)};
     try {
-        parse_settings(in);
+        parse_settings(bytes);
     } catch (const SettingsError &) {
     }
 }

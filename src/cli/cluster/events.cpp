@@ -5,6 +5,7 @@
 #include "cluster.hpp"
 #include "connection_option.hpp"
 #include "os/process.hpp"
+#include "cli/output/json.hpp"
 #include "cli/output/table.hpp"
 
 #include <algorithm>
@@ -79,7 +80,7 @@ int run_events(const EventsOptions &options) {
     std::vector<std::vector<std::string>> table = {{"AT", "MEMBER", "TERM", "CODE", "WHAT"}};
     for (const Line &line : lines) {
         if (options.json)
-            std::cout << line.json << "\n";
+            std::cout << Json::parse(json_line(line.json)).get<std::string>() << "\n"; // valid UTF-8, also from SQL_ASCII
         table.push_back(line.cells);
     }
     if (!options.json)

@@ -1,18 +1,23 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "checkup.hpp"
 
+#include "cli/host/libraries.hpp"
 #include "cli/output/json.hpp"
+#include "client/failure.hpp"
+#include "os/process.hpp"
 #include "core/recovery_parameters.hpp"
 #include "net/addresses.hpp"
 #include "cli/member/server_settings.hpp"
 #include "cli/output/table.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <cstdio>
 #include <cstdlib>
 #include <map>
 #include <set>
+#include <tuple>
 
 namespace pg_ha::cli {
 
@@ -20,19 +25,21 @@ namespace {
 
 constexpr double clocks_may_differ = 2; // seconds; pg_ha needs none of them, but whoever compares logs does
 
+constexpr const char *unchecked_hint = "Fix that, and run pg_hactl doctor again.";
+
 struct SettingRule {
     const char *about, *setting, *bad, *why, *good;
     bool restart;
 };
 constexpr SettingRule rules[] = {
     {"crash", "restart_after_crash", "off", "this server stays down when it is demoted or a process of it crashes", "on", false},
-    {"settings", "wal_level", "minimal", "no standby can follow this server", "replica", true},
-    {"settings", "hot_standby", "off", "this server takes no part in the cluster", "on", true},
-    {"settings", "fsync", "off", "a power cut destroys the database", "on", false},
-    {"settings", "full_page_writes", "off", "a power cut may destroy pages, and no standby can be cloned from another", "on", false},
-    {"settings", "synchronous_commit", "off", "a failover may lose commits that clients were told of", "on", false},
-    {"settings", "synchronous_commit", "local", "a failover may lose commits that clients were told of", "on", false},
-    {"settings", "synchronous_commit", "remote_write", "a failover may lose commits that clients were told of", "on", false},
+    {"settings", "wal_level", "minimal", "no standby can stream from this server", "replica", true},
+    {"settings", "hot_standby", "off", "this server cannot be an active member", "on", true},
+    {"settings", "fsync", "off", "a power failure can corrupt the database", "on", false},
+    {"settings", "full_page_writes", "off", "a power failure can corrupt pages, and no standby can be cloned from another", "on", false},
+    {"settings", "synchronous_commit", "off", "a failover may lose acknowledged commits", "on", false},
+    {"settings", "synchronous_commit", "local", "a failover may lose acknowledged commits", "on", false},
+    {"settings", "synchronous_commit", "remote_write", "a failover may lose acknowledged commits", "on", false},
 };
 
 std::string setting_of(const ServerFacts &server, const std::string &name) {
@@ -40,9 +47,69 @@ std::string setting_of(const ServerFacts &server, const std::string &name) {
     return found == server.settings.end() ? "" : found->second;
 }
 
+std::string quoted_if_needed(const std::string &word, const std::string &escaped_quote) {
+    if (word.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_,") == std::string::npos)
+        return word;
+    std::string quoted = "'";
+    for (const char c : word)
+        quoted += c == '\'' ? escaped_quote : std::string(1, c);
+    return quoted + "'";
+}
+
+// The commands that give a setting this value, or this list of values.
+std::string set_there(const ServerFacts &server, const std::string &setting, const std::vector<std::string> &values, bool restart) {
+    std::string for_shell, for_sql;
+    for (const std::string &value : values) {
+        for_shell += (for_shell.empty() ? "" : ",") + value;
+        for_sql += (for_sql.empty() ? "" : ",") + quoted_if_needed(value, "''");
+    }
+    // ALTER SYSTEM overrides the cluster's value, except for the restart-only settings that create and join write.
+    const bool overrides_cluster = server.altered.contains(setting) && (!restart || setting == "archive_mode");
+    if (server.has_cluster_config && !overrides_cluster)
+        return "Run: pg_hactl config set " + setting + "=" + quoted_if_needed(for_shell, "'\\''") + (restart ? "; then pg_hactl restart --rolling." : ".");
+    return "On " + server.name + ": ALTER SYSTEM SET " + setting + " = " + for_sql + "; then " + (restart ? "restart it" : "SELECT pg_reload_conf()") + ".";
+}
+
 std::string set_there(const ServerFacts &server, const std::string &setting, const std::string &value, bool restart) {
-    return "On " + server.name + ": ALTER SYSTEM SET " + setting + " = " + value + "; then " +
-           (restart ? "restart it" : "SELECT pg_reload_conf()") + ".";
+    return set_there(server, setting, std::vector{value}, restart);
+}
+
+// A library in an overridden line is a finding, since the manuals of extensions ask for exactly that line.
+void check_overridden(const ServerFacts &server, Report &report) {
+    std::string others;
+    for (const OverriddenLine &line : server.overridden) {
+        if (line.name != "shared_preload_libraries") {
+            others += "\n    " + line.name + " in " + line.place + ", by " + line.later_place;
+            continue;
+        }
+        std::string ignored;
+        std::vector<std::string> all = path_entries(line.later_value);
+        for (const std::string &entry : path_entries(line.value))
+            if (!lists_library(line.later_value, library_name(entry))) {
+                ignored += (ignored.empty() ? "" : ", ") + library_name(entry);
+                all.insert(library_name(entry) == "citus" ? all.begin() : all.end(), entry);
+            }
+        if (!ignored.empty())
+            report.find("libraries", server.name, line.place + " does not load " + ignored + ", because " + line.later_place + " overrides that line",
+                        "Remove the line if it is obsolete. " + set_there(server, line.name, all, true));
+    }
+    if (!others.empty())
+        report.note("On " + server.name + ", these lines are overridden:" + others);
+}
+
+// Reports every problem of ha_health, also of later releases, unless doctor has a check of its own for it.
+void check_health(const ServerFacts &server, bool is_local, Report &report) {
+    static const std::set<std::string> covered = {"defects", "archive_failure_seconds", "clock_offset_seconds"};
+    static const std::set<std::string> covered_locally = {"wal_disk_free_ratio", "certificate_seconds_left"};
+    for (const CheckProblem &problem : server.health) {
+        const bool is_drift = problem.check == "config_drift"; // each member reports the drift of all
+        if (covered.contains(problem.check) || (is_local ? covered_locally.contains(problem.check) : is_drift))
+            continue;
+        const char *about = problem.check == "missing_workers" ? "workers" : "health";
+        report.find(is_drift ? "settings" : about, is_drift ? "" : server.name, problem.text, problem.hint);
+    }
+    for (const CheckProblem &failed : server.unchecked)
+        report.find(failed.check, server.name, "could not be checked: " + failed.text, failed.hint.empty() ? unchecked_hint : failed.hint);
 }
 
 void check_settings(const ServerFacts &server, Report &report) {
@@ -51,11 +118,11 @@ void check_settings(const ServerFacts &server, Report &report) {
             report.find(rule.about, server.name, std::string(rule.setting) + " is " + rule.bad + ": " + rule.why,
                         set_there(server, rule.setting, rule.good, rule.restart));
     if (setting_of(server, "wal_log_hints") == "off" && setting_of(server, "data_checksums") == "off")
-        report.find("rewind", server.name, "wal_log_hints is off and there are no checksums: an old primary cannot be rewound, only copied anew",
+        report.find("rewind", server.name, "wal_log_hints is off and there are no checksums: a former primary needs a re-clone instead of a rewind",
                     set_there(server, "wal_log_hints", "on", true));
     for (const std::string &name : recovery_targets)
         if (!setting_of(server, name).empty())
-            report.find("settings", server.name, name + " is set: as a standby this server stops following there",
+            report.find("settings", server.name, name + " is set: as a standby this server stops replay at that target",
                         "On " + server.name + ": ALTER SYSTEM RESET " + name + "; if postgresql.conf has it, remove it there, too; then restart it.");
     if (setting_of(server, "archive_mode") != "off" && setting_of(server, "archive_command").empty() && setting_of(server, "archive_library").empty())
         report.find("archive", server.name, "archive_mode is on without archive_command: WAL piles up until the disk is full",
@@ -69,22 +136,22 @@ void check_state(const ServerFacts &server, Report &report) {
     };
     find("restart", server.replaced + server.pending,
          server.replaced.empty() ? "a new value of " + server.pending + " waits for a restart" : server.replaced + " were replaced since its start",
-         "Restart it. For all, one after the other: pg_hactl restart --rolling.");
+         "Run: pg_hactl restart --rolling.");
     find("versions", server.extension_update, "the extension pg_ha can be updated to " + server.extension_update,
          "On the primary: ALTER EXTENSION pg_ha UPDATE.");
-    find("clients", server.errors_in_hba, "the rules from before hold, since its files have errors: " + server.errors_in_hba,
-         "Mend that and reload: it would not start again.");
-    find("settings", server.errors, "PostgreSQL takes no change from its files: " + server.errors,
-         "Mend that and reload: until then commits may wait for a server that is gone, and it would not start again.");
+    find("clients", server.errors_in_hba, "its previous login rules still apply, because its files have errors: " + server.errors_in_hba,
+         "Fix that and reload: the server would not start again.");
+    find("settings", server.errors, "PostgreSQL cannot reload its configuration files: " + server.errors,
+         "Fix that and reload: until then commits may wait for a lost standby, and the server would not start again.");
     find("archive", server.archive_failure, "the archiver fails at " + server.archive_failure,
-         "Its log says what archive_command answered: mend that.");
-    find("slots", server.lost_wal, "keeps no WAL any more for " + server.lost_wal,
-         "Start that server: it clones itself anew. If it is gone for good: pg_hactl remove NAME.");
-    find("slots", server.idle_slots, "nobody uses the slots " + server.idle_slots + ", and each keeps more than 1 GB of WAL",
-         "Start who reads from them, or on the primary: SELECT pg_drop_replication_slot('NAME').");
-    find("settings", server.overruled, "its files say something else about " + server.overruled + " than the cluster, whose values hold",
+         "Fix the error of archive_command that its log shows.");
+    find("slots", server.lost_wal, "no longer retains WAL for " + server.lost_wal,
+         "Start that server, which re-clones itself, or run pg_hactl reinit there. If it is permanently lost: pg_hactl remove NAME.");
+    find("slots", server.idle_slots, "the slots " + server.idle_slots + " are inactive, and each retains more than 1 GB of WAL",
+         "Start their consumers, or on the primary: SELECT pg_drop_replication_slot('NAME').");
+    find("settings", server.overruled, "the cluster's values override those in its files for " + server.overruled,
          "SELECT * FROM ha_settings there shows both: change the files, or the cluster with pg_hactl set.");
-    find("ports", server.unheard, "does not hear " + server.unheard,
+    find("ports", server.unheard, "receives no heartbeats from " + server.unheard,
          "Start the servers that are down. If they run, open port " + setting_of(server, "pg_ha.port") + " between them and " + server.name + ", both ways.");
     if (server.free_slots < 1)
         report.find("slots", server.name, "all replication slots are in use, so WAL cannot be kept for an absent member",
@@ -92,8 +159,8 @@ void check_state(const ServerFacts &server, Report &report) {
     if (server.free_senders < 2)
         report.find("slots", server.name, "fewer than two WAL senders are free, which a clone needs",
                     set_there(server, "max_wal_senders", std::to_string(std::atoi(setting_of(server, "max_wal_senders").c_str()) + 10), true));
-    if (server.lacks_manager)
-        report.find("workers", server.name, "the worker \"pg_ha manager\" does not run: as primary this server could not let anybody write",
+    if (server.lacks_manager && std::ranges::count(server.health, "missing_workers", &CheckProblem::check) == 0)
+        report.find("workers", server.name, "the worker \"pg_ha manager\" does not run: as primary this server could not accept writes",
                     set_there(server, "max_worker_processes", std::to_string(std::atoi(setting_of(server, "max_worker_processes").c_str()) + 8), true));
     if (std::fabs(server.clock_ahead) > clocks_may_differ) {
         char seconds[32];
@@ -108,12 +175,14 @@ void check_limits(const std::vector<ServerFacts> &servers, Report &report) {
     for (const char *name : recovery_parameter_names) {
         const auto value = [name](const ServerFacts &server) { return std::atoll(setting_of(server, name).c_str()); };
         const auto most = std::max_element(servers.begin(), servers.end(), [&](const auto &a, const auto &b) { return value(a) < value(b); });
+        const std::vector<std::string> pending = split_list(most->pending);
+        const bool is_being_lowered = std::ranges::count(pending, name) > 0;
         for (const ServerFacts &server : servers)
             if (value(server) < value(*most))
                 report.find("limits", server.name,
-                            std::string(name) + " is " + std::to_string(value(server)) + " and on " + most->name + " " + std::to_string(value(*most)) +
-                                ": it could not follow that one as primary",
-                            set_there(server, name, std::to_string(value(*most)), true));
+                            std::string(name) + " is " + std::to_string(value(server)) + ", but " + std::to_string(value(*most)) + " on " + most->name +
+                                ": it could not replay the WAL of " + most->name + " as primary",
+                            is_being_lowered ? "Finish the change: pg_hactl restart --rolling." : set_there(server, name, std::to_string(value(*most)), true));
     }
 }
 
@@ -126,37 +195,36 @@ void check_agreement(const std::vector<ServerFacts> &servers, Report &report) {
     for (const ServerFacts &server : servers) {
         if (setting_of(server, "archive_mode") != setting_of(first, "archive_mode"))
             report.find("settings", server.name,
-                        "archive_mode is " + setting_of(server, "archive_mode") + " and on " + first.name + " " + setting_of(first, "archive_mode"),
+                        "archive_mode is " + setting_of(server, "archive_mode") + ", but " + setting_of(first, "archive_mode") + " on " + first.name,
                         set_there(server, "archive_mode", setting_of(first, "archive_mode"), true));
         const auto logical = std::find_if(servers.begin(), servers.end(), [](const auto &other) { return setting_of(other, "wal_level") == "logical"; });
         if (logical != servers.end() && setting_of(server, "wal_level") == "replica" && may_lead(server))
-            report.find("settings", server.name, "wal_level is replica and on " + logical->name + " logical: logical replication ends once this server is the primary",
+            report.find("settings", server.name, "wal_level is replica, but logical on " + logical->name + ": logical replication ends if this server is promoted",
                         set_there(server, "wal_level", "logical", true));
         if (setting_of(server, "server_version") != setting_of(first, "server_version"))
             report.find("versions", server.name,
-                        "it runs PostgreSQL " + setting_of(server, "server_version") + " and " + first.name + " " + setting_of(first, "server_version"),
+                        "it runs PostgreSQL " + setting_of(server, "server_version") + ", but " + first.name + " runs " + setting_of(first, "server_version"),
                         "Install the newer one on both, and restart with pg_hactl restart --rolling.");
     }
 }
 
 // Extensions have to work on whoever is the next primary.  Where a role may not see the setting, it is empty.
 void check_libraries(const std::vector<ServerFacts> &servers, Report &report) {
-    std::map<std::string, std::string> loaded; // and by whom
+    std::map<std::string, std::pair<std::string, std::string>> loaded; // for each library, its entry and a server that has it
     for (const ServerFacts &server : servers)
-        for (const std::string &library : split_list(may_lead(server) ? setting_of(server, "shared_preload_libraries") : ""))
-            loaded.emplace(library, server.name);
+        for (const std::string &entry : path_entries(may_lead(server) ? setting_of(server, "shared_preload_libraries") : ""))
+            loaded.emplace(library_name(entry), std::pair{entry, server.name});
     for (const ServerFacts &server : servers) {
-        const std::vector<std::string> own = split_list(setting_of(server, "shared_preload_libraries"));
-        std::string missing, all;
-        for (const std::string &library : own)
-            all += (all.empty() ? "" : ",") + library;
-        for (const auto &[library, name] : loaded)
-            if (std::find(own.begin(), own.end(), library) == own.end()) {
-                missing += (missing.empty() ? "" : ", ") + library + " (as on " + name + ")";
-                all = library == "citus" ? library + "," + all : all + "," + library; // Citus starts only as the first of all
+        const std::string own = setting_of(server, "shared_preload_libraries");
+        std::vector<std::string> all = path_entries(own);
+        std::string missing;
+        for (const auto &[library, there] : loaded)
+            if (!lists_library(own, library)) {
+                missing += (missing.empty() ? "" : ", ") + library + " (as on " + there.second + ")";
+                all.insert(library == "citus" ? all.begin() : all.end(), there.first); // Citus starts only as the first of all
             }
         if (may_lead(server) && !own.empty() && !missing.empty())
-            report.find("libraries", server.name, "shared_preload_libraries lacks " + missing + ": what needs it fails once this server is the primary",
+            report.find("libraries", server.name, "shared_preload_libraries lacks " + missing + ": it would be missing after a failover to this server",
                         "Install its package there. " + set_there(server, "shared_preload_libraries", all, true));
     }
 }
@@ -169,9 +237,9 @@ void note_differences(const std::vector<ServerFacts> &servers, Report &report) {
         std::string differs;
         for (const auto &[name, value] : server.chosen)
             if (const auto there = model.chosen.find(name); there != model.chosen.end() && there->second != value)
-                differs += (differs.empty() ? "" : ", ") + name + " = " + value + " (" + there->second + ")";
+                differs += "\n    " + name + " is " + value + " on " + server.name + ", and " + there->second + " on " + model.name;
         if (!differs.empty())
-            report.note(server.name + " has other settings than " + model.name + ": " + differs);
+            report.note("The settings of " + server.name + " differ from those of " + model.name + ":" + differs);
     }
 }
 
@@ -180,16 +248,54 @@ void check_clients(const std::vector<ServerFacts> &servers, Report &report) {
     for (const ServerFacts &server : servers) {
         if (primary == servers.end() || !may_lead(server))
             continue;
-        std::string missing;
-        for (const std::string &rule : missing_rules(primary->clients, server.clients))
+        std::string admitting, rejecting;
+        for (const std::string &rule : missing_rules(primary->clients, server.clients)) {
+            std::string &missing = rule.ends_with(" reject") ? rejecting : admitting;
             missing += (missing.empty() ? "" : "; ") + rule;
-        if (!missing.empty())
-            report.find("clients", server.name, "its pg_hba.conf lacks what that of " + primary->name + " has: " + missing,
-                        "Copy these lines and reload: these clients could not log in after a failover.");
+        }
+        const std::string text = "its pg_hba.conf lacks these lines of " + primary->name + ": ";
+        const std::string fix = server.has_cluster_config ? " Add them for all members with pg_hactl config edit, or copy them and reload." : " Copy them and reload.";
+        if (!admitting.empty())
+            report.find("clients", server.name, text + admitting, "These clients might be refused after a failover." + fix);
+        if (!rejecting.empty())
+            report.find("clients", server.name, text + rejecting, "These clients might be let in after a failover." + fix);
     }
 }
 
 } // namespace
+
+std::string with_unit(const std::string &value, const std::string &unit) {
+    using Step = std::tuple<const char *, long long, const char *>;
+    static constexpr std::array<Step, 8> steps = {Step{"B", 1024, "kB"}, {"kB", 1024, "MB"}, {"MB", 1024, "GB"}, {"GB", 1024, "TB"}, // sizes, then times
+                                                  {"ms", 1000, "s"},
+                                                  {"s", 60, "min"},
+                                                  {"min", 60, "h"},
+                                                  {"h", 24, "d"}};
+    if (unit.empty() || value.empty() || value == "0" || value.starts_with('-')) // these two mean "off"
+        return value;
+    if (value.find_first_not_of("0123456789") != std::string::npos)
+        return value + unit;
+    long long amount = std::atoll(value.c_str()) * std::max(std::atoll(unit.c_str()), 1LL);
+    std::string name = unit.substr(std::min(unit.find_first_not_of("0123456789"), unit.size()));
+    for (const auto &[from, factor, to] : steps)
+        if (name == from && amount % factor == 0) {
+            amount /= factor;
+            name = to;
+        }
+    return std::to_string(amount) + name;
+}
+
+void Report::attempt(const std::string &about, const std::function<void()> &check) {
+    try {
+        check();
+    } catch (const std::runtime_error &error) {
+        os::leave_if_stopped();
+        if (std::ranges::count(looked_, about, &std::pair<std::string, std::string>::first) == 0)
+            look(about, "");
+        const auto *failure = dynamic_cast<const Failure *>(&error);
+        find(about, "", std::string("could not be checked: ") + error.what(), failure && !failure->hint().empty() ? failure->hint() : unchecked_hint);
+    }
+}
 
 void Report::look(const std::string &about, const std::string &fine) { looked_.emplace_back(about, fine); }
 
@@ -239,13 +345,13 @@ void check_zones(const std::vector<PlacedMember> &members, Report &report) {
     }
     if (voters.size() == 1 && voters.contains(""))
         return;
-    report.look("zones", "commits are in two, and any one can be lost");
+    report.look("zones", "commits reach two zones, and the cluster survives the loss of any one");
     for (const PlacedMember &member : members)
         if (member.zone.empty())
-            report.find("zones", member.name, "nobody has said in which zone it is, so no commit counts on it for another zone",
+            report.find("zones", member.name, "it has no zone, so it does not count as a copy in another zone",
                         member.data ? "Set pg_ha.zone there and reload." : "Set zone in its configuration file and reload it.");
     if (with_data.size() < 2)
-        report.find("zones", "", "all servers that vote are in one zone: commits never wait for another", "Let a server of another zone vote.");
+        report.find("zones", "", "all servers that vote are in one zone: commits never wait for another zone", "Let a server of another zone vote.");
     for (const auto &[zone, count] : voters)
         if (!zone.empty() && 2 * (all - count) <= all)
             report.find("zones", "", "if zone " + zone + " is lost, no majority is left: " + std::to_string(count) + " of " + std::to_string(all) + " voters are there",
@@ -266,19 +372,22 @@ void check_servers(const std::vector<ServerFacts> &servers, Report &report) {
         return;
     report.look("settings", "safe, and the same on all members");
     report.look("libraries", "every server loads what the others load");
-    report.look("clients", "every server that may lead lets the same ones in");
-    report.look("limits", "max_connections and the like let every member follow every other");
-    report.look("crash", "a server that is demoted comes back by itself");
-    report.look("rewind", "an old primary can be rewound");
+    report.look("clients", "every server that may be promoted accepts the same clients");
+    report.look("limits", "max_connections and the other limits of recovery are equal");
+    report.look("crash", "a demoted server restarts by itself");
+    report.look("rewind", "a former primary can be rewound");
     report.look("slots", "there are WAL senders and replication slots to spare");
-    report.look("workers", "the manager worker runs");
-    report.look("archive", "nothing fails");
+    report.look("workers", "the workers of pg_ha run");
+    report.look("health", "ha_health reports no other problem");
+    report.look("archive", "the archiver reports no failure");
     report.look("clocks", "agree");
     report.look("versions", "agree");
-    report.look("restart", "no server runs anything old");
+    report.look("restart", "no server needs a restart");
     for (const ServerFacts &server : servers) {
         check_settings(server, report);
         check_state(server, report);
+        check_overridden(server, report);
+        check_health(server, &server == &servers.front(), report);
     }
     check_limits(servers, report);
     check_agreement(servers, report);

@@ -6,7 +6,9 @@
 #include "cli/host/member_settings.hpp"
 #include "cli/cluster/verdicts.hpp"
 
+#include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -24,6 +26,8 @@ public:
     void look(const std::string &about, const std::string &fine); // fine: what it means that nothing was found
     void find(const std::string &about, const std::string &where, const std::string &text, const std::string &cure);
     void note(const std::string &text); // to be known, not to be mended
+    // Runs a check.  If it throws, that is a finding, and the caller continues with the next check.
+    void attempt(const std::string &about, const std::function<void()> &check);
     const std::vector<Finding> &findings() const { return findings_; }
 
     std::string for_people() const;
@@ -34,6 +38,20 @@ private:
     std::vector<Finding> findings_;
     std::vector<std::string> notes_;
 };
+
+// A line of a configuration file that has no effect, because a later line sets another value.
+struct OverriddenLine {
+    std::string name;
+    std::string place, value; // FILE:LINE
+    std::string later_place, later_value;
+};
+
+struct CheckProblem {
+    std::string check, text, hint;
+};
+
+// "4MB" for the value 512 and the unit "8kB" of pg_settings.
+std::string with_unit(const std::string &value, const std::string &unit);
 
 struct ServerFacts {
     std::string name;
@@ -53,6 +71,12 @@ struct ServerFacts {
     std::string unheard;         // members that this one does not hear
     std::string overruled;       // its own settings of which the cluster has others
     ClientRules clients;
+
+    bool has_cluster_config = false; // it supports pg_hactl config
+    std::set<std::string> altered;   // settings whose values come from ALTER SYSTEM
+    std::vector<OverriddenLine> overridden;
+    std::vector<CheckProblem> health;    // the problems in ha_health
+    std::vector<CheckProblem> unchecked; // doctor's checks whose queries have failed
 };
 
 struct PlacedMember {

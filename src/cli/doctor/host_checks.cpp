@@ -5,12 +5,13 @@
 #include "driver/state_file.hpp"
 #include "client/failure.hpp"
 #include "cli/host/member_settings.hpp"
-#include "net/addresses.hpp"
+#include "cli/host/libraries.hpp"
 #include "net/runtime.hpp"
 #include "os/files.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/output/table.hpp"
 #include "os/process.hpp"
+#include "os/user_text.hpp"
 
 #include <algorithm>
 #include <cerrno>
@@ -29,9 +30,8 @@ constexpr unsigned spare_percent = 10;
 void check_server(const LocalServer &server, bool running, Report &report) {
     report.look("server", "runs, with pg_ha loaded");
     if (!server.exists())
-        return report.find("server", "", server.name() + " does not exist", "Make it: pg_hactl create for a new cluster, pg_hactl join HOST for a member of one.");
-    const std::vector<std::string> libraries = split_list(server.setting("shared_preload_libraries").value_or(""));
-    if (std::find(libraries.begin(), libraries.end(), "pg_ha") == libraries.end())
+        return report.find("server", "", server.name() + " does not exist", "Run pg_hactl create for a new cluster, or pg_hactl join HOST to join one.");
+    if (!lists_library(server.setting("shared_preload_libraries").value_or(""), "pg_ha"))
         report.find("server", "", "shared_preload_libraries lacks pg_ha: this server would start without it",
                     "Add it and restart, or let pg_hactl create or pg_hactl join do it.");
     if (running)
@@ -44,11 +44,11 @@ void check_server(const LocalServer &server, bool running, Report &report) {
 }
 
 void check_programs(Report &report) {
-    report.look("programs", "pg_ha_rejoin, pg_rewind and pg_basebackup are there");
+    report.look("programs", "pg_ha_rejoin, pg_rewind and pg_basebackup are installed");
     for (const char *name : {"pg_ha_rejoin", "pg_rewind", "pg_basebackup"})
         if (const std::string program = program_directory() + "/" + name; ::access(program.c_str(), X_OK) != 0)
-            report.find("programs", "", program + ": " + std::strerror(errno) + ": a diverged old primary stays as it is",
-                        "Install the packages of PostgreSQL and pg_ha anew.");
+            report.find("programs", "", program + ": " + std::strerror(errno) + ": a former primary cannot rejoin",
+                        "Reinstall the packages of PostgreSQL and pg_ha.");
 }
 
 void check_space(const std::string &what, const std::string &directory, Report &report) {
@@ -56,8 +56,8 @@ void check_space(const std::string &what, const std::string &directory, Report &
     if (::statvfs(directory.c_str(), &info) != 0 || info.f_blocks == 0 || info.f_bavail * 100 / info.f_blocks >= spare_percent)
         return;
     report.find("disk", "",
-                what + " has " + format_bytes(info.f_bavail * info.f_frsize) + " left, less than " + std::to_string(spare_percent) + " %: a full one stops the server",
-                "Make room in " + directory + ", or give it a larger disk.");
+                what + " has " + format_bytes(info.f_bavail * info.f_frsize) + " left, less than " + std::to_string(spare_percent) + " %: a full disk stops the server",
+                "Free disk space in " + directory + ", or give it a larger disk.");
 }
 
 void check_certificate(const LocalServer &server, const std::string &secret, Report &report) {
@@ -78,20 +78,20 @@ void check_certificate(const LocalServer &server, const std::string &secret, Rep
 
 void check_state(const LocalServer &server, Report &report) {
     const std::string directory = server.state_directory(), secret = server.secret_file();
-    report.look("state", "the state directory is private and lasting");
+    report.look("state", "the state directory is private and persistent");
     if (!os::exists(directory))
         return report.find("state", "", "the state directory " + directory + " is missing",
                            "If this server was a member, mount that file system, or move the directory here if the data has moved. If it is lost: "
-                           "mkdir -m 700, and bring the secret from another member; but never on most servers at a time, or nobody has a vote.");
+                           "mkdir -m 700, and copy the secret from another member. Never do that on a majority at once, which would lose the quorum.");
     struct stat info;
     if (::stat(directory.c_str(), &info) != 0 || info.st_uid != ::geteuid() || (info.st_mode & 0077) != 0)
-        report.find("state", "", "others may get into the state directory " + directory, "chown it to the server's user, and chmod 700 " + directory + ".");
+        report.find("state", "", "other users can access the state directory " + directory, "chown it to the server's user, and chmod 700 " + directory + ".");
     if (is_in_memory(directory))
-        report.find("state", "", "the state directory " + directory + " is in memory: each restart of the host forgets the vote",
+        report.find("state", "", "the state directory " + directory + " is in memory: a reboot loses the state of this member",
                     "Set pg_ha.state_directory to a place on disk.");
     else if (const std::string why = why_vote_may_go(directory, server.directory); !why.empty())
         report.note(why);
-    report.look("secret", "the cluster's secret is there");
+    report.look("secret", "the cluster secret is valid");
     try {
         read_secret(secret);
     } catch (const std::exception &error) {
@@ -103,19 +103,20 @@ void check_state(const LocalServer &server, Report &report) {
         report.note("the cluster's secret is inside the data directory, so every backup contains it: " + secret);
     if (const std::string former = server.directory + "/pg_ha.secret"; former != secret && os::exists(former) && os::exists(secret))
         report.find("secret", "", former + " is not used: the cluster's secret is in " + secret,
-                    "To change the secret, write it to " + secret + " on every member. Then remove the unused file.");
+                    "Remove the unused file. To change the secret, run pg_hactl rotate --secret.");
     check_certificate(server, secret, report);
 }
 
 void check_unit(const LocalServer &server, Report &report) {
     report.look("unit", "the server starts with the host, and again after a crash");
-    const std::string start = server.config_file.substr(0, server.config_file.rfind('/')) + "/start.conf", text = os::read_text(start);
-    if (text.find("\nmanual") != std::string::npos || text.find("\ndisabled") != std::string::npos || text.starts_with("manual") || text.starts_with("disabled"))
+    const std::string start = server.config_file.substr(0, server.config_file.rfind('/')) + "/start.conf";
+    const auto is_not_automatic = [](const std::string &line) { return os::trim_blanks(line).starts_with("manual") || os::trim_blanks(line).starts_with("disabled"); };
+    if (std::ranges::any_of(os::text_lines(os::read_text(start), 65536), is_not_automatic))
         report.find("unit", "", "it does not start with the host", "Write auto into " + start + ".");
     if (!comes_back(server))
         report.find("unit", "", "systemd does not start it again after a crash",
                     "systemctl edit " + server.unit() +
-                        ", and write there: [Unit], StartLimitIntervalSec=0, [Service], Restart=on-failure, RestartSec=1s, each in a line.");
+                        ", and write there: [Unit], StartLimitIntervalSec=0, [Service], Restart=on-failure, RestartSec=1s, each on its own line.");
 }
 
 // pg_rewind reads these directories on both sides, and stops at what it may not read.
@@ -126,24 +127,26 @@ void check_lost_and_found(const LocalServer &server, Report &report) {
             places.push_back(links + "/" + oid);
     for (const std::string &place : places)
         if (const std::string found = place + "/lost+found"; os::exists(found) && ::access(found.c_str(), R_OK | X_OK) != 0)
-            report.find("disk", "", found + " cannot be read, so no old primary can be rewound, only copied anew", "chown it to the server's user.");
+            report.find("disk", "", found + " cannot be read, so a former primary needs a re-clone instead of a rewind", "chown it to the server's user.");
 }
 
 } // namespace
 
 void check_host(const LocalServer &server, bool running, Report &report) {
-    check_server(server, running, report);
+    report.attempt("server", [&] { check_server(server, running, report); });
     if (!server.exists())
         return;
     check_programs(report);
-    check_state(server, report);
-    report.look("disk", "there is room");
+    report.attempt("state", [&] { check_state(server, report); });
+    report.look("disk", "enough space is free");
     check_space("the file system of the data", server.directory, report);
     if (const std::string wal = os::link_target(server.directory + "/pg_wal"); !wal.empty())
         check_space("the file system of the WAL", wal, report);
-    check_lost_and_found(server, report);
-    if (!server.unit().empty())
-        check_unit(server, report);
+    report.attempt("disk", [&] { check_lost_and_found(server, report); });
+    report.attempt("unit", [&] {
+        if (!server.unit().empty())
+            check_unit(server, report);
+    });
 }
 
 } // namespace pg_ha::cli

@@ -184,7 +184,7 @@ void write_password(const std::string &file, const std::string &role, const std:
 }
 
 std::string password_in(std::string text) {
-    text.erase(std::min(text.find('\n'), text.size()));
+    text.erase(std::min(text.find_first_of("\r\n"), text.size()));
     return text.substr(text.rfind(':') + 1); // ours have neither colon nor backslash
 }
 

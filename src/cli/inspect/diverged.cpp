@@ -23,7 +23,7 @@ namespace pg_ha::cli {
 namespace {
 
 constexpr const char *what_is_missing =
-    "Segments were whole when they were set aside. If they were moved or compressed since, put them back.";
+    "The segments were complete when they were saved. If they were moved or compressed since, restore them.";
 
 struct Kept {
     std::string name, directory;
@@ -43,7 +43,7 @@ std::vector<Kept> find_kept(const std::string &state_directory) {
         if (const auto range = parse_range(os::read_text(place + "/" + name + "/range.txt")))
             all.push_back({name, place + "/" + name, *range});
         else
-            std::cerr << "WARNING:  \"" << place << "/" << name << "\" is left out: it has no range.txt that tells which WAL it holds\n";
+            std::cerr << "WARNING:  \"" << place << "/" << name << "\" is skipped: it has no valid range.txt\n";
     std::sort(all.begin(), all.end(), [](const Kept &a, const Kept &b) { return a.at() < b.at(); });
     return all;
 }
@@ -140,7 +140,7 @@ void print_summary(const Kept &kept, const WalSummary &summary, const RelationNa
                   << format_table(rows);
     }
     if (!complaint.empty())
-        std::cerr << "WARNING:  not all of it can be read: " << complaint << "\nHINT:  " << what_is_missing << "\n";
+        std::cerr << "WARNING:  the WAL cannot be read completely: " << complaint << "\nHINT:  " << what_is_missing << "\n";
 }
 
 void print_json(const Kept &kept, const WalSummary &summary, const RelationNames &names, const std::string &complaint) {
@@ -165,12 +165,12 @@ void print_json(const Kept &kept, const WalSummary &summary, const RelationNames
 
 const Kept &choose(const std::vector<Kept> &all, const std::string &name) {
     if (all.empty())
-        throw Failure("no diverged WAL is kept", "\"pg_hactl diverged list\" shows what there is.");
+        throw Failure("no diverged WAL is kept", "\"pg_hactl diverged list\" shows the saved WAL.");
     if (name.empty())
         return all.back();
     const auto found = std::find_if(all.begin(), all.end(), [&name](const Kept &kept) { return kept.name == name; });
     if (found == all.end())
-        throw Failure("no diverged WAL called \"" + name + "\" is kept", "\"pg_hactl diverged list\" shows what there is.");
+        throw Failure("no diverged WAL called \"" + name + "\" is kept", "\"pg_hactl diverged list\" shows the saved WAL.");
     return *found;
 }
 
@@ -257,7 +257,7 @@ int run_diverged(const DivergedOptions &options) {
     }
     if (options.records) {
         if (!complaint.empty())
-            throw Failure("not all of it can be read: " + complaint, what_is_missing);
+            throw Failure("the WAL cannot be read completely: " + complaint, what_is_missing);
         return exit_done;
     }
     RelationNames names;
@@ -292,7 +292,7 @@ Action diverged_command(CommandLine &line) {
     if (!diverged.show && (!diverged.name.empty() || diverged.records))
         line.misuse("a name and --records belong to \"show\"");
     if (diverged.records && diverged.json)
-        line.misuse("--records and --json exclude each other");
+        line.misuse("--records and --json cannot be used together");
     if (diverged.state_directory.empty()) {
         if (diverged.data_directory.empty())
             line.misuse("no server was given (-D or --state-directory)");

@@ -79,7 +79,7 @@ int run_observed(const ObservedOptions &options) {
         return exit_done;
     }
     std::cout << "pg_ha only observes here. Servers: " << heard << "\n"
-              << (all.empty() ? "The primary was not lost yet.\n" : format_observed(all));
+              << (all.empty() ? "No failure of the primary has been observed yet.\n" : format_observed(all));
     return exit_done;
 }
 

@@ -8,11 +8,12 @@
 #include "cli/host/member_settings.hpp"
 #include "new_secret.hpp"
 #include "os/process.hpp"
+#include "os/user_text.hpp"
 #include "client/session.hpp"
 #include "setup.hpp"
 
-#include <fstream>
 #include <iostream>
+#include <system_error>
 #include <termios.h>
 #include <unistd.h>
 
@@ -20,7 +21,9 @@ namespace pg_ha::cli {
 
 namespace {
 
-constexpr std::string_view role_word = "role=", password_word = ",password=";
+constexpr std::string_view first_word = "cluster=", role_word = "role=", password_word = ",password=";
+constexpr std::size_t invitation_bytes_max = 16384;
+constexpr const char *invitation_hint = "An invitation is the whole line that \"pg_hactl invite\" prints on a member.";
 
 std::string replaced(std::string text, char from, char to) {
     for (char &c : text)
@@ -54,21 +57,59 @@ std::string typed_in(const std::string &host, const std::string &command) {
     return answer_of_user();
 }
 
-std::string first_line(std::istream &in) {
-    std::string line;
-    std::getline(in, line);
-    return line;
+// Does not wait for the end of the input, which a terminal or a pipe may never send.
+std::string from_standard_input() {
+    const bool typed = ::isatty(STDIN_FILENO);
+    std::string text;
+    for (char c = 0; text.size() <= invitation_bytes_max && ::read(STDIN_FILENO, &c, 1) == 1;) {
+        text += c;
+        if (c == '\n' && (typed || text.find(password_word) != std::string::npos))
+            break;
+    }
+    os::leave_if_stopped();
+    return text;
+}
+
+// Without a prompt, label or quotation marks that were copied with it.
+std::string invitation_line(const std::string &text) {
+    for (const std::string &line : os::text_lines(text, invitation_bytes_max)) {
+        const std::size_t begin = line.find(first_word);
+        if (begin == std::string::npos)
+            continue;
+        const std::string_view bare = os::trim_blanks(std::string_view(line).substr(begin));
+        const bool quoted = begin > 0 && std::string_view("'\"`").find(bare.back()) != std::string_view::npos && line[begin - 1] == bare.back();
+        return quoted ? std::string(bare.substr(0, bare.size() - 1)) : line.substr(begin);
+    }
+    throw os::TextError("has no line with \"cluster=\"");
+}
+
+// A generated password has only hexadecimal digits.  One that a person has chosen may really end with a blank.
+std::string password_from(const std::string &written) {
+    const std::string bare(os::trim_blanks(written));
+    return bare.size() >= 32 && bare.find_first_not_of("0123456789abcdef") == std::string::npos ? bare : written;
+}
+
+Invitation pasted_invitation(const std::string &text) {
+    Invitation invitation = parse_invitation(text);
+    if (os::trim_blanks(invitation.password) != invitation.password)
+        std::cerr << "WARNING:  the password at the end of the invitation begins or ends with a blank\n"
+                     "HINT:  If the login fails, remove that blank.\n";
+    return invitation;
 }
 
 // ssh may have said something of its own before.
 std::string without_remarks(const std::string &output) {
-    const std::size_t begin = output.find("cluster=");
+    const std::size_t begin = output.find(first_word);
     return begin == std::string::npos ? "" : output.substr(begin, output.find('\n', begin) - begin);
+}
+
+Conninfo replication_login(Session &member) {
+    return Conninfo(member.ask_verbatim("SELECT pg_catalog.current_setting('pg_ha.replication_conninfo') AS login").text(0, "login"));
 }
 
 // The login under which members stream from each other, as this one finds it.
 Conninfo login_of(Session &member) {
-    Conninfo login(member.value("SELECT pg_catalog.current_setting('pg_ha.replication_conninfo')"));
+    Conninfo login = replication_login(member);
     login.set_server(member.value("SELECT pg_catalog.current_setting('pg_ha.advertise_address')"), member.conninfo().get("port"));
     return login;
 }
@@ -85,23 +126,31 @@ std::string to_text(const Invitation &invitation) {
     return secret + std::string(role_word) + invitation.role + std::string(password_word) + invitation.password;
 }
 
-Invitation parse_invitation(const std::string &line) {
-    const std::size_t role = line.find(role_word), password = line.find(password_word);
-    const std::string secret = replaced(replaced(line.substr(0, role), ',', '\n'), '=', ' ');
-    if (role == std::string::npos || password == std::string::npos || password < role || !parse_secret(secret))
-        throw Failure("this is no invitation", "It is the whole line that \"pg_hactl invite\" prints on a member.");
-    const std::size_t begin = role + role_word.size();
-    return {secret, line.substr(begin, password - begin), line.substr(password + password_word.size())};
+Invitation parse_invitation(const std::string &text) {
+    try {
+        const std::string line = invitation_line(text);
+        const std::size_t role = line.find(role_word), password = line.find(password_word);
+        if (role == std::string::npos || password == std::string::npos || password < role)
+            throw os::TextError("is incomplete, or was wrapped over several lines");
+        const auto secret = parse_secret(replaced(replaced(line.substr(0, role), ',', '\n'), '=', ' '));
+        if (!secret)
+            throw os::TextError("has a damaged value after \"cluster=\" or \"secret=\"");
+        const std::size_t begin = role + role_word.size();
+        return {text_of(*secret), line.substr(begin, password - begin), password_from(line.substr(password + password_word.size()))};
+    } catch (const os::TextError &error) {
+        throw Failure(std::string("invalid invitation: it ") + error.what(), invitation_hint);
+    }
 }
 
 Invitation get_invitation(const std::string &file, const std::string &host, const std::string &port) {
     if (file == "-")
-        return parse_invitation(first_line(std::cin));
+        return pasted_invitation(from_standard_input());
     if (!file.empty()) {
-        std::ifstream in(file);
-        if (!in)
-            throw Failure("could not read the invitation from \"" + file + "\"");
-        return parse_invitation(first_line(in));
+        try {
+            return pasted_invitation(os::read_limited(file, invitation_bytes_max));
+        } catch (const std::system_error &error) {
+            throw Failure("could not read the invitation from \"" + file + "\": " + error.code().message());
+        }
     }
     const std::string chosen = "PGPORT=" + port; // by it Debian's tools find one of several clusters
     const AsRoot root;                           // its keys open the other hosts, if any do
@@ -110,18 +159,20 @@ Invitation get_invitation(const std::string &file, const std::string &host, cons
     if (ran.status == 0)
         return parse_invitation(without_remarks(ran.output));
     const std::string command = std::string("sudo ") + (port == "5432" ? "" : "env " + chosen + " ") + "pg_hactl invite";
-    if (::isatty(STDIN_FILENO))
-        return parse_invitation(typed_in(host, command));
-    throw Failure("no invitation: ssh to " + host + " failed: " + os::last_lines(ran.output),
-                  "Run \"" + command + "\" there, and give the line that it prints to \"pg_hactl join --invitation=-\".");
+    const std::string why = "ssh to " + host + " failed: " + os::last_lines(ran.output);
+    if (!::isatty(STDIN_FILENO))
+        throw Failure("no invitation: " + why, "Run \"" + command + "\" there, and pass the line that it prints to \"pg_hactl join --invitation=-\".");
+    std::cerr << "Could not fetch the invitation, because " << why << "\n";
+    return pasted_invitation(typed_in(host, command));
 }
 
 Invitation ask_for_invitation(Session &member) {
     const auto secret = ask_for_secret(member);
-    const Conninfo login(member.value("SELECT pg_catalog.current_setting('pg_ha.replication_conninfo')"));
+    const Conninfo login = replication_login(member);
     if (!secret || login.get("user").empty() || login.get("passfile").empty())
-        throw Failure(member.server() + " has no invitation for others", "Only a superuser can ask for one, and \"pg_hactl create\" makes what it needs.");
-    return {text_of(*secret), login.get("user"), password_in(member.value("SELECT pg_catalog.pg_read_file($1)", {login.get("passfile")}))};
+        throw Failure(member.server() + " cannot issue an invitation", "Connect as a superuser to a cluster that \"pg_hactl create\" has set up.");
+    const Answer file = member.ask_verbatim("SELECT pg_catalog.pg_read_file($1) AS text", {login.get("passfile")});
+    return {text_of(*secret), login.get("user"), password_in(file.text(0, "text"))};
 }
 
 int run_invite(const InviteOptions &options) {
@@ -129,7 +180,7 @@ int run_invite(const InviteOptions &options) {
     Session member(server.conninfo());
     const auto secret = ask_for_secret(member);
     if (!secret)
-        throw Failure(server.name() + " is no member of a cluster", "Make a cluster first: pg_hactl create.");
+        throw Failure(server.name() + " is not a member of a cluster", "Create a cluster first: pg_hactl create.");
     Session session(login_of(member));
     const std::string role = session.value("SELECT CURRENT_USER");
     std::cout << to_text({text_of(*secret), role, session.password()}) << "\n";

@@ -18,7 +18,7 @@ struct Invitation {
     std::string role, password;
 };
 std::string to_text(const Invitation &invitation);    // one line without its end
-Invitation parse_invitation(const std::string &line); // throws Failure
+Invitation parse_invitation(const std::string &text); // as it was saved or pasted; throws Failure
 
 // file: "-" is standard input; empty: ask `host` through ssh, or else whoever sits at the terminal.  Throws Failure.
 Invitation get_invitation(const std::string &file, const std::string &host, const std::string &port);

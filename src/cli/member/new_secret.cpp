@@ -3,11 +3,12 @@
 
 #include "driver/state_file.hpp"
 #include "client/failure.hpp"
+#include "net/secret.hpp"
 #include "os/files.hpp"
+#include "os/user_text.hpp"
 
-#include <fstream>
-#include <iostream>
-#include <sstream>
+#include <system_error>
+#include <unistd.h>
 
 namespace pg_ha::cli {
 
@@ -20,14 +21,24 @@ constexpr const char *path_on_source =
     " pg_catalog.current_setting('data_directory') || '.pg_ha') || '/secret')";
 constexpr const char *former_path = "'pg_ha.secret'"; // of the versions before, in the data directory
 
-std::string read_all(const std::string &file) {
-    std::ifstream opened(file);
-    std::istream &in = file == "-" ? std::cin : opened;
-    std::stringstream text;
-    text << in.rdbuf();
-    if (file != "-" && !opened)
-        throw Failure("could not read the secret from \"" + file + "\"");
-    return text.str();
+ClusterSecret given_secret(const std::string &file, const std::string &text) {
+    try {
+        return secret_from_text(!text.empty() ? text
+                                : file == "-" ? os::read_limited(STDIN_FILENO, file, secret_text_bytes_max)
+                                              : os::read_limited(file, secret_text_bytes_max));
+    } catch (const os::TextError &error) {
+        throw Failure("there is no secret of a cluster in \"" + file + "\": the text " + error.what(),
+                      "Copy the file secret from the state directory of a member.");
+    } catch (const std::system_error &error) {
+        throw Failure("could not read the secret from \"" + file + "\": " + error.code().message());
+    }
+}
+
+std::string from_hexadecimal(const std::string &digits) {
+    std::string bytes;
+    for (std::size_t at = 0; at < digits.size(); at += 2)
+        bytes += static_cast<char>(std::stoi(digits.substr(at, 2), nullptr, 16));
+    return bytes;
 }
 
 [[noreturn]] void tell_how_to_get_it(Session &source) {
@@ -57,10 +68,9 @@ void check_cluster(Session &source, const ClusterSecret &secret, const std::stri
 
 std::optional<ClusterSecret> ask_for_secret(Session &member) {
     for (const char *path : {path_on_source, former_path}) {
-        const auto answer = member.try_ask(std::string("SELECT pg_catalog.convert_from(pg_catalog.pg_read_binary_file(") + path +
-                                           "), 'SQL_ASCII') AS secret");
+        const auto answer = member.try_ask(std::string("SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file(") + path + "), 'hex') AS secret");
         if (answer && answer->rows() == 1)
-            if (const auto secret = parse_secret(answer->text(0, "secret")))
+            if (const auto secret = parse_secret(from_hexadecimal(answer->text(0, "secret"))))
                 return secret;
     }
     return std::nullopt;
@@ -73,10 +83,7 @@ NewSecret find_secret(const CloneOptions &options, NewSettings &settings, Sessio
     found.in_copy = !options.restored && found.path.starts_with(options.directory + "/");
     const std::string &given = options.secret_file, &text = options.secret;
     if (!given.empty() || !text.empty()) {
-        found.to_write = parse_secret(text.empty() ? read_all(given) : text);
-        if (!found.to_write)
-            throw Failure("there is no secret of a cluster in \"" + given + "\"",
-                          "It has the lines \"cluster\" (32 digits) and \"secret\" (64 digits).");
+        found.to_write = given_secret(given, text);
         check_cluster(source, *found.to_write, given);
     }
     if (os::exists(found.path)) {

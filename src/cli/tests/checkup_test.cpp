@@ -71,6 +71,70 @@ TEST(Checkup, ComparesWhatTheNextPrimaryNeeds) {
     EXPECT_NE(report.findings()[2].text.find(app), std::string::npos);
 }
 
+TEST(Checkup, KnowsALibraryInEverySpelling) {
+    ServerFacts first = healthy("db1"), second = healthy("db2");
+    first.settings["shared_preload_libraries"] = "$libdir/pg_ha, \"$libdir/x.so\"";
+    second.settings["shared_preload_libraries"] = "pg_ha";
+    const auto only_hint = [&] {
+        Report report;
+        check_servers({first, second}, report);
+        return report.findings().size() == 1 ? report.findings()[0].cure : report.for_people();
+    };
+    EXPECT_EQ(only_hint(), "Install its package there. On db2: ALTER SYSTEM SET shared_preload_libraries = pg_ha,'$libdir/x.so'; then restart it.");
+    second.has_cluster_config = true;
+    EXPECT_EQ(only_hint(), "Install its package there. Run: pg_hactl config set shared_preload_libraries='pg_ha,$libdir/x.so'; then pg_hactl restart --rolling.");
+}
+
+TEST(Checkup, GivesValuesWithTheirUnits) {
+    for (const auto &[value, unit, shown] : {std::array{"4096", "kB", "4MB"}, {"16384", "8kB", "128MB"}, {"3", "8kB", "24kB"}, {"90000", "ms", "90s"}, // 1.5 minutes
+                                             {"1440", "min", "1d"},
+                                             {"-1", "ms", "-1"},
+                                             {"0", "s", "0"},
+                                             {"0.5", "ms", "0.5ms"},
+                                             {"100", "", "100"}})
+        EXPECT_EQ(with_unit(value, unit), shown);
+}
+
+TEST(Checkup, TellsARejectLineFromOneThatAdmits) {
+    ServerFacts primary = healthy("db1"), standby = healthy("db2");
+    primary.primary = true;
+    primary.clients = {"host  all  intern  all  reject"};
+    standby.clients.emplace();
+    Report report;
+    check_servers({primary, standby}, report);
+    ASSERT_EQ(report.findings().size(), 1u) << report.for_people();
+    EXPECT_TRUE(report.findings()[0].cure.starts_with("These clients might be let in"));
+}
+
+TEST(Checkup, DoesNotAdviseToUndoALoweredLimit) {
+    ServerFacts lowered = healthy("db1"), waiting = healthy("db2");
+    waiting.settings["max_connections"] = "120";
+    waiting.pending = "max_connections";
+    Report report;
+    check_servers({lowered, waiting}, report);
+    EXPECT_NE(report.for_people().find("Finish the change"), std::string::npos);
+    EXPECT_EQ(report.for_people().find("= 120"), std::string::npos);
+}
+
+TEST(Checkup, ReportsEachProblemOfHaHealthOnce) {
+    ServerFacts first = healthy("db1"), second = healthy("db2");
+    first.health = {{"config_drift", "drift", ""}, {"defects", "defect", ""}};
+    second.health = {{"config_drift", "drift", ""}, {"missing_workers", "no slot", ""}, {"of_a_later_release", "new", ""}};
+    second.lacks_manager = true;
+    Report report;
+    check_servers({first, second}, report);
+    std::string found;
+    for (const Finding &finding : report.findings())
+        found += finding.about + "/" + finding.where + "/" + finding.text + " ";
+    EXPECT_EQ(found, "settings//drift workers/db2/no slot health/db2/new ");
+}
+
+TEST(Checkup, ACheckThatFailsIsAFinding) {
+    Report report;
+    report.attempt("disk", [] { throw std::runtime_error("no access"); });
+    EXPECT_NE(report.for_people().find("could not be checked: no access"), std::string::npos);
+}
+
 TEST(Checkup, NamesTheZoneWhoseLossCostsTheMajority) {
     const auto found = [](const std::vector<PlacedMember> &members) {
         Report report;
@@ -84,6 +148,6 @@ TEST(Checkup, NamesTheZoneWhoseLossCostsTheMajority) {
     EXPECT_EQ(found({{"db1", "a", true}, {"db2", "b", true}, {"w", "c", true, false}}), "");
     EXPECT_EQ(found({{"db1", "a", true}, {"db2", "a", true}, {"db3", "b", true}}),
               "if zone a is lost, no majority is left: 2 of 3 voters are there\n");
-    EXPECT_NE(found({{"db1", "a", true}, {"db2", "b", true}, {"db3", "", true}}).find("db3nobody has said"), std::string::npos);
+    EXPECT_NE(found({{"db1", "a", true}, {"db2", "b", true}, {"db3", "", true}}).find("db3it has no zone"), std::string::npos);
     EXPECT_NE(found({{"db1", "a", true}, {"db2", "b", false}, {"w", "b", true, false}}).find("all servers that vote are in one zone"), std::string::npos);
 }

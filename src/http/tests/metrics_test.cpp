@@ -15,6 +15,12 @@ void expect_line(const HttpView &view, const std::string &line) {
                                                                 << text;
 }
 
+TEST(Metrics, AreUtf8WhateverTheSettingsAre) {
+    HttpView view = primary_view();
+    view.tags = {{"scope", "Z\xFCrich or Zürich"}};
+    expect_line(view, "patroni_primary{scope=\"Z\uFFFDrich or Zürich\",name=\"london\"} 1");
+}
+
 TEST(Metrics, OfAPrimaryAndItsMembers) {
     HttpView view = primary_view();
     view.lease_left_ms = 1500;

@@ -83,7 +83,7 @@ TEST_F(SecretFile, RefusalsNameTheReasonAndNotTheSecret) {
     const std::string good(std::istreambuf_iterator<char>(in), {});
     std::string upper = good;
     upper[10] = 'G';
-    for (const std::string &bad : {std::string(), good + "\n", good.substr(1), good.substr(0, good.size() - 1), upper,
+    for (const std::string &bad : {std::string(), good + "x\n", good.substr(1), good.substr(0, good.size() - 2), upper,
                                    "cluster " + std::string(32, '0') + good.substr(40)}) {
         spill(bad);
         EXPECT_NE(std::string::npos, error().find("damaged")) << bad.size();
@@ -91,6 +91,21 @@ TEST_F(SecretFile, RefusalsNameTheReasonAndNotTheSecret) {
     }
     spill(good);
     EXPECT_EQ("", error());
+}
+
+TEST_F(SecretFile, OpensAsPeopleSaveIt) {
+    const ClusterSecret secret = make_secret();
+    write_secret(path_, secret);
+    const std::string text = text_of(secret), first = text.substr(0, 40), second = text.substr(41, 71);
+    for (const std::string &saved : {first + "\n" + second, first + "\r\n" + second + "\r\n", first + "\r" + second + "\r",
+                                     "\uFEFF" + text, "\n  " + first + " \n\n\t" + second + " \n\n"}) {
+        spill(saved);
+        EXPECT_EQ(secret, read_secret(path_)) << saved;
+    }
+    spill(first + "\n\n" + second.substr(0, 60));
+    EXPECT_NE(std::string::npos, error().find("line 3 must be \"secret\" and 64 hexadecimal digits")) << error();
+    spill(text + std::string(5000, ' '));
+    EXPECT_NE(std::string::npos, error().find("is larger than 4096 bytes")) << error();
 }
 
 TEST_F(SecretFile, MustBelongToTheServersUser) {

@@ -6,6 +6,7 @@
 #include "core/settings.hpp"
 #include "http/tags.hpp"
 #include "net/addresses.hpp"
+#include "net/host_name.hpp"
 
 #include "guc.hpp"
 #include "compat.hpp"
@@ -78,6 +79,7 @@ constexpr config_enum_entry webhook_events_values[] = {
     {"important", webhook_events_important, false}, {"all", webhook_events_all, false}, {nullptr, 0, false}};
 
 constexpr int replication_conninfo_bytes_max = 1024; // of the 2048 of Conninfo
+constexpr int tags_bytes_max = 4096;
 
 char state_directory_path[MAXPGPATH];
 char secret_file_path[MAXPGPATH];
@@ -129,7 +131,22 @@ bool check_peers(char **value, void **, GucSource) {
     return false;
 }
 
+// The default message would repeat a value of any length.
+bool check_advertise_address(char **value, void **, GucSource) {
+    if ((*value)[0] == '\0' || is_host(*value))
+        return true;
+    GUC_check_errmsg("invalid value for parameter \"pg_ha.advertise_address\"");
+    GUC_check_errhint("Write one host name or IP address of at most 255 bytes, without a port, brackets or blanks.");
+    return false;
+}
+
 bool check_tags(char **value, void **, GucSource) {
+    if (strlen(*value) > tags_bytes_max) {
+        GUC_check_errmsg("invalid value for parameter \"pg_ha.tags\"");
+        GUC_check_errdetail("The value is longer than %d bytes.", tags_bytes_max);
+        GUC_check_errhint("Use fewer or shorter tags.");
+        return false;
+    }
     if (tags_fit(*value))
         return true;
     GUC_check_errdetail("A tag name may contain only letters, digits, _ and -, and may appear only once.");
@@ -249,7 +266,7 @@ void define_network() {
                             7432, 1, 65535, PGC_POSTMASTER, 0, nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.advertise_address", "Sets the host name or address that other members use to connect to this server.",
                                "Empty means the first of pg_ha.listen_addresses.", &guc_advertise_address, "",
-                               PGC_POSTMASTER, 0, nullptr, nullptr, nullptr);
+                               PGC_POSTMASTER, 0, check_advertise_address, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.peers", "Lists host:port of some or all members, to find the cluster.", nullptr,
                                &guc_peers, "", PGC_SIGHUP, 0, check_peers, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.replication_conninfo", "Sets connection parameters for streaming from the primary.",

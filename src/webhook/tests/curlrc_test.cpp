@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "webhook/curlrc.hpp"
 
+#include "os/user_text.hpp"
+
 #include <gtest/gtest.h>
-#include <sstream>
 
 namespace pg_ha::webhook {
 namespace {
 
 std::string parsed(const std::string &text) {
-    std::istringstream file(text);
     std::string result;
-    for (const CurlrcOption &option : parse_curlrc(file))
+    for (const CurlrcOption &option : parse_curlrc(pg_ha::os::text_lines(text, 4096)))
         result += std::to_string(option.line) + "[" + option.name + "][" + option.value + "]";
     return result;
 }

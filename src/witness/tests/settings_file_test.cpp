@@ -5,7 +5,8 @@
 
 #include <gtest/gtest.h>
 
-#include <sstream>
+#include <map>
+#include <regex>
 
 using namespace pg_ha;
 using std::chrono::milliseconds;
@@ -19,10 +20,7 @@ const std::string complete = "node_name = w\n"
                              "state_directory = /state\n"
                              "secret_file = /secret\n";
 
-std::vector<WitnessSettings> parse(const std::string &text) {
-    std::istringstream in(text);
-    return parse_settings(in);
-}
+std::vector<WitnessSettings> parse(const std::string &text) { return parse_settings(text); }
 
 std::string error_of(const std::string &text) {
     try {
@@ -90,7 +88,10 @@ TEST(SettingsFile, EveryMistakeIsNamedWithAHint) {
         {"advertise_address = a:7432", "\"advertise_address\""},
         {"advertise_adress = a", "unknown key \"advertise_adress\""},
         {"[a b]\nport = 7", "unusable section name"},
-        {"no equals sign", ""},
+        {"no equals sign", "line 6: syntax error"},
+        {"zone = 'a", "line 6: unbalanced quotes"},
+        {"zone = 'a' b", "unbalanced quotes"},
+        {"advertise_address = *", "\"advertise_address\""},
     };
     for (const auto &[line, message] : mistakes) {
         std::string rest = complete; // without the good line of the same key
@@ -103,6 +104,28 @@ TEST(SettingsFile, EveryMistakeIsNamedWithAHint) {
         EXPECT_NE(error.find(message), std::string::npos) << line << ": " << error;
         EXPECT_NE(error.find("HINT: "), std::string::npos) << line << ": " << error;
     }
+}
+
+TEST(SettingsFile, ReadsAFileAsPeopleSaveIt) {
+    const auto with = [](const char *pattern, const char *instead) { return std::regex_replace(complete, std::regex(pattern), instead); };
+    for (const std::string &text : {"\uFEFF" + complete, with("\n", "\r\n"), with("\n", "\r"), with("\n", " \t\n\n "), with("\n$", ""),
+                                    with("= (.*)", "= '$1' # it's quoted"), with(" = (.*)", "=\"$1\""), complete + "zone = ''\nssl_ca_file = ''\n"})
+        EXPECT_EQ(parse(text), parse(complete)) << text;
+    EXPECT_EQ(parse(with("peers", "PEERS")), parse(complete));
+    EXPECT_EQ(parse(complete + "ssl_ca_file = '/it''s#1'")[0].certificate.authorities, "/it's#1");
+    EXPECT_EQ(parse(complete + "ssl_ca_file = /it's#1")[0].certificate.authorities, "/it's") << "as in release 1.1";
+}
+
+TEST(SettingsFile, AnErrorIsShortAndShowsNoSecret) {
+    const std::string key(64, 'a'), huge(100'000, 'x');
+    for (const std::string &wrong : {"secret " + key, "ssl_key_file = " + key, key + " = 1", huge, huge + " = 1", "zone = " + huge,
+                                     "[" + huge + "]\nport = 1", std::regex_replace(huge.substr(0, 1000), std::regex("x"), "x\n")}) {
+        const std::string error = error_of(complete + wrong);
+        EXPECT_NE(error, "");
+        EXPECT_LT(error.size(), 3000u);
+        EXPECT_EQ(error.find(key.substr(0, 16)), std::string::npos) << error;
+    }
+    EXPECT_NE(error_of(complete + std::string(1024 * 1024, '#')).find("is larger than 1048576 bytes"), std::string::npos);
 }
 
 TEST(SettingsFile, WhatIsMissingIsSaidAtOnce) {
