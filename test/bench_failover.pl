@@ -284,7 +284,7 @@ sub site_round {
     my $since = $ledger->now;
     my $lost = $name eq 'site_failover';
     $cluster->power_off(@$from) if $lost;
-    if ($lost) { site('failover', $to, qr{gets a vote}, '--accept-data-loss'); }
+    if ($lost) { site('failover', $to, qr{becomes a voter}, '--accept-data-loss'); }
     else { site('switchover', $to, qr{^healthy}m); }
     my ($ms) = outage($since);
     my $new = $cluster->wait_primary(@$to);

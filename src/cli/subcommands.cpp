@@ -40,7 +40,7 @@ std::span<const Subcommand> subcommands() {
         {"config reset", COMMAND(config_reset_command), "Remove such settings or lines"},
         {"config edit", COMMAND(config_edit_command), "Edit them in an editor, or replace them by a file"},
         {"config history", COMMAND(config_history_command), "List the changes of the configuration"},
-        {"config undo", COMMAND(config_undo_command), "Take back the last change"},
+        {"config undo", COMMAND(config_undo_command), "Revert the last change"},
         {"set", COMMAND(set_command), "Show or change pg_ha's cluster-wide settings"},
         {"invite", COMMAND(invite_command), "Print the invitation that join needs"},
         {"clone", COMMAND(clone_command), "Create the data directory of a new standby"},

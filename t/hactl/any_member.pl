@@ -85,7 +85,7 @@ ask('london', q{ALTER EXTENSION pg_ha UPDATE TO '1.2'});
 wait_for($_, sprintf($version, '1.2'), "$_ has the new extension") for qw(paris rome);
 
 # -- from one standby to another
-says('root on paris', 0, qr{^rome gets a vote$}m, qw(site switchover --to), 'london,paris,rome');
+says('root on paris', 0, qr{^rome becomes a voter$}m, qw(site switchover --to), 'london,paris,rome');
 wait_healthy();
 
 # -- the replication role alone is refused, and so is a request that was altered or replayed
@@ -210,7 +210,7 @@ wait_for($survivor, 'SELECT obstacle IS NULL FROM ha_failover_check()', 'a force
 my $loss = qr{makes $survivor the primary.*unreachable voters: .*possible data loss: }s;
 says("root on $survivor", 0, qr{$loss.*Nothing has been changed}s, qw(failover --dry-run --accept-data-loss));
 says("root on $survivor", 1, qr{$loss.*^HINT: .*--accept-data-loss}ms, 'failover');
-says("root on $survivor", 1, qr{no server of this cluster is called "oslo"}, qw(failover --to oslo));
+says("root on $survivor", 1, qr{the cluster has no server named "oslo"}, qw(failover --to oslo));
 is(ask($survivor, 'SELECT pg_is_in_recovery()'), 't', 'none of these has promoted it');
 says("root on $survivor", 0, qr{$loss.*^$survivor is the primary of term}ms, qw(failover --accept-data-loss));
 is(ask($survivor, 'SELECT ha_is_primary()'), 't', '... and it is');

@@ -101,7 +101,7 @@ $ctl->says(1, qr{may copy the data.*but not read the cluster's secret.*HINT:  .*
     'a role that may only replicate, without the secret', $ctl->clone('paris', $replicator, mapping('london', 'paris')));
 is_deeply([ glob($cluster->data('paris') . '/*'), grep { -e } $cluster->state_directory('paris') ], [], '... and nothing was written');
 my @secret = ('--secret-file', $cluster->secret('london'));
-$ctl->says(0, qr{nothing stands in the way}, '--check writes nothing', $ctl->clone('paris', $replicator, '--check', @secret, mapping('london', 'paris')));
+$ctl->says(0, qr{all checks for this clone passed}, '--check writes nothing', $ctl->clone('paris', $replicator, '--check', @secret, mapping('london', 'paris')));
 is_deeply([ glob $cluster->data('paris') . '/*' ], [], '... indeed');
 $ctl->says(0, qr{each server has its own: pg_ha\.tags, pg_ha\.zone\n.*ready to join as "paris". Start it with:\n    \S+pg_ctl .*copied .* MB in \d+ s}s,
     'paris is cloned', $ctl->clone('paris', $replicator, @secret, mapping('london', 'paris')));
@@ -155,7 +155,7 @@ $cluster->until_true(20, 'both have ended', sub { $cluster->sql('london', $copie
 
 like(interrupt('TERM'), qr{interrupted; the unfinished copy is still.*HINT:  Run the same command again}s, 'SIGTERM: it says what to do');
 PgHaCluster::write_file("$rome/precious", 'mine');
-$ctl->says(1, qr{contains "precious", which pg_hactl did not make}, 'what it did not make it does not remove', $ctl->clone('rome', $london));
+$ctl->says(1, qr{contains "precious", which pg_hactl did not create}, 'what it did not make it does not remove', $ctl->clone('rome', $london));
 is(-s "$rome/precious", 4, '... indeed');
 unlink "$rome/precious";
 interrupt('KILL');
@@ -163,7 +163,7 @@ my $first = $ctl->start("$dir/first.log", $ctl->clone('rome', $london, '--rate',
 sub says_copying { return -s "$dir/$_[0]" && PgHaCluster::read_file("$dir/$_[0]") =~ /copying/ }
 $cluster->until_true(60, 'the copy has begun', sub { says_copying('first.log') });
 kill 'STOP', $first;
-$ctl->says(1, qr{another pg_hactl clone is at work}, 'two clones into one directory', $ctl->clone('rome', $london));
+$ctl->says(1, qr{another pg_hactl clone is running}, 'two clones into one directory', $ctl->clone('rome', $london));
 kill 'KILL', $first;
 $cluster->until_true(20, 'no process of the copy is left', sub { $cluster->sql('london', $copies) eq '0' });
 
@@ -174,7 +174,7 @@ $cluster->until_true(60, 'it ends with its connections', sub {
     $cluster->sql('london', "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_replication WHERE application_name = 'pg_hactl'");
     !PgHaCluster::is_running($lost);
 });
-like(PgHaCluster::read_file("$dir/lost.log"), qr{pg_basebackup failed: .*HINT:  What had been copied is removed}s, 'a lost connection: it says so');
+like(PgHaCluster::read_file("$dir/lost.log"), qr{pg_basebackup failed: .*HINT:  The incomplete copy has been removed}s, 'a lost connection: it says so');
 ok(!-e $rome && !glob("$dir/space-rome/PG_*"), '... and what had been copied is removed');
 
 # with WAL on a disk of its own, where the next run empties that place, too
@@ -184,7 +184,7 @@ $ctl->says(0, qr{ready to join as "rome".*removing what an interrupted clone lef
 is(readlink "$rome/pg_wal", $wal, 'pg_wal leads to the place that was named');
 ok(-e "$rome/backup_label" && PgHaCluster::read_file("$rome/backup_label") =~ /BACKUP FROM: standby/, 'the copy is the standby\'s');
 PgHaCluster::write_file("$rome/pg_hactl.clone", "killed when all was done but this file\n");
-$ctl->says(0, qr{is complete already}, 'a clone that was whole when it was killed is not made again', $ctl->clone('rome', $london));
+$ctl->says(0, qr{was already completed}, 'a clone that was whole when it was killed is not made again', $ctl->clone('rome', $london));
 ok(!-e "$rome/pg_hactl.clone" && -e "$rome/PG_VERSION", '... and is only finished');
 $cluster->start('rome');
 $cluster->wait_standby_of('rome', 'london');

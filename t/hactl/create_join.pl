@@ -63,7 +63,7 @@ PgHaCluster::write_file("$dir/invitation", $invitation);
 sub join_of { my ($name, @more) = @_; return ('join', "$here:$port", options_for($name), '--invitation', "$dir/invitation", @more); }
 
 PgHaCluster::write_file("$dir/other", $invitation =~ s/password=./password=x/r);
-$ctl->says(3, qr{ha_replicator.*invitation is of another cluster}s, 'a password that is not the members\'',
+$ctl->says(3, qr{ha_replicator.*invitation is for another cluster}s, 'a password that is not the members\'',
     'join', "$here:$port", options_for('paris'), '--invitation', "$dir/other");
 PgHaCluster::write_file("$dir/other", "nonsense\n");
 $ctl->says(1, qr{invalid invitation.*HINT}s, 'what is no invitation', 'join', "$here:$port", options_for('paris'), '--invitation', "$dir/other");
@@ -150,7 +150,7 @@ note_process('bern');
 ($status, $invitation) = $ctl->run('invite', '-D', $oslo);
 PgHaCluster::write_file("$dir/invitation_of_oslo", $invitation);
 sub adopt { my ($host_port, $file, @more) = @_; return ('join', "$here:$host_port", options_for('bern'), '--invitation', $file, @more); }
-$ctl->says(1, qr{is of database system}, 'a standby of another cluster is refused', adopt($port, "$dir/invitation", '--restart'));
+$ctl->says(1, qr{has system identifier}, 'a standby of another cluster is refused', adopt($port, "$dir/invitation", '--restart'));
 $ctl->says(1, qr{is a standby and has to be restarted}, 'a standby is not restarted unasked', adopt($oslo_port, "$dir/invitation_of_oslo"));
 $ctl->says(0, qr{keeps its data.*bern.*pg_drop_replication_slot\('old_slot'\).*^    host  all  app  10\.1\.2\.0 255\.255\.255\.0  scram-sha-256$}ms,
     'join makes a member of it, and says which clients it would turn away', adopt($oslo_port, "$dir/invitation_of_oslo", '--restart'));

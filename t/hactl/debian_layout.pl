@@ -81,7 +81,7 @@ refuses(qr{cannot write "$etc/pg_hba.conf".*^\Q$line\E$}ms, 'a pg_hba.conf that 
 my $one = "/var/lib/postgresql/$major/one";
 PgHaCluster::write_file("$dir/three.conf", "port = 5441\npg_ha.port = 7441\npg_ha.node_name = db3\n"
     . "pg_ha.advertise_address = '10.77.0.2'\n");
-$ctl->says(0, qr{nothing stands in the way}, 'clone takes the limits and libraries of the cluster', 'clone', '--check',
+$ctl->says(0, qr{clone passed}, 'clone takes the limits and libraries of the cluster', 'clone', '--check',
     '-D', "$dir/three", '--config-file', "$dir/three.conf", '--secret-file', "$one.pg_ha/secret",
     '--from', "host=10.77.0.1 user=ha_replicator passfile=$one.pg_ha/password");
 $root->run(20, qw(chmod 660), "$etc/pg_hba.conf");

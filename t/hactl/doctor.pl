@@ -27,7 +27,7 @@ $cluster->wait_ready('london');
 sub doctor { my ($name) = @_; return ('doctor', '-D', $cluster->data($name)); }
 sub well {
     my ($what, $name) = @_;
-    return $ctl->comes_to_say(0, qr{^ok +ports .*^nothing to mend$}ms, $what, doctor($name // 'london'));
+    return $ctl->comes_to_say(0, qr{^ok +ports .*^no problems found$}ms, $what, doctor($name // 'london'));
 }
 note(well("nothing to mend on $_", $_)) for qw(london paris);
 my ($status, $json) = $ctl->run(doctor('london'), '--json');

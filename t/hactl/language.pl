@@ -41,7 +41,7 @@ $ctl->says(1, qr{^ok +server }m, 'doctor reads its configuration', 'doctor', '-D
 # -- refused connections
 my (undef, $invitation) = $ctl->run('invite', '-D', $data);
 PgHaCluster::write_file("$dir/wrong", $invitation =~ s/password=./password=x/r);
-$ctl->says(3, qr{Passwort.*HINT:  The invitation is of another cluster}s, 'join with a wrong password',
+$ctl->says(3, qr{Passwort.*HINT:  The invitation is for another cluster}s, 'join with a wrong password',
     'join', "127.0.0.1:$port", options_for('paris'), '--invitation', "$dir/wrong");
 
 psql(q{CREATE ROLE reader LOGIN PASSWORD 'right'; CREATE ROLE locked PASSWORD 'right'});

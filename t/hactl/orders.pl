@@ -121,7 +121,7 @@ $cluster->until_true(90, 'pg_hactl ends', sub { !PgHaCluster::is_running($pid) }
 my $answer = PgHaCluster::read_file("$dir/lost.log");
 my $is = $cluster->wait_primary;
 if ($is ne $primary) { like($answer, qr{^$is is the primary}m, 'a switchover, and it is found out'); }
-elsif ($cut) { like($answer, qr{did not answer, and no other primary was found}, 'no switchover, and none is claimed'); }
+elsif ($cut) { like($answer, qr{did not answer the switchover request, and no other primary was found}, 'no switchover, and none is claimed'); }
 else { like($answer, qr{^HINT}m, 'given up before its session could be ended'); }
 $cluster->ledger->wait(100, "on $is");
 $primary = $is;
@@ -133,8 +133,8 @@ my @standbys = grep { $_ ne $primary } $cluster->names;
 $ctl->says(0, qr{^elections are paused$}, 'pause', 'pause', through($standbys[0]));
 is($cluster->sql($primary, 'SELECT paused FROM ha_cluster'), 't', 'it is so');
 $cluster->kill_everything($primary);
-$ctl->comes_to_say(2, qr{no primary can be asked.*HINT:  "pg_hactl status"}s, 'no primary', 'resume', '-d', $all);
-$ctl->says(2, qr{no primary can be asked}, '... for a switchover neither', 'switchover', '-d', $all);
+$ctl->comes_to_say(2, qr{no primary is reachable.*HINT:  "pg_hactl status"}s, 'no primary', 'resume', '-d', $all);
+$ctl->says(2, qr{no primary is reachable}, '... for a switchover neither', 'switchover', '-d', $all);
 $cluster->start($primary);
 is($cluster->wait_primary, $primary, 'the old primary leads again');
 $ctl->comes_to_say(0, qr{^elections go on$}, 'resume', 'resume', through($standbys[1]));
@@ -216,11 +216,11 @@ SKIP: {
 $cluster->wait_ready($primary);
 $cluster->kill_everything($standbys[1]);
 $cluster->poll($primary, "SELECT liveness FROM ha_members WHERE name = '$standbys[1]'", 'unreachable', "$standbys[1] is away");
-$ctl->comes_to_say(1, qr{no drill: .*HINT:  }s, 'no drill while a server is missing', @drill);
+$ctl->comes_to_say(1, qr{cannot run the drill: .*HINT:  }s, 'no drill while a server is missing', @drill);
 $ctl->says(0, qr{^$standbys[1] is no member any more\n.*WARNING:  a failover is not possible: .*three voters}s, 'remove says what is lost by it',
     'remove', $standbys[1], through($standbys[0]));
 is($cluster->sql($primary, 'SELECT count(*) FROM ha_members'), '2', 'it is gone');
-$ctl->says(1, qr{takes three voters\nHINT:  Restart each standby yourself}, 'nobody waits for a switchover that two servers cannot make',
+$ctl->says(1, qr{requires three voters\nHINT:  Restart each standby yourself}, 'nobody waits for a switchover that two servers cannot make',
     qw(restart --rolling --all), through($primary));
 $cluster->ledger->verify($primary);
 done_testing();

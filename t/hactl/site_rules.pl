@@ -183,7 +183,7 @@ ask('london', "SET synchronous_commit = local; UPDATE pg_database SET datctype =
 my (undef, $out, $err) = PgHaCluster::run_command(120, "$own/bin/pg_hactl", $ctl->clone('oslo', "$replicator $tls"),
     '--check', '--secret-file', $cluster->secret('london'), '--advertise-address', '10.77.0.2',
     '-c', 'listen_addresses=10.77.0.1');
-like($out, qr{nothing stands in the way}, 'clone --check passes') or diag($err);
+like($out, qr{all checks for this clone passed}, 'clone --check passes') or diag($err);
 like($err, qr{lacks extensions .*: hstore$}m, '... and warns of the extension');
 like($err, qr{lacks the locale "xx_XX".*: template0$}m, '... of the locale');
 like($err, qr{WARNING:  listen_addresses is '10.77.0.1'}, '... and of the address');

@@ -72,7 +72,7 @@ sub backup { $cluster->must_run("$cluster->{bindir}/pg_basebackup", '-D', $oslo,
 $ctl->says(1, qr{no data directory in}, '--restored: there is nothing', @adopt);
 my $stranger = "$cluster->{dir}/stranger";
 $cluster->must_run("$cluster->{bindir}/initdb", '-D', $stranger, qw(-U postgres -A trust --no-sync));
-$ctl->comes_to_say(1, qr{is a backup of another cluster|of database system \d+, and the cluster of}, '--restored: another system',
+$ctl->comes_to_say(1, qr{is a backup of another cluster|has system identifier \d+, but the cluster has}, '--restored: another system',
     'clone', '--restored', '-D', $stranger, '--from', $all, $ctl->own_settings('oslo'));
 ok(!-e "$stranger/standby.signal", '... is left alone');
 backup('london');
@@ -200,5 +200,5 @@ streams('turin');
 # -- no primary
 $cluster->power_off(qw(london paris));
 $cluster->until_true(60, 'status says that there is no primary',
-    sub { my ($status, $out) = $ctl->run('status', '-d', $all); $status == 2 && $out =~ /^no primary: .*does not hear a majority/s });
+    sub { my ($status, $out) = $ctl->run('status', '-d', $all); $status == 2 && $out =~ /^no primary: .*cannot reach a majority/s });
 done_testing();

@@ -31,16 +31,16 @@ $cluster->ledger->start;
 $cluster->ledger->wait(50, 'at the first site');
 
 # -- without loss
-$ctl->says(1, qr{no server of this cluster is called "bonn".*HINT}s, 'an unknown server is refused', site('switchover', ['bonn']));
+$ctl->says(1, qr{the cluster has no server named "bonn".*HINT}s, 'an unknown server is refused', site('switchover', ['bonn']));
 $ctl->says(1, qr{london is the primary, and at the other site.*HINT}s, 'no failover while the other site leads', site('failover', \@second, '--accept-data-loss'));
 $ctl->says(1, qr{with 2 voters.*could not replace its primary.*HINT}s, 'two servers alone are refused', site('switchover', [qw(bern oslo)]));
 $cluster->power_off('wien');
-$ctl->says(3, qr{wien cannot be asked.*Nothing has been changed}s, 'and one that cannot be asked', site('switchover', \@second));
+$ctl->says(3, qr{wien could not be queried.*Nothing has been changed}s, 'and one that cannot be asked', site('switchover', \@second));
 is(voters('london'), "@first", 'nothing has changed');
 $cluster->start('wien');
 $cluster->wait_standby_of('wien', 'london');
 $cluster->power_off('rome');
-$ctl->says(0, qr{bern gets a vote.*is the primary of term.*london follows without a vote.*WARNING:  rome cannot be asked}s,
+$ctl->says(0, qr{bern becomes a voter.*is the primary of term.*london becomes a read replica.*WARNING:  rome could not be queried}s,
     'the second site takes over from one that has lost a server', site('switchover', \@second));
 my $primary = $cluster->wait_primary(@second);
 $cluster->ledger->wait(50, 'at the second site');
@@ -55,7 +55,7 @@ $cluster->poll($primary, 'SELECT bool_and(flush_lsn >= pg_current_wal_flush_lsn(
 $cluster->power_off(@second, 'london');
 $ctl->comes_to_say(1, qr{Possible data loss.*HINT}s, 'a failover says its price', site('failover', \@first));
 is($cluster->find_primary(qw(paris rome)), undef, 'and the first site does not lead by itself');
-$ctl->comes_to_say(0, qr{gets a vote.*WARNING:  london cannot be asked, and is left out.*WARNING:  bern cannot be asked.*site switchover}s,
+$ctl->comes_to_say(0, qr{becomes a voter.*WARNING:  london could not be queried, and is left out.*WARNING:  bern could not be queried.*site switchover}s,
     'until that is accepted, without a server that is gone as well', site('failover', \@first, '--accept-data-loss'));
 $primary = $cluster->wait_primary(qw(paris rome));
 $cluster->ledger->start(qw(paris rome));
@@ -65,7 +65,7 @@ $cluster->ledger->wait(50, 'at the first site again');
 $cluster->launch($_) for 'london', @second;
 $cluster->until_true(120, 'the lost site follows', sub { !grep { !$cluster->streams($_, $primary) } 'london', @second });
 is($cluster->find_primary(@second), undef, 'none of its servers leads');
-$ctl->says(0, qr{bern follows without a vote.*^healthy}ms, 'and gives its votes back', site('switchover', \@first));
+$ctl->says(0, qr{bern becomes a read replica.*^healthy}ms, 'and gives its votes back', site('switchover', \@first));
 is(voters($primary), "@first", 'the first site votes');
 $cluster->ledger->verify($_) for @first, @second;
 done_testing();

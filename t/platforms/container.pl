@@ -36,7 +36,7 @@ sub describe_in_company {
 sub twin_waits {
     my ($name, $what) = @_;
     my $twin = $cluster->spawn({ %{ $cluster->node($name) }, log => "$cluster->{dir}/twin.output" });
-    $cluster->until_true(20, $what, sub { PgHaCluster::read_file("$cluster->{dir}/twin.output") =~ qr{another container works in} });
+    $cluster->until_true(20, $what, sub { PgHaCluster::read_file("$cluster->{dir}/twin.output") =~ qr{another container is using} });
     pass($what);
     kill 'KILL', $twin;
     unlink "$cluster->{dir}/twin.output";
@@ -52,14 +52,14 @@ describe($_) for $cluster->names;
     describe('rome');
 }
 $cluster->launch($_) for qw(london paris);
-$cluster->wait_log('london', qr{no cluster yet: .*Connection refused.*the same list everywhere, says that it is new}s, 'the first one waits for all');
+$cluster->wait_log('london', qr{no cluster yet: .*Connection refused.*reports that it is new}s, 'the first one waits for all');
 $cluster->until_true(60, 'paris answers', sub { ready('paris') == 1 });
 pass('to health checks a new server is one that starts');
 like(($cluster->try_sql('paris', 'SELECT 1'))[2], qr{is new: it has no data, and waits for a cluster}, '... and it says so');
 is(answers('paris'), '200 503 503', '... over HTTP, too');
 twin_waits('london', 'a second container waits for its volume');
 $cluster->launch('rome');
-$cluster->wait_log($_->[0], qr{no cluster yet: .*"127.0.0.1:$_->[1]" is new.*the same list everywhere}s, "$_->[0] makes no cluster while another list begins differently")
+$cluster->wait_log($_->[0], qr{no cluster yet: .*"127.0.0.1:$_->[1]" is new.*same list on all hosts}s, "$_->[0] makes no cluster while another list begins differently")
     for [ 'london', $cluster->node('rome')->{port} ], [ 'rome', $cluster->node('london')->{port} ];
 ok(!grep({ -e $cluster->data($_) } $cluster->names), 'nothing was made');
 $cluster->power_off('rome');
@@ -164,7 +164,7 @@ SKIP: {
     skip "no overlay here: $err", 2 if $status != 0;
     for my $command ([ 'create', '--dry-run' ], ['doctor']) {
         ($status, $out, $err) = $cluster->{root}->run(60, qw(unshare --mount sh), "$layer/run", "$cluster->{bindir}/pg_hactl", @$command, '-D', "$layer/root/data");
-        like("$out$err", qr{state directory \S+data\.pg_ha is not where the data is, but on an overlay}, "$command->[0] warns of a vote that goes with its container");
+        like("$out$err", qr{state directory \S+data\.pg_ha is not on the data volume, but on an overlay}, "$command->[0] warns of a vote that goes with its container");
     }
 }
 done_testing();

@@ -22,7 +22,7 @@ constexpr const char *superuser_hint = "This needs a superuser; the role ha_oper
                                        "Run pg_hactl on a member, as root or as the server's user.";
 constexpr const char *update_hint = "Install this release of pg_ha on all members and restart them. Then run "
                                     "ALTER EXTENSION pg_ha UPDATE on the primary, in the database postgres.";
-constexpr const char *login_hint = "On a member, pg_hactl logs in to the others as pg_ha.replication_conninfo says. "
+constexpr const char *login_hint = "On a member, pg_hactl logs in to the others with pg_ha.replication_conninfo. "
                                    "Run it as root or as the server's user; \"pg_hactl doctor\" checks that login.";
 
 bool names_user(const Conninfo &conninfo) {
@@ -267,8 +267,8 @@ Connection Cluster::primary() {
     if (unreachable)
         add_failure(failures, *unreachable);
     const std::string hint = failures && !failures->hint().empty() ? " " + failures->hint() : "";
-    throw Failure("no primary can be asked" + (failures ? ":\n" + std::string(failures->what()) : ""),
-                  "\"pg_hactl status\" shows whether there is one, and what an election waits for." + hint,
+    throw Failure("no primary is reachable" + (failures ? ":\n" + std::string(failures->what()) : ""),
+                  "\"pg_hactl status\" shows whether there is one, and what is blocking an election." + hint,
                   exit_no_primary);
 }
 

@@ -31,7 +31,7 @@ void wait_until(const std::string &what, const std::function<bool()> &true_now) 
     for (const auto end = Clock::now() + step_patience; !true_now(); ::usleep(20000)) {
         os::leave_if_stopped();
         if (Clock::now() >= end)
-            throw Failure("waited in vain: " + what, "\"pg_hactl doctor\" on that host looks for the cause.");
+            throw Failure("timed out waiting until " + what, "Run \"pg_hactl doctor\" on that host to find the cause.");
     }
 }
 
@@ -66,7 +66,7 @@ void kill_primary(Cluster &cluster, const DrillOptions &options) {
             std::cout << "killing " << view.members.text(row, "name") << ": " << command << std::endl;
             const os::Ran ran = run_as_caller(command, step_patience);
             if (ran.status != 0)
-                throw Failure("the command failed: " + os::last_lines(ran.output), "See whether that server still runs.");
+                throw Failure("the command failed: " + os::last_lines(ran.output), "Check whether that server is still running.");
         }
     wait_until("a new primary is elected", [&] { return term_now(cluster) > term; });
     std::cout << look(cluster).cluster.text(0, "primary_name") << " is the primary" << std::endl;
@@ -76,7 +76,7 @@ void kill_primary(Cluster &cluster, const DrillOptions &options) {
 void interrupt(Cluster &cluster, DrillClient &client, const std::function<void()> &take_away) {
     write_some(client);
     if (!healthy(cluster)) // a server that has just died is known by now
-        throw Failure("no drill: the cluster is not healthy any more", "\"pg_hactl doctor\" says how to mend it.");
+        throw Failure("cannot run the drill: the cluster is no longer healthy", "Run \"pg_hactl doctor\" to see how to fix it.");
     client.longest_pause();
     take_away();
     write_some(client);
@@ -125,7 +125,7 @@ public:
         } catch (const std::exception &error) {
             std::cerr << "WARNING:  table " << table << " stays: " << error.what() << "\n";
         } catch (const os::Stopped &) {
-            std::cerr << "WARNING:  table " << table << " stays: interrupted\n";
+            std::cerr << "WARNING:  table " << table << " was not dropped: interrupted\n";
         }
     }
     Table(const Table &) = delete;
@@ -141,7 +141,7 @@ int run_drill(const DrillOptions &options) {
     Cluster cluster(options.conninfo);
     const View before = look(cluster);
     if (const std::string obstacle = obstacle_in(before); !obstacle.empty())
-        throw Failure("no drill: " + obstacle, "Nothing has been done. \"pg_hactl doctor\" says how to mend it.");
+        throw Failure("cannot run the drill: " + obstacle, "Nothing has been done. Run \"pg_hactl doctor\" to see how to fix it.");
     std::cout << format_status(before, judge(before)) << std::endl;
     const std::string first = before.cluster.text(0, "primary_name");
     Conninfo writer = cluster.client_conninfo();

@@ -75,7 +75,7 @@ int run_events(const EventsOptions &options) {
     if (!asked)
         throw Failure(unreachable, "", exit_unreachable);
     if (!unreachable.empty())
-        std::cerr << "pg_hactl: warning: not asked: " << unreachable << "\n";
+        std::cerr << "pg_hactl: warning: some members could not be queried: " << unreachable << "\n";
     std::stable_sort(lines.begin(), lines.end(), [](const Line &a, const Line &b) { return a.at < b.at; });
     std::vector<std::vector<std::string>> table = {{"AT", "MEMBER", "TERM", "CODE", "WHAT"}};
     for (const Line &line : lines) {

@@ -32,7 +32,7 @@ Address choose_standby(Cluster &cluster, const std::string &name) {
             return address_of(members, row);
     if (name.empty())
         throw Failure(any.session.server() + " is not a member of a cluster");
-    throw Failure("no server of this cluster is called \"" + name + "\"", "\"pg_hactl status\" shows their names.");
+    throw Failure("the cluster has no server named \"" + name + "\"", "\"pg_hactl status\" lists the members.");
 }
 
 // Without a primary the extension cannot be updated, so the usual hint would not help.
@@ -75,7 +75,7 @@ int run_failover(const FailoverOptions &options) {
     const Answer check = check_failover(cluster, standby);
     const std::optional<std::string> obstacle = check.get(0, "obstacle");
     if (obstacle && !view.cluster.is_true(0, "paused"))
-        throw Failure("no forced failover to " + address.name + ": " + *obstacle,
+        throw Failure("cannot force a failover to " + address.name + ": " + *obstacle,
                       "Nothing has been changed. \"pg_hactl status\" shows the state of each member.");
     if (obstacle) // the server refuses the election, too, if the pause is not the only obstacle
         std::cout << "Elections are paused. An ordinary election of " << address.name << " loses no data.\n";

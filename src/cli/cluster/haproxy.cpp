@@ -34,7 +34,7 @@ std::string servers(const Answer &members, bool https) {
             continue;
         const std::string name = members.text(row, "name"), port = members.text(row, "http_port");
         if (port.empty())
-            throw Failure(name + " answers no health checks",
+            throw Failure(name + " does not answer health checks",
                           "Set pg_ha.http_port there and restart it; if it is down, start it first.");
         text += "    server " + name + " " + host_and_port(members.text(row, "postgres_host"), members.text(row, "postgres_port")) +
                 " check port " + port + (https ? " check-ssl verify none" : "") +

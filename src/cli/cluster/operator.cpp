@@ -144,7 +144,7 @@ void tell_slots(Cluster &cluster, Session &session, const Address &successor) {
         if (const std::string lost = lost_slots(cluster, session, {successor}); !lost.empty())
             std::cout << "  logical replication slots that would be lost: " << lost << "\n";
     } catch (const Failure &failure) { // it need not let this role in
-        std::cout << "  logical replication slots may be lost: " << successor.name << " cannot be asked for its copies: " << failure.what() << "\n";
+        std::cout << "  logical replication slots may be lost: " << successor.name << " could not be queried for its copies: " << failure.what() << "\n";
     }
 }
 
@@ -158,7 +158,7 @@ int foresee_switchover(Cluster &cluster, Connection &primary, const std::string 
     std::cout << successor << " would become the primary instead of " << name << "; nothing has been changed\n";
     const Answer member = session.ask("SELECT * FROM " + schema + "ha_members WHERE name = $1", {successor});
     std::cout << "  WAL that " << successor << " lacks: " << format_bytes(number(member.text(0, "lag_bytes")))
-              << "; commits would wait until it has replayed all, and if that took 3 s, " << name << " would go on\n";
+              << "; commits would wait until it has replayed all WAL, and if that took 3 s, " << name << " would remain the primary\n";
     tell_sessions(session);
     tell_prepared(session, successor);
     tell_backups(name, session);
@@ -169,7 +169,7 @@ int foresee_switchover(Cluster &cluster, Connection &primary, const std::string 
     } catch (const Failure &) { // it need not let this role in
     }
     if (session.value("SELECT paused FROM " + schema + "ha_cluster") == "t")
-        std::cout << "  elections are paused, and stay so; that does not hinder a switchover\n";
+        std::cout << "  elections are paused and will stay paused; this does not prevent a switchover\n";
     const Answer last = session.ask("SELECT extract(epoch FROM length)::numeric(9, 2) AS s FROM " + schema +
                                     "ha_failovers WHERE length IS NOT NULL ORDER BY at DESC LIMIT 1");
     if (last.rows() == 1)
@@ -194,7 +194,7 @@ int take_out(Cluster &cluster, Connection &primary, const char *operation, const
 // It is one member's secret as much as another's.
 int remove(Cluster &cluster, Connection &primary, const std::string &name) {
     const int status = take_out(cluster, primary, "remove_member", {name});
-    std::cout << "If somebody else may have its disk: change the cluster's secret and the password of the members' role, or it can come back.\n";
+    std::cout << "If its disk has left your control, run \"pg_hactl rotate\". Otherwise its secret and password still give access to the cluster.\n";
     return status;
 }
 
@@ -224,9 +224,9 @@ void switch_over(Cluster &cluster, const std::string &to) {
     const auto after = wait_for_successor(cluster, servers, before, begun + successor_within);
     const std::chrono::duration<double> took = Clock::now() - begun;
     if (!after)
-        throw Failure(before.name + (answered ? " has handed over, but no server that can be asked knows a new primary after 60 s"
-                                              : " was asked to hand over and did not answer, and no other primary was found within 60 s"),
-                      "\"pg_hactl status\" shows who is the primary, or what an election waits for.", exit_no_primary);
+        throw Failure(before.name + (answered ? " has stepped down, but no reachable server reports a new primary after 60 s"
+                                              : " did not answer the switchover request, and no other primary was found within 60 s"),
+                      "\"pg_hactl status\" shows the primary, or what is blocking an election.", exit_no_primary);
     if (after->name == before.name)
         throw Failure("no switchover: " + before.name + " is the primary again", "SELECT * FROM ha_events on it shows each step.");
     char seconds[32];

@@ -36,7 +36,7 @@ Action switchover_command(CommandLine &line) {
     OrderOptions order;
     order.order = Order::switchover;
     line.option("to", "NAME", order.name, "switch over to this member");
-    line.flag("dry-run", order.dry_run, "only show the target, any obstacles and the effect on clients");
+    line.flag("dry-run", order.dry_run, "only show the target, any reason for refusal and the effect on clients");
     const std::string description =
         "pg_hactl switchover makes a standby the primary, without data loss. By default it chooses\n"
         "the standby with the highest priority and the most replayed WAL. The old primary\n"

@@ -12,7 +12,7 @@ std::string obstacle_in(const View &view) {
     for (std::size_t row = 0; row < view.members.rows(); row++)
         if (view.cluster.is_true(0, "synchronous") && view.members.text(row, "kind") != "witness" &&
             view.members.is_true(row, "voter") && !view.members.is_true(row, "in_sync_set") && !only_reads(view.members, row))
-            return view.members.text(row, "name") + " does not count for commits yet";
+            return view.members.text(row, "name") + " is not a synchronous standby yet";
     return "";
 }
 
@@ -31,7 +31,7 @@ std::string fill_in(std::string command, const std::string &name, const std::str
             if (value->empty() || value->front() == '-' ||
                 value->find_first_not_of("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.:_-") !=
                     std::string::npos)
-                throw Failure("\"" + *value + "\" cannot stand for " + placeholder + " in a command");
+                throw Failure("\"" + *value + "\" cannot be substituted for " + placeholder + " in a command");
             command.replace(at, placeholder.size(), *value);
         }
     }

@@ -20,7 +20,7 @@ namespace pg_ha::cli {
 namespace {
 
 constexpr auto patience = std::chrono::minutes(5);
-constexpr const char *site_go_on = "The same command goes on where it stopped. \"pg_hactl status\" shows who votes.";
+constexpr const char *site_go_on = "Run the same command again to continue. \"pg_hactl status\" shows which members vote.";
 
 struct SiteServer {
     std::string name;
@@ -42,7 +42,7 @@ std::vector<SiteServer> servers_in(const View &view, const SiteOptions &options)
         unknown.erase(name);
     }
     if (!unknown.empty())
-        throw Failure("no server of this cluster is called \"" + *unknown.begin() + "\"", "\"pg_hactl status\" shows their names.");
+        throw Failure("the cluster has no server named \"" + *unknown.begin() + "\"", "\"pg_hactl status\" lists the members.");
     return servers;
 }
 
@@ -51,7 +51,7 @@ void set_voter(Cluster &cluster, const SiteServer &server, bool on) {
     const std::string wanted = on ? "on" : "off";
     if (member.session.value("SELECT pg_catalog.current_setting('pg_ha.voter')") == wanted)
         return;
-    std::cout << server.name << (on ? " gets a vote" : " follows without a vote") << std::endl;
+    std::cout << server.name << (on ? " becomes a voter" : " becomes a read replica") << std::endl;
     cluster.call_or_run(member, "set_voter", {wanted}, {"ALTER SYSTEM SET pg_ha.voter = " + wanted, "SELECT pg_catalog.pg_reload_conf()"});
 }
 
@@ -70,7 +70,7 @@ View wait_until(Cluster &cluster, const std::string &what, const std::function<s
         if (why != said)
             std::cout << "  waiting: " << (said = why) << std::endl;
     }
-    throw Failure("waited in vain until " + what + ": " + why, site_go_on);
+    throw Failure("timed out waiting until " + what + ": " + why, site_go_on);
 }
 
 // Of those that were chosen, all but one of an even number.
@@ -100,7 +100,7 @@ bool give_votes(Cluster &cluster, const SiteOptions &options, bool to_chosen) {
                 if (to_chosen || failure.status() != exit_unreachable)
                     throw;
                 all = false;
-                std::cerr << "WARNING:  " << server.name << " cannot be asked: " << failure.what()
+                std::cerr << "WARNING:  " << server.name << " could not be queried: " << failure.what()
                           << "\nHINT:  It may vote again when it is back. Then run \"pg_hactl site switchover\" with the same servers.\n";
             }
         }
@@ -109,12 +109,12 @@ bool give_votes(Cluster &cluster, const SiteOptions &options, bool to_chosen) {
 
 // Of the servers that were chosen.  The other site may be what they take over from because something is wrong there.
 std::string why_not_ready(const View &view, const SiteOptions &options) {
-    std::string why = "none of them votes";
+    std::string why = "no server in --to is a voter";
     for (const SiteServer &server : servers_in(view, options)) {
         if (server.chosen && server.primary)
             return "";
         if (server.chosen && server.voter && !server.counts)
-            return server.name + " does not count for commits yet";
+            return server.name + " is not a synchronous standby yet";
         if (server.chosen && server.voter)
             why = view.cluster.is_true(0, "failover_possible") ? "" : view.cluster.text(0, "failover_reason");
     }
@@ -122,7 +122,7 @@ std::string why_not_ready(const View &view, const SiteOptions &options) {
 }
 
 void hand_over(Cluster &cluster, const SiteOptions &options) {
-    const View ready = wait_until(cluster, "one of them can take over", [&](const View &view) { return why_not_ready(view, options); });
+    const View ready = wait_until(cluster, "a server in --to can be promoted", [&](const View &view) { return why_not_ready(view, options); });
     std::string successor;
     for (const SiteServer &server : servers_in(ready, options)) {
         if (server.chosen && server.primary)
@@ -146,7 +146,7 @@ void force(Cluster &cluster, const SiteOptions &options) {
             if (server.chosen && server.name == order.text(row, "name"))
                 best = &server;
     if (!best)
-        throw Failure("none of these servers is alive", "\"pg_hactl status\" shows who is.", exit_no_primary);
+        throw Failure("no server in --to is reachable", "\"pg_hactl status\" shows which members are reachable.", exit_no_primary);
     Connection chosen = cluster.connect(best->address);
     std::cout << cluster.call(chosen, "failover", {options.accept_data_loss ? "true" : "false"}).text(0, "result") << std::endl;
 }
@@ -160,8 +160,9 @@ void check_chosen(Cluster &cluster, SiteOptions &options, const std::vector<Site
             } catch (const Failure &failure) {
                 options.to.erase(server.name);
                 if (options.order == SiteOrder::switchover || options.to.empty())
-                    throw Failure(server.name + " cannot be asked: " + failure.what(), "Nothing has been changed. Without it: leave it out of --to.", failure.status());
-                std::cerr << "WARNING:  " << server.name << " cannot be asked, and is left out: " << failure.what() << "\n";
+                    throw Failure(server.name + " could not be queried: " + failure.what(),
+                                  "Nothing has been changed. To continue without that server, leave it out of --to.", failure.status());
+                std::cerr << "WARNING:  " << server.name << " could not be queried, and is left out: " << failure.what() << "\n";
             }
         }
 }
@@ -178,7 +179,7 @@ void check_number(const View &view, const SiteOptions &options) {
 void check_primary(const std::vector<SiteServer> &servers, bool failover) {
     for (const SiteServer &server : servers)
         if (failover && server.primary && !server.chosen)
-            throw Failure(server.name + " is the primary, and at the other site", "\"pg_hactl site switchover\" hands over without loss.");
+            throw Failure(server.name + " is the primary, and at the other site", "Run \"pg_hactl site switchover\", which loses no data.");
 }
 
 } // namespace
@@ -191,7 +192,7 @@ int run_site(const SiteOptions &asked) {
     const std::vector<SiteServer> servers = servers_in(view, options);
     const bool headless = judge(view).status == exit_no_primary;
     if (headless && !failover)
-        throw Failure("there is no primary that could hand over", "\"pg_hactl site failover\" says what it costs to go on without.", exit_no_primary);
+        throw Failure("there is no primary to switch over from", "Run \"pg_hactl site failover\" to see the possible data loss of a failover.", exit_no_primary);
     if (!headless)
         check_primary(servers, failover);
     if (!failover)
@@ -200,11 +201,11 @@ int run_site(const SiteOptions &asked) {
     if (headless)
         force(cluster, options);
     give_votes(cluster, options, true);
-    wait_until(cluster, "they vote", [&](const View &now) { return why_not_voting(now, options); });
+    wait_until(cluster, "the servers in --to are voters", [&](const View &now) { return why_not_voting(now, options); });
     if (!failover)
         hand_over(cluster, options);
     const bool all = give_votes(cluster, options, false);
-    const View done = wait_until(cluster, "the cluster is whole", [&](const View &now) { return all ? why_not_whole(now, options) : ""; });
+    const View done = wait_until(cluster, "the cluster is healthy", [&](const View &now) { return all ? why_not_whole(now, options) : ""; });
     std::cout << "\n"
               << format_status(done, judge(done)) << std::flush;
     return exit_done;

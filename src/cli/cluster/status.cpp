@@ -168,7 +168,7 @@ std::string round_of_watch(const StatusOptions &options, int &status) {
         status = failure.status();
         if (options.json) // one object for each round, whatever happens
             return json_line({{"health", nullptr}});
-        return std::string("no member can be asked: ") + failure.what() + "\n";
+        return std::string("no member is reachable: ") + failure.what() + "\n";
     }
 }
 
@@ -209,9 +209,9 @@ Health judge(const View &view) {
     else if (elected_as(members, "primary").empty())
         headless("no primary is known to " + view.asked);
     if (!cluster.is_true(0, "quorum"))
-        headless(view.asked + " does not hear a majority of the voters");
+        headless(view.asked + " cannot reach a majority of the voters");
     if (cluster.get(0, "lease_left") == "00:00:00")
-        headless("the primary's lease has run out: it acknowledges nothing");
+        headless("the primary's lease has expired: it cannot acknowledge commits");
     if (!cluster.is_true(0, "failover_possible")) {
         const std::string why = cluster.text(0, "failover_reason");
         degraded("a failover is not possible" + (why.empty() ? "" : ": " + why));

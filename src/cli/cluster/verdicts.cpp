@@ -23,7 +23,7 @@ constexpr DefectHint defect_hints[] = {
     {"unreachable", "Add its advertised address to listen_addresses, and open PostgreSQL's port in its firewall."},
     {"write_failed", "Free disk space there, or make the file system writable again. The kernel log may say why."},
     {"disk_hangs", "Check its storage and the kernel log."},
-    {"disk_full", "Free disk space there, or enlarge the disk. ha_slots shows for whom it keeps WAL."},
+    {"disk_full", "Free disk space there, or enlarge the disk. ha_slots shows which slots retain WAL."},
     {"replay_stalled", "Check its startup process in pg_stat_activity and with ps. If that hangs, restart the server."},
     {"limits_too_low", "Raise these settings there to the primary's values, and restart the server."},
     {"missing_extension", "Install the extension's package on that host."},

@@ -63,8 +63,8 @@ Outcome wait_until_loaded(Cluster &cluster, const std::string &version) {
         }
         if (Clock::now() - start >= apply_timeout)
             throw Failure("the change is stored, but " + obstacle,
-                          "\"pg_hactl config show\" reports each member's state, and \"pg_hactl config undo\" takes "
-                          "the change back.");
+                          "\"pg_hactl config show\" reports each member's state, and \"pg_hactl config undo\" reverts "
+                          "the change.");
         if (Clock::now() - start >= report_wait_after && obstacle != std::exchange(reported, obstacle))
             std::cout << "  waiting: " << obstacle << std::endl;
     }
@@ -78,9 +78,9 @@ void print_members(const Answer &members, const std::string &heading) {
         if (members.is_true(row, "up_to_date"))
             loaded.insert(name);
         else if (members.is_true(row, "reachable"))
-            others += "  " + name + " gets it when its replay reaches it\n";
+            others += "  " + name + " will apply the change when its replay catches up\n";
         else
-            others += "  " + name + " is not reachable, and gets it when it is back\n";
+            others += "  " + name + " is not reachable, and will apply the change when it returns\n";
     }
     std::cout << heading << " is in effect on " << comma_list(loaded) << "\n" << others;
 }

@@ -32,7 +32,7 @@ struct SettingRule {
     bool restart;
 };
 constexpr SettingRule rules[] = {
-    {"crash", "restart_after_crash", "off", "this server stays down when it is demoted or a process of it crashes", "on", false},
+    {"crash", "restart_after_crash", "off", "this server stays down when it is demoted or one of its processes crashes", "on", false},
     {"settings", "wal_level", "minimal", "no standby can stream from this server", "replica", true},
     {"settings", "hot_standby", "off", "this server cannot be an active member", "on", true},
     {"settings", "fsync", "off", "a power failure can corrupt the database", "on", false},
@@ -318,7 +318,7 @@ std::string Report::for_people() const {
             rows.push_back({"ok", about, fine});
     }
     const std::size_t count = findings_.size();
-    std::string text = format_table(rows) + (count == 0 ? "\nnothing to mend\n" : "\n" + std::to_string(count) + " to mend\n");
+    std::string text = format_table(rows) + (count == 0 ? "\nno problems found\n" : "\n" + std::to_string(count) + " to fix\n");
     for (const std::string &note : notes_)
         text += "\n" + note + "\n";
     return text;

@@ -40,7 +40,9 @@ void visit_members(const Answer &members, const Conninfo &login, std::vector<Ser
             servers.push_back(read_server_facts(member.name, session, login.get("user")));
         } catch (const Failure &failure) {
             report.find("access", member.name, failure.what(),
-                        failure.hint().empty() ? "Is PostgreSQL's port open between the two, and does listen_addresses there include this address?" : failure.hint());
+                        failure.hint().empty() ? "Check that PostgreSQL's port is open between the two hosts, "
+                                                 "and that listen_addresses there includes this address."
+                                               : failure.hint());
         }
     }
 }

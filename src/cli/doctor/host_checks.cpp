@@ -108,11 +108,11 @@ void check_state(const LocalServer &server, Report &report) {
 }
 
 void check_unit(const LocalServer &server, Report &report) {
-    report.look("unit", "the server starts with the host, and again after a crash");
+    report.look("unit", "the server starts at boot, and restarts after a crash");
     const std::string start = server.config_file.substr(0, server.config_file.rfind('/')) + "/start.conf";
     const auto is_not_automatic = [](const std::string &line) { return os::trim_blanks(line).starts_with("manual") || os::trim_blanks(line).starts_with("disabled"); };
     if (std::ranges::any_of(os::text_lines(os::read_text(start), 65536), is_not_automatic))
-        report.find("unit", "", "it does not start with the host", "Write auto into " + start + ".");
+        report.find("unit", "", "it does not start at boot", "Write auto into " + start + ".");
     if (!comes_back(server))
         report.find("unit", "", "systemd does not start it again after a crash",
                     "systemctl edit " + server.unit() +

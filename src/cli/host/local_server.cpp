@@ -196,18 +196,18 @@ void work_as_local_user() {
 
 void check_may_control(const LocalServer &server) {
     if (!server.unit().empty() && !os::is_root())
-        throw Failure("systemd starts PostgreSQL on this host, which takes root", "Run the same command with sudo.");
+        throw Failure("systemd starts PostgreSQL on this host, which requires root", "Run the same command with sudo.");
     if (!is_running(server))
         return;
     const std::string service = service_of(read_lock_file(server.directory).process);
     if (!service.empty() && service != server.unit() + ".service" && service != service_of("self") && is_active(service))
-        throw Failure(server.name() + " was started by " + service + ", which pg_hactl would get in the way of",
-                      "If that is another manager of clusters, such as Patroni, end it on all hosts first (\"systemctl disable --now\"), "
-                      "and run the same command again. If it only starts this server: docs/install.md, \"Manual setup\".");
+        throw Failure(server.name() + " was started by " + service + ", which would conflict with pg_hactl",
+                      "If that is another cluster manager, such as Patroni, stop it on all hosts first (\"systemctl disable --now\"), "
+                      "and run the same command again. If it only starts this server, see docs/install.md, \"Manual setup\".");
 }
 
 void make_server(const LocalServer &server, const std::string &password_file) {
-    const std::string what = "could not make " + server.name();
+    const std::string what = "could not create " + server.name();
     const std::vector<std::string> texts = options_for_texts(std::getenv("LANG"));
     if (server.debian.empty()) {
         std::vector<std::string> command = {program_directory() + "/initdb", "-D", server.directory, "--auth-local=peer",
@@ -226,7 +226,7 @@ void make_server(const LocalServer &server, const std::string &password_file) {
 
 void remove_new_server(const LocalServer &server) {
     if (holds_data(server))
-        throw Failure(server.name() + " holds data by now");
+        throw Failure(server.name() + " now contains data");
     if (server.debian.empty()) {
         for (const std::string &name : os::entries(server.directory))
             os::remove_tree(server.directory + "/" + name);
@@ -274,7 +274,7 @@ void control(const LocalServer &server, const std::string &action) {
             continue;
         const std::string end = end_of_log(server);
         throw Failure("could not " + step + " " + server.name() + ":\n" + os::last_lines(end.empty() ? ran.output : end),
-                      "That is the end of \"" + log + "\".");
+                      "These are the last lines of \"" + log + "\".");
     }
 }
 

@@ -205,7 +205,7 @@ void write_configuration(const std::string &file, const std::string &text) {
     struct stat info;
     const std::string place = os::real_path(file); // it may be a link to where somebody manages it
     if (::stat(place.c_str(), &info) != 0)
-        throw Failure("could not look at \"" + place + "\"");
+        throw Failure("could not access \"" + place + "\"");
     // A new file would have another owner or group, or cannot be made there.
     if (info.st_uid != ::geteuid() || (info.st_gid != ::getegid() && !::group_member(info.st_gid)) || ::access(parent_of(place).c_str(), W_OK) != 0)
         return write_in_place(place, text);

@@ -29,10 +29,10 @@ std::string why_vote_may_go(const std::string &state_directory, const std::strin
     const bool in_memory = is_in_memory(place);
     if ((!in_memory && !has_type(place, overlay_type)) || os::on_one_disk(place, os::existing_part_of(data_directory)))
         return "";
-    return "the state directory " + state_directory + " is not where the data is, but " +
+    return "the state directory " + state_directory + " is not on the data volume, but " +
            (in_memory ? "in memory" : "on an overlay, such as the layer of a container") +
-           ": if that goes, this server loses its vote and the cluster's secret. "
-           "Keep both on one volume, the data in a directory inside it";
+           ": if that storage is lost, this server loses its vote and the cluster's secret. "
+           "Keep both on one volume, with the data in a subdirectory";
 }
 
 } // namespace pg_ha::cli

@@ -128,7 +128,7 @@ void print_summary(const Kept &kept, const WalSummary &summary, const RelationNa
                                {"transactions", std::to_string(summary.committed) + " committed, " +
                                                     std::to_string(summary.aborted) + " aborted, " +
                                                     std::to_string(summary.prepared) + " prepared, " +
-                                                    std::to_string(summary.unfinished.size()) + " without an end"}});
+                                                    std::to_string(summary.unfinished.size()) + " unfinished"}});
     if (!summary.first_commit.empty())
         std::cout << "commits from " << summary.first_commit << " to " << summary.last_commit << "\n";
     if (!summary.relations.empty()) {
@@ -290,7 +290,7 @@ Action diverged_command(CommandLine &line) {
         line.misuse(what.empty() ? "\"list\" or \"show\" is missing" : "\"" + what + "\" is neither \"list\" nor \"show\"");
     diverged.show = what == "show";
     if (!diverged.show && (!diverged.name.empty() || diverged.records))
-        line.misuse("a name and --records belong to \"show\"");
+        line.misuse("a name and --records can only be used with \"show\"");
     if (diverged.records && diverged.json)
         line.misuse("--records and --json cannot be used together");
     if (diverged.state_directory.empty()) {

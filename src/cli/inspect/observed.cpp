@@ -45,13 +45,13 @@ std::vector<std::string> cells_of(const Observed &observed) {
     std::vector<std::string> cells = {time_text(observed.at / 1000000), incident.primary + " " + to_string(incident.loss)};
     if (incident.loss == Loss::doubled) {
         cells.insert(cells.end(), {"0.0 s", incident.elected + " alone", "0.0 s", "0 bytes",
-                                   "both could be written for " + seconds_text(incident.really), "", "", incident.why});
+                                   "both were writable for " + seconds_text(incident.really), "", "", incident.why});
         return cells;
     }
     const bool elects = !incident.elected.empty();
-    cells.insert(cells.end(), {seconds_text(incident.noticed), elects ? incident.elected : "nobody", elects ? seconds_text(incident.outage) : "",
+    cells.insert(cells.end(), {seconds_text(incident.noticed), elects ? incident.elected : "none", elects ? seconds_text(incident.outage) : "",
                                elects ? format_bytes(incident.lacked) : ""});
-    cells.insert(cells.end(), {incident.successor.empty() ? "nobody yet" : incident.successor, seconds_text(incident.really),
+    cells.insert(cells.end(), {incident.successor.empty() ? "none yet" : incident.successor, seconds_text(incident.really),
                                incident.successor.empty() ? "" : format_bytes(incident.really_lacked), incident.why});
     return cells;
 }
@@ -71,7 +71,7 @@ int run_observed(const ObservedOptions &options) {
     const std::string heard = os::read_text(directory + observing_file);
     if (heard.empty())
         throw Failure("no observer has written anything to \"" + directory + "\"",
-                      "Set pg_ha.mode = observe and restart the server. If that is done, its log says more.");
+                      "Set pg_ha.mode = observe and restart the server. If you have done that, check the server log.");
     const std::vector<Observed> all = read_observed(directory + observed_file);
     if (options.json) {
         for (const Observed &observed : all)

@@ -84,7 +84,7 @@ os::Amount copy(const CloneSource &source, const CloneOptions &options, CloneTar
     } catch (const os::Stopped &) {
         display.end();
         throw Failure("interrupted; the unfinished copy is still in \"" + options.directory + "\"",
-                      "Run the same command again: it removes it and begins anew.");
+                      "Run the same command again. It removes the unfinished copy and starts over.");
     }
     ::unsetenv("PGPASSWORD"); // a server that inherited it would ignore its password file
     display.end();
@@ -95,7 +95,7 @@ os::Amount copy(const CloneSource &source, const CloneOptions &options, CloneTar
     }
     target.remove();
     throw Failure("pg_basebackup failed: " + os::last_lines(ran.output),
-                  "What had been copied is removed. Run the same command again when the cause is.");
+                  "The incomplete copy has been removed. Fix the cause, and run the same command again.");
 }
 
 void make_copy(NewServer &server, CloneTarget &target, const CloneOptions &options) {
@@ -132,14 +132,14 @@ void check_space(const CloneSource &source, const CloneOptions &options) {
         elsewhere += tablespace.bytes;
         if (!tablespace.size_known)
             std::cerr << "WARNING:  the role may not see the size of tablespace \"" << tablespace.name
-                      << "\", so it is counted to the data directory\n";
+                      << "\", so it is counted as part of the data directory\n";
     }
     room.add(options.directory,
              source.bytes - std::min(elsewhere, source.bytes) + (options.wal_directory.empty() ? wal_allowance : 0));
     if (const auto shortage = room.shortage(5))
         throw Failure("not enough space in \"" + shortage->place + "\": " + format_bytes(shortage->needed) + " needed, " +
                           format_bytes(shortage->free) + " free",
-                      "Free some, name another directory, or map tablespaces elsewhere with --tablespace-mapping.");
+                      "Free disk space, name another directory, or map tablespaces elsewhere with --tablespace-mapping.");
 }
 
 } // namespace
@@ -148,7 +148,7 @@ void check_copy(CloneSource &source, const CloneOptions &options, const CloneTar
     check_mapping(source, options);
     check_parts(source, options, target, vacated);
     if (const std::string there = os::existing_part_of(options.directory); ::access(there.c_str(), W_OK | X_OK) != 0)
-        throw Failure("directory \"" + options.directory + "\" cannot be made: \"" + there + "\" is not writable",
+        throw Failure("directory \"" + options.directory + "\" cannot be created: \"" + there + "\" is not writable",
                       "Run pg_hactl as the server's user.");
     check_space(source, options);
     check_room_on_source(source);
@@ -164,7 +164,7 @@ int run_clone(const CloneOptions &options) {
     if (target.complete()) {
         if (!options.check_only)
             target.finish();
-        std::cout << "the clone in \"" << options.directory << "\" is complete already; an earlier run made it\n";
+        std::cout << "the clone in \"" << options.directory << "\" was already completed by an earlier run\n";
         return exit_done;
     }
     if (target.unfinished() && !options.check_only) {
@@ -175,7 +175,7 @@ int run_clone(const CloneOptions &options) {
     check_copy(server.source, options, target);
     check_new_server(server);
     if (options.check_only) {
-        std::cout << "nothing stands in the way of this clone\n";
+        std::cout << "all checks for this clone passed\n";
         return exit_done;
     }
     write_secret(server);

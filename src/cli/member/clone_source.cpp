@@ -60,7 +60,7 @@ void check_follows(const CloneSource &source, const std::string &name) {
     for (const MemberInfo &member : source.members)
         if (member.name == name && !member.primary && !member.streaming)
             throw Failure("member \"" + name + "\" does not stream from the primary",
-                          "Clone from another member; its reason in \"pg_hactl status\" says what is wrong with it.");
+                          "Clone from another member; \"pg_hactl status\" shows why this one does not stream.");
 }
 
 void check_server(Session &session, int local_version) {

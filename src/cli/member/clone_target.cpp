@@ -37,7 +37,7 @@ std::vector<std::string> contents(const std::string &directory) {
 
 CloneTarget::CloneTarget(std::string directory) : directory_(std::move(directory)), marker_(directory_ + "/pg_hactl.clone") {
     if (const std::string parent = directory_.substr(0, std::max<std::size_t>(directory_.rfind('/'), 1)); !os::exists(parent))
-        throw Failure("directory \"" + parent + "\" does not exist", "Make it, owned by the server's user.");
+        throw Failure("directory \"" + parent + "\" does not exist", "Create it, owned by the server's user.");
     if (!os::exists(directory_))
         return;
     struct stat info;
@@ -45,13 +45,13 @@ CloneTarget::CloneTarget(std::string directory) : directory_(std::move(directory
         throw Failure("\"" + directory_ + "\" is a symbolic link to \"" + link + "\", which is missing",
                       "Mount that disk, or create the directory for the server's user.");
     if (::stat(directory_.c_str(), &info) != 0)
-        fail("look at", directory_);
+        fail("access", directory_);
     if (!S_ISDIR(info.st_mode))
         throw Failure("\"" + directory_ + "\" is not a directory");
     if (info.st_uid != ::geteuid())
         throw Failure("directory \"" + directory_ + "\" belongs to another user", "Run pg_hactl as the server's user.");
     if (const std::string lost = directory_ + "/lost+found"; os::exists(lost) && ::access(lost.c_str(), R_OK | X_OK) != 0)
-        throw Failure("\"" + lost + "\" is not readable: nobody could make a copy of the new server",
+        throw Failure("\"" + lost + "\" is not readable: base backups of the new server would fail",
                       "Name a directory inside that file system, or remove lost+found.");
     if (os::exists(marker_)) {
         unfinished_ = true;
@@ -63,7 +63,7 @@ CloneTarget::CloneTarget(std::string directory) : directory_(std::move(directory
         throw Failure("directory \"" + directory_ + "\" is not empty",
                       os::exists(directory_ + "/PG_VERSION")
                           ? "If it was restored from a backup, adopt it with --restored. Otherwise remove it yourself, if "
-                            "nobody needs it, or name another directory."
+                            "it is not needed, or name another directory."
                           : "Name another directory, or empty it yourself.");
 }
 
@@ -91,7 +91,7 @@ void CloneTarget::check_place(const std::string &place, const std::string &what,
     const std::string there = os::existing_part_of(place);
     if (::access(there.c_str(), W_OK | X_OK) != 0)
         throw Failure(what + " cannot go to \"" + place + "\": \"" + there + "\" is not writable",
-                      "Make the directory, owned by the server's user, or choose another place with " + option +
+                      "Create the directory, owned by the server's user, or choose another place with " + option +
                           "=NEW.");
     if (places_.contains(place) || !os::exists(place) || os::entries(place).empty())
         return;
@@ -113,7 +113,7 @@ void CloneTarget::lock() {
         if (waited == 0)
             std::cerr << "waiting for another clone into this directory to end\n";
         if (waited >= patience)
-            throw Failure("another pg_hactl clone is at work in \"" + directory_ + "\"");
+            throw Failure("another pg_hactl clone is running in \"" + directory_ + "\"");
         os::wait_a_second();
     }
     // Whoever held it may have removed the file, and then it is not the marker any more.
@@ -126,8 +126,8 @@ void CloneTarget::check_nothing_else() const {
     std::vector<std::string> rest = contents(directory_);
     std::erase(rest, "pg_hactl.clone");
     if (!rest.empty())
-        throw Failure("directory \"" + directory_ + "\" contains \"" + rest.front() + "\", which pg_hactl did not make",
-                      "Remove it yourself, if nobody needs it, or name another directory.");
+        throw Failure("directory \"" + directory_ + "\" contains \"" + rest.front() + "\", which pg_hactl did not create",
+                      "Remove it yourself, if it is not needed, or name another directory.");
 }
 
 void CloneTarget::note(const std::string &line) {

@@ -42,7 +42,7 @@ void check_volume(const std::string &directory) {
     struct stat data, parent;
     if (::stat(directory.c_str(), &data) == 0 && ::stat((directory + "/..").c_str(), &parent) == 0 && data.st_dev != parent.st_dev)
         throw Failure("the data directory \"" + directory + "\" is a volume of its own",
-                      "pg_ha keeps the server's vote beside it, on the same volume. Let PGDATA name a directory in the volume, such as \"" +
+                      "pg_ha keeps its state directory next to it, on the same volume. Set PGDATA to a directory in the volume, such as \"" +
                           directory + "/data\".",
                       exit_misused);
 }
@@ -60,7 +60,7 @@ void lock_volume(const Fd &lock, const std::string &directory) {
     };
     for (bool said = false; !is_ours(); os::wait_a_second()) {
         if (!said)
-            std::cerr << "waiting: another container works in \"" << directory << "\"" << std::endl;
+            std::cerr << "waiting: another container is using \"" << directory << "\"" << std::endl;
         said = true;
     }
 }
@@ -182,15 +182,15 @@ bool try_to_become_member(const ContainerOptions &options, const LocalServer &se
     }
     const std::string maker = name_of(options.hosts.front());
     if (options.self != 0 && holds_data(server))
-        throw Failure("no cluster yet: \"" + maker + "\" makes it, and this server holds data, which would be lost",
+        throw Failure("no cluster yet: \"" + maker + "\" will create it, and this server holds data, which would be lost",
                       "Name this host first in every PG_HA_HOSTS to keep its data, or empty its volume.");
     if (!around.missing.empty())
         throw Failure("no cluster yet: " + around.missing,
                       !around.wrong_password
-                          ? "A cluster is made when every host in PG_HA_HOSTS, the same list everywhere, says that it is new."
-                          : "POSTGRES_PASSWORD has to be the one that the superuser has there now.");
+                          ? "The cluster is created once every host in PG_HA_HOSTS reports that it is new. Use the same list on all hosts."
+                          : "POSTGRES_PASSWORD must be the superuser's current password on that host.");
     if (options.self != 0)
-        throw Failure("no cluster yet: \"" + maker + "\" makes it");
+        throw Failure("no cluster yet: \"" + maker + "\" will create it");
     newcomer.reset();
     if (!server.exists())
         make_whole_server(server, options.password);
@@ -286,7 +286,7 @@ std::size_t find_host(const CommandLine &line, const std::vector<Endpoint> &host
         if ((hosts[number].host == wanted.host || hosts[number].host.starts_with(wanted.host + ".")) && (wanted.port == 0 || wanted.port == hosts[number].port))
             found.push_back(number);
     if (found.size() != 1)
-        line.misuse("\"" + name + "\" is " + (found.empty() ? "not" : "more than once") + " in the list of hosts; PG_HA_HOST says which one this is");
+        line.misuse("\"" + name + "\" is " + (found.empty() ? "not" : "more than once") + " in the list of hosts; set PG_HA_HOST to this server's entry");
     return found.front();
 }
 

@@ -70,7 +70,7 @@ std::string old_targets(const LocalServer &server) {
         if (written.contains(name))
             names += (names.empty() ? "" : ", ") + name;
         else if (!server.setting(name).value_or("").empty())
-            throw Failure(name + " is set in the configuration of " + server.name() + ": as a standby it would stop following there",
+            throw Failure(name + " is set in the configuration of " + server.name() + ": as a standby it would stop replay at that target",
                           "Remove it from \"" + server.config_file + "\", or from the file that is included there, restart the server, and run the same command again.");
     return names;
 }
@@ -120,7 +120,7 @@ Plan make_plan(const LocalServer &server, const CreateOptions &options, bool mem
     check_can_write(parent_of(plan.password_file), hint_for_state_directory);
     check_log_file(server);
     if (!plan.settings.empty() && server.exists())
-        check_can_write(settings_file(server), "Give the file to that user: ALTER SYSTEM needs it, too.");
+        check_can_write(settings_file(server), "Make that user the owner of the file: ALTER SYSTEM needs it, too.");
     if (options.checks_address && (server.exists() || server.debian.empty())) // pg_createcluster chooses a port
         check_own_address(planned, server);
     return plan;
@@ -169,7 +169,7 @@ void start_cluster(const Steps &steps, Session *session, const Plan &plan, Undo 
     }
     if (plan.own_role)
         steps.take(role_exists ? "set the password and the privileges of the role " + plan.role
-                               : "make the role " + plan.role + ", by which members reach each other, with a password of its own",
+                               : "create the role " + plan.role + " for connections between members, with its own password",
                    [&] { make_role(*session, plan, role_exists, undo); });
     steps.take("make this server the primary of a new cluster", [&] {
         const std::string schema = make_extension(*session, plan);
@@ -191,7 +191,7 @@ void write_files(const Steps &steps, const LocalServer &server, const Plan &plan
     if (!foreign.empty())
         steps.take("remove " + foreign + " from " + file + ": they describe another host", write);
     if (!plan.targets.empty())
-        steps.take("remove " + plan.targets + " from " + file + ": as a standby it would stop following there", write);
+        steps.take("remove " + plan.targets + " from " + file + ": as a standby it would stop replay at that target", write);
     if (!plan.settings.empty())
         steps.take("write its settings to " + file + ":" + listed(plan.settings), write);
     take_hba_change(steps, plan.hba, undo);

@@ -127,7 +127,7 @@ void check_ports(const std::vector<MemberInfo> &members) {
     for (const MemberInfo &member : members)
         if (const std::string why = member.gone ? "" : why_unreachable(member.peer); !why.empty())
             throw Failure("member \"" + member.name + "\" cannot be reached at " + member.peer.host + ":" + std::to_string(member.peer.port) + ": " + why,
-                          "Members talk at that port, both ways: open it in the firewall. If the name is unknown, put it "
+                          "Members connect to each other on that port. Open it in the firewall, in both directions. If the name is unknown, put it "
                           "into DNS or /etc/hosts on every host.");
 }
 
@@ -146,7 +146,7 @@ std::string cluster_conninfo(const Conninfo &login) {
     } catch (const Failure &failure) {
         if (failure.sqlstate() != sqlstate::invalid_password)
             throw;
-        throw Failure(failure.what(), "The invitation is of another cluster, or the password has changed since. \"pg_hactl invite\" on that host prints a new one.",
+        throw Failure(failure.what(), "The invitation is for another cluster, or the password has changed since. \"pg_hactl invite\" on that host prints a new one.",
                       failure.status());
     }
 }
@@ -209,7 +209,7 @@ void check(Join &join) {
         join.clients = client_rules(source, role);
         if (!source.value("SELECT pg_catalog.current_setting('pg_ha.config_version', true)").empty())
             for (const std::string &path : {parent_of(join.server.config_file), join.server.config_file})
-                check_can_write(path, "The cluster uses the cluster-wide configuration, which each member writes there. Give it to that user.");
+                check_can_write(path, "The cluster uses the cluster-wide configuration, which each member writes there. Make that user its owner.");
     }
     compare_software(source);
 }
@@ -217,7 +217,7 @@ void check(Join &join) {
 void check_is_empty(const LocalServer &server) {
     if (!was_cloned(server) && !is_plain_standby(server) && holds_data(server))
         throw Failure(server.name() + " holds data, which a member of another cluster cannot keep",
-                      "If nobody needs it, stop the server, move \"" + server.directory + "\" away, and run the same command again.");
+                      "If the data is not needed, stop the server, move \"" + server.directory + "\" away, and run the same command again.");
 }
 
 void make_room(const Steps &steps, const Join &join, Undo &undo) {
@@ -235,7 +235,7 @@ void make_room(const Steps &steps, const Join &join, Undo &undo) {
     steps.take("set its data directory aside", [&] {
         undo.add([&join] { join.aside->move_back(); });
         join.aside->move();
-        std::cout << "  it is " << join.aside->place() << " now" << std::endl;
+        std::cout << "  the old directory is at " << join.aside->place() << " now" << std::endl;
     });
 }
 
@@ -265,7 +265,7 @@ std::string make_member(const Steps &steps, Join &join, Undo &undo) {
     std::string slot = join.keeps_data ? join.server.setting("primary_slot_name").value_or("") : "";
     make_room(steps, join, undo);
     write_files(steps, join, undo);
-    std::string what = join.keeps_data ? "bring the cluster's secret" : "copy the data from " + join.options.host;
+    std::string what = join.keeps_data ? "install the cluster's secret" : "copy the data from " + join.options.host;
     if (!join.clone.wal_directory.empty())
         what += ", with the WAL in " + join.clone.wal_directory;
     steps.take(what, [&] { run_clone(join.clone); });
@@ -298,7 +298,7 @@ bool done_before(const LocalServer &server) {
         return false;
     if (session.value("SELECT members FROM " + session.required_schema() + "ha_cluster") == "1")
         throw Failure(server.name() + " is the only member of a cluster of its own",
-                      "\"pg_hactl create\" belongs on the first host only. If nobody needs this server, stop it, move \"" + server.directory +
+                      "Run \"pg_hactl create\" only on the first host. If this server is not needed, stop it, move \"" + server.directory +
                           "\" and \"" + server.state_directory() + "\" away, and run the same command again.");
     return true;
 }

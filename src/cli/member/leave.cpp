@@ -311,7 +311,7 @@ void report_what_is_left(const LocalServer &server, const std::vector<std::strin
     for (const std::string &line : kept)
         std::cout << "  " << line << "\n";
     if (is_standby)
-        std::cout << "If it is started, it is a read-only standby with the data of today. Remove it from the clients' "
+        std::cout << "If it is started, it is a read-only standby with its current data. Remove it from the clients' "
                      "host lists and from\npg_ha.peers. Only then may you remove standby.signal to make it writable. "
                      "If its disk leaves your control,\nrun \"pg_hactl rotate\" on a member.\n";
     if (local_only)

@@ -27,7 +27,7 @@ ClusterSecret given_secret(const std::string &file, const std::string &text) {
                                 : file == "-" ? os::read_limited(STDIN_FILENO, file, secret_text_bytes_max)
                                               : os::read_limited(file, secret_text_bytes_max));
     } catch (const os::TextError &error) {
-        throw Failure("there is no secret of a cluster in \"" + file + "\": the text " + error.what(),
+        throw Failure("there is no valid cluster secret in \"" + file + "\": the text " + error.what(),
                       "Copy the file secret from the state directory of a member.");
     } catch (const std::system_error &error) {
         throw Failure("could not read the secret from \"" + file + "\": " + error.code().message());
@@ -46,8 +46,8 @@ std::string from_hexadecimal(const std::string &digits) {
     const std::string host = source.conninfo().get("host"), path = known ? known->text(0, "path") : "STATE_DIRECTORY/secret";
     throw Failure("role \"" + source.conninfo().get("user") + "\" may copy the data of " + source.server() +
                       ", but not read the cluster's secret, which makes a server a member",
-                  "Bring it yourself: ssh " + host + " sudo cat " + path + " | pg_hactl clone ... --secret-file=-\n"
-                                                                           "Or name a superuser in --from.");
+                  "Copy it manually: ssh " + host + " sudo cat " + path + " | pg_hactl clone ... --secret-file=-\n"
+                                                                          "Or name a superuser in --from.");
 }
 
 bool begin_alike(const std::vector<SecretKey> &a, const std::vector<SecretKey> &b) {
@@ -60,7 +60,7 @@ void check_cluster(Session &source, const ClusterSecret &secret, const std::stri
     const auto answer = schema ? source.try_ask("SELECT cluster_id FROM " + *schema + "ha_cluster") : std::nullopt;
     const std::string cluster = answer && answer->rows() == 1 ? answer->text(0, "cluster_id") : "";
     if (!cluster.empty() && cluster != to_string(secret.cluster))
-        throw Failure("the secret in \"" + where + "\" is that of another cluster, " + to_string(secret.cluster),
+        throw Failure("the secret in \"" + where + "\" belongs to another cluster, " + to_string(secret.cluster),
                       "Remove it if no server needs it, or correct --secret-file.");
 }
 

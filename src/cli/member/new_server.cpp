@@ -23,7 +23,7 @@ void check_state_directory(const std::string &directory, const std::string &name
     check_can_write(directory, hint_for_state_directory);
     if (!os::exists(directory))
         return;
-    const std::string hint = "Remove it if that server is gone for good, or set -c pg_ha.state_directory=... for the new one.";
+    const std::string hint = "Remove it if that server is permanently lost, or set -c pg_ha.state_directory=... for the new one.";
     if (rejoin_unfinished(read_rejoin_journal(directory).phase))
         throw Failure("state directory \"" + directory + "\" belongs to a server in the middle of a rejoin", hint);
     const StateView view = read_state(directory);
@@ -117,7 +117,7 @@ void tell_what_is_next(NewServer &server) {
     const bool outside = !config.starts_with(directory + "/");
     if (!os::exists(config))
         std::cerr << "WARNING:  the source keeps its configuration outside its data directory, and there is none here\n"
-                     "HINT:  Make a configuration file for the new server and name it when starting it.\n";
+                     "HINT:  Create a configuration file for the new server and name it when starting it.\n";
     std::cout << "\"" << directory << "\" is ready to join as \"" << server.settings.node().name << "\". Start it with:\n    "
               << start_command(directory, outside ? config : "") << "\n";
 }

@@ -33,7 +33,7 @@ std::list<Fd> open_listeners(const std::string &addresses, const std::string &po
                 why = std::strerror(errno);
     }
     if (listeners.empty())
-        throw Failure("could not listen at port " + port + ": " + why, "PostgreSQL would need that port. What else uses it?");
+        throw Failure("could not listen at port " + port + ": " + why, "PostgreSQL needs that port. Check which process is using it.");
     return listeners;
 }
 

@@ -155,7 +155,7 @@ bool request_in_place(const HostMember &member) {
     } catch (const Failure &failure) {
         if (is_under_way(read_rejoin_journal(member.state_directory)) && failure.status() == exit_unreachable)
             return true;
-        std::cout << "  not in place: " << failure.what() << std::endl;
+        std::cout << "  could not re-clone in place: " << failure.what() << std::endl;
         return false;
     }
 }

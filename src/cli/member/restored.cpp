@@ -32,7 +32,7 @@ void check_directory(const std::string &directory, int local_version) {
                       "Stop it. If the file came with the backup and no server runs there, remove it.");
     const int major = std::atoi(os::read_text(directory + "/PG_VERSION").c_str());
     if (major != local_version / 10000)
-        throw Failure("\"" + directory + "\" is of PostgreSQL " + std::to_string(major) + " and this is " +
+        throw Failure("\"" + directory + "\" is from PostgreSQL " + std::to_string(major) + " and this is " +
                       std::to_string(local_version / 10000));
 }
 
@@ -51,7 +51,7 @@ Position position_of(const CloneOptions &options, const rejoin::ControlData &con
         throw Failure("file \"" + directory + "/backup_label\" is not readable", "Restore the backup again.");
     }
     if (control.state != "shut down" && control.state != "shut down in recovery")
-        throw Failure("\"" + directory + "\" is no backup: it has no backup_label, and its server was not shut down (\"" +
+        throw Failure("\"" + directory + "\" is not a backup: it has no backup_label, and its server was not shut down (\"" +
                           control.state + "\")",
                       options.caller_starts ? "If it is a standby that has crashed, start it and run the same command again."
                                             : "A copy of a running server's files is not usable. Restore a backup, or clone without --restored.");
@@ -64,7 +64,7 @@ void check_history(const CloneSource &source, Position position, const CloneOpti
     if (position.timeline > current)
         throw Failure(subject + " is on timeline " + std::to_string(raw(position.timeline)) +
                           ", which is newer than the cluster's, " + source.timeline,
-                      "It is of another history than this cluster. To discard it, " + copy_instead(options));
+                      "Its timeline history differs from the cluster's. To discard it, " + copy_instead(options));
     Session replication(source.session->conninfo(), Session::Kind::replication);
     if (position.timeline == current) {
         const auto end = rejoin::parse_lsn(replication.ask("IDENTIFY_SYSTEM").text(0, "xlogpos"));
@@ -84,7 +84,7 @@ void check_history(const CloneSource &source, Position position, const CloneOpti
 void check_recovery_settings(NewServer &server) {
     for (const std::string &name : recovery_targets)
         if (const std::string value = server.settings.get(name).value_or(""); !value.empty())
-            throw Failure(name + " is set, to \"" + value + "\": the server would stop following there",
+            throw Failure(name + " is set, to \"" + value + "\": the server would stop replay at that target",
                           "Remove it from the configuration (pgBackRest: restore with --type=standby).");
     if (const auto timeline = server.settings.get("recovery_target_timeline"); timeline && *timeline != "latest")
         throw Failure("recovery_target_timeline is \"" + *timeline + "\"", "Set it to latest.");
@@ -99,7 +99,7 @@ void check_wal(NewServer &server, Position position, std::uint64_t segment_bytes
     const std::string needed =
         rejoin::segment_name({position.timeline, raw(position.lsn) / segment_bytes}, segment_bytes).substr(8);
     if (!oldest)
-        std::cerr << "WARNING:  the role may not list WAL, so it is not known whether the cluster has all since "
+        std::cerr << "WARNING:  the role may not list WAL, so it is not known whether the cluster has all WAL since "
                   << to_string(position.lsn) << "\n";
     else if (oldest->text(0, "oldest") > needed)
         throw Failure("\"" + server.options.directory + "\" needs WAL from " + to_string(position.lsn) + " on, which " +
@@ -109,7 +109,7 @@ void check_wal(NewServer &server, Position position, std::uint64_t segment_bytes
 
 void check_system(const CloneSource &source, const std::string &directory, const rejoin::ControlData &control) {
     if (source.system_identifier != std::to_string(control.system_identifier))
-        throw Failure("\"" + directory + "\" is of database system " + std::to_string(control.system_identifier) + ", and the cluster of " +
+        throw Failure("\"" + directory + "\" has system identifier " + std::to_string(control.system_identifier) + ", but the cluster has " +
                           source.system_identifier,
                       "It belongs to another cluster.");
 }
@@ -159,7 +159,7 @@ int adopt_restored(const CloneOptions &options, int local_version) {
     check_adoptable(server, false);
     check_new_server(server);
     if (options.check_only) {
-        std::cout << "nothing stands in the way of adopting this directory\n";
+        std::cout << "all checks for adopting this directory passed\n";
         return exit_done;
     }
     write_secret(server);

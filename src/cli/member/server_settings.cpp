@@ -132,31 +132,31 @@ void check_identity(const NewNode &node, const std::vector<MemberInfo> &members)
     if (node.name.empty())
         throw Failure("the new server has no name", "Give it one with --node-name.");
     if (!name_fits(node.name))
-        throw Failure("\"" + node.name + "\" is no name for a server",
+        throw Failure("\"" + node.name + "\" is not a valid server name",
                       "Use 1 to 63 of a-z, 0-9, _ and -, starting with a letter or digit.");
     bool all_local = true;
     for (const MemberInfo &member : members) {
         all_local = all_local && is_loopback(member.peer.host);
         if (member.gone && member.name == node.name && member.peer != node.peer)
-            throw Failure("the cluster has a member \"" + node.name + "\", which is not heard, at " + to_string(member.peer) +
+            throw Failure("the cluster has a member \"" + node.name + "\", which is unreachable, at " + to_string(member.peer) +
                               ", and the new server would be at " + to_string(node.peer),
-                          "If that one is gone for good, run \"pg_hactl remove " + node.name + "\" first.");
+                          "If that member is permanently lost, run \"pg_hactl remove " + node.name + "\" first.");
         if (member.gone)
             continue;
         if (member.name == node.name)
             throw Failure("the cluster has a member \"" + node.name + "\" already, at " + to_string(member.peer),
-                          "Choose another --node-name, or stop that server if this one shall take its place.");
+                          "Choose another --node-name, or stop that server if this one is to replace it.");
         if (member.peer == node.peer)
-            throw Failure("the new server would tell the others to reach it at " + to_string(node.peer) +
+            throw Failure("the new server would advertise the address " + to_string(node.peer) +
                               ", where member \"" + member.name + "\" is",
-                          "Set --advertise-address to this host, or --peer-port if both are on one.");
+                          "Set --advertise-address to this host, or --peer-port if both servers share a host.");
         if (member.data && member.postgres == node.postgres)
             throw Failure("the new server would listen at " + to_string(node.postgres) + ", where member \"" +
                               member.name + "\" is",
-                          "Set --advertise-address to this host, or --port if both are on one.");
+                          "Set --advertise-address to this host, or --port if both servers share a host.");
     }
     if (is_loopback(node.peer.host) && !all_local)
-        throw Failure("the new server would tell the others to reach it at \"" + node.peer.host + "\"",
+        throw Failure("the new server would advertise the address \"" + node.peer.host + "\"",
                       "Set --advertise-address to a name or an address of this host that the others can reach.");
 }
 

@@ -56,7 +56,7 @@ void ask_for_restart(const LocalServer &server, const std::string &reason, bool 
     Session session = superuser_session(server);
     for (const std::string &broken : {errors_in_settings(session), errors_in_hba(session)})
         if (!broken.empty())
-            throw Failure(server.name() + " would not start again: " + broken, "Mend that first. Nothing has been changed.");
+            throw Failure(server.name() + " would not start again: " + broken, "Fix that first. Nothing has been changed.");
     if (allowed)
         return;
     const std::string sessions = session.value("SELECT count(*) - 1 FROM pg_catalog.pg_stat_activity WHERE backend_type = 'client backend'");
@@ -142,7 +142,7 @@ HbaChange plan_hba_change(const ReadSetting &planned, MemberAccess access) {
 
 void take_hba_change(const Steps &steps, const HbaChange &change, Undo &undo) {
     if (!change.rules.empty())
-        steps.take("let the other members in, in " + change.file, [&] {
+        steps.take("allow connections from the other members in " + change.file, [&] {
             undo.keep_file(change.file);
             write_configuration(change.file, members_block(change.rules) + os::read_text(change.file));
         });
@@ -228,7 +228,7 @@ void wait_and_show(const LocalServer &server, const std::string &what, const Eno
             std::cout << "  waiting: " << (said = why) << std::endl;
         ::usleep(100000);
     }
-    throw Failure(what + ": " + why, "\"pg_hactl doctor\" looks for the cause.");
+    throw Failure(what + ": " + why, "Run \"pg_hactl doctor\" to find the cause.");
 }
 
 } // namespace pg_ha::cli

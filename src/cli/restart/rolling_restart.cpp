@@ -137,7 +137,7 @@ Survey RollingRestart::wait_until(const Obstacle &obstacle_of,
 Survey RollingRestart::first_survey() {
     const auto obstacle_of = [](const Survey &survey) {
         if (!has_primary(survey))
-            throw Failure("there is no primary", "\"pg_hactl status\" shows what an election waits for.",
+            throw Failure("there is no primary", "\"pg_hactl status\" shows what is blocking an election.",
                           exit_no_primary);
         return std::string();
     };
@@ -166,7 +166,7 @@ Survey RollingRestart::wait_for_step() {
     const auto at_timeout = [this](const Failure &obstacle) {
         return Failure("the cluster was not ready within " + std::to_string(options_.patience) +
                            " s: " + obstacle.what(),
-                       std::string("\"pg_hactl doctor\" has hints. ") + repeat_hint);
+                       std::string("Run \"pg_hactl doctor\" to find the cause. ") + repeat_hint);
     };
     return wait_until(obstacle_of, at_timeout, options_.patience);
 }
@@ -335,7 +335,7 @@ void RollingRestart::roll_back(const Survey &before, const std::string &name, co
     } catch (const Failure &failure) {
         os::leave_if_stopped();
         std::cerr << "WARNING:  could not roll back the cluster's configuration: " << failure.what() << std::endl;
-        hint = "If \"pg_hactl config\" made the change, take it back with \"pg_hactl config undo\". Otherwise correct "
+        hint = "If \"pg_hactl config\" made the change, revert it with \"pg_hactl config undo\". Otherwise correct "
                "the files on " +
                name + ".";
     }
@@ -369,9 +369,8 @@ void RollingRestart::take(const Survey &before, const Step &step) {
     restarted_.insert(step.name);
     char seconds[32];
     std::snprintf(seconds, sizeof seconds, "%.1f s", std::chrono::duration<double>(Clock::now() - begun).count());
-    std::cout << "  " << step.name
-              << (server.primary ? " is the primary again after " : " streams and counts again after ") << seconds
-              << std::endl;
+    std::cout << "  " << step.name << (server.primary ? " is the primary again after " : " is back in service after ")
+              << seconds << std::endl;
 }
 
 int RollingRestart::run() {
@@ -387,7 +386,7 @@ int RollingRestart::run() {
         return exit_done;
     }
     if (!can_ever_switch_over(survey.view))
-        throw Failure("no server could take over from the primary: that takes three voters",
+        throw Failure("no server could take over from the primary: that requires three voters",
                       "Restart each standby yourself, wait until \"pg_hactl status\" shows that it streams, and "
                       "restart the primary last. "
                       "Writes stop until it is back. To lower a limit, begin with SELECT ha_restart(lower_limits => "

@@ -75,7 +75,7 @@ TEST(CheckIdentity, RefusesWhatIsAnothers) {
     EXPECT_NE(refusal({"db2", {"10.0.0.4", 7432}, {"10.0.0.4", 5432}}, three).find("\"db2\" already"), std::string::npos);
     EXPECT_NE(refusal({"db4", {"10.0.0.2", 7432}, {"10.0.0.2", 5433}}, three).find("where member \"db2\""), std::string::npos);
     EXPECT_NE(refusal({"db4", {"10.0.0.2", 7433}, {"10.0.0.2", 5432}}, three).find("would listen at"), std::string::npos);
-    EXPECT_NE(refusal({"db4", {"localhost", 7432}, {"localhost", 5432}}, three).find("reach it at \"localhost\""), std::string::npos);
+    EXPECT_NE(refusal({"db4", {"localhost", 7432}, {"localhost", 5432}}, three).find("advertise the address \"localhost\""), std::string::npos);
 }
 
 TEST(CheckIdentity, LetsTheGoneBeReplaced) {
