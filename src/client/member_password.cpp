@@ -3,7 +3,6 @@
 
 #include "driver/password_file.hpp"
 #include "failure.hpp"
-#include "session.hpp"
 
 namespace pg_ha {
 inline namespace client {
@@ -27,6 +26,29 @@ bool use_accepted_password(const std::string &state_directory, const Conninfo &s
         return true;
     }
     return false;
+}
+
+Session session_with_any_password(const Conninfo &login, Session::Kind kind) {
+    try {
+        return Session(login, kind);
+    } catch (const Failure &failure) {
+        const std::string file = login.get("passfile");
+        const std::string directory = file.substr(0, file.rfind('/'));
+        if (failure.sqlstate() != sqlstate::invalid_password || !login.get("password").empty() ||
+            file != password_path(directory))
+            throw;
+        for (const std::string &password : other_passwords(directory)) {
+            Conninfo other = login;
+            other.set("password", password);
+            try {
+                return Session(other, kind);
+            } catch (const Failure &again) {
+                if (again.sqlstate() != sqlstate::invalid_password)
+                    throw;
+            }
+        }
+        throw;
+    }
 }
 
 } // namespace client

@@ -158,6 +158,8 @@ subtest 'an interruption, then a failover' => sub {
     $blocker->answer(60);
     $blocker->end;
     $cluster->until_true(60, 'all have the change', sub { !grep { lets_in($_, $old) } @servers });
+    my ($invited) = invitation_of($cluster, $standby) =~ /password=(\w+)/;
+    is($invited, (passwords($standby))[1], 'an invitation has the password that works');
     is_deeply([ map { (passwords($_))[0] } @servers ], [ ($old) x 3 ], 'all still prefer the old password');
 
     $cluster->sql($primary, 'CREATE TABLE filler (id int, text text)');

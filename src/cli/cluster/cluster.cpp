@@ -3,6 +3,7 @@
 
 #include "cli/host/account.hpp"
 #include "client/local_socket.hpp"
+#include "client/member_password.hpp"
 #include "driver/operations.hpp"
 #include "os/process.hpp"
 
@@ -129,7 +130,7 @@ bool Cluster::is_local() {
 Connection Cluster::open(Conninfo conninfo, Session::Kind kind) const {
     if (connect_timeout_)
         conninfo.set("connect_timeout", std::to_string(*connect_timeout_));
-    Session session(std::move(conninfo), kind);
+    Session session = session_with_any_password(conninfo, kind);
     session.set_permission_hint(operator_hint);
     std::string schema = session.required_schema();
     return {std::move(session), std::move(schema), ""};

@@ -4,6 +4,8 @@
 #include "cli/command/command_line.hpp"
 #include "cli/host/account.hpp"
 #include "client/failure.hpp"
+#include "client/member_password.hpp"
+#include "driver/password_file.hpp"
 #include "cli/host/local_server.hpp"
 #include "cli/host/member_settings.hpp"
 #include "new_secret.hpp"
@@ -23,6 +25,7 @@ namespace {
 
 constexpr std::string_view first_word = "cluster=", role_word = "role=", password_word = ",password=";
 constexpr std::size_t invitation_bytes_max = 16384;
+constexpr std::size_t generated_password_length = 64;
 constexpr const char *invitation_hint = "An invitation is the whole line that \"pg_hactl invite\" prints on a member.";
 
 std::string replaced(std::string text, char from, char to) {
@@ -91,7 +94,10 @@ std::string password_from(const std::string &written) {
 
 Invitation pasted_invitation(const std::string &text) {
     Invitation invitation = parse_invitation(text);
-    if (os::trim_blanks(invitation.password) != invitation.password)
+    if (may_be_cut_off(invitation))
+        std::cerr << "WARNING:  the password at the end of the invitation is shorter than a generated one\n"
+                     "HINT:  If the login fails, the invitation was cut off or wrapped. Pass it as one whole line.\n";
+    else if (os::trim_blanks(invitation.password) != invitation.password)
         std::cerr << "WARNING:  the password at the end of the invitation begins or ends with a blank\n"
                      "HINT:  If the login fails, remove that blank.\n";
     return invitation;
@@ -118,7 +124,13 @@ Conninfo login_of(Session &member) {
 
 std::string make_password() {
     const std::string text = text_of(make_secret());
-    return text.substr(text.rfind(' ') + 1, 64);
+    return text.substr(text.rfind(' ') + 1, generated_password_length);
+}
+
+bool may_be_cut_off(const Invitation &invitation) {
+    const std::string_view password = os::trim_blanks(invitation.password);
+    return invitation.role == members_role && password.size() < generated_password_length &&
+           password.find_first_not_of("0123456789abcdef") == std::string_view::npos;
 }
 
 std::string to_text(const Invitation &invitation) {
@@ -181,7 +193,12 @@ int run_invite(const InviteOptions &options) {
     const auto secret = ask_for_secret(member);
     if (!secret)
         throw Failure(server.name() + " is not a member of a cluster", "Create a cluster first: pg_hactl create.");
-    Session session(login_of(member));
+    Conninfo login = login_of(member);
+    // A new member needs the password that the primary accepts, which a delayed standby may not accept yet.
+    if (!other_passwords(server.state_directory()).empty())
+        if (const Answer primary = member.ask("SELECT host, port FROM " + member.required_schema() + "ha_primary()"); primary.get(0, "host"))
+            login.set_server(primary.text(0, "host"), primary.text(0, "port"));
+    Session session = session_with_any_password(login);
     const std::string role = session.value("SELECT CURRENT_USER");
     std::cout << to_text({text_of(*secret), role, session.password()}) << "\n";
     return exit_done;

@@ -20,6 +20,9 @@ struct Invitation {
 std::string to_text(const Invitation &invitation);    // one line without its end
 Invitation parse_invitation(const std::string &text); // as it was saved or pasted; throws Failure
 
+// Its password is shorter than a generated one, as after a line break in it.  A person may also have chosen it.
+bool may_be_cut_off(const Invitation &invitation);
+
 // file: "-" is standard input; empty: ask `host` through ssh, or else whoever sits at the terminal.  Throws Failure.
 Invitation get_invitation(const std::string &file, const std::string &host, const std::string &port);
 

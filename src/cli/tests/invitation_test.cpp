@@ -39,6 +39,16 @@ TEST(Invitation, KeepsEveryByteOfAChosenPassword) {
         EXPECT_EQ(parse_invitation(invitation_with(password) + "\r\n").password, password);
 }
 
+TEST(Invitation, ALineBreakInAGeneratedPasswordIsNoticed) {
+    const std::string secret = parse_invitation(invitation_with("x")).secret;
+    const std::string line = to_text({secret, "ha_replicator", make_password()});
+    EXPECT_FALSE(may_be_cut_off(parse_invitation(line)));
+    for (const std::size_t rest : {1U, 40U, 64U})
+        EXPECT_TRUE(may_be_cut_off(parse_invitation(std::string(line).insert(line.size() - rest, "\n")))) << rest;
+    EXPECT_FALSE(may_be_cut_off({secret, "ha_replicator", "chosen"}));
+    EXPECT_FALSE(may_be_cut_off({secret, "replicator", "abc123"}));
+}
+
 TEST(Invitation, ARefusalNamesTheCause) {
     const std::string line = invitation_with("x"), prefix = "invalid invitation: it ";
     EXPECT_EQ(refusal_of_invitation("hello"), prefix + "has no line with \"cluster=\"");
