@@ -200,7 +200,7 @@ sub lose {
 says('postgres on paris', 0, qr{^elections are paused$}, 'pause');
 lose('rome');
 wait_for('london', q{SELECT obstacle ~ 'paused|more WAL' FROM ha_failover_check()}, 'london may be elected');
-says('root on paris', 0, qr{loses no data.*^\w+ is the primary of term}ms, 'failover');
+says('root on paris', 0, qr{loses no data.* reports: .*^\w+ is the primary of term}ms, 'failover');
 
 # -- a forced failover shows the possible loss, and acts only with the option
 my ($primary, $survivor) = ask('paris', 'SELECT ha_is_primary()') eq 't' ? qw(paris london) : qw(london paris);

@@ -21,12 +21,14 @@ struct FailoverOptions {
     bool dry_run = false;
 };
 
+// The extension may be older than 1.2, and then has no column reason_codes.
 Address choose_standby(Cluster &cluster, const std::string &name) {
     Connection any = cluster.connect();
     const Answer members = any.session.ask(
         "SELECT * FROM " + any.schema +
-        "ha_members WHERE kind = 'data' ORDER BY liveness = 'alive' DESC, fenced, timeline DESC NULLS LAST,"
-        " lsn DESC NULLS LAST, is_self DESC, name");
+        "ha_members m WHERE kind = 'data' ORDER BY liveness = 'alive' DESC, fenced, timeline DESC NULLS LAST,"
+        " lsn DESC NULLS LAST, voter AND ((pg_catalog.to_jsonb(m) -> 'reason_codes') ? 'read_replica') IS NOT TRUE"
+        " DESC NULLS LAST, priority DESC NULLS LAST, is_self DESC, name");
     for (std::size_t row = 0; row < members.rows(); row++)
         if (name.empty() || members.text(row, "name") == name)
             return address_of(members, row);
@@ -45,6 +47,19 @@ Answer check_failover(Cluster &cluster, Connection &standby) {
         throw Failure("pg_hactl failover needs version 1.2 of the extension",
                       "Run SELECT ha_failover() on " + standby.name + ". It shows what may be lost and how to go on.");
     }
+}
+
+// As far as ha_members shows: the standby is a voter, reaches a majority, and sees neither a primary nor a voter with
+// more WAL. The server checks again when it starts the election.
+bool can_win_election(Connection &standby) {
+    const std::string query =
+        "WITH m AS (SELECT * FROM " + standby.schema +
+        "ha_members) SELECT FROM m s WHERE s.is_self AND s.voter AND s.fenced IS NOT TRUE AND s.lsn IS NOT NULL"
+        " AND (SELECT 2 * count(*) FILTER (WHERE v.is_self OR v.liveness = 'alive') > count(*) FROM m v WHERE v.voter)"
+        " AND NOT EXISTS (SELECT FROM m o WHERE o.role IN ('promoting', 'primary') AND o.liveness <> 'unreachable')"
+        " AND NOT EXISTS (SELECT FROM m o WHERE o.kind = 'data' AND o.voter AND o.liveness = 'alive'"
+        " AND o.fenced IS NOT TRUE AND (o.timeline, o.lsn) > (s.timeline, s.lsn))";
+    return standby.session.ask(query).rows() == 1;
 }
 
 void print_loss(const std::string &name, const Answer &check) {
@@ -77,8 +92,13 @@ int run_failover(const FailoverOptions &options) {
     if (obstacle && !view.cluster.is_true(0, "paused"))
         throw Failure("cannot force a failover to " + address.name + ": " + *obstacle,
                       "Nothing has been changed. \"pg_hactl status\" shows the state of each member.");
-    if (obstacle) // the server refuses the election, too, if the pause is not the only obstacle
-        std::cout << "Elections are paused. An ordinary election of " << address.name << " loses no data.\n";
+    if (obstacle && !can_win_election(standby))
+        throw Failure(address.name + " cannot win an election, and refuses a forced failover: " + *obstacle,
+                      "Nothing has been changed. \"pg_hactl status\" shows the state of each member. In maintenance "
+                      "mode, --to can name the voter with the most WAL.");
+    if (obstacle) // the columns do not show every obstacle
+        std::cout << "Elections are paused. An ordinary election of " << address.name << " loses no data.\n"
+                  << "  " << address.name << " reports: " << *obstacle << "\n";
     else
         print_loss(address.name, check);
     if (options.dry_run) {
