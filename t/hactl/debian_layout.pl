@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# pg_hactl create and join with Debian's cluster tools, where the configuration in /etc is not copied.
+# pg_hactl create, join and leave with Debian's cluster tools, where the configuration in /etc is not copied.
 use strict;
 use warnings;
 use FindBin;
@@ -96,6 +96,21 @@ $cluster->until_true(60, 'it has the configuration of the cluster',
     sub { psql($two, $source) eq "$etc/pg_ha.cluster.conf" });
 is(psql($two, 'SHOW shared_preload_libraries'), 'pg_ha, auto_explain', '... and its libraries');
 
-$cluster->must_run('pg_ctlcluster', $major, $_, qw(stop -m immediate)) for qw(two one);
+# -- leave edits root's file in place, and keeps the site's own line below those of the members
+
+my $own_line = "host  postgres  monitor  10.77.0.0/24  scram-sha-256\n";
+my $rules = PgHaCluster::read_file("$etc/pg_hba.conf");
+PgHaCluster::write_file("$etc/pg_hba.conf", $rules =~ s/.*ha_replicator[^\n]*\n\K/$own_line/sr);
+$root->run(20, qw(chmod 640), "$etc/pg_hba.conf");
+$ctl->says(1, qr{cannot write "$etc/pg_hba.conf"}, 'leave refuses a pg_hba.conf that only root can write',
+    qw(leave --yes));
+is(psql($two, 'SELECT pg_is_in_recovery()'), 't', '... before it stops the server');
+$root->run(20, qw(chmod 660), "$etc/pg_hba.conf");
+$ctl->says(0, qr{is not a member.*"manual" to $etc/start.conf}s, 'leave', qw(leave --yes));
+is(psql('port=5432', 'SELECT members FROM ha_cluster'), 1, 'one member remains');
+is(join('', grep { /^host/ } split /^/, PgHaCluster::read_file("$etc/pg_hba.conf")), $own_line,
+    "only the site's line is left");
+
+$cluster->must_run('pg_ctlcluster', $major, 'one', qw(stop -m immediate));
 $root->leave;
 done_testing();

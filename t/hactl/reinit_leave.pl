@@ -65,6 +65,11 @@ subtest 'reinit of a running standby' => sub {
 subtest 'reinit of a standby that cannot start' => sub {
     my $files = files_of('rome');
     $cluster->stop('rome', 'immediate');
+    my $config = $cluster->data('rome') . '/postgresql.conf';
+    rename $config, "$dir/elsewhere.conf" or die "$config: $!";
+    $ctl->says(1, qr{has data, but there is no .*postgresql.conf}, "$_ needs the configuration file",
+        on('rome', $_, '--yes')) for qw(reinit leave);
+    rename "$dir/elsewhere.conf", $config or die "$config: $!";
     remove_tree(map { $cluster->data('rome') . "/$_" } qw(global PG_VERSION pg_xact pg_wal));
     $ctl->says(0, qr{copy the data from $primary.*start .*primary $primary}s, 'reinit', on('rome', 'reinit', '--yes'));
     $cluster->adopt('rome');
@@ -114,6 +119,11 @@ subtest 'leave is refused' => sub {
     $ctl->says(1, qr{only 1 of 3 voters would be reachable}, 'if the primary would lose its majority',
         on($standby, 'leave', '--yes'));
     is_deeply(files_of($standby), $files, 'nothing has changed');
+    $cluster->sql($standby, $_) for 'ALTER SYSTEM SET restart_after_crash = off', 'SELECT pg_reload_conf()';
+    $cluster->poll($standby, 'SHOW restart_after_crash', 'off', "$standby cannot be re-cloned in place");
+    $ctl->says(1, qr{could not re-clone in place.*only 1 of 3 voters}s, 'reinit does not stop that voter either',
+        on($standby, 'reinit', '--yes'));
+    $cluster->sql($standby, $_) for 'ALTER SYSTEM RESET restart_after_crash', 'SELECT pg_reload_conf()';
     ok($cluster->streams($standby, $primary), 'and the member still streams');
     start_by_pg_ctl($cluster, $other);
     $primary = $cluster->wait_whole;
@@ -151,8 +161,11 @@ subtest 'the last server leaves' => sub {
     my $objects = q{SELECT (SELECT count(*) FROM pg_extension WHERE extname = 'pg_ha'),}
         . q{ (SELECT count(*) FROM pg_roles WHERE rolname LIKE 'ha\_%')};
     is($cluster->sql($primary, $objects), '1|2', 'control: it has the extension and two roles');
-    $ctl->says(0, qr{last server.*drop the extension}s, 'leave', on($primary, 'leave', '--yes'));
+    PgHaCluster::append($cluster->data($primary) . '/postgresql.conf', "synchronous_standby_names = 'gone'\n");
+    $ctl->says(0, qr{last server.*set synchronous_standby_names.*drop the extension}s, 'leave',
+        on($primary, 'leave', '--yes'));
     $cluster->adopt($primary);
+    is($cluster->sql($primary, 'SHOW synchronous_standby_names'), '', 'its commits wait for no standby');
     is(after_leaving($primary), 'auto_explain|f', 'it is an ordinary, writable server');
     is($cluster->sql($primary, $objects), '0|0', 'without the extension and the roles');
 };

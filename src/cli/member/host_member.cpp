@@ -107,6 +107,34 @@ ReachedPrimary reach_primary(const HostMember &member) {
                   exit_no_primary);
 }
 
+void check_majority_without(const std::string &name, const Answer &members) {
+    unsigned voters = 0;
+    unsigned other_live_voters = 0;
+    bool is_live_voter = false;
+    for (std::size_t row = 0; row < members.rows(); row++) {
+        if (!members.is_true(row, "voter"))
+            continue;
+        voters++;
+        const bool is_alive = members.text(row, "liveness") == "alive";
+        if (members.text(row, "name") == name)
+            is_live_voter = is_alive;
+        else if (is_alive)
+            other_live_voters++;
+    }
+    if (is_live_voter && 2 * other_live_voters <= voters)
+        throw Failure("without " + name + ", only " + std::to_string(other_live_voters) + " of " +
+                          std::to_string(voters) + " voters would be reachable, and all writes would stop",
+                      "Nothing has been changed. Start the missing members, or run \"pg_hactl remove\" for them.");
+}
+
+void check_configuration_found(const LocalServer &server, const std::string &alternative) {
+    if (!server.exists() && os::exists(server.directory + "/PG_VERSION"))
+        throw Failure("\"" + server.directory + "\" has data, but there is no \"" + server.config_file + "\"",
+                      "Nothing has been changed. For one of Debian's clusters, omit -D and set "
+                      "PGCLUSTER=VERSION/NAME. " +
+                          alternative);
+}
+
 std::string address_text(const Endpoint &endpoint) {
     return host_and_port(endpoint.host, std::to_string(endpoint.port));
 }

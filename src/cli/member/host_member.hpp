@@ -42,6 +42,13 @@ struct ReachedPrimary {
 // It may be this member. Throws Failure with exit_no_primary.
 ReachedPrimary reach_primary(const HostMember &member);
 
+// Throws Failure if the primary needs this member's vote for its lease. `members` are the primary's ha_members.
+void check_majority_without(const std::string &name, const Answer &members);
+
+// Throws Failure if the server has data, but its configuration file is not where pg_hactl looks. Every setting would
+// then appear to be unset. `alternative` is the hint for a server that is not one of Debian's clusters.
+void check_configuration_found(const LocalServer &server, const std::string &alternative);
+
 std::string address_text(const Endpoint &endpoint); // "db1:7432"
 
 // Whether the configuration files list pg_ha in shared_preload_libraries.

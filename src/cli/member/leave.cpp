@@ -36,11 +36,9 @@ struct LeaveOptions {
 // The cluster without this member, as the primary sees it.
 struct Remaining {
     bool is_listed = false;
-    bool is_live_voter = false;
+    bool is_primary = false;
     bool is_in_sync_set = false;
-    unsigned voters = 0; // with this member
 
-    unsigned live_voters = 0;
     unsigned in_sync_set = 0;
     unsigned data = 0;
     unsigned may_vote = 0;
@@ -49,15 +47,11 @@ struct Remaining {
 Remaining remaining_without(const std::string &name, const Answer &members) {
     Remaining rest;
     for (std::size_t row = 0; row < members.rows(); row++) {
-        const bool live_voter = members.is_true(row, "voter") && members.text(row, "liveness") == "alive";
-        rest.voters += members.is_true(row, "voter") ? 1 : 0;
         if (members.text(row, "name") == name) {
             rest.is_listed = true;
-            rest.is_live_voter = live_voter;
             rest.is_in_sync_set = members.is_true(row, "in_sync_set");
             continue;
         }
-        rest.live_voters += live_voter ? 1 : 0;
         rest.in_sync_set += members.is_true(row, "in_sync_set") ? 1 : 0;
         if (!only_reads(members, row)) {
             rest.may_vote++;
@@ -84,8 +78,7 @@ void check_can_switch_over(const HostMember &member) {
                       "first, and \"pg_hactl remove\" for those that are lost. To keep it, add a voter first.");
 }
 
-// Returns whether this member is the primary.
-bool check_cluster_can_spare(const HostMember &member) {
+Remaining check_cluster_can_spare(const HostMember &member) {
     ReachedPrimary primary = [&member] {
         try {
             return reach_primary(member);
@@ -106,21 +99,16 @@ bool check_cluster_can_spare(const HostMember &member) {
                       "remove " +
                           member.name() + "\" on the primary.");
 
-    const Remaining rest =
-        remaining_without(member.name(), primary.session.ask("SELECT * FROM " + primary.schema + "ha_members"));
-    if (rest.is_live_voter && 2 * rest.live_voters <= rest.voters)
-        throw Failure("without " + member.name() + ", only " + std::to_string(rest.live_voters) + " of " +
-                          std::to_string(rest.voters) + " voters would be reachable, and all writes would stop",
-                      "Nothing has been changed. Start the missing members, or run \"pg_hactl remove\" for them.");
+    const Answer members = primary.session.ask("SELECT * FROM " + primary.schema + "ha_members");
+    check_majority_without(member.name(), members);
+    Remaining rest = remaining_without(member.name(), members);
+    rest.is_primary = is_primary;
     const std::string needed = primary.session.value("SELECT coalesce(value, own) FROM " + primary.schema +
                                                      "ha_settings WHERE name LIKE '%min_sync_standbys'");
     if (rest.is_in_sync_set && rest.in_sync_set <= number(needed))
         throw Failure("commits need " + member.name() + ", because min_sync_standbys is " + needed,
                       "Nothing has been changed. Add a standby, or lower it with \"pg_hactl set\".");
-    if (rest.is_listed && (rest.may_vote < 3 || rest.data < 2))
-        std::cerr << "WARNING:  without " << member.name() << ", the cluster has no automatic failover until you add "
-                  << (rest.data < 2 ? "a server" : "a server or a witness") << "\n";
-    return is_primary;
+    return rest;
 }
 
 // The primary refuses for one lease after the stop, and may itself be new.
@@ -168,14 +156,19 @@ bool is_acting_primary(const LocalServer &server) {
 
 void leave_as_standby(const LocalServer &server, const std::optional<HostMember> &member, const LeaveOptions &options) {
     const bool tells_cluster = member && !options.local_only;
-    if (!tells_cluster && is_acting_primary(server))
-        throw Failure(server.name() + " is the primary", "Run the command without --local-only.");
-    const bool is_primary = tells_cluster && check_cluster_can_spare(*member);
+    const auto check = [&] {
+        if (!tells_cluster && is_acting_primary(server))
+            throw Failure(server.name() + " is the primary", "Run the command without --local-only.");
+        return tells_cluster ? check_cluster_can_spare(*member) : Remaining{};
+    };
+    if (const Remaining rest = check(); rest.is_listed && (rest.may_vote < 3 || rest.data < 2))
+        std::cerr << "WARNING:  without " << member->name() << ", the cluster has no automatic failover until you add "
+                  << (rest.data < 2 ? "a server" : "a server or a witness") << "\n";
     std::cout << server.name() << " leaves its cluster. It keeps its data, and is stopped.\n" << std::flush;
     options.consent.require("Leave the cluster?");
 
     const Steps steps(options.consent.dry_run);
-    if (is_primary)
+    if (check().is_primary) // the member may have been elected, or another one lost, during the prompt
         steps.take("switch over to another member", [&] {
             Cluster cluster(server.conninfo());
             switch_over(cluster, "");
@@ -190,7 +183,7 @@ void leave_as_standby(const LocalServer &server, const std::optional<HostMember>
     unload_pg_ha(server, steps);
 }
 
-// A site's synchronous_standby_names and read-only default apply again, now that pg_ha is not loaded.
+// A site's read-only default applies again, now that pg_ha is not loaded. No standby confirms these commits.
 Session session_for_drops(const LocalServer &server, const std::string &database) {
     Conninfo conninfo = server.conninfo();
     conninfo.set("dbname", database);
@@ -210,10 +203,11 @@ std::vector<std::string> drop_sql_objects(const LocalServer &server) {
     std::vector<std::string> roles;
     if (has_role(members_role, ""))
         roles.emplace_back(members_role);
-    if (has_role(operator_role_name, " AND NOT EXISTS (SELECT FROM pg_catalog.pg_auth_members WHERE roleid = r.oid)"))
+    if (has_role(operator_role_name,
+                 " AND NOT rolcanlogin AND NOT EXISTS (SELECT FROM pg_catalog.pg_auth_members WHERE roleid = r.oid)"))
         roles.emplace_back(operator_role_name);
     else if (has_role(operator_role_name, ""))
-        kept.push_back(std::string("the role ") + operator_role_name + ", which has members");
+        kept.push_back(std::string("the role ") + operator_role_name + ", which has members or can log in");
 
     const Answer databases = home.ask("SELECT datname FROM pg_catalog.pg_database WHERE datallowconn");
     for (std::size_t row = 0; row < databases.rows(); row++) {
@@ -261,6 +255,9 @@ std::vector<std::string> dissolve_cluster(const HostMember &member, const Consen
             throw Failure("another server has just joined", "Run the same command again.");
         }
     });
+    if (!server.setting("synchronous_standby_names").value_or("").empty())
+        steps.take("set synchronous_standby_names to '' in postgresql.auto.conf, because no standby is left",
+                   [&] { clear_synchronous_standbys(server); });
     unload_pg_ha(server, steps);
     steps.take("start " + server.name(), [&] {
         os::remove_tree(server.directory + "/standby.signal");
@@ -314,12 +311,16 @@ void report_what_is_left(const LocalServer &server, const std::vector<std::strin
         std::cout << "If it is started, it is a read-only standby with its current data. Remove it from the clients' "
                      "host lists and from\npg_ha.peers. Only then may you remove standby.signal to make it writable. "
                      "If its disk leaves your control,\nrun \"pg_hactl rotate\" on a member.\n";
+    if (is_standby && !server.debian.empty()) // not written here, because a later join would not reset it
+        std::cout << "To keep it from starting at the next boot, write \"manual\" to /etc/postgresql/" << server.debian
+                  << "/start.conf.\n";
     if (local_only)
         std::cout << "If the cluster still lists it, run \"pg_hactl remove\" on a member.\n";
 }
 
 int run_leave(const LeaveOptions &options) {
     const LocalServer server = find_local_server(options.directory);
+    check_configuration_found(server, "Otherwise stop the server, and run \"pg_hactl remove\" on another member.");
     const std::optional<HostMember> member = find_host_member(server);
     const std::string state_directory = server.state_directory(), secret_file = server.secret_file();
     if (!server.exists() && !os::exists(state_directory))

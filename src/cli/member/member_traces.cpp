@@ -3,7 +3,6 @@
 
 #include "cli/host/libraries.hpp"
 #include "cli/host/member_settings.hpp"
-#include "client/failure.hpp"
 #include "driver/state_echo.hpp"
 #include "driver/watermark_block.hpp"
 #include "os/descriptor.hpp"
@@ -68,12 +67,21 @@ std::vector<std::string> entries_if_any(const std::string &directory) {
 } // namespace
 
 std::string without_member_rules(const std::string &text) {
-    static const std::regex members_rule("^host[a-z]*  (replication,)?postgres  ");
+    static const std::regex members_rule(R"(^host[a-z]*  (?:replication,)?postgres  ((?:"[^"]*")+|[^ ]+)  )");
     std::string result;
     bool after_comment = false;
+    std::string role; // of the first rule after the comment; a rule for another role is the site's
     for (const std::string &line : lines_with_ends(text)) {
-        after_comment = line.starts_with("# pg_ha: members reach each other") ||
-                        (after_comment && std::regex_search(line, members_rule));
+        if (line.starts_with("# pg_ha: members reach each other")) {
+            after_comment = true;
+            role.clear();
+        } else if (std::smatch fields; after_comment && std::regex_search(line, fields, members_rule)) {
+            if (role.empty())
+                role = fields.str(1);
+            after_comment = fields.str(1) == role;
+        } else {
+            after_comment = false;
+        }
         if (!after_comment && !line.starts_with(block_begin) && !line.starts_with(block_end))
             result += line;
     }
@@ -101,13 +109,16 @@ std::string with_cluster_settings_inlined(const std::string &text, const std::st
 
 void check_can_edit_configuration(const LocalServer &server) {
     const auto check = [](const std::string &file, const std::string &text) {
-        if (os::read_text(file) != text && ::access(parent_of(os::real_path(file)).c_str(), W_OK | X_OK) != 0)
-            throw Failure("the server's user cannot replace \"" + file + "\"",
-                          "Nothing has been changed. Make its directory writable, or remove pg_ha's lines from it.");
+        if (os::read_text(file) != text)
+            check_can_write(file, "Nothing has been changed. Make the file writable, or remove pg_ha's lines from it.");
     };
     for (const std::string &file : rules_files_of(server))
         check(file, without_member_rules(os::read_text(file)));
     check(server.config_file, with_cluster_settings_inlined(os::read_text(server.config_file), ""));
+    if (const std::string managed = cluster_settings_of(server);
+        os::exists(managed) || os::exists(managed + ".previous"))
+        check_can_write(parent_of(managed), "Nothing has been changed. Make the directory writable, so that " +
+                                                std::string(cluster_settings_name) + " can be removed.");
 }
 
 // The other libraries stay loaded at every step. The override remains only if the site's files need it.
@@ -133,6 +144,11 @@ void remove_library(const LocalServer &server) {
     os::write_file(file, without_settings(with_override, {libraries_setting}));
     if (path_entries(server.setting(libraries_setting).value_or("")) != others)
         os::write_file(file, with_override);
+}
+
+void clear_synchronous_standbys(const LocalServer &server) {
+    const std::string file = auto_conf_of(server);
+    os::write_file(file, edit_settings(os::read_text(file), {{"synchronous_standby_names", ""}}));
 }
 
 void remove_member_rules(const LocalServer &server) {

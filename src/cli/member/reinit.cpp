@@ -16,6 +16,7 @@
 #include "driver/watermark_block.hpp"
 #include "host_member.hpp"
 #include "join.hpp"
+#include "cli/host/member_settings.hpp"
 #include "cli/host/programs.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
@@ -23,6 +24,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <functional>
 #include <iostream>
 #include <sstream>
 #include <thread>
@@ -83,7 +85,7 @@ OwnWal check_own_wal(const HostMember &member, const WatermarkBlock &mark, const
     if (timeline_of(member.state.term) > current ||
         reason_to_keep(evidence, end, {history, Timeline::none, member.state.by_hand}) != KeepReason::none)
         throw Failure(member.name() + " may have acknowledged commits that the primary " + primary + " lacks",
-                      "Nothing has been changed. Start this server if it is stopped, and copy what you need from it. "
+                      "Its data is unchanged. Start this server if it is stopped, and copy what you need from it. "
                       "Unless it then rejoins automatically, run SELECT ha_rejoin(accept_data_loss => true) on it. "
                       "If it does not start, move its data directory away and run this command again.");
     if (end.timeline == Timeline::none)
@@ -111,13 +113,12 @@ bool is_under_way(const RejoinJournal &journal) {
     return journal.phase == RejoinPhase::requested || rejoin_unfinished(journal.phase);
 }
 
-void check_outcome(const HostMember &member, bool stopped) {
+void check_outcome(const HostMember &member) {
     const RejoinJournal journal = read_rejoin_journal(member.state_directory);
     if (journal.phase == RejoinPhase::done)
         return;
     throw Failure("the re-clone has failed: " + journal.text,
-                  std::string(stopped ? "The server is stopped. " : "") +
-                      (rejoin_unfinished(journal.phase) ? "" : "It has its old data. ") +
+                  std::string(rejoin_unfinished(journal.phase) ? "" : "The server has its old data. ") +
                       "Fix the cause, and run the same command again.");
 }
 
@@ -129,7 +130,7 @@ void await_in_place(const HostMember &member, ReachedPrimary &primary) {
         os::leave_if_stopped();
         const RejoinJournal journal = read_rejoin_journal(member.state_directory);
         if (!is_under_way(journal))
-            return check_outcome(member, false);
+            return check_outcome(member);
         const bool late = std::chrono::steady_clock::now() - begun > reinit_start_timeout;
         if (!has_postmaster(member.server) || (late && journal.phase == RejoinPhase::requested))
             throw Failure("the server does not carry out the re-clone",
@@ -197,25 +198,55 @@ void run_rejoin_helper(const HostMember &member) {
         os::Family::group);
     if (ran.status != rejoin_exit_done && ran.status != rejoin_exit_given_up)
         throw Failure("pg_ha_rejoin has failed: " + os::last_lines(ran.output),
-                      "The server is stopped. Fix the cause, and run the same command again.");
-    check_outcome(member, true);
+                      "Fix the cause, and run the same command again.");
+    check_outcome(member);
+}
+
+ReachedPrimary reach_other_primary(const HostMember &member) {
+    ReachedPrimary primary = reach_primary(member);
+    if (primary.name == member.name())
+        throw Failure(member.name() + " is the primary", "Run \"pg_hactl switchover\" first.");
+    return primary;
+}
+
+// Call this right before the stop: the member may have been elected, or another one lost, during the prompt.
+ReachedPrimary primary_that_can_spare(const HostMember &member) {
+    ReachedPrimary primary = reach_other_primary(member);
+    check_majority_without(member.name(), primary.session.ask("SELECT * FROM " + primary.schema + "ha_members"));
+    return primary;
+}
+
+// For the steps after the stop, whose own hints do not mention it.
+void run_after_stop(const LocalServer &server, const std::function<void()> &work) {
+    try {
+        work();
+    } catch (const Failure &failure) {
+        if (has_postmaster(server))
+            throw;
+        throw Failure(failure.what(), "The server is stopped." + (failure.hint().empty() ? "" : " " + failure.hint()),
+                      failure.status(), failure.sqlstate());
+    }
+}
+
+void copy_from_primary(const HostMember &member, const ReachedPrimary &primary) {
+    if (!rejoin_unfinished(read_rejoin_journal(member.state_directory).phase)) {
+        const History history = history_of(member, primary);
+        const OwnWal own = check_own_wal(member, read_watermark(member.server), history, primary.name);
+        write_rejoin_journal(member.state_directory, request_for(member, primary, history.back().timeline, own));
+    }
+    run_rejoin_helper(member);
 }
 
 // The member's evidence can grow until the server has stopped, so it is checked again.
-void reclone_stopped(const HostMember &running, const ReachedPrimary &primary, const Steps &steps) {
+void reclone_stopped(const HostMember &running, const Steps &steps) {
     const LocalServer &server = running.server;
     refuse_to_stop_container(server, "Remove the container and its volume. A new one clones the data at its start.");
     check_may_control(server);
+    const ReachedPrimary primary = primary_that_can_spare(running);
     if (has_postmaster(server) || !server.unit().empty())
         steps.take("stop " + server.name(), [&] { stop_host_server(server); });
     steps.take("copy the data from " + primary.name + ", then remove the old data", [&] {
-        const HostMember member = find_host_member(server).value_or(running);
-        if (!rejoin_unfinished(read_rejoin_journal(member.state_directory).phase)) {
-            const History history = history_of(member, primary);
-            const OwnWal own = check_own_wal(member, read_watermark(server), history, primary.name);
-            write_rejoin_journal(member.state_directory, request_for(member, primary, history.back().timeline, own));
-        }
-        run_rejoin_helper(member);
+        run_after_stop(server, [&] { copy_from_primary(find_host_member(server).value_or(running), primary); });
     });
     steps.take("start " + server.name(), [&] { control(server, "start"); });
 }
@@ -254,10 +285,30 @@ void await_unreachable(const HostMember &member, ReachedPrimary &primary) {
     }
 }
 
+bool has_interrupted_join(const LocalServer &server) { return os::exists(server.directory + "/pg_hactl.clone"); }
+
+// The copy needs them empty. Without the old data directory, nothing shows that their content is this member's.
+void check_tablespace_directories(ReachedPrimary &primary) {
+    const std::string mapping = "To put the tablespace elsewhere, use \"pg_hactl join\" with --tablespace-mapping.";
+    const Answer tablespaces = primary.session.ask_verbatim(
+        "SELECT pg_catalog.pg_tablespace_location(oid) AS location FROM pg_catalog.pg_tablespace");
+    for (std::size_t row = 0; row < tablespaces.rows(); row++) {
+        const std::string location = tablespaces.text(row, "location");
+        if (!location.starts_with('/'))
+            continue;
+        check_can_write(location, "Nothing has been changed. Create the directory for that user. " + mapping);
+        if (os::exists(location) && !os::entries(location).empty())
+            throw Failure("tablespace directory \"" + location + "\" is not empty",
+                          "Nothing has been changed. If it has only this member's old data, stop the server, move "
+                          "that data away, and run the same command again. " +
+                              mapping);
+    }
+}
+
 // create and join write them to postgresql.auto.conf, in the data directory.
 bool has_lost_settings(const HostMember &member) {
     const LocalServer &server = member.server;
-    if (!server.exists() || os::exists(server.directory + "/pg_hactl.clone"))
+    if (!server.exists() || has_interrupted_join(server))
         return true;
     return os::read_text(server.directory + "/postgresql.auto.conf").empty() &&
            (!preloads_pg_ha(server) || server.setting("pg_ha.node_name") != member.name());
@@ -274,26 +325,30 @@ int join_again(const HostMember &member, ReachedPrimary &primary, const ReinitOp
     check_may_control(server);
     JoinOptions join;
     join.directory = options.directory;
-    join.host = primary.session.conninfo().get("host");
-    join.port = primary.session.conninfo().get("port");
     join.settings = remembered_settings(member, primary);
     join.own_invitation = {text_of(member.credentials().secret), password->role, password->passwords.front()};
     std::optional<SetAside> rest;
-    if (os::exists(server.directory + "/base") || os::exists(server.directory + "/global"))
-        if (!os::exists(server.directory + "/pg_hactl.clone"))
+    if (!has_interrupted_join(server)) { // join removes its own leftovers
+        check_tablespace_directories(primary);
+        if (os::exists(server.directory + "/base") || os::exists(server.directory + "/global"))
             rest.emplace(server.directory, "");
+    }
     std::cout << member.name() << " has lost its data directory or the settings in it. It joins again with a copy from "
               << primary.name << ", and with:" << listed(join.settings)
               << "\nFor other settings, --waldir or --tablespace-mapping, use \"pg_hactl join\" instead.\n";
     consent.require("Re-clone " + member.name() + "?");
+    ReachedPrimary source = primary_that_can_spare(member);
+    join.host = source.session.conninfo().get("host");
+    join.port = source.session.conninfo().get("port");
     const Steps steps(consent.dry_run);
     steps.take("stop " + server.name() + ", and wait until the cluster has noticed", [&] {
         stop_host_server(server);
-        await_unreachable(member, primary);
+        await_unreachable(member, source);
     });
     if (rest)
-        steps.take("rename what is left of the data directory to " + rest->place(), [&] { rest->move(); });
-    steps.take("join the cluster", [&] { run_join(join); });
+        steps.take("rename what is left of the data directory to " + rest->place(),
+                   [&] { run_after_stop(server, [&] { rest->move(); }); });
+    steps.take("join the cluster", [&] { run_after_stop(server, [&] { run_join(join); }); });
     return exit_done;
 }
 
@@ -318,15 +373,16 @@ bool streams_again(const Answer & /*cluster*/, const Answer &members) {
 
 int run_reinit(const ReinitOptions &options) {
     const LocalServer server = find_local_server(options.directory);
+    if (!has_interrupted_join(server))
+        check_configuration_found(server, "Otherwise run SELECT ha_reinit() on the server. If the file is lost, stop "
+                                          "the server, move its data directory away, and run the same command again.");
     const std::optional<HostMember> member = find_host_member(server);
     if (!member)
         throw Failure("there is no member's state in \"" + server.state_directory() + "\"",
                       "To add this server to a cluster, run \"pg_hactl join HOST\". Move a damaged data directory "
                       "away first.");
     const WatermarkBlock mark = read_watermark(server); // before the history, which must not be older
-    ReachedPrimary primary = reach_primary(*member);
-    if (primary.name == member->name())
-        throw Failure(member->name() + " is the primary", "Run \"pg_hactl switchover\" first.");
+    ReachedPrimary primary = reach_other_primary(*member);
     const bool resumes = rejoin_unfinished(read_rejoin_journal(member->state_directory).phase);
     if (!resumes)
         check_own_wal(*member, mark, history_of(*member, primary), primary.name);
@@ -356,7 +412,7 @@ int run_reinit(const ReinitOptions &options) {
                 await_in_place(*member, primary);
         });
     if (!in_place)
-        reclone_stopped(*member, primary, steps);
+        reclone_stopped(*member, steps);
     if (!steps.only_say())
         wait_and_show(server, "the server was re-cloned, but does not stream", streams_again);
     return exit_done;
