@@ -24,7 +24,6 @@ void use_password_file(Conninfo &login, const std::string &role, const std::stri
     login.remove("password");
     login.set("user", role);
     login.set("passfile", file);
-    login.set_default("sslmode", "prefer");
     // The password is never sent in clear text, whoever answers. The server's own programs read this option, too.
     if (role == members_role && local_version() >= 160000 && libpq_knows("require_auth"))
         login.set_default("require_auth", "!password");

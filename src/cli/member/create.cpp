@@ -83,7 +83,8 @@ std::string plan_login(Plan &plan, const ReadSetting &planned, const CreateOptio
     plan.own_role = plan.role == members_role && login.get("passfile") == plan.password_file;
     if (!plan.role.empty())
         plan.hba = plan_hba_change(planned, {plan.role, options.networks, {}, login});
-    if (std::ranges::count(plan.hba.rules, "hostssl", &HbaRule::type) > 0 && !demands_tls(login))
+    // A missing sslmode stays missing: PGSSLMODE or a service file may have a stricter one.
+    if (std::ranges::count(plan.hba.rules, "hostssl", &HbaRule::type) > 0 && !login.get("sslmode").empty() && !demands_tls(login))
         login.set("sslmode", "require");
     return Conninfo(login.text()).text() == Conninfo(wanted).text() ? wanted : login.text();
 }
