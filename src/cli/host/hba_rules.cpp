@@ -9,6 +9,8 @@
 #include "reach.hpp"
 
 #include <algorithm>
+#include <arpa/inet.h>
+#include <array>
 #include <bit>
 #include <sstream>
 
@@ -108,21 +110,54 @@ bool admits_members(const HbaRule &rule, const MemberAccess &access) {
     return rule.method != "reject" && (!local || access.on_loopback);
 }
 
-// The site's own role may be in a group, a file or a pattern. pg_hactl's role needs a line that takes its password.
-bool applies_to_role(const HbaRule &rule, const std::string &role) {
+// The role may be in a group, a file or a pattern.
+bool may_match_role(const HbaRule &rule, const std::string &role) {
     return std::ranges::any_of(rule.users, [&role](const std::string &user) {
-        return user == role || (role != members_role && (user == "all" || user.find_first_of("+@/") == 0));
+        return user == role || user == "all" || user.find_first_of("+@/") == 0;
     });
+}
+
+// pg_hactl's role needs a line that takes its password.
+bool applies_to_role(const HbaRule &rule, const std::string &role) {
+    return role == members_role ? field_has(rule.users, role) : may_match_role(rule, role);
+}
+
+bool covers_database(const HbaRule &rule, const std::string &database) {
+    return field_has(rule.databases, database) || (database != "replication" && field_has(rule.databases, "all"));
+}
+
+// The binary digits of a network's prefix, after a letter for its family. Empty for a host name or a keyword.
+std::string prefix_bits(const std::string &network) {
+    const std::size_t slash = network.find('/');
+    const bool ipv6 = network.find(':') != std::string::npos;
+    std::array<unsigned char, sizeof(in6_addr)> bytes{};
+    if (slash == std::string::npos ||
+        ::inet_pton(ipv6 ? AF_INET6 : AF_INET, network.substr(0, slash).c_str(), bytes.data()) != 1)
+        return "";
+    std::string bits = ipv6 ? "b" : "a";
+    const std::size_t length = std::min<std::size_t>(number(network.substr(slash + 1)), bytes.size() * 8);
+    for (std::size_t at = 0; at < length; at++)
+        bits += (bytes.at(at / 8) & (0x80U >> (at % 8))) != 0 ? '1' : '0';
+    return bits;
+}
+
+// A line for all addresses is the site's default, to which the members' lines are meant to be an exception.
+// apply_site_demands() covers the lines that reject unencrypted connections.
+bool is_overruled_by(const HbaRule &reject, const HbaRule &added) {
+    const std::string rejected = prefix_bits(reject.address);
+    const std::string admitted = prefix_bits(added.address);
+    if (reject.address == "all" || rejected.size() == 1 || reject.type.starts_with("hostno"))
+        return false;
+    const auto covers = [&reject](const std::string &database) { return covers_database(reject, database); };
+    return may_match_role(reject, added.users.front()) && std::ranges::any_of(added.databases, covers) &&
+           (rejected.starts_with(admitted) || admitted.starts_with(rejected));
 }
 
 HbaRules rules_admitting(const HbaRules &site, const MemberAccess &access, const std::string &database) {
     HbaRules found;
-    for (const HbaRule &rule : site) {
-        const bool covered =
-            field_has(rule.databases, database) || (database != "replication" && field_has(rule.databases, "all"));
-        if (covered && admits_members(rule, access) && applies_to_role(rule, access.role))
+    for (const HbaRule &rule : site)
+        if (covers_database(rule, database) && admits_members(rule, access) && applies_to_role(rule, access.role))
             found.push_back(rule);
-    }
     return found;
 }
 
@@ -160,12 +195,22 @@ void apply_site_demands(HbaRule &rule, const HbaRules &site, const MemberAccess 
                       "Give it a certificate and set ssl = on. Nothing has been changed.");
     const std::string option = rule.type == "hostssl" ? certificate_option(site, access) : "";
     const auto is_clientcert = [](const std::string &other) { return other.starts_with("clientcert="); };
-    if (option.empty() || std::ranges::any_of(rule.options, is_clientcert))
+    if (option.empty() || rule.method == "cert" || std::ranges::any_of(rule.options, is_clientcert))
         return;
     if (access.login.get("sslcert").empty())
         throw Failure("pg_hba.conf demands a client certificate, and role \"" + access.role + "\" has none",
                       "Add -c \"pg_ha.replication_conninfo=sslcert=FILE sslkey=FILE\". Nothing has been changed.");
     rule.options.push_back(option);
+}
+
+// Every added line is made here, so that none trusts a login or falls short of the site's demands.
+HbaRule rule_modeled_on(HbaRule rule, const HbaField &databases, const HbaRules &site, const MemberAccess &access) {
+    rule.databases = databases;
+    rule.users = {access.role};
+    if (rule.method == "trust")
+        rule.method = default_method;
+    apply_site_demands(rule, site, access);
+    return rule;
 }
 
 // pg_hba_file_rules does not show the options of the other methods in a form that PostgreSQL reads back.
@@ -227,14 +272,8 @@ HbaRules rules_for_members(const HbaRules &site, const MemberAccess &access) {
     const auto add = [&](HbaRule rule, const std::string &address) {
         if (std::ranges::count(own, address, &HbaRule::address) + std::ranges::count(added, address, &HbaRule::address))
             return;
-        rule = {rule.type,
-                {"replication", "postgres"},
-                {access.role},
-                address,
-                rule.method == "trust" ? default_method : rule.method,
-                rule.options};
-        apply_site_demands(rule, site, access);
-        added.push_back(rule);
+        rule.address = address;
+        added.push_back(rule_modeled_on(rule, {"replication", "postgres"}, site, access));
     };
 
     if (own.empty() || access.role == members_role)
@@ -252,8 +291,17 @@ HbaRules rules_for_members(const HbaRules &site, const MemberAccess &access) {
     // pg_rewind and pg_hactl also log in to a database, on the terms that the site has set for replication.
     if (rules_admitting(site, access, "postgres").empty())
         for (const HbaRule &rule : own)
-            added.push_back({rule.type, {"postgres"}, {access.role}, rule.address, rule.method, rule.options});
+            added.push_back(rule_modeled_on(rule, {"postgres"}, site, access));
     return added;
+}
+
+std::vector<std::string> overruled_rejects(const HbaRules &site, const HbaRules &added) {
+    std::vector<std::string> addresses;
+    for (const HbaRule &rule : site)
+        if (rule.method == "reject" &&
+            std::ranges::any_of(added, [&rule](const HbaRule &other) { return is_overruled_by(rule, other); }))
+            addresses.push_back(rule.address);
+    return addresses;
 }
 
 std::string members_block(const HbaRules &rules) {

@@ -52,6 +52,9 @@ struct MemberAccess {
 // The lines that `site` lacks. Throws Failure if members could only be admitted on weaker terms than the site's.
 HbaRules rules_for_members(const HbaRules &site, const MemberAccess &access);
 
+// The addresses that `site` rejects by name, and from which the `added` lines may admit the members' role.
+std::vector<std::string> overruled_rejects(const HbaRules &site, const HbaRules &added);
+
 // The lines as they go on top of the file, under a comment. Empty if there are none.
 std::string members_block(const HbaRules &rules);
 

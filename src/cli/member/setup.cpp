@@ -134,7 +134,11 @@ HbaChange plan_hba_change(const ReadSetting &planned, MemberAccess access) {
     access.on_loopback = is_loopback(planned("pg_ha.advertise_address").value_or(""));
     if (!file)
         return {"pg_hba.conf", rules_for_members({}, access)};
-    HbaChange change{*file, rules_for_members(read_hba_rules(*file), access)};
+    const HbaRules site = read_hba_rules(*file);
+    HbaChange change{*file, rules_for_members(site, access)};
+    for (const std::string &address : overruled_rejects(site, change.rules))
+        std::cerr << "WARNING:  \"" << *file << "\" rejects " << address << ", but the members' lines at its top may admit role \"" << access.role
+                  << "\" from there\nHINT:  Name only the members' networks with --network, or narrow those lines afterwards.\n";
     if (!change.rules.empty())
         check_can_write(*file, "Put these lines at its top yourself, and run the same command again:\n" + members_block(change.rules));
     return change;

@@ -19,13 +19,17 @@ using namespace pg_ha::cli;
 
 namespace {
 
-// The lines that are added to a file with this text, without their comment.
-std::string lines_added_to(const std::string &text, const MemberAccess &access) {
+HbaRules hba_rules_in(const std::string &text) {
     const std::string file = testing::TempDir() + "pg_hba." + std::to_string(::getpid());
     os::write_file(file, text);
-    const HbaRules site = read_hba_rules(file);
+    HbaRules site = read_hba_rules(file);
     os::remove_tree(file);
-    const std::string block = members_block(rules_for_members(site, access));
+    return site;
+}
+
+// The lines that are added to a file with this text, without their comment.
+std::string lines_added_to(const std::string &text, const MemberAccess &access) {
+    const std::string block = members_block(rules_for_members(hba_rules_in(text), access));
     return block.substr(block.find('\n') + 1);
 }
 
@@ -73,6 +77,27 @@ TEST(HbaRules, LeavesTheSitesRoleItsMethod) {
     EXPECT_EQ(lines_added_to("hostssl replication repl 10.0.0.0/8 cert map=\"a b\"\n", access),
               "hostssl  postgres  repl  10.0.0.0/8  cert  \"map=a b\"\n");
     EXPECT_NE(lines_added_to("", access_of("The \"copy\" role")).find(R"(  "The ""copy"" role"  )"), std::string::npos);
+}
+
+TEST(HbaRules, DoesNotExtendTrustToADatabase) {
+    const std::string site = "host replication all 10.0.0.0/8 trust\n";
+    EXPECT_EQ(lines_added_to(site, access_of("postgres")), "host  postgres  postgres  10.0.0.0/8  scram-sha-256\n");
+    EXPECT_TRUE(lines_added_to(site + "hostnossl all all all reject\n", access_of("postgres")).starts_with("hostssl"));
+}
+
+TEST(HbaRules, ReportsTheRejectsThatItOverrules) {
+    const HbaRules site = hba_rules_in("host all,replication all 10.0.0.128/25 reject\n"
+                                       "host shop all 10.0.0.0/25 reject\nhost all clerk 10.0.0.0/25 reject\n"
+                                       "host all all 0.0.0.0/0 reject\nhost all all all reject\n");
+    const auto overruled = [&site](const std::string &network) {
+        MemberAccess access = access_of(members_role);
+        access.networks = {network};
+        return overruled_rejects(site, rules_for_members(site, access));
+    };
+    for (const char *network : {"samenet", "10.0.0.0/24", "10.0.0.200/32"})
+        EXPECT_EQ(overruled(network), std::vector<std::string>{"10.0.0.128/25"}) << network;
+    for (const char *network : {"10.0.0.0/25", "a00::/8"})
+        EXPECT_TRUE(overruled(network).empty()) << network;
 }
 
 TEST(HbaRules, FollowsTheClusterButNeverTrusts) {
