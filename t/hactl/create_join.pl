@@ -112,19 +112,19 @@ PgHaCluster::append("$oslo/postgresql.conf", "port = " . $cluster->node('oslo')-
     . "listen_addresses = '$here'\nshared_preload_libraries = 'auto_explain'\n" . join '', map { "$_ = '$unusual{$_}'\n" } sort keys %unusual);
 $cluster->must_run("$cluster->{bindir}/pg_ctl", '-D', $oslo, '-l', "$oslo.log", '-w', 'start');
 note_process('oslo');
+my @take_over = ('create', options_for('oslo'), '-c', "pg_ha.listen_addresses=$here");
+PgHaCluster::append("$oslo/pg_hba.conf", "nonsense\n");
+$ctl->says(1, qr{would not start again: pg_hba.conf, line \d+: }, 'a mistake that somebody has saved is found before the restart, also without data', @take_over);
+PgHaCluster::write_file("$oslo/pg_hba.conf", PgHaCluster::read_file("$oslo/pg_hba.conf") =~ s/nonsense\n//r);
 ask('oslo', 'CREATE TABLE old AS SELECT 7 AS id');
 ask('oslo', 'ALTER SYSTEM SET max_connections = 50');
 my $settings = PgHaCluster::read_file("$oslo/postgresql.auto.conf");
-my @take_over = ('create', options_for('oslo'), '-c', "pg_ha.listen_addresses=$here");
 $ctl->says(1, qr{holds data and has to be restarted.*HINT:  Nothing has been changed.*--restart}s, 'a server with data is not restarted unasked', @take_over);
 is(PgHaCluster::read_file("$oslo/postgresql.auto.conf"), $settings, '... and nothing was written');
 $ctl->says(1, qr{holds data, which a member of another cluster cannot keep}, 'nor does it join another cluster', join_of('oslo'));
 PgHaCluster::append("$oslo/postgresql.conf", "recovery_target_name = 'somewhere'\n");
 $ctl->says(1, qr{recovery_target_name is set in the configuration.*HINT:  Remove it}s, 'nor does it become a member that stops following somewhere', @take_over);
 PgHaCluster::write_file("$oslo/postgresql.conf", PgHaCluster::read_file("$oslo/postgresql.conf") =~ s/^recovery_target.*\n//mr);
-PgHaCluster::append("$oslo/pg_hba.conf", "nonsense\n");
-$ctl->says(1, qr{would not start again: pg_hba.conf, line \d+: }, 'a mistake that somebody has saved is found before the restart', @take_over, '--restart');
-PgHaCluster::write_file("$oslo/pg_hba.conf", PgHaCluster::read_file("$oslo/pg_hba.conf") =~ s/nonsense\n//r);
 $ctl->says(1, qr{could not start.*The changes have been undone}s, 'a setting with which it does not start',
     @take_over, '--restart', '-c', 'unix_socket_group=no_such_group');
 is(PgHaCluster::read_file("$oslo/postgresql.auto.conf"), $settings, '... is taken back');
@@ -151,6 +151,9 @@ note_process('bern');
 PgHaCluster::write_file("$dir/invitation_of_oslo", $invitation);
 sub adopt { my ($host_port, $file, @more) = @_; return ('join', "$here:$host_port", options_for('bern'), '--invitation', $file, @more); }
 $ctl->says(1, qr{has system identifier}, 'a standby of another cluster is refused', adopt($port, "$dir/invitation", '--restart'));
+PgHaCluster::append("$bern/pg_hba.conf", "nonsense\n");
+$ctl->says(1, qr{would not start again: pg_hba.conf}, 'join checks pg_hba.conf first', adopt($oslo_port, "$dir/invitation_of_oslo", '--dry-run'));
+PgHaCluster::write_file("$bern/pg_hba.conf", PgHaCluster::read_file("$bern/pg_hba.conf") =~ s/nonsense\n//r);
 $ctl->says(1, qr{is a standby and has to be restarted}, 'a standby is not restarted unasked', adopt($oslo_port, "$dir/invitation_of_oslo"));
 $ctl->says(0, qr{keeps its data.*bern.*pg_drop_replication_slot\('old_slot'\).*^    host  all  app  10\.1\.2\.0 255\.255\.255\.0  scram-sha-256$}ms,
     'join makes a member of it, and says which clients it would turn away', adopt($oslo_port, "$dir/invitation_of_oslo", '--restart'));

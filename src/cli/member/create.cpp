@@ -200,6 +200,7 @@ void write_files(const Steps &steps, const LocalServer &server, const Plan &plan
 
 void check_restart(const LocalServer &server, const CreateOptions &options) {
     check_command_line(server, options.settings);
+    check_would_start(server);
     if (!options.dry_run && holds_data(server))
         ask_for_restart(server, "holds data", options.restart);
 }

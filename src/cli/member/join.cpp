@@ -202,6 +202,8 @@ void check(Join &join) {
     join.secret_file = server.secret.path;
 
     check_log_file(join.server);
+    if (join.configured() && is_running(join.server))
+        check_would_start(join.server);
     if (join.options.checks_address)
         check_own_address(settings_of(server), join.server);
     if (join.configured() && join.server.exists()) {

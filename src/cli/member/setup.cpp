@@ -7,6 +7,7 @@
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "cli/cluster/status.hpp"
+#include "consent.hpp"
 #include "own_address.hpp"
 #include "server_settings.hpp"
 
@@ -22,6 +23,9 @@ using Clock = std::chrono::steady_clock;
 constexpr auto start_patience = std::chrono::minutes(10); // a large server has much to recover
 constexpr auto silence = std::chrono::seconds(5);
 constexpr auto defects_may_pass = std::chrono::seconds(3); // such as not_ready, just after a start
+
+constexpr const char *hba_errors =
+    "'pg_hba.conf, line ' || line_number || ': ' || error, ', ') AS found FROM pg_catalog.pg_hba_file_rules WHERE error IS NOT NULL";
 
 std::string errors_in(Session &server, const std::string &rows) {
     const auto answer = server.try_ask("SELECT pg_catalog.string_agg(" + rows);
@@ -48,25 +52,30 @@ std::string errors_in_settings(Session &server) {
                              " pg_catalog.strpos(name, '.') = 0 AND pg_catalog.current_setting(name, true) IS NULL)");
 }
 
-std::string errors_in_hba(Session &server) {
-    return errors_in(server, "'pg_hba.conf, line ' || line_number || ': ' || error, ', ') AS found FROM pg_catalog.pg_hba_file_rules WHERE error IS NOT NULL");
+std::string errors_in_hba(Session &server) { return errors_in(server, hba_errors); }
+
+void check_would_start(const LocalServer &server) {
+    std::optional<Session> session;
+    try {
+        session.emplace(server.conninfo());
+    } catch (const Failure &) {
+        return;
+    }
+    // A line that only cannot match, such as hostssl without ssl, has an error and a type.
+    for (const std::string &broken : {errors_in_settings(*session), errors_in(*session, std::string(hba_errors) + " AND type IS NULL")})
+        if (!broken.empty())
+            throw Failure(server.name() + " would not start again: " + broken, "Fix that first. Nothing has been changed.");
 }
 
 void ask_for_restart(const LocalServer &server, const std::string &reason, bool allowed) {
     Session session = superuser_session(server);
-    for (const std::string &broken : {errors_in_settings(session), errors_in_hba(session)})
-        if (!broken.empty())
-            throw Failure(server.name() + " would not start again: " + broken, "Fix that first. Nothing has been changed.");
     if (allowed)
         return;
     const std::string sessions = session.value("SELECT count(*) - 1 FROM pg_catalog.pg_stat_activity WHERE backend_type = 'client backend'");
     const std::string why = server.name() + " " + reason + " and has to be restarted, which ends its " + sessions + " sessions";
     if (!::isatty(STDIN_FILENO))
         throw Failure(why, "Nothing has been changed. Run the same command with --restart when that is allowed.");
-    std::cout << why << ". Restart it now? [y/N] " << std::flush;
-    const std::string answer = answer_of_user();
-    if (answer != "y" && answer != "Y" && answer != "yes")
-        throw Failure("not restarted", "Nothing has been changed.");
+    Consent{}.require(why + ". Restart it now?");
 }
 
 void check_command_line(const LocalServer &server, const Settings &asked) {

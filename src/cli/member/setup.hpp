@@ -39,6 +39,8 @@ private:
 // That somebody has made in its files since its start.  Not every role is told.
 std::string errors_in_settings(Session &server);
 std::string errors_in_hba(Session &server);
+// Throws Failure for such an error.  Only a running server with a local login can be checked.
+void check_would_start(const LocalServer &server);
 // Of a server that somebody may be working with, since it `holds data` or `is a standby`.  Throws Failure if not allowed.
 void ask_for_restart(const LocalServer &server, const std::string &why, bool allowed);
 // Throws Failure if a restart would lose a setting that is only on the running server's command line.
