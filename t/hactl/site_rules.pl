@@ -101,7 +101,7 @@ refuses(qr{"pg_ha.zone"}, 'a new server with an invalid value', 'create', '-D', 
 my $tls = "sslmode=verify-full sslrootcert=$dir/cert";
 $ctl->says(0, qr{primary london.*replaces synchronous_standby_names}s, 'create takes the server over', @good,
     '--node-name', 'london', '--cluster-name', 'orders', '--http-port', port('london', 'http_port'),
-    '-c', "pg_ha.replication_conninfo=$tls");
+    '-c', "pg_ha.replication_conninfo=$tls", '-c', 'max_worker_processes=7');
 is(ask('london', 'SHOW shared_preload_libraries'), '$libdir/auto_explain, $libdir/pg_ha', 'pg_ha is listed once');
 like(ask('london', 'SHOW pg_ha.replication_conninfo'), qr{sslmode='verify-full'}, 'the requested sslmode stays');
 my $replicator = "host=10.77.0.1 port=${\port('london')} user=ha_replicator passfile=$london.pg_ha/password";
@@ -140,6 +140,13 @@ chmod 0555, "$dir/disks/log";
 refuses(qr{log/wal" is in a directory.*--waldir}s, 'a WAL directory that cannot be set aside', @join);
 chmod 0755, "$dir/disks/log";
 
+$cluster->must_run('cp', '-p', "$dir/cert", "$dir/own_cert");
+$cluster->must_run('cp', '-p', "$dir/key", "$paris/server.key");
+PgHaCluster::append("$paris/postgresql.conf", "ssl = on\nssl_cert_file = '$dir/own_cert'\n");
+PgHaCluster::append("$paris/pg_hba.conf", "host all all all reject\n");
+refuses(qr{ssl_key_file "server.key" is in the data directory}, 'a key that would be set aside', @join);
+push @join, '-c', "ssl_key_file=$dir/key";
+
 pg_ctl('paris', 'start');
 rename "$dir/disks/data/main", "$dir/disks/data/moved" or die "rename: $!\n";
 mkdir "$dir/disks/data/main", 0700 or die "mkdir: $!\n";
@@ -148,7 +155,10 @@ refuses(qr{port \d+ is in use.*directory was moved}s, 'a server that still runs 
     @join, '--port', port('paris'));
 rename "$dir/disks/data/moved", "$dir/disks/data/main" or die "rename: $!\n";
 
-$ctl->says(0, qr{primary london.*\bparis\b.*linked\.conf}s, 'join reports the link that it could not copy', @join);
+$ctl->says(0, qr{primary london.*\bparis\b.*hostssl or reject lines.*linked\.conf}s,
+    'join reports the rules that it replaces, and the link that it could not copy', @join);
+is(ask('paris', 'SHOW ssl_cert_file'), "$dir/own_cert", 'the server keeps its certificate');
+is(ask('paris', 'SHOW max_worker_processes'), 7, '... and has the limits of the cluster');
 is_deeply([ map { abs_path($_) } $paris, "$paris/pg_wal" ], [ map { abs_path("$dir/disks/$_") } qw(data/main log/wal) ],
     'data and WAL are on their disks');
 is(ask('paris', 'SELECT id FROM shop.item'), 7, '... and the server has the data');

@@ -126,6 +126,18 @@ std::string all_libraries(const std::string &theirs, const std::string &own) {
     return all;
 }
 
+std::string http_address_like(const std::string &theirs, const std::string &advertised) {
+    std::set<std::string> seen;
+    std::string list;
+    for (const std::string &entry : path_entries(theirs)) {
+        if (entry == "*" || entry == "0.0.0.0" || entry == "::")
+            return "";
+        if (const std::string &host = is_loopback(entry) ? entry : advertised; seen.insert(host).second)
+            list += (list.empty() ? "" : ", ") + host;
+    }
+    return list;
+}
+
 Settings common_settings(const ReadSetting &present) {
     Settings settings;
     const std::string libraries = present("shared_preload_libraries").value_or("");

@@ -34,6 +34,8 @@ Settings identity_settings(const ReadSetting &present, const Settings &asked, co
 std::string with_pg_ha(const std::string &libraries); // shared_preload_libraries
 // Those of another member in its order, then what only this server has.
 std::string all_libraries(const std::string &theirs, const std::string &own);
+// pg_ha.http_address for a server whose source has `theirs`: this host in place of that one.  Empty: `theirs` restricts nothing.
+std::string http_address_like(const std::string &theirs, const std::string &advertised);
 // What every member has, beyond what it has already.
 Settings common_settings(const ReadSetting &present);
 

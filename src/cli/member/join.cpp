@@ -20,6 +20,8 @@
 #include "server_options.hpp"
 #include "set_aside.hpp"
 
+#include <algorithm>
+#include <array>
 #include <cstdlib>
 #include <iostream>
 
@@ -71,20 +73,27 @@ void take_over_libraries(Join &join, Session &source) {
         std::cerr << "WARNING:  the role may not see shared_preload_libraries of " << source.server() << ", so this server may lack some of them\n";
 }
 
-// With the settings that restrict access to it.
-void take_over_http_port(Settings &settings, const ReadSetting &present, Session &source) {
-    const auto theirs = [&source](const char *name) { return source.value("SELECT pg_catalog.current_setting($1)", {name}); };
-    if (present("pg_ha.http_port") || theirs("pg_ha.http_port") == "0")
-        return;
-    settings["pg_ha.http_port"] = theirs("pg_ha.http_port");
-    if (!present("pg_ha.http_ssl") && is_on(theirs("pg_ha.http_ssl")))
+// With the settings that restrict access to it.  Release 1.0 has none of them.
+void take_over_http_port(Join &join, const ReadSetting &planned, Session &source) {
+    const auto theirs = [&source](const char *name) { return source.value("SELECT pg_catalog.current_setting($1, true)", {name}); };
+    Settings &settings = join.clone.settings;
+    const ReadSetting own = overlay(settings, settings_of(join.server));
+    if (!own("pg_ha.http_port") && !planned("pg_ha.http_ssl") && is_on(theirs("pg_ha.http_ssl")))
         settings["pg_ha.http_ssl"] = "on";
-    const std::vector<std::string> addresses = path_entries(theirs("pg_ha.http_address"));
-    if (!present("pg_ha.http_address") && !addresses.empty() && std::ranges::all_of(addresses, is_loopback))
-        settings["pg_ha.http_address"] = theirs("pg_ha.http_address");
+    if (!planned("pg_ha.http_port") && number(theirs("pg_ha.http_port")) != 0)
+        settings["pg_ha.http_port"] = theirs("pg_ha.http_port");
+    const std::string address = http_address_like(theirs("pg_ha.http_address"), planned("pg_ha.advertise_address").value_or(""));
+    if (!address.empty() && !own("pg_ha.http_address"))
+        settings["pg_ha.http_address"] = address;
 }
 
-// What the copy would replace: whatever was set here by ALTER SYSTEM, and where this server listens.
+constexpr std::array tls_file_settings = {"ssl_cert_file", "ssl_key_file", "ssl_ca_file", "ssl_crl_file", "ssl_crl_dir", "ssl_dh_params_file"};
+constexpr std::array other_tls_settings = {"ssl", "ssl_ciphers", "ssl_tls13_ciphers", "ssl_prefer_server_ciphers", "ssl_ecdh_curve",
+                                           "ssl_min_protocol_version", "ssl_max_protocol_version", "ssl_passphrase_command",
+                                           "ssl_passphrase_command_supports_reload"};
+constexpr std::array peer_tls_settings = {"pg_ha.ssl_cert_file", "pg_ha.ssl_key_file", "pg_ha.ssl_ca_file"};
+
+// What the copy would replace: whatever was set here by ALTER SYSTEM, where this server listens, and its TLS settings.
 Settings own_settings(const LocalServer &server) {
     const std::string directory = was_cloned(server) ? last_set_aside(server.directory) : server.directory;
     if (directory.empty())
@@ -94,8 +103,16 @@ Settings own_settings(const LocalServer &server) {
     const std::string config_file = server.debian.empty() ? directory + "/postgresql.conf" : server.config_file;
     if (!os::exists(config_file))
         return own;
-    for (const char *name : {"listen_addresses", "port", "unix_socket_directories", "pg_ha.listen_addresses", "pg_ha.port", "pg_ha.http_address",
-                             "pg_ha.http_port", "pg_ha.state_directory"})
+    std::vector<const char *> names = {"listen_addresses", "port", "unix_socket_directories", "pg_ha.listen_addresses", "pg_ha.port",
+                                       "pg_ha.http_address", "pg_ha.http_port", "pg_ha.state_directory"};
+    if (server.debian.empty()) {
+        names.insert(names.end(), peer_tls_settings.begin(), peer_tls_settings.end());
+        if (read_setting(config_file, "ssl") == "on") {
+            names.insert(names.end(), tls_file_settings.begin(), tls_file_settings.end());
+            names.insert(names.end(), other_tls_settings.begin(), other_tls_settings.end());
+        }
+    }
+    for (const char *name : names)
         if (const auto value = read_setting(config_file, name); value && value != read_setting("/dev/null", name))
             own.emplace(name, *value);
     if (!server.debian.empty() && server.setting("ssl") == "on")
@@ -158,11 +175,32 @@ void complete_settings(Join &join, NewServer &server) {
     if (join.configured() || settings.contains("shared_preload_libraries"))
         take_over_libraries(join, source);
     take_over_limits(settings, planned, source);
-    take_over_http_port(settings, planned, source);
+    take_over_http_port(join, planned, source);
     if (join.configured() || join.aside)
         for (const auto &[name, value] : common_settings(planned))
-            if (!join.options.settings.contains(name))
+            if (!join.options.settings.contains(name) && std::ranges::count(recovery_parameter_names, name) == 0) // limits must stay equal
                 settings[name] = value;
+}
+
+// TLS files and pg_hba.conf are often in the data directory, where the source's files will replace them.
+void check_files_set_aside(const Join &join) {
+    const LocalServer &server = join.server;
+    const ReadSetting own = overlay(join.clone.settings, settings_of(server));
+    std::vector<const char *> names(peer_tls_settings.begin(), peer_tls_settings.end());
+    if (is_on(own("ssl").value_or("off")))
+        names.insert(names.end(), tls_file_settings.begin(), tls_file_settings.end());
+    for (const char *name : names) {
+        const std::string file = own(name).value_or("");
+        const std::string path = file.starts_with('/') ? file : server.directory + "/" + file;
+        if (!file.empty() && path.starts_with(server.directory + "/") && os::exists(path))
+            throw Failure(name + (" \"" + file + "\" is in the data directory, which the copy replaces"),
+                          "Move the file out of \"" + server.directory + "\", and give its absolute path with -c " + name + "=FILE.");
+    }
+    const auto restricts = [](const HbaRule &rule) { return rule.type == "hostssl" || rule.method == "reject"; };
+    if (!join.configured() && std::ranges::any_of(read_hba_rules(server.setting("hba_file").value_or("")), restricts))
+        std::cerr << "WARNING:  pg_hba.conf of this server has hostssl or reject lines, but the source's file replaces it\n"
+                     "HINT:  Add the lines that you still need to the new file, and reload. The old data directory will be at \""
+                  << join.aside->place() << "\".\n";
 }
 
 void check_data(const Join &join, NewServer &server) {
@@ -190,6 +228,8 @@ void check(Join &join) {
     check_ports(server.source.members);
     complete_settings(join, server);
     check_data(join, server);
+    if (join.aside)
+        check_files_set_aside(join);
 
     join.password_file = state_directory_of(server) + "/password";
     const Conninfo login = login_of_new_member(own, theirs, role, join.password_file);

@@ -54,7 +54,7 @@ std::set<std::string> not_for_this_server(const std::string &text, const NewServ
 
 // Metrics and alerts group the servers by it.
 void take_cluster_name(NewServer &server) {
-    const std::string name = cluster_name_in(server.source.session->value("SELECT pg_catalog.current_setting('pg_ha.tags')"));
+    const std::string name = cluster_name_in(server.source.session->value("SELECT pg_catalog.current_setting('pg_ha.tags', true)"));
     const auto written = server.to_write.find("pg_ha.tags");
     const std::string own = written != server.to_write.end() ? written->second : server.settings.get("pg_ha.tags").value_or("");
     if (!name.empty() && cluster_name_in(own).empty())

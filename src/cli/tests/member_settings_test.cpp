@@ -79,6 +79,13 @@ TEST(MemberSettings, ListensBeyondLoopbackUnlessThatIsAdvertised) {
     EXPECT_FALSE(common_settings(reading({{"listen_addresses", "localhost"}, {"pg_ha.advertise_address", "127.0.0.1"}})).contains("listen_addresses"));
 }
 
+TEST(MemberSettings, RestrictsTheHttpAddressAsTheSourceDoes) {
+    EXPECT_EQ(http_address_like("10.0.0.1", "db2"), "db2");
+    EXPECT_EQ(http_address_like("127.0.0.1,db1,10.0.0.1", "db2"), "127.0.0.1, db2");
+    for (const char *unrestricted : {"", "*", "localhost, 0.0.0.0"})
+        EXPECT_EQ(http_address_like(unrestricted, "db2"), "");
+}
+
 TEST(Invitation, ComesBackWhole) {
     const Invitation invitation{"cluster " + std::string(32, 'a') + "\nsecret " + std::string(64, 'b') + "\nsecret " + std::string(64, 'c') + "\n",
                                 "replicator", "with,commas=and more"};
