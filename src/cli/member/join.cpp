@@ -172,7 +172,8 @@ void complete_settings(Join &join, NewServer &server) {
     Settings &settings = join.clone.settings;
     const ReadSetting planned = settings_of(server);
     Session &source = *server.source.session;
-    if (join.configured() || settings.contains("shared_preload_libraries"))
+    const std::string libraries = "shared_preload_libraries";
+    if ((join.configured() || settings.contains(libraries)) && !server.settings.cluster_wide().contains(libraries))
         take_over_libraries(join, source);
     take_over_limits(settings, planned, source);
     take_over_http_port(join, planned, source);
@@ -250,8 +251,7 @@ void check(Join &join) {
         join.hba = plan_hba_change(settings_of(server), {role, join.options.networks, replication_rules_of(source, role), login});
         join.clients = client_rules(source, role);
         if (!source.value("SELECT pg_catalog.current_setting('pg_ha.config_version', true)").empty())
-            for (const std::string &path : {parent_of(join.server.config_file), join.server.config_file})
-                check_can_write(path, "The cluster uses the cluster-wide configuration, which each member writes there. Make that user its owner.");
+            check_can_take_cluster_wide(join.server.config_file);
     }
     compare_software(source);
 }
@@ -310,7 +310,12 @@ std::string make_member(const Steps &steps, Join &join, Undo &undo) {
     std::string what = join.keeps_data ? "install the cluster's secret" : "copy the data from " + join.options.host;
     if (!join.clone.wal_directory.empty())
         what += ", with the WAL in " + join.clone.wal_directory;
-    steps.take(what, [&] { run_clone(join.clone); });
+    steps.take(what, [&] {
+        if (join.configured())
+            for (const std::string &file : {join.server.config_file, parent_of(join.server.config_file) + "/" + cluster_conf_name})
+                undo.keep_file(file);
+        run_clone(join.clone);
+    });
     return slot;
 }
 

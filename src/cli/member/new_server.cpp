@@ -6,10 +6,12 @@
 #include "driver/state_file.hpp"
 #include "client/failure.hpp"
 #include "host_software.hpp"
+#include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "own_address.hpp"
 
+#include <algorithm>
 #include <cstdio>
 #include <iostream>
 
@@ -61,6 +63,27 @@ void take_cluster_name(NewServer &server) {
         server.to_write["pg_ha.tags"] = with_cluster_name(own, name);
 }
 
+// Writes the cluster-wide values that the first start needs where the config worker will replace them.  The server's own values
+// of those settings would override them, so they move as the worker moves them.  Returns `auto_conf` without these.
+std::string write_cluster_wide(const NewSettings &settings, const std::string &auto_conf) {
+    const std::string &config = settings.config_file();
+    const std::string managed = parent_of(config) + "/" + cluster_conf_name, old = os::read_text(managed);
+    const Settings in_auto_conf = values_in(auto_conf);
+    Settings own;
+    std::set<std::string> names;
+    for (const auto &[name, value] : settings.cluster_wide()) {
+        names.insert(name);
+        if (in_auto_conf.contains(name))
+            own[name] = in_auto_conf.at(name);
+    }
+    const std::string with_block = with_include_block(os::read_text(config), own);
+    if (!std::ranges::includes(values_in(old), settings.cluster_wide())) // without a version, the file counts as outdated
+        os::write_file(managed, edit_settings(without_settings(old, {"pg_ha.config_version"}), settings.cluster_wide()));
+    if (with_block != os::read_text(config))
+        write_configuration(config, with_block);
+    return without_settings(auto_conf, names);
+}
+
 } // namespace
 
 ReadSetting settings_of(NewServer &server) {
@@ -72,6 +95,11 @@ std::string state_directory_of(NewServer &server) {
     return set.empty() ? server.options.directory + ".pg_ha" : set;
 }
 
+void check_can_take_cluster_wide(const std::string &config_file) {
+    for (const std::string &path : {parent_of(config_file), config_file})
+        check_can_write(path, "The cluster uses the cluster-wide configuration, which each member writes there. Make that user its owner.");
+}
+
 void check_new_server(NewServer &server) {
     const NewNode node = server.settings.node();
     check_identity(node, server.source.members);
@@ -81,6 +109,8 @@ void check_new_server(NewServer &server) {
     if (!server.options.caller_starts) { // such a caller has checked these before its own changes
         compare_software(*server.source.session);
         warn_of_own_address(settings_of(server));
+        if (!server.settings.cluster_wide().empty())
+            check_can_take_cluster_wide(server.settings.config_file());
     }
     if (const auto conninfo = server.settings.get("pg_ha.replication_conninfo"))
         for (const std::string &warning : check_streaming(server.source, *conninfo))
@@ -106,7 +136,8 @@ void write_settings(const std::string &directory, const NewServer &server) {
     std::string text = os::read_text(file);
     if (!server.options.restored)
         text = without_settings(text, not_for_this_server(text, server));
-    os::write_file(file, edit_settings(text, server.to_write));
+    text = edit_settings(text, server.to_write);
+    os::write_file(file, server.settings.cluster_wide().empty() ? text : write_cluster_wide(server.settings, text));
     os::write_file(directory + "/standby.signal", "");
     os::remove_tree(directory + "/recovery.signal");
 }

@@ -27,10 +27,12 @@ struct NewServer {
 std::string state_directory_of(NewServer &server);
 ReadSetting settings_of(NewServer &server); // that it will have
 
+// Throws Failure unless the server's user can write the cluster-wide configuration beside this postgresql.conf.
+void check_can_take_cluster_wide(const std::string &config_file);
 void check_new_server(NewServer &server); // throws Failure
 void write_secret(NewServer &server);     // before the directory is whole: a member without it would join nobody
 // postgresql.auto.conf and standby.signal in a directory that no server has opened yet.  What tells the source from other
-// servers does not come along.
+// servers does not come along.  Cluster-wide values go beside postgresql.conf instead.
 void write_settings(const std::string &directory, const NewServer &server);
 void tell_what_is_next(NewServer &server);
 

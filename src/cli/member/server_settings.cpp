@@ -128,6 +128,20 @@ std::string edit_settings(const std::string &text, const std::map<std::string, s
     return result;
 }
 
+// The markers are those of src/server/config/blocks.cpp, which verifies the checksum only in files of rules.
+std::string with_include_block(std::string text, const std::map<std::string, std::string> &own) {
+    const std::string begin_marker = "# BEGIN pg_ha ", end_marker = "# END pg_ha";
+    const auto find_line = [&text](const std::string &start) { return ("\n" + text).find("\n" + start); };
+    if (find_line(begin_marker) == std::string::npos && find_line(end_marker) == std::string::npos)
+        text += (text.empty() || text.ends_with('\n') ? "" : "\n") + begin_marker + "00000000 (do not edit; use \"pg_hactl config\")\n" + end_marker + "\n";
+    const std::size_t begin = find_line(begin_marker), end = find_line(end_marker);
+    if (end == std::string::npos || begin > end)
+        throw Failure("the markers of pg_ha in postgresql.conf are damaged", "Remove the markers and the lines between them.");
+    const std::size_t body = text.find('\n', begin) + 1;
+    const std::string lines = edit_settings(without_settings(text.substr(body, end - body), {"include_if_exists"}), own);
+    return text.replace(body, end - body, lines + "include_if_exists = '" + cluster_conf_name + "'\n");
+}
+
 void check_identity(const NewNode &node, const std::vector<MemberInfo> &members) {
     if (node.name.empty())
         throw Failure("the new server has no name", "Give it one with --node-name.");
@@ -204,7 +218,10 @@ void NewSettings::read_from_source() {
     std::string needed = "'shared_preload_libraries'";
     for (const char *name : recovery_parameter_names)
         needed += std::string(", '") + name + "'";
-    cluster_wide_ = settings_where(source_, "name IN (" + needed + ") AND sourcefile LIKE '%/pg_ha.cluster.conf'");
+    for (const char *name : {"pg_ha.http_port", "pg_ha.http_ssl"})
+        if (!options_.settings.contains(name))
+            needed += std::string(", '") + name + "'";
+    cluster_wide_ = settings_where(source_, "name IN (" + needed + ") AND sourcefile LIKE '%/" + cluster_conf_name + "'");
     if (options_.restored)
         return;
     copied_ = values_in(edit_settings(auto_conf_of(source_), {}));
@@ -212,7 +229,7 @@ void NewSettings::read_from_source() {
 }
 
 std::optional<std::string> NewSettings::get(const std::string &name) {
-    for (const auto *settings : {&options_.settings, &std::as_const(cluster_wide_), &std::as_const(copied_)})
+    for (const auto *settings : {&std::as_const(cluster_wide_), &options_.settings, &std::as_const(copied_)})
         if (const auto found = settings->find(name); found != settings->end())
             return found->second;
     if (!config_file_.empty())
@@ -223,7 +240,8 @@ std::optional<std::string> NewSettings::get(const std::string &name) {
 
 std::map<std::string, std::string> NewSettings::to_write() {
     std::map<std::string, std::string> wanted = options_.settings;
-    wanted.insert(cluster_wide_.begin(), cluster_wide_.end());
+    if (const std::string name = "shared_preload_libraries"; cluster_wide_.contains(name)) // its own value, for when the cluster resets that
+        wanted[name] = with_pg_ha(overlay(options_.settings, in_file_)(name).value_or(""));
     if (!from_source())
         std::erase_if(wanted, [this](const auto &setting) { return in_file_(setting.first) == setting.second; });
     return wanted;
@@ -267,8 +285,8 @@ void NewSettings::check(Session &source) {
             throw Failure(std::string(name) + " of the new server is " + own + " and of " + source.server() + " " + theirs,
                           "A standby must not have less than its primary: raise it.");
     }
-    std::map<std::string, std::string> planned = options_.settings;
-    planned.insert(cluster_wide_.begin(), cluster_wide_.end());
+    std::map<std::string, std::string> planned = cluster_wide_;
+    planned.insert(options_.settings.begin(), options_.settings.end());
     planned.insert(copied_.begin(), copied_.end());
     const std::string kept = options_.restored ? os::read_text(options_.directory + "/postgresql.auto.conf") : "";
     try_all_settings({options_.directory, config_file_, edit_settings(kept, planned)}, libraries);

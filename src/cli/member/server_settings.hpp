@@ -22,6 +22,11 @@ std::string without_settings(const std::string &text, const std::set<std::string
 std::set<std::string> settings_in(const std::string &text);                                // their names, in lower case
 std::map<std::string, std::string> values_in(const std::string &text);                     // without their quotes
 
+// The file of the cluster-wide settings, beside postgresql.conf.
+inline constexpr const char *cluster_conf_name = "pg_ha.cluster.conf";
+// The text of postgresql.conf with the block that includes that file, after these values of the server's own.  Throws Failure.
+std::string with_include_block(std::string text, const std::map<std::string, std::string> &own);
+
 // What people say of one server alone, and what holds where they say nothing.
 inline const std::map<std::string, std::string> of_one_server = {
     {"pg_ha.failover_priority", "100"}, {"pg_ha.tags", ""}, {"pg_ha.voter", "on"}, {"pg_ha.zone", ""}, {"recovery_min_apply_delay", "0"}};
@@ -61,6 +66,7 @@ public:
     std::optional<std::string> get(const std::string &name); // nothing: not set, or not to be seen by this role
     bool from_source() const { return config_file_.empty(); }
     const std::string &config_file() const { return config_file_; }
+    const std::map<std::string, std::string> &cluster_wide() const { return cluster_wide_; }
     std::map<std::string, std::string> to_write(); // of those that were asked for, without what the file says already
     NewNode node();
     // Those of the cluster's rules that a server checks at its start.  Throws Failure.

@@ -143,6 +143,15 @@ TEST(Settings, AreReadBackAsWritten) {
               (Settings{{"a.b", "it's \\ # here"}, {"port", "5433"}, {"work_mem", "4MB"}}));
 }
 
+TEST(Settings, IncludeTheClustersFileAfterTheServersOwnValues) {
+    const std::string begin = "port = 1\n# BEGIN pg_ha 00000000 (do not edit; use \"pg_hactl config\")\n";
+    const std::string end = "include_if_exists = 'pg_ha.cluster.conf'\n# END pg_ha\n";
+    const std::string first = with_include_block("port = 1", {{"a", "1"}, {"b", "1"}});
+    EXPECT_EQ(first, begin + "a = '1'\nb = '1'\n" + end);
+    EXPECT_EQ(with_include_block(first + "c = 3\n", {{"a", "2"}}), begin + "b = '1'\na = '2'\n" + end + "c = 3\n");
+    EXPECT_THROW(with_include_block(begin, {}), Failure);
+}
+
 TEST(Settings, NameTheCluster) {
     EXPECT_EQ(cluster_name_in("telescope=a, scope = b"), "b");
     EXPECT_EQ(with_cluster_name("noloadbalance, scope=old", "new"), "scope=new, noloadbalance");
