@@ -21,6 +21,7 @@ namespace pg_ha::cli {
 
 namespace {
 
+// debian/extension/postrm recognizes the file by this text, too.
 constexpr const char *restart_drop_in = "[Unit]\nStartLimitIntervalSec=0\n\n[Service]\nRestart=on-failure\nRestartSec=1s\n";
 constexpr const char *debian_tools = "/usr/bin/pg_createcluster";
 
