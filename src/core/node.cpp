@@ -424,6 +424,7 @@ void Node::Impl::bootstrap(const Bootstrap &event) {
     office->record_in_force = office->term_in_force = true; // a majority of one has stored it
     peers.stored_versions[durable.self] = c.version;
     become(Role::primary, "bootstrapped");
+    reason = "open for writes on timeline " + std::to_string(raw(event.timeline));
     office->opened_at = local.position.lsn;
     apply_sync();
     heartbeat_round();

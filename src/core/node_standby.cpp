@@ -102,8 +102,10 @@ void Node::Impl::look_for_primary_among(const std::vector<Member> &members) {
 void Node::Impl::follow(const Message &message, const Heartbeat &heartbeat) {
     if (message.term > durable.term) {
         adopt_term(message.term);
-        if (role == Role::joining)
-            become(Role::standby, "admitted by " + name_of(message.from));
+        if (role == Role::joining) { // it has not adopted the configuration that names the sender yet
+            const Member *sender = heartbeat.configuration ? heartbeat.configuration->find(message.from) : nullptr;
+            become(Role::standby, "admitted by " + (sender ? sender->name : name_of(message.from)));
+        }
     }
     promised.record = primary == message.from ? std::max(promised.record, heartbeat.config_version) : heartbeat.config_version;
     if (heartbeat.configuration && heartbeat.configuration->version > configuration().version && (role == Role::joining || !puts_off(*heartbeat.configuration)))

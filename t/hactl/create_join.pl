@@ -51,6 +51,7 @@ $ctl->says(0, qr{primary london.*Next, on each other host:  pg_hactl join 127\.0
     'create', options_for('london'), @own);
 note_process('london');
 is(ask('london', 'CREATE TABLE precious AS SELECT 42 AS id; SELECT ha_is_primary()'), 't', '... which can be written to');
+isnt(ask('london', 'SELECT reason FROM ha_cluster'), 'bootstrapped', '... and reports its state, not the event');
 my $started = ask('london', 'SELECT pg_postmaster_start_time()');
 $ctl->says(0, qr{is a member of a cluster already.*primary london}s, 'create again', 'create', options_for('london'), @own);
 is(ask('london', 'SELECT pg_postmaster_start_time()'), $started, '... restarts nothing');
@@ -80,6 +81,8 @@ $ctl->says(1, qr{library "nowhere" of shared_preload_libraries is not installed.
 ok(!-e $cluster->data('paris') && !-e $cluster->state_directory('paris'), '... and nothing was written by any of them');
 $ctl->says(0, qr{primary london.*\bparis\b}s, 'join makes a standby', join_of('paris'));
 note_process('paris');
+$cluster->until_true(30, 'its events name the member that admitted it',
+    sub { ask('paris', "SELECT count(*) > 0 FROM ha_events WHERE reason = 'admitted by london'") eq 't' });
 
 # Interrupted in the middle of the copy, then called again.
 ask('london', "CREATE TABLE filler AS SELECT n, repeat('x', 1000) FROM generate_series(1, 30000) n");
