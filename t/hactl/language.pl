@@ -66,4 +66,6 @@ $ctl->says(1, qr{does not run.*konnte .*pg_hba\.conf.* nicht laden}s, 'doctor qu
 PgHaCluster::write_file("$data/postgresql.conf", "lc_messages = 'de_DE.UTF-8'\n\nwork_mem = = 1\n");
 $ctl->says(1, qr{could not read configuration file.*(?:line|Zeile) 3}s, 'a syntax error is reported with its line',
     'doctor', '-D', $data);
+PgHaCluster::write_file("$data/postgresql.conf", "\xEF\xBB\xBF# saved on Windows\n");
+$ctl->says(1, qr{HINT:  .*byte order mark}, 'a byte order mark is named', 'create', '-D', $data, '--dry-run');
 done_testing();

@@ -71,8 +71,11 @@ std::optional<std::string> read_setting(const std::string &config_file, const st
     const os::Ran check = show_setting(config_file, "port", "log");
     if (check.status == 0 && WIFEXITED(ran.status))
         return std::nullopt;
-    throw Failure("could not read configuration file \"" + config_file +
-                  "\": " + os::last_lines(check.status == 0 ? ran.output : check.output));
+    const std::string &output = check.status == 0 ? ran.output : check.output;
+    constexpr std::string_view byte_order_mark = "\xEF\xBB\xBF";
+    const bool has_mark = (os::read_text(config_file) + output).find(byte_order_mark) != std::string::npos;
+    throw Failure("could not read configuration file \"" + config_file + "\": " + os::last_lines(output),
+                  has_mark ? "The file has an invisible byte order mark. Save it as UTF-8 without one." : "");
 }
 
 } // namespace pg_ha::cli
