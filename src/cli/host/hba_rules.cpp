@@ -9,9 +9,8 @@
 #include "reach.hpp"
 
 #include <algorithm>
-#include <arpa/inet.h>
-#include <array>
 #include <bit>
+#include <bitset>
 #include <sstream>
 
 namespace pg_ha::cli {
@@ -126,19 +125,19 @@ bool covers_database(const HbaRule &rule, const std::string &database) {
     return field_has(rule.databases, database) || (database != "replication" && field_has(rule.databases, "all"));
 }
 
-// The binary digits of a network's prefix, after a letter for its family. Empty for a host name or a keyword.
+// Two networks may overlap if one result begins with the other: the family, and for IPv4 the bits of the prefix.
+// Empty for a host name or a keyword.
 std::string prefix_bits(const std::string &network) {
     const std::size_t slash = network.find('/');
-    const bool ipv6 = network.find(':') != std::string::npos;
-    std::array<unsigned char, sizeof(in6_addr)> bytes{};
-    if (slash == std::string::npos ||
-        ::inet_pton(ipv6 ? AF_INET6 : AF_INET, network.substr(0, slash).c_str(), bytes.data()) != 1)
+    if (slash == std::string::npos)
         return "";
-    std::string bits = ipv6 ? "b" : "a";
-    const std::size_t length = std::min<std::size_t>(number(network.substr(slash + 1)), bytes.size() * 8);
-    for (std::size_t at = 0; at < length; at++)
-        bits += (bytes.at(at / 8) & (0x80U >> (at % 8))) != 0 ? '1' : '0';
-    return bits;
+    if (network.find(':') != std::string::npos)
+        return "6";
+    std::istringstream groups(network.substr(0, slash));
+    std::string bits;
+    for (std::string group; std::getline(groups, group, '.');)
+        bits += std::bitset<8>(number(group)).to_string();
+    return "4" + bits.substr(0, number(network.substr(slash + 1)));
 }
 
 // A line for all addresses is the site's default, to which the members' lines are meant to be an exception.
@@ -146,7 +145,7 @@ std::string prefix_bits(const std::string &network) {
 bool is_overruled_by(const HbaRule &reject, const HbaRule &added) {
     const std::string rejected = prefix_bits(reject.address);
     const std::string admitted = prefix_bits(added.address);
-    if (reject.address == "all" || rejected.size() == 1 || reject.type.starts_with("hostno"))
+    if (reject.address == "all" || reject.address.ends_with("/0") || reject.type.starts_with("hostno"))
         return false;
     const auto covers = [&reject](const std::string &database) { return covers_database(reject, database); };
     return may_match_role(reject, added.users.front()) && std::ranges::any_of(added.databases, covers) &&

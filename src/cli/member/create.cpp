@@ -13,6 +13,7 @@
 #include "server_options.hpp"
 #include "server_settings.hpp"
 
+#include <algorithm>
 #include <iostream>
 #include <regex>
 
