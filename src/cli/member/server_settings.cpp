@@ -211,7 +211,7 @@ NewSettings::NewSettings(const CloneOptions &options, Session &source)
 
 void NewSettings::read_from_source() {
     if (from_source()) {
-        copied_ = settings_where(source_, "name IN ('lc_messages', 'lc_monetary', 'lc_numeric', 'lc_time', 'pg_ha.lease_duration')"
+        copied_ = settings_where(source_, "name IN ('lc_messages', 'lc_monetary', 'lc_numeric', 'lc_time', 'max_worker_processes', 'pg_ha.lease_duration')"
                                           " AND source IN ('configuration file', 'session')");
         return;
     }
