@@ -31,6 +31,7 @@ void Observer::heard(const std::string &name, const ObservedServer &server, Inst
         // A server that lived on had only lost its observer.
         if (lost_ && lost_->loss != Loss::silent && lost_->primary == name && same_life) {
             lost_.reset();
+            judged_at_ = never;
             primary_ = name;
         }
         return writable(name, now);
