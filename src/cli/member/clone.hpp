@@ -12,6 +12,7 @@
 
 namespace pg_ha::cli {
 
+CloneOptions parse_clone(CommandLine &line);
 int run_clone(const CloneOptions &options); // throws Failure
 
 struct CloneSource;
