@@ -51,6 +51,7 @@ is(admin(q{BEGIN; SELECT ha_config_replace('work_mem = 9MB', 'host all x all rej
 my $dir = $cluster->dir;
 $cluster->sql('london', q{SELECT pg_create_physical_replication_slot('spare' || n) FROM generate_series(1, 3) n});
 mkdir $cluster->data($_) . '/some_logs' or die "mkdir: $!\n" for qw(london rome);
+admin(q{ALTER ROLE postgres PASSWORD 'unknown to pg_hactl'});
 my @bad_settings = (
     [q{'wrok_mem', '1MB'}, qr/unrecognized configuration parameter "wrok_mem"/],
     [q{'work_mem', '1 lot'}, qr/invalid value for parameter "work_mem".*HINT: +Valid units/s],
@@ -92,6 +93,7 @@ my @bad_texts = (
     [q{hba => 'host all replicator all scram-sha-256'}, qr/lock out a member.*need the method scram/s],
     [q{hba => 'host all postgres all reject'}, qr/lock out an administrator.*from 127.0.0.1/s],
     [q{hba => 'local all all peer map=none'}, qr/lock out an administrator.*Unix socket/s],
+    [q{hba => 'local all all scram-sha-256'}, qr/lock out an administrator.*Unix socket.*need the method scram/s],
     [q{hba => '# END pg_ha'}, qr/contains a marker/],
     [q{hba => repeat('#', 300000)}, qr/too long/],
     [q{ident => 'map only'}, qr/line 1 of the rules for pg_ident.conf/],

@@ -153,8 +153,11 @@ bool still_works(const Login &login, const Outcome &before, const Outcome &after
         return false;
     if (after.method == before.method || after.method == uaTrust || (after.method == uaPeer && !login.identity.empty()))
         return true;
-    // A member sends no password in clear text, and has none if it needs none today.
-    if (login.is_member && (after.method == uaPassword || !asks_password(before.method)))
+    // A member sends no password in clear text.
+    if (login.is_member && after.method == uaPassword)
+        return false;
+    // A program has no password if it needs none today.
+    if ((login.is_member || login.is_local_superuser) && !asks_password(before.method))
         return false;
     return asks_password(after.method) && has_password_for(login.role, after.method);
 }
@@ -177,7 +180,7 @@ Login local_superuser() {
     const passwd *user = getpwuid(geteuid());
     const char *role = nullptr;
     guarded([&role] { role = GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false); });
-    return {role, "", user != nullptr ? user->pw_name : ""};
+    return {.role = role, .address = "", .identity = user != nullptr ? user->pw_name : "", .is_local_superuser = true};
 }
 
 } // namespace

@@ -15,6 +15,9 @@ struct Login {
 
     // A member logs in for replication too. Unlike a person, it cannot switch to another authentication method.
     bool is_member = false;
+
+    // The login of pg_hactl on a member's host, which cannot begin to send a password.
+    bool is_local_superuser = false;
 };
 
 // Throws a Refusal if one of the cluster's lines has an error on this member, with this value of ssl.
