@@ -195,6 +195,14 @@ std::string read_text(const std::string &path) {
     return text.str();
 }
 
+std::string read_whole_file(const std::string &path) {
+    const Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+    struct stat status = {};
+    if (file.get() < 0 || ::fstat(file.get(), &status) != 0)
+        fail("open file", path);
+    return read_up_to(file.get(), static_cast<std::size_t>(status.st_size), path);
+}
+
 void move_loosely(const std::string &from, const std::string &to) {
     if (::rename(from.c_str(), to.c_str()) != 0)
         fail("rename to \"" + to + "\"", from);

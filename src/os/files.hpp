@@ -25,6 +25,7 @@ void link_file(const std::string &from, const std::string &to);     // a second 
 void make_link(const std::string &target, const std::string &path); // symbolic, over what is there
 void write_file(const std::string &path, const std::string &text);
 std::string read_text(const std::string &path);            // empty: no such file
+std::string read_whole_file(const std::string &path);      // throws on every error; not for files in /proc
 void move(const std::string &from, const std::string &to); // over what is there
 // The exception: not durable before both directories are synced.
 void move_loosely(const std::string &from, const std::string &to);

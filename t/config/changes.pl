@@ -107,6 +107,10 @@ chmod 0555, $etc;
 like(admin(q{SELECT ha_config_set('jit', 'on')}), qr/member "rome" refuses.*could not replace file/,
     'a member that could not write its files refuses');
 chmod 0755, $etc;
+chmod 0200, "$etc/rules";
+like(admin(q{SELECT ha_config_set('jit', 'on')}), qr/member "rome" refuses.*could not open file/,
+    'so does one that cannot read them');
+chmod 0640, "$etc/rules";
 admin('ALTER FUNCTION ha_config_peer RENAME TO of_a_later_release');
 $cluster->poll($_, q{SELECT to_regproc('ha_config_peer')}, '', "$_ lacks the function") for qw(paris rome);
 like(admin(q{SELECT ha_config_set('jit', 'on')}), qr/55000: member "paris".*before 1.2/, 'an older release is named');

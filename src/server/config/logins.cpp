@@ -2,8 +2,8 @@
 #include "logins.hpp"
 
 #include "blocks.hpp"
+#include "member_files.hpp"
 #include "peers.hpp"
-#include "os/files.hpp"
 #include "replace_file.hpp"
 #include "server.hpp"
 #include "shared/compat.hpp"
@@ -36,8 +36,8 @@ class CandidateFile {
 public:
     CandidateFile(char *&file_name, const std::string &body)
         : original_(file_name), path_(original_ + ".pg_ha_trial"),
-          text_(with_block(os::read_text(original_), body, Place::top, original_)), name_(file_name, path_.data()) {
-        if (text_ == os::read_text(original_))
+          text_(with_block(read_config_file(original_), body, Place::top, original_)), name_(file_name, path_.data()) {
+        if (text_ == read_config_file(original_))
             file_name = original_.data();
         else
             Replacement(path_, text_, 0600).commit();

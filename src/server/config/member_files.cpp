@@ -18,6 +18,7 @@ extern "C" {
 
 #include <list>
 #include <sstream>
+#include <system_error>
 #include <unistd.h>
 
 namespace pg_ha::config {
@@ -79,23 +80,23 @@ std::vector<RulesFile> rules_files(const Content &content) {
 }
 
 bool is_outdated(const RulesFile &file) {
-    const std::optional<Block> block = find_block(os::read_text(file.path), file.path);
+    const std::optional<Block> block = find_block(read_config_file(file.path), file.path);
     return block ? !block->was_written_as(file.body) : !file.body.empty();
 }
 
 bool is_edited(const RulesFile &file) {
-    const std::optional<Block> block = find_block(os::read_text(file.path), file.path);
+    const std::optional<Block> block = find_block(read_config_file(file.path), file.path);
     return block && block->is_edited();
 }
 
 bool managed_file_is_outdated(const Version &version) {
     if (version.number == 0)
         return access(managed_path().c_str(), F_OK) == 0;
-    return os::read_text(managed_path()).find(stamp_line(version)) == std::string::npos;
+    return read_config_file(managed_path()).find(stamp_line(version)) == std::string::npos;
 }
 
 std::string settings_block() {
-    return find_block(os::read_text(ConfigFileName), ConfigFileName).value_or(Block{}).body;
+    return find_block(read_config_file(ConfigFileName), ConfigFileName).value_or(Block{}).body;
 }
 
 bool includes_managed_file() { return settings_block().find(include_line()) != std::string::npos; }
@@ -119,7 +120,7 @@ struct Plan {
 
     Plan(const Version &version, bool edited_too) {
         const auto set_block = [this](const std::string &path, const std::string &body, Place place) {
-            const std::string old = os::read_text(path), text = with_block(old, body, place, path);
+            const std::string old = read_config_file(path), text = with_block(old, body, place, path);
             if (text != old)
                 blocks.emplace_back(path, text, pg_file_create_mode);
         };
@@ -166,7 +167,7 @@ void fall_back(int code, Datum) {
     if (code == 0 || getpid() != PostmasterPid)
         return;
     (void)run_cpp([] {
-        if (access(previous_path().c_str(), F_OK) != 0 || os::read_text(previous_path()) == started_with ||
+        if (access(previous_path().c_str(), F_OK) != 0 || read_config_file(previous_path()) == started_with ||
             rename(previous_path().c_str(), managed_path().c_str()) != 0)
             return;
         (void)sync_directory(parent_of(managed_path()));
@@ -177,6 +178,16 @@ void fall_back(int code, Datum) {
 }
 
 } // namespace
+
+std::string read_config_file(const std::string &path) {
+    try {
+        return os::read_whole_file(path);
+    } catch (const std::system_error &error) {
+        if (error.code() != std::errc::no_such_file_or_directory || path == ConfigFileName || path == HbaFileName)
+            throw;
+        return "";
+    }
+}
 
 Settings parse_settings(std::string text) {
     if (text.empty())
@@ -244,7 +255,7 @@ std::string find_drift(const Version &version) {
     for (const RulesFile &file : rules_files(version.content))
         if (is_outdated(file) || is_edited(file))
             found.push_back("the cluster's block in " + in_quotes(file.path) + " was edited or removed");
-    if (os::read_text(managed_path()) != managed_text(version))
+    if (read_config_file(managed_path()) != managed_text(version))
         found.push_back(in_quotes(managed_path()) + " was edited or removed");
     if (version.number != 0 && !includes_managed_file())
         found.push_back(in_quotes(ConfigFileName) + " does not include " + managed_name);
@@ -255,14 +266,14 @@ std::string find_drift(const Version &version) {
 
 void prepare_fallback() {
     // A server outside a cluster has no worker that would write the newer settings again.
-    if (!run_cpp([] { started_with = os::read_text(managed_path()); }).failed && standing() == Standing::member)
+    if (!run_cpp([] { started_with = read_config_file(managed_path()); }).failed && standing() == Standing::member)
         on_proc_exit(fall_back, 0);
 }
 
 void update_fallback() {
-    if (os::read_text(managed_path()) == started_with)
+    if (read_config_file(managed_path()) == started_with)
         (void)unlink(previous_path().c_str());
-    else if (access(previous_path().c_str(), F_OK) == 0 && os::read_text(previous_path()) != started_with)
+    else if (access(previous_path().c_str(), F_OK) == 0 && read_config_file(previous_path()) != started_with)
         keep_started_settings();
 }
 

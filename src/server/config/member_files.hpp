@@ -8,6 +8,9 @@
 
 namespace pg_ha::config {
 
+// Throws std::system_error on any error. A missing file is empty, unless it is postgresql.conf or pg_hba.conf.
+std::string read_config_file(const std::string &path);
+
 // Text in the syntax of postgresql.conf. Throws a Refusal for a syntax error or an include directive.
 Settings parse_settings(std::string text);
 

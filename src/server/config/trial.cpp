@@ -99,7 +99,7 @@ public:
         write_scratch_file(path("postgresql.conf"), trial_settings(lines));
         std::string control;
         guarded([] { LWLockAcquire(ControlFileLock, LW_SHARED); });
-        const Failure failure = run_cpp([&control] { control = os::read_text("global/pg_control"); });
+        const Failure failure = run_cpp([&control] { control = os::read_whole_file("global/pg_control"); });
         guarded([] { LWLockRelease(ControlFileLock); });
         if (failure.failed)
             throw std::runtime_error(failure.text);

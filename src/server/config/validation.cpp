@@ -6,7 +6,6 @@
 #include "logins.hpp"
 #include "member_files.hpp"
 #include "peers.hpp"
-#include "os/files.hpp"
 #include "rules.hpp"
 #include "shared/compat.hpp"
 #include "shared/guc.hpp"
@@ -60,7 +59,7 @@ struct Findings {
 };
 
 bool block_differs(const char *path, const std::string &body) {
-    return find_block(os::read_text(path), path).value_or(Block{}).body != body;
+    return find_block(read_config_file(path), path).value_or(Block{}).body != body;
 }
 
 // All but the logins. A value that this member overrides is tried too, because the override may be removed.

@@ -10,6 +10,7 @@
 #include "restart.hpp"
 
 #include "os/descriptor.hpp"
+#include "os/files.hpp"
 #include "reexec.hpp"
 #include "shared/entry.hpp"
 #include "shared/guc.hpp"
@@ -26,7 +27,6 @@ extern "C" {
 #include <csignal>
 #include <fcntl.h>
 #include <sys/mman.h>
-#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -60,14 +60,6 @@ emit_log_hook_type log_hook_before_restart = nullptr;
 shmem_startup_hook_type shmem_hook_before_restart = nullptr;
 
 std::string previous_settings_file() { return std::string(state_directory()) + "/previous_settings"; }
-
-std::string whole_file(const std::string &path) {
-    const Fd file(open(path.c_str(), O_RDONLY | O_CLOEXEC));
-    struct stat status = {};
-    if (file.get() < 0 || fstat(file.get(), &status) != 0)
-        fail("open file", path);
-    return read_up_to(file.get(), static_cast<std::size_t>(status.st_size), path);
-}
 
 // ---- signals ----
 
@@ -123,7 +115,7 @@ void keep_first_error(ErrorData *error) {
 
 // The lock file keeps the postmaster's status until the last exit callback.
 bool has_finished_starting() {
-    const std::string lock_file = whole_file("postmaster.pid");
+    const std::string lock_file = os::read_whole_file("postmaster.pid");
     return lock_file.find("\n" PM_STATUS_READY) != std::string::npos ||
            lock_file.find("\n" PM_STATUS_STANDBY) != std::string::npos;
 }
@@ -144,7 +136,7 @@ void append_previous_settings() {
 void remove_previous_settings() {
     if (access(PG_AUTOCONF_FILENAME, F_OK) != 0)
         return;
-    const std::size_t start = whole_file(PG_AUTOCONF_FILENAME).find(fallback_marker);
+    const std::size_t start = os::read_whole_file(PG_AUTOCONF_FILENAME).find(fallback_marker);
     if (start != std::string::npos && truncate(PG_AUTOCONF_FILENAME, static_cast<off_t>(start)) != 0)
         fail("truncate file", PG_AUTOCONF_FILENAME);
 }
@@ -184,7 +176,7 @@ void start_with_previous_settings() {
 
 void start_with_new_settings() {
     const Failure failure = run_cpp([] {
-        setenv(previous_settings_variable, whole_file(previous_settings_file()).c_str(), 1);
+        setenv(previous_settings_variable, os::read_whole_file(previous_settings_file()).c_str(), 1);
         unlink(previous_settings_file().c_str());
     });
     if (failure.failed)
