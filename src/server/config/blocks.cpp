@@ -28,18 +28,27 @@ std::string_view line_at(const std::string &text, std::size_t offset) {
     return std::string_view(text).substr(offset, newline == std::string::npos ? newline : newline + 1 - offset);
 }
 
+// Empty unless the line has the format in which pg_hactl writes a rule for the members.
+std::string_view role_of_member_line(std::string_view line) {
+    if (!line.starts_with("host") || line.find('\\') != std::string::npos)
+        return {};
+    const std::string_view fields = line.substr(std::min(line.find(' '), line.size()));
+    for (const std::string_view databases : {"  replication,postgres  ", "  postgres  "})
+        if (fields.starts_with(databases))
+            return fields.substr(databases.size(), fields.find("  ", databases.size()) - databases.size());
+    return {};
+}
+
+// All rules below one comment are for the same role.
 std::size_t end_of_member_lines(const std::string &text) {
     std::size_t offset = 0;
-    for (bool inside = false;;) {
-        const std::string_view line = line_at(text, offset);
-        const std::string_view fields = line.substr(std::min(line.find(' '), line.size()));
-        const bool is_rule = line.starts_with("host") &&
-                             (fields.starts_with("  replication,postgres  ") || fields.starts_with("  postgres  "));
-        inside = line.starts_with(members_comment) || (inside && is_rule && line.find('\\') == std::string::npos);
-        if (!inside)
-            return offset;
-        offset += line.size();
+    while (line_at(text, offset).starts_with(members_comment)) {
+        offset += line_at(text, offset).size();
+        const std::string_view role = role_of_member_line(line_at(text, offset));
+        while (!role.empty() && role_of_member_line(line_at(text, offset)) == role)
+            offset += line_at(text, offset).size();
     }
+    return offset;
 }
 
 } // namespace

@@ -57,6 +57,8 @@ TEST(ConfigBlocks, ABlockFollowsTheLinesOfMembersAndThenStaysInPlace) {
     const std::string with = with_block(members + "host all all all md5\n", "x\n", Place::top, "file");
     EXPECT_EQ(block_in(with).begin, members.size());
     EXPECT_EQ(block_in(with_block("own\n" + with, "y\n", Place::top, "file")).begin, members.size() + 4);
+    const std::string own = "host  postgres  monitor  ::1/128  md5\n";
+    EXPECT_EQ(block_in(with_block(members + own, "x\n", Place::top, "file")).begin, members.size());
 }
 
 TEST(ConfigBlocks, AnEditedBlockIsNotAnOutdatedOne) {
