@@ -44,6 +44,7 @@ is(admin('SELECT version FROM ha_config_current'), '0', 'there is no version');
 is(admin(q{SELECT count(*) FROM ha_health WHERE "check" = 'config_drift'}), '0', 'and no check for drift');
 $cluster->poll($_, q{SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'pg_ha config'}, '0',
     "$_ runs no config worker") for $cluster->names;
+is(admin('REFRESH MATERIALIZED VIEW ha_config_store'), '', 'the empty store can be refreshed, and must stay secret');
 is(admin(q{BEGIN; SELECT ha_config_replace('work_mem = 9MB', 'host all x all reject'); ROLLBACK}), '1',
     'a change is validated and rolled back');
 
@@ -154,7 +155,11 @@ is($cluster->file('rome', $_) =~ s/^# BEGIN pg_ha.*^# END pg_ha\r?\n//msr, $orig
 ok(-l "$etc/pg_hba.conf" && ((stat "$etc/rules")[2] & oct 777) == oct 640, 'a link and a mode stay');
 unlike($cluster->file('rome', 'pg_hba.conf'), qr/(?<!\r)\n/, 'so do the line endings');
 like(admin($_), qr/while it is in use/, "refused: $_")
-    for 'DROP EXTENSION pg_ha', 'REFRESH MATERIALIZED VIEW ha_config_store';
+    for 'DROP EXTENSION pg_ha', 'REFRESH MATERIALIZED VIEW ha_config_store',
+    'ALTER EXTENSION pg_ha DROP MATERIALIZED VIEW ha_config_store';
+admin('ALTER MATERIALIZED VIEW ha_config_store RENAME TO renamed');
+is(admin('SELECT version FROM ha_config_current'), '2', 'a renamed store keeps the configuration');
+admin('ALTER MATERIALIZED VIEW renamed RENAME TO ha_config_store');
 
 # -- other roles
 admin(q{CREATE ROLE mighty LOGIN BYPASSRLS IN ROLE pg_monitor, pg_read_all_data, pg_write_all_data;

@@ -87,6 +87,18 @@ void protect_store(Oid relation) {
         ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST);
 }
 
+// The materialized view that the statement would empty or take out of its extension, or null.
+const RangeVar *endangered_view(const ::Node *statement) {
+    if (IsA(statement, RefreshMatViewStmt))
+        return reinterpret_cast<const RefreshMatViewStmt *>(statement)->relation;
+    if (!IsA(statement, AlterExtensionContentsStmt))
+        return nullptr;
+    const auto *change = reinterpret_cast<const AlterExtensionContentsStmt *>(statement);
+    if (change->action > 0 || change->objtype != OBJECT_MATVIEW)
+        return nullptr;
+    return makeRangeVarFromNameList(reinterpret_cast<List *>(change->object));
+}
+
 void around_utility(PlannedStmt *planned, const char *query, bool read_only_tree, ProcessUtilityContext context,
                     ParamListInfo parameters, QueryEnvironment *environment, DestReceiver *destination,
                     QueryCompletion *completion) {
@@ -94,9 +106,8 @@ void around_utility(PlannedStmt *planned, const char *query, bool read_only_tree
     const VariableSetStmt *change = nullptr;
     if (IsA(statement, AlterSystemStmt) && is_in_use())
         change = reinterpret_cast<const AlterSystemStmt *>(statement)->setstmt;
-    if (IsA(statement, RefreshMatViewStmt) && is_in_use()) {
-        const Oid relation =
-            RangeVarGetRelid(reinterpret_cast<const RefreshMatViewStmt *>(statement)->relation, NoLock, true);
+    if (const RangeVar *view = endangered_view(statement); view != nullptr && is_in_use()) {
+        const Oid relation = RangeVarGetRelid(view, NoLock, true);
         raise_on_failure([relation] { protect_store(relation); });
     }
     const ProcessUtility_hook_type next = next_utility_hook != nullptr ? next_utility_hook : standard_ProcessUtility;

@@ -12,10 +12,13 @@ extern "C" {
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
+#include "catalog/pg_depend.h"
 #include "catalog/pg_extension.h"
+#include "commands/matview.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 }
@@ -52,6 +55,26 @@ Extension find_extension() {
         const auto *row = reinterpret_cast<Form_pg_extension>(GETSTRUCT(tuple));
         if (strcmp(NameStr(row->extname), "pg_ha") == 0)
             found = {row->oid, row->extnamespace};
+    }
+    systable_endscan(scan);
+    table_close(catalog, AccessShareLock);
+    return found;
+}
+
+// The extension has no other materialized view. May raise.
+Oid find_materialized_view(Oid extension) {
+    ScanKeyData keys[2];
+    ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
+                ObjectIdGetDatum(ExtensionRelationId));
+    ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(extension));
+    Oid found = InvalidOid;
+    Relation catalog = table_open(DependRelationId, AccessShareLock);
+    SysScanDesc scan = systable_beginscan(catalog, DependReferenceIndexId, true, nullptr, 2, keys);
+    while (HeapTuple tuple = systable_getnext(scan)) {
+        const auto *row = reinterpret_cast<Form_pg_depend>(GETSTRUCT(tuple));
+        if (row->deptype == DEPENDENCY_EXTENSION && row->classid == RelationRelationId &&
+            get_rel_relkind(row->objid) == RELKIND_MATVIEW)
+            found = row->objid;
     }
     systable_endscan(scan);
     table_close(catalog, AccessShareLock);
@@ -119,14 +142,13 @@ std::vector<StoredVersion> versions_from(int64 first) {
 
 } // namespace
 
-// Any role may have created a relation of this name while the extension was at 1.1.
+// Not by name: the store may have been renamed or moved, and any role may have created a relation of its name while the
+// extension was at 1.1.
 Oid store_relation() {
     Oid store = InvalidOid;
     guarded([&store] {
-        const Extension extension = find_extension();
-        const Oid named = get_relname_relid("ha_config_store", extension.schema);
-        if (OidIsValid(named) && getExtensionOfObject(RelationRelationId, named) == extension.oid)
-            store = named;
+        if (const Oid extension = find_extension().oid; OidIsValid(extension))
+            store = find_materialized_view(extension);
     });
     return store;
 }
@@ -161,8 +183,8 @@ std::vector<StoredVersion> stored_versions() { return versions_from(1); }
 void lock_store() {
     const Oid store = store_relation();
     if (!OidIsValid(store))
-        throw Refusal("the extension pg_ha has no relation \"ha_config_store\"", "", "Was it renamed or moved?",
-                      ERRCODE_UNDEFINED_TABLE);
+        throw Refusal("the extension pg_ha has no relation \"ha_config_store\"", "",
+                      "Add it again with ALTER EXTENSION, or create the extension again.", ERRCODE_UNDEFINED_TABLE);
     guarded([store] { LockRelationOid(store, ExclusiveLock); });
 }
 
@@ -191,6 +213,11 @@ int64 store_version(const Version &newest, const Content &content, int64 undo_to
         values[hba_column] = CStringGetTextDatum(content.hba.c_str());
         values[ident_column] = CStringGetTextDatum(content.ident.c_str());
         Relation relation = table_open(store, RowExclusiveLock);
+        // A REFRESH of the empty store has made it readable. The lock waits for the sessions that have seen it so.
+        if (RelationIsPopulated(relation)) {
+            LockRelationOid(store, AccessExclusiveLock);
+            SetMatViewPopulatedState(relation, false);
+        }
         // Logical decoding must not show the row: a rule can contain a password.
         heap_insert(relation, heap_form_tuple(RelationGetDescr(relation), values, nulls), GetCurrentCommandId(true),
                     HEAP_INSERT_NO_LOGICAL, nullptr);
