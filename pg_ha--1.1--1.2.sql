@@ -115,6 +115,7 @@ COMMENT ON FUNCTION ha_config_check() IS 'Raises an error unless this member wou
 CREATE FUNCTION ha_config_peer(request text, payload text) RETURNS text
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_config_peer(text, text) IS 'Internal; members call it on each other';
+GRANT EXECUTE ON FUNCTION ha_config_peer(text, text) TO PUBLIC; -- ALTER DEFAULT PRIVILEGES may have removed the default
 
 CREATE FUNCTION ha_config_versions(
     OUT version bigint, OUT id text, OUT changed_at timestamptz, OUT changed_by text, OUT changes text,
@@ -187,6 +188,7 @@ CREATE FUNCTION ha_run_request(requester text, operation text, arguments text[],
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 1;
 COMMENT ON FUNCTION ha_run_request(text, text, text[]) IS
     'For pg_hactl: runs a request that a superuser has authorized on another member';
+GRANT EXECUTE ON FUNCTION ha_request_challenge(), ha_run_request(text, text, text[]) TO PUBLIC;
 
 CREATE FUNCTION ha_restart(lower_limits boolean DEFAULT false) RETURNS void
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE

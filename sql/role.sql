@@ -1,7 +1,10 @@
 -- The predefined role ha_operator: what it may do, and what happens if a role of that name exists already.
 CREATE VIEW operator_functions AS
 SELECT proname FROM pg_proc, aclexplode(proacl) acl WHERE acl.grantee = to_regrole('ha_operator') ORDER BY 1;
+-- A site's default privileges must not close the functions that check the caller themselves.
+ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC;
 CREATE EXTENSION pg_ha;
+ALTER DEFAULT PRIVILEGES GRANT EXECUTE ON FUNCTIONS TO PUBLIC;
 SELECT rolcanlogin, pg_has_role(oid, 'pg_monitor', 'USAGE') AS monitors,
        pg_has_role(oid, 'pg_checkpoint', 'USAGE') AS checkpoints
 FROM pg_roles WHERE rolname = 'ha_operator';

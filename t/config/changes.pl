@@ -177,6 +177,8 @@ is(admin($hidden), '6|6', 'a superuser does');
 is(admin('SELECT tablename FROM pg_publication_tables'), 'ledger', 'no publication has the store');
 like($cluster->as_role('paris', 'replicator', q{SELECT ha_config_peer('validate', '10:jit = off' || E'\n' || '0:0:')}),
     qr/primary has not confirmed/, 'the replication role cannot have a change of its own tried');
+like(admin(q{CREATE ROLE boss SUPERUSER; SET ROLE boss; SELECT ha_config_peer('report', '')}), qr/\A\d+:/,
+    'a superuser needs no REPLICATION attribute');
 
 # -- undo goes back step by step
 is(admin('SELECT ha_config_undo()') . admin('SELECT ha_config_undo()'), '45', 'two changes are undone');

@@ -54,6 +54,9 @@ void create_state() {
         next_startup_hook();
 }
 
+// PostgreSQL 15 does not count a superuser in has_rolreplication().
+bool may_replicate(Oid role) { return superuser_arg(role) || has_rolreplication(role); }
+
 void after_authentication(Port *port, int status) {
     if (next_authentication_hook != nullptr)
         next_authentication_hook(port, status);
@@ -61,7 +64,7 @@ void after_authentication(Port *port, int status) {
         return;
     // Clients may have taken every connection, and the change may be the one that raises max_connections.
     if (port->application_name != nullptr && strcmp(port->application_name, peer_application_name) == 0 &&
-        has_rolreplication(get_role_oid(port->user_name, true)))
+        may_replicate(get_role_oid(port->user_name, true)))
         open_reserved_connections();
     admit_client(port);
     keep_parsed_rules();

@@ -196,7 +196,7 @@ std::string drift_of(const MemberRow &member, const ConfigStatus &own, int64 new
 
 void require_member_role() {
     require_library();
-    if (!has_rolreplication(GetUserId()))
+    if (!superuser() && !has_rolreplication(GetUserId()))
         ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
                         errmsg("must be superuser or have the attribute REPLICATION to call this function")));
 }

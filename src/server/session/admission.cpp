@@ -156,7 +156,7 @@ bool rewinds(const Port *port) {
     if (!port->application_name || strcmp(port->application_name, rejoin_application_name) != 0)
         return false;
     const Oid role = get_role_oid(port->user_name, true);
-    return OidIsValid(role) && has_rolreplication(role);
+    return OidIsValid(role) && (superuser_arg(role) || has_rolreplication(role));
 }
 
 // A superuser is a member of every role.
