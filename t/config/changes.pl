@@ -219,6 +219,33 @@ like(admin(q{SELECT ha_config_reset('ssl')}), qr/would lock out a member/, 'SSL 
 admin('SELECT ha_config_undo()');
 $cluster->wait_applied('london');
 
+# -- settings of PostgreSQL 17 that must not apply to pg_ha
+if (PgHaCluster::major($cluster->{bindir}) >= 17) {
+    admin(q{ALTER ROLE replicator SET transaction_timeout = '1ms'});
+    like(admin(q{SELECT ha_config_set('allow_alter_system', 'off')}), qr/\A\d+\z/,
+        'members validate a change despite transaction_timeout');
+    $cluster->everywhere('allow_alter_system', 'off', 'set');
+    is(admin('SELECT ha_set_voter(true); SHOW allow_alter_system'), "\noff", 'ha_set_voter() works, and leaves it off');
+    admin('ALTER ROLE replicator RESET transaction_timeout; SELECT ha_config_undo()');
+    $cluster->everywhere('allow_alter_system', 'on', 'undone');
+}
+
+# -- in the middle of a password rotation, paris accepts only the second of london's passwords
+my $hba = $cluster->data('paris') . '/pg_hba.conf';
+my $passwords = $cluster->state_directory('london') . '/password';
+my $own_rules = PgHaCluster::read_file($hba);
+my $reachable = q{SELECT reachable FROM ha_config_members WHERE member = 'paris'};
+admin(q{ALTER ROLE replicator PASSWORD 'second'});
+PgHaCluster::write_file($hba, "host postgres replicator all scram-sha-256\n$own_rules");
+admin('SELECT pg_reload_conf()', 'paris');
+$cluster->poll('london', $reachable, 'f', 'paris requires a password');
+PgHaCluster::write_file($passwords, "*:*:*:replicator:first\n*:*:*:replicator:second\n");
+$cluster->poll('london', $reachable, 't', 'london tries the other password');
+PgHaCluster::write_file($hba, $own_rules);
+admin('SELECT pg_reload_conf()', 'paris');
+unlink $passwords;
+$cluster->poll('london', $reachable, 't', 'paris requires none again');
+
 # -- clients have taken all connections of the primary
 my @clients;
 do { push @clients, PgHaSession->new($cluster, 'user=app port=' . $cluster->node('london')->{port}) }

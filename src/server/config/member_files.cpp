@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "member_files.hpp"
 
+#include "alter_system.hpp"
 #include "blocks.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
@@ -148,12 +149,11 @@ struct Plan {
 
 void reset_in_auto_conf(const std::string &name) {
     guarded([&name] {
-        allow_alter_system_here();
         AlterSystemStmt *statement = makeNode(AlterSystemStmt);
         statement->setstmt = makeNode(VariableSetStmt);
         statement->setstmt->kind = VAR_RESET;
         statement->setstmt->name = pstrdup(name.c_str());
-        AlterSystemSetConfigFile(statement);
+        run_alter_system(statement);
     });
     emit(LOG, "pg_ha: moved " + name + " from postgresql.auto.conf to " + in_quotes(ConfigFileName),
          "It would have overridden the cluster's value. It applies again when the cluster resets the setting.");

@@ -2,6 +2,7 @@
 #include "peers.hpp"
 
 #include "driver/conninfo_value.hpp"
+#include "driver/password_file.hpp"
 #include "shared/guc.hpp"
 #include "store.hpp"
 
@@ -17,23 +18,25 @@ namespace pg_ha::config {
 namespace {
 
 // A site's defaults for sessions must not change the result.
-constexpr char peer_options[] = "-c statement_timeout=0 -c lock_timeout=0 -c exit_on_error=off "
-                                "-c client_min_messages=error -c default_transaction_isolation=read\\ committed "
-                                "-c search_path=pg_catalog";
+std::string peer_options() {
+    std::string options = "-c statement_timeout=0 -c lock_timeout=0 -c idle_session_timeout=0 -c exit_on_error=off "
+                          "-c client_min_messages=error -c default_transaction_isolation=read\\ committed "
+                          "-c search_path=pg_catalog";
+    if (setting_named("transaction_timeout") != nullptr) // since PostgreSQL 17
+        options += " -c transaction_timeout=0";
+    return options;
+}
 
 class Call {
 public:
     Call(const MemberRow &member, const std::string &sql, const char *request, const std::string &payload)
         : answer{member}, sql_(sql), parameters_{request, payload.c_str()}, connection_(nullptr, PQfinish) {
-        const std::string conninfo = std::string(guc_replication_conninfo) +
-                                     " host=" + quote_conninfo(member.postgres_host) +
-                                     " port=" + std::to_string(member.postgres_port) + " dbname=" + home_database +
-                                     " application_name=" + peer_application_name +
-                                     " target_session_attrs=any client_encoding=" + GetDatabaseEncodingName() +
-                                     " options=" + quote_conninfo(peer_options);
-        connection_.reset(PQconnectStart(conninfo.c_str()));
-        if (PQstatus(connection_.get()) == CONNECTION_BAD)
-            give_up(PQerrorMessage(connection_.get()));
+        conninfo_ = std::string(guc_replication_conninfo) + " host=" + quote_conninfo(member.postgres_host) +
+                    " port=" + std::to_string(member.postgres_port) + " dbname=" + home_database +
+                    " application_name=" + peer_application_name +
+                    " target_session_attrs=any client_encoding=" + GetDatabaseEncodingName() +
+                    " options=" + quote_conninfo(peer_options());
+        start(conninfo_);
     }
 
     bool is_done() const { return !connection_; }
@@ -46,6 +49,8 @@ public:
             const PostgresPollingStatusType status = PQconnectPoll(connection);
             events_ = status == PGRES_POLLING_READING ? POLLIN : POLLOUT;
             if (status == PGRES_POLLING_READING || status == PGRES_POLLING_WRITING)
+                return;
+            if (status == PGRES_POLLING_FAILED && PQconnectionUsedPassword(connection) == 1 && try_next_password())
                 return;
             sent_ = status == PGRES_POLLING_OK && PQsetnonblocking(connection, 1) == 0 &&
                     PQsendQueryParams(connection, sql_.c_str(), 2, nullptr, parameters_, nullptr, nullptr, 0) == 1;
@@ -66,6 +71,22 @@ public:
     Answer answer;
 
 private:
+    void start(const std::string &conninfo) {
+        connection_.reset(PQconnectStart(conninfo.c_str()));
+        events_ = POLLOUT;
+        if (PQstatus(connection_.get()) == CONNECTION_BAD)
+            give_up(PQerrorMessage(connection_.get()));
+    }
+
+    // The file keeps its order, because this member may have another password than the primary.
+    bool try_next_password() {
+        const std::vector<std::string> passwords = other_passwords(state_directory());
+        if (passwords_tried_ >= passwords.size())
+            return false;
+        start(conninfo_ + " password=" + quote_conninfo(passwords[passwords_tried_++]));
+        return true;
+    }
+
     void take_result() {
         const std::unique_ptr<PGresult, void (*)(PGresult *)> result(PQgetResult(connection_.get()), PQclear);
         const auto field = [&result](int code) -> std::string {
@@ -96,6 +117,8 @@ private:
     const std::string &sql_;
     const char *parameters_[2];
     std::unique_ptr<PGconn, void (*)(PGconn *)> connection_;
+    std::string conninfo_;
+    std::size_t passwords_tried_ = 0;
     short events_ = POLLOUT;
     bool sent_ = false;
 };

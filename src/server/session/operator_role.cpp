@@ -8,6 +8,7 @@
 // Nothing here has a destructor, so an ERROR may leave from anywhere.
 #include "driver/operations.hpp"
 
+#include "config/alter_system.hpp"
 #include "spi.hpp"
 
 extern "C" {
@@ -105,7 +106,7 @@ Datum ha_grant_operator(PG_FUNCTION_ARGS) {
 Datum ha_set_voter(PG_FUNCTION_ARGS) {
     const char *command = psprintf("ALTER SYSTEM SET pg_ha.voter = %s", PG_GETARG_BOOL(0) ? "on" : "off");
     const auto *parsed = static_cast<const RawStmt *>(linitial(raw_parser(command, RAW_PARSE_DEFAULT)));
-    AlterSystemSetConfigFile(reinterpret_cast<AlterSystemStmt *>(parsed->stmt));
+    pg_ha::config::run_alter_system(reinterpret_cast<AlterSystemStmt *>(parsed->stmt));
     (void)DirectFunctionCall1(pg_reload_conf, static_cast<Datum>(0));
     PG_RETURN_VOID();
 }
