@@ -70,7 +70,7 @@ my @bad_settings = (
     [q{'max_replication_slots', '3'}, qr/existing slots must fit/],
     [q{'max_connections', '3'}, qr/must be less than max_connections/],
     [q{'max_connections', '5'}, qr/Too few connections/],
-    [q{'max_worker_processes', '2'}, qr/workers of pg_ha/],
+    [q{'max_worker_processes', '5'}, qr/workers of pg_ha/],
     [q{'hot_standby', 'false'}, qr/hot_standby cannot be "off"/],
     [q{'ssl', 'on'}, qr/could not load server certificate file/],
     [q{'shared_buffers', '7TB'}, qr/MB of shared memory/],

@@ -90,9 +90,6 @@ constexpr ShortestTimeout shortest_timeouts[] = {
     {"wal_sender_timeout", 1000},  {"wal_receiver_timeout", 1000},
 };
 
-// Six of pg_ha's workers, one for a catalog scan, and the launcher of logical replication.
-constexpr long workers_min = 8;
-
 class Examination {
 public:
     Examination(const Settings &values, const Names &changed) : values_(values), changed_(changed) {}
@@ -122,7 +119,6 @@ void check_limits(const Examination &settings, const Needs &needs) {
                               "The existing slots must fit, and one slot for each member.");
     settings.require_at_least("max_prepared_transactions", needs.prepared_transactions,
                               "The server would not start with the transactions that are prepared now.");
-    settings.require_at_least("max_worker_processes", workers_min, "The workers of pg_ha might not start.");
 
     const long reserved = settings.number("superuser_reserved_connections") + settings.number("reserved_connections");
     const long least = reserved + needs.data_members + 2;
@@ -158,7 +154,6 @@ const Names &examined_settings() {
         Names all = {"max_wal_senders",
                      "max_replication_slots",
                      "max_prepared_transactions",
-                     "max_worker_processes",
                      "max_connections",
                      "superuser_reserved_connections",
                      "reserved_connections",
@@ -192,6 +187,14 @@ void check_values(const Settings &values, const Names &changed, const Needs &nee
         settings.refuse_if(settings.number(name) > 0, name, "It would delay every login.",
                            "For debugging, set it on one member with ALTER SYSTEM.");
     check_limits(settings, needs);
+}
+
+// The cluster works without the catalog scan, so its slot counts only in a change of the limit itself.
+void check_worker_slots(long missing, const Names &changed) {
+    if (missing > (changed.contains("max_worker_processes") ? 0 : 1))
+        throw Refusal("max_worker_processes would leave no slot for some workers of pg_ha",
+                      "Preloaded libraries and settings such as pg_ha.http_port add workers.",
+                      "Raise max_worker_processes by at least " + std::to_string(missing) + " in the same change.");
 }
 
 } // namespace pg_ha::config

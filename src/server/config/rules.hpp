@@ -27,4 +27,7 @@ const Names &examined_settings();
 // `changed` are examined, so a member's existing oddity blocks no other change. Throws a Refusal.
 void check_values(const Settings &values, const Names &changed, const Needs &needs);
 
+// `missing` workers of pg_ha would have no slot, and the catalog scan is the first to lose its slot. Throws a Refusal.
+void check_worker_slots(long missing, const Names &changed);
+
 } // namespace pg_ha::config

@@ -9,9 +9,11 @@
 #include "shared/compat.hpp"
 #include "shared/guc.hpp"
 #include "shared/health.hpp"
+#include "shared/workers.hpp"
 
 extern "C" {
 #include "miscadmin.h"
+#include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
 }
@@ -31,6 +33,7 @@ namespace {
 // In the environment of the trial server. The value is "load" if it is to load the libraries of sessions, too.
 constexpr char trial_variable[] = "PG_HA_CONFIG_TRIAL";
 constexpr char values_file[] = "values";
+constexpr char missing_workers_key[] = "missing workers"; // in that file
 constexpr uint64 trial_timeout_ns = 20 * second_ns;
 
 bool any_changed(const Names &changed, std::initializer_list<const char *> prefixes) {
@@ -50,6 +53,15 @@ void write_scratch_file(const std::string &path, const std::string &text) {
 
 shmem_request_hook_type hook_before_trial = nullptr;
 
+// Stands for a worker that starts on demand, and so gets a slot only after those of all libraries.
+void register_placeholder_worker(const char *name) {
+    BackgroundWorker worker = {};
+    strlcpy(worker.bgw_name, name, BGW_MAXLEN);
+    strlcpy(worker.bgw_library_name, "postgres", BGW_MAXLEN); // no other library may register a worker this late
+    worker.bgw_flags = BGWORKER_SHMEM_ACCESS;
+    register_or_note_missing(&worker);
+}
+
 // All of shared_preload_libraries are loaded by now.
 void report_trial() {
     if (hook_before_trial != nullptr)
@@ -59,8 +71,10 @@ void report_trial() {
         if (const char *archiver = GetConfigOption("archive_library", false, false); archiver[0] != '\0')
             load_file(archiver, false);
     }
+    register_placeholder_worker("pg_ha config");
+    register_placeholder_worker("pg_ha scanner");
     raise_on_failure([] {
-        Fields fields;
+        Fields fields = {missing_workers_key, std::to_string(missing_workers().count)};
         for (const std::string &name : examined_settings()) {
             const char *value = nullptr;
             guarded([&] { value = GetConfigOption(name.c_str(), true, false); });
@@ -248,7 +262,7 @@ bool install_in_trial() {
     return true;
 }
 
-bool try_settings(const Lines &lines, const Names &changed) {
+TrialResult try_settings(const Lines &lines, const Names &changed) {
     // A key with a passphrase may need an operator at each start, so a certificate in use is not loaded without need.
     const bool with_ssl = !EnableSSL || any_changed(changed, {"ssl"});
     const bool with_libraries =
@@ -267,7 +281,7 @@ bool try_settings(const Lines &lines, const Names &changed) {
     if (values.at("logging_collector") == "on" &&
         any_changed(changed, {"logging_collector", "log_directory", "log_filename"}))
         check_log_file(values);
-    return !with_ssl || values.at("ssl") == "on";
+    return {!with_ssl || values.at("ssl") == "on", std::stol(values.at(missing_workers_key))};
 }
 
 } // namespace pg_ha::config

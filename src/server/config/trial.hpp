@@ -9,8 +9,13 @@
 
 namespace pg_ha::config {
 
+struct TrialResult {
+    bool ssl = false;
+    long missing_workers = 0; // of pg_ha, including the config worker and the catalog scan
+};
+
 // Throws a Refusal if the server would not start with `lines`, or if one of the `changed` settings breaks a rule.
-// Returns the value of ssl. The caller holds the FilesLock.
-bool try_settings(const Lines &lines, const Names &changed);
+// The caller holds the FilesLock.
+TrialResult try_settings(const Lines &lines, const Names &changed);
 
 } // namespace pg_ha::config

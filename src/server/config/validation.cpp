@@ -62,6 +62,13 @@ bool block_differs(const char *path, const std::string &body) {
     return find_block(read_config_file(path), path).value_or(Block{}).body != body;
 }
 
+// Returns the value of ssl. Without a slot for the config worker, a member would refuse every later change.
+bool try_change(const Lines &lines, const Names &changed) {
+    const TrialResult result = try_settings(lines, changed);
+    check_worker_slots(result.missing_workers, changed);
+    return result.ssl;
+}
+
 // All but the logins. A value that this member overrides is tried too, because the override may be removed.
 Findings validate_content(const Content &content) {
     rehearse_writing(content);
@@ -69,7 +76,7 @@ Findings validate_content(const Content &content) {
     const Lines before = read_lines(), after = with_cluster_settings(before, content.settings);
     const Names changed = changed_names(cluster_settings_in(before), content.settings);
     if (!changed.empty())
-        findings.ssl = try_settings(after, changed);
+        findings.ssl = try_change(after, changed);
     Lines without_overrides = after;
     for (const Line &line : overrides_in(after)) {
         if (!changed.contains(line.name))
@@ -80,7 +87,7 @@ Findings validate_content(const Content &content) {
         });
     }
     if (!findings.overrides.empty())
-        try_settings(without_overrides, changed);
+        try_change(without_overrides, changed);
     findings.changes_logins = findings.ssl != EnableSSL || block_differs(HbaFileName, content.hba) ||
                               block_differs(IdentFileName, content.ident);
     if (findings.changes_logins)

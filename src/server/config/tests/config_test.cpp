@@ -118,7 +118,7 @@ TEST(ConfigRules, ValuesAreRefusedAtTheirLimitAndOnlyWhenTheyChange) {
                             {"max_connections", "4", "5"},        {"max_prepared_transactions", "1", "2"},
                             {"wal_level", "replica", "logical"},  {"statement_timeout", "99", "100"},
                             {"wal_sender_timeout", "999", "0"},   {"post_auth_delay", "1", "0"},
-                            {"restart_after_crash", "off", "on"}, {"max_worker_processes", "7", "8"}};
+                            {"restart_after_crash", "off", "on"}};
     for (const Fields &each : cases) {
         const std::string &name = each[0];
         EXPECT_TRUE(examined_settings().contains(name)) << name;
@@ -126,6 +126,13 @@ TEST(ConfigRules, ValuesAreRefusedAtTheirLimitAndOnlyWhenTheyChange) {
         EXPECT_NO_THROW(check_values({{name, each[1]}}, {"jit"}, needs)) << name;
         EXPECT_NO_THROW(check_values({{name, each[2]}}, {name}, needs)) << name;
     }
+}
+
+TEST(ConfigRules, EveryChangeMustLeaveASlotForTheConfigWorker) {
+    EXPECT_THROW(check_worker_slots(2, {"shared_preload_libraries"}), Refusal);
+    EXPECT_NO_THROW(check_worker_slots(1, {"shared_preload_libraries"}));
+    EXPECT_THROW(check_worker_slots(1, {"max_worker_processes"}), Refusal);
+    EXPECT_NO_THROW(check_worker_slots(0, {"max_worker_processes"}));
 }
 
 TEST(ConfigFiles, AReplacementKeepsModeAndLinkAndLeavesNothingBehind) {
