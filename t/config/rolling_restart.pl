@@ -94,6 +94,8 @@ subtest 'a change with which the first standby does not start is rolled back' =>
     PgHaCluster::write_file("$dir/restart", join ' ', "cd $dir; $cluster->{bindir}/pg_ctl -D", $cluster->etc($first),
         'stop; exec', "$cluster->{bindir}/pg_ctl -D", $cluster->etc($first), "-l $first.log start\n");
     for my $command ([], ['--command', "sh $dir/restart"]) {
+        # A member that overrides the setting has no pending restart, but has not tried the new value either.
+        alter_system($other, 'SET logging_collector = off') if @{$command};
         $ctl->says(0, qr{in effect}, 'it passes the validation',
             qw(config set logging_collector=on log_filename=server.log), on($other));
         $ctl->says(0, qr{in effect}, 'another change follows', qw(config set work_mem=7MB), on($other));
@@ -105,6 +107,7 @@ subtest 'a change with which the first standby does not start is rolled back' =>
             'off7MB off7MB off7MB', 'all members run, and keep the later change');
         unlike($cluster->sql($other, 'SELECT settings FROM ha_config_current'), qr{logging_collector}, 'it is gone');
     }
+    alter_system($other, 'RESET logging_collector');
     unlike(PgHaCluster::read_file($cluster->data($first) . '/postgresql.auto.conf'), qr{logging_collector},
         'the fallback has left no override');
     $ctl->says(0, qr{no server had to be restarted}, 'no restart is left', @rolling, on($other));

@@ -155,6 +155,20 @@ int report_change(Cluster &cluster, const ConfigVersion &before, const std::stri
 
 void wait_for_config(Cluster &cluster) { wait_until_loaded(cluster, "0"); }
 
+Overrides config_overrides(Cluster &cluster) {
+    Overrides overrides;
+    try {
+        Connection primary = cluster.primary();
+        const Answer rows =
+            primary.session.ask("SELECT member, name FROM " + primary.schema + "ha_config WHERE overridden");
+        for (std::size_t row = 0; row < rows.rows(); row++)
+            overrides.emplace(rows.text(row, "member"), rows.text(row, "name"));
+    } catch (const Failure &) {
+        os::leave_if_stopped();
+    }
+    return overrides;
+}
+
 bool roll_back_settings(Cluster &cluster, const std::vector<std::string> &names, const std::string &time) {
     const ConfigVersion current = current_config(cluster);
     Connection primary = cluster.primary();

@@ -10,6 +10,9 @@
 #include <string>
 #include <vector>
 
+#include <set>
+#include <utility>
+
 namespace pg_ha::cli {
 
 inline constexpr const char *change_exit_status =
@@ -42,6 +45,10 @@ int report_change(Cluster &cluster, const ConfigVersion &before, const std::stri
 
 // Waits until every live member has loaded the newest version.
 void wait_for_config(Cluster &cluster);
+
+// Pairs of a member and a cluster-wide setting for which it has its own value. Empty if this login cannot find out.
+using Overrides = std::set<std::pair<std::string, std::string>>;
+Overrides config_overrides(Cluster &cluster);
 
 // Returns these settings to the values that the cluster had for them at that time, in seconds since 1970.
 // False if it had the same.

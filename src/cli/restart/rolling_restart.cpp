@@ -59,20 +59,23 @@ bool is_lasting(const Failure &failure) {
            state == sqlstate::invalid_password || state == sqlstate::insufficient_privilege;
 }
 
-// The settings that no member runs with yet.
-std::vector<std::string> pending_everywhere(const RollingServers &servers) {
-    std::map<std::string, std::size_t> counts;
-    for (const RollingServer &server : servers) {
-        for (const std::string &name : server.pending)
-            counts[name]++;
-        for (std::size_t i = 0; server.limits && i < recovery_parameter_names.size(); i++)
-            counts[recovery_parameter_names[i]] += server.limits->configured[i] != server.limits->running[i];
-    }
-    std::vector<std::string> names;
-    for (const auto &[name, count] : counts)
-        if (count == servers.size())
-            names.push_back(name);
+// Including the recovery limits.
+std::set<std::string> pending_on(const RollingServer &server) {
+    std::set<std::string> names(server.pending.begin(), server.pending.end());
+    for (std::size_t i = 0; server.limits && i < recovery_parameter_names.size(); i++)
+        if (server.limits->configured[i] != server.limits->running[i])
+            names.insert(recovery_parameter_names[i]);
     return names;
+}
+
+// The server's pending settings whose cluster-wide value no member runs with yet.
+std::vector<std::string> untried_settings(const Survey &survey, const std::string &name, const Overrides &overrides) {
+    std::set<std::string> settings = pending_on(survey.server(name));
+    for (const RollingServer &other : survey.servers)
+        std::erase_if(settings, [&](const std::string &setting) {
+            return !pending_on(other).contains(setting) && !overrides.contains({other.name, setting});
+        });
+    return {settings.begin(), settings.end()};
 }
 
 class RollingRestart {
@@ -293,7 +296,7 @@ std::string RollingRestart::restart_by_command(const Survey &before, const std::
     } catch (const Failure &) {
         os::leave_if_stopped();
     }
-    const bool may_fall_back = before.server(name).limits && !pending_everywhere(before.servers).empty();
+    const bool may_fall_back = before.server(name).limits && !pending_on(before.server(name)).empty();
     if (started == old.started || !may_fall_back || (!started && !run_command(old.address).empty()))
         throw Failure("the command for " + name + " failed: " + failure,
                       "The other members keep running. Check that this server runs. " + std::string(repeat_hint));
@@ -327,7 +330,7 @@ void RollingRestart::roll_back(const Survey &before, const std::string &name, co
     std::string hint =
         "Correct the settings on " + name + ", or its next ordinary start fails the same way. " + repeat_hint;
     try {
-        const std::vector<std::string> names = pending_everywhere(before.servers);
+        const std::vector<std::string> names = untried_settings(before, name, config_overrides(cluster_));
         if (!names.empty() &&
             roll_back_settings(cluster_, names, before.postmasters.at(before.primary()->name).started))
             hint =
