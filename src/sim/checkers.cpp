@@ -307,7 +307,7 @@ void Checkers::sent(Host &host, const Message &message) {
         newest_resignation_ = std::max(newest_resignation_, request->resigned); // its own: it gives one term up for the next
     if (const Resign *resign = std::get_if<Resign>(&message.body)) {
         newest_resignation_ = std::max(newest_resignation_, {message.term, message.incarnation});
-        if (resign->successor != NodeId::none)
+        if (resign->successor != NodeId::none && resign->successor != message.from)
             handed_over(host, resign->successor);
     }
     if (const Heartbeat *heartbeat = std::get_if<Heartbeat>(&message.body);

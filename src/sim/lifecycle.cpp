@@ -199,7 +199,13 @@ void Host::stop(bool clean) {
     if (!driver_ || !postgres.postmaster)
         return;
     world.trace(*this, clean ? "server is stopped" : "server is stopped at once");
-    handle(ShuttingDown{clean});
+    // By the time, so that the seed's random sequence stays the same.
+    const bool keeps_role = clean && world.options.keeps_role && postgres.writable() && world.now() / millisecond % 2 == 0;
+    if (keeps_role) {
+        world.trace(*this, "asks the standbys to wait for its restart");
+        world.role_was_kept = true;
+    }
+    handle(ShuttingDown{clean, keeps_role});
     if (!driver_)
         return; // died while doing it
     if (DurableState last = driver_->durable(); clean) {

@@ -278,6 +278,7 @@ Options draw_options(std::uint64_t seed) {
     Random fences(seed ^ 0xBF58476D1CE4E5B9ull); // of its own, as above
     if (o.hosts - o.witnesses > 1 && fences.chance(0.2))
         o.fences_every = fences.magnitude(o.lease, 8 * o.lease);
+    o.keeps_role = seed >= first_seed_that_keeps_role && seed % 100 >= 70;
     return o;
 }
 
@@ -306,6 +307,8 @@ std::string describe(const Options &o) {
             text += " n" + std::to_string(i + 1) + (o.reads_only[static_cast<std::size_t>(i)] ? " only reads," : " only stands in,");
     if (o.zone[0] != 0)
         text += " zones " + std::string(o.zone.data(), static_cast<std::size_t>(o.hosts)) + ",";
+    if (o.keeps_role)
+        text += " primaries keep their role,";
     if (o.commands_every > 0) {
         std::snprintf(line, sizeof line, " operators' commands %.0f", ms(o.commands_every));
         text += line;

@@ -102,6 +102,7 @@ struct Options {
     bool all_seeds = true;      // pg_ha.peers names everybody; otherwise only the first two
     bool through_codec = false; // every message goes through bytes
     bool upgrades = false;      // a restarted server may be of a newer version, with fields that others do not know
+    bool keeps_role = false;    // at some of its clean stops, a primary asks the standbys to wait for it
 
     std::array<std::int64_t, hosts_max> clock_offset{};
     std::array<std::int64_t, hosts_max> clock_ppm{}; // rate error
@@ -148,6 +149,9 @@ struct Options {
     std::array<Time, fault_count> fault_every{}; // mean time between; 0: never
     double hits_primary = 0.5;
 };
+
+// Of each hundred seeds from here on, the last 30 have Options::keeps_role. No earlier regression seed is among them.
+inline constexpr std::uint64_t first_seed_that_keeps_role = 6500070;
 
 Options draw_options(std::uint64_t seed);
 std::string describe(const Options &options);

@@ -14,6 +14,7 @@ namespace pg_ha::sim {
 namespace {
 constexpr int leases_until_writable = 20;
 constexpr int leases_until_whole = 60;
+constexpr Time wait_for_restart = 33 * second; // 30 s on the slowest clock
 } // namespace
 
 // A majority that has forgotten who it is, or the loss of the only member that had a commit, is beyond
@@ -168,7 +169,7 @@ void World::demand_no_standbys() {
 }
 
 bool World::settles_within(Time limit, bool wholly) {
-    Time deadline = now() + limit;
+    Time deadline = std::max(now(), standbys_wait_until_) + limit;
     for (;;) {
         run_until(now() + options.lease / 2);
         if (stopped())
@@ -251,6 +252,8 @@ void World::liveness_phase() {
         checkers.statistics.liveness_skipped++;
         return;
     }
+    if (role_was_kept) // a standby that was frozen may have got the resignation only now
+        standbys_wait_until_ = now() + wait_for_restart;
     if (!heal_core() || !settles_within(leases_until_writable * options.lease, false) ||
         !settles_within(leases_until_whole * options.lease, true))
         return;

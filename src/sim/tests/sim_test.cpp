@@ -207,6 +207,20 @@ TEST_P(Regressions, HoldsItsPromises) {
 INSTANTIATE_TEST_SUITE_P(Seeds, Regressions, testing::ValuesIn(regressions),
                          [](const auto &info) { return std::string(info.param.name); });
 
+TEST_F(Simulation, HoldsItsPromisesWhenPrimariesKeepTheirRole) {
+    bool has_effect = false;
+    for (std::uint64_t seed = first_seed_that_keeps_role; seed < first_seed_that_keeps_role + 130; seed++) {
+        Options options = draw_options(seed);
+        if (!options.keeps_role)
+            continue;
+        const Verdict verdict = run_seed(options);
+        EXPECT_EQ(verdict.outcome, Outcome::good) << "seed " << seed << ": " << verdict.violation;
+        options.keeps_role = false;
+        has_effect = has_effect || run_seed(options).trace_hash != verdict.trace_hash;
+    }
+    EXPECT_TRUE(has_effect);
+}
+
 TEST_F(Simulation, RepeatsASeedBitForBit) {
     for (std::uint64_t seed = 1; seed <= 20; seed++) {
         const Verdict once = run_seed(draw_options(seed)), again = run_seed(draw_options(seed));
