@@ -69,7 +69,7 @@ public:
     ClusterId cluster;
     std::uint64_t system_identifier = 0;
     bool faults_on = true;
-    bool forced = false; // an operator has accepted a loss
+    bool forced = false;        // an operator has accepted a loss
     bool role_was_kept = false; // a primary has asked the standbys to wait for its restart
     Time flush_stalls_until = 0;
     Time save_takes = 0;
@@ -131,7 +131,7 @@ private:
     TraceSink *sink_;
     ElectionTrace::Writer events_;
     std::vector<std::unique_ptr<Host>> hosts_;
-    HostSet apart_ = 0; // cut off from all others for a while after the faults
+    HostSet apart_ = 0;            // cut off from all others for a while after the faults
     Time standbys_wait_until_ = 0; // at the latest, for a primary that restarts
     Verdict verdict_;
 };

@@ -23,6 +23,7 @@ extern "C" {
 #include <filesystem>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 

@@ -22,6 +22,7 @@ PGDLLEXPORT void pg_ha_config_main(Datum);
 }
 
 #include <csignal>
+#include <optional>
 #include <system_error>
 
 namespace pg_ha::config {

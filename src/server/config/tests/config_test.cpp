@@ -114,10 +114,10 @@ TEST(ConfigRules, Names) {
 
 TEST(ConfigRules, ValuesAreRefusedAtTheirLimitAndOnlyWhenTheyChange) {
     const Needs needs = {.data_members = 3, .slots = 6, .logical_slots = 1, .prepared_transactions = 2};
-    const Fields cases[] = {{"max_wal_senders", "3", "4"},        {"max_replication_slots", "5", "6"},
-                            {"max_connections", "4", "5"},        {"max_prepared_transactions", "1", "2"},
-                            {"wal_level", "replica", "logical"},  {"statement_timeout", "99", "100"},
-                            {"wal_sender_timeout", "999", "0"},   {"post_auth_delay", "1", "0"},
+    const Fields cases[] = {{"max_wal_senders", "3", "4"},       {"max_replication_slots", "5", "6"},
+                            {"max_connections", "4", "5"},       {"max_prepared_transactions", "1", "2"},
+                            {"wal_level", "replica", "logical"}, {"statement_timeout", "99", "100"},
+                            {"wal_sender_timeout", "999", "0"},  {"post_auth_delay", "1", "0"},
                             {"restart_after_crash", "off", "on"}};
     for (const Fields &each : cases) {
         const std::string &name = each[0];
