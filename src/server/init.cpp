@@ -137,7 +137,7 @@ void _PG_init(void) {
     run_settings_trial_if_requested(register_workers);
     guc_define();
     if (config::install_in_trial())
-        return;
+        return register_workers();
     if (only_observes())
         return register_worker("pg_ha observer", "pg_ha_observer_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_ConsistentState);
     restart_install();

@@ -91,9 +91,12 @@ $ctl->says(0, qr{primary db1.*\bdb2\b}s, 'join works without a local login', @jo
 is(sprintf('%d %o', (stat "$etc/pg_hba.conf")[ 4, 2 ]), '0 100660', 'pg_hba.conf keeps its owner and mode');
 my $two = "host=10.77.0.2 port=5440 user=ha_replicator passfile=/var/lib/postgresql/$major/two.pg_ha/password";
 is(psql($two, 'SHOW pg_ha.tags'), 'scope=orders', 'it listens where ALTER SYSTEM said, and has the cluster name');
-my $source = q{SELECT sourcefile FROM pg_settings WHERE name = 'max_connections'};
 $cluster->until_true(60, 'it has the configuration of the cluster',
-    sub { psql($two, $source) eq "$etc/pg_ha.cluster.conf" });
+    sub { psql($two, 'SHOW pg_ha.config_version') =~ /^[1-9]/ });
+is(psql($two, q{SELECT string_agg(sourcefile, ' ') FROM pg_settings WHERE name = 'max_connections'}),
+    "$etc/pg_ha.cluster.conf", '... which sets its limit');
+unlike(PgHaCluster::read_file($_), qr/^max_connections = '?120/m, "... and $_ does not")
+    for "$etc/postgresql.conf", "/var/lib/postgresql/$major/two/postgresql.auto.conf";
 is(psql($two, 'SHOW shared_preload_libraries'), 'pg_ha, auto_explain', '... and its libraries');
 
 # -- leave edits root's file in place, and keeps the site's own line below those of the members

@@ -5,6 +5,7 @@
 #include "config.hpp"
 #include "member_files.hpp"
 #include "shared/compat.hpp"
+#include "shared/workers.hpp"
 #include "store.hpp"
 #include "validation.hpp"
 
@@ -253,8 +254,7 @@ void pg_ha_config_main(Datum) {
     BackgroundWorkerUnblockSignals();
     BackgroundWorkerInitializeConnection(config::home_database, nullptr, BGWORKER_BYPASS_ALLOWCONN);
     SetConfigOption("default_transaction_isolation", "read committed", PGC_SUSET, PGC_S_OVERRIDE);
-    if (find_setting("transaction_timeout") != nullptr) // since PostgreSQL 17; a trial start can take longer
-        SetConfigOption("transaction_timeout", "0", PGC_SUSET, PGC_S_OVERRIDE);
+    lift_transaction_timeout();
     before_shmem_exit(config::note_worker_exit, 0);
     pg_atomic_write_u32(&config_state->worker_runs, 1);
     config::raise_on_failure(config::run_worker);

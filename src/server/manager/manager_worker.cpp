@@ -24,6 +24,7 @@
 #include "rejoin_watch.hpp"
 #include "retention.hpp"
 #include "shared/shmem.hpp"
+#include "shared/workers.hpp"
 #include "stream/sync_rule.hpp"
 #include "waiting_commits.hpp"
 
@@ -252,6 +253,7 @@ void pg_ha_manager_main(Datum) {
     pqsignal(SIGINT, PG_SIG_IGN); // there is no query to cancel, and the default would end the worker
     BackgroundWorkerUnblockSignals();
     BackgroundWorkerInitializeConnection(nullptr, nullptr, 0); // shared catalogs only; also takes part in barriers
+    lift_transaction_timeout();
     before_shmem_exit(leave, 0);
     shared->manager_latch = MyLatch;
     while (!ShutdownRequestPending) {

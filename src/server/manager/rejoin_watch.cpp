@@ -37,7 +37,7 @@ bool says_its_progress(const PgBackendStatus *session, RejoinRow *row) {
     row->clone = clone != 0;
     row->percent = percent;
     row->total_mb = total_mb;
-    return has_rolreplication(session->st_userid);
+    return superuser_arg(session->st_userid) || has_rolreplication(session->st_userid);
 }
 
 void look_at_sessions(RejoinTable *table) {

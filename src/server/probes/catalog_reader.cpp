@@ -4,6 +4,7 @@
 #include "catalog_reader.hpp"
 
 #include "requirements.hpp"
+#include "shared/workers.hpp"
 
 extern "C" {
 #include "access/genam.h"
@@ -117,6 +118,7 @@ void pg_ha_scanner_main(Datum database) {
     pg_atomic_write_u32(&shared->scanner_pid, MyProcPid);
     ScannedDatabase scanned = {DatumGetObjectId(database), ""};
     BackgroundWorkerInitializeConnectionByOid(scanned.database, InvalidOid, 0);
+    lift_transaction_timeout();
     StartTransactionCommand();
     read_extensions(scanned.requirements);
     read_collations(scanned.requirements);

@@ -29,4 +29,9 @@ void register_or_note_missing(BackgroundWorker *worker) {
 
 const MissingWorkers &missing_workers() { return workers_without_slot; }
 
+void lift_transaction_timeout() {
+    if (find_setting("transaction_timeout") != nullptr)
+        SetConfigOption("transaction_timeout", "0", PGC_SUSET, PGC_S_OVERRIDE);
+}
+
 } // namespace pg_ha

@@ -16,4 +16,7 @@ struct MissingWorkers {
 };
 const MissingWorkers &missing_workers();
 
+// For a worker that has connected to a database. The site's transaction_timeout, from PostgreSQL 17, would end it.
+void lift_transaction_timeout();
+
 } // namespace pg_ha
