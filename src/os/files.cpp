@@ -203,6 +203,8 @@ std::string read_whole_file(const std::string &path) {
     return read_up_to(file.get(), static_cast<std::size_t>(status.st_size), path);
 }
 
+std::string read_for_edit(const std::string &path) { return exists(path) ? read_whole_file(path) : ""; }
+
 void move_loosely(const std::string &from, const std::string &to) {
     if (::rename(from.c_str(), to.c_str()) != 0)
         fail("rename to \"" + to + "\"", from);

@@ -24,8 +24,9 @@ void copy_file(const std::string &from, const std::string &to);     // a real co
 void link_file(const std::string &from, const std::string &to);     // a second name for a file that nobody writes into
 void make_link(const std::string &target, const std::string &path); // symbolic, over what is there
 void write_file(const std::string &path, const std::string &text);
-std::string read_text(const std::string &path);            // empty: no such file
+std::string read_text(const std::string &path);            // empty: it cannot be read
 std::string read_whole_file(const std::string &path);      // throws on every error; not for files in /proc
+std::string read_for_edit(const std::string &path);        // empty: no such file; throws on other errors
 void move(const std::string &from, const std::string &to); // over what is there
 // The exception: not durable before both directories are synced.
 void move_loosely(const std::string &from, const std::string &to);

@@ -145,7 +145,7 @@ void make_whole_server(const LocalServer &server, const std::string &password) {
     make_server(fresh, password_file);
     os::remove_tree(password_file);
     const std::string hba = directory + "/pg_hba.conf";
-    os::write_file(hba, os::read_text(hba) + clients_line);
+    os::write_file(hba, os::read_for_edit(hba) + clients_line);
     os::move(directory, server.directory);
 }
 
@@ -243,7 +243,7 @@ void apply_settings(const ContainerOptions &options, const LocalServer &server) 
     const Settings missing = missing_settings(server, options.settings);
     const std::string file = server.directory + "/postgresql.auto.conf";
     if (!missing.empty())
-        write_configuration(file, edit_settings(os::read_text(file), missing));
+        write_configuration(file, edit_settings(os::read_for_edit(file), missing));
 }
 
 [[noreturn]] void become_postgres(const LocalServer &server) {

@@ -111,7 +111,7 @@ Plan make_plan(const LocalServer &server, const CreateOptions &options, bool mem
     plan.settings = settings;
     std::erase_if(plan.settings, [&](const auto &setting) { return present(setting.first) == setting.second; });
     plan.targets = old_targets(server);
-    plan.auto_conf = edit_settings(without_settings(os::read_text(settings_file(server)), plan.of_other_host), plan.settings);
+    plan.auto_conf = edit_settings(without_settings(os::read_for_edit(settings_file(server)), plan.of_other_host), plan.settings);
 
     try_all_settings({server.directory, server.config_file, plan.auto_conf}, settings["shared_preload_libraries"]);
     if (member)

@@ -56,7 +56,7 @@ std::vector<std::string> rules_files_of(const LocalServer &server) {
 }
 
 void replace_if_different(const std::string &file, const std::string &text) {
-    if (os::exists(file) && os::read_text(file) != text)
+    if (os::exists(file) && os::read_for_edit(file) != text)
         write_configuration(file, text);
 }
 
@@ -109,12 +109,12 @@ std::string with_cluster_settings_inlined(const std::string &text, const std::st
 
 void check_can_edit_configuration(const LocalServer &server) {
     const auto check = [](const std::string &file, const std::string &text) {
-        if (os::read_text(file) != text)
+        if (os::read_for_edit(file) != text)
             check_can_write(file, "Nothing has been changed. Make the file writable, or remove pg_ha's lines from it.");
     };
     for (const std::string &file : rules_files_of(server))
-        check(file, without_member_rules(os::read_text(file)));
-    check(server.config_file, with_cluster_settings_inlined(os::read_text(server.config_file), ""));
+        check(file, without_member_rules(os::read_for_edit(file)));
+    check(server.config_file, with_cluster_settings_inlined(os::read_for_edit(server.config_file), ""));
     if (const std::string managed = cluster_settings_of(server);
         os::exists(managed) || os::exists(managed + ".previous"))
         check_can_write(parent_of(managed), "Nothing has been changed. Make the directory writable, so that " +
@@ -132,12 +132,12 @@ void remove_library(const LocalServer &server) {
     for (const std::string &entry : others)
         list +=
             (list.empty() ? "" : ", ") + (entry.find_first_of(", ") == std::string::npos ? entry : '"' + entry + '"');
-    const std::string with_override = edit_settings(os::read_text(file), {{libraries_setting, list}});
+    const std::string with_override = edit_settings(os::read_for_edit(file), {{libraries_setting, list}});
     os::write_file(file, with_override);
 
     const std::string managed = cluster_settings_of(server);
-    replace_if_different(server.config_file,
-                         with_cluster_settings_inlined(os::read_text(server.config_file), os::read_text(managed)));
+    replace_if_different(server.config_file, with_cluster_settings_inlined(os::read_for_edit(server.config_file),
+                                                                           os::read_for_edit(managed)));
     os::remove_tree(managed + ".previous");
     os::remove_tree(managed);
 
@@ -148,12 +148,12 @@ void remove_library(const LocalServer &server) {
 
 void clear_synchronous_standbys(const LocalServer &server) {
     const std::string file = auto_conf_of(server);
-    os::write_file(file, edit_settings(os::read_text(file), {{"synchronous_standby_names", ""}}));
+    os::write_file(file, edit_settings(os::read_for_edit(file), {{"synchronous_standby_names", ""}}));
 }
 
 void remove_member_rules(const LocalServer &server) {
     for (const std::string &file : rules_files_of(server))
-        replace_if_different(file, without_member_rules(os::read_text(file)));
+        replace_if_different(file, without_member_rules(os::read_for_edit(file)));
 }
 
 void remove_data_traces(const LocalServer &server) {
@@ -188,7 +188,7 @@ void remove_member_state(const LocalServer &server) {
 }
 
 void remove_pg_ha_settings(const LocalServer &server) {
-    replace_if_different(auto_conf_of(server), without_pg_ha_settings(os::read_text(auto_conf_of(server))));
+    replace_if_different(auto_conf_of(server), without_pg_ha_settings(os::read_for_edit(auto_conf_of(server))));
 }
 
 std::vector<std::string> kept_traces(const LocalServer &server, const std::string &state_directory,
@@ -208,12 +208,12 @@ std::vector<std::string> kept_traces(const LocalServer &server, const std::strin
     if (os::exists(secret_file))
         kept.push_back("the cluster secret in " + secret_file + ", which you should remove");
     std::string names;
-    for (const std::string &name : settings_in(os::read_text(auto_conf_of(server))))
+    for (const std::string &name : settings_in(os::read_for_edit(auto_conf_of(server))))
         if (!name.empty())
             names += (names.empty() ? "" : ", ") + name;
     if (!names.empty())
         kept.push_back("these settings in postgresql.auto.conf: " + names);
-    if (!pg_ha_settings_in(os::read_text(server.config_file)).empty())
+    if (!pg_ha_settings_in(os::read_for_edit(server.config_file)).empty())
         kept.push_back("your own pg_ha settings in " + server.config_file + ", which have no effect");
     return kept;
 }

@@ -67,7 +67,7 @@ void take_cluster_name(NewServer &server) {
 // of those settings would override them, so they move as the worker moves them.  Returns `auto_conf` without these.
 std::string write_cluster_wide(const NewSettings &settings, const std::string &auto_conf) {
     const std::string &config = settings.config_file();
-    const std::string managed = parent_of(config) + "/" + cluster_conf_name, old = os::read_text(managed);
+    const std::string managed = parent_of(config) + "/" + cluster_conf_name, old = os::read_for_edit(managed);
     const Settings in_auto_conf = values_in(auto_conf);
     Settings own;
     std::set<std::string> names;
@@ -76,10 +76,10 @@ std::string write_cluster_wide(const NewSettings &settings, const std::string &a
         if (in_auto_conf.contains(name))
             own[name] = in_auto_conf.at(name);
     }
-    const std::string with_block = with_include_block(os::read_text(config), own);
+    const std::string with_block = with_include_block(os::read_for_edit(config), own);
     if (!std::ranges::includes(values_in(old), settings.cluster_wide())) // without a version, the file counts as outdated
         os::write_file(managed, edit_settings(without_settings(old, {"pg_ha.config_version"}), settings.cluster_wide()));
-    if (with_block != os::read_text(config))
+    if (with_block != os::read_for_edit(config))
         write_configuration(config, with_block);
     return without_settings(auto_conf, names);
 }
@@ -133,7 +133,7 @@ void write_secret(NewServer &server) { write_secret(server.secret, state_directo
 
 void write_settings(const std::string &directory, const NewServer &server) {
     const std::string file = directory + "/postgresql.auto.conf";
-    std::string text = os::read_text(file);
+    std::string text = os::read_for_edit(file);
     if (!server.options.restored)
         text = without_settings(text, not_for_this_server(text, server));
     text = edit_settings(text, server.to_write);

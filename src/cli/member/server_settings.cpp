@@ -288,7 +288,7 @@ void NewSettings::check(Session &source) {
     std::map<std::string, std::string> planned = cluster_wide_;
     planned.insert(options_.settings.begin(), options_.settings.end());
     planned.insert(copied_.begin(), copied_.end());
-    const std::string kept = options_.restored ? os::read_text(options_.directory + "/postgresql.auto.conf") : "";
+    const std::string kept = options_.restored ? os::read_for_edit(options_.directory + "/postgresql.auto.conf") : "";
     try_all_settings({options_.directory, config_file_, edit_settings(kept, planned)}, libraries);
 }
 

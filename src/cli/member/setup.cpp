@@ -157,7 +157,7 @@ void take_hba_change(const Steps &steps, const HbaChange &change, Undo &undo) {
     if (!change.rules.empty())
         steps.take("allow connections from the other members in " + change.file, [&] {
             undo.keep_file(change.file);
-            write_configuration(change.file, members_block(change.rules) + os::read_text(change.file));
+            write_configuration(change.file, members_block(change.rules) + os::read_for_edit(change.file));
         });
 }
 

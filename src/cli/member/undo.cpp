@@ -23,8 +23,8 @@ void Undo::add(std::function<void()> action) { actions_.push_back(std::move(acti
 void Undo::keep_file(const std::string &path) {
     if (!os::exists(path))
         return keep_absent(path);
-    add([path, text = os::read_text(path)] {
-        if (os::read_text(path) != text)
+    add([path, text = os::read_for_edit(path)] {
+        if (os::read_for_edit(path) != text)
             write_configuration(path, text);
     });
 }
