@@ -76,7 +76,7 @@ sub measure_rejoins {
 # The new primary, how long the old one took, and whether it still has its postmaster.
 sub one_rejoin {
     my ($cluster, $old) = @_;
-    $cluster->ledger->start;
+    $cluster->ledger(rest_factor => 1)->start;
     $cluster->ledger->wait(50, 'before');
     my $pid = $cluster->postmaster($old);
     $cluster->diverge($old, 2000) unless $case eq 'undiverged';

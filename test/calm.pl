@@ -36,7 +36,7 @@ for my $from ($cluster->names) {
     $cluster->delay_one_way($from, $_, 0, 10) for $cluster->others($from);
 }
 my @busy = map { $cluster->start_program('busy', sub { 1 while 1 }) } 1 .. qx(nproc);
-my $ledger = $cluster->ledger(sessions => 4);
+my $ledger = $cluster->ledger(sessions => 4, rest_factor => 1);
 $ledger->start;
 
 my @stalls;

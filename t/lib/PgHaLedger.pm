@@ -15,9 +15,11 @@ my $clock_boottime = 7;    # in ns that of the ledger's files
 
 # sessions, pipelined, pause_us, connect_ms, synchronous_commit: as in `ledger --help`.  It writes some hundred rows per second, which
 # show as much as some thousand, and leave the machine to the servers.  as => 'application': it looks for the primary.
+# Unless a test chooses pause_us, the ledger slows down while the test does not ask for its rows.
 sub new {
     my ($class, $cluster, %options) = @_;
-    my $self = bless { cluster => $cluster, as => delete $options{as} // 'run', options => { pause_us => 10_000, %options }, files => [], pid => undef }, $class;
+    my $self = bless { cluster => $cluster, as => delete $options{as} // 'run', files => [], pid => undef }, $class;
+    $self->{options} = { pause_us => 10_000, rest_factor => $options{pause_us} ? 1 : 6, %options };
     push @{ $cluster->{helpers} }, $self;
     return $self;
 }
@@ -36,6 +38,7 @@ sub start {
         '--first-id', 1_000_000_000 + $number * 10_000_000);
     my %options = %{ $self->{options} };
     push @command, '--' . tr/_/-/r, $options{$_} for sort keys %options;
+    local $SIG{USR1} = 'IGNORE';    # for the child, until it has its handler
     my $pid = fork() // die "fork: $!";
     if (!$pid) {
         open STDOUT, '>>', "$cluster->{dir}/ledger.log";
@@ -55,6 +58,7 @@ sub stop {
 # Acknowledged rows of this run, by one node or by all.  Reads on where it was the last time: many ask again and again.
 sub acknowledged {
     my ($self, $node) = @_;
+    kill 'USR1', $self->{pid} if $self->{pid} && PgHaCluster::is_running($self->{pid});
     my $file = $self->{files}[-1];
     my $read = $self->{read}{$file} //= { size => 0, rows => {} };
     open my $in, '<', $file or return 0;

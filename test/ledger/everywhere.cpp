@@ -20,6 +20,7 @@
 #include <deque>
 #include <random>
 #include <string_view>
+#include <utility>
 
 namespace ledger {
 
@@ -33,7 +34,9 @@ constexpr Nanoseconds silent_after = second; // an application opens another ses
 // together they notice a new primary within some 10 ms, without keeping the servers busy.
 constexpr Nanoseconds retry_after_least = 50 * millisecond, retry_after_most = 150 * millisecond;
 
-Nanoseconds pause(const Options &options) { return 1000 * options.pause_us; }
+// While a test does other work, the machine is left to that work.
+std::int64_t slowdown(const Options &options) { return now() - last_attention > 2 * second ? options.rest_factor : 1; }
+Nanoseconds pause(const Options &options) { return 1000 * options.pause_us * slowdown(options); }
 // Standbys refuse all the time.  That costs them more than a primary's writes, unless it is rarer.
 Nanoseconds retry_after(const Options &options) { return std::max(retry_after_soonest, 5 * pause(options)); }
 
@@ -54,7 +57,7 @@ struct Shared {
     const Options &options;
     File file;
     std::int64_t next_id;
-    std::int64_t refused = 0, acknowledged = 0;
+    std::int64_t refused = 0, acknowledged = 0, timeline = 0;
     std::int64_t reconnected = 0, at_first_try = 0; // sessions that write through a later connection than their first one
     std::minstd_rand chance{};
 };
@@ -218,6 +221,8 @@ private:
             shared_.file.add(attempt.id, address_, attempt.begin, attempt.timeline, Outcome::acknowledged);
             if (++shared_.acknowledged % acknowledged_per_look == 0 && attempt.sees > 0)
                 shared_.file.add(attempt.sees, address_, attempt.begin, attempt.timeline, Outcome::seen);
+            if (std::exchange(shared_.timeline, attempt.timeline) != attempt.timeline)
+                last_attention = now();
             note_write();
         } else {
             ++shared_.refused;
@@ -265,7 +270,7 @@ template <typename Function> void insert_through(Sessions &sessions, Shared &sha
             descriptors.push_back({session.socket(), session.wanted(), 0});
             owners.push_back(&session);
         }
-        if (poll(descriptors.data(), descriptors.size(), 1) > 0)
+        if (poll(descriptors.data(), descriptors.size(), static_cast<int>(slowdown(shared.options))) > 0)
             for (std::size_t i = 0; i < owners.size(); ++i)
                 if (descriptors[i].revents)
                     owners[i]->advance();

@@ -21,6 +21,7 @@ constexpr Nanoseconds millisecond = 1'000'000;
 constexpr Nanoseconds second = 1000 * millisecond;
 
 inline std::atomic<bool> stop_requested{false};
+inline std::atomic<Nanoseconds> last_attention{0}; // the start, SIGUSR1, or the first row on a timeline
 
 Nanoseconds now();
 [[noreturn]] void fail(const std::string &text);
@@ -37,6 +38,7 @@ struct Options {
     std::int64_t pipelined = 1; // of these
     std::int64_t first_id = 1;
     std::int64_t pause_us = 2000;
+    std::int64_t rest_factor = 1;
     std::int64_t connect_ms = 500; // how long a session waits to be let in, the first time
     Nanoseconds after = 0;
 };

@@ -79,6 +79,7 @@ constexpr const char *usage =
     "ledger run    --hosts h:p,... --out FILE      insert through all servers until SIGTERM\n"
     "              [--sessions 4] [--pipelined 1]  per server; so many of them send ahead\n"
     "              [--first-id N] [--pause-us 2000] [--synchronous-commit on] [--connect-ms 500]\n"
+    "              [--rest-factor 1]               pauses grow by this 2 s after the start, SIGUSR1 or a failover\n"
     "ledger application --hosts h:p,... --out FILE insert through sessions that ask for the server that can write, until SIGTERM\n"
     "              [--first-id N] [--sessions 4]   in all; [--pause-us 2000]\n"
     "ledger verify --hosts h:p --out FILE[,FILE]   one JSON line; status 1: acknowledged rows are lost, or two servers\n"
@@ -137,6 +138,8 @@ Options parse(int argc, char **argv) {
             options.first_id = number(option, value);
         else if (option == "--pause-us")
             options.pause_us = number(option, value);
+        else if (option == "--rest-factor")
+            options.rest_factor = number(option, value);
         else if (option == "--connect-ms")
             options.connect_ms = number(option, value);
         else if (option == "--after")
@@ -174,6 +177,8 @@ int main(int argc, char **argv) {
         fail("unknown command " + options.command + "; see ledger --help");
     std::signal(SIGTERM, [](int) { stop_requested = true; });
     std::signal(SIGINT, [](int) { stop_requested = true; });
+    last_attention = now();
+    std::signal(SIGUSR1, [](int) { last_attention = now(); });
     std::signal(SIGPIPE, SIG_IGN);
     return options.command == "run" ? run(options) : application(options);
 }
