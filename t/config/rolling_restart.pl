@@ -139,6 +139,8 @@ subtest 'a standby that needs its restart in order to stream gets it, without a 
         $cluster->log_text($broken) =~ /role "missing" does not exist/
             && $cluster->sql($healthy, "SELECT streaming FROM ha_members WHERE name = '$broken'") eq 'f';
     });
+    $cluster->poll($broken, "SELECT current_setting('synchronous_standby_names') LIKE '%$broken%'", 'f',
+        'the reload for the smaller sync set is over');
     alter_system($broken, 'RESET pg_ha.replication_conninfo');
     alter_system($_, q{SET shared_buffers = '17MB'}) for $healthy, $broken;
     $ctl->says(0, qr{restarting $broken in place.*restarting $healthy in place.*done: 2 restarted}s, 'it goes first',

@@ -90,6 +90,7 @@ $ledger->verify($old);
 $cluster->kill_everything($old);
 $new = $cluster->wait_primary(others($old));
 my ($other) = grep { $_ ne $new } others($old);
+$cluster->poll($new, 'SELECT count(*) >= 0 FROM filler', 't', "$other has confirmed the new timeline");
 $cluster->sql($new, $_) for 'CHECKPOINT', 'INSERT INTO filler SELECT -n, NULL FROM generate_series(1, 100) n',
     'SELECT pg_switch_wal()', 'INSERT INTO filler SELECT -n, NULL FROM generate_series(101, 200) n';
 my $segment = $cluster->sql($new, 'SELECT pg_walfile_name(pg_current_wal_lsn())');

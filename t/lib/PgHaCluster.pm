@@ -566,6 +566,7 @@ sub program {
 }
 
 # Called before anything is started: the servers get a pg_rewind that waits as long as there is a file `hold`.
+# With a file `hold_end` it waits again at its end, and repeats its last progress.
 sub hold_pg_rewind {
     my ($self) = @_;
     my ($from, $own) = ($self->{bindir}, "$self->{dir}/own");
@@ -577,6 +578,15 @@ sub hold_pg_rewind {
     write_file("$own$bin/pg_rewind", <<"END");
 #!/bin/sh
 case " \$* " in *" --dry-run "*) ;; *) while [ -e $self->{dir}/hold ]; do sleep 0.05; done ;; esac
+case " \$* " in *" --dry-run "*) ;; *)
+    if [ -e $self->{dir}/hold_end ]; then
+        $bin/pg_rewind "\$@" >$self->{dir}/rewind_output 2>&1
+        status=\$?
+        cat $self->{dir}/rewind_output
+        while [ -e $self->{dir}/hold_end ]; do grep 'kB (' $self->{dir}/rewind_output | tail -n 1; sleep 0.2; done
+        exit \$status
+    fi ;;
+esac
 exec $bin/pg_rewind "\$@"
 END
     chmod 0755, "$own$bin/pg_rewind" or die "chmod: $!";

@@ -51,20 +51,13 @@ SKIP: {
     $cluster->poll($_, $reason, 'is being rewound', "$_ says that london is being rewound while it still recovers") for $primary, $third;
     kill 'CONT', $helper;
 }
+PgHaCluster::write_file("$cluster->{dir}/hold_end", '');
 my $pid = $cluster->halted_rewind('london');
 $cluster->poll($_, $reason, qr{^is being rewound}, "$_ says so while pg_rewind runs") for $primary, $third;
-my %seen;
-for (1 .. 200) { # pg_rewind says once a second how far it is
-    last if !PgHaCluster::is_running($pid) || (grep { $seen{$_} } $primary, $third) == 2;
-    kill 'CONT', $pid;
-    sleep 0.003;
-    kill 'STOP', $pid;
-    sleep 0.5;
-    for my $name ($primary, $third) { $seen{$name} ||= $1 if $cluster->sql($name, $reason) =~ m{([1-9]\d* % of [1-9]\d* MB)$}; }
-}
-like(($cluster->try_sql('london', 'SELECT 1'))[2], qr{Connection refused}, 'clients of london are free to try the next host');
 kill 'CONT', $pid;
-ok($seen{$_}, "$_ has said how far: " . ($seen{$_} // 'never')) for $primary, $third;
+$cluster->poll($_, $reason, qr{[1-9]\d* % of [1-9]\d* MB$}, "$_ shows the progress") for $primary, $third;
+like(($cluster->try_sql('london', 'SELECT 1'))[2], qr{Connection refused}, 'clients of london are free to try the next host');
+unlink "$cluster->{dir}/hold_end" or die "unlink: $!";
 $cluster->wait_standby_of('london', $primary);
 $cluster->poll($_, $reason, qr{^follows }, "$_ hears of london itself again") for $primary, $third;
 like($cluster->log_text('london'), qr{100 % of \d+ MB copied}, 'its log tells of it, too');
