@@ -162,8 +162,7 @@ subtest 'the last server leaves' => sub {
         . q{ (SELECT count(*) FROM pg_roles WHERE rolname LIKE 'ha\_%')};
     is($cluster->sql($primary, $objects), '1|2', 'control: it has the extension and two roles');
     PgHaCluster::append($cluster->data($primary) . '/postgresql.conf', "synchronous_standby_names = 'gone'\n");
-    $ctl->says(0, qr{last server.*set synchronous_standby_names.*drop the extension}s, 'leave',
-        on($primary, 'leave', '--yes'));
+    $ctl->says(0, qr{last server.*drop the extension}s, 'leave', on($primary, 'leave', '--yes'));
     $cluster->adopt($primary);
     is($cluster->sql($primary, 'SHOW synchronous_standby_names'), '', 'its commits wait for no standby');
     is(after_leaving($primary), 'auto_explain|f', 'it is an ordinary, writable server');

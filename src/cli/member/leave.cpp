@@ -255,9 +255,6 @@ std::vector<std::string> dissolve_cluster(const HostMember &member, const Consen
             throw Failure("another server has just joined", "Run the same command again.");
         }
     });
-    if (!server.setting("synchronous_standby_names").value_or("").empty())
-        steps.take("set synchronous_standby_names to '' in postgresql.auto.conf, because no standby is left",
-                   [&] { clear_synchronous_standbys(server); });
     unload_pg_ha(server, steps);
     steps.take("start " + server.name(), [&] {
         os::remove_tree(server.directory + "/standby.signal");

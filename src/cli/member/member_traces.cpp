@@ -146,11 +146,6 @@ void remove_library(const LocalServer &server) {
         os::write_file(file, with_override);
 }
 
-void clear_synchronous_standbys(const LocalServer &server) {
-    const std::string file = auto_conf_of(server);
-    os::write_file(file, edit_settings(os::read_for_edit(file), {{"synchronous_standby_names", ""}}));
-}
-
 void remove_member_rules(const LocalServer &server) {
     for (const std::string &file : rules_files_of(server))
         replace_if_different(file, without_member_rules(os::read_for_edit(file)));

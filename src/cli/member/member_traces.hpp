@@ -25,9 +25,6 @@ void check_can_edit_configuration(const LocalServer &server);
 // From shared_preload_libraries. It also inlines the cluster's settings.
 void remove_library(const LocalServer &server);
 
-// pg_ha ignores the value in the files. Without pg_ha and without standbys, that value would block every commit.
-void clear_synchronous_standbys(const LocalServer &server);
-
 void remove_member_rules(const LocalServer &server);
 
 // pg_ha's replication slots and its files in the data directory. The server must be stopped.
