@@ -12,7 +12,7 @@ use PgHaCluster;
 use PgHaCtl;
 use Test::More;
 
-my $cluster = PgHaCluster->new(nodes => [qw(london paris rome oslo bern)], limit => 700);
+my $cluster = PgHaCluster->new(nodes => [qw(london paris rome oslo bern)], limit => 1200);
 my $ctl = PgHaCtl->new($cluster);
 my $dir = $cluster->dir;
 my $here = '127.0.0.1';

@@ -12,7 +12,7 @@ use Test::More;
 
 # A state directory in memory would be one of the things to mend.  Ports are shared with all others.
 @ENV{qw(PG_HA_TMP PG_HA_PORT_LOCKS)} = @ENV{qw(PG_HA_DISK PG_HA_TMP)} if $ENV{PG_HA_DISK};
-my $cluster = PgHaCluster->new(checksums => 0, limit => 400,
+my $cluster = PgHaCluster->new(checksums => 0, limit => 600,
     settings => "fsync = on\narchive_mode = on\narchive_command = 'true'\nmax_replication_slots = 5");
 my $ctl = PgHaCtl->new($cluster);
 $ENV{PGUSER} = 'postgres';

@@ -13,7 +13,7 @@ use PgHaSession;
 use PgHaWitness;
 use Test::More;
 
-my $cluster = PgHaCluster->new(files => ['pg_ha_witness'], limit => 700);
+my $cluster = PgHaCluster->new(files => ['pg_ha_witness'], limit => 900);
 my $ctl = PgHaCtl->new($cluster);
 my $dir = $cluster->dir;
 my @servers = $cluster->names;

@@ -15,7 +15,7 @@ use PgHaCtl;
 use PgHaHttp;
 use Test::More;
 
-my $cluster = PgHaCluster->new(nodes => [qw(london paris rome oslo)], http => 1, limit => 600);
+my $cluster = PgHaCluster->new(nodes => [qw(london paris rome oslo)], http => 1, limit => 1200);
 my $ctl = PgHaCtl->new($cluster);
 my ($dir, $bin) = ($cluster->dir, $cluster->{bindir});
 my ($london, $paris, $rome, $oslo) = map { $cluster->data($_) } $cluster->names;

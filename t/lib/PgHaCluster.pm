@@ -43,11 +43,22 @@ sub documented_grants { return from_tree('docs/install.md') =~ m{-c "(GRANT EXEC
 
 # ---- this process -----------------------------------------------------------------------------------
 
-sub become_subreaper {
+sub prctl {
+    my ($option, $value) = @_;
     my %prctl = ('x86_64' => 157, 'aarch64' => 167, 'i686' => 172, 'riscv64' => 167, 'ppc64le' => 171);
     my $machine = (POSIX::uname())[4];
     die "no number of prctl(2) known for $machine\n" unless $prctl{$machine};
-    syscall($prctl{$machine}, 36, 1, 0, 0, 0) == 0 or die "prctl: $!\n";    # PR_SET_CHILD_SUBREAPER
+    syscall($prctl{$machine}, $option, $value, 0, 0, 0) == 0 or die "prctl: $!\n";
+}
+
+sub become_subreaper { prctl(36, 1); }    # PR_SET_CHILD_SUBREAPER
+
+# Linux may divide the CPU by sessions, and each process of a server has its own.  In one session, all the test files of a run
+# and their commands would get the share of one such process.
+sub leave_harness_session {
+    return unless $ENV{HARNESS_ACTIVE};
+    prctl(1, 15);    # PR_SET_PDEATHSIG, SIGTERM: a Ctrl-C no longer arrives here
+    setsid();
 }
 
 # PostgreSQL refuses root.  The test itself becomes the user of the Debian package, so that it may
@@ -176,6 +187,7 @@ sub new {
     become_subreaper();
     $self->before_root_is_dropped;
     drop_root($self->{dir});
+    leave_harness_session();
     my $port = free_ports(($options{http} ? 3 : 2) * @{ $self->{order} } + ($options{more_ports} // 0), $ENV{PG_HA_PORT_LOCKS} // $base);
     for my $name (@{ $self->{order} }) {
         $self->{nodes}{$name} = {
