@@ -10,16 +10,7 @@ use PgHaCluster;
 use PgHaCtl;
 use Test::More;
 
-package Latin1Cluster {
-    use parent -norequire, 'PgHaCluster';
-
-    sub initdb_options {
-        my ($self) = @_;
-        return ($self->SUPER::initdb_options, qw(-E LATIN1));
-    }
-}
-
-my $cluster = Latin1Cluster->new;
+my $cluster = PgHaCluster->new(encoding => 'LATIN1');
 my $ctl = PgHaCtl->new($cluster);
 my $dir = $cluster->dir;
 $cluster->start_all;

@@ -136,7 +136,8 @@ silent
 END
 is(join(', ', @{ last_request() }{qw(path Proxy-Authorization X-Token X-File)}),
     "$behind_proxy, Basic dXNlcjpwdw==, one, two", 'which the request has');
-like(post("$http/", curlrc => "header = \@$dir/none"), qr/^26 .*could not open file/, 'a missing header file is an error');
+like(post("$http/", curlrc => "header = \@$dir/none"), qr/^26 .*could not open file/,
+    'a missing header file is an error');
 is(post("$http/", curlrc => "\ncookie = s3cret"),
     "0 pg_ha_webhook: ignoring the unsupported option in line 2 of $dir/.curlrc\n", 'another option is reported');
 done_testing();

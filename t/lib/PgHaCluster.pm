@@ -298,7 +298,8 @@ sub initdb {
 sub initdb_options {
     my ($self) = @_;
     my $without = major($self->{bindir}) < 18 ? '' : '--no-data-checksums';    # which 18 and later have otherwise
-    return ('--wal-segsize', $self->{segment_mb}, grep { $_ } $self->{checksums} ? '--data-checksums' : $without);
+    return ('--wal-segsize', $self->{segment_mb}, grep { $_ } $self->{checksums} ? '--data-checksums' : $without,
+        $self->{given}{encoding} && "--encoding=$self->{given}{encoding}");
 }
 
 # The test files of one run share what initdb makes.

@@ -72,7 +72,8 @@ TestNode::TestNode(std::uint64_t id, std::uint16_t port, std::vector<std::uint16
                            },
                            [this](NodeId peer, const std::string &) { up.push_back(peer); },
                            [this](NodeId peer) { gone.push_back(peer); },
-                           [this](NetLogLevel level, const std::string &text) { log.push_back({level, text}); }}) {
+                           [this](NetLogLevel level, const std::string &text) { log.push_back({level, text}); },
+                           nullptr}) {
     options.credentials.secret = fixed_secret();
     options.listen_addresses = {"127.0.0.1"};
     options.port = port;

@@ -72,7 +72,8 @@ TEST(ConfigBlocks, AnEditedBlockIsNotAnOutdatedOne) {
 
 TEST(ConfigBlocks, DamagedMarkersAreNeverGuessedAt) {
     const std::string begin = "# BEGIN pg_ha 0\n", end = "# END pg_ha\n";
-    for (const std::string &text : {begin + "own\n", end, end + begin, begin + end + begin + end})
+    const std::string block = begin + end;
+    for (const std::string &text : {begin + "own\n", end, end + begin, block + block})
         EXPECT_THROW(with_block(text, "x\n", Place::top, "file"), Refusal) << text;
     for (const std::string &body : {begin, "x\n" + end, std::string("x \\\n")})
         EXPECT_THROW(check_block_body(body, "part"), Refusal) << body;
