@@ -117,7 +117,7 @@ TEST(MemberLogin, KeepsTheStricterSslmode) {
         return login_of_new_member(own, cluster, "repl", "/p").get("sslmode");
     };
     EXPECT_EQ(sslmode("", ""), "") << "PGSSLMODE and service files must stay in effect";
-    EXPECT_EQ(login_of_first_member("", "/p").get("sslmode"), "");
+    EXPECT_EQ(login_of_first_member("user=repl", "/p").get("sslmode"), "");
     EXPECT_EQ(sslmode("sslmode=require", "sslmode=prefer"), "require");
     EXPECT_EQ(sslmode("sslmode=disable", "sslmode=verify-ca"), "verify-ca");
 }
