@@ -30,6 +30,13 @@ die() {
 }
 now_ms() { date +%s%3N; }
 
+# one_of WORD LIST...: or say what there is.
+one_of() {
+    local word=$1
+    shift
+    [[ " $* " = *" $word "* ]] || die 2 "there is no \"$word\"; there are: $*"
+}
+
 # ---- users ----------------------------------------------------------------------------------------
 
 # PostgreSQL refuses to run as root; root therefore runs servers as the user of the Debian package.
@@ -112,6 +119,15 @@ need_packages() {
         show_log "$logs/apt.log"
         die 2 "could not install the packages"
     fi
+}
+
+# Debian starts etcd when it installs it; nobody asked for that one.
+need_patroni() {
+    local was_there=1
+    packages+=(patroni python3-etcd etcd-server)
+    installed etcd-server || was_there=0
+    need_packages
+    [ $was_there = 1 ] || ! installed etcd-server || [ ! -d /run/systemd/system ] || systemctl disable --now etcd >>"$logs/apt.log" 2>&1
 }
 
 # check_patroni is a package from Debian 13 on, a script that runs on 12 as well.  There it is unpacked into a directory of its own. Where that

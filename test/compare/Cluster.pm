@@ -58,7 +58,7 @@ sub initdb {
 
 # ---- processes --------------------------------------------------------------------------------------------------
 
-# In the node's directory; its output goes to the node's log.  It becomes a child of the guard (compare.pl).
+# In the node's directory; its output goes to the node's log.  It becomes a child of the guard (Harness.pm).
 sub spawn {
     my ($self, $node, $name, @command) = @_;
     $node->{services}{$name} = PgHaRoot::spawn_here("$node->{dir}/$name.log", 'sh', '-c', 'cd "$0" && exec "$@"', $node->{dir}, @command);

@@ -16,6 +16,11 @@ sub node_settings {
         "port = $node->{port}\npg_ha.port = @{[ $node->{port} + 10 ]}\npg_ha.node_name = '$node->{name}'\n");
 }
 
+sub clone {
+    my ($self, $node, $source) = @_;
+    $self->order($node, 900, "$self->{bindir}/pg_basebackup", '-D', $node->{data}, qw(-h 127.0.0.1 -U postgres -c fast -p), $source->{port});
+}
+
 sub create {
     my ($self) = @_;
     my ($first, @others) = map { $self->node($_) } $self->names;
@@ -26,7 +31,7 @@ sub create {
     $self->sql('n1', $_) for 'CREATE EXTENSION pg_ha', 'SELECT ha_bootstrap()';
     $self->until_true(20, 'n1 is the primary', sub { $self->sql('n1', 'SELECT ha_is_primary()') eq 't' });
     for my $node (@others) {
-        $self->order($node, 60, "$self->{bindir}/pg_basebackup", '-D', $node->{data}, qw(-h 127.0.0.1 -U postgres -c fast -p), $first->{port});
+        $self->clone($node, $first);
         $self->order($node, 10, qw(install -d -m 700), "$node->{data}.pg_ha");
         $self->order($node, 10, qw(install -m 600), "$first->{data}.pg_ha/secret", "$node->{data}.pg_ha/secret");
         $self->node_settings($node);

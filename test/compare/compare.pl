@@ -6,13 +6,12 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../t/lib", $FindBin::Bin;
-use File::Copy qw(copy);
 use File::Path qw(remove_tree);
 use Getopt::Long;
+use Harness;
 use JSON::PP;
 use PgHaCluster;
-use POSIX ();
-use Time::HiRes qw(time sleep clock_gettime);
+use Time::HiRes qw(time sleep);
 
 my %tools = (pg_ha => 'PgHa', patroni => 'Patroni', pg_auto_failover => 'AutoFailover', repmgr => 'Repmgr');
 my ($dir, $port, $rounds, $bindir, $stage, $settings, $ledger) = ('', 27000, 1, '', '', 'fast', '');
@@ -22,7 +21,6 @@ GetOptions('tool=s' => \@tools, 'fault=s' => \@faults, 'rounds=i' => \$rounds, '
 
 my ($warm_up, $calm) = (3, 3);    # seconds: before the fault, and after its outage
 my $too_long = 120;               # seconds without a write, after which nobody waits any more
-my $boottime = 7;                 # CLOCK_BOOTTIME, the ledger's clock
 
 # do: to the primary; down: it is over with the old one, so that whoever acknowledges now is the successor, or the server
 # that was restarted in place; again: the host comes back.
@@ -43,78 +41,13 @@ my %faults = (
 );
 sub Cluster::thaw { $_[0]->signal_all('CONT', $_[1]); }
 
-sub now { return clock_gettime($boottime); }
-sub progress { printf STDERR "%s  %s\n", POSIX::strftime('%H:%M:%S', localtime), join '', @_; }
-
 # ---- the client's ledger ------------------------------------------------------------------------------------------------
 
-my $runs = 0;
-sub start_ledger {
-    my ($cluster) = @_;
-    my $file = "$cluster->{dir}/acknowledged-" . ++$runs;
-    my $pid = fork() // die "fork: $!";
-    if (!$pid) {
-        open STDOUT, '>>', "$cluster->{dir}/ledger.log";
-        open STDERR, '>&', \*STDOUT;
-        exec "$dir/ledger", 'application', '--hosts', $cluster->addresses, '--out', $file, '--sessions', 8, '--first-id', $runs * 10_000_000
-            or POSIX::_exit(127);
-    }
-    return { pid => $pid, file => $file, acknowledged => [] };
-}
-
-# [begin, end] in seconds of all acknowledgements so far.
-sub acknowledged {
-    my ($run) = @_;
-    open my $in, '<', $run->{file} or return [];
-    seek $in, $run->{read} // 0, 0;
-    while (my $line = <$in>) {
-        last unless $line =~ /\n$/;
-        $run->{read} += length $line;
-        my (undef, undef, $begin, $end, undef, $outcome) = split ' ', $line;
-        push @{ $run->{acknowledged} }, [ $begin / 1e9, $end / 1e9 ] if $outcome eq 'A';
-    }
-    return $run->{acknowledged};
-}
 sub begun_after {
     my ($run, $time) = @_;
     my ($all, $count) = (acknowledged($run), 0);
     for (my $i = $#$all; $i >= 0 && $all->[$i][1] > $time; --$i) { ++$count if $all->[$i][0] > $time; }
     return $count;
-}
-
-# The longest time without an acknowledgement between the two.
-sub longest_gap {
-    my ($run, $from, $to) = @_;
-    my ($longest, $before) = (0, $from);
-    for my $end (sort { $a <=> $b } map { $_->[1] } @{ acknowledged($run) }) {
-        last if $end > $to;
-        $longest = $end - $before if $end > $from && $end - $before > $longest;
-        $before = $end;
-    }
-    return $to - $before > $longest ? $to - $before : $longest;
-}
-
-# Acknowledgements in each tenth of a second, from 2 s before the fault on.
-sub series {
-    my ($run, $from) = @_;
-    my @series;
-    for (@{ acknowledged($run) }) {
-        my $bucket = int(($_->[1] - $from + 2) * 10);
-        ++$series[$bucket] if $_->[1] >= $from - 2;
-    }
-    return [ map { $_ // 0 } @series ];
-}
-
-# Of several runs, against what the primary has.
-sub verdict {
-    my ($cluster, $primary, @runs) = @_;
-    my @pids = map { $_->{pid} } @runs;
-    kill 'TERM', @pids;
-    $cluster->until_true(20, 'the ledgers end', sub { !grep { PgHaCluster::is_running($_) } @pids });
-    my ($status, $out, $err) = PgHaCluster::run_command(120, "$dir/ledger", 'verify', '--hosts', $cluster->addresses($primary),
-        '--out', join ',', map { $_->{file} } @runs);
-    die "the ledger cannot be verified: $err" if $status > 1;
-    return decode_json($out);
 }
 
 # ---- one fault ----------------------------------------------------------------------------------------------------------------
@@ -170,10 +103,7 @@ sub new_cluster {
 # Ends all that was started, and keeps its directory where something went wrong.
 sub clear {
     my ($tool, $kept_as) = @_;
-    my @started = grep { $_ != $$ && $_ != getppid } PgHaCluster::family(getppid);
-    kill 'KILL', @started;
-    sleep 0.05 while grep { PgHaCluster::is_running($_) } @started;
-    PgHaCluster::remove_shared_memory($_) for glob "$dir/$tool/*/data";
+    end_all("$dir/$tool");
     if ($kept_as) { rename "$dir/$tool", "$dir/$kept_as" or die "rename: $!\n"; }
     else { remove_tree("$dir/$tool"); }
 }
@@ -198,31 +128,8 @@ sub one_tool {
     }
 }
 
-# Who has lost its parent stays a zombie until its new parent looks, and an agent that waits for its end would wait as long.  So
-# one process does nothing but look, while a child of it works; at the end it ends what is left.
-sub guard {
-    PgHaCluster::become_subreaper();
-    my $work = fork() // die "fork: $!";
-    return if !$work;
-    $SIG{$_} = sub { kill 'TERM', $work } for qw(INT TERM);
-    my $ended = 0;
-    $ended = wait() until $ended == $work;
-    my $status = $?;
-    my (undef, @left) = PgHaCluster::family($$);
-    kill 'KILL', @left;
-    PgHaCluster::remove_shared_memory($_) for glob "$dir/*/*/data";
-    exit($status ? 1 : 0);
-}
-
 $| = 1;
-copy($ledger, "$dir/ledger") or die "copy $ledger: $!\n";
-chmod 0755, "$dir/ledger";
-PgHaCluster::drop_root($dir);
-mkdir "$dir/home";
-@ENV{qw(HOME XDG_CONFIG_HOME XDG_DATA_HOME XDG_RUNTIME_DIR)} = ("$dir/home") x 4;
-delete @ENV{qw(PGHOST PGPORT PGUSER PGDATABASE PGDATA PGOPTIONS PGSERVICE)};
-$ENV{PATH} = "$bindir:$ENV{PATH}";
-guard();
+enter($dir, $bindir, $ledger);
 for my $round (1 .. $rounds) {
     for my $tool (@tools) { one_tool($tool, $round); }
 }

@@ -5,6 +5,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/..";
+use Figures;
 use JSON::PP;
 use Picture;
 
@@ -20,11 +21,7 @@ my @tools = grep { !$seen{$_}++ } map { $_->{title} } @rounds;
 my @faults = grep { my $fault = $_; grep { $_->{fault} eq $fault } @rounds } qw(kill host freeze stop switchover);
 
 sub of { my ($title, $fault) = @_; return grep { $_->{title} eq $title && (!$fault || $_->{fault} eq $fault) } @rounds; }
-sub sorted { return sort { $a <=> $b } @_; }
-sub median { my @sorted = sorted(@_); return ($sorted[ $#sorted / 2 ] + $sorted[ @sorted / 2 ]) / 2; }
 sub sum { my $sum = 0; $sum += $_ for @_; return $sum; }
-sub seconds { return sprintf $_[0] < 10 ? '%.2f' : '%.1f', $_[0]; }
-sub thousands { my ($number) = @_; 1 while $number =~ s/^(\d+)(\d{3})/$1,$2/; return $number; }
 
 # ---- the table ------------------------------------------------------------------------------------------------------------
 
@@ -38,7 +35,6 @@ sub home_cell {
     my @home = map { defined $_->{home_ms} ? $_->{home_ms} / 1000 : () } @lost_office;
     return @home . ' of ' . @lost_office . (@home ? sprintf ', after %.1f s', median(@home) : '');
 }
-sub row { return '| ' . join(' | ', @_) . " |\n"; }
 sub table {
     my $text = row('longest time without a write', @tools) . row(('---') x (@tools + 1));
     for my $fault (@faults) { $text .= row($fault_text{$fault}, map { outage_cell(of($_, $fault)) } @tools); }
