@@ -133,6 +133,10 @@ bench-http: $(BUILD)/build.ninja ## CPU that 1,000 health checks a second cost, 
 bench-failover: ## how long nobody can write when the primary is lost, and what is lost: ROUNDS=n
 	BUILD=$(abspath $(BUILD)) scripts/bench-failover
 
+.PHONY: bench-busy
+bench-busy: ## kill, clean stop and switchover under full load, for pg_ha, PostgreSQL alone and Patroni; needs an idle machine
+	BUILD=$(abspath $(BUILD)) scripts/bench-busy
+
 .PHONY: bench-scale
 bench-scale: ## the same with 3 to 31 servers, with 100 GB and with 2,000 sessions; where the time goes: ROUNDS=n
 	BUILD=$(abspath $(BUILD)) scripts/bench-failover --scale

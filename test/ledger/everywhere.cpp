@@ -59,8 +59,26 @@ struct Shared {
     std::int64_t next_id;
     std::int64_t refused = 0, acknowledged = 0, timeline = 0;
     std::int64_t reconnected = 0, at_first_try = 0; // sessions that write through a later connection than their first one
+    std::int64_t failed_connections = 0;
     std::minstd_rand chance{};
+    std::mt19937_64 account_chance{static_cast<std::uint64_t>(options.first_id)}; // each run updates other accounts
 };
+
+// One statement, so that it has one outcome. The sum becomes a further column of the insert's RETURNING list.
+std::string transaction_of(std::int64_t id, Shared &shared) {
+    const std::string insert = insert_of(id, shared.options);
+    const std::int64_t accounts = shared.options.accounts;
+    if (accounts == 0)
+        return insert;
+    constexpr std::int64_t accounts_read = 21;
+    const auto up_to = [&shared](std::int64_t last) {
+        return std::uniform_int_distribution<std::int64_t>(1, std::max<std::int64_t>(1, last))(shared.account_chance);
+    };
+    const std::int64_t updated = up_to(accounts), first_read = up_to(accounts - accounts_read + 1);
+    return "WITH updated AS (UPDATE pgbench_accounts SET abalance = abalance + 1 WHERE aid = " + std::to_string(updated) + ") " + insert +
+           ", (SELECT sum(abalance) FROM pgbench_accounts WHERE aid BETWEEN " + std::to_string(first_read) + " AND " +
+           std::to_string(first_read + accounts_read - 1) + ")";
+}
 
 // closed -> connecting -> open (idle, or with attempts under way) -> closed ...
 class Session {
@@ -117,6 +135,7 @@ public:
         for (const Attempt &attempt : attempts_)
             shared_.file.add(attempt.id, address_, attempt.begin, 0, Outcome::unknown);
         attempts_.clear();
+        shared_.failed_connections += connection_ && !open_ && !stop_requested;
         if (connection_)
             PQfinish(connection_);
         connection_ = nullptr;
@@ -168,7 +187,7 @@ private:
 
     void insert() {
         const Attempt attempt{shared_.next_id++, now()};
-        const std::string sql = insert_of(attempt.id, shared_.options);
+        const std::string sql = transaction_of(attempt.id, shared_);
         attempts_.push_back(attempt);
         due_ = now() + pause(shared_.options);
         const bool sent = pipelined_ ? PQsendQueryParams(connection_, sql.c_str(), 0, nullptr, nullptr, nullptr, nullptr, 0) &&
@@ -297,6 +316,7 @@ int application(const Options &options) {
     Shared shared{options, File(options.files.front()), options.first_id};
     Sessions sessions;
     const auto wanted = static_cast<std::size_t>(options.sessions);
+    const auto most = wanted + static_cast<std::size_t>(options.stand_ins.value_or(options.sessions));
     const auto open_another = [&] {
         std::vector<std::string> hosts = options.hosts;
         std::rotate(hosts.begin(), hosts.begin() + static_cast<std::ptrdiff_t>(sessions.size() % hosts.size()), hosts.end());
@@ -304,9 +324,10 @@ int application(const Options &options) {
     };
     insert_through(sessions, shared, [&] {
         const auto silent = std::count_if(sessions.begin(), sessions.end(), [](const Session &session) { return session.silent(); });
-        while (sessions.size() < std::min(wanted + static_cast<std::size_t>(silent), 2 * wanted))
+        while (sessions.size() < std::min(wanted + static_cast<std::size_t>(silent), most))
             open_another();
     });
+    std::printf("%lld connection attempts failed\n", static_cast<long long>(shared.failed_connections));
     std::printf("%lld of %lld sessions went on at their first try\n", static_cast<long long>(shared.at_first_try), static_cast<long long>(shared.reconnected));
     return 0;
 }

@@ -11,6 +11,7 @@
 #include <algorithm>
 #include <atomic>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -41,6 +42,9 @@ struct Options {
     std::int64_t rest_factor = 1;
     std::int64_t connect_ms = 500; // how long a session waits to be let in, the first time
     Nanoseconds after = 0;
+
+    std::int64_t accounts = 0;             // rows of pgbench_accounts that transactions also work on
+    std::optional<std::int64_t> stand_ins; // at most, for silent sessions; by default one for each
 };
 
 std::string conninfo_of(const std::string &address, const Options &options);

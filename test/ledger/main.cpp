@@ -82,6 +82,8 @@ constexpr const char *usage =
     "              [--rest-factor 1]               pauses grow by this 2 s after the start, SIGUSR1 or a failover\n"
     "ledger application --hosts h:p,... --out FILE insert through sessions that ask for the server that can write, until SIGTERM\n"
     "              [--first-id N] [--sessions 4]   in all; [--pause-us 2000]\n"
+    "              [--stand-ins N]                 at most so many more sessions for silent ones (default: --sessions)\n"
+    "              [--accounts N]                  also update one of N rows of pgbench_accounts, and read 21\n"
     "ledger verify --hosts h:p --out FILE[,FILE]   one JSON line; status 1: acknowledged rows are lost, or two servers\n"
     "                                              acknowledged at a time\n"
     "ledger outage --out FILE --after NS           ms between the acknowledgements of two primaries; ms after NS; servers\n"
@@ -142,6 +144,10 @@ Options parse(int argc, char **argv) {
             options.rest_factor = number(option, value);
         else if (option == "--connect-ms")
             options.connect_ms = number(option, value);
+        else if (option == "--accounts")
+            options.accounts = number(option, value);
+        else if (option == "--stand-ins")
+            options.stand_ins = number(option, value);
         else if (option == "--after")
             options.after = number(option, value);
         else
@@ -155,6 +161,8 @@ Options parse(int argc, char **argv) {
         fail("--hosts is missing");
     if (options.sessions < 1 || options.hosts.size() * static_cast<std::size_t>(options.sessions) > max_sessions)
         fail("at least one session per server, at most 256 in all");
+    if (options.accounts < 0 || options.stand_ins.value_or(0) < 0)
+        fail("--accounts and --stand-ins must not be negative");
     return options;
 }
 
