@@ -94,7 +94,7 @@ void finish_stop_despite_waiting_commits() {
         if (writers.waiting_pid != 0 && boot_now_ns() >= deadline) {
             ereport(LOG, (errmsg("pg_ha: switching to an immediate shutdown: process %d still waits for standbys", writers.waiting_pid),
                           errdetail("Its commit is not confirmed, and the next primary may lack it.")));
-            kill(PostmasterPid, SIGQUIT);
+            switch_to_immediate_shutdown();
             return;
         }
         (void)WaitLatch(MyLatch, WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, stop_poll_ms, PG_WAIT_EXTENSION);

@@ -97,6 +97,10 @@ bool take_reload_request() {
     return requested;
 }
 
+int immediate_shutdown_signal() { return SIGRTMIN + 1; }
+
+void switch_to_immediate_shutdown() { kill(PostmasterPid, immediate_shutdown_signal()); }
+
 // The postmaster notes a stop in its lock file before it signals its children; its state is nowhere
 // else to be seen.  Without a stop, SIGTERM came from somebody who wants this worker restarted.
 bool postmaster_stops() {

@@ -21,4 +21,8 @@ bool quit_requested();      // SIGQUIT: crash or immediate stop; the lease is ze
 bool take_reload_request(); // SIGHUP since the last call
 bool postmaster_stops();    // a smart, fast or immediate stop has begun
 
+// Unlike SIGQUIT, this does not cancel a restart in place (start/restart.cpp).
+void switch_to_immediate_shutdown();
+int immediate_shutdown_signal();
+
 } // namespace pg_ha

@@ -11,7 +11,6 @@ extern "C" {
 #include "miscadmin.h"
 }
 
-#include <csignal>
 #include <cstdlib>
 #include <unistd.h>
 
@@ -24,7 +23,7 @@ void finish_early_stop() {
     if (!AmStartupProcess() || shared->node_pid != 0 || getppid() != PostmasterPid || !postmaster_stops())
         return;
     ereport(LOG, (errmsg("pg_ha: switching to an immediate shutdown: the request came before recovery had begun")));
-    kill(PostmasterPid, SIGQUIT);
+    switch_to_immediate_shutdown();
 }
 
 } // namespace

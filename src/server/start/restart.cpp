@@ -14,6 +14,7 @@
 #include "reexec.hpp"
 #include "shared/entry.hpp"
 #include "shared/guc.hpp"
+#include "shared/wake_sources.hpp"
 
 extern "C" {
 #include "miscadmin.h"
@@ -78,6 +79,11 @@ void on_restart_signal(int) {
     stop_handlers[SIGINT](SIGINT);
 }
 
+void on_immediate_shutdown_signal(int) {
+    if (getpid() == PostmasterPid)
+        stop_handlers[SIGQUIT](SIGQUIT);
+}
+
 // The handlers keep PostgreSQL's signal mask: up to version 15 its own do all their work in the handler.
 void install_signal_handlers() {
     struct sigaction action = {};
@@ -88,6 +94,8 @@ void install_signal_handlers() {
     }
     action.sa_handler = on_restart_signal;
     sigaction(SIGRTMIN, &action, nullptr);
+    action.sa_handler = on_immediate_shutdown_signal;
+    sigaction(immediate_shutdown_signal(), &action, nullptr);
 }
 
 // A stop that arrives after this call stays pending for the next postmaster.
@@ -96,6 +104,7 @@ bool block_signals_unless_stopped() {
     sigfillset(&signals);
     sigprocmask(SIG_BLOCK, &signals, nullptr);
     signal(SIGRTMIN, SIG_IGN); // discards a second request
+    signal(immediate_shutdown_signal(), SIG_IGN);
     sigpending(&signals);
     for (const int number : stop_signals)
         if (sigismember(&signals, number) == 1)
