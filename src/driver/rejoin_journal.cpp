@@ -126,6 +126,8 @@ void set(RejoinJournal &j, const std::string &name, const std::string &value) {
         j.numbers_shared = value == "1";
     else if (name == "by_operator")
         j.by_operator = value == "1";
+    else if (name == "own_segments")
+        j.own_segments = value;
     else if (name == "needed")
         j.needed = value == "1";
     else if (name == "restore_command")
@@ -178,6 +180,8 @@ std::string to_text(const RejoinJournal &j) {
     const bool begun = j.phase == RejoinPhase::requested || rejoin_unfinished(j.phase);
     if (j.by_operator && begun)
         add("by_operator", "1");
+    if (!j.own_segments.empty() && begun)
+        add("own_segments", j.own_segments);
     if (j.needed && begun)
         add("needed", "1");
     for (const auto &[name, value] : j.candidates)

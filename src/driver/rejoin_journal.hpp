@@ -33,6 +33,8 @@ enum RejoinExit { rejoin_exit_done = 0,
 
 // How far it is, in a statement of the helper's session with the primary: member, whether it is a clone, percent, MB.
 inline constexpr const char *rejoin_application_name = "pg_ha_rejoin";
+// In pg_rewind's session, since release 1.2: RejoinJournal::own_segments.
+inline constexpr const char *own_segments_setting = "pg_ha.rewind_own_segments";
 inline constexpr const char *rejoin_progress_format = "SELECT 1 /* rejoin of member %llx, clone %u: %u %% of %u MB */";
 
 // RejoinJournal::clone of pg_hactl reinit.
@@ -66,6 +68,7 @@ struct RejoinJournal {
     std::uint64_t system_identifier = 0;
     std::string clone;          // why nothing but a clone helps; empty: rewind if possible
     bool by_operator = false;   // the old files may be damaged, so the copy reuses none of them
+    std::string own_segments;   // "7-12": this server has WAL segments 7 to 11, and 12 has the fork; empty: copy all WAL
     NodeId self = NodeId::none; // whose rejoin it is
     std::string primary;        // name of the primary to follow
     std::string conninfo;       // how to reach it

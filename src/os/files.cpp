@@ -165,7 +165,7 @@ void copy_file(const std::string &from, const std::string &to) {
 
 void link_file(const std::string &from, const std::string &to) {
     if (::link(from.c_str(), to.c_str()) != 0 && errno != EEXIST)
-        fail("link to \"" + to + "\"", from);
+        return copy_file(from, to);
     sync_directory(parent_of(to));
 }
 

@@ -19,6 +19,10 @@ struct ControlData {
     Position redo{};                             // where replay would begin
     bool in_backup = false;                      // a copy whose files need more WAL than `end` says
     bool consistent_standby() const { return state.find("recovery") != std::string::npos && state != "in crash recovery" && !in_backup; }
+    // Recovery has ended cleanly at that position. Before version 16, pg_rewind knows only the checkpoint's timeline.
+    bool shut_down_in_recovery_at(Position position) const {
+        return state == "shut down in recovery" && !in_backup && end == position.lsn && redo.timeline == position.timeline;
+    }
     bool shut_down() const { return state == "shut down"; }
 };
 

@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <fstream>
+#include <set>
 #include <sstream>
 #include <stdexcept>
 #include <vector>
@@ -181,24 +182,38 @@ static void require_room(const Places &places, std::uint64_t needed) {
                                  places.state + "\", " + std::to_string(free >> 20) + " MB free");
 }
 
+std::string own_segments(const Places &places, std::uint64_t segment_bytes, Lsn from, Lsn fork) {
+    const std::uint64_t first = raw(from) / segment_bytes, with_fork = raw(fork) / segment_bytes;
+    std::set<std::uint64_t> present;
+    for (const std::string &name : os::entries(wal(places)))
+        if (const auto segment = parse_segment(name, segment_bytes); segment && segment->number >= first && segment->number < with_fork)
+            present.insert(segment->number);
+    return present.size() == with_fork - first ? std::to_string(first) + "-" + std::to_string(with_fork) : "";
+}
+
 std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal, std::uint64_t segment_bytes,
                               const Divergence &found, Lsn redo) {
     const std::uint64_t first = raw(std::min(redo, found.checkpoint.lsn)) / segment_bytes;
     const std::uint64_t fork = raw(found.fork.lsn) / segment_bytes;
     const std::uint64_t end = raw(journal.own.lsn) / segment_bytes + 1;    // recovery's checkpoint may lie behind our end
     const std::uint64_t last = (raw(journal.own.lsn) - 1) / segment_bytes; // what comes after may be empty
-    std::vector<std::string> all, diverged;
+    std::vector<std::string> common, all, diverged;
     for (const std::string &name : os::entries(wal(places))) {
         const auto segment = parse_segment(name, segment_bytes);
-        if (is_history_file(name) || (segment && segment->number >= first && (segment->number <= end || holds_wal(places, *segment, segment_bytes))))
+        if (segment && segment->number >= first && segment->number < fork)
+            common.push_back(name);
+        else if (is_history_file(name) || (segment && segment->number >= first && (segment->number <= end || holds_wal(places, *segment, segment_bytes))))
             all.push_back(name);
         if (segment && segment->number >= fork && segment->number <= last && segment->timeline >= found.fork.timeline)
             diverged.push_back(name);
     }
-    const std::uint64_t needed = all.size() * segment_bytes + room_to_leave;
+    // pg_rewind writes only the files that the primary lists, so a link keeps the others.
+    const bool links = !journal.own_segments.empty() && os::on_one_disk(wal(places), places.state);
+    const std::uint64_t needed = (all.size() + (links ? 0 : common.size())) * segment_bytes + room_to_leave;
     if (!os::exists(saved(places)))
         require_room(places, needed);
     os::make_directory(saved(places), 0700);
+    copy_segments(common, wal(places), saved(places), links ? os::link_file : os::copy_file);
     copy_segments(all, wal(places), saved(places));
     os::copy_file(control_file(places), saved(places) + "/pg_control");
     return set_aside(places, journal, diverged, saved(places), found.fork, os::link_file); // those are only read, too
@@ -243,7 +258,7 @@ void add_older_wal(const Places &places, Position fork) {
         const auto segment = parse_segment(name, bytes);
         if (segment && segment->timeline <= fork.timeline && segment->number < raw(fork.lsn) / bytes &&
             !os::exists(wal(places) + "/" + name))
-            os::copy_file(saved(places) + "/" + name, wal(places) + "/" + name);
+            os::link_file(saved(places) + "/" + name, wal(places) + "/" + name);
     }
 }
 

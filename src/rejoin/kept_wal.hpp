@@ -4,7 +4,7 @@
 //   rejoin.tail   control file and last segments as they were before recovery, to have the old server back
 //   rejoin.wal    control file and own WAL as pg_rewind found them, to run it again after it was cut off
 //   diverged/...  the WAL that the primary does not have, for people; it stays
-// Real copies all of them: recovery and pg_rewind write into files in place.
+// Recovery and pg_rewind write into files in place, so these are copies. Only RejoinJournal::own_segments are links.
 #pragma once
 
 #include "driver/rejoin_journal.hpp"
@@ -35,6 +35,8 @@ std::optional<Lsn> parse_redo(const std::string &output);
 
 void keep_tail(const Places &places, const ControlData &control, Position own);
 void put_back_tail(const Places &places);
+// For RejoinJournal::own_segments.  Empty if a segment between the two positions is missing.
+std::string own_segments(const Places &places, std::uint64_t segment_bytes, Lsn from, Lsn fork);
 // Returns the directory under diverged/.  Throws std::runtime_error if there is no room.
 std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal, std::uint64_t segment_bytes,
                               const Divergence &found, Lsn redo);
@@ -43,7 +45,7 @@ std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal
 // Those that wait for the WAL to come.  pg_rewind would remove them, but only after it has copied the source's.
 void remove_spare_segments(const Places &places, Position own, std::uint64_t segment_bytes);
 void put_back_saved_wal(const Places &places);
-// The source may have removed what lies between `redo` and the fork; we still have it.
+// What lies between `redo` and the fork is not copied from the source.
 void add_older_wal(const Places &places, Position fork);
 void remove_kept(const Places &places);
 

@@ -58,9 +58,7 @@ int main(int argc, char **argv) {
         return 2;
     }
     ::setenv("LC_ALL", "C", 1); // what pg_rewind and pg_controldata say is read here
-    // pg_rewind's one big query takes longer to compile than to run.  It lifts the other timeouts itself, but not the one
-    // that would end its session while it reads the local WAL.
-    ::setenv("PGOPTIONS", "-c jit=off -c idle_session_timeout=0 -c role=none", 1);
+    ::setenv("PGOPTIONS", pg_ha::rejoin::pg_rewind_options, 1);
     ::umask(077);
     os::listen_for_stop();
     return go(argv[2]);

@@ -3,8 +3,8 @@
 // Rewinds this server to its primary's history, in this order:
 //   requested   the primary is asked; if it is not there, or does not let us, nothing is touched
 //   hiding      PostgreSQL's directories leave the reach of a start
-//   recovering  single-user crash recovery: pg_rewind wants a server that was shut down
-//   saving      what pg_rewind would do is known, so the diverged WAL is kept and our own WAL is copied
+//   recovering  single-user crash recovery, unless the server was shut down: pg_rewind wants that
+//   saving      what pg_rewind would do is known, so the diverged WAL is kept and our own WAL is saved
 //   rewinding   pg_rewind; cut off, it is run again on our own WAL put back
 //   finishing   the directories come back
 // Until `rewinding` the old server can be had back (`returning`): recovery has appended a checkpoint,
@@ -156,7 +156,8 @@ bool Work::recover(std::string &why) {
     const ControlData control = read_control_data(journal_.program_directory, hidden());
     if (control.system_identifier != journal_.system_identifier)
         throw std::runtime_error("the data directory belongs to another database system");
-    if (control.shut_down())
+    // Only before a restart in place does the server record the latter, and only if no other library has written WAL.
+    if (control.shut_down() || (journal_.postmaster != 0 && control.shut_down_in_recovery_at(journal_.own)))
         return true;
     keep_tail(places(), control, journal_.own);
     std::vector<std::string> command = {
@@ -179,8 +180,12 @@ bool Work::recover(std::string &why) {
 }
 
 std::vector<std::string> Work::pg_rewind() const {
-    return {program("pg_rewind"), "-D", hidden(), "--no-ensure-shutdown", "--progress", "--source-server",
-            for_command_line(journal_.conninfo + " dbname=postgres application_name=" + rejoin_application_name)};
+    Conninfo source(journal_.conninfo + " dbname=postgres application_name=" + rejoin_application_name);
+    if (!journal_.own_segments.empty()) {
+        source.set_default("options", pg_rewind_options); // libpq would ignore PGOPTIONS
+        source.set("options", source.get("options") + " -c " + own_segments_setting + "=" + journal_.own_segments);
+    }
+    return {program("pg_rewind"), "-D", hidden(), "--no-ensure-shutdown", "--progress", "--source-server", for_command_line(source.text())};
 }
 
 // Where replay has to begin if it begins with that checkpoint, which may be in an older segment.  The file is named,
@@ -242,6 +247,9 @@ static bool not_let_in(const os::Ran &ran) { return ran.status != 0 && ran.outpu
 bool Work::save(std::string &why) {
     check_source(journal_);
     const std::uint64_t segment_bytes = read_control_data(journal_.program_directory, hidden()).segment_bytes;
+    const bool omits_wal = source_can_omit_wal(journal_);
+    const auto set_own_segments = [&](Lsn from, Lsn fork) { journal_.own_segments = omits_wal ? own_segments(places(), segment_bytes, from, fork) : ""; };
+    set_own_segments(journal_.fork.lsn, journal_.fork.lsn); // for the estimate of the disk space
     const os::Ran ran = try_pg_rewind(segment_bytes);
     const std::optional<Divergence> found = parse_divergence(ran.output);
     if (not_let_in(ran))
@@ -261,7 +269,9 @@ bool Work::save(std::string &why) {
         return false;
     }
     journal_.fork = found->fork;
-    journal_.aside = keep_diverged_wal(places(), journal_, segment_bytes, *found, redo_of(*found, segment_bytes));
+    const Lsn redo = redo_of(*found, segment_bytes);
+    set_own_segments(redo, found->fork.lsn);
+    journal_.aside = keep_diverged_wal(places(), journal_, segment_bytes, *found, redo);
     check_source(journal_);
     return true;
 }

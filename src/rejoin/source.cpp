@@ -28,17 +28,15 @@ Session connect_to(const std::string &conninfo, Session::Kind kind = Session::Ki
     return Session(Conninfo(with_keepalives(conninfo)), kind, answer_patience);
 }
 
-// The primary checkpoints by itself after its promotion; a right to ask for it only saves time.
+// The primary hurries its first checkpoint when this session connects.
 void await_checkpoint(Session &source, const RejoinJournal &journal) {
     const std::string wanted = std::to_string(raw(journal.timeline));
     const std::string question = "SELECT timeline_id FROM pg_catalog.pg_control_checkpoint()";
-    if (source.value(question) == wanted)
-        return;
-    source.try_ask("CHECKPOINT");
-    for (int waited = 0; source.value(question) != wanted; waited++) {
-        if (waited >= checkpoint_patience)
+    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(checkpoint_patience);
+    while (source.value(question) != wanted) {
+        if (std::chrono::steady_clock::now() >= deadline)
             throw std::runtime_error(journal.primary + " has not finished a checkpoint on timeline " + wanted);
-        os::wait_a_second();
+        source.value("SELECT pg_catalog.pg_sleep(0.1)");
     }
 }
 
@@ -114,6 +112,11 @@ void check_source(const RejoinJournal &journal) {
         throw CannotRewind("this server and " + journal.primary + " differ in whether data checksums are enabled");
     check_parameters(source, journal);
     await_checkpoint(source, journal);
+}
+
+bool source_can_omit_wal(const RejoinJournal &journal) {
+    Session source = connect_to(with_limits(journal));
+    return source.value(std::string("SELECT pg_catalog.current_setting('") + own_segments_setting + "', true) IS NOT NULL") == "t";
 }
 
 void write_a_record(const RejoinJournal &journal) {

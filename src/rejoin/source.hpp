@@ -32,6 +32,7 @@ struct CannotRewind : std::runtime_error {
 // Primary of the journal's timeline and system, with a checkpoint on that timeline (pg_rewind compares
 // checkpoints), with the rights that pg_rewind needs and parameters that this server can follow.
 void check_source(const RejoinJournal &journal);
+bool source_can_omit_wal(const RejoinJournal &journal); // from what pg_rewind copies
 // full: it refuses a session only because it has too many.  That passes, and is no reason to clone everything.
 enum class Door { open,
                   full,

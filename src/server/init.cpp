@@ -13,6 +13,8 @@
 #include "session/cancelled_wait.hpp"
 #include "session/fence.hpp"
 #include "stream/gate.hpp"
+#include "session/rewind_source.hpp"
+#include "shared/control_file.hpp"
 #include "shared/guc.hpp"
 #include "shared/planted_module.hpp"
 #include "start/early_workers.hpp"
@@ -144,6 +146,7 @@ void _PG_init(void) {
     require_server_version();
     layout_check_install();
     rejoin_at_start(rejoin_voter_main);
+    control_file_install();
     recovery_limits_at_start();
     warn_as_first_process();
     shmem_register_hooks(before_recovery);
@@ -153,6 +156,7 @@ void _PG_init(void) {
     cancelled_wait_install();
     statements_install();
     admission_install();
+    rewind_source_install();
     waiting_commits_install();
     sync_rule_install();
     restore_command_install();

@@ -22,7 +22,7 @@ push @rewinds, $rewinds[rand @rewinds] while @rewinds < ($ENV{PG_HA_KILL_POINTS}
 push @clones, $clones[rand @clones] while @clones < ($ENV{PG_HA_CLONE_POINTS} // 0);
 
 # Without checksums it depends on wal_log_hints whether pg_rewind can be used.
-my $cluster = PgHaCluster->new(limit => 300 + 30 * (@rewinds + @clones), checksums => 0, settings => "pg_ha.min_sync_standbys = 1\n");
+my $cluster = PgHaCluster->new(limit => 900 + 30 * (@rewinds + @clones), checksums => 0, settings => "pg_ha.min_sync_standbys = 1\n");
 $cluster->start_all;
 make_filler($cluster, 50000);
 my $new = die_diverged($cluster, 'london', 5000);

@@ -172,6 +172,20 @@ TEST_F(KeptWalTest, FromWhereReplayBeginsToTheEnd) {
     EXPECT_EQ(range, os::tree(keep_diverged_wal(places_, journal_, mb, found, at(3 * mb + 100))).at("range.txt")) << "again";
 }
 
+TEST_F(KeptWalTest, OwnSegmentsAreLinkedOnlyIfThePrimaryOmitsThem) {
+    const Divergence found{{tl(1), at(5 * mb + 100)}, {tl(1), at(4 * mb + 100)}};
+    keep_diverged_wal(places_, journal_, mb, found, at(3 * mb + 100));
+    EXPECT_EQ(1u, fs::hard_link_count(segment(1, 4)));
+    remove_kept(places_);
+    journal_.own_segments = own_segments(places_, mb, at(3 * mb + 100), found.fork.lsn);
+    EXPECT_EQ("3-5", journal_.own_segments);
+    keep_diverged_wal(places_, journal_, mb, found, at(3 * mb + 100));
+    EXPECT_EQ(2u, fs::hard_link_count(segment(1, 4)));
+    EXPECT_EQ(1u, fs::hard_link_count(segment(1, 5))) << "pg_rewind may write into it";
+    fs::remove(segment(1, 3));
+    EXPECT_EQ("", own_segments(places_, mb, at(3 * mb + 100), found.fork.lsn)) << "the primary may still have it";
+}
+
 TEST_F(KeptWalTest, SpareSegmentsMakeRoom) {
     const auto before = os::tree(places_.hidden);
     for (int number = 8; number <= 10; ++number)

@@ -19,6 +19,7 @@
 #include "archive_watch.hpp"
 #include "config/config.hpp"
 #include "shared/compat.hpp"
+#include "first_checkpoint.hpp"
 #include "history_archiving.hpp"
 #include "probes/catalog_scan.hpp"
 #include "rejoin_watch.hpp"
@@ -37,7 +38,6 @@ extern "C" {
 #include "nodes/pg_list.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
-#include "postmaster/bgwriter.h"
 #include "postmaster/interrupt.h"
 #include "replication/syncrep.h"
 #include "storage/ipc.h"
@@ -59,7 +59,6 @@ constexpr uint64 write_again_after = 1000 * ms;  // after a failed or fruitless 
 constexpr int write_again_doublings = 6;         // up to about a minute
 constexpr uint64 complain_after = 10000 * ms;    // not in effect for so long
 constexpr uint64 complain_every = 60000 * ms;
-constexpr uint64 checkpoint_after = 100 * ms;
 constexpr long poll_ms = 5;        // while waiting for the last step of a walsender
 constexpr long poll_slow_ms = 100; // when that has lasted longer than a second
 
@@ -217,25 +216,6 @@ long keep_sync_setting() {
     return wait_for_effect(now, backends_told);
 }
 
-// pg_rewind compares checkpoints: a server that has to be rewound to this one waits for the first on the
-// new timeline, and PostgreSQL itself takes its time for that one.  The first commits get the disk before it.
-long checkpoint_after_promotion() {
-    static bool wanted = false;
-    static uint64 due = 0;
-    if (RecoveryInProgress())
-        wanted = true;
-    if (RecoveryInProgress() || !wanted)
-        return idle_ms;
-    const uint64 now = boot_now_ns();
-    if (due == 0)
-        due = now + checkpoint_after;
-    if (now < due)
-        return static_cast<long>((due - now) / ms) + 1;
-    wanted = false;
-    RequestCheckpoint(CHECKPOINT_FAST | CHECKPOINT_FORCE);
-    return idle_ms;
-}
-
 constexpr long node_missing_ms = 1000;
 
 void leave(int, Datum) {
@@ -257,7 +237,7 @@ void pg_ha_manager_main(Datum) {
     before_shmem_exit(leave, 0);
     shared->manager_latch = MyLatch;
     while (!ShutdownRequestPending) {
-        long timeout = checkpoint_after_promotion();
+        long timeout = pace_first_checkpoint();
         timeout = std::min(timeout, keep_sync_setting());
         timeout = std::min(timeout, keep_slots());
         timeout = std::min(timeout, watch_rejoins());

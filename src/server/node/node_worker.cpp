@@ -17,8 +17,10 @@
 #include "shared/entry.hpp"
 
 #include "archiver.hpp"
+#include "shared/control_file.hpp"
 #include "shared/guc.hpp"
 #include "process.hpp"
+#include "quick_stop.hpp"
 #include "snapshot.hpp"
 #include "start/recovery_limits.hpp"
 #include "start/start_gate.hpp"
@@ -145,7 +147,10 @@ int NodeWorker::run() {
                 ereport(LOG, (errmsg("pg_ha: node worker was terminated and will be started again")));
                 return exit_again;
             }
+            const bool skips_checkpoint = must_skip_shutdown_checkpoint();
             shut_down(true);
+            if (skips_checkpoint)
+                stop_without_checkpoint();
             return 0;
         }
         work();
@@ -341,6 +346,14 @@ void NodeWorker::keep_network_current() {
     runtime_.close();
     runtime_.open(options);
     runtime_.set_peers(state.configuration.members);
+}
+
+// Another server has taken over, or would have to wait for it.
+bool NodeWorker::must_skip_shutdown_checkpoint() {
+    if (!driver() || RecoveryInProgress() || is_lowering_limits())
+        return false;
+    const Status status = driver()->status();
+    return status.role == Role::deposed || (status.role == Role::primary && status.failover_possible && !checkpoint_is_cheap());
 }
 
 // Tells the peers.  A clean stop lets the server end the WAL stream itself, after the last byte.

@@ -51,6 +51,7 @@ private:
     void reload();
     void reload_credentials();
     void keep_network_current();
+    bool must_skip_shutdown_checkpoint();
     void shut_down(bool clean);
     void look_for_rejoins(bool away);
     void hand_over_if_useless();

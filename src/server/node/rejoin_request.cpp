@@ -7,6 +7,7 @@
 #include "node_worker.hpp"
 #include "rejoin_turn.hpp"
 #include "shared/backend.hpp"
+#include "shared/control_file.hpp"
 #include "shared/guc.hpp"
 #include "start/rejoin.hpp"
 
@@ -210,6 +211,8 @@ void NodeWorker::rejoin_if_asked() {
         return;
     }
     ereport(LOG, (errmsg("pg_ha: restarting in place %s", what.c_str())));
+    if (clone.empty())
+        guarded([&wanted] { mark_shut_down_in_recovery(raw(wanted.own.lsn)); });
     restart_in_place();
 }
 

@@ -26,6 +26,7 @@
 #include "admission.hpp"
 
 #include "driver/rejoin_journal.hpp"
+#include "rewind_source.hpp"
 #include "shared/compat.hpp"
 #include "shared/guc.hpp"
 #include "shared/refusal.hpp"
@@ -186,8 +187,10 @@ void authentication(Port *port, int status) {
         earlier_hook(port, status);
     if (status != STATUS_OK || !shared || pg_atomic_read_u32(&shared->armed) == 0 || always_streams())
         return;
-    if (rewinds(port)) // all clients may be waiting for just this server
-        open_reserved_connections();
+    if (rewinds(port)) {
+        open_reserved_connections(); // all clients may be waiting for just this server
+        hurry_checkpoint_for_rewind();
+    }
     wait_for_successor();
     if (is_open())
         return;

@@ -364,6 +364,8 @@ struct Shared {
     Versioned<Text> replay_waits_for;
     Versioned<std::array<uint32, 5>> replay_needs_limits;
 
+    pg_atomic_uint64 replayed_checkpoint_redo; // see control_file.hpp.  Writer: startup process
+
     // -- restores from the WAL archive, which the walreceiver runs.
     // 1: this standby has all that the archive could give it. Writer: node worker.
     pg_atomic_uint32 archive_unneeded;

@@ -11,6 +11,7 @@
 #include "os/descriptor.hpp"
 #include "reexec.hpp"
 #include "shared/compat.hpp"
+#include "shared/control_file.hpp"
 #include "shared/guc.hpp"
 #include "shared/own_limits.hpp"
 #include "start_gate.hpp"
@@ -22,7 +23,6 @@ extern "C" {
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
-#include "storage/shmem.h"
 #include "utils/guc.h"
 }
 
@@ -37,7 +37,6 @@ shmem_startup_hook_type earlier_limits_hook = nullptr;
 char request_file[MAXPGPATH];
 bool restart_failed = false; // the workers inherit it
 std::array<std::optional<std::uint32_t>, recovery_parameter_names.size()> command_line_limits;
-ControlFileData *shared_control_file = nullptr;
 
 void raise_to(const char *name, int needed) {
     const char *configured = GetConfigOption(name, false, false);
@@ -81,11 +80,6 @@ void watch_for_request() {
     static bool first_cycle = true;
     if (earlier_limits_hook)
         earlier_limits_hook();
-    bool found = false;
-    void *control = ShmemInitStruct("Control File", sizeof(ControlFileData), &found);
-    if (!found)
-        elog(FATAL, "pg_ha: could not find the control file in shared memory");
-    shared_control_file = static_cast<ControlFileData *>(control);
     if (std::exchange(first_cycle, false))
         (void)unlink(request_file);
     on_shmem_exit(restart_for_request, 0);
@@ -104,7 +98,7 @@ void request_limits(const RecoveryParameters &limits) {
 bool limits_restart_failed() { return restart_failed; }
 
 // Without the lock, for which the node worker must not wait. Each field is read whole.
-RecoveryParameters limits_in_wal() { return limits_in(*shared_control_file); }
+RecoveryParameters limits_in_wal() { return limits_in(*shared_control_file()); }
 
 std::optional<std::uint32_t> limit_on_command_line(std::size_t index) { return command_line_limits[index]; }
 
@@ -114,7 +108,7 @@ void lower_limits_in_wal(const RecoveryParameters &configured) {
     xl_parameter_change change = {};
     change.wal_level = wal_level;
     change.wal_log_hints = wal_log_hints;
-    change.track_commit_timestamp = shared_control_file->track_commit_timestamp;
+    change.track_commit_timestamp = shared_control_file()->track_commit_timestamp;
     RecoveryParameters limits = running_limits();
     for (std::size_t i = 0; i < limits.size(); i++)
         limits[i] = std::min(limits[i], configured[i]);
@@ -123,8 +117,8 @@ void lower_limits_in_wal(const RecoveryParameters &configured) {
     XLogRegisterData(reinterpret_cast<char *>(&change), sizeof(change));
     XLogFlush(XLogInsert(RM_XLOG_ID, XLOG_PARAMETER_CHANGE));
     LWLockAcquire(ControlFileLock, LW_EXCLUSIVE);
-    set_limits_in(*shared_control_file, limits);
-    update_controlfile(DataDir, shared_control_file, true);
+    set_limits_in(*shared_control_file(), limits);
+    update_controlfile(DataDir, shared_control_file(), true);
     LWLockRelease(ControlFileLock);
 }
 

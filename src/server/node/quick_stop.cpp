@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A shutdown checkpoint takes as long as the dirty buffers need, and its record is the last of the WAL. The standbys
+// would either wait for it, or leave this server diverged. So the WAL ends here instead, and the rest follows
+// PostgreSQL's order: each walsender exits once its receiver has everything, and the archiver finishes its file.
+//
+// Must never drop a commit that an ordinary shutdown keeps, such as one with synchronous_commit = off.
+#include "quick_stop.hpp"
+
+#include "archiver.hpp"
+#include "shared/backend.hpp"
+#include "shared/shmem.hpp"
+#include "shared/wake_sources.hpp"
+
+extern "C" {
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "replication/walsender.h"
+#include "replication/walsender_private.h"
+#include "storage/lwlock.h"
+#include "storage/pmsignal.h"
+#include "storage/proc.h"
+#include "storage/procarray.h"
+}
+
+#include <csignal>
+#include <unistd.h>
+
+namespace pg_ha {
+
+namespace {
+
+constexpr uint64 receivers_timeout_ns = UINT64CONST(5000000000);
+constexpr long stop_poll_us = 5000;
+
+// The insert position is where the next record begins, which may be behind a page header.
+XLogRecPtr end_of_last_record() {
+    const XLogRecPtr next = GetXLogInsertRecPtr();
+    if (XLogSegmentOffset(next, wal_segment_size) == SizeOfXLogLongPHD)
+        return next - SizeOfXLogLongPHD;
+    return next % XLOG_BLCKSZ == SizeOfXLogShortPHD ? next - SizeOfXLogShortPHD : next;
+}
+
+// Keeps WALWriteLock, so that no process can write more WAL, or a page that depends on it. No commit is acknowledged
+// any more, so later records may be lost. Returns the end of the last record that counts.
+XLogRecPtr end_wal() {
+    for (;;) {
+        const XLogRecPtr end = end_of_last_record();
+        XLogFlush(end);
+        LWLockAcquire(WALWriteLock, LW_EXCLUSIVE);
+        if (GetFlushRecPtr(nullptr) == GetXLogWriteRecPtr())
+            return end;
+        LWLockRelease(WALWriteLock);
+    }
+}
+
+// A physical walsender exits by the signal that the postmaster sends after the shutdown checkpoint. A logical one would
+// first flush WAL, and so wait for the lock: it stays, and its subscriber's confirmation is enough.
+bool has_finished(WalSnd *sender, XLogRecPtr end) {
+    SpinLockAcquire(&sender->mutex);
+    const pid_t pid = sender->pid;
+    const bool streams = sender->state == WALSNDSTATE_STREAMING || sender->state == WALSNDSTATE_CATCHUP;
+    const XLogRecPtr received = Max(sender->write, sender->flush);
+    SpinLockRelease(&sender->mutex);
+    const PGPROC *process = pid != 0 && streams ? BackendPidGetProc(pid) : nullptr;
+    if (process == nullptr)
+        return true;
+    if (OidIsValid(process->databaseId))
+        return received >= end;
+    kill(pid, SIGUSR2);
+    return false;
+}
+
+bool all_have_finished(XLogRecPtr end) {
+    bool finished = archiver_is_done();
+    for (int i = 0; i < max_wal_senders; i++)
+        finished = has_finished(&WalSndCtl->walsnds[i], end) && finished;
+    return finished;
+}
+
+bool server_still_runs() { return !quit_requested() && PostmasterIsAlive(); }
+
+} // namespace
+
+void stop_without_checkpoint() {
+    ereport(LOG, (errmsg("pg_ha: skipping the shutdown checkpoint, so that another server can take over at once"),
+                  errdetail("The next start replays the WAL since the last checkpoint.")));
+    XLogRecPtr end = InvalidXLogRecPtr;
+    guarded([&end] { end = end_wal(); });
+    const uint64 deadline = boot_now_ns() + receivers_timeout_ns;
+    while (!all_have_finished(end) && boot_now_ns() < deadline && server_still_runs())
+        pg_usleep(stop_poll_us);
+    switch_to_immediate_shutdown();
+    while (server_still_runs())
+        pg_usleep(stop_poll_us);
+    _exit(2); // as every process does in an immediate shutdown; proc_exit() would release the lock
+}
+
+} // namespace pg_ha

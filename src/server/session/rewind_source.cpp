@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// pg_rewind copies every file that its source lists in pg_wal, also old and recycled segments. The member has the WAL
+// before the fork, and streams the rest. So its session names what it has, and this file shortens the list.
+//
+// Must never change the result of another session. No object here has a destructor.
+#include "rewind_source.hpp"
+
+#include "driver/rejoin_journal.hpp"
+#include "shared/compat.hpp"
+#include "shared/control_file.hpp"
+
+extern "C" {
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "access/xlogarchive.h"
+#include "catalog/pg_type.h"
+#include "executor/executor.h"
+#include "postmaster/bgwriter.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+}
+
+#include <array>
+#include <string_view>
+
+namespace pg_ha {
+
+namespace {
+
+ExecutorRun_hook_type hook_before_file_list = nullptr;
+char *own_segments = nullptr;
+
+// The member has the segments from `first` to the one before `with_fork`.
+struct OwnSegments {
+    unsigned long long first = 0;
+    unsigned long long with_fork = 0;
+};
+
+// The segment with the fork differs from the member's. Older ones that the archive lacks may be missing there, and it
+// has to archive them if it becomes the primary.
+bool is_needed(const char *segment_name, OwnSegments own) {
+    TimeLineID timeline = 0;
+    XLogSegNo number = 0;
+    XLogFromFileName(segment_name, &timeline, &number, wal_segment_size);
+    return number == own.with_fork || (number < own.first && XLogArchiveIsReady(segment_name));
+}
+
+// A segment's archive status, and its other files with a suffix, share its fate.
+bool is_omitted(const char *path, OwnSegments own) {
+    if (!std::string_view(path).starts_with(XLOGDIR "/"))
+        return false;
+    std::array<char, MAXFNAMELEN> name = {};
+    strlcpy(name.data(), strrchr(path, '/') + 1, name.size());
+    name[strcspn(name.data(), ".")] = '\0';
+    return IsXLogFileName(name.data()) && !is_needed(name.data(), own);
+}
+
+struct FileListFilter {
+    DestReceiver receiver;
+    DestReceiver *client;
+    OwnSegments own;
+};
+
+FileListFilter *filter_of(DestReceiver *self) { return reinterpret_cast<FileListFilter *>(self); }
+
+bool pass_file(TupleTableSlot *row, DestReceiver *self) {
+    const FileListFilter *filter = filter_of(self);
+    bool is_null = false;
+    const Datum path = slot_getattr(row, 1, &is_null);
+    if (!is_null && is_omitted(TextDatumGetCString(path), filter->own))
+        return true;
+    return filter->client->receiveSlot(row, filter->client);
+}
+
+void begin_list(DestReceiver *self, int operation, TupleDesc columns) {
+    filter_of(self)->client->rStartup(filter_of(self)->client, operation, columns);
+}
+
+void end_list(DestReceiver *self) { filter_of(self)->client->rShutdown(filter_of(self)->client); }
+
+// The file list is the one result of pg_rewind whose third column is a boolean.
+bool is_file_list(const QueryDesc *query) {
+    const TupleDescData *columns = query->tupDesc;
+    return query->dest->mydest == DestRemote && columns != nullptr && columns->natts >= 3 &&
+           TupleDescAttr(query->tupDesc, 0)->atttypid == TEXTOID &&
+           TupleDescAttr(query->tupDesc, 2)->atttypid == BOOLOID;
+}
+
+// The parameters after the first differ between versions of PostgreSQL.
+template <class... Parameters> void run_with_filter(QueryDesc *query, Parameters... parameters) {
+    DestReceiver *client = query->dest;
+    FileListFilter filter = {{pass_file, begin_list, end_list, nullptr, DestRemote}, client, {}};
+    if (own_segments[0] != '\0' && is_file_list(query) &&
+        sscanf(own_segments, "%llu-%llu", &filter.own.first, &filter.own.with_fork) == 2)
+        query->dest = &filter.receiver;
+    (hook_before_file_list ? hook_before_file_list : standard_ExecutorRun)(query, parameters...);
+    query->dest = client;
+}
+
+} // namespace
+
+void rewind_source_install() {
+    DefineCustomStringVariable(own_segments_setting, "The WAL segments that the target of pg_rewind has.", nullptr,
+                               &own_segments, "", PGC_BACKEND,
+                               GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE, nullptr, nullptr, nullptr);
+    hook_before_file_list = ExecutorRun_hook;
+    ExecutorRun_hook = run_with_filter;
+}
+
+void hurry_checkpoint_for_rewind() {
+    if (!RecoveryInProgress() && shared_control_file()->checkPointCopy.ThisTimeLineID != GetWALInsertionTimeLine())
+        RequestCheckpoint(CHECKPOINT_FAST);
+}
+
+} // namespace pg_ha

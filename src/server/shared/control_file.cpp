@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Must never record a state that PostgreSQL would not record for the same data files.
+// No object here has a destructor.
+#include "control_file.hpp"
+
+#include "shmem.hpp"
+
+extern "C" {
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "access/xlogrecovery.h"
+#include "common/controldata_utils.h"
+#include "miscadmin.h"
+#include "storage/buf_internals.h"
+#include "storage/ipc.h"
+#include "storage/lwlock.h"
+#include "storage/shmem.h"
+}
+
+#include <utility>
+
+namespace pg_ha {
+
+namespace {
+
+// Either amount takes a checkpoint some tens of milliseconds.
+constexpr int cheap_checkpoint_buffers = 1024;
+constexpr XLogRecPtr cheap_checkpoint_wal = XLogRecPtr{32} * 1024 * 1024;
+
+ControlFileData *control_file = nullptr;
+shmem_startup_hook_type hook_before_control_file = nullptr;
+void (*redo_after_checkpoints)(XLogReaderState *) = nullptr;
+
+void find_control_file() {
+    if (hook_before_control_file)
+        hook_before_control_file();
+    bool found = false;
+    control_file = static_cast<ControlFileData *>(ShmemInitStruct("Control File", sizeof(ControlFileData), &found));
+    if (!found)
+        elog(FATAL, "pg_ha: could not find the control file in shared memory");
+}
+
+void note_checkpoints(XLogReaderState *record) {
+    const uint8 kind = XLogRecGetInfo(record) & ~XLR_INFO_MASK;
+    if (kind == XLOG_CHECKPOINT_ONLINE || kind == XLOG_CHECKPOINT_SHUTDOWN) {
+        CheckPoint checkpoint;
+        memcpy(&checkpoint, XLogRecGetData(record), sizeof(checkpoint));
+        pg_atomic_write_u64(&shared->replayed_checkpoint_redo, checkpoint.redo);
+    }
+    redo_after_checkpoints(record);
+}
+
+bool has_many_dirty_buffers() {
+    int dirty = 0;
+    for (int i = 0; i < NBuffers && dirty <= cheap_checkpoint_buffers; i++) {
+        BufferDesc *buffer = GetBufferDescriptor(i);
+        dirty += (pg_atomic_read_u32(&buffer->state) & BM_DIRTY) != 0 ? 1 : 0;
+    }
+    return dirty > cheap_checkpoint_buffers;
+}
+
+bool has_custom_resource_manager() {
+    for (int id = RM_MIN_CUSTOM_ID; id <= RM_MAX_CUSTOM_ID; id++)
+        if (RmgrIdExists(static_cast<RmgrId>(id)))
+            return true;
+    return false;
+}
+
+} // namespace
+
+void control_file_install() {
+    hook_before_control_file = std::exchange(shmem_startup_hook, find_control_file);
+    redo_after_checkpoints = std::exchange(RmgrTable[RM_XLOG_ID].rm_redo, note_checkpoints);
+}
+
+ControlFileData *shared_control_file() { return control_file; }
+
+XLogRecPtr replayed_checkpoint_redo() { return pg_atomic_read_u64(&shared->replayed_checkpoint_redo); }
+
+// The WAL stands for the pages that were evicted, and still have to be synced.
+bool checkpoint_is_cheap() {
+    return GetXLogInsertRecPtr() - control_file->checkPointCopy.redo <= cheap_checkpoint_wal &&
+           !has_many_dirty_buffers();
+}
+
+// Without a newer checkpoint record, CreateRestartPoint() flushes no buffer either, and writes these same fields. With
+// one, a rewind might begin its replay there, and the changes before it would be lost with the buffers.
+void mark_shut_down_in_recovery(XLogRecPtr end) {
+    // Single-user recovery finds what cannot be rewound: another library's records, and hint bits without WAL.
+    if (has_custom_resource_manager() || !XLogHintBitIsNeeded())
+        return;
+    TimeLineID timeline = 0;
+    if (GetXLogReplayRecPtr(&timeline) != end || !LWLockConditionalAcquire(ControlFileLock, LW_EXCLUSIVE))
+        return;
+    const bool is_consistent = control_file->state == DB_IN_ARCHIVE_RECOVERY && control_file->minRecoveryPoint <= end &&
+                               control_file->backupStartPoint == InvalidXLogRecPtr;
+    if (is_consistent && replayed_checkpoint_redo() <= control_file->checkPointCopy.redo) {
+        control_file->minRecoveryPoint = end;
+        control_file->minRecoveryPointTLI = timeline;
+        control_file->state = DB_SHUTDOWNED_IN_RECOVERY;
+        update_controlfile(DataDir, control_file, true);
+    }
+    LWLockRelease(ControlFileLock);
+}
+
+} // namespace pg_ha

@@ -1,0 +1,173 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# Stops, promotions and rewinds of servers whose checkpoints would take long. The steps that avoid a checkpoint, a
+# replay or a copy lose nothing, also if the server is killed in them.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use PgHaCluster;
+use PgHaCrash;
+use PgHaScenes;
+use Test::More;
+
+my $skipped = qr/skipping the shutdown checkpoint/;
+my $hurried = qr/checkpoint starting: (?:immediate|fast)/;
+my $cluster;
+
+sub others {
+    my ($name) = @_;
+    return grep { $_ ne $name } $cluster->names;
+}
+
+sub start_cluster {
+    my (%options) = @_;
+    $cluster = PgHaCrash->new(%options, limit => 600,
+        settings => "shared_buffers = 48MB\nautovacuum = off\nlog_checkpoints = on\nwal_writer_delay = 10s\n");
+    $cluster->start_all;
+    make_filler($cluster, 100);
+    $cluster->sql('london', 'CREATE TABLE wide WITH (fillfactor = 10) AS'
+        . q{ SELECT n, 0 AS round, repeat('x', 500) FROM generate_series(1, 1500) n});    # one row in each page
+    return;
+}
+
+# Returns the primary, once all members have more dirty buffers than a cheap checkpoint writes.
+sub dirty_buffers {
+    my $primary = $cluster->wait_whole;
+    $cluster->sql($primary, 'CHECKPOINT');
+    my $checkpoint = $cluster->sql($primary, 'SELECT pg_current_wal_flush_lsn()');
+    for my $standby (others($primary)) {
+        $cluster->poll($standby, "SELECT pg_last_wal_replay_lsn() >= '$checkpoint'", 't', "$standby has it");
+        $cluster->sql($standby, 'CHECKPOINT');
+    }
+    $cluster->sql($primary, 'UPDATE wide SET round = round + 1');
+    return $cluster->wait_whole;
+}
+
+sub logs_from_now { return { map { $_ => $cluster->log_size($_) } $cluster->names }; }
+
+sub all_have_the_same_rows {
+    $cluster->compare_data($cluster->wait_whole, [ $cluster->names ], qw(filler wide));
+    return;
+}
+
+sub stop_under_load {
+    my $old = dirty_buffers();
+    my $logs = logs_from_now();
+    $cluster->sql($old, q{SET synchronous_commit = off; INSERT INTO filler VALUES (-1, 'asynchronous')});
+    $cluster->stop($old);
+    like($cluster->log_text($old, $logs->{$old}), $skipped, 'a primary with dirty buffers skips its checkpoint');
+    is($cluster->exit_status($old), 0, '... and exits normally');
+    my $new = $cluster->wait_primary(others($old));
+    is($cluster->sql($new, 'SELECT text FROM filler WHERE id = -1'), 'asynchronous', '... and loses no commit');
+    like($cluster->log_text($new, $logs->{$new}), qr/$old stopped cleanly/, '... and its stream ends in order');
+    $cluster->start($old);
+    $cluster->wait_home($old);
+
+    $old = dirty_buffers();
+    $cluster->ledger->start;
+    $cluster->ledger->wait(100, 'before the stop');
+    $cluster->stop($old);
+    $new = $cluster->wait_primary(others($old));
+    $cluster->ledger->wait(100, 'after the stop', $new);
+    $cluster->start($old);
+    $cluster->wait_home($old);
+    $cluster->ledger->verify($new);
+    unlike($cluster->log_text($_, $logs->{$_}), qr/rewound/, "$_ was not rewound") for $cluster->names;
+    return;
+}
+
+sub stop_in_maintenance_mode {
+    my $primary = dirty_buffers();
+    $cluster->sql($primary, 'SELECT ha_pause()');
+    my $log = $cluster->log_size($primary);
+    $cluster->stop($primary);
+    like($cluster->log_text($primary, $log), qr/checkpoint starting: shutdown/, 'without a failover it checkpoints');
+    $cluster->start($primary);
+    $cluster->sql($cluster->wait_primary, 'SELECT ha_resume()');
+    return;
+}
+
+sub killed_while_stopping {
+    my $old = dirty_buffers();
+    $cluster->ledger->start;
+    $cluster->ledger->wait(100, 'before the stop');
+    my $log = $cluster->log_size($old);
+    $cluster->hold_stream($old, (others($old))[0]);    # the stop waits for this walsender
+    $cluster->request_stop($old, 'fast');
+    $cluster->wait_log($old, $skipped, 'the stop has ended the WAL', $log);
+    $cluster->power_off($old);
+    my $new = $cluster->wait_primary(others($old));
+    $cluster->start($old);
+    $cluster->wait_home($old);
+    $cluster->ledger->verify($new);
+    return;
+}
+
+sub rewind_after_crash {
+    my $old = dirty_buffers();
+    my $logs = logs_from_now();
+    $cluster->diverge($old, 100);
+    $cluster->kill_everything($old);
+    my $new = $cluster->wait_primary(others($old));
+    $cluster->sql($new, q{INSERT INTO filler VALUES (-2, 'later')});
+    $cluster->sql($new, q{SELECT pg_logical_emit_message(true, 'pad', repeat('x', 5000000))});
+    $cluster->wait_log($new, qr/checkpoint starting: force/, 'the first checkpoint is spread', $logs->{$new});
+    unlike($cluster->log_text($new, $logs->{$new}), $hurried, '... while no rewind waits for it');
+    $cluster->start($old);
+    $cluster->wait_home($old);
+    my $log = $cluster->log_text($old, $logs->{$old});
+    is(scalar(() = $log =~ /redo starts at/g), 2, 'the old primary replays once before its rewind, and once after');
+    my ($copied) = $log =~ /need to copy (\d+) MB/;
+    my $wal = $cluster->sql($new, 'SELECT sum(size)::bigint / 1048576 FROM pg_ls_waldir()');
+    my $pages = 1500 * 8 / 1024;
+    cmp_ok($wal, '>', 2 * $pages, 'the primary has much more WAL than pages have changed');
+    cmp_ok($copied, '<', 2 * $pages, '... and pg_rewind does not copy that WAL');
+    return;
+}
+
+# The new primary dies before its first checkpoint is complete. The first one is killed again when it has just marked
+# its recovery as ended.
+sub two_crashes {
+    my $first = dirty_buffers();
+    $cluster->diverge($first, 100);
+    $cluster->kill_everything($first);
+    my $new = $cluster->wait_primary(others($first));
+    $cluster->arm_crash($first, after => 'write', process => 'node', path => '*/global/pg_control');
+    $cluster->launch($first);
+    $cluster->crash($first);
+    $cluster->start($first);
+    $cluster->wait_home($first);
+    all_have_the_same_rows();
+
+    $first = dirty_buffers();
+    $cluster->stop($first);
+    $new = $cluster->wait_primary(others($first));
+    $cluster->start($first);
+    $cluster->wait_whole;
+    $cluster->sql($new, $_) for 'SELECT count(*) FROM wide', 'UPDATE wide SET round = round + 1 WHERE n % 2 = 0';
+    my $rounds = $cluster->sql($new, 'SELECT sum(round) FROM wide');
+    is($cluster->sql($new, 'SELECT c.timeline_id < m.timeline FROM pg_control_checkpoint() c, ha_members m'
+        . ' WHERE is_self'), 't', 'the new primary has no checkpoint on its timeline');
+    $cluster->diverge($new, 100);
+    $cluster->kill_everything($new);
+    is($cluster->sql($cluster->wait_primary(others($new)), 'SELECT sum(round) FROM wide'), $rounds, 'no row is lost');
+    my $log = $cluster->log_size($new);
+    $cluster->start($new);
+    $cluster->wait_home($new);
+    like($cluster->log_text($new, $log), qr/rewound to/, '... and it is rewound');
+    all_have_the_same_rows();
+    return;
+}
+
+start_cluster(checksums => 1);
+stop_under_load();
+stop_in_maintenance_mode();
+killed_while_stopping();
+rewind_after_crash();
+two_crashes();
+$cluster->end;
+
+start_cluster(checksums => 0);
+two_crashes();
+done_testing();
