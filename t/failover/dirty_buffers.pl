@@ -111,7 +111,7 @@ sub rewind_after_crash {
     $cluster->kill_everything($old);
     my $new = $cluster->wait_primary(others($old));
     $cluster->sql($new, q{INSERT INTO filler VALUES (-2, 'later')});
-    $cluster->sql($new, q{SELECT pg_logical_emit_message(true, 'pad', repeat('x', 5000000))});
+    $cluster->sql($new, q{SELECT pg_logical_emit_message(true, 'pad', repeat('x', 20000000))});
     $cluster->wait_log($new, qr/checkpoint starting: force/, 'the first checkpoint is spread', $logs->{$new});
     unlike($cluster->log_text($new, $logs->{$new}), $hurried, '... while no rewind waits for it');
     $cluster->start($old);

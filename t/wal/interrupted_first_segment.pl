@@ -29,7 +29,11 @@ for my $step (
     my ($what, @point) = @{$step};
     my $old = $cluster->wait_whole(120);
     my ($winner, $follower) = grep { $_ ne $old } $cluster->names;
-    prefer($cluster, $old, $winner);
+    # A higher priority is only a head start, which a busy host can lose.
+    $cluster->write_node_settings($follower, 'pg_ha.failover_priority' => 0);
+    kill 'HUP', $cluster->postmaster($follower);
+    $cluster->poll($_, 'SELECT name FROM ha_members WHERE priority = 0', $follower, "$_ knows that $follower follows")
+        for $winner, $follower;
     $cluster->sql($old, 'CHECKPOINT');    # so that no further WAL comes while the crash is armed
     $cluster->sql($old, q{SELECT pg_switch_wal(), pg_logical_emit_message(true, 'filler', repeat('x', 100000))});
     commit_rows($cluster, $old, 5);
@@ -40,6 +44,7 @@ for my $step (
     $cluster->crash($follower);
     $cluster->start($_) for $follower, $old;
     my $primary = $cluster->wait_whole(120);
+    prefer($cluster, $primary, $follower);
     $cluster->switch_over($primary, $follower) if $primary ne $follower;
     is(rows_on($cluster, $cluster->wait_primary($follower)), $rows, "killed $what: it has every row");
     unlike($cluster->log_text($follower), qr/PANIC|damaged or missing|re-cloning/, 'and needed no repair');
