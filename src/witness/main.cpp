@@ -9,7 +9,7 @@
 //
 // Exit status: 0 stopped, 1 failed, 2 wrong command line or configuration.
 #include "core/version.hpp"
-#include "log.hpp"
+#include "os/log.hpp"
 #include "net/notify.hpp"
 #include "witness.hpp"
 

@@ -3,7 +3,7 @@
 // One cluster's loop: network, one timer and the descriptor by which the main thread wakes it.
 #include "witness.hpp"
 
-#include "log.hpp"
+#include "os/log.hpp"
 #include "os/descriptor.hpp"
 
 #include <cerrno>
