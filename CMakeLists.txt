@@ -95,6 +95,24 @@ install(TARGETS witness RUNTIME COMPONENT witness)
 install(FILES src/witness/pg_ha_witness.conf DESTINATION share/doc/pg_ha COMPONENT witness)
 install(FILES ${CMAKE_BINARY_DIR}/pg_ha_witness.service DESTINATION lib/systemd/system COMPONENT witness)
 
+# What the router and the server send each other.
+pg_ha_folder(routing)
+target_link_libraries(pg_ha_routing PUBLIC pg_ha_os OpenSSL::SSL OpenSSL::Crypto)
+
+# One address for applications; `make install-router`.
+find_library(libidn_library idn)
+if(libidn_library)
+  pg_ha_folder(router)
+  set_target_properties(pg_ha_router PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
+  target_link_libraries(pg_ha_router PUBLIC pg_ha_routing pg_ha_net ${libidn_library} ${program_options_library})
+  target_compile_options(pg_ha_router PRIVATE -Wno-subobject-linkage)
+  add_executable(router src/router/main.cpp)
+  set_target_properties(router PROPERTIES OUTPUT_NAME pg_ha_router)
+  target_link_libraries(router pg_ha_router)
+  target_link_options(router PRIVATE -Wl,--as-needed -Wl,--gc-sections -Wl,-z,relro,-z,now)
+  pg_ha_tests(router)
+endif()
+
 pg_ha_folder(sim)
 target_link_libraries(pg_ha_sim PUBLIC pg_ha_driver)
 add_executable(sim src/sim/main.cpp)
@@ -235,9 +253,9 @@ target_compile_options(config_tests PRIVATE -O0 -Wno-subobject-linkage)
 add_test(NAME config COMMAND config_tests)
 
 # All that reads strangers' bytes: what was ever found runs as a test; scripts/fuzz looks for more, with clang.
-if(TARGET pg_ha_cli AND TARGET pg_ha_http)
+if(TARGET pg_ha_cli AND TARGET pg_ha_http AND TARGET pg_ha_router)
   add_library(fuzz_parsers STATIC test/fuzz/parsers.cpp)
-  target_link_libraries(fuzz_parsers PUBLIC pg_ha_cli pg_ha_http pg_ha_witness)
+  target_link_libraries(fuzz_parsers PUBLIC pg_ha_cli pg_ha_http pg_ha_router pg_ha_witness)
   add_executable(fuzz_corpus test/fuzz/corpus.cpp)
   target_link_libraries(fuzz_corpus fuzz_parsers)
   add_test(NAME fuzz_corpus COMMAND fuzz_corpus ${CMAKE_SOURCE_DIR}/test/fuzz/corpus)
@@ -290,7 +308,7 @@ if(server_sources AND pg_include AND json_include)
   target_include_directories(server_for_tools PRIVATE ${CMAKE_SOURCE_DIR}/src/server)
   target_include_directories(server_for_tools SYSTEM PRIVATE ${pg_include} ${libpq_include})
   target_compile_options(server_for_tools PRIVATE "SHELL:-include libintl.h" -Wno-register -Wno-unused-parameter) # as in the Makefile
-  target_link_libraries(server_for_tools pg_ha_net pg_ha_http)
+  target_link_libraries(server_for_tools pg_ha_net pg_ha_routing pg_ha_http)
 endif()
 
 # scripts/test builds the default targets in two parts: unit_tests with the sanitizers, and programs without them.

@@ -83,6 +83,17 @@ REVOKE ALL ON ha_resources FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION ha_resource_status() TO pg_monitor;
 GRANT SELECT ON ha_resources TO pg_monitor;
 
+CREATE FUNCTION ha_routed_session_status(OUT pid integer, OUT router_address text, OUT read_only boolean,
+    OUT can_move boolean, OUT reason_code text, OUT reason text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 100;
+COMMENT ON FUNCTION ha_routed_session_status() IS 'The rows of the view ha_routed_sessions';
+CREATE VIEW ha_routed_sessions AS SELECT * FROM ha_routed_session_status();
+COMMENT ON VIEW ha_routed_sessions IS 'The sessions on this server that came through pg_ha_router, and which can move';
+REVOKE ALL ON FUNCTION ha_routed_session_status() FROM PUBLIC;
+REVOKE ALL ON ha_routed_sessions FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION ha_routed_session_status() TO pg_monitor;
+GRANT SELECT ON ha_routed_sessions TO pg_monitor;
+
 -- Only src/server/config/store.cpp reads and writes these rows, and says why this is not a table.
 CREATE MATERIALIZED VIEW ha_config_store USING heap AS
 SELECT NULL::bigint AS version, NULL::text AS id, NULL::bigint AS undo_to, NULL::timestamptz AS changed_at,

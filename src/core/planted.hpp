@@ -96,6 +96,9 @@ enum class Bug : std::uint8_t {
     fork_segment_streamed, // the part of a timeline's first segment before the fork comes from the primary
     manual_promotion,      // pg_promote(), a promote file and promote_trigger_file promote a member
     structs_grew,          // the server's structs in shared memory are larger than in the headers of the build
+    // routed sessions
+    outcome_not_searched,         // a request without an answer counts as not committed
+    session_moves_without_commit, // a session moves to a primary that lacks its last commit
     // gossip: shown by gossip_scale, not by sim, whose clusters are too small for it
     no_indirect_probes,    // a member is suspected although others would reach it
     suspicion_not_refuted, // a member that is suspected says nothing

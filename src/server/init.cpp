@@ -7,6 +7,7 @@
 //
 // With pg_ha.mode = observe there are settings and one worker, and nothing of all the rest.
 #include "config/config.hpp"
+#include "routed/routed.hpp"
 #include "session/admission.hpp"
 #include "shared/compat.hpp"
 #include "stream/failover_slots.hpp"
@@ -15,6 +16,7 @@
 #include "stream/gate.hpp"
 #include "session/rewind_source.hpp"
 #include "shared/control_file.hpp"
+#include "shared/drain.hpp"
 #include "shared/guc.hpp"
 #include "shared/planted_module.hpp"
 #include "start/early_workers.hpp"
@@ -25,6 +27,7 @@
 #include "start/restart.hpp"
 #include "shared/restore_command.hpp"
 #include "shared/sample_store.hpp"
+#include "shared/sessions.hpp"
 #include "shared/shmem.hpp"
 #include "shared/workers.hpp"
 #include "start/settings_trial.hpp"
@@ -149,12 +152,15 @@ void _PG_init(void) {
     control_file_install();
     recovery_limits_at_start();
     warn_as_first_process();
+    sessions_install();
     shmem_register_hooks(before_recovery);
     gate_install();
     spare_segments_install();
     fence_install();
     cancelled_wait_install();
     statements_install();
+    drain_install();
+    routed_install();
     admission_install();
     rewind_source_install();
     waiting_commits_install();

@@ -21,6 +21,7 @@
 #include "net/handshake.hpp"
 #include "net/runtime.hpp"
 #include "rejoin/kept_wal.hpp"
+#include "router/tests/fuzz_target.hpp"
 #include "os/progress.hpp"
 #include "witness/settings_file.hpp"
 
@@ -256,6 +257,7 @@ const std::map<std::string, Check> &parsers() {
         {"witness_settings", witness_settings},
         {"history", history},
         {"texts", texts},
+        {"router", [](std::string_view bytes) { must(router::survives(bytes), "the router sends whole messages, and none of its own"); }},
     };
     return all;
 }

@@ -10,6 +10,7 @@
 #include "node_worker.hpp"
 
 #include "os/descriptor.hpp"
+#include "router_key_file.hpp"
 #include "shared/guc.hpp"
 #include "machine.hpp"
 #include "start/rejoin.hpp"
@@ -147,6 +148,7 @@ void NodeWorker::start_membership() {
     runtime_.open(make_net_options(m.credentials, m.settings, state.self));
     m.opened_as = state.self;
     note_certificate(m.credentials);
+    update_router_key_file(m.credentials.secret);
     m.driver.emplace(Ports{runtime_, m.file, runtime_, m.control}, m.settings, state, m.control.sample().local,
                      strong_random());
     m.driver->start();

@@ -18,9 +18,12 @@
 
 #include "archiver.hpp"
 #include "shared/control_file.hpp"
+#include "shared/drain.hpp"
 #include "shared/guc.hpp"
+#include "shared/sessions.hpp"
 #include "process.hpp"
 #include "quick_stop.hpp"
+#include "router_key_file.hpp"
 #include "snapshot.hpp"
 #include "start/recovery_limits.hpp"
 #include "start/start_gate.hpp"
@@ -34,6 +37,7 @@ extern "C" {
 #include "storage/latch.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
+#include "utils/timestamp.h"
 }
 
 #include <algorithm>
@@ -53,6 +57,7 @@ constexpr Duration slow_restore_after = seconds(2);
 constexpr Duration last_words = milliseconds(20);
 constexpr Duration smart_stop_patience = seconds(1); // most sessions end at once, and then so does the server
 constexpr Duration hand_over_again = seconds(15);    // each attempt may cost commits a wait
+constexpr Duration drain_poll = milliseconds(1);
 constexpr int exit_again = 1;                        // the postmaster starts the worker again
 constexpr int exit_crash = 2;                        // the postmaster restarts all processes
 
@@ -142,7 +147,7 @@ int NodeWorker::run() {
             shut_down(false);
             _exit(exit_crash);
         }
-        if (stop_requested()) {
+        if (stop_requested() && !(postmaster_stops() && waits_for_drain(Drained::routed_sessions))) {
             if (!postmaster_stops()) {
                 ereport(LOG, (errmsg("pg_ha: node worker was terminated and will be started again")));
                 return exit_again;
@@ -167,6 +172,8 @@ void NodeWorker::wait_once() {
         if (membership_->control.wanted_rejoin())
             next = std::min(next, rejoin_due_);
     }
+    if (stop_requested())
+        next = std::min(next, runtime_.now() + drain_poll);
     if (next != armed_for_) {
         armed_for_ = next;
         runtime_.arm(next, [this] { armed_for_ = never; });
@@ -271,6 +278,8 @@ void NodeWorker::write_status() {
     if (driver()) {
         Status status = driver()->status();
         membership_->control.update_probes(status);
+        if (drain_start_ == 0 && !status.handing_over && std::exchange(owns_drain_, false))
+            end_drain();
         if (Text alarm; shared->slots_alarm.read(&alarm))
             add_to_reason(status, alarm);
         add_to_reason(status, replay_problem_);
@@ -293,6 +302,7 @@ void NodeWorker::write_status() {
     }
     fill_recovery(snapshot_.get());
     shared->snapshot.write(*snapshot_);
+    announce_snapshot();
     if (driver())
         tell_changes(now); // hooks look at the snapshot
 }
@@ -328,6 +338,7 @@ void NodeWorker::reload_credentials() {
     m.credentials = fresh;
     runtime_.set_credentials(fresh);
     note_certificate(fresh);
+    update_router_key_file(fresh.secret);
 }
 
 // Another identity, because the primary has voided the old one: greet everybody anew.
@@ -346,6 +357,17 @@ void NodeWorker::keep_network_current() {
     runtime_.close();
     runtime_.open(options);
     runtime_.set_peers(state.configuration.members);
+}
+
+// The lease must last while open transactions finish. The first call begins the drain.
+bool NodeWorker::waits_for_drain(Drained sessions) {
+    if (RecoveryInProgress() || !lease_holds())
+        return false;
+    if (drain_start_ == 0) {
+        drain_start_ = GetCurrentTimestamp();
+        owns_drain_ = begin_drain() || owns_drain_;
+    }
+    return drain_waits(sessions, drain_start_);
 }
 
 // Another server has taken over, or would have to wait for it.
@@ -381,8 +403,13 @@ void NodeWorker::hand_over_if_useless() {
     if (RecoveryInProgress())
         return;
     stop_at_once_if_lonely();
-    if (stopping_since_ == never || now - stopping_since_ < smart_stop_patience || now < hand_over_due_ ||
-        driver()->durable().configuration.paused || !driver()->obstacle(Switchover{}).empty())
+    if (stopping_since_ == never || now - stopping_since_ < smart_stop_patience || now < hand_over_due_ || stop_requested())
+        return;
+    const bool possible = !driver()->durable().configuration.paused && driver()->obstacle(Switchover{}).empty();
+    if (possible && waits_for_drain(Drained::all_sessions))
+        return;
+    drain_start_ = 0;
+    if (!possible)
         return;
     hand_over_due_ = now + hand_over_again;
     ereport(LOG, (errmsg("pg_ha: a smart shutdown waits for sessions: another server takes over meanwhile")));

@@ -11,6 +11,7 @@
 #include "identity.hpp"
 #include "net/credential_keeper.hpp"
 #include "net/runtime.hpp"
+#include "shared/drain.hpp"
 #include "shared/wake_sources.hpp"
 
 #include "shared/shmem.hpp"
@@ -64,6 +65,7 @@ private:
     std::string why_replay_is_stuck(); // replay_restart.cpp
     void restart_if_replay_is_stuck();
     std::string restart_if_limits_are_low(); // limits_restart.cpp
+    bool waits_for_drain(Drained sessions);
     void write_status();
     // node_events.cpp
     Note note_now(const char *code, const std::string &text);
@@ -115,6 +117,8 @@ private:
     Instant limits_low_since_ = never;
     RecoveryParameters limits_requested_{};
     Instant stopping_since_ = never;
+    int64 drain_start_ = 0; // TimestampTz
+    bool owns_drain_ = false;
     Instant lonely_since_ = never;
     Instant hand_over_due_{};   // not tried again before
     bool manager_seen_ = false; // before that the postmaster is not to be disturbed: early_workers.cpp

@@ -11,6 +11,7 @@
 #include "cancelled_wait.hpp"
 #include "core/planted.hpp"
 
+#include "shared/drain.hpp"
 #include "shared/wake_sources.hpp"
 
 extern "C" {
@@ -52,7 +53,7 @@ template <class... Given> void cancel(Given... given) {
 }
 
 template <class... Given> void terminate(Given... given) {
-    if (postmaster_stops() || !let_client_go())
+    if (postmaster_stops() ? !defer_termination() : !let_client_go())
         die(given...);
 }
 

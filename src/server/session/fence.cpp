@@ -65,6 +65,7 @@ struct Ending {
     XLogRecPtr prepared_end; // end of that record, if the quorum has to confirm it
 };
 Ending ending;
+LastCommit last_commit;
 
 // remote_apply waits for the replay of commit records only, not for that of PREPARE or ROLLBACK PREPARED.
 XLogRecPtr confirmed_by_quorum(bool commit) {
@@ -180,8 +181,10 @@ void after_commit() {
     bool has_xid = TransactionIdIsValid(GetTopTransactionIdIfAny());
     if (ending.lease_wanted || ending.prepared_finished || (has_xid && fence_applies())) {
         bool own_record = has_xid && waited_for_standbys();
-        if (own_record)
+        if (own_record) {
             judge_session();
+            last_commit = {XactLastCommitEnd, synchronous_commit > SYNCHRONOUS_COMMIT_OFF};
+        }
         bool commit = own_record || !ending.prepared_finished || ending.prepared_committed;
         XLogRecPtr own_end = ending.confirm ? XactLastCommitEnd : InvalidXLogRecPtr;
         check_after(commit, finished_by(), own_record ? own_end : ending.prepared_end);
@@ -202,6 +205,7 @@ void before_prepare() {
 // inside it, so the length is read back.
 void after_prepare() {
     if (ending.lease_wanted) {
+        last_commit = {ProcLastRecPtr + 1, true};
         check_after(false, "PREPARE TRANSACTION",
                     ending.confirm && standbys_wanted() ? fence_record_end(ProcLastRecPtr) : InvalidXLogRecPtr);
         count_unprotected();
@@ -216,6 +220,8 @@ bool fence_applies() {
 }
 
 void fence_check(const char *what) { refuse_write_without_lease(what); }
+
+LastCommit fence_last_commit() { return last_commit; }
 
 void fence_this_transaction() {
     ending.lease_wanted = true;
@@ -233,6 +239,7 @@ void fence_finishing_prepared(bool commits) {
 void fence_prepared_finished(bool committed) {
     ending.prepared_finished = true;
     ending.prepared_committed = committed;
+    last_commit = {XactLastRecEnd, true};
     ending.prepared_end = ending.confirm ? XactLastRecEnd : InvalidXLogRecPtr;
 }
 

@@ -21,6 +21,13 @@ void fence_this_transaction();      // looked at when it ends, although it may n
 void fence_finishing_prepared(bool commits);
 void fence_prepared_finished(bool committed);
 
+// The last transaction of this session whose loss would matter.
+struct LastCommit {
+    XLogRecPtr end; // invalid: there was none
+    bool flushed;
+};
+LastCommit fence_last_commit();
+
 // What RegisterXactCallback() gets; here for the benchmark.
 void fence_transaction_event(XactEvent event, void *);
 // The end of the WAL record that starts at `start` and is flushed; UINT64_MAX if it can't be read.

@@ -7,7 +7,9 @@
 // Never says that something was done that the cluster's record, or the server's role, does not show.
 #include "shared/compat.hpp"
 #include "orders.hpp"
+#include "shared/drain.hpp"
 #include "shared/errcodes.hpp"
+#include "shared/refusal.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -15,7 +17,9 @@ extern "C" {
 #include "fmgr.h"
 #include "funcapi.h"
 #include "replication/message.h"
+#include "storage/ipc.h"
 #include "utils/builtins.h"
+#include "utils/timestamp.h"
 }
 
 namespace pg_ha {
@@ -25,6 +29,34 @@ namespace {
 // Flushed WAL may end within a record that nobody waits for; no standby can replay that, and on an idle server the rest
 // of it is not flushed for a long time.
 void end_wal_on_a_record() { XLogFlush(log_empty_message("pg_ha")); }
+
+// Returns the snapshot after the switchover, or after it was given up.
+const pg_ha::Snapshot *hand_over(const char *target) {
+    end_wal_on_a_record();
+    const Reply reply = ask_node_worker(Ask::switchover, target);
+    refuse_if_told(reply, "cannot switch over");
+    return wait_until(reply, "the switchover", [](const pg_ha::Snapshot *s, const void *) {
+        return strcmp(s->role, "primary") != 0 || !s->handing_over;
+    });
+}
+
+void end_drain_on_error(int, Datum) { end_drain(); }
+
+// A switchover that would be refused holds no transaction up.
+const pg_ha::Snapshot *drain_and_hand_over(const char *target) {
+    if (ask_node_worker(Ask::successor, target).text[0] != '\0' || !begin_drain())
+        return hand_over(target);
+    const pg_ha::Snapshot *volatile after = nullptr;
+    PG_ENSURE_ERROR_CLEANUP(end_drain_on_error, 0);
+    {
+        for (const TimestampTz since = GetCurrentTimestamp(); drain_waits(Drained::all_sessions, since);)
+            nap();
+        after = hand_over(target);
+    }
+    PG_END_ENSURE_ERROR_CLEANUP(end_drain_on_error, 0);
+    end_drain();
+    return after;
+}
 
 Datum said(const char *text) { return PointerGetDatum(cstring_to_text(text)); }
 
@@ -63,12 +95,7 @@ Datum ha_switchover(PG_FUNCTION_ARGS) {
     if (target)
         require_member(before, target);
     require_primary(before);
-    end_wal_on_a_record();
-    const Reply reply = ask_node_worker(Ask::switchover, target);
-    refuse_if_told(reply, "cannot switch over");
-    const pg_ha::Snapshot *after = wait_until(reply, "the switchover", [](const pg_ha::Snapshot *s, const void *) {
-        return strcmp(s->role, "primary") != 0 || !s->handing_over;
-    });
+    const pg_ha::Snapshot *after = drain_and_hand_over(target);
     if (strcmp(after->role, "primary") == 0)
         ereport(ERROR, (errcode(errcode_order_refused), errmsg("%s", after->reason),
                         errhint("Nothing has been changed. SELECT * FROM ha_members shows the lag of each standby.")));

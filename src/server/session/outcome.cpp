@@ -7,6 +7,8 @@
 // repeats the transaction.  So the quorum must have the WAL that the answer rests on, before it is given.
 //
 // Plain C in C++: nothing here has a destructor, so an ERROR may leave from anywhere.
+#include "outcome.hpp"
+
 #include "fence.hpp"
 #include "token.hpp"
 
@@ -21,10 +23,8 @@ extern "C" {
 #include "catalog/pg_control.h"
 #include "fmgr.h"
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "utils/builtins.h"
 #include "utils/fmgrprotos.h"
-#include "utils/wait_event.h"
 #include "utils/xid8.h"
 }
 
@@ -65,8 +65,9 @@ void require_primary() {
         fence_check("report the outcome of a transaction");
 }
 
-// "in progress", "committed", "aborted" or null, as PostgreSQL's own function says.
-const char *status_of(uint64 xid) {
+} // namespace
+
+const char *transaction_status(uint64 xid) {
     LOCAL_FCINFO(call, 1);
     InitFunctionCallInfoData(*call, nullptr, 1, InvalidOid, nullptr, nullptr);
     call->args[0].value = UInt64GetDatum(xid);
@@ -75,17 +76,16 @@ const char *status_of(uint64 xid) {
     return call->isnull ? nullptr : TextDatumGetCString(status);
 }
 
-void wait_for_quorum() {
-    XLogRecPtr end = write_and_flush_mark();
+void confirm_wal_with_quorum(int level, int code) {
+    const char *what = "wait for the standbys";
+    refuse_without_lease(what, level, code);
+    const XLogRecPtr end = write_and_flush_mark();
     while (!quorum_has(end)) {
-        CHECK_FOR_INTERRUPTS();
-        fence_check("report the outcome of a transaction");
-        (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 2, PG_WAIT_EXTENSION);
-        ResetLatch(MyLatch);
+        refuse_without_lease(what, level, code);
+        nap();
     }
+    refuse_without_lease(what, level, code);
 }
-
-} // namespace
 
 } // namespace pg_ha
 
@@ -108,7 +108,7 @@ Datum ha_transaction_outcome(PG_FUNCTION_ARGS) {
     const char *status = "aborted"; // where its record has not come, its commit has not either
     switch (place_of(&token, GetWALInsertionTimeLine(), GetFlushRecPtr(nullptr))) {
     case Place::here:
-        status = status_of(token.xid);
+        status = transaction_status(token.xid);
         if (!status)
             not_known("it is too old", "PostgreSQL discards the commit status of old transactions after it has frozen their rows.");
         break;
@@ -119,7 +119,7 @@ Datum ha_transaction_outcome(PG_FUNCTION_ARGS) {
         break;
     }
     if (strcmp(status, "in progress") != 0 && fence_applies())
-        wait_for_quorum();
+        confirm_wal_with_quorum(ERROR, ERRCODE_READ_ONLY_SQL_TRANSACTION);
     if (fence_applies())
         fence_check("report the outcome of a transaction"); // nobody else was the primary before this look
     PG_RETURN_TEXT_P(cstring_to_text(status));

@@ -23,6 +23,7 @@
 #include "admission.hpp"
 #include "core/planted.hpp"
 #include "shared/compat.hpp"
+#include "shared/drain.hpp"
 #include "shared/errcodes.hpp"
 #include "fence.hpp"
 #include "refused_session.hpp"
@@ -136,6 +137,8 @@ void executor_start(QueryDesc *query, int flags) {
         admission_end_if_fenced();
     end_session_if_refused();
     PlannedStmt *planned = query->plannedstmt;
+    if (fence_applies() && (!CommandIsReadOnly(planned) || reads_tables(planned)))
+        wait_for_drain();
     if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && applies()) {
         if (!CommandIsReadOnly(planned))
             before_write(reinterpret_cast<Node *>(planned));
@@ -268,6 +271,13 @@ bool commits_prepared(const Node *statement) {
     return reinterpret_cast<const TransactionStmt *>(statement)->kind == TRANS_STMT_COMMIT_PREPARED;
 }
 
+bool begins_block(const Node *statement) {
+    if (!IsA(statement, TransactionStmt))
+        return false;
+    TransactionStmtKind kind = reinterpret_cast<const TransactionStmt *>(statement)->kind;
+    return kind == TRANS_STMT_BEGIN || kind == TRANS_STMT_START;
+}
+
 void before_utility(const Node *statement) {
     if (finishes_prepared(statement)) {
         fence_finishing_prepared(commits_prepared(statement));
@@ -292,6 +302,8 @@ void utility(PlannedStmt *planned, const char *query, bool read_only_tree, Proce
         end_session_if_refused();
     if (IsA(statement, AlterSystemStmt) && fence_applies())
         keep_sync_setting(reinterpret_cast<const AlterSystemStmt *>(statement));
+    if (fence_applies() && (begins_block(statement) || IsA(statement, CopyStmt) || writes(statement)))
+        wait_for_drain();
     if (fenced)
         before_utility(statement);
     else if (is_standby() && writes(statement))

@@ -195,6 +195,22 @@ inline config_int *as_int(config_generic *setting) {
 #endif
 }
 
+inline config_real *as_real(config_generic *setting) {
+#if PG_VERSION_NUM >= 190000
+    return &setting->_real;
+#else
+    return reinterpret_cast<config_real *>(setting);
+#endif
+}
+
+inline config_enum *as_enum(config_generic *setting) {
+#if PG_VERSION_NUM >= 190000
+    return &setting->_enum;
+#else
+    return reinterpret_cast<config_enum *>(setting);
+#endif
+}
+
 inline void set_extra(config_generic *setting, void *extra) {
 #if PG_VERSION_NUM >= 190000
     setting->extra = setting->reset_extra = extra;
@@ -213,6 +229,46 @@ inline std::span<config_generic *> all_settings() {
     const int count = GetNumConfigOptions();
 #endif
     return {settings, static_cast<std::size_t>(count)};
+}
+
+#if PG_VERSION_NUM >= 160000
+// PostgreSQL links the settings that are not at their default, and does not export the list's head. It is the one node
+// of the ring that belongs to no setting.
+inline dlist_node *head_of_changed_settings() {
+    const std::span<config_generic *> settings = all_settings();
+    dlist_node *node = &find_setting("data_directory")->nondef_link;
+    while (std::ranges::any_of(settings, [node](const config_generic *each) { return &each->nondef_link == node; }))
+        node = node->next;
+    pfree(settings.data());
+    return node;
+}
+#endif
+
+// Calls `visit` for each setting that the session has set. It is cheap enough for every transaction.
+template <class Visit> void for_each_setting_of_session(Visit visit) {
+#if PG_VERSION_NUM >= 160000
+    static dlist_node *head = nullptr;
+    if (head == nullptr)
+        head = head_of_changed_settings();
+    for (dlist_node *node = head->next; node != head; node = node->next) {
+        auto *setting = reinterpret_cast<config_generic *>(reinterpret_cast<char *>(node) - offsetof(config_generic, nondef_link));
+        if (setting->source == PGC_S_SESSION)
+            visit(setting);
+    }
+#else
+    for (config_generic *setting : all_settings())
+        if (setting->source == PGC_S_SESSION)
+            visit(setting);
+#endif
+}
+
+// Of this process, apart from fast-path locks. No other process changes these lists while it is in no transaction.
+inline bool holds_heavyweight_locks() {
+#if PG_VERSION_NUM >= 160000
+    return std::ranges::any_of(MyProc->myProcLocks, [](const dlist_head &locks) { return !dlist_is_empty(&locks); });
+#else
+    return std::ranges::any_of(MyProc->myProcLocks, [](const SHM_QUEUE &locks) { return !SHMQueueEmpty(&locks); });
+#endif
 }
 
 inline bool restart_is_pending() {

@@ -60,6 +60,10 @@ char *guc_tags = nullptr;
 int guc_wal_stall_timeout_s = 0;
 int guc_unfit_primary_timeout_s = 0;
 bool guc_address_probes = true;
+bool guc_routers = true;
+char *guc_router_key_file = nullptr;
+int guc_drain_timeout_ms = 0;
+bool guc_repeat_requests = true;
 char *guc_hook_command = nullptr;
 char *guc_promotion_command = nullptr;
 int guc_promotion_command_timeout_s = 0;
@@ -83,6 +87,7 @@ constexpr int tags_bytes_max = 4096;
 
 char state_directory_path[MAXPGPATH];
 char secret_file_path[MAXPGPATH];
+char derived_router_key_path[MAXPGPATH];
 
 // Check hooks are called by PostgreSQL, so a failing allocation must not leave them as an exception.
 bool node_name_fits(const char *name) noexcept {
@@ -337,6 +342,20 @@ void define_policy() {
                              &guc_trace, false, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
 }
 
+void define_routing() {
+    DefineCustomBoolVariable("pg_ha.routers", "Accepts connections from pg_ha_router.",
+                             "A router reads the members' names, addresses and roles without a login.", &guc_routers, true, PGC_SIGHUP, 0, nullptr,
+                             nullptr, nullptr);
+    DefineCustomStringVariable("pg_ha.router_key_file", "Sets the file of the keys with which a router may name its clients' addresses.",
+                               "Empty means the file router/key in pg_ha.state_directory, which is derived from the cluster secret.",
+                               &guc_router_key_file, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY, check_private_file, nullptr, nullptr);
+    DefineCustomIntVariable("pg_ha.drain_timeout", "Sets how long a switchover or a fast shutdown waits for open transactions.",
+                            "New transactions wait meanwhile. 0 disables the wait.", &guc_drain_timeout_ms, 1000, 0, 5000, PGC_SIGHUP, GUC_UNIT_MS,
+                            nullptr, nullptr, nullptr);
+    DefineCustomBoolVariable("pg_ha.repeat_requests", "Lets pg_ha_router send a request again that a failover has rolled back.",
+                             "If off, the client gets SQLSTATE 40001 instead.", &guc_repeat_requests, true, PGC_USERSET, 0, nullptr, nullptr, nullptr);
+}
+
 void define_hooks() {
     DefineCustomStringVariable("pg_ha.hook_command", "Sets the shell command that is run for each event.",
                                "Empty means none. The environment variables PG_HA_* describe the event.", &guc_hook_command, "", PGC_SIGHUP,
@@ -421,6 +440,7 @@ void guc_define() {
     define_timing();
     define_fence();
     define_policy();
+    define_routing();
     define_hooks();
     define_retention();
     define_replaced_files();
@@ -435,6 +455,7 @@ void guc_define() {
         strlcpy(secret_file_path, guc_secret_file, sizeof(secret_file_path));
     else
         snprintf(secret_file_path, sizeof(secret_file_path), "%s/secret", state_directory_path);
+    snprintf(derived_router_key_path, sizeof(derived_router_key_path), "%s/router/key", state_directory_path);
     if (secret_is_in_data_directory())
         ereport(WARNING, (errmsg("pg_ha.secret_file \"%s\" is inside the data directory", secret_file_path),
                           errdetail("Every backup contains the cluster's secret, and every role that may replicate can read it."),
@@ -444,6 +465,7 @@ void guc_define() {
 bool secret_is_in_data_directory() { return DataDir && path_is_prefix_of_path(DataDir, secret_file_path); }
 const char *state_directory() { return state_directory_path; }
 const char *secret_file() { return secret_file_path; }
+const char *router_key_file() { return guc_router_key_file[0] != '\0' ? guc_router_key_file : derived_router_key_path; }
 const char *guc_missing() { return find_missing().what; }
 const char *guc_missing_hint() { return find_missing().hint; }
 

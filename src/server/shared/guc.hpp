@@ -48,6 +48,10 @@ extern char *guc_tags;                      // sighup; "name=value, name"
 extern int guc_wal_stall_timeout_s;         // sighup; 0: the primary waits for its disk
 extern int guc_unfit_primary_timeout_s;     // sighup; 0: an unfit primary stays
 extern bool guc_address_probes;             // sighup
+extern bool guc_routers;                    // sighup
+extern char *guc_router_key_file;           // sighup; empty: derived from the secret, in the state directory
+extern int guc_drain_timeout_ms;            // sighup; 0: no drain
+extern bool guc_repeat_requests;            // user
 extern char *guc_hook_command;              // sighup; for the shell, once for each event
 extern char *guc_promotion_command;         // sighup; for the shell, before this server is promoted
 extern int guc_promotion_command_timeout_s; // sighup
@@ -61,6 +65,7 @@ config_generic *guc_find(const char *name); // a setting of PostgreSQL's; FATAL:
 void guc_define();                          // from _PG_init
 const char *state_directory();              // resolved path, absolute; valid after guc_define
 const char *secret_file();                  // resolved path
+const char *router_key_file();              // resolved path
 bool secret_is_in_data_directory();
 // What keeps this server from taking part, for ha_cluster and the log; null when nothing is missing.
 const char *guc_missing(); // e.g. "pg_ha.node_name is not set"

@@ -49,6 +49,8 @@ constexpr Name names[] = {
     {"manual_promotion", Bug::manual_promotion},
     {"verdict_ignored", Bug::verdict_ignored},
     {"structs_grew", Bug::structs_grew},
+    {"outcome_not_searched", Bug::outcome_not_searched},
+    {"session_moves_without_commit", Bug::session_moves_without_commit},
 };
 
 } // namespace

@@ -1,0 +1,190 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "authentication.hpp"
+
+#include <utility>
+
+namespace pg_ha::router {
+
+namespace {
+
+enum AuthenticationCode : std::uint32_t {
+    auth_ok = 0,
+    auth_password = 3,
+    auth_md5 = 5,
+    auth_sasl = 10,
+    auth_sasl_continue = 11,
+    auth_sasl_final = 12,
+};
+
+constexpr std::string_view scram_mechanism = "SCRAM-SHA-256";
+constexpr std::string_view bound_scram_mechanism = "SCRAM-SHA-256-PLUS";
+
+Error unexpected_request() { return {"08P01", "pg_ha_router received an invalid authentication request"}; }
+
+Error unsupported_method() {
+    return {"28000", "this authentication method cannot be used through pg_ha_router", "",
+            "Connect to the server directly, or use scram-sha-256 for this client in pg_hba.conf."};
+}
+
+Error password_not_kept() {
+    return {"28000", "pg_ha_router cannot log in again, because the server asks for a password that it has not kept",
+            "", "Use scram-sha-256 on all members, or start the router with --keep-passwords."};
+}
+
+void put_request(std::string &out, std::uint32_t code, std::string_view data) {
+    std::string body;
+    routing::encode(body, code);
+    put_message(out, 'R', body.append(data));
+}
+
+} // namespace
+
+void Authentication::begin_attempt(const Channel &channel) {
+    relaying_ = relays();
+    succeeded_ = false;
+    scram_ = Scram::unused;
+    deferred_request_.clear();
+    exchange_ = {};
+    nonce_ = channel.nonce;
+    certificate_hash_ = channel.certificate_hash;
+}
+
+bool Authentication::can_repeat() const { return !relaying_ || !client_was_asked_ || keys_ || password_; }
+
+std::optional<Error> Authentication::from_server(std::string_view request, Output &out) {
+    std::string_view data = request;
+    std::uint32_t code = 0;
+    if (!routing::decode(data, code) || succeeded_)
+        return unexpected_request();
+    if (code == auth_ok) {
+        // A server that breaks off SCRAM has not shown that it knows the password.
+        succeeded_ = (scram_ == Scram::unused || scram_ == Scram::verified) && deferred_request_.empty();
+        return succeeded_ ? std::nullopt : std::optional(unexpected_request());
+    }
+    if (relaying_)
+        return relay(code, data, out);
+    if (code != auth_password && code != auth_md5 && (code < auth_sasl || code > auth_sasl_final))
+        return unsupported_method();
+    if (password_ || keys_)
+        return answer(code, data, out);
+    if (finished_ || may_relay_)
+        return password_not_kept();
+    deferred_request_ = request;
+    if (!std::exchange(client_was_asked_, true)) {
+        put_request(out.to_client, auth_password, "");
+        awaits_client_ = true;
+    }
+    return std::nullopt;
+}
+
+std::optional<Error> Authentication::relay(std::uint32_t code, std::string_view data, Output &out) {
+    if (code != auth_password && code != auth_md5 && (code < auth_sasl || code > auth_sasl_final))
+        return unsupported_method();
+    if (code == auth_sasl_continue)
+        exchange_.server_first = data;
+    put_request(out.to_client, code, data);
+    last_code_ = code;
+    client_was_asked_ = true;
+    awaits_client_ = code != auth_sasl_final;
+    return std::nullopt;
+}
+
+void Authentication::record_response(std::string_view body) {
+    if (last_code_ == auth_password) {
+        password_.emplace(take_string(body));
+    } else if (last_code_ == auth_sasl_continue) {
+        exchange_.client_final = body;
+    } else if (last_code_ == auth_sasl) {
+        take_string(body); // the mechanism
+        std::string_view first;
+        routing::decode(body, first);
+        for (int header_field = 0; header_field < 2; header_field++)
+            first.remove_prefix(first.find(',') + 1);
+        exchange_.client_first = first;
+    }
+}
+
+std::optional<Error> Authentication::from_client(const Piece &piece, Output &out) {
+    if (!std::exchange(awaits_client_, false) || piece.type != 'p' || !piece.whole())
+        return Error{"08P01", "expected a password response of at most 64 kB"};
+    if (relaying_) {
+        record_response(piece.body());
+        out.to_server += piece.bytes;
+        return std::nullopt;
+    }
+    std::string_view body = piece.body();
+    password_.emplace(take_string(body));
+    const std::string request = std::exchange(deferred_request_, "");
+    return request.empty() ? std::nullopt : from_server(request, out);
+}
+
+std::optional<Error> Authentication::answer(std::uint32_t code, std::string_view data, Output &out) {
+    if (code == auth_sasl && scram_ == Scram::unused)
+        return begin_scram(data, out);
+    if (code == auth_sasl_continue && scram_ == Scram::begun)
+        return continue_scram(data, out);
+    if (code == auth_sasl_final && scram_ == Scram::answered && keys_ && server_is_genuine(exchange_, *keys_, data)) {
+        scram_ = Scram::verified;
+        return std::nullopt;
+    }
+    if (code >= auth_sasl || scram_ != Scram::unused)
+        return unexpected_request();
+    if (!password_)
+        return password_not_kept();
+    const Secret response(code == auth_md5 ? md5_response(password_->text(), user_, data) : password_->text());
+    put_message(out.to_server, 'p', {response.text().data(), response.text().size() + 1});
+    return std::nullopt;
+}
+
+std::optional<Error> Authentication::begin_scram(std::string_view mechanisms, Output &out) {
+    bool offers_plain = false;
+    bool offers_binding = false;
+    while (!mechanisms.empty()) {
+        const std::string_view name = take_string(mechanisms);
+        offers_plain = offers_plain || name == scram_mechanism;
+        offers_binding = offers_binding || name == bound_scram_mechanism;
+    }
+    const bool binds = offers_binding && !certificate_hash_.empty();
+    if (!binds && !offers_plain)
+        return unsupported_method();
+    // With "y" the server notices if its offer was removed on the way. The router key has already ruled that out, and
+    // the server makes no offer for a client without TLS.
+    const std::string header = binds                                       ? "p=tls-server-end-point,,"
+                               : !certificate_hash_.empty() && !may_relay_ ? "y,,"
+                                                                           : "n,,";
+    binding_ = binds ? header + certificate_hash_ : header;
+    exchange_.client_first = "n=,r=" + nonce_;
+    std::string body = zero_terminated(binds ? bound_scram_mechanism : scram_mechanism);
+    routing::encode(body, std::string_view(header + exchange_.client_first));
+    put_message(out.to_server, 'p', body);
+    scram_ = Scram::begun;
+    return std::nullopt;
+}
+
+std::optional<Error> Authentication::continue_scram(std::string_view server_first, Output &out) {
+    exchange_.server_first = server_first;
+    if (password_) {
+        keys_.reset();
+        if (const std::optional<ScramKeys> keys = keys_from_password(password_->text(), server_first))
+            keys_.emplace(*keys);
+    }
+    if (!keys_ || !answer_challenge(exchange_, *keys_, binding_))
+        return unexpected_request();
+    put_message(out.to_server, 'p', exchange_.client_final);
+    scram_ = Scram::answered;
+    return std::nullopt;
+}
+
+void Authentication::take_secret(std::string_view keys) {
+    if (const std::optional<ScramKeys> recovered = relaying_ ? keys_from_exchange(exchange_, keys) : std::nullopt)
+        keys_.emplace(*recovered);
+}
+
+void Authentication::finish(bool keep_password) {
+    finished_ = client_was_asked_ = true;
+    if (!keep_password || keys_)
+        password_.reset();
+    exchange_ = {};
+}
+
+} // namespace pg_ha::router

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The authentication of one session at each server that it visits. The router never decides that a login is valid.
+//
+// A router with a key relays the client's first exchange. A router without a key serves only its own host, and asks the
+// client for the password. Either then repeats the login with the SCRAM keys, and forgets the password.
+#pragma once
+
+#include "scram.hpp"
+#include "startup.hpp"
+
+namespace pg_ha::router {
+
+struct Output {
+    std::string to_client;
+    std::string to_server;
+};
+
+class Authentication {
+public:
+    Authentication(std::string user, bool may_relay) : user_(std::move(user)), may_relay_(may_relay) {}
+
+    void begin_attempt(const Channel &channel);
+    bool relays() const { return may_relay_ && !client_was_asked_; } // valid at the start of an attempt
+
+    // Each returns an error if the login cannot go on.
+    std::optional<Error> from_server(std::string_view request, Output &out);
+    std::optional<Error> from_client(const Piece &piece, Output &out);
+    void take_secret(std::string_view keys);
+
+    bool succeeded() const { return succeeded_; }
+    bool awaits_client() const { return awaits_client_; }
+    bool can_repeat() const; // on another server, without the client
+
+    // The client has been told that it is logged in, and cannot be asked again.
+    void finish(bool keep_password);
+
+private:
+    std::optional<Error> relay(std::uint32_t code, std::string_view data, Output &out);
+    std::optional<Error> answer(std::uint32_t code, std::string_view data, Output &out);
+    std::optional<Error> begin_scram(std::string_view mechanisms, Output &out);
+    std::optional<Error> continue_scram(std::string_view server_first, Output &out);
+    void record_response(std::string_view body);
+
+    std::string user_;
+    bool may_relay_;
+    bool client_was_asked_ = false;
+    bool awaits_client_ = false;
+    bool finished_ = false;
+    std::optional<Secret> password_;
+    std::optional<ScramKeys> keys_;
+
+    // Of the current attempt.
+    enum class Scram { unused, begun, answered, verified };
+    bool relaying_ = false;
+    bool succeeded_ = false;
+    Scram scram_ = Scram::unused;
+    std::uint32_t last_code_ = 0;
+    std::string deferred_request_; // until the client has sent its password
+    std::string nonce_;
+    std::string certificate_hash_;
+    std::string binding_;
+    ScramExchange exchange_;
+};
+
+} // namespace pg_ha::router

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Passes a cancel request to one member. A session keeps its first cancel key when it moves, and each of its backends
+// knows that key, so the request works through any router.
+#pragma once
+
+#include "dialer.hpp"
+
+namespace pg_ha::router {
+
+class Cancellation {
+public:
+    // `done` is called when the server has acted, or cannot be reached.
+    Cancellation(const DialSettings &settings, const Address &address, const std::string &host, std::uint64_t key,
+                 const std::function<void()> &done)
+        : dialer_(settings, address, host, [this, key, done](Dialer::Result result) {
+              if (!result.stream)
+                  return done();
+              stream_.reset(std::move(result.stream));
+              stream_->start({.received = [](std::string_view) {}, .closed = [done](const std::string &) { done(); }});
+              std::string hello =
+                  greeting("", {.purpose = routing::Purpose::cancel, .cancel_key = key}, result.channel);
+              stream_->send(hello);
+          }) {}
+
+private:
+    CloseStream stream_;
+    Dialer dialer_;
+};
+
+} // namespace pg_ha::router

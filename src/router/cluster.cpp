@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "cluster.hpp"
+
+#include "os/log.hpp"
+
+namespace pg_ha::router {
+
+namespace {
+
+constexpr std::chrono::milliseconds avoid_for{5000};
+
+} // namespace
+
+Cluster::Cluster(boost::asio::io_context &io, const Options &options, std::function<void()> changed)
+    : dial_settings_{io, options, context_for_servers(options)}, topology_(options), changed_(std::move(changed)),
+      update_timer_(io), avoid_timer_(io) {
+    schedule_update();
+}
+
+// Not at once, because an update may remove the watcher that asks for it.
+void Cluster::schedule_update() {
+    if (!update_timer_.is_running())
+        update_timer_.start({}, [this] { update(); });
+}
+
+void Cluster::update() {
+    const bool advice_changed = topology_.update();
+    const std::vector<ServerPointer> &servers = topology_.servers();
+    std::erase_if(watchers_, [&servers](const auto &entry) { return std::ranges::count(servers, entry.first) == 0; });
+    for (const ServerPointer &server : servers) {
+        watchers_.try_emplace(server, dial_settings_, topology_, server, [this] { schedule_update(); });
+        if (server->contact == Contact::answers && server->cluster != topology_.cluster() &&
+            foreign_clusters_.size() < servers.size() && foreign_clusters_.insert(server->cluster).second)
+            write_log(LogLevel::warning, to_string(server->address),
+                      "this server belongs to another cluster, and is not used\nHINT: Remove it from --hosts.");
+    }
+    const std::string primary = topology_.primary() ? topology_.primary()->name : "";
+    if (std::exchange(logged_primary_, primary) != primary)
+        write_log(LogLevel::info, "", primary.empty() ? "no primary is known" : "the primary is \"" + primary + "\"");
+    if (advice_changed)
+        changed_();
+}
+
+std::optional<Address> Cluster::address_of(const ServerPointer &server) const {
+    const auto watcher = watchers_.find(server);
+    return watcher == watchers_.end() ? std::nullopt : std::optional(watcher->second.address());
+}
+
+void Cluster::avoid(const ServerPointer &server) {
+    if (std::exchange(server->is_avoided, true))
+        return;
+    schedule_update();
+    avoid_timer_.start(avoid_for, [this] {
+        for (const ServerPointer &each : topology_.servers())
+            each->is_avoided = false;
+        schedule_update();
+    });
+}
+
+// For a client that may not be authenticated, so it names no address.
+std::string Cluster::describe_problems() const {
+    const auto answering = std::ranges::count(topology_.servers(), Contact::answers, &Server::contact);
+    return std::to_string(answering) + " of " + std::to_string(topology_.servers().size()) +
+           " members answer the router, and " + (topology_.primary() ? "one" : "none") + " of them takes writes.";
+}
+
+void Cluster::note_commit(const routing::Position &position) {
+    if (std::pair(position.timeline, position.lsn) > std::pair(newest_commit_.timeline, newest_commit_.lsn))
+        newest_commit_ = position;
+}
+
+} // namespace pg_ha::router

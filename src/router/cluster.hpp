@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The topology with its status connections: all that a client's connection needs to reach a member.
+#pragma once
+
+#include "watcher.hpp"
+
+namespace pg_ha::router {
+
+class Cluster {
+public:
+    // `changed` is called when an advice of the topology may have changed.
+    Cluster(boost::asio::io_context &io, const Options &options, std::function<void()> changed);
+
+    const Topology &topology() const { return topology_; }
+    const DialSettings &dial_settings() const { return dial_settings_; }
+    void reload_tls() { dial_settings_.tls = context_for_servers(dial_settings_.options); }
+
+    // Nothing if the server is no longer a member.
+    std::optional<Address> address_of(const ServerPointer &server) const;
+
+    // Keeps the read port away from a standby for some seconds.
+    void avoid(const ServerPointer &server);
+
+    std::string describe_problems() const;
+
+    // The newest commit that a client of this router has been told of.
+    const routing::Position &newest_commit() const { return newest_commit_; }
+    void note_commit(const routing::Position &position);
+
+private:
+    void schedule_update();
+    void update();
+
+    DialSettings dial_settings_;
+    Topology topology_;
+    std::function<void()> changed_;
+    std::map<ServerPointer, Watcher> watchers_;
+    std::set<std::string> foreign_clusters_; // that have been logged
+    std::string logged_primary_;
+    routing::Position newest_commit_;
+    Timer update_timer_;
+    Timer avoid_timer_;
+};
+
+} // namespace pg_ha::router

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// What a logged-in client has asked and been told, and the state of its session that follows from that. It outlives
+// each backend. An answer is held back until it is complete, so that a request whose backend fails has left no trace at
+// the client. The state changes only with what the client receives.
+#pragma once
+
+#include "requests.hpp"
+#include "statements.hpp"
+
+namespace pg_ha::router {
+
+class Conversation {
+public:
+    static constexpr std::size_t held_bytes_max = std::size_t{64} * 1024;
+
+    void from_client(const Piece &piece, bool was_sent, std::string &to_client);
+    void from_server(const Piece &piece, std::string &to_client);
+    void take_report(std::string_view body); // a routing message
+
+    // ---- after the backend has failed; each concerns the first request ----
+
+    // Sends the answer of a request that has committed. False, with nothing sent, if a part of it is missing.
+    bool complete(const routing::AnswerEnd &end, std::string &to_client);
+
+    // Answers with an error, and skips what the client has yet to send of the request.
+    bool can_fail() const;
+    void fail(const Error &error, std::string &to_client);
+
+    bool can_resend() const { return !answer_.was_started && requests_.all_are_kept(); }
+    void resend(std::string &to_server); // all requests
+    void discard_answer();               // what is held back of it
+
+    void flush(std::string &to_client);
+
+    // ---- state ----
+
+    bool is_skipping() const { return skipping_; } // the rest of a failed request, which no server may get
+    bool is_busy() const { return !requests_.queue().empty(); }
+    bool in_transaction() const { return status_ != 'I'; }
+    bool client_is_inside_message() const { return answer_.inside_message; }
+    routing::Pin pin() const;
+    bool may_repeat() const { return mobility_.may_repeat; }
+
+    Requests &requests() { return requests_; }
+    const Requests &requests() const { return requests_; }
+    Statements &statements() { return statements_; }
+    const std::string &settings() const { return settings_; }
+    const routing::Position &position() const { return position_; }
+
+private:
+    struct Answer {
+        std::string held{};
+        std::uint32_t delivered = 0; // messages, counted as the backend does
+        std::uint32_t replies = 0;   // see Request::replies_due
+        bool held_has_result = false;
+        bool was_started = false; // the client has received a part of it
+        bool has_tag_or_error = false;
+        bool inside_message = false;
+    };
+
+    bool holds_back(const Piece &piece) const;
+    void deliver(const Piece &piece, std::string &to_client);
+    void note_delivery(const Piece &piece);
+    void end_answer(char status);
+    void finish_skipped_request(std::string &to_client);
+
+    Requests requests_;
+    Statements statements_;
+    Answer answer_;
+    bool skipping_ = false;
+    char status_ = 'I';
+    std::string settings_;
+    routing::Position position_;
+    routing::Mobility mobility_;
+};
+
+} // namespace pg_ha::router

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "dialer.hpp"
+
+#include "scram.hpp"
+
+#include <openssl/rand.h>
+
+namespace pg_ha::router {
+
+namespace {
+
+template <class Value> Value random_value() {
+    Value value{};
+    if (RAND_bytes(reinterpret_cast<unsigned char *>(&value), sizeof(value)) != 1)
+        throw std::runtime_error("could not generate random numbers");
+    return value;
+}
+
+} // namespace
+
+Dialer::Dialer(const DialSettings &settings, const Address &address, std::string host, std::function<void(Result)> done)
+    : settings_(settings), host_(std::move(host)), done_(std::move(done)), socket_(settings.io) {
+    socket_.async_connect(address, [alive = std::weak_ptr(self_), this](const boost::system::error_code &error) {
+        if (!alive.expired())
+            error ? fail(error.message()) : connected();
+    });
+}
+
+void Dialer::connected() {
+    stream_.reset(std::make_shared<Stream>(std::move(socket_)));
+    if (!settings_.tls)
+        return finish();
+    stream_->start({.received = [this](std::string_view answer) { tls_answered(answer); },
+                    .closed = [this](const std::string &reason) { fail(reason); },
+                    .secured = [this] { finish(); }});
+    std::string request = tls_request();
+    stream_->send(request);
+}
+
+// Anything after the one byte was sent before the encryption, by anyone.
+void Dialer::tls_answered(std::string_view answer) {
+    if (answer == "S")
+        expect_host(stream_->start_tls(settings_.tls), host_, settings_.options.ssl_mode);
+    else if (answer != "N")
+        fail("it has not answered the request for TLS as PostgreSQL does");
+    else if (settings_.options.ssl_mode == SslMode::prefer)
+        finish();
+    else
+        fail("it has ssl = off, and this router requires TLS");
+}
+
+// The key is read each time, so that a rotation needs no reload.
+void Dialer::finish() {
+    Result result;
+    if (SSL *tls = stream_->tls()) {
+        result.channel.binding = routing::connection_binding(tls);
+        result.channel.certificate_hash = peer_certificate_hash(tls);
+    }
+    if (const std::string &path = settings_.options.key_file; !path.empty()) {
+        if (result.channel.binding.empty())
+            return fail("its TLS connection cannot export keying material");
+        try {
+            result.channel.key = routing::read_key_file(path).front();
+        } catch (const std::runtime_error &error) {
+            return fail(error.what());
+        }
+    }
+    result.channel.id = random_value<routing::ConnectionId>();
+    const auto nonce = random_value<std::array<char, 18>>();
+    result.channel.nonce = to_base64({nonce.data(), nonce.size()});
+    result.stream = std::exchange(stream_.stream, nullptr);
+    std::exchange(done_, nullptr)(std::move(result));
+}
+
+void Dialer::fail(const std::string &reason) {
+    stream_.reset();
+    std::exchange(done_, nullptr)({.failure = reason});
+}
+
+} // namespace pg_ha::router

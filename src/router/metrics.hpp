@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The router's HTTP port: /metrics for Prometheus, and /health for load balancers. Only the request line is read.
+#pragma once
+
+#include "counters.hpp"
+#include "topology.hpp"
+
+namespace pg_ha::router {
+
+struct ClientCounts {
+    std::size_t write = 0;
+    std::size_t read = 0;
+    std::size_t waiting = 0;
+};
+
+std::string http_response(std::string_view request_line, const Topology &topology, const Counters &counters,
+                          const ClientCounts &clients);
+
+} // namespace pg_ha::router

@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The first packet of a connection, which has no type byte: as a client sends it, and as the router does.
+#pragma once
+
+#include "routing/router_key.hpp"
+#include "wire.hpp"
+
+namespace pg_ha::router {
+
+// PostgreSQL accepts 10,000 bytes, and the router adds options of its own.
+inline constexpr std::size_t startup_bytes_max = 9000;
+
+struct StartupPacket {
+    enum class Kind { incomplete, invalid, tls_request, gss_request, cancel, login };
+    Kind kind = Kind::incomplete;
+    std::size_t size = 0;
+    Error error{};                // of an invalid one
+    std::uint64_t cancel_key = 0; // process ID and secret
+    std::string parameters{};     // names and values, without protocol options
+    std::string user{};
+    bool replication = false;
+    std::string negotiation{}; // NegotiateProtocolVersion, if the client asks for more than protocol 3.0
+};
+
+StartupPacket parse_startup(std::string_view bytes);
+
+std::string tls_request();
+
+// What the socket layer knows of a new connection to a server.
+struct Channel {
+    std::string binding{};          // of TLS; empty without
+    std::string certificate_hash{}; // of the server's, for SCRAM; empty without TLS
+    std::optional<routing::Key> key{};
+    std::string cluster{};      // that the server must belong to; empty: any
+    routing::ConnectionId id{}; // random
+    std::string nonce{};        // random and printable
+};
+
+// The startup packet and the Hello.
+std::string greeting(std::string_view parameters, const routing::Request &request, const Channel &channel);
+
+// Checks the server's first message, and returns its cluster. Nothing may be sent before this has succeeded.
+struct Welcomed {
+    std::string cluster{};
+    std::optional<Error> error{};
+};
+Welcomed read_welcome(const Piece &piece, const Channel &channel);
+
+} // namespace pg_ha::router

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The router's fuzz target: a startup packet, then events of a kind byte, a length byte and that many bytes.
+#pragma once
+
+#include "router/session.hpp"
+
+namespace pg_ha::router {
+
+// False if the client would get a malformed stream, or a message that is meant for the router.
+inline bool survives(std::string_view input) {
+    const StartupPacket startup = parse_startup(input);
+    if (startup.kind != StartupPacket::Kind::login)
+        return true;
+    input.remove_prefix(startup.size);
+    Counters counters;
+    Session session(startup, {.has_key = startup.user == "key", .read_only = startup.user == "read"}, counters);
+    Framer client;
+    while (input.size() >= 2) {
+        const int kind = static_cast<unsigned char>(input[0]) % 7;
+        const std::string_view bytes = input.substr(2, static_cast<unsigned char>(input[1]));
+        input.remove_prefix(2 + bytes.size());
+        if (kind == 0)
+            session.from_client(bytes);
+        else if (kind == 1)
+            session.from_server(bytes);
+        else if (kind == 2 && session.wants_server())
+            session.server_connected({.nonce = "nonce"});
+        else if (kind == 3)
+            session.server_lost(bytes.empty() ? Loss::closed : Loss::silent);
+        else if (kind == 4)
+            session.cancel();
+        else if (kind == 5)
+            session.leave_server();
+        else if (kind == 6 && session.is_waiting())
+            session.time_out({"57P03", "no server"});
+        std::string_view sent = session.output.to_client;
+        while (const std::optional<Piece> piece = client.next(sent))
+            if (piece->type == routing::message_type)
+                return false;
+        session.output = {};
+    }
+    return !client.broken();
+}
+
+} // namespace pg_ha::router

@@ -1,0 +1,276 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A model of PostgreSQL with pg_ha, as a session sees it. Its SQL is BEGIN, COMMIT, ROLLBACK and "WRITE <row>".
+#pragma once
+
+#include "router/session.hpp"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+namespace pg_ha::router::model {
+
+inline std::string message(char type, std::string_view body = "") {
+    std::string bytes;
+    put_message(bytes, type, body);
+    return bytes;
+}
+
+inline std::string login_packet(std::string_view parameters, std::uint32_t version = 0x30000) {
+    std::string packet;
+    routing::encode(packet, static_cast<std::uint32_t>(parameters.size() + 9));
+    routing::encode(packet, version);
+    return packet.append(parameters) + '\0';
+}
+
+inline StartupPacket startup_of_app() {
+    return parse_startup(login_packet(zero_terminated("user") + zero_terminated("app")));
+}
+
+inline std::string query(std::string_view sql) { return message('Q', zero_terminated(sql)); }
+inline std::string parse(std::string_view name, std::string_view sql) {
+    return message('P', zero_terminated(name) + zero_terminated(sql));
+}
+inline std::string run(std::string_view name) { return message('B', zero_terminated(name)) + message('E'); }
+
+struct Commit {
+    routing::ConnectionId connection;
+    std::uint64_t request;
+    std::vector<std::string> rows;
+    std::uint32_t after_messages;
+    std::string unsent;
+    bool simple;
+    std::size_t answered_from; // the offset in its backend's output from which a client can know of it
+};
+
+struct Database {
+    std::vector<Commit> wal;
+    bool searches_outcomes = true;
+
+    std::size_t copies_of(const std::string &row) const {
+        std::size_t count = 0;
+        for (const Commit &commit : wal)
+            count += static_cast<std::size_t>(std::ranges::count(commit.rows, row));
+        return count;
+    }
+};
+
+class Backend {
+public:
+    explicit Backend(Database &database) : database_(database) {}
+
+    std::string output; // all that it has ever sent
+    routing::ConnectionId connection;
+    std::map<std::string, std::string> statements;
+    std::uint32_t signature = 7;
+
+    void receive(std::string_view bytes) {
+        if (!std::exchange(started_, true))
+            bytes.remove_prefix(parse_startup(bytes).size);
+        while (const std::optional<Piece> piece = frames_.next(bytes))
+            if (piece->first)
+                handle(piece->type, piece->body());
+    }
+
+private:
+    void send(char type, std::string_view body = "") {
+        output += message(type, body);
+        messages_++;
+        if (std::string_view("12C").find(type) != std::string_view::npos) {
+            tail_ += message(type, body);
+        } else {
+            tail_.clear();
+            before_tail_ = messages_;
+        }
+    }
+
+    template <class Message> void report(const Message &content) {
+        std::string body;
+        routing::encode_message(body, content);
+        send(routing::message_type, body);
+    }
+
+    void ready() {
+        output += message('Z', {&status_, 1});
+        request_++;
+        messages_ = before_tail_ = 0;
+        tail_.clear();
+        lost_ = lost_ && status_ != 'I';
+    }
+
+    void commit(const std::string &tag, bool simple) {
+        if (!rows_.empty())
+            database_.wal.push_back({connection, request_, std::exchange(rows_, {}), before_tail_,
+                                     tail_ + (tag.empty() ? "" : message('C', zero_terminated(tag))), simple,
+                                     output.size()});
+    }
+
+    bool fail(const char *sqlstate) {
+        put_error(output, "ERROR", {sqlstate, "failed"});
+        before_tail_ = ++messages_;
+        rows_.clear();
+        status_ = status_ == 'I' ? 'I' : 'E';
+        return false;
+    }
+
+    bool execute(const std::string &sql, bool simple) {
+        const bool was_lost = lost_ && status_ == 'T';
+        const bool ends = sql == "COMMIT" || sql == "ROLLBACK";
+        if (was_lost && sql != "ROLLBACK") {
+            status_ = ends ? 'I' : status_;
+            return fail("40001");
+        }
+        if (status_ == 'E' && !ends)
+            return fail("25P02");
+        const std::string tag = status_ == 'E' ? "ROLLBACK" : sql.substr(0, sql.find(' '));
+        status_ = ends ? 'I' : sql == "BEGIN" ? 'T' : status_;
+        lost_ = sql == "BEGIN" ? std::exchange(expects_lost_, false) : lost_;
+        if (tag == "ROLLBACK")
+            rows_.clear();
+        if (tag == "WRITE") {
+            rows_.push_back(sql);
+            if (sql.back() % 2 == 0)
+                send('D', sql);
+        }
+        if (status_ == 'I' && (simple || ends))
+            commit(tag, simple);
+        send('C', zero_terminated(tag));
+        return true;
+    }
+
+    void resume(const routing::Resume &resume) {
+        routing::Outcome outcome;
+        for (const Commit &each : database_.wal)
+            if (database_.searches_outcomes && resume.first_unanswered != 0 && each.connection == resume.previous &&
+                each.request >= resume.first_unanswered)
+                outcome = {routing::Verdict::committed,
+                           false,
+                           each.request,
+                           {each.after_messages, each.unsent, each.simple, false}};
+        expects_lost_ = resume.in_transaction && outcome.verdict != routing::Verdict::committed;
+        report(outcome);
+        ready();
+    }
+
+    void greet(std::string_view encoded) {
+        routing::Request request;
+        routing::decode(encoded, request);
+        connection = request.connection;
+        report(routing::Welcome{"cluster"});
+        send('R', std::string(4, '\0'));
+        send('K', "pid_key_");
+        if (!request.resumes)
+            ready();
+    }
+
+    void handle(char type, std::string_view body) {
+        if (routing::Hello hello; type == routing::message_type && routing::decode_message(body, hello))
+            return greet(hello.request);
+        if (routing::Resume wanted; type == routing::message_type && routing::decode_message(body, wanted))
+            return resume(wanted);
+        const std::string first(take_string(body));
+        if (type == 'S') {
+            if (!std::exchange(skipping_, false) && status_ == 'I')
+                commit("", false);
+            ready();
+        } else if (skipping_) {
+            return;
+        } else if (type == 'Q') {
+            execute(first, true);
+            ready();
+        } else if (type == 'P' && !first.empty() && statements.contains(first)) {
+            skipping_ = !fail("42P05");
+        } else if (type == 'P') {
+            statements[first] = take_string(body);
+            std::string encoded;
+            routing::encode(encoded, signature);
+            send('1', encoded);
+        } else if (type == 'B' && !statements.contains(first)) {
+            skipping_ = !fail("26000");
+        } else if (type == 'B') {
+            portal_ = statements[first];
+            send('2');
+        } else if (type == 'E') {
+            skipping_ = !execute(portal_, false);
+        } else if (type == 'C') {
+            statements.erase(first.substr(1));
+            send('3');
+        }
+    }
+
+    Database &database_;
+    Framer frames_;
+    bool started_ = false;
+    bool skipping_ = false;
+    bool expects_lost_ = false;
+    bool lost_ = false;
+    char status_ = 'I';
+    std::string portal_;
+    std::vector<std::string> rows_;
+    std::uint64_t request_ = 0;
+    std::uint32_t messages_ = 0;
+    std::uint32_t before_tail_ = 0;
+    std::string tail_;
+};
+
+// A session between a client and its successive backends.
+class Bench {
+public:
+    explicit Bench(SessionOptions options = {}) : session(startup_of_app(), std::move(options), counters) {}
+
+    Database database;
+    Counters counters;
+    Session session;
+    std::optional<Backend> backend;
+    std::uint32_t signature = 7; // of the next backend
+
+    // The backend reads all that was sent. At most this much of its output arrives. Returns false if nothing moved.
+    bool step(std::size_t bytes_max = SIZE_MAX) {
+        if (session.wants_server()) {
+            backend.emplace(database).signature = signature;
+            arrived_ = 0;
+            session.server_connected({.id = {1, ++connections_}});
+        }
+        if (!session.has_server() || !backend)
+            return false;
+        const std::string sent = std::exchange(session.output.to_server, "");
+        if (!sent.empty())
+            backend->receive(sent);
+        const std::string part = backend->output.substr(arrived_, bytes_max);
+        arrived_ += part.size();
+        session.from_server(part);
+        return !sent.empty() || !part.empty();
+    }
+
+    // The types of the messages that the client gets until nothing moves, with the SQLSTATE of errors.
+    std::string settle() {
+        while (step()) {
+        }
+        std::string types;
+        std::string_view bytes = session.output.to_client;
+        for (Framer frames; const std::optional<Piece> piece = frames.next(bytes);)
+            types += piece->type == 'E' ? "E(" + read_error(piece->body()).sqlstate + ")" : std::string{piece->type};
+        session.output.to_client.clear();
+        return types;
+    }
+
+    std::string ask(const std::string &request) {
+        session.from_client(request);
+        return settle();
+    }
+
+    // A commit can be lost with its server only if nothing that follows it has been sent.
+    void crash(bool loses_commits) {
+        while (loses_commits && session.has_server() && backend && !database.wal.empty() &&
+               database.wal.back().connection == backend->connection && database.wal.back().answered_from >= arrived_)
+            database.wal.pop_back();
+        session.server_lost(Loss::silent);
+    }
+
+private:
+    std::size_t arrived_ = 0;
+    std::uint64_t connections_ = 0;
+};
+
+} // namespace pg_ha::router::model

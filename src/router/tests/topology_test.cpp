@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Which member a session belongs on, and the options that decide it.
+#include "router/topology.hpp"
+
+#include <gtest/gtest.h>
+
+namespace pg_ha::router {
+namespace {
+
+Options options_of(const std::vector<std::string> &arguments) {
+    std::string text;
+    return parse_options(arguments, text).value();
+}
+
+class ThreeMembers : public testing::Test {
+protected:
+    void SetUp() override {
+        reports(0, 1, true);
+        reports(1, 1, false);
+        reports(2, 1, false);
+    }
+
+    void reports(std::size_t index, std::uint32_t term, bool leads, std::string_view cluster = "ours") {
+        std::string members;
+        for (const std::string_view name : {"a", "b", "c"})
+            routing::encode(members, routing::ListedMember{name, name, 5432, name != dead, name == "b" ? lag_of_b : 0});
+        const std::string name(1, static_cast<char>('a' + index));
+        topology.take_status(
+            *server(index), cluster,
+            {.name = name, .term = term, .takes_writes = leads, .takes_reads = !leads, .members = members});
+        topology.update();
+    }
+
+    ServerPointer server(std::size_t index) { return topology.servers().at(index); }
+
+    Topology topology{options_of({"--hosts", "a", "--read-port", "6433"})};
+    std::int64_t lag_of_b = 0;
+    std::string dead;
+};
+
+TEST_F(ThreeMembers, AHigherTermReplacesAPrimaryThatStillClaimsToLead) {
+    reports(1, 2, true);
+    reports(0, 1, true);
+    EXPECT_EQ(topology.primary(), server(1));
+    EXPECT_EQ(topology.advice(*server(0), false), Advice::abandon);
+    reports(1, 2, false);
+    EXPECT_EQ(topology.primary(), nullptr);
+    EXPECT_EQ(topology.advice(*server(1), false), Advice::stay);
+}
+
+TEST_F(ThreeMembers, AServerOfAnotherClusterIsNotUsed) {
+    reports(1, 9, true, "theirs");
+    EXPECT_EQ(topology.primary(), server(0));
+}
+
+TEST_F(ThreeMembers, ReadsGoToTheStandbyWithFewerSessionsAndThenToThePrimary) {
+    server(1)->read_sessions = 1;
+    EXPECT_EQ(topology.choose(true, {}), server(2));
+    EXPECT_EQ(topology.choose(true, {server(1).get(), server(2).get()}), server(0));
+}
+
+TEST_F(ThreeMembers, AStandbyThatLagsReturnsAtHalfTheLimit) {
+    for (const auto &[megabytes, advice] : {std::pair(17, Advice::leave), {9, Advice::leave}, {8, Advice::stay}}) {
+        lag_of_b = std::int64_t{megabytes} << 20;
+        reports(0, 1, true);
+        EXPECT_EQ(topology.advice(*server(1), true), advice) << megabytes;
+    }
+}
+
+TEST_F(ThreeMembers, ASilentStandbyIsAbandonedOnlyIfAMemberAgrees) {
+    server(1)->contact = Contact::silent;
+    topology.update();
+    EXPECT_EQ(topology.advice(*server(1), true), Advice::leave);
+    dead = "b";
+    reports(0, 1, true);
+    EXPECT_EQ(topology.advice(*server(1), true), Advice::abandon);
+}
+
+TEST(Options, UnsafeOrContradictoryOnesAreRefused) {
+    for (std::vector<std::string> wrong :
+         std::vector<std::vector<std::string>>{{"--listen", "*"},
+                                               {"--port", "70000"},
+                                               {"--read-port", "6432"},
+                                               {"--wait-timeout", "10s"},
+                                               {"--zone", "a"},
+                                               {"--sslmode", "verify-full"},
+                                               {"--key-file=k", "--sslmode=disable"}}) {
+        wrong.emplace_back("--hosts=a");
+        EXPECT_THROW(options_of(wrong), UsageError) << wrong[0];
+    }
+    EXPECT_EQ(options_of({"--hosts=a", "--key-file=k", "--listen=*"}).ssl_mode, SslMode::require);
+}
+
+} // namespace
+} // namespace pg_ha::router

@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The router's two TLS contexts: as a server to its clients, and as a client of the members.
+#pragma once
+
+#include "options.hpp"
+
+#include <openssl/ssl.h>
+
+#include <memory>
+
+namespace pg_ha::router {
+
+using TlsContext = std::shared_ptr<SSL_CTX>;
+
+// Null if the options ask for none. Both throw UsageError.
+TlsContext context_for_clients(const Options &options);
+TlsContext context_for_servers(const Options &options);
+
+void expect_host(SSL *connection, const std::string &host, SslMode mode);
+
+std::string own_certificate(SSL *connection);       // in DER
+std::string peer_certificate_hash(SSL *connection); // for tls-server-end-point (RFC 5929); empty: there is none
+std::string last_tls_error();
+
+} // namespace pg_ha::router

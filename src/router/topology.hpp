@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// What the router knows of the members, and which one a session belongs on. It is only a hint: each server checks its
+// own role at every login and commit. No socket or clock is used here.
+#pragma once
+
+#include "options.hpp"
+#include "routing/messages.hpp"
+
+#include <memory>
+#include <set>
+
+namespace pg_ha::router {
+
+enum class Contact { none, answers, silent, long_silent }; // the last: for --wait-timeout
+
+// A member, as the status connection to one address shows it.
+struct Server {
+    Endpoint address;
+    bool is_listed = false; // in --hosts; the others were discovered
+    Contact contact = Contact::none;
+    std::string cluster{};
+    std::string name{}; // empty: it has never answered
+    std::uint32_t term = 0;
+    bool takes_writes = false;
+    bool takes_reads = false; // and has the tags
+    bool in_own_zone = false;
+    std::uint32_t timeline = 0;
+    std::uint64_t flushed_lsn = 0;
+
+    struct Peer {
+        Endpoint address;
+        bool alive;
+        std::int64_t lag_bytes;
+    };
+    std::map<std::string, Peer, std::less<>> peers{}; // all members as it sees them, with itself
+
+    bool lags = false;
+    bool is_avoided = false; // a read has waited too long for its replay
+    std::size_t write_sessions = 0;
+    std::size_t read_sessions = 0;
+};
+using ServerPointer = std::shared_ptr<Server>;
+
+enum class Advice { stay, leave, abandon };
+
+class Topology {
+public:
+    explicit Topology(const Options &options);
+
+    void take_status(Server &server, std::string_view cluster, const routing::Status &status) const;
+
+    // After any change of a server. Adds and removes discovered ones. Returns true if an advice may have changed.
+    bool update();
+
+    const std::vector<ServerPointer> &servers() const { return servers_; }
+    const std::string &cluster() const { return cluster_; }
+    const ServerPointer &primary() const { return primary_; } // null: none is known
+    const std::vector<ServerPointer> &read_servers() const { return read_servers_; }
+
+    // Null if there is none. `refused` have turned this session away.
+    ServerPointer choose(bool read_only, const std::set<const Server *> &refused) const;
+    Advice advice(const Server &server, bool read_only) const;
+
+private:
+    bool counts(const Server &server) const { return server.contact == Contact::answers && server.cluster == cluster_; }
+    void choose_cluster();
+    void discover();
+    std::vector<ServerPointer> fit_standbys();
+    bool is_dead(const Server &server) const;
+
+    ReadPolicy policy_;
+    std::vector<ServerPointer> servers_;
+    std::string cluster_;
+    std::uint32_t primary_term_ = 0; // the highest that a primary has had
+    ServerPointer primary_;
+    std::vector<ServerPointer> read_servers_;
+    std::map<const Server *, Contact> dead_;
+};
+
+} // namespace pg_ha::router

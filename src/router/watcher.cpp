@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "watcher.hpp"
+
+#include "os/log.hpp"
+
+namespace pg_ha::router {
+
+namespace {
+
+constexpr std::chrono::milliseconds silence_timeout{3000};
+
+// A server that restarts is back soon. One that stays away should not have its log filled.
+std::chrono::milliseconds retry_delay(int failures) {
+    constexpr int quick_retries = 200;
+    return std::chrono::milliseconds(failures < quick_retries ? 50 : 1000);
+}
+
+} // namespace
+
+Watcher::Watcher(const DialSettings &settings, const Topology &topology, ServerPointer server,
+                 std::function<void()> changed)
+    : settings_(settings), topology_(topology), server_(std::move(server)), changed_(std::move(changed)),
+      resolver_(settings.io), timer_(settings.io) {
+    look_up();
+}
+
+void Watcher::expect_answer() {
+    timer_.start(silence_timeout, [this] { fail("it has not answered for 3 s", Contact::silent); });
+}
+
+// The last good address is tried too, so that a failure of DNS loses no member.
+void Watcher::look_up() {
+    boost::system::error_code not_numeric;
+    const auto numeric = boost::asio::ip::make_address(server_->address.host, not_numeric);
+    if (!not_numeric)
+        return dial({numeric, server_->address.port});
+    if (address_.port() != 0)
+        untried_ = {address_};
+    expect_answer();
+    lookup_ = std::make_shared<bool>();
+    resolver_.async_resolve(server_->address.host, std::to_string(server_->address.port),
+                            boost::asio::ip::tcp::resolver::numeric_service,
+                            [this, alive = std::weak_ptr(lookup_)](const boost::system::error_code &error, auto found) {
+                                if (alive.expired())
+                                    return;
+                                if (error || found.empty())
+                                    return fail("its name could not be resolved: " + error.message(), Contact::none);
+                                untried_.assign(std::next(found.begin()), found.end());
+                                dial(*found.begin());
+                            });
+}
+
+void Watcher::dial(const Address &address) {
+    statuses_ = 0;
+    expect_answer();
+    dialer_.emplace(settings_, address, server_->address.host, [this, address](Dialer::Result result) {
+        if (!result.stream)
+            return fail(result.failure, Contact::none);
+        begin(address, std::move(result));
+    });
+}
+
+void Watcher::begin(const Address &address, Dialer::Result result) {
+    address_ = address;
+    channel_ = std::move(result.channel);
+    frames_ = {};
+    cluster_.clear();
+    stream_.reset(std::move(result.stream));
+    stream_->start({.received = [this](std::string_view bytes) { receive(bytes); },
+                    .closed =
+                        [this](const std::string &reason) {
+                            // The server ends it at authentication_timeout and at a reload, which changes nothing.
+                            if (statuses_ > 1)
+                                return dial(address_);
+                            fail(statuses_ == 0 ? reason : "it is starting or stopping", Contact::none);
+                        }});
+    std::string hello = greeting("", {.purpose = routing::Purpose::status}, channel_);
+    stream_->send(hello);
+}
+
+void Watcher::receive(std::string_view bytes) {
+    while (const std::optional<Piece> piece = frames_.next(bytes)) {
+        routing::Status status;
+        if (!piece->whole())
+            break;
+        if (cluster_.empty()) {
+            const Welcomed welcomed = read_welcome(*piece, channel_);
+            if (const std::optional<Error> &error = welcomed.error)
+                return fail(error->message + (error->detail.empty() ? "" : ". " + error->detail) +
+                                (error->hint.empty() ? "" : "\nHINT: " + error->hint),
+                            Contact::none);
+            cluster_ = welcomed.cluster;
+        } else if (piece->type == routing::message_type && routing::decode_message(piece->body(), status)) {
+            topology_.take_status(*server_, cluster_, status);
+            if (statuses_ = std::min(statuses_ + 1, 2); statuses_ > 1) {
+                failures_ = 0;
+                untried_.clear();
+                if (!std::exchange(problem_, "").empty())
+                    write_log(LogLevel::info, to_string(server_->address), "member \"" + server_->name + "\" answers");
+            }
+            answered_at_ = std::chrono::steady_clock::now();
+            expect_answer();
+            changed_();
+        }
+    }
+    if (frames_.broken() || frames_.inside_message())
+        fail("it has sent an invalid message", Contact::none);
+}
+
+void Watcher::fail(const std::string &reason, Contact contact) {
+    stream_.reset();
+    dialer_.reset();
+    lookup_.reset();
+    // A host that was silent stays so until it answers, even if its network now reports it as unreachable.
+    if (server_->contact < Contact::silent)
+        server_->contact = contact;
+    if (server_->contact == Contact::silent &&
+        std::chrono::steady_clock::now() - answered_at_ >= settings_.options.wait_timeout)
+        server_->contact = Contact::long_silent;
+    if (!untried_.empty()) {
+        const Address next = untried_.front();
+        untried_.erase(untried_.begin());
+        dial(next);
+    } else {
+        if (std::exchange(problem_, reason) != reason)
+            write_log(LogLevel::warning, to_string(server_->address), "not available: " + reason);
+        failures_ = std::min(failures_ + 1, 1000);
+        timer_.start(retry_delay(failures_), [this] { look_up(); });
+    }
+    changed_();
+}
+
+} // namespace pg_ha::router

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Keeps a status connection to one server, and its entry in the topology current. It alone looks up the host's name, so
+// no session waits for DNS.
+#pragma once
+
+#include "dialer.hpp"
+#include "timer.hpp"
+#include "topology.hpp"
+
+namespace pg_ha::router {
+
+class Watcher {
+public:
+    // `changed` must not destroy the watcher.
+    Watcher(const DialSettings &settings, const Topology &topology, ServerPointer server,
+            std::function<void()> changed);
+
+    const Address &address() const { return address_; } // at which it has last answered
+
+private:
+    void look_up();
+    void dial(const Address &address);
+    void begin(const Address &address, Dialer::Result result);
+    void receive(std::string_view bytes);
+    void fail(const std::string &reason, Contact contact);
+    void expect_answer();
+
+    const DialSettings &settings_;
+    const Topology &topology_;
+    ServerPointer server_;
+    std::function<void()> changed_;
+    boost::asio::ip::tcp::resolver resolver_;
+    std::shared_ptr<bool> lookup_; // its handler holds a weak pointer
+    std::vector<Address> untried_;
+    Address address_;
+    std::optional<Dialer> dialer_;
+    CloseStream stream_;
+    Timer timer_;
+    Channel channel_;
+    Framer frames_;
+    std::string cluster_; // empty: the server has not welcomed this connection yet
+    std::chrono::steady_clock::time_point answered_at_;
+    int statuses_ = 0; // on this connection
+    int failures_ = 0; // since a connection last lasted
+    std::string problem_ = "it has not answered yet";
+};
+
+} // namespace pg_ha::router

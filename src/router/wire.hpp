@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// PostgreSQL's wire protocol, version 3.0: the framing, and the few messages that the router writes or reads itself.
+#pragma once
+
+#include "routing/messages.hpp"
+
+#include <optional>
+#include <string>
+
+namespace pg_ha::router {
+
+inline constexpr std::size_t header_bytes = 5; // type and length
+
+void put_message(std::string &out, char type, std::string_view body);
+
+template <class Message> void put_routing(std::string &out, const Message &message) {
+    std::string body;
+    routing::encode_message(body, message);
+    put_message(out, routing::message_type, body);
+}
+
+// Removes a zero-terminated string from the start of `input`. Without the zero byte, it takes all.
+std::string_view take_string(std::string_view &input);
+std::string zero_terminated(std::string_view text);
+
+struct Error {
+    std::string sqlstate;
+    std::string message;
+    std::string detail{};
+    std::string hint{};
+};
+
+void put_error(std::string &out, std::string_view severity, const Error &error);
+std::string_view error_field(std::string_view body, char name); // of an ErrorResponse or NoticeResponse
+bool is_fatal(std::string_view error_body);
+bool is_transient(std::string_view sqlstate); // a conflict, a lack of resources, a lock timeout or a cancellation
+Error read_error(std::string_view body);
+
+// A whole message, or a part of a large one.
+struct Piece {
+    char type = 0;
+    bool first = true;
+    bool last = true;
+    std::string_view bytes; // with the header, in the first piece
+
+    bool whole() const { return first && last; }
+    std::string_view body() const { return bytes.substr(header_bytes); } // of the first piece
+};
+
+// Cuts a stream into messages. It buffers at most one message of up to `whole_bytes_max`, and passes a larger one on in
+// pieces, so no length that a peer claims costs more memory.
+class Framer {
+public:
+    // Consumes input. The piece is valid until the next call. Nothing: the input is used up, or broken().
+    std::optional<Piece> next(std::string_view &input, std::size_t whole_bytes_max = routing::message_bytes_max);
+
+    bool broken() const { return broken_; }
+    bool inside_message() const { return large_bytes_left_ > 0; } // of which pieces have been returned
+
+private:
+    bool fill(std::string_view &input, std::size_t size);
+
+    std::string buffer_;
+    bool buffer_was_returned_ = false;
+    char large_type_ = 0;
+    std::size_t large_bytes_left_ = 0;
+    bool broken_ = false;
+};
+
+// Empties a buffer, and frees it unless it is small.
+void release(std::string &buffer);
+
+} // namespace pg_ha::router

@@ -1,0 +1,263 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// What pg_ha_router and a server send each other inside PostgreSQL's protocol. docs/protocol-router.md gives the order.
+// No client ever receives one of these messages. A release may append fields and add kinds, and must change none.
+#pragma once
+
+#include "encoding.hpp"
+
+namespace pg_ha::routing {
+
+inline constexpr char message_type = 'h';
+inline constexpr std::string_view startup_option = "_pq_.pg_ha_router";
+
+// A router receives messages up to this size whole, so none of ours may be larger.
+inline constexpr std::size_t message_bytes_max = std::size_t{256} * 1024;
+inline constexpr std::size_t hello_bytes_max = std::size_t{32} * 1024;
+
+// Random, for each connection from a router to a server. Zero means none.
+struct ConnectionId {
+    std::uint64_t high = 0;
+    std::uint64_t low = 0;
+    bool operator==(const ConnectionId &) const = default;
+    static auto fields(auto &self) { return std::tie(self.high, self.low); }
+};
+
+struct Position {
+    std::uint32_t timeline = 0;       // 0: no position
+    std::uint64_t timeline_start = 0; // forced failovers can use a timeline's number twice
+    std::uint64_t lsn = 0;
+
+    // Not 0 if the WAL was not flushed. A crash can then lose it without a new timeline.
+    std::uint64_t server_start = 0;
+
+    bool operator==(const Position &) const = default;
+    static auto fields(auto &self) { return std::tie(self.timeline, self.timeline_start, self.lsn, self.server_start); }
+};
+
+// ---- from the router ----
+
+enum class Purpose : std::uint8_t { session, status, cancel };
+
+struct Request {
+    Purpose purpose = Purpose::session;
+    ConnectionId connection{};
+    std::uint64_t cancel_key = 0; // the process ID and secret that the client has; 0: it has none yet
+    bool read_only = false;
+    bool resumes = false; // a Resume follows the authentication
+    bool keeps_passwords = false;
+
+    // The rest counts only with a proof.
+    std::string_view client_address{};
+    std::uint16_t client_port = 0;
+    bool client_uses_tls = false;
+    std::string_view certificate{}; // in DER, as the client saw it; empty: the router does its own channel binding
+
+    static auto fields(auto &self) {
+        return std::tie(self.purpose, self.connection, self.cancel_key, self.read_only, self.resumes,
+                        self.keeps_passwords, self.client_address, self.client_port, self.client_uses_tls,
+                        self.certificate);
+    }
+};
+
+// Follows the startup packet.
+struct Hello {
+    static constexpr char kind = 'H';
+    std::string_view request{}; // an encoded Request
+    std::string_view proof{};   // empty: the router has no key
+    static auto fields(auto &self) { return std::tie(self.request, self.proof); }
+};
+
+// The state of a session that can move. The server that restores it trusts none of it.
+struct Settings {
+    static constexpr char kind = 'G';
+    std::uint32_t database = 0;
+    std::uint32_t session_user = 0;
+    std::uint32_t current_user = 0;
+    std::string_view values{}; // a list of NamedValue
+    static auto fields(auto &self) {
+        return std::tie(self.database, self.session_user, self.current_user, self.values);
+    }
+};
+
+struct NamedValue {
+    std::string_view name{};
+    std::string_view value{};
+    static auto fields(auto &self) { return std::tie(self.name, self.value); }
+};
+
+struct Resume {
+    static constexpr char kind = 'R';
+    std::string_view settings{}; // the body of the last Settings
+    Position position{};         // the last one reported
+    bool in_transaction = false;
+    ConnectionId previous{}; // its backend is terminated if it runs on this server
+
+    // If the previous connection left requests without an answer: the first one's number, and a position before them.
+    std::uint64_t first_unanswered = 0;
+    Position search_from{};
+
+    static auto fields(auto &self) {
+        return std::tie(self.settings, self.position, self.in_transaction, self.previous, self.first_unanswered,
+                        self.search_from);
+    }
+};
+
+// ---- from the server ----
+
+// The answer to Hello.
+struct Welcome {
+    static constexpr char kind = 'W';
+    std::string_view cluster{};
+    std::string_view proof{};
+    static auto fields(auto &self) { return std::tie(self.cluster, self.proof); }
+};
+
+struct ListedMember {
+    std::string_view name{};
+    std::string_view host{};
+    std::uint16_t port = 0;
+    bool alive = false;
+    std::int64_t lag_bytes = -1; // not replayed; -1: unknown
+    static auto fields(auto &self) { return std::tie(self.name, self.host, self.port, self.alive, self.lag_bytes); }
+};
+
+// Sent on a status connection with each heartbeat and each change.
+struct Status {
+    static constexpr char kind = 'S';
+    std::string_view name{};
+    std::uint32_t term = 0;
+    bool takes_writes = false; // as the health check /primary answers
+    bool takes_reads = false;  // as /replica answers
+    std::uint32_t timeline = 0;
+    std::uint64_t flushed_lsn = 0;
+    std::string_view zone{};
+    std::string_view tags{};    // a list of NamedValue
+    std::string_view members{}; // a list of ListedMember, without witnesses
+    static auto fields(auto &self) {
+        return std::tie(self.name, self.term, self.takes_writes, self.takes_reads, self.timeline, self.flushed_lsn,
+                        self.zone, self.tags, self.members);
+    }
+};
+
+// After a SCRAM login through a router that has proved its key.
+struct ScramSecret {
+    static constexpr char kind = 'K';
+    std::string_view keys{}; // "StoredKey:ServerKey" in Base64, as in pg_authid
+    static auto fields(auto &self) { return std::tie(self.keys); }
+};
+
+// The end of the login. All WAL of this connection follows this position.
+struct Started {
+    static constexpr char kind = 'B';
+    Position position{};
+    static auto fields(auto &self) { return std::tie(self.position); }
+};
+
+// What the next server must have: the session's last commit, or what a read-only session could see.
+struct Reached {
+    static constexpr char kind = 'L';
+    Position position{};
+    static auto fields(auto &self) { return std::tie(self.position); }
+};
+
+// Why a session cannot move.
+enum class Pin : std::uint8_t {
+    none,
+    temporary_objects,
+    advisory_locks,
+    held_cursors,
+    listen,
+    loaded_code,
+    settings,
+    chained_transaction,
+    password,
+    replication,
+    prepared_statements, // this one and the next are known to the router only
+    protocol,
+};
+
+struct PinText {
+    const char *code;
+    const char *reason;
+};
+
+inline constexpr PinText pin_texts[] = {
+    {"none", "It has state that cannot be restored."}, // for the pins of a later release
+    {"temporary_objects", "It has temporary objects."},
+    {"advisory_locks", "It holds session-level advisory locks."},
+    {"held_cursors", "It has cursors declared WITH HOLD."},
+    {"listen", "It listens for notifications."},
+    {"loaded_code", "It has used LOAD, a replication origin, or a language other than SQL and PL/pgSQL."},
+    {"settings", "It has settings that its user may not read, or that exceed 64 kB."},
+    {"chained_transaction", "One request has changed its state, committed, and begun another transaction."},
+    {"password", "It did not log in with SCRAM, and the router does not keep passwords."},
+    {"replication", "It is a replication connection."},
+    {"prepared_statements", "It has prepared statements that the router could not keep."},
+    {"protocol", "The router could not match its requests with their answers."},
+};
+
+inline const PinText &text_of(Pin pin) {
+    const auto index = static_cast<std::size_t>(pin);
+    return pin_texts[index < std::extent_v<decltype(pin_texts)> ? index : 0];
+}
+
+struct Mobility {
+    static constexpr char kind = 'M';
+    Pin pin = Pin::none;
+    bool may_repeat = true; // pg_ha.repeat_requests
+    bool operator==(const Mobility &) const = default;
+    static auto fields(auto &self) { return std::tie(self.pin, self.may_repeat); }
+};
+
+// The SQL command PREPARE has succeeded.
+struct Prepared {
+    static constexpr char kind = 'P';
+    std::string_view name{};
+    std::string_view command{}; // empty: it is too long
+    static auto fields(auto &self) { return std::tie(self.name, self.command); }
+};
+
+struct Deallocated {
+    static constexpr char kind = 'D';
+    std::string_view name{}; // empty: all
+    static auto fields(auto &self) { return std::tie(self.name); }
+};
+
+// From now on, this backend may have effects outside the database.
+struct ExternalEffects {
+    static constexpr char kind = 'X';
+    static auto fields(auto &) { return std::tuple<>(); }
+};
+
+// The error that follows is due to this server's state, and another server may succeed.
+struct Unavailable {
+    static constexpr char kind = 'U';
+    bool ends_session = false;
+    static auto fields(auto &self) { return std::tie(self.ends_session); }
+};
+
+// What a backend had yet to send when it committed.
+struct AnswerEnd {
+    std::uint32_t after_messages = 0; // of this answer, without notices and notifications
+    std::string_view messages{};
+    bool ends_query = false; // the last of them is the tag of a simple query's last statement
+    bool changes_session = false;
+    static auto fields(auto &self) {
+        return std::tie(self.after_messages, self.messages, self.ends_query, self.changes_session);
+    }
+};
+
+enum class Verdict : std::uint8_t { not_committed, committed, unknown };
+
+// The answer to Resume. It is final, and describes the last commit of the unanswered requests.
+struct Outcome {
+    static constexpr char kind = 'O';
+    Verdict verdict = Verdict::not_committed;
+    bool external_effects = false;
+    std::uint64_t request = 0;
+    AnswerEnd answer{};
+    static auto fields(auto &self) { return std::tie(self.verdict, self.external_effects, self.request, self.answer); }
+};
+
+} // namespace pg_ha::routing

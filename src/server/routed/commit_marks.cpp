@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "commit_marks.hpp"
+
+#include "routed.hpp"
+#include "session/outcome.hpp"
+#include "session_state.hpp"
+
+extern "C" {
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "access/xloginsert.h"
+#include "catalog/pg_control.h"
+#undef ENABLE_GSS // libpq/libpq.h would need the Kerberos headers for one pointer that is not used here
+#include "libpq/libpq.h"
+}
+
+namespace pg_ha {
+
+namespace {
+
+// The last messages of an answer, if they have no data.
+struct AnswerTail {
+    char bytes[128];
+    std::size_t size;
+
+    void append(const char *data, std::size_t count) {
+        memcpy(bytes + size, data, count);
+        size += count;
+    }
+    bool add(char type, std::string_view body) {
+        if (size + 1 + sizeof(uint32) + body.size() > sizeof(bytes))
+            return false;
+        routing::encode(*this, type);
+        routing::encode(*this, static_cast<uint32>(sizeof(uint32) + body.size()));
+        append(body.data(), body.size());
+        return true;
+    }
+};
+
+struct AnswerSoFar {
+    uint32 messages;
+    uint32 messages_before_tail;
+    AnswerTail tail;
+    CommandTag unsent_tag;
+    uint64 rows;
+    bool ends_query;
+};
+
+AnswerSoFar answer_so_far;
+bool external_effects_are_marked = false;
+
+// The mark must not turn a transaction without WAL, such as one on unlogged tables, into one that waits for a flush.
+void insert_mark(CommitMark mark) {
+    mark.connection = routed.request.connection;
+    mark.request = routed.ready_count;
+    Buffer payload = new_buffer();
+    routing::encode(payload, mark);
+    const XLogRecPtr own_wal_end = XactLastRecEnd;
+    XLogBeginInsert();
+    XLogRegisterData(payload.bytes.data, payload.bytes.len);
+    (void)XLogInsert(RM_XLOG_ID, XLOG_NOOP);
+    XactLastRecEnd = own_wal_end;
+    pfree(payload.bytes.data);
+}
+
+bool add_tag(AnswerTail *tail, CommandTag tag, uint64 rows) {
+    char text[64];
+    if (command_tag_display_rowcount(tag))
+        snprintf(text, sizeof(text), "%s %s" UINT64_FORMAT, GetCommandTagName(tag), tag == CMDTAG_INSERT ? "0 " : "",
+                 rows);
+    else
+        strlcpy(text, GetCommandTagName(tag), sizeof(text));
+    return tail->add('C', {text, strlen(text) + 1});
+}
+
+} // namespace
+
+void begin_answer() { answer_so_far = {}; }
+
+void note_message_sent(char type, std::string_view body) {
+    AnswerSoFar &answer = answer_so_far;
+    if (type == 'N' || type == 'A')
+        return;
+    answer.messages++;
+    if (type == 'C' || type == 'E')
+        answer.unsent_tag = CMDTAG_UNKNOWN;
+    const bool has_data = type != '1' && type != '2' && type != '3' && type != 'n' && type != 'C';
+    if (has_data || !answer.tail.add(type, body)) {
+        answer.messages_before_tail = answer.messages;
+        answer.tail.size = 0;
+    }
+}
+
+void note_statement_started() { answer_so_far.unsent_tag = CMDTAG_UNKNOWN; }
+
+void note_statement_finished(CommandTag tag, uint64 rows, bool ends_query) {
+    answer_so_far.unsent_tag = tag;
+    answer_so_far.rows = rows;
+    answer_so_far.ends_query = ends_query;
+}
+
+void mark_commit() {
+    const AnswerSoFar &answer = answer_so_far;
+    if (answer.messages_before_tail > 0)
+        pq_flush();
+    AnswerTail tail = answer.tail;
+    const bool has_tag = answer.unsent_tag != CMDTAG_UNKNOWN && add_tag(&tail, answer.unsent_tag, answer.rows);
+    insert_mark({.xid = U64FromFullTransactionId(GetTopFullTransactionId()),
+                 .answer = {answer.messages_before_tail,
+                            {tail.bytes, tail.size},
+                            has_tag && answer.ends_query,
+                            session_state_may_have_changed()}});
+}
+
+void mark_two_phase() { insert_mark({.kind = CommitMark::Kind::two_phase}); }
+
+// The message covers a server that crashes, and the mark a host that loses its network.
+void mark_external_effects() {
+    if (external_effects_are_marked)
+        return;
+    if (!routed.request.read_only) {
+        insert_mark({.kind = CommitMark::Kind::external_effects});
+        confirm_wal_with_quorum(ERROR, ERRCODE_READ_ONLY_SQL_TRANSACTION);
+    }
+    send_to_router(routing::ExternalEffects{});
+    pq_flush();
+    external_effects_are_marked = true;
+}
+
+bool has_external_effects() { return external_effects_are_marked; }
+
+} // namespace pg_ha

@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Methods that identify the peer of the connection would identify the router, and so give its identity to any client.
+// They are refused, whether PostgreSQL would accept the router or not.
+#include "login.hpp"
+
+#include "handshake.hpp"
+#include "positions.hpp"
+#include "resume.hpp"
+#include "routed.hpp"
+#include "shared/sessions.hpp"
+
+extern "C" {
+#undef ENABLE_GSS // libpq/auth.h would need the Kerberos headers for one pointer that is not used here
+#include "libpq/auth.h"
+#include "libpq/crypt.h"
+#include "libpq/hba.h"
+#include "miscadmin.h"
+#include "storage/ipc.h"
+}
+
+namespace pg_ha {
+
+namespace {
+
+ClientAuthentication_hook_type hook_before_login = nullptr;
+routing::Pin login_pin = routing::Pin::none;
+bool method_is_checked = false;
+
+bool passes_through_router(const HbaLine *line) {
+    if (line->clientcert != clientCertOff)
+        return false;
+    switch (line->auth_method) {
+    case uaCert:
+    case uaGSS:
+    case uaIdent:
+    case uaPeer:
+    case uaSSPI:
+        return false;
+    default:
+        return true;
+    }
+}
+
+void check_method() {
+    const HbaLine *line = MyProcPort->hba;
+    if (line == nullptr || std::exchange(method_is_checked, true) || passes_through_router(line))
+        return;
+    const char *method = line->clientcert != clientCertOff ? "cert" : hba_authname(line->auth_method);
+    ereport(FATAL, (errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
+                    errmsg("authentication method \"%s\" cannot be used through pg_ha_router", method),
+                    errhint("Connect to the server directly, or use scram-sha-256 for this client in pg_hba.conf.")));
+}
+
+// The role's "StoredKey:ServerKey" if it has just logged in with SCRAM, or null.
+const char *scram_keys_of_login(const Port *port) {
+    if (port->hba->auth_method != uaSCRAM && port->hba->auth_method != uaMD5)
+        return nullptr;
+    const char *unused_detail = nullptr;
+    const char *secret = get_role_password(port->user_name, &unused_detail);
+    if (secret == nullptr || get_password_type(secret) != PASSWORD_TYPE_SCRAM_SHA_256)
+        return nullptr;
+    return strrchr(secret, '$') + 1;
+}
+
+// With these keys and the exchange that it has relayed, a router can log in as the client. So a peer that has not
+// proved the router key must never get them.
+void after_authentication(Port *port, int status) {
+    if (hook_before_login)
+        hook_before_login(port, status);
+    if (!routed.active || status != STATUS_OK)
+        return;
+    check_method();
+    const char *keys = scram_keys_of_login(port);
+    if (keys != nullptr && routed.proven && !routed.request.resumes)
+        send_to_router(routing::ScramSecret{keys});
+    // A relayed MD5 exchange reveals nothing that the router could use again.
+    const bool has_password = routed.request.keeps_passwords && !(routed.proven && port->hba->auth_method == uaMD5);
+    if (keys == nullptr && port->hba->auth_method != uaTrust && !has_password)
+        login_pin = routing::Pin::password;
+}
+
+void release_slot(int /*code*/, Datum slot) {
+    pg_atomic_write_u32(&reinterpret_cast<SessionSlot *>(slot)->routed_pid, 0); // NOLINT(performance-no-int-to-ptr)
+}
+
+void take_slot(std::string_view backend_key) {
+    SessionSlot *slot = own_session_slot();
+    slot->connection = routed.request.connection;
+    slot->cancel_key = routed.request.cancel_key;
+    if (slot->cancel_key == 0 && !routing::decode(backend_key, slot->cancel_key))
+        elog(FATAL, "BackendKeyData is too short");
+    slot->login_role = GetAuthenticatedUserId();
+    slot->read_only = routed.request.read_only;
+    slot->pin = routed.reports() ? login_pin : routing::Pin::replication;
+    strlcpy(slot->router_address, routed.router_address, sizeof(slot->router_address));
+    on_shmem_exit(release_slot, PointerGetDatum(slot));
+    pg_write_barrier();
+    pg_atomic_write_u32(&slot->routed_pid, MyProcPid);
+}
+
+// Login event triggers have run by now, so they cannot overwrite what the client has set.
+void finish_login() {
+    send_to_router(routing::Started{current_position()});
+    if (routed.request.resumes)
+        resume_session();
+}
+
+} // namespace
+
+void login_install() { hook_before_login = std::exchange(ClientAuthentication_hook, after_authentication); }
+
+void before_login_message(char type, std::string_view body) {
+    restore_tls_of_router();
+    if (type == 'R' || type == 'E')
+        check_method();
+    else if (type == 'K')
+        take_slot(body);
+    else if (type == 'Z' && routed.reports())
+        finish_login();
+}
+
+routing::Pin pin_of_login() { return login_pin; }
+
+} // namespace pg_ha

@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "outcome_search.hpp"
+
+#include "commit_marks.hpp"
+#include "positions.hpp"
+#include "routed.hpp"
+#include "session/outcome.hpp"
+
+extern "C" {
+#include "access/timeline.h"
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "access/xlogreader.h"
+#include "access/xlogutils.h"
+#include "catalog/pg_control.h"
+#include "miscadmin.h"
+}
+
+namespace pg_ha {
+
+namespace {
+
+// Where this server's history leaves the timeline. See place_of() for why later timelines count.
+XLogRecPtr end_of_timeline(const routing::Position &start, const routing::Position &now) {
+    XLogRecPtr end = now.lsn;
+    bool is_ancestor = false;
+    ListCell *cell = nullptr;
+    foreach (cell, readTimeLineHistory(now.timeline)) {
+        const auto *entry = static_cast<const TimeLineHistoryEntry *>(lfirst(cell));
+        if (entry->tli >= start.timeline && entry->tli != now.timeline)
+            end = Min(end, entry->end);
+        is_ancestor = is_ancestor || (entry->tli == start.timeline && entry->begin == start.timeline_start);
+    }
+    return is_ancestor ? end : InvalidXLogRecPtr;
+}
+
+bool read_mark(XLogReaderState *reader, CommitMark *mark) {
+    if (XLogRecGetRmid(reader) != RM_XLOG_ID || (XLogRecGetInfo(reader) & ~XLR_INFO_MASK) != XLOG_NOOP)
+        return false;
+    std::string_view payload(XLogRecGetData(reader), XLogRecGetDataLen(reader));
+    return routing::decode(payload, *mark) && mark->magic == CommitMark::format;
+}
+
+void apply_mark(const CommitMark &mark, routing::Outcome *outcome) {
+    if (mark.kind == CommitMark::Kind::external_effects) {
+        outcome->external_effects = true;
+        return;
+    }
+    const char *status = mark.kind == CommitMark::Kind::commit ? transaction_status(mark.xid) : nullptr;
+    if (status != nullptr && strcmp(status, "aborted") == 0)
+        return;
+    const bool committed = status != nullptr && strcmp(status, "committed") == 0;
+    if (!committed || outcome->verdict == routing::Verdict::unknown) {
+        outcome->verdict = routing::Verdict::unknown;
+        return;
+    }
+    outcome->verdict = routing::Verdict::committed;
+    outcome->request = mark.request;
+    outcome->answer = mark.answer;
+    Buffer copy = new_buffer();
+    copy.append(mark.answer.messages.data(), mark.answer.messages.size());
+    outcome->answer.messages = copy.view();
+}
+
+[[noreturn]] void report_unreadable_wal(const char *reason) {
+    ereport(ERROR,
+            (errcode(ERRCODE_DATA_CORRUPTED), errmsg("could not read the WAL that has the outcome of a request: %s",
+                                                     reason != nullptr ? reason : "no valid record was found")));
+}
+
+} // namespace
+
+routing::Outcome search_outcome(const routing::ConnectionId &connection, std::uint64_t first_request,
+                                const routing::Position &from) {
+    const routing::Position now = current_position();
+    if (from.timeline > now.timeline)
+        ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
+                        errmsg("cannot resume a session yet: it comes from a later timeline")));
+    if (from.timeline == 0 || from.lsn <= static_cast<XLogRecPtr>(wal_segment_size))
+        return {routing::Verdict::unknown};
+    routing::Outcome outcome;
+    const XLogRecPtr end = end_of_timeline(from, now);
+    if (from.lsn >= end)
+        return outcome;
+    XLogReaderRoutine routine = {read_local_xlog_page_no_wait, wal_segment_open, wal_segment_close};
+    ReadLocalXLogPageNoWaitPrivate reader_state = {};
+    XLogReaderState *reader = XLogReaderAllocate(wal_segment_size, nullptr, &routine, &reader_state);
+    if (reader == nullptr)
+        ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
+    // Starting at a page keeps XLogFindNextRecord() from looking for a record after the last one.
+    const XLogRecPtr page = (from.lsn - 1) - (from.lsn - 1) % XLOG_BLCKSZ;
+    if (XLogRecPtrIsInvalid(XLogFindNextRecord(reader, page)))
+        report_unreadable_wal(nullptr);
+    while (reader->EndRecPtr < end) {
+        CHECK_FOR_INTERRUPTS();
+        char *reason = nullptr;
+        if (XLogReadRecord(reader, &reason) == nullptr) {
+            if (reader_state.end_of_wal) // the flushed WAL ends inside another session's record
+                break;
+            report_unreadable_wal(reason);
+        }
+        if (CommitMark mark; read_mark(reader, &mark) && mark.connection == connection && mark.request >= first_request)
+            apply_mark(mark, &outcome);
+    }
+    XLogReaderFree(reader);
+    return outcome;
+}
+
+} // namespace pg_ha

@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// WAL positions as routers carry them from one server to the next.
+#pragma once
+
+#include "routing/messages.hpp"
+#include "session/token.hpp"
+
+namespace pg_ha {
+
+routing::Position current_position(); // flushed on a primary, replayed on a standby
+routing::Position commit_position(XLogRecPtr end, bool flushed);
+
+// Whether this server's history has the WAL up to there.
+Place place_of(const routing::Position &position);
+
+} // namespace pg_ha

@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// PostgreSQL has no hook for a startup packet or for the end of a request. But it sends every message through
+// PqCommMethods, so this file wraps that table and acts on the messages. A connection without a router gets the
+// original table back with its first message.
+#include "routed.hpp"
+
+#include "commit_marks.hpp"
+#include "handshake.hpp"
+#include "login.hpp"
+#include "lost_transaction.hpp"
+#include "session_state.hpp"
+#include "shared/drain.hpp"
+#include "shared/errcodes.hpp"
+#include "shared/shmem.hpp"
+#include "shared/wake_sources.hpp"
+#include "statement_hooks.hpp"
+
+extern "C" {
+#include "access/xlog.h"
+#undef ENABLE_GSS // libpq/libpq.h would need the Kerberos headers for one pointer that is not used here
+#include "libpq/libpq.h"
+#include "miscadmin.h"
+#include "replication/walsender.h"
+#include "storage/ipc.h"
+#include "storage/pmsignal.h"
+}
+
+namespace pg_ha {
+
+RoutedSession routed;
+
+namespace {
+
+const PQcommMethods *plain_methods = nullptr;
+PQcommMethods routed_methods;
+
+int put_plain(char type, std::string_view body) {
+    note_message_sent(type, body);
+    return plain_methods->putmessage(type, body.data(), body.size());
+}
+
+std::string_view error_field(std::string_view body, char name) {
+    while (body.size() > 1) {
+        const std::size_t end = std::min(body.find('\0'), body.size() - 1);
+        if (body[0] == name)
+            return body.substr(1, end - 1);
+        body.remove_prefix(end + 1);
+    }
+    return {};
+}
+
+int sqlstate_of(std::string_view error) {
+    const std::string_view code = error_field(error, PG_DIAG_SQLSTATE);
+    return code.size() == 5 ? MAKE_SQLSTATE(code[0], code[1], code[2], code[3], code[4]) : 0;
+}
+
+// A client's read-only transaction raises 25006 too, and pg_terminate_backend() 57P01. The server's state decides.
+bool is_due_to_server_state(int sqlstate) {
+    const bool is_fenced = RecoveryInProgress() ? pg_atomic_read_u32(&shared->fenced) != 0 : !lease_holds();
+    switch (sqlstate) {
+    case errcode_not_settled:
+        return true;
+    case ERRCODE_READ_ONLY_SQL_TRANSACTION:
+        return is_fenced;
+    case ERRCODE_ADMIN_SHUTDOWN:
+        return is_fenced || postmaster_stops() || !PostmasterIsAlive();
+    default:
+        return false;
+    }
+}
+
+int put_error(std::string_view body) {
+    const int sqlstate = sqlstate_of(body);
+    const bool ends_session = error_field(body, PG_DIAG_SEVERITY_NONLOCALIZED) != "ERROR";
+    if (is_due_to_server_state(sqlstate))
+        send_to_router(routing::Unavailable{ends_session});
+    else if (!ends_session && transaction_is_lost() && sqlstate != ERRCODE_IN_FAILED_SQL_TRANSACTION)
+        return put_plain('E', lost_transaction_error());
+    return put_plain('E', body);
+}
+
+int put_ready(std::string_view body) {
+    const bool idle = body[0] == 'I';
+    lost_transaction_at_ready(idle);
+    report_session_state(idle);
+    const int result = plain_methods->putmessage('Z', body.data(), body.size());
+    routed.logged_in = true;
+    routed.ready_count++;
+    begin_answer();
+    if (idle)
+        terminate_if_deferred();
+    return result;
+}
+
+// The router removes the signature, and compares it when it prepares the statement on another server.
+int put_parse_complete() {
+    Buffer body = new_buffer();
+    routing::encode(body, take_result_signature());
+    const int result = put_plain('1', body.view());
+    pfree(body.bytes.data);
+    return result;
+}
+
+int put_message(char type, const char *data, std::size_t size) {
+    const std::string_view body(data, size);
+    if (!routed.active) {
+        if (type == 'v' && accept_router(body))
+            return 0;
+        if (PqCommMethods == &routed_methods)
+            PqCommMethods = plain_methods;
+        return plain_methods->putmessage(type, data, size);
+    }
+    if (!routed.logged_in)
+        before_login_message(type, body);
+    if (!routed.reports())
+        return plain_methods->putmessage(type, data, size);
+    switch (type) {
+    case '1':
+        return put_parse_complete();
+    case 'E':
+        return routed.logged_in ? put_error(body) : put_plain(type, body);
+    case 'Z':
+        return put_ready(body);
+    default:
+        return put_plain(type, body);
+    }
+}
+
+} // namespace
+
+bool RoutedSession::reports() const { return active && !am_walsender; }
+
+void routed_install() {
+    plain_methods = PqCommMethods;
+    routed_methods = *plain_methods;
+    routed_methods.putmessage = put_message;
+    PqCommMethods = &routed_methods;
+    login_install();
+    statement_hooks_install();
+}
+
+Buffer new_buffer() {
+    Buffer buffer{};
+    initStringInfo(&buffer.bytes);
+    return buffer;
+}
+
+void send_body_to_router(std::string_view body) { (void)put_plain(routing::message_type, body); }
+
+std::string_view receive_from_router(std::size_t bytes_max) {
+    Buffer body = new_buffer();
+    pq_startmsgread();
+    const int type = pq_getbyte();
+    if (type != EOF && type != routing::message_type)
+        reject_router_message();
+    if (type == EOF || pq_getmessage(&body.bytes, static_cast<int>(bytes_max)) == EOF)
+        proc_exit(0);
+    return body.view();
+}
+
+void reject_router_message() {
+    ereport(FATAL, (errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("invalid message from pg_ha_router")));
+}
+
+char *c_string(std::string_view text) { return text.empty() ? pstrdup("") : pnstrdup(text.data(), text.size()); }
+
+} // namespace pg_ha

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A backend whose client is pg_ha_router. The router carries messages, and the backend reports what only it knows: the
+// session's state, its commits, and why it fails. The fence applies as in any session, so safety never depends on it.
+//
+// No object in this folder has a destructor outside run_cpp(), so an ERROR may leave from anywhere.
+#pragma once
+
+#include "routing/messages.hpp"
+
+extern "C" {
+#include "postgres.h"
+#include "lib/stringinfo.h"
+}
+
+namespace pg_ha {
+
+// From _PG_init: after fence_install(), so that the fence counts a commit mark as the transaction's WAL, and before
+// admission_install(), so that a router can repeat a login that is refused there.
+void routed_install();
+
+struct RoutedSession {
+    bool active = false;    // the connection is a router's
+    bool proven = false;    // which has proved its key
+    bool logged_in = false; // the first ReadyForQuery has been sent
+    routing::Request request{};
+    const char *router_address = "";
+    uint64 ready_count = 0; // ReadyForQuery messages so far, which is the number of the current request
+
+    bool reports() const; // it is no replication connection
+};
+extern RoutedSession routed;
+
+// A sink for routing::encode().
+struct Buffer {
+    StringInfoData bytes;
+    void append(const char *data, std::size_t size) { appendBinaryStringInfo(&bytes, data, static_cast<int>(size)); }
+    std::string_view view() const { return {bytes.data, static_cast<std::size_t>(bytes.len)}; }
+};
+Buffer new_buffer(); // in the current memory context
+
+void send_body_to_router(std::string_view body);
+
+template <class Message> void send_to_router(const Message &message) {
+    Buffer body = new_buffer();
+    routing::encode_message(body, message);
+    send_body_to_router(body.view());
+    pfree(body.bytes.data);
+}
+
+// The body of the router's next message, in the current memory context. Exits if the router has disconnected.
+std::string_view receive_from_router(std::size_t bytes_max);
+[[noreturn]] void reject_router_message();
+
+char *c_string(std::string_view text);
+
+} // namespace pg_ha

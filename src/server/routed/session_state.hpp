@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// With each ReadyForQuery the backend reports what has changed in its session, so the router knows it after a crash.
+// It must never report that a session can move while it has state that the next backend would lack.
+#pragma once
+
+#include "routing/messages.hpp"
+
+extern "C" {
+#include "postgres.h"
+}
+
+namespace pg_ha {
+
+// The session may have gained or lost state of this kind.
+void note_session_state(routing::Pin kind);
+void note_held_cursor(const char *name);
+void note_commit();
+
+// Before a commit: whether the next report could differ from the last one.
+bool session_state_may_have_changed();
+
+void report_session_state(bool idle);
+void report_position(const routing::Position &position);
+
+} // namespace pg_ha

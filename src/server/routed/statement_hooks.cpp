@@ -1,0 +1,282 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "statement_hooks.hpp"
+
+#include "commit_marks.hpp"
+#include "function_effects.hpp"
+#include "lost_transaction.hpp"
+#include "routed.hpp"
+#include "session_state.hpp"
+
+extern "C" {
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/objectaccess.h"
+#include "commands/defrem.h"
+#include "common/hashfn.h"
+#include "executor/executor.h"
+#include "fmgr.h"
+#include "mb/pg_wchar.h"
+#include "nodes/nodeFuncs.h"
+#include "parser/analyze.h"
+#include "tcop/tcopprot.h"
+#include "tcop/utility.h"
+}
+
+#include <utility>
+
+namespace pg_ha {
+
+namespace {
+
+using routing::Pin;
+
+post_parse_analyze_hook_type next_analyze_hook = nullptr;
+ExecutorStart_hook_type next_executor_start = nullptr;
+ExecutorEnd_hook_type next_executor_end = nullptr;
+ProcessUtility_hook_type next_utility_hook = nullptr;
+object_access_hook_type next_access_hook = nullptr;
+needs_fmgr_hook_type next_function_hook = nullptr;
+fmgr_hook_type next_call_hook = nullptr;
+
+uint32 result_signature = 0;
+
+bool is_observed() { return routed.logged_in && routed.reports(); }
+
+template <class Statement> const Statement *as(const Node *statement) {
+    return reinterpret_cast<const Statement *>(statement);
+}
+
+void refuse_write_of_read_only_session() {
+    if (routed.request.read_only)
+        ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
+                        errmsg("cannot commit changes through the read port of pg_ha_router"),
+                        errhint("Connect to the router's write port.")));
+}
+
+// ---- queries ----
+
+void after_analysis(ParseState *state, Query *query, JumbleState *jumble) {
+    if (next_analyze_hook)
+        next_analyze_hook(state, query, jumble);
+    if (!is_observed())
+        return;
+    result_signature = 0;
+    ListCell *cell = nullptr;
+    foreach (cell, query->commandType == CMD_SELECT ? query->targetList : query->returningList) {
+        const auto *column = static_cast<const TargetEntry *>(lfirst(cell));
+        if (!column->resjunk)
+            result_signature = hash_combine(result_signature, exprType(reinterpret_cast<Node *>(column->expr)));
+    }
+}
+
+// A comment after the last semicolon counts as a further statement, which is the safe mistake.
+bool is_last_statement(const PlannedStmt *planned, const char *text) {
+    if (planned->stmt_location < 0 || planned->stmt_len <= 0)
+        return planned->stmt_location >= 0;
+    const char *rest = text + planned->stmt_location + planned->stmt_len;
+    return rest[strspn(rest, "; \t\r\n")] == '\0';
+}
+
+void before_query(QueryDesc *query, int flags) {
+    fail_if_transaction_is_lost();
+    (next_executor_start ? next_executor_start : standard_ExecutorStart)(query, flags);
+}
+
+// Only a simple query runs with the very string that the client sent. In the extended protocol, the tag of a query is
+// sent before the commit.
+void after_query(QueryDesc *query) {
+    if (is_observed() && query->sourceText == debug_query_string && query->plannedstmt->canSetTag) {
+        const CommandTag tag = query->operation == CMD_SELECT
+                                   ? CMDTAG_SELECT
+                                   : CreateCommandTag(reinterpret_cast<Node *>(query->plannedstmt));
+        note_statement_finished(tag, query->estate->es_processed,
+                                is_last_statement(query->plannedstmt, query->sourceText));
+    }
+    (next_executor_end ? next_executor_end : standard_ExecutorEnd)(query);
+}
+
+// ---- utility statements ----
+
+std::string_view in_client_encoding(std::string_view text) {
+    const char *converted = pg_server_to_client(text.data(), static_cast<int>(text.size()));
+    return converted == text.data() ? text : converted;
+}
+
+void report_prepared(const PlannedStmt *planned, std::string_view text) {
+    if (planned->stmt_location >= 0)
+        text = text.substr(planned->stmt_location, planned->stmt_len > 0 ? planned->stmt_len : std::string_view::npos);
+    text = in_client_encoding(text);
+    send_to_router(routing::Prepared{in_client_encoding(as<PrepareStmt>(planned->utilityStmt)->name),
+                                     text.size() < routing::message_bytes_max / 2 ? text : ""});
+}
+
+bool is_plpgsql(const DoStmt *block) {
+    ListCell *cell = nullptr;
+    foreach (cell, block->args)
+        if (auto *option = static_cast<DefElem *>(lfirst(cell)); strcmp(option->defname, "language") == 0)
+            return strcmp(defGetString(option), "plpgsql") == 0;
+    return true;
+}
+
+// A chained transaction would not have the lost one's isolation level, so AND CHAIN does not count.
+bool ends_transaction_block(const Node *statement) {
+    if (!IsA(statement, TransactionStmt) || as<TransactionStmt>(statement)->chain)
+        return false;
+    const TransactionStmtKind kind = as<TransactionStmt>(statement)->kind;
+    return kind == TRANS_STMT_ROLLBACK || kind == TRANS_STMT_COMMIT || kind == TRANS_STMT_PREPARE;
+}
+
+void before_utility(const Node *statement) {
+    if (!ends_transaction_block(statement))
+        fail_if_transaction_is_lost();
+    switch (nodeTag(statement)) {
+    case T_TransactionStmt:
+        if (const TransactionStmtKind kind = as<TransactionStmt>(statement)->kind;
+            (kind == TRANS_STMT_COMMIT_PREPARED || kind == TRANS_STMT_ROLLBACK_PREPARED) && !RecoveryInProgress()) {
+            refuse_write_of_read_only_session();
+            mark_two_phase();
+        }
+        break;
+    case T_ListenStmt:
+    case T_UnlistenStmt:
+        note_session_state(Pin::listen);
+        break;
+    case T_NotifyStmt:
+        note_notification();
+        break;
+    case T_DoStmt:
+        if (is_plpgsql(as<DoStmt>(statement)))
+            break;
+        [[fallthrough]];
+    case T_LoadStmt:
+        note_session_state(Pin::loaded_code);
+        mark_external_effects();
+        break;
+    case T_CopyStmt:
+        if (as<CopyStmt>(statement)->filename != nullptr)
+            mark_external_effects();
+        break;
+    case T_AlterSystemStmt:
+    case T_AlterSubscriptionStmt:
+    case T_CreateSubscriptionStmt:
+    case T_DropSubscriptionStmt:
+        mark_external_effects();
+        break;
+    default:
+        break;
+    }
+}
+
+// A procedure that rolls back frees its own CALL, so only the statements below may still be read.
+void after_utility(NodeTag kind, const Node *statement, const PlannedStmt *planned, const char *text) {
+    switch (kind) {
+    case T_PrepareStmt:
+        report_prepared(planned, text);
+        break;
+    case T_DeallocateStmt: {
+        const char *name = as<DeallocateStmt>(statement)->name;
+        send_to_router(routing::Deallocated{name != nullptr ? in_client_encoding(name) : ""});
+        break;
+    }
+    case T_DiscardStmt:
+        note_session_state(Pin::temporary_objects);
+        if (as<DiscardStmt>(statement)->target == DISCARD_ALL)
+            send_to_router(routing::Deallocated{});
+        break;
+    case T_DeclareCursorStmt:
+        if ((as<DeclareCursorStmt>(statement)->options & CURSOR_OPT_HOLD) != 0)
+            note_held_cursor(as<DeclareCursorStmt>(statement)->portalname);
+        break;
+    default:
+        break;
+    }
+}
+
+void run_utility(PlannedStmt *planned, const char *text, bool read_only_tree, ProcessUtilityContext context,
+                 ParamListInfo parameters, QueryEnvironment *environment, DestReceiver *destination,
+                 QueryCompletion *completion) {
+    const ProcessUtility_hook_type next = next_utility_hook ? next_utility_hook : standard_ProcessUtility;
+    if (!is_observed())
+        return next(planned, text, read_only_tree, context, parameters, environment, destination, completion);
+    Node *statement = planned->utilityStmt;
+    const bool is_of_client = context == PROCESS_UTILITY_TOPLEVEL;
+    const bool chains = IsA(statement, TransactionStmt) && as<TransactionStmt>(statement)->chain;
+    const CommandTag default_tag = CreateCommandTag(statement);
+    const NodeTag kind = nodeTag(statement);
+    const bool ends_query = is_of_client && is_last_statement(planned, text);
+    if (is_of_client)
+        note_statement_started();
+    before_utility(statement);
+    next(planned, text, read_only_tree, context, parameters, environment, destination, completion);
+    after_utility(kind, statement, planned, text);
+    if (!is_of_client)
+        return;
+    const bool has_tag = completion != nullptr && completion->commandTag != CMDTAG_UNKNOWN;
+    note_statement_finished(chains    ? CMDTAG_UNKNOWN
+                            : has_tag ? completion->commandTag
+                                      : default_tag,
+                            has_tag ? completion->nprocessed : 0, ends_query);
+}
+
+// ---- functions and transactions ----
+
+void before_access(ObjectAccessType access, Oid catalog, Oid object, int sub_object, void *argument) {
+    if (next_access_hook)
+        next_access_hook(access, catalog, object, sub_object, argument);
+    if (access == OAT_FUNCTION_EXECUTE && is_observed())
+        before_builtin_function(object);
+}
+
+// PostgreSQL asks this whenever it looks up a function that is not built in, also for triggers and foreign tables.
+bool before_function_lookup(Oid function) {
+    if (is_observed())
+        before_user_function(function);
+    return next_function_hook != nullptr && next_function_hook(function);
+}
+
+// It does not ask for a function with SECURITY DEFINER or a SET clause, whose calls come here instead.
+void around_function_call(FmgrHookEventType event, FmgrInfo *function, Datum *state) {
+    if (event == FHET_START && is_observed())
+        before_user_function(function->fn_oid);
+    if (next_call_hook)
+        next_call_hook(event, function, state);
+}
+
+void at_transaction_event(XactEvent event, void * /*argument*/) {
+    if (!is_observed())
+        return;
+    if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_PREPARE)
+        note_commit();
+    if (event == XACT_EVENT_ABORT)
+        (void)take_notification();
+    if (event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE)
+        return;
+    fail_if_transaction_is_lost();
+    // NOTIFY takes its transaction ID only after this callback.
+    if (!take_notification() && !TransactionIdIsValid(GetTopTransactionIdIfAny()) && event == XACT_EVENT_PRE_COMMIT)
+        return;
+    refuse_write_of_read_only_session();
+    if ((MyXactFlags & XACT_FLAGS_ACCESSEDTEMPNAMESPACE) != 0)
+        note_session_state(Pin::temporary_objects);
+    if (event == XACT_EVENT_PRE_COMMIT)
+        mark_commit();
+    else
+        mark_two_phase();
+}
+
+} // namespace
+
+void statement_hooks_install() {
+    next_analyze_hook = std::exchange(post_parse_analyze_hook, after_analysis);
+    next_executor_start = std::exchange(ExecutorStart_hook, before_query);
+    next_executor_end = std::exchange(ExecutorEnd_hook, after_query);
+    next_utility_hook = std::exchange(ProcessUtility_hook, run_utility);
+    next_access_hook = std::exchange(object_access_hook, before_access);
+    next_function_hook = std::exchange(needs_fmgr_hook, before_function_lookup);
+    next_call_hook = std::exchange(fmgr_hook, around_function_call);
+    RegisterXactCallback(at_transaction_event, nullptr);
+}
+
+std::uint32_t take_result_signature() { return std::exchange(result_signature, 0); }
+
+} // namespace pg_ha

@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A session marks its slot and then reads the deadline; the drain writes the deadline and then reads the slots. So one
+// of the two always sees the other.
+//
+// No object here has a destructor, so an ERROR may leave from anywhere.
+#include "drain.hpp"
+
+#include "guc.hpp"
+#include "refusal.hpp"
+#include "sessions.hpp"
+
+extern "C" {
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "miscadmin.h"
+#include "utils/timestamp.h"
+}
+
+#include <csignal>
+#include <ctime>
+
+namespace pg_ha {
+
+namespace {
+
+// The switchover that follows a drain takes up to 3 s. The deadline matters only if the draining process dies.
+constexpr uint64 hold_after_drain_ms = 5000;
+
+volatile sig_atomic_t transaction_is_marked = 0;
+volatile sig_atomic_t termination_is_deferred = 0;
+uint64 deferred_until_ns = 0; // used by the signal handler only
+
+bool is_routed(SessionSlot *slot) { return pg_atomic_read_u32(&slot->routed_pid) != 0; }
+
+void mark_transaction(TimestampTz start) {
+    pg_atomic_write_u64(&own_session_slot()->transaction_start, static_cast<uint64>(start));
+    transaction_is_marked = start != 0;
+}
+
+void unmark_at_transaction_end(XactEvent event, void * /*argument*/) {
+    if (transaction_is_marked &&
+        (event == XACT_EVENT_COMMIT || event == XACT_EVENT_PREPARE || event == XACT_EVENT_ABORT))
+        mark_transaction(0);
+}
+
+} // namespace
+
+void drain_install() { RegisterXactCallback(unmark_at_transaction_end, nullptr); }
+
+bool begin_drain() {
+    uint64 before = pg_atomic_read_u64(&session_table->drain_until_ns);
+    const uint64 now = boot_now_ns();
+    const uint64 until = now + (guc_drain_timeout_ms + hold_after_drain_ms) * 1000000;
+    return guc_drain_timeout_ms > 0 && before <= now &&
+           pg_atomic_compare_exchange_u64(&session_table->drain_until_ns, &before, until);
+}
+
+void end_drain() { pg_atomic_write_u64(&session_table->drain_until_ns, 0); }
+
+bool is_draining() {
+    const uint64 until = pg_atomic_read_u64(&session_table->drain_until_ns);
+    return until != 0 && boot_now_ns() < until;
+}
+
+bool drain_waits(Drained sessions, int64 since) {
+    const int64 timeout_us = static_cast<int64>(guc_drain_timeout_ms) * 1000;
+    if (GetCurrentTimestamp() - since >= timeout_us)
+        return false;
+    const SessionSlot *own = transaction_is_marked ? own_session_slot() : nullptr;
+    for (SessionSlot &slot : session_slots()) {
+        const auto start = static_cast<TimestampTz>(pg_atomic_read_u64(&slot.transaction_start));
+        if (start > since - timeout_us && &slot != own && (sessions == Drained::all_sessions || is_routed(&slot)))
+            return true;
+    }
+    return false;
+}
+
+void wait_for_drain() {
+    if (transaction_is_marked || MyBackendType != B_BACKEND || !IsTransactionState())
+        return;
+    for (;;) {
+        mark_transaction(GetCurrentTransactionStartTimestamp());
+        pg_memory_barrier();
+        if (!is_draining())
+            break;
+        mark_transaction(0);
+        while (is_draining())
+            nap();
+    }
+    // Its router can still send the request to another server. After BEGIN has been answered, it could not.
+    if (is_routed(own_session_slot()) && !RecoveryInProgress())
+        refuse_without_lease("begin a transaction", ERROR, ERRCODE_READ_ONLY_SQL_TRANSACTION);
+}
+
+// The kernel repeats the signal, so the shutdown depends on no other process. Both timer functions are plain system
+// calls for SIGEV_SIGNAL.
+bool defer_termination() {
+    if (!transaction_is_marked || !is_routed(own_session_slot()))
+        return false;
+    if (termination_is_deferred) // the postmaster signals both the process and its group
+        return boot_now_ns() < deferred_until_ns;
+    const int64 timeout_us = static_cast<int64>(guc_drain_timeout_ms) * 1000;
+    if (GetCurrentTimestamp() - GetCurrentTransactionStartTimestamp() >= timeout_us)
+        return false;
+    sigevent event = {};
+    event.sigev_notify = SIGEV_SIGNAL;
+    event.sigev_signo = SIGTERM;
+    const itimerspec once = {{0, 0}, {timeout_us / 1000000, timeout_us % 1000000 * 1000}};
+    timer_t timer = nullptr;
+    const int saved_errno = errno;
+    deferred_until_ns = boot_now_ns() + timeout_us * 1000;
+    termination_is_deferred =
+        timer_create(CLOCK_MONOTONIC, &event, &timer) == 0 && timer_settime(timer, 0, &once, nullptr) == 0;
+    errno = saved_errno;
+    return termination_is_deferred;
+}
+
+void terminate_if_deferred() {
+    if (termination_is_deferred)
+        raise(SIGTERM);
+}
+
+} // namespace pg_ha

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Draining before a planned change of primary: new transactions wait, and open ones get pg_ha.drain_timeout to finish.
+// It only spares clients an error. No guarantee depends on it, and each wait here ends by itself.
+#pragma once
+
+extern "C" {
+#include "postgres.h"
+}
+
+namespace pg_ha {
+
+void drain_install(); // from _PG_init
+
+// ---- for the process that drains ----
+
+// Returns false if another drain is in progress, which the caller then must not end.
+bool begin_drain();
+void end_drain();
+bool is_draining();
+
+// Whether an open transaction of another session may still finish. One that was older than the timeout when the drain
+// began, at `since`, is not waited for.
+enum class Drained { all_sessions, routed_sessions };
+bool drain_waits(Drained sessions, int64 since);
+
+// ---- for sessions ----
+
+// Before a statement that begins a transaction block, or uses a table. May raise an error.
+void wait_for_drain();
+
+// In the handler of SIGTERM, during a fast shutdown: true if this routed session may finish its transaction first.
+bool defer_termination();
+void terminate_if_deferred(); // when the transaction has ended
+
+} // namespace pg_ha

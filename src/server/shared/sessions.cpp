@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "sessions.hpp"
+
+#include "compat.hpp"
+
+extern "C" {
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "storage/shmem.h"
+}
+
+#include <linux/futex.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+#include <utility>
+
+namespace pg_ha {
+
+SessionTable *session_table = nullptr;
+
+namespace {
+
+shmem_request_hook_type request_hook_before_sessions = nullptr;
+shmem_startup_hook_type startup_hook_before_sessions = nullptr;
+
+// PostgreSQL aligns the table to a cache line, and the slots follow it.
+constexpr std::size_t slots_offset = alignof(SessionSlot);
+static_assert(sizeof(SessionTable) <= slots_offset);
+
+std::size_t session_table_bytes() { return slots_offset + MaxBackends * sizeof(SessionSlot); }
+
+void request_session_table() {
+    if (request_hook_before_sessions)
+        request_hook_before_sessions();
+    RequestAddinShmemSpace(session_table_bytes());
+}
+
+void create_session_table() {
+    if (startup_hook_before_sessions)
+        startup_hook_before_sessions();
+    bool found = false;
+    session_table = static_cast<SessionTable *>(ShmemInitStruct("pg_ha sessions", session_table_bytes(), &found));
+    if (found)
+        return;
+    memset(static_cast<void *>(session_table), 0, session_table_bytes());
+    if (!pg_strong_random(&session_table->server_start, sizeof(session_table->server_start)))
+        ereport(FATAL, (errmsg("pg_ha: could not generate a random number")));
+}
+
+} // namespace
+
+void sessions_install() {
+    request_hook_before_sessions = std::exchange(shmem_request_hook, request_session_table);
+    startup_hook_before_sessions = std::exchange(shmem_startup_hook, create_session_table);
+}
+
+std::span<SessionSlot> session_slots() {
+    auto *first = reinterpret_cast<SessionSlot *>(reinterpret_cast<char *>(session_table) + slots_offset);
+    return {first, static_cast<std::size_t>(MaxBackends)};
+}
+
+SessionSlot *own_session_slot() { return &session_slots()[backend_index()]; }
+
+void announce_snapshot() {
+    pg_atomic_fetch_add_u32(&session_table->snapshots, 1);
+    syscall(SYS_futex, &session_table->snapshots.value, FUTEX_WAKE, INT_MAX, nullptr, nullptr, 0);
+}
+
+void wait_for_snapshot(uint32 seen, int timeout_ms) {
+    const timespec timeout = {timeout_ms / 1000, timeout_ms % 1000 * 1000000L};
+    syscall(SYS_futex, &session_table->snapshots.value, FUTEX_WAIT, seen, &timeout, nullptr, 0);
+}
+
+} // namespace pg_ha

@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// What other processes need to know of each client session, in shared memory of its own, because its size depends on
+// max_connections. There is no lock: a process that has not authenticated reads it, and may exit at any moment.
+#pragma once
+
+#include "routing/messages.hpp"
+#include "shmem.hpp"
+
+#include <span>
+
+namespace pg_ha {
+
+// Writer: the session's backend.
+struct alignas(PG_CACHE_LINE_SIZE) SessionSlot {
+    // The start of the open transaction (TimestampTz), if a drain would wait for it; 0: there is none.
+    pg_atomic_uint64 transaction_start;
+
+    // 0 unless the session came through a router. It is written after the fields below, and cleared after the session's
+    // last commit.
+    pg_atomic_uint32 routed_pid;
+    routing::ConnectionId connection;
+    uint64 cancel_key;
+    Oid login_role;
+    bool read_only;
+    volatile routing::Pin pin;
+    char router_address[48];
+};
+
+struct SessionTable {
+    uint64 server_start; // random, and different after each crash restart
+
+    // New transactions wait until then (BOOTTIME). Writer: whoever drains.
+    pg_atomic_uint64 drain_until_ns;
+
+    // A futex that status connections wait on. Writer: node worker, after each snapshot.
+    pg_atomic_uint32 snapshots;
+};
+
+extern SessionTable *session_table;
+
+void sessions_install(); // from _PG_init
+
+std::span<SessionSlot> session_slots();
+SessionSlot *own_session_slot(); // of a client backend or walsender, after its authentication
+
+void announce_snapshot();
+void wait_for_snapshot(uint32 seen, int timeout_ms); // returns early if `snapshots` differs from `seen`
+
+} // namespace pg_ha
