@@ -305,6 +305,7 @@ stage_postgres() {
     if [ -x "$build/ledger" ]; then cp "$build/ledger" "$stage$pg_bindir/pg_ha_ledger"; fi
     if [ -x "$build/pg_ha_webhook" ]; then cp "$build/pg_ha_webhook" "$stage$pg_bindir/"; fi # release 1.1 has none
     if [ -x "$build/pg_hactl" ]; then cp "$build/pg_hactl" "$stage$pg_bindir/"; fi
+    if [ -x "$build/pg_ha_router" ]; then cp "$build/pg_ha_router" "$stage$pg_bindir/"; fi
     if [ -e "$build/wrong_clock.so" ]; then cp "$build"/{slow_flush,wrong_clock,broken_host}.so "$stage$lib/"; fi
     ln -s "${pg_bindir#/}" "$stage/bin"
     chmod -R a+rX "$stage"
