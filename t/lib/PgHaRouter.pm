@@ -23,7 +23,7 @@ sub free_ports {
     return @free;
 }
 
-# options: further arguments. hosts: the members that it is given, by default all. wait => 0: it need not find a primary.
+# options: further arguments. hosts: the members to name, by default all. wait => 0: it need not find a primary.
 sub new {
     my ($class, $cluster, %given) = @_;
     my $self = bless { cluster => $cluster, name => 'router' . ++$started }, $class;

@@ -1,0 +1,154 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# A client that speaks PostgreSQL's protocol itself, so a test sees each message and can leave a request in flight.
+# It never reconnects. An answer is returned as one line, such as "7; SELECT 1; ready I" or "FATAL 57P01; closed".
+package PgHaWire;
+
+use strict;
+use warnings;
+use Exporter qw(import);
+use IO::Select;
+use IO::Socket::INET;
+
+our @EXPORT_OK = qw(message startup_packet simple parse run_prepared extended sync);
+
+my $timeout = 60;
+$SIG{PIPE} = 'IGNORE';    ## no critic (RequireLocalizedPunctuationVars)
+
+# ---- messages ----
+
+sub message { return $_[0] . pack('N', 4 + length($_[1] // '')) . ($_[1] // ''); }
+
+sub startup_packet {
+    my %parameters = (user => 'postgres', database => 'postgres', @_);
+    return message('', pack('N', 3 << 16) . join('', map { "$_\0$parameters{$_}\0" } sort keys %parameters) . "\0");
+}
+
+sub simple { return message('Q', "$_[0]\0"); }
+sub sync { return message('S'); }
+sub parse { return message('P', pack 'Z* Z* n', $_[0], $_[1], 0); }
+
+# Bind, Describe and Execute.
+sub run_prepared {
+    my ($name, @values) = @_;
+    return message('B', pack('Z* Z* n n/(N/a*)', '', $name, 0, @values) . pack('n', 0))
+        . message('D', "P\0") . message('E', pack 'Z* N', '', 0);
+}
+sub extended { return parse('', shift) . run_prepared('', @_); }
+
+# ---- the connection ----
+
+# Sends nothing.
+sub dial {
+    my ($class, $port, $host) = @_;
+    $host //= '127.0.0.1';
+    my $socket = IO::Socket::INET->new("$host:$port") or die "could not connect to $host:$port: $!\n";
+    return bless { socket => $socket, port => $port, input => '' }, $class;
+}
+
+# Takes host, password and startup parameters. login() has the answer, which is "ready I" after a success.
+sub new {
+    my ($class, $port, %given) = @_;
+    my $self = $class->dial($port, delete $given{host});
+    $self->{password} = delete $given{password};
+    $self->{login} = $self->request(startup_packet(%given));
+    return $self;
+}
+sub login { return $_[0]{login}; }
+
+sub put {
+    my ($self, @messages) = @_;
+    print { $self->{socket} } join '', @messages;
+    return $self;
+}
+
+sub has_input {
+    my ($self, $seconds) = @_;
+    return $self->{input} ne '' || scalar IO::Select->new($self->{socket})->can_read($seconds);
+}
+
+# Returns the type and the body, or 'closed' or 'timeout'.
+sub next_message {
+    my ($self) = @_;
+    my $input = \$self->{input};
+    while (length $$input < 5 || length $$input <= unpack 'N', substr $$input, 1, 4) {
+        return 'timeout' unless IO::Select->new($self->{socket})->can_read($timeout);
+        return 'closed' unless sysread $self->{socket}, $$input, 1 << 18, length $$input;
+    }
+    my ($type, $size) = unpack 'a N', substr $$input, 0, 5, '';
+    return ($type, substr $$input, 0, $size - 4, '');
+}
+
+sub row_text {
+    my ($body) = @_;
+    my ($at, @values) = (2);
+    while ($at < length $body) {
+        my $size = unpack 'l>', substr $body, $at, 4;
+        push @values, $size < 0 ? 'NULL' : $size > 1000 ? "$size bytes" : substr $body, $at + 4, $size;
+        $at += 4 + ($size < 0 ? 0 : $size);
+    }
+    return join '|', @values;
+}
+
+# What the message adds to the line of an answer.
+sub describe {
+    my ($self, $type, $body) = @_;
+    return row_text($body) if $type eq 'D';
+    return $body =~ s/[\0\n]\z//r if $type eq 'C' || $type eq 'd';
+    return "ready $body" if $type eq 'Z';
+    return 'copy' if $type eq 'G' || $type eq 'W';
+    if ($type eq 'E') {
+        $self->{error} = { map { (substr($_, 0, 1), substr $_, 1) } split /\0/, $body };
+        return "$self->{error}{S} $self->{error}{C}";
+    }
+    $self->{key} = $body if $type eq 'K';
+    if ($type eq 'R' && (my $method = unpack 'N', $body)) {
+        return "authentication $method" unless $method == 3 && defined $self->{password};
+        $self->put(message('p', "$self->{password}\0"));
+    }
+    return $type =~ /^[123AcHKnNRStT]\z/ ? () : $type;
+}
+
+# Reads until it is the client's turn, or the connection closes.
+sub answer {
+    my ($self) = @_;
+    my @parts;
+    @$self{qw(types error)} = ('', {});
+    until (@parts && $parts[-1] =~ /^(?:ready .|copy|authentication \d+|closed|timeout)\z/) {
+        my ($type, $body) = $self->next_message;
+        $self->{types} .= $type if defined $body;
+        push @parts, $self->describe($type, $body);
+    }
+    return join '; ', @parts;
+}
+
+# Of the last answer: the types of all its messages, and a field of its error (M, D or H).
+sub types { return $_[0]{types}; }
+sub error { return $_[0]{error}{ $_[1] } // ''; }
+
+sub request { return shift->put(@_)->answer; }
+sub query { return $_[0]->request(simple($_[1])); }
+
+# The rows of a query, or the whole answer if it fails.
+sub value { return $_[0]->query($_[1]) =~ s/; (?:SELECT \d+|SHOW); ready [IT]\z//r; }
+
+# Dies unless each statement succeeds.
+sub must {
+    my ($self, @statements) = @_;
+    for my $sql (@statements) {
+        my $answer = $self->query($sql);
+        die "$sql: $answer " . $self->error('M') . "\n" if $self->error('C') || $answer !~ /ready [IT]\z/;
+    }
+    return $self;
+}
+
+sub member { return $_[0]->value('SHOW pg_ha.node_name'); }
+
+# Sends a cancel request to this port, by default the session's own, and waits until it has been read.
+sub cancel {
+    my ($self, $port, $key) = @_;
+    my $packet = message('', pack('N', 80877102) . ($key // $self->{key}));
+    return PgHaWire->dial($port // $self->{port})->request($packet);
+}
+
+1;

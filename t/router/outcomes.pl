@@ -1,0 +1,248 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# Requests that are in flight when the primary or the link to it fails. A committed request gets its normal answer, an
+# uncommitted one is repeated or fails with 40001, and no error follows a commit. The table has no key, so it shows a
+# request that has run twice.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use IO::Select;
+use IO::Socket::INET;
+use PgHaCluster;
+use PgHaRouter;
+use PgHaWire qw(simple parse run_prepared extended sync);
+use Test::More;
+
+my $settings = "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\nmax_prepared_transactions = 10\n";
+my ($cluster, $router, $primary);
+my $round = 0;
+
+sub start_cluster {
+    $cluster = PgHaCluster->new(settings => $settings, more_ports => 1, @_);
+    $cluster->start_all;
+    $primary = $cluster->wait_whole;
+    $cluster->sql($primary, <<'END');
+CREATE TABLE t (v text DEFAULT current_setting('application_name'));
+CREATE PROCEDURE twice() LANGUAGE plpgsql
+    AS 'BEGIN INSERT INTO t DEFAULT VALUES; COMMIT; INSERT INTO t DEFAULT VALUES; END'
+END
+    $router = PgHaRouter->new($cluster, options => [qw(--wait-timeout 60)]);
+    return;
+}
+
+my $insert = 'INSERT INTO t DEFAULT VALUES';
+my $blocked = 'INSERT INTO t SELECT FROM pg_advisory_xact_lock_shared(1)';
+my $inserted = 'INSERT 0 1; ready I';
+
+# A case has its name, the statements before, the request in flight, the answer, the rows in the end, and options.
+# In these cases, the standbys have the commit.
+my @committed = (
+    [ 'simple INSERT', [], simple($insert), $inserted, 1, types => 'CZ' ],
+    [ 'simple RETURNING', [], simple("$insert RETURNING 7"), "7; $inserted", 1, types => 'TDCZ' ],
+    [ 'extended INSERT', [], extended($insert) . sync, $inserted, 1, types => '12nCZ' ],
+    [ 'extended RETURNING', [], extended("$insert RETURNING 7") . sync, "7; $inserted", 1, types => '12TDCZ' ],
+    [ 'new prepared statement', [], parse('p', $insert) . run_prepared('p') . sync, $inserted, 2,
+        then => [ 'EXECUTE p' => $inserted ] ],
+    [ 'simple COMMIT', [ 'BEGIN', $insert ], simple('COMMIT'), 'COMMIT; ready I', 1, types => 'CZ' ],
+    [ 'extended COMMIT', [ 'BEGIN', $insert ], extended('COMMIT') . sync, 'COMMIT; ready I', 1, types => '12nCZ' ],
+    [ 'whole transaction', [], simple("BEGIN; $insert; COMMIT"), 'BEGIN; INSERT 0 1; COMMIT; ready I', 1 ],
+    [ 'two statements', [], simple("$insert; $insert"), "INSERT 0 1; $inserted", 2 ],
+    [ 'batch', [], extended($insert) x 2 . sync, "INSERT 0 1; $inserted", 2 ],
+    [ 'pipeline', [], (extended($insert) . sync) x 2, $inserted, 2, then => [ undef, $inserted ] ],
+    [ 'commit without repeats', ['SET pg_ha.repeat_requests = off'], simple($insert), $inserted, 1 ],
+    [ 'procedure that commits', [], simple('CALL twice()'), 'closed', 1 ],
+    [ 'statement after COMMIT', [], simple("BEGIN; $insert; COMMIT; $insert"), 'closed', 1 ],
+    [ 'PREPARE TRANSACTION', [ 'BEGIN', $insert ], simple(q{PREPARE TRANSACTION 'a'}), 'closed', 1,
+        finish => q{COMMIT PREPARED 'a'} ],
+    [ 'COMMIT PREPARED', [ 'BEGIN', $insert, q{PREPARE TRANSACTION 'b'} ], simple(q{COMMIT PREPARED 'b'}),
+        'closed', 1 ],
+);
+
+# These wait for a lock that exists only on the old primary.
+my @running = (
+    [ 'running simple query', [], simple($blocked), $inserted, 1, types => 'CZ' ],
+    [ 'running extended query', [], extended("$blocked RETURNING 7") . sync, "7; $inserted", 1, types => '12TDCZ' ],
+    [ 'start of a transaction', [], simple("BEGIN; $blocked"), 'BEGIN; INSERT 0 1; ready T', 1,
+        then => [ COMMIT => 'COMMIT; ready I' ] ],
+    [ 'inside a transaction', [ 'BEGIN', $insert ], simple($blocked), 'ERROR 40001; ready E', 0,
+        then => [ 'SELECT 1' => 'ERROR 25P02; ready E', ROLLBACK => 'ROLLBACK; ready I' ] ],
+    [ 'after a savepoint', [ 'BEGIN', $insert, 'SAVEPOINT s' ], extended($blocked) . sync, 'ERROR 40001; ready E', 0,
+        then => [ 'ROLLBACK TO s' => 'ERROR 40001; ready E', COMMIT => 'ROLLBACK; ready I' ] ],
+    [ 'repeats forbidden', ['SET pg_ha.repeat_requests = off'], simple($blocked), 'ERROR 40001; ready I', 0 ],
+    [ 'external effects', [], simple("COPY (SELECT 1) TO PROGRAM 'cat >>../effects'; $blocked"),
+        'ERROR 40001; ready I', 0 ],
+);
+
+# These have committed on the old primary only.
+my @unreplicated = (
+    [ 'unreplicated INSERT', [], simple("$insert RETURNING 7"), "7; $inserted", 1, types => 'TDCZ' ],
+    [ 'unreplicated COMMIT', [ 'BEGIN', $insert ], simple('COMMIT'), 'ERROR 40001; ready I', 0 ],
+);
+
+# These have no request in flight.
+my @idle = (
+    [ 'idle, then ROLLBACK', [ 'BEGIN', $insert ], '', undef, 0, then => [ ROLLBACK => 'ROLLBACK; ready I' ] ],
+    [ 'idle, then COMMIT', [ 'BEGIN', $insert ], '', undef, 0, then => [ COMMIT => 'ERROR 40001; ready I' ] ],
+    [ 'idle, then a retry', [ 'BEGIN', $insert ], '', undef, 1,
+        then => [ $insert => 'ERROR 40001; ready E', ROLLBACK => 'ROLLBACK; ready I', $insert => $inserted ] ],
+);
+
+sub open_sessions {
+    return map {
+        my ($name, $before, $request, $answer, $rows, %options) = @$_;
+        my $session = PgHaWire->new($router->port, application_name => "$round $name")->must(@$before);
+        +{ name => $name, session => $session, request => $request, answer => $answer, rows => $rows, %options };
+    } @_;
+}
+
+# Returns the backends, once they all wait for this event.
+sub send_requests {
+    my ($event, @cases) = @_;
+    $_->{session}->put($_->{request}) for @cases;
+    my $names = join ',', map { "'$round $_->{name}'" } @cases;
+    my $query = "SELECT pid FROM pg_stat_activity WHERE wait_event = '$event' AND application_name IN ($names)";
+    my @pids;
+    $cluster->until_true(60, "all requests wait for $event",
+        sub { @pids = split /\n/, $cluster->sql($primary, $query); @pids == @cases });
+    return @pids;
+}
+
+sub signal_senders {
+    kill $_[0], split /\n/, $cluster->sql($primary, 'SELECT pid FROM pg_stat_replication');
+    return;
+}
+
+# Stops the backends between their commit and their answer, and returns them.
+sub commit_without_answer {
+    my @cases = @_;
+    signal_senders('STOP');
+    my @backends = send_requests('SyncRep', @cases);
+    kill 'STOP', @backends;
+    signal_senders('CONT');
+    my $end = $cluster->sql($primary, 'SELECT pg_current_wal_flush_lsn()');
+    $cluster->poll($primary, "SELECT count(*) FROM pg_stat_replication WHERE flush_lsn >= '$end'", 2,
+        'the standbys have the commits');
+    return @backends;
+}
+
+sub rows_of { return $cluster->sql($primary, "SELECT count(*) FROM t WHERE v = '$round $_[0]{name}'"); }
+
+sub check {
+    my ($event, @cases) = @_;
+    for my $case (@cases) {
+        my ($session, $name) = ($case->{session}, "$event, $case->{name}");
+        is($session->answer, $case->{answer}, "$name: $case->{answer}") if defined $case->{answer};
+        is($session->types, $case->{types}, "$name: each message arrives once") if $case->{types};
+        my @steps = @{ $case->{then} // [] };
+        while (my ($sql, $expected) = splice @steps, 0, 2) {
+            is(defined $sql ? $session->query($sql) : $session->answer, $expected, "$name: then $expected");
+        }
+        is($session->query('SELECT 1'), '1; SELECT 1; ready I', "$name: the session continues")
+            if ($case->{answer} // '') ne 'closed';
+        $cluster->sql($primary, $case->{finish}) if $case->{finish};
+        is(rows_of($case), $case->{rows}, "$name: rows");
+    }
+    return;
+}
+
+sub lock_holder { return PgHaWire->new($cluster->node($primary)->{port})->must('SELECT pg_advisory_lock(1)'); }
+sub interrupted { return $router->metric(qq{pg_ha_router_interrupted_requests_total{outcome="$_[0]"}}); }
+
+# Returns the old primary.
+sub fail_over {
+    my ($method) = @_;
+    my $old = $primary;
+    $cluster->$method($old);
+    $primary = $cluster->wait_primary(grep { $_ ne $old } $cluster->names);
+    return $old;
+}
+
+start_cluster();
+
+# -- the primary fails
+for my $fault ([ 'kill -9', 'kill_everything', 'start' ], [ 'freeze', 'freeze', 'thaw' ]) {
+    my ($event, $break, $repair) = @$fault;
+    $round++;
+    my $holder = lock_holder();
+    my @groups = map { [ open_sessions(@$_) ] } \@running, \@committed, \@unreplicated, \@idle;
+    send_requests('advisory', @{ $groups[0] });
+    commit_without_answer(@{ $groups[1] });
+    signal_senders('STOP');
+    send_requests('SyncRep', @{ $groups[2] });
+    my $old = fail_over($break);
+    check($event, map { @$_ } @groups);
+    is(PgHaCluster::read_file($cluster->dir . '/effects'), "1\n" x $round, "$event: the program has run once");
+    $cluster->$repair($old);
+    $cluster->wait_standby_of($old, $primary);
+    $primary = $cluster->wait_whole;
+}
+cmp_ok(interrupted($_), '>', 0, "$_ requests are counted") for qw(committed repeated failed);
+
+# -- only the link fails. At SIGUSR1 this relay closes its connections to the router, and the server notices nothing.
+sub relay {
+    my ($port, $target) = @_;
+    my $listener = IO::Socket::INET->new(LocalAddr => "127.0.0.1:$port", Listen => 50, ReuseAddr => 1) or die "$!\n";
+    my ($select, %peer, @of_router, $cut) = IO::Select->new($listener);
+    local $SIG{USR1} = sub { $cut = 1 };
+    while (1) {
+        if ($cut) {
+            $select = IO::Select->new($listener);
+            shutdown $_, 2 for splice @of_router;
+            $cut = 0;
+        }
+        for my $socket ($select->can_read(0.05)) {
+            if ($socket == $listener) {
+                my ($near, $far) = (scalar $listener->accept, IO::Socket::INET->new("127.0.0.1:$target"));
+                @peer{ $near, $far } = ($far, $near);
+                push @of_router, $near;
+                $select->add($near, $far);
+            }
+            elsif (sysread $socket, my $bytes, 65536) { print { $peer{$socket} } $bytes; }
+            else {
+                $select->remove($socket);
+                shutdown $peer{$socket}, 1;
+            }
+        }
+    }
+    return;
+}
+{
+    my $node = $cluster->node($primary);
+    my $relay = $cluster->start_program('relay', sub { relay($cluster->{more_ports}[0], $node->{port}) });
+    $router->stop;
+    $router = do {
+        local $node->{port} = $cluster->{more_ports}[0];
+        PgHaRouter->new($cluster, hosts => [$primary], options => [qw(--wait-timeout 60)]);
+    };
+    $round++;
+    my $holder = lock_holder();
+    my @waiting = open_sessions(@running[ 0, 1 ]);
+    my @answered = open_sessions(@committed[ 0 .. 6 ]);
+    my @open = open_sessions(@idle);
+    my $previous = join ',', send_requests('advisory', @waiting);
+    my @stopped = commit_without_answer(@answered);
+    kill 'USR1', $relay;
+    $cluster->wait_log($primary, qr/its previous backend has not exited/,
+        'no session resumes while its old backend could still commit');
+    kill 'CONT', @stopped;
+    $cluster->poll($primary, "SELECT count(*) FROM pg_stat_activity WHERE pid IN ($previous)", 0,
+        'the backends that wait for the lock are terminated');
+    undef $holder;
+    check('broken link', @waiting, @answered, @open);
+}
+$cluster->end;
+
+SKIP: {
+    my $planted = $ENV{PG_HA_PLANTED_BINDIR} // '';
+    skip('needs the module of `make planted-module`', 1) unless -x "$planted/postgres";
+    local $ENV{PG_HA_PLANTED_BUG} = 'outcome_not_searched';
+    start_cluster(bindir => $planted);
+    my ($case) = open_sessions($committed[0]);
+    commit_without_answer($case);
+    fail_over('kill_everything');
+    $case->{session}->answer;
+    is(rows_of($case), 2, 'control: without the search in the WAL, the row is inserted twice');
+}
+
+done_testing();
