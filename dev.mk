@@ -97,6 +97,14 @@ install-witness: witness ## installs it with its systemd unit below PREFIX (/usr
 	cmake -S . -B $(BUILD) -DCMAKE_INSTALL_PREFIX=$(PREFIX)
 	DESTDIR=$(DESTDIR) cmake --install $(BUILD) --component witness --strip
 
+.PHONY: router install-router
+router: $(BUILD)/build.ninja ## one address for applications; needs libidn, and no PostgreSQL headers
+	cmake --build $(BUILD) --target router
+
+install-router: router ## installs it with its systemd units below PREFIX (/usr/local); DESTDIR works
+	cmake -S . -B $(BUILD) -DCMAKE_INSTALL_PREFIX=$(PREFIX)
+	DESTDIR=$(DESTDIR) cmake --install $(BUILD) --component router --strip
+
 .PHONY: check-traces
 check-traces: $(BUILD)/build.ninja ## are runs of the simulator runs of the election model, and planted bugs not?
 	cmake --build $(BUILD) --target sim sim_planted
@@ -191,6 +199,16 @@ mixed-versions: ## a rolling update from the last release, and the way back, on 
 .PHONY: postgres-suite
 postgres-suite: ## PostgreSQL's own tests with and without pg_ha; SOURCE= its source tree; about 10 min
 	BUILD=$(abspath $(BUILD)) scripts/postgres-suite --source "$(SOURCE)"
+
+.PHONY: soak-router regress-router bench-router
+soak-router: ## 50 switchovers and a rolling restart under six kinds of client of the router: ROUNDS=n
+	BUILD=$(abspath $(BUILD)) scripts/soak-router $(if $(ROUNDS),--rounds $(ROUNDS))
+
+regress-router: ## PostgreSQL's regression and isolation suites through the router; SOURCE= their source tree
+	BUILD=$(abspath $(BUILD)) scripts/regress-router $(if $(SOURCE),--source "$(SOURCE)")
+
+bench-router: ## the router beside PgBouncer, HAProxy and Pgpool-II, and its memory; needs an idle machine
+	BUILD=$(abspath $(BUILD)) scripts/bench-router
 
 .PHONY: chaos
 chaos: ## random faults on real servers: MINUTES=3 SEED=n RUNS=n NODES=3|5|2 (2: and a witness) SYNC=on|off MIXED=yes POSTGRES=n

@@ -14,9 +14,10 @@ Release:       1%{?dist}
 Summary:       High availability inside PostgreSQL %{pgmajor}
 License:       PostgreSQL%{?dygraphs: AND MIT}
 Source0:       pg_ha-%{version}.tar.gz
-BuildRequires: boost-devel cmake gcc-c++ gtest-devel json-devel libcurl-devel libpq-devel make ninja-build openssl-devel
+BuildRequires: boost-devel cmake gcc-c++ gtest-devel json-devel libcurl-devel libidn-devel libpq-devel make ninja-build openssl-devel
 BuildRequires: postgresql%{pgmajor}-devel protobuf-compiler protobuf-devel protobuf-lite-devel systemd-rpm-macros
 Requires:      postgresql%{pgmajor}-server >= %(case %{pgmajor} in (15) echo 15.13;; (16) echo 16.9;; (17) echo 17.7;; (*) echo %{pgmajor}.1;; esac)
+Recommends:    pg_ha_router
 Suggests:      curl
 
 %description
@@ -33,25 +34,39 @@ Two PostgreSQL servers with pg_ha fail over like three when a third host runs
 this small daemon. It votes for a primary and remembers what it voted; it
 never becomes the primary, and holds no data.
 
+%package -n pg_ha_router
+Summary:       One address for the applications of a pg_ha cluster
+
+%description -n pg_ha_router
+This small daemon leads PostgreSQL clients to the primary or to a standby,
+and keeps their sessions through a switchover or failover. It runs beside an
+application or on each member, and needs no PostgreSQL.
+
 %prep
 %setup -q -n pg_ha-%{version}
 
 %build
 cmake -S . -B build -G Ninja -DCMAKE_BUILD_TYPE=None -DCMAKE_INSTALL_PREFIX=/usr %{?dygraphs:-DDYGRAPHS_DIR=%{dygraphs}}
-make %{?_smp_mflags} PG_CONFIG=%{pginstdir}/bin/pg_config witness all
+make %{?_smp_mflags} PG_CONFIG=%{pginstdir}/bin/pg_config witness router all
 
 %install
 make PG_CONFIG=%{pginstdir}/bin/pg_config DESTDIR=%{buildroot} install
 install -D -m 755 build/pg_ha_witness %{buildroot}%{_bindir}/pg_ha_witness
 install -D -m 644 src/witness/pg_ha_witness.conf %{buildroot}%{_sysconfdir}/pg_ha_witness.conf
 install -D -m 644 build/pg_ha_witness.service %{buildroot}/usr/lib/systemd/system/pg_ha_witness.service
+install -D -m 755 build/pg_ha_router %{buildroot}%{_bindir}/pg_ha_router
+install -D -m 644 src/router/systemd/pg_ha_router.default %{buildroot}%{_sysconfdir}/default/pg_ha_router
+install -m 644 build/pg_ha_router.service build/pg_ha_router@.service %{buildroot}/usr/lib/systemd/system/
 
-# No installation, update or removal starts or stops a server, or a voter.
+# No installation, update or removal starts or stops a server, a voter or a router.
 %pre -n pg_ha_witness
 getent passwd pg_ha_witness >/dev/null || useradd --system --user-group --no-create-home --home-dir /var/lib/pg_ha_witness pg_ha_witness
 
 %post -n pg_ha_witness
 install -d -o pg_ha_witness -g pg_ha_witness -m 0700 /var/lib/pg_ha_witness
+
+%pre -n pg_ha_router
+getent passwd pg_ha_router >/dev/null || useradd --system --user-group --no-create-home --home-dir / --shell /sbin/nologin pg_ha_router
 
 %files
 %license LICENSE
@@ -61,6 +76,12 @@ install -d -o pg_ha_witness -g pg_ha_witness -m 0700 /var/lib/pg_ha_witness
 %{pginstdir}/bin/pg_ha_webhook
 %{pginstdir}/lib/pg_ha.so
 %{pginstdir}/share/extension/pg_ha*
+
+%files -n pg_ha_router
+%license LICENSE
+%{_bindir}/pg_ha_router
+%config(noreplace) %{_sysconfdir}/default/pg_ha_router
+/usr/lib/systemd/system/pg_ha_router*.service
 
 %files -n pg_ha_witness
 %license LICENSE

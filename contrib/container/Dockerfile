@@ -8,17 +8,18 @@ COPY . .
 RUN apt-get update && apt-get build-dep -y . && dpkg-buildpackage -us -uc -b
 
 FROM debian:trixie-slim
-COPY --from=build /build/postgresql-17-pg-ha_*.deb /tmp/
+COPY --from=build /build/postgresql-17-pg-ha_*.deb /build/pg-ha-router_*.deb /tmp/
 # The same numbers in every image, since volumes keep them.  No server is made here, but by the first start on an empty volume.
 RUN groupadd -r -g 999 postgres && useradd -r -u 999 -g postgres -d /var/lib/postgresql -s /bin/bash postgres \
  && mkdir -p /etc/postgresql-common && echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.conf \
- && apt-get update && apt-get install -y --no-install-recommends ca-certificates /tmp/postgresql-17-pg-ha_*.deb \
- && rm -rf /var/lib/apt/lists/* /tmp/*.deb && install -d -o postgres -g postgres /var/lib/postgresql/data
+ && apt-get update && apt-get install -y --no-install-recommends ca-certificates /tmp/*.deb \
+ && rm -rf /var/lib/apt/lists/* /tmp/*.deb && install -d -o postgres -g postgres /var/lib/postgresql/data /etc/pg_ha
 # pg_ha keeps the server's vote beside the data directory, so that is a directory in the volume.  Who mounts the parent has all in
 # that: a volume declared here for "data" would hide it there.
 VOLUME /var/lib/postgresql
 ENV PGDATA=/var/lib/postgresql/data/main PATH=/usr/lib/postgresql/17/bin:$PATH LANG=C.UTF-8
 USER postgres
 STOPSIGNAL SIGINT
-EXPOSE 5432 7432 8008
+EXPOSE 5432 6432 6433 7432 8008
+# A router's container has the entry point pg_ha_router instead.
 ENTRYPOINT ["pg_hactl", "run"]

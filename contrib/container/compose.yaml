@@ -1,12 +1,18 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Three servers on one machine, to try it.  In the root of the tree:
+# Three servers and a router on one machine, to try it.  In the root of the tree:
 #     echo "a password" >contrib/container/password && docker compose -f contrib/container/compose.yaml up
-# Then:  psql "postgresql://postgres@localhost:5001,localhost:5002,localhost:5003/postgres?target_session_attrs=read-write"
-x-server: &server
+# Writes:  psql postgresql://postgres@localhost:6432/postgres
+# Reads:   psql postgresql://postgres@localhost:6433/postgres
+x-image: &image
   image: pg_ha:1.2
   build: {context: ../.., dockerfile: contrib/container/Dockerfile}
-  command: [-c, pg_ha.http_port=8008]
+
+x-server: &server
+  <<: *image
+  command: [-c, pg_ha.http_port=8008, -c, pg_ha.router_key_file=/etc/pg_ha/router.key,
+            -c, ssl=on, -c, ssl_cert_file=/etc/pg_ha/tls.crt, -c, ssl_key_file=/etc/pg_ha/tls.key]
+  depends_on: {keys: {condition: service_completed_successfully}}
   environment:
     PG_HA_HOSTS: db1,db2,db3
     POSTGRES_PASSWORD_FILE: /run/secrets/password
@@ -17,10 +23,34 @@ x-server: &server
   shm_size: 1gb  # for parallel queries; 64 MB is the default
 
 services:
-  db1: {<<: *server, hostname: db1, ports: ["127.0.0.1:5001:5432"], volumes: ["db1:/var/lib/postgresql/data"]}
-  db2: {<<: *server, hostname: db2, ports: ["127.0.0.1:5002:5432"], volumes: ["db2:/var/lib/postgresql/data"]}
-  db3: {<<: *server, hostname: db3, ports: ["127.0.0.1:5003:5432"], volumes: ["db3:/var/lib/postgresql/data"]}
+  db1: {<<: *server, hostname: db1, ports: ["127.0.0.1:5001:5432"], volumes: ["db1:/var/lib/postgresql/data", "keys:/etc/pg_ha:ro"]}
+  db2: {<<: *server, hostname: db2, ports: ["127.0.0.1:5002:5432"], volumes: ["db2:/var/lib/postgresql/data", "keys:/etc/pg_ha:ro"]}
+  db3: {<<: *server, hostname: db3, ports: ["127.0.0.1:5003:5432"], volumes: ["db3:/var/lib/postgresql/data", "keys:/etc/pg_ha:ro"]}
 
-volumes: {db1: , db2: , db3: }
+  router:
+    <<: *image
+    entrypoint: [pg_ha_router]
+    command: [--hosts, "db1,db2,db3", --listen, "*", --port, "6432", --read-port, "6433", --key-file, /etc/pg_ha/router.key,
+              --ssl-cert-file, /etc/pg_ha/tls.crt, --ssl-key-file, /etc/pg_ha/tls.key]
+    depends_on: {keys: {condition: service_completed_successfully}}
+    ports: ["127.0.0.1:6432:6432", "127.0.0.1:6433:6433"]
+    volumes: ["keys:/etc/pg_ha:ro"]
+    restart: unless-stopped
+    stop_signal: SIGTERM
+
+  # Creates a self-signed certificate and the router key, once.
+  keys:
+    <<: *image
+    entrypoint: [sh, -ec]
+    command:
+      - |
+        cd /etc/pg_ha
+        [ ! -s router.key ] || exit 0
+        umask 077
+        openssl req -x509 -newkey rsa:2048 -nodes -days 3650 -subj /CN=localhost -keyout tls.key -out tls.crt
+        openssl rand -hex 32 >router.key
+    volumes: ["keys:/etc/pg_ha"]
+
+volumes: {db1: , db2: , db3: , keys: }
 secrets:
   password: {file: ./password}

@@ -1,7 +1,12 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Three servers, each with a volume; no operator.  Before:  kubectl create secret generic db --from-literal=password=...
-# Clients:  postgresql://app@db-0.db,db-1.db,db-2.db/app?target_session_attrs=read-write
+# Three servers, each with a volume, and two routers; no operator.  Before:
+#     kubectl create secret generic db --from-literal=password=...
+#     openssl req -x509 -newkey rsa:2048 -nodes -days 3650 -subj /CN=db-write -keyout tls.key -out tls.crt
+#     openssl rand -hex 32 >router.key
+#     kubectl create secret generic db-keys --from-file=tls.crt --from-file=tls.key --from-file=router.key
+# Writes:  postgresql://app@db-write/app
+# Reads:   postgresql://app@db-read/app
 # That role and that database you make yourself: docs/deployment.md, "Containers".
 apiVersion: v1
 kind: Service
@@ -12,13 +17,57 @@ spec:
   selector: {app: db}
   ports: [{name: postgres, port: 5432}, {name: pg-ha, port: 7432}, {name: http, port: 8008}]
 ---
-# For reads: every server that follows the primary, and the primary.
+# Both Services lead to every router, whichever server is the primary.
+apiVersion: v1
+kind: Service
+metadata: {name: db-write}
+spec:
+  selector: {app: db-router}
+  ports: [{name: postgres, port: 5432, targetPort: write}]
+---
 apiVersion: v1
 kind: Service
 metadata: {name: db-read}
 spec:
-  selector: {app: db}
-  ports: [{name: postgres, port: 5432}]
+  selector: {app: db-router}
+  ports: [{name: postgres, port: 5432, targetPort: read}]
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: db-router}
+spec:
+  maxUnavailable: 1
+  selector: {matchLabels: {app: db-router}}
+---
+# Routers have their own pods, so that sessions survive the restart of a server's pod.
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: db-router}
+spec:
+  replicas: 2
+  selector: {matchLabels: {app: db-router}}
+  template:
+    metadata: {labels: {app: db-router}}
+    spec:
+      automountServiceAccountToken: false
+      securityContext: {runAsUser: 999, runAsGroup: 999, fsGroup: 999}
+      topologySpreadConstraints:
+        - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: db-router}}}
+      containers:
+        - name: router
+          image: pg_ha:1.2
+          imagePullPolicy: IfNotPresent
+          resources: {requests: {cpu: 500m, memory: 256Mi}}
+          securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+          command: [pg_ha_router]
+          args: [--hosts, "db-0.db,db-1.db,db-2.db", --listen, "*", --port, "6432", --read-port, "6433", --metrics-port, "6434",
+                 --key-file, /etc/pg_ha/router.key, --ssl-cert-file, /etc/pg_ha/tls.crt, --ssl-key-file, /etc/pg_ha/tls.key]
+          ports: [{name: write, containerPort: 6432}, {name: read, containerPort: 6433}, {name: metrics, containerPort: 6434}]
+          # Not /health: without a primary it fails on all routers, which still serve reads and let writes wait.
+          readinessProbe: {httpGet: {path: /metrics, port: metrics}, periodSeconds: 2}
+          volumeMounts: [{name: keys, mountPath: /etc/pg_ha, readOnly: true}]
+      volumes:
+        - {name: keys, secret: {secretName: db-keys, defaultMode: 0440}}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -52,15 +101,17 @@ spec:
           imagePullPolicy: IfNotPresent  # uses an image that was loaded into kind or minikube
           # Without requests a pod gets the least CPU time and is evicted first.  A CPU limit would delay heartbeats.
           resources: {requests: {cpu: "1", memory: 2Gi}}
-          args: [-c, pg_ha.http_port=8008]
+          args: [-c, pg_ha.http_port=8008, -c, pg_ha.router_key_file=/etc/pg_ha/router.key,
+                 -c, ssl=on, -c, ssl_cert_file=/etc/pg_ha/tls.crt, -c, ssl_key_file=/etc/pg_ha/tls.key]
           env:
             - {name: PG_HA_HOSTS, value: "db-0.db,db-1.db,db-2.db"}
             - {name: POSTGRES_PASSWORD, valueFrom: {secretKeyRef: {name: db, key: password}}}
           ports: [{name: postgres, containerPort: 5432}, {name: pg-ha, containerPort: 7432}, {name: http, containerPort: 8008}]
           # No liveness probe is needed: a server that dies ends its container.  Whoever must have one asks /liveness.
           readinessProbe: {httpGet: {path: /readiness, port: http}, periodSeconds: 2}
-          volumeMounts: [{name: data, mountPath: /var/lib/postgresql/data}, {name: shm, mountPath: /dev/shm}]
+          volumeMounts: [{name: data, mountPath: /var/lib/postgresql/data}, {name: shm, mountPath: /dev/shm}, {name: keys, mountPath: /etc/pg_ha, readOnly: true}]
       volumes:
+        - {name: keys, secret: {secretName: db-keys, defaultMode: 0440}}
         - {name: shm, emptyDir: {medium: Memory, sizeLimit: 1Gi}}  # for parallel queries; 64 MB is the default
   volumeClaimTemplates:
     - metadata: {name: data}

@@ -69,6 +69,7 @@ my @join = ('join', '10.77.0.1', '--invitation', "$dir/invitation", '--node-name
 refuses(qr{where member "db1" is.*have been undone}s, 'a join for which the cluster had to be made',
     @join, '--advertise-address', '10.77.0.1');
 push @join, '--advertise-address', '10.77.0.2', '--peer-port', 7433;
+refuses(qr{--router-port needs systemd.*HINT}s, 'a router on a host without systemd', @join, '--router-port', 6432);
 
 # -- root owns the configuration, and no local login works without a password
 

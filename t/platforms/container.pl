@@ -9,12 +9,19 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaContainers;
 use PgHaHttp;
+use PgHaRouter;
 use Test::More;
 
 if (my $reason = PgHaContainers->unavailable) { plan skip_all => $reason; }
 $ENV{PGPASSWORD} = 'of everybody';
 my $cluster = PgHaContainers->new(limit => 400, http => 1);
 our @hosts = $cluster->names;
+
+# As in contrib/container, the servers and the router share a certificate and a key of the site's own.
+my $keys = $cluster->dir;
+$cluster->must_run('sh', '-ec', 'cd "$0"; umask 077; openssl rand -hex 32 >router.key; openssl req -x509 -newkey ec '
+    . '-pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost -keyout tls.key -out tls.crt', $keys);
+my @for_routers = ('ssl=on', "ssl_cert_file=$keys/tls.crt", "ssl_key_file=$keys/tls.key", "pg_ha.router_key_file=$keys/router.key");
 
 sub describe {
     my ($name, @more) = @_;
@@ -24,7 +31,7 @@ sub describe {
     $node->{command} = [ 'env', "PGDATA=$node->{data}", "PG_HA_HOSTS=$hosts", "PG_HA_HOST=127.0.0.1:$node->{port}", "POSTGRES_PASSWORD=$ENV{PGPASSWORD}", 'PGUSER=app',
         "$cluster->{bindir}/pg_hactl", 'run', map { ('-c', $_) } 'listen_addresses=127.0.0.1', 'pg_ha.listen_addresses=127.0.0.1', 'fsync=off',
         "unix_socket_directories=$cluster->{dir}", "pg_ha.port=$node->{peer_port}", "pg_ha.http_port=$node->{http_port}",
-        "pg_ha.node_name=$name", @more ];
+        "pg_ha.node_name=$name", @for_routers, @more ];
 }
 # In this container another process of the same user has the number of the server that was killed.
 sub describe_in_company {
@@ -51,6 +58,8 @@ describe($_) for $cluster->names;
     local @hosts = reverse @hosts;
     describe('rome');
 }
+my $router = PgHaRouter->new($cluster, wait => 0,
+    options => [ '--key-file', "$keys/router.key", '--ssl-cert-file', "$keys/tls.crt", '--ssl-key-file', "$keys/tls.key" ]);
 $cluster->launch($_) for qw(london paris);
 $cluster->wait_log('london', qr{no cluster yet: .*Connection refused.*reports that it is new}s, 'the first one waits for all');
 $cluster->until_true(60, 'paris answers', sub { ready('paris') == 1 });
@@ -68,6 +77,10 @@ $cluster->launch('rome');
 $cluster->wait_whole(120);
 is($cluster->sql('london', 'SHOW server_encoding'), 'UTF8', 'texts have an encoding');
 $cluster->sql('london', 'CREATE TABLE ledger (id bigint PRIMARY KEY, port int)');
+$router->wait_metric('pg_ha_router_primary_known', 1);
+is((PgHaCluster::run_command(30, "$cluster->{bindir}/psql", '-XAt', $router->conninfo . ' channel_binding=require', '-c', 'SHOW pg_ha.node_name'))[1],
+    "london\n", 'a router that was started before the cluster existed leads to its primary');
+$router->stop;
 
 # -- a container is killed, and started again with other settings
 

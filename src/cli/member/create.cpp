@@ -6,6 +6,7 @@
 #include "driver/state_file.hpp"
 #include "host_software.hpp"
 #include "invitation.hpp"
+#include "member_router.hpp"
 #include "net/runtime.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
@@ -125,6 +126,7 @@ Plan make_plan(const LocalServer &server, const CreateOptions &options, bool mem
         check_can_write(settings_file(server), "Make that user the owner of the file: ALTER SYSTEM needs it, too.");
     if (options.checks_address && (server.exists() || server.debian.empty())) // pg_createcluster chooses a port
         check_own_address(planned, server);
+    check_router(server, options, planned);
     return plan;
 }
 
@@ -295,13 +297,15 @@ bool create_cluster(const CreateOptions &options, const LocalServer &server) {
 int run_create(const CreateOptions &options) {
     const LocalServer server = find_local_server(options.directory);
     const bool waits = create_cluster(options, server);
+    set_up_router(Steps(options.dry_run), server, options);
     if (options.dry_run)
         return exit_done;
     if (waits)
         std::cout << "\nNew settings wait for a restart: \"pg_hactl restart --rolling\".\n";
     const std::string port = server.setting("port").value_or("5432");
     std::cout << "\nNext, on each other host:  pg_hactl join " << server.setting("pg_ha.advertise_address").value_or("HOST")
-              << (port == "5432" ? "" : ":" + port) << "\n";
+              << (port == "5432" ? "" : ":" + port)
+              << (options.router_port.value_or(0) == 0 ? "" : " --router-port " + std::to_string(*options.router_port)) << "\n";
     return exit_done;
 }
 

@@ -9,6 +9,7 @@
 #include "client/failure.hpp"
 #include "host_software.hpp"
 #include "invitation.hpp"
+#include "member_router.hpp"
 #include "net/addresses.hpp"
 #include "new_server.hpp"
 #include "cli/host/reach.hpp"
@@ -247,6 +248,9 @@ void check(Join &join) {
         check_would_start(join.server);
     if (join.options.checks_address)
         check_own_address(settings_of(server), join.server);
+    check_router(join.server, join.options, settings_of(server));
+    if (join.options.router_port.value_or(0) != 0 && !is_on(source.value("SELECT pg_catalog.current_setting('ssl')")))
+        throw Failure("ssl is off on " + source.server() + ", but a router for the network needs TLS", "Set ssl = on on every member.");
     if (join.configured() && join.server.exists()) {
         join.hba = plan_hba_change(settings_of(server), {role, join.options.networks, replication_rules_of(source, role), login});
         join.clients = client_rules(source, role);
@@ -391,9 +395,11 @@ int run_join(const JoinOptions &options) {
     check_may_control(server);
     if (done_before(server)) {
         std::cout << server.name() << " is a member of a cluster already\n";
+        check_router(server, options, settings_of(server));
         see_to_unit(steps, server);
         if (!options.dry_run)
             start_and_wait(server);
+        set_up_router(steps, server, options);
         return exit_done;
     }
     check_is_empty(server);
@@ -411,6 +417,7 @@ int run_join(const JoinOptions &options) {
         std::cout << "\nThe slot \"" << slot << "\" is not needed any more, and keeps WAL. On the primary: SELECT pg_drop_replication_slot('" << slot << "')\n";
     if (join.configured() && !options.caller_starts && !options.dry_run)
         tell_missing_clients(join);
+    set_up_router(steps, server, options);
     return exit_done;
 }
 

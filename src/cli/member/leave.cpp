@@ -14,6 +14,7 @@
 #include "driver/rejoin_journal.hpp"
 #include "driver/state_echo.hpp"
 #include "host_member.hpp"
+#include "member_router.hpp"
 #include "member_traces.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
@@ -267,6 +268,7 @@ std::vector<std::string> dissolve_cluster(const HostMember &member, const Consen
 }
 
 void clean_host(const LocalServer &server, const Steps &steps) {
+    remove_router(steps, server);
     steps.take("remove the members' lines from pg_hba.conf", [&] { remove_member_rules(server); });
     if (has_restart_drop_in(server))
         steps.take("remove the systemd drop-in of " + server.unit(), [&] { remove_restart_drop_in(server); });

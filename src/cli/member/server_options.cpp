@@ -85,6 +85,8 @@ SetupArguments::SetupArguments(CommandLine &line, SetupOptions &setup)
     line.option("network", "NETWORK", setup.networks,
                 "network from which members may connect, e.g. 10.0.0.0/16; can be repeated "
                 "(default: the networks of this host)");
+    line.option("router-port", "PORT", router_port_,
+                "run pg_ha_router on this host, with PORT for writes and PORT+1 for reads; 0 removes it");
     line.flag("restart", setup.restart, "restart a server that holds data without a prompt");
     line.flag("dry-run", setup.dry_run, "only show what would be done");
 }
@@ -94,6 +96,10 @@ void SetupArguments::fill(const CommandLine &line, SetupOptions &setup) const {
     for (const std::string &network : setup.networks)
         if (network != "samenet" && !is_network(network))
             line.misuse("\"" + network + "\" is not a network such as 10.0.0.0/16");
+    if (router_port_ != 0 && (router_port_ < 1024 || router_port_ > 65534))
+        line.misuse("--router-port must be between 1024 and 65534, or 0");
+    if (line.given("router-port"))
+        setup.router_port = router_port_;
     identity_.fill(line, setup.settings);
     setup.directory = absolute_if_given(setup.directory);
 }

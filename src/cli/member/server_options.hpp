@@ -42,6 +42,7 @@ public:
 
 private:
     IdentityArguments identity_;
+    unsigned router_port_ = 0;
 };
 
 } // namespace pg_ha::cli

@@ -12,6 +12,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -24,6 +25,8 @@ struct SetupOptions {
     bool dry_run = false;
     bool restart = false;       // without a question, also a server that somebody may be working with
     bool checks_address = true; // false in a container, where pg_hactl holds the ports and the other hosts test the address
+
+    std::optional<unsigned> router_port; // for writes; 0: no router; nothing: as it is
 };
 
 class Steps {

@@ -101,6 +101,13 @@ TEST(Options, JoinCopiesAsCloneDoes) {
     EXPECT_EQ(join.mapping, (Settings{{"/a", "/b"}}));
 }
 
+TEST(Options, RouterPortLeavesRoomForTheReadPort) {
+    for (const std::string port : {"0", "1024", "65534"})
+        EXPECT_EQ(refusal(words_of("create --router-port " + port)), "") << port;
+    for (const std::string port : {"-1", "1023", "65535", "6432x"})
+        EXPECT_NE(refusal(words_of("join db1 --router-port=" + port)), "") << port;
+}
+
 TEST(Options, ValidLinesAreAccepted) {
     for (const char *line : {"switchover", "switchover --to db2 -d host=db1", "remove db3", "resume", "set", "set a=b",
                              "diverged -D /data show", "site -d host=db1 --to a,b,c failover --accept-data-loss"})
