@@ -37,6 +37,8 @@ one_of() {
     [[ " $* " = *" $word "* ]] || die 2 "there is no \"$word\"; there are: $*"
 }
 
+need_number() { [[ $2 =~ ^[1-9][0-9]{0,5}$ ]] || die 2 "$1 needs a number from 1 to 999999"; }
+
 # ---- users ----------------------------------------------------------------------------------------
 
 # PostgreSQL refuses to run as root; root therefore runs servers as the user of the Debian package.
@@ -128,6 +130,29 @@ need_patroni() {
     installed etcd-server || was_there=0
     need_packages
     [ $was_there = 1 ] || ! installed etcd-server || [ ! -d /run/systemd/system ] || systemctl disable --now etcd >>"$logs/apt.log" 2>&1
+}
+
+# need_daemons PACKAGE...: packages with a service of the same name. Debian starts it, so a new one is stopped again.
+need_daemons() {
+    local package new=()
+    for package; do installed "$package" || new+=("$package"); done
+    packages+=("$@")
+    need_packages
+    for package in "${new[@]}"; do
+        if [ -d /run/systemd/system ]; then
+            systemctl disable --now "$package"
+        else
+            invoke-rc.d "$package" stop && update-rc.d "$package" disable
+        fi >>"$logs/apt.log" 2>&1 || die 2 "could not stop the service $package; see $logs/apt.log"
+    done
+}
+
+# Copies node-postgres from npm to $dir.  Debian's needs Debian's node.
+take_node_postgres() {
+    command -v npm >/dev/null || return 0
+    [ -d "$build/node/node_modules/pg" ] || timeout 120 npm install --no-audit --no-fund --prefix "$build/node" pg || return 0
+    cp -r "$build/node" "$dir/"
+    export NODE_PATH=$dir/node/node_modules
 }
 
 # check_patroni is a package from Debian 13 on, a script that runs on 12 as well.  There it is unpacked into a directory of its own. Where that
@@ -339,6 +364,13 @@ work_directory() {
     # Data directories are made by the server's user inside.
     [ "$(id -u)" != 0 ] || chown root:postgres "$dir"
     chmod 1775 "$dir"
+}
+
+# run_on_stage DIR PORT FILE ARGUMENT...: a Perl program that makes clusters in DIR/run, with the tree in DIR/stage.
+run_on_stage() {
+    rm -rf "$1/run"
+    install -d -o "$(server_user)" "$1/run"
+    PG_HA_BINDIR=$1/stage$pg_bindir PG_HA_TMP=$1/run PG_HA_PORT=$2 perl "$root/$3" "${@:4}"
 }
 
 # ---- servers --------------------------------------------------------------------------------------

@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# The proxies that the router is compared with, in front of one server. Each has one backend for each client, no TLS,
+# and no parsing of SQL. The cluster needs `more_ports => 4`.
+package Proxies;
+
+use strict;
+use warnings;
+use PgHaCluster;
+
+# Returns a hash with name, port and pid for each.
+sub start {
+    my ($cluster, $server) = @_;
+    my ($dir, $backend) = ($cluster->dir, $cluster->node($server)->{port});
+    my ($pgbouncer, $haproxy, $pgpool, $pcp) = @{ $cluster->{more_ports} };
+    PgHaCluster::write_file("$dir/users.txt", qq{"postgres" ""\n});
+    PgHaCluster::write_file("$dir/pgbouncer.ini", <<"END");
+[databases]
+postgres = host=127.0.0.1 port=$backend
+[pgbouncer]
+listen_addr = 127.0.0.1
+listen_port = $pgbouncer
+unix_socket_dir =
+auth_type = trust
+auth_file = $dir/users.txt
+pool_mode = session
+END
+    PgHaCluster::write_file("$dir/haproxy.cfg", <<"END");
+global
+    maxconn 100
+listen primary
+    mode tcp
+    timeout connect 5s
+    timeout client 30m
+    timeout server 30m
+    bind 127.0.0.1:$haproxy
+    server primary 127.0.0.1:$backend
+END
+    PgHaCluster::write_file("$dir/pcp.conf", '');
+    PgHaCluster::write_file("$dir/pgpool.conf", <<"END");
+backend_clustering_mode = 'raw'
+load_balance_mode = off
+backend_hostname0 = '127.0.0.1'
+backend_port0 = $backend
+listen_addresses = '127.0.0.1'
+port = $pgpool
+pcp_listen_addresses = '127.0.0.1'
+pcp_port = $pcp
+num_init_children = 16
+child_life_time = 0
+pool_passwd = ''
+pid_file_name = '$dir/pgpool.pid'
+END
+    PgHaCluster::append("$dir/pgpool.conf", "$_ = '$dir'\n")    # each version knows some of these
+        for qw(socket_dir unix_socket_directories pcp_socket_dir wd_ipc_socket_dir logdir work_dir);
+    return map { start_one($cluster, @$_) }
+        [ 'PgBouncer', $pgbouncer, '/usr/sbin/pgbouncer', "$dir/pgbouncer.ini" ],
+        [ 'HAProxy', $haproxy, qw(/usr/sbin/haproxy -db -f), "$dir/haproxy.cfg" ],
+        [ 'Pgpool-II', $pgpool, qw(/usr/sbin/pgpool -n -f), "$dir/pgpool.conf", '-F', "$dir/pcp.conf" ];
+}
+
+sub start_one {
+    my ($cluster, $name, $port, @command) = @_;
+    my $pid = $cluster->start_program($name, @command);
+    my @psql = ("$cluster->{bindir}/psql", qw(-X -h 127.0.0.1 -U postgres -p), $port, '-c', 'SELECT 1');
+    $cluster->until_true(30, "$name answers", sub { (PgHaCluster::run_command(10, @psql))[0] == 0 });
+    return { name => $name, port => $port, pid => $pid };
+}
+
+# Pgpool-II would leave its shared memory behind after a SIGKILL.
+sub stop {
+    my ($cluster, @proxies) = @_;
+    kill 'TERM', map { $_->{pid} } @proxies;
+    $cluster->until_true(30, "$_->{name} has stopped", sub { !PgHaCluster::is_running($_->{pid}) }) for @proxies;
+    return;
+}
+
+1;

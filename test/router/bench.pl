@@ -1,0 +1,171 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# What the router costs: CPU time, latency and throughput beside other proxies, and memory for idle clients.
+# Started by scripts/bench-router. Prints Markdown tables.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/..", $FindBin::Bin;
+use Figures qw(median row sorted thousands);
+use File::Spec;
+use Getopt::Long;
+use IO::Socket::INET;
+use List::Util qw(min sum0);
+use PgHaCluster;
+use PgHaRouter;
+use Proxies;
+use ScramUser;
+use Test::More;
+
+GetOptions(\my %option, map { "$_=i" } qw(rounds seconds rate idle attached)) or exit 2;
+Test::More->builder->output(File::Spec->devnull);
+STDOUT->autoflush(1);
+
+my $cluster = PgHaCluster->new(limit => 7200, more_ports => 4, segment_mb => 16, settings => <<"END");
+shared_buffers = 128MB
+max_connections = ${\($option{attached} + 100)}
+pg_ha.lease_duration = '10s'
+END
+my $dir = $cluster->dir;
+
+# ---- CPU time, latency and throughput ---------------------------------------------------------------
+
+# Of a process with its threads and children, in user and kernel mode.
+sub cpu_us {
+    my ($pid) = @_;
+    my @files = map { glob "/proc/$_/task/*/schedstat" } $pid ? PgHaCluster::family($pid) : ();
+    return sum0(map { PgHaCluster::read_file($_) =~ /^(\d+)/ } @files) / 1000;
+}
+
+sub pgbench {
+    my ($port, @arguments) = @_;
+    return $cluster->must_run("$cluster->{bindir}/pgbench", @arguments,
+        "host=127.0.0.1 port=$port user=postgres dbname=postgres sslmode=disable");
+}
+
+sub measure {
+    my ($path, $load, @arguments) = @_;
+    my $before = cpu_us($path->{pid});
+    my $out = pgbench($path->{port}, qw(-n -c 8 -j 2 -T), $option{seconds}, @arguments);
+    my ($count, $tps) = $out =~ /actually processed: (\d+).*^tps = ([\d.]+)/ms or $cluster->give_up("pgbench: $out");
+    push @{ $path->{"$load cpu"} }, (cpu_us($path->{pid}) - $before) / $count;
+    push @{ $path->{"$load tps"} }, $tps;
+    return;
+}
+
+# A latency runs from the sending of the statement, so pgbench's own delay against its schedule is left out.
+sub measure_latency {
+    my ($path) = @_;
+    measure($path, 'fixed', '-S', "--rate=$option{rate}", '-l', "--log-prefix=$dir/latency");
+    my @files = glob "$dir/latency.*";
+    my @lines = map { split /\n/, PgHaCluster::read_file($_) } @files;
+    my @us = sorted(map { my @field = split; $field[2] - $field[6] } @lines);
+    unlink @files;
+    push @{ $path->{p50} }, median(@us);
+    push @{ $path->{p99} }, $us[ 0.99 * $#us ];
+    return;
+}
+
+# The median of the rounds, and their range.
+sub figure {
+    my ($format, $values) = @_;
+    my @figures = map { thousands(sprintf $format, $_) } median(@$values), (sorted(@$values))[ 0, -1 ];
+    return "$figures[0] ($figures[1] to $figures[2])";
+}
+
+sub compare_proxies {
+    my ($primary) = @_;
+    my $direct = { name => 'direct', port => $cluster->node($primary)->{port} };
+    pgbench($direct->{port}, qw(-i -q -s 4));
+    my $router = PgHaRouter->new($cluster);
+    my @others = Proxies::start($cluster, $primary);
+    my @paths = ($direct, { name => 'pg_ha_router', port => $router->port, pid => $router->pid }, @others);
+    my @writers = @paths[ 0 .. 2 ];
+    pgbench($_->{port}, qw(-n -S -c 8 -t 500)) for @paths;    # warms the caches
+    for my $round (1 .. $option{rounds}) {
+        my $in_turn = sub { @_[ map { ($_ + $round) % @_ } 0 .. $#_ ] };
+        measure_latency($_) for $in_turn->(@paths);
+        measure($_, 'full', '-S') for $in_turn->(@paths);
+        measure($_, 'write', '-N') for $in_turn->(@writers);
+    }
+    Proxies::stop($cluster, @others);
+    $router->stop;
+    my $at_rate = 'at ' . thousands($option{rate}) . '/s';
+    print row('path', "CPU µs per statement $at_rate", "median µs $at_rate", "p99 µs $at_rate",
+        'CPU µs at full speed', 'reads/s', 'write transactions/s'), '|', '---|' x 7, "\n";
+    for my $path (@paths) {
+        my @cpu = map { $path->{pid} ? figure('%.1f', $path->{"$_ cpu"}) : '' } qw(fixed full);
+        my @rest = map { $path->{$_} ? figure('%.0f', $path->{$_}) : '' } qw(p50 p99), 'full tps', 'write tps';
+        print row($path->{name}, $cpu[0], @rest[ 0, 1 ], $cpu[1], @rest[ 2, 3 ]);
+    }
+    return;
+}
+
+# ---- memory -----------------------------------------------------------------------------------------
+
+sub send_message {
+    my ($socket, $type, $body) = @_;
+    syswrite $socket, $type . pack('N', 4 + length $body) . $body or $cluster->give_up("a client cannot send: $!");
+    return;
+}
+
+# Reads up to ReadyForQuery. A router without a key asks for the password, and does SCRAM with the server.
+sub await_ready {
+    my ($socket) = @_;
+    my $type = '';
+    while ($type ne 'Z') {
+        read $socket, my $header, 5 or $cluster->give_up('the router has closed a connection');
+        ($type, my $length) = unpack 'aN', $header;
+        read $socket, my $body, $length - 4;
+        $cluster->give_up('a client got an error: ' . $body =~ tr/\0/ /r) if $type eq 'E';
+        send_message($socket, 'p', "$ScramUser::password\0") if $type eq 'R' && unpack('N', $body) == 3;
+    }
+    return;
+}
+
+sub query {
+    my ($socket) = @_;
+    send_message($socket, 'Q', "SET statement_timeout = '1min'; SELECT 1\0");
+    return await_ready($socket);
+}
+
+sub log_in {
+    my ($router) = @_;
+    my $socket = IO::Socket::INET->new('127.0.0.1:' . $router->port) or $cluster->give_up("cannot connect: $@");
+    send_message($socket, '', pack('N', 3 << 16) . "user\0app\0database\0postgres\0\0");
+    await_ready($socket);
+    query($socket);
+    return $socket;
+}
+
+sub resident_bytes { return 1024 * (PgHaCluster::read_file("/proc/$_[0]/status") =~ /^VmRSS:\s+(\d+)/m)[0]; }
+
+# A switchover takes the backends from each batch of clients, which makes room for the next batch.
+sub measure_memory {
+    my ($primary) = @_;
+    my $router = PgHaRouter->new($cluster, options => [ '--max-connections', $option{idle} + 1 ]);
+    my @clients = log_in($router);    # the first login touches the libraries' pages
+    my $empty = resident_bytes($router->pid);
+    my $report = sub {
+        $router->wait_metric('pg_ha_router_clients{port="write"}', scalar @clients);
+        my $bytes = resident_bytes($router->pid);
+        print row(thousands($#clients), $_[0],
+            map { sprintf '%.1f', $_ } $bytes / 1e6, ($bytes - $empty) / $#clients / 1e3);
+    };
+    print "\n", row('idle clients', 'backends', 'resident MB', 'kB per client'), '|', '---|' x 4, "\n";
+    while ($#clients < $option{idle}) {
+        push @clients, map { log_in($router) } 1 .. min($option{attached}, $option{idle} - $#clients);
+        $report->('attached') if $#clients <= $option{attached};
+        $cluster->switch_over($primary);
+        $cluster->wait_primary(grep { $_ ne $primary } $cluster->names);
+        $primary = $cluster->wait_whole;
+    }
+    $report->('detached');
+    query($clients[ $_ * $#clients / 50 ]) for 0 .. 50;    # the sessions are still usable
+    return;
+}
+
+$cluster->start_all(\&ScramUser::create);
+compare_proxies($cluster->wait_whole);
+measure_memory($cluster->wait_whole);
+done_testing();

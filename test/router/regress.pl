@@ -1,0 +1,65 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# PostgreSQL's regression and isolation suites through a router, each time on a new cluster of three servers.
+# Started by scripts/regress-router. Exits with 1 if a test fails, unless it also fails in the control.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/..";
+use Figures qw(row);
+use File::Spec;
+use Getopt::Long;
+use PgHaCluster;
+use PgHaRouter;
+use Test::More;
+
+GetOptions('source=s' => \my $source, 'programs=s' => \my $programs, 'out=s' => \my $out, 'suite=s' => \my @suites,
+    'control' => \my $control) or exit 2;
+Test::More->builder->output(File::Spec->devnull);
+STDOUT->autoflush(1);
+
+my %command = (
+    regress => [ "$programs/regress/pg_regress", '--dbname=regression', "--dlpath=$out",
+        "--schedule=$source/regress/parallel_schedule" ],
+    isolation => [ "$programs/isolation/pg_isolation_regress", '--dbname=isolation_regression',
+        "--schedule=$source/isolation/isolation_schedule" ],
+);
+
+# The long lease keeps the load of the suites from causing a failover.
+my $settings = <<'END';
+shared_buffers = 64MB
+max_prepared_transactions = 10
+wal_keep_size = 2GB
+pg_ha.lease_duration = '10s'
+END
+
+# Returns the names of the tests that have failed.
+sub run_suite {
+    my ($suite, $path) = @_;
+    my $cluster = PgHaCluster->new(settings => $settings, limit => 3600, segment_mb => 16);
+    $cluster->start_all;
+    my $port = $path eq 'router' ? PgHaRouter->new($cluster)->port : $cluster->node('london')->{port};
+    my $results = "$out/$suite-$path";
+    mkdir $results or die "mkdir $results: $!\n";
+    local $ENV{PGCONNECT_TIMEOUT} = 60;
+    my ($status, $text, $error) = PgHaCluster::run_command(3000, @{ $command{$suite} }, "--inputdir=$source/$suite",
+        "--outputdir=$results", "--bindir=$cluster->{bindir}", '--host=127.0.0.1', "--port=$port", '--user=postgres');
+    $cluster->give_up("the suite did not run to its end:\n$text$error") if $status > 1;
+    $cluster->must_run('cp', glob($cluster->dir . '/*.log'), $results);
+    $cluster->end;
+
+    # The second form is that of PostgreSQL 16 and later.
+    my @failed = ($text =~ /^(?:test)?\s+(\S+)\s+\.\.\.\s+FAILED/mg, $text =~ /^not ok \d+\s+[-+] (\S+)/mg);
+    my $count = () = $text =~ /\.\.\.\s+(?:ok|FAILED)|^(?:not )?ok \d+\s+[-+] /mg;
+    ok($count > 0 && !$status == !@failed, "the results of $suite are understood") or diag($text);
+    print row($suite, $path, $count, join(', ', @failed) || 'none');
+    return @failed;
+}
+
+print row(qw(suite connection tests failed)), '|', '---|' x 4, "\n";
+for my $suite (@suites) {
+    my @failed = run_suite($suite, 'router');
+    my %fails_anyway = map { $_ => 1 } $control ? run_suite($suite, 'direct') : ();
+    is(join(' ', grep { !$fails_anyway{$_} } @failed), '', "$suite passes; see $out/$suite-router/regression.diffs");
+}
+done_testing();
