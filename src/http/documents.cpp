@@ -277,6 +277,9 @@ std::string overview_document(const HttpView &view, const std::vector<ServerEven
     json["members"] = Json::array();
     for (const HttpMember &member : view.members)
         json["members"].push_back(overview_member(view, member));
+    json["routed_sessions"] = {{"write_port", view.routed.write_port},
+                               {"read_port", view.routed.read_port},
+                               {"unmovable", view.routed.unmovable}};
     json["problems"] = Json::array();
     for (const HttpCheck &check : view.checks) {
         if (!check.problem.empty())

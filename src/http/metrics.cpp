@@ -290,6 +290,15 @@ void add_resources(Text &text, const std::vector<HttpMember> &members) {
                 text.add(*shortage.starved, member_labels(member) + label("resource", shortage.resource));
 }
 
+void add_routed_sessions(Text &text, const HttpRoutedSessions &routed) {
+    text.begin("pg_ha_routed_sessions", "gauge", "Sessions on this server that came through pg_ha_router.");
+    text.add(routed.write_port, label("port", "write"));
+    text.add(routed.read_port, label("port", "read"));
+    text.begin("pg_ha_unmovable_sessions", "gauge", "Routed sessions that cannot move to another server.");
+    for (const auto &[reason, count] : routed.unmovable)
+        text.add(count, label("reason", reason));
+}
+
 } // namespace
 
 // Nothing before this server knows its cluster: alerts would take its scope for a cluster without a primary.
@@ -317,6 +326,7 @@ std::string metrics_text(const HttpView &view) {
     for (const HttpRejoin &rejoin : view.rejoins)
         text.add(rejoin.percent / 100.0,
                  label("member", rejoin.member) + label("kind", rejoin.clone ? "clone" : "rewind"));
+    add_routed_sessions(text, view.routed);
     for (const HttpCheck &check : view.checks) {
         text.begin(("pg_ha_" + check.name).c_str(), "gauge", "Value of the check with this name in ha_health.");
         text.add(check.value);

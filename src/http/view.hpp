@@ -79,6 +79,11 @@ struct HttpCheck { // a row of ha_health
     std::string problem, hint; // empty: there is none
 };
 
+struct HttpRoutedSessions { // on this server, as in ha_routed_sessions
+    std::uint32_t write_port = 0, read_port = 0;
+    std::map<std::string, std::uint32_t> unmovable{}; // by reason code
+};
+
 struct HttpView {
     // True at the moment of the look, not of some time before.
     bool leads = false; // the primary, and its lease holds
@@ -87,6 +92,7 @@ struct HttpView {
     bool readable = false; // ordinary sessions are let in
     bool lives = false;    // the node worker reports
     bool known = false;    // and what follows is no older than that
+    HttpRoutedSessions routed;
     std::int64_t lease_left_ms = 0;
     std::int64_t age_ms = 0; // of what follows
 

@@ -99,6 +99,7 @@
  * @property {string} failover_reason
  * @property {number} expected_failover_ms
  * @property {Member[]} members
+ * @property {{write_port: number, read_port: number, unmovable: Record<string, number>}} [routed_sessions]
  * @property {{problem: string, hint: string}[]} problems
  * @property {ServerEvent[]} events Oldest first.
  */

@@ -68,6 +68,21 @@ function summarize(state) {
   return { tone: 'good', title, headline: `${condition}, ${successors(state)} would take over`, text };
 }
 
+/**
+ * Nothing while this server has no routed session.
+ * @type {(state: State) => [string, string][]}
+ */
+function routerFacts({ name, routed_sessions: routed }) {
+  if (!routed || routed.write_port + routed.read_port === 0) {
+    return [];
+  }
+  const unmovable = Object.entries(routed.unmovable).map(([code, count]) => `${count} (${code.replaceAll('_', ' ')})`);
+  return [
+    [`Routed sessions on ${name}`, `${routed.write_port} write, ${routed.read_port} read`],
+    ['Sessions that cannot move', unmovable.join(', ') || 'none'],
+  ];
+}
+
 /** @type {(state: State) => [string, string][]} */
 function facts(state) {
   const voters = state.members.filter(member => member.voter);
@@ -77,6 +92,7 @@ function facts(state) {
     ['Voters reachable', `${voters.filter(member => member.liveness === 'alive').length} of ${voters.length}`],
     ['Replication', state.synchronous ? `synchronous, quorum ${state.write_quorum}` : 'asynchronous'],
     ['Last base backup', backup ? `${localTime(backup).slice(0, 16)} ${timeZone(backup)}` : unknown],
+    ...routerFacts(state),
   ];
 }
 

@@ -45,6 +45,14 @@ TEST(Metrics, OfAPrimaryAndItsMembers) {
     expect_line(view, R"(pg_ha_last_failover_seconds{scope="c1",name="london"} 1.94)");
 }
 
+TEST(Metrics, OfRoutedSessions) {
+    HttpView view = primary_view();
+    view.routed = {5, 0, {{"listen", 2}}};
+    expect_line(view, R"(pg_ha_routed_sessions{scope="c1",name="london",port="write"} 5)");
+    expect_line(view, R"(pg_ha_routed_sessions{scope="c1",name="london",port="read"} 0)");
+    expect_line(view, R"(pg_ha_unmovable_sessions{scope="c1",name="london",reason="listen"} 2)");
+}
+
 // Alerts take what others say: a server that nobody hears holds itself to be alive.
 TEST(Metrics, OfMembersSayOnlyWhatCanBeWrong) {
     HttpView view = standby_view();

@@ -12,6 +12,7 @@
 #include "http/tags.hpp"
 #include "net/addresses.hpp"
 #include "shared/restore_command.hpp"
+#include "shared/sessions.hpp"
 #include "shared/verification.hpp"
 #include "shared/wake_sources.hpp"
 
@@ -92,6 +93,19 @@ std::map<std::uint32_t, std::string> primaries() {
         if (!event.new_primary.empty())
             found[event.term] = event.new_primary;
     return found;
+}
+
+HttpRoutedSessions count_routed_sessions() {
+    HttpRoutedSessions counts;
+    for (SessionSlot &slot : session_slots()) {
+        if (pg_atomic_read_u32(&slot.routed_pid) == 0)
+            continue;
+        pg_read_barrier();
+        (slot.read_only ? counts.read_port : counts.write_port)++;
+        if (const routing::Pin pin = slot.pin; pin != routing::Pin::none)
+            counts.unmovable[routing::text_of(pin).code]++;
+    }
+    return counts;
 }
 
 constexpr const char *setting_names[cluster_settings] = {"lease_duration_ms", "heartbeat_interval_ms", "synchronous",
@@ -217,6 +231,7 @@ void ServerView::look_around() {
         return;
     looked_around_ns_ = now;
     stopping_ = postmaster_stops();
+    view_.routed = count_routed_sessions();
     copy_health();
 }
 
