@@ -5,6 +5,7 @@
 #include "connection_option.hpp"
 #include "drill_client.hpp"
 #include "client/failure.hpp"
+#include "net/addresses.hpp"
 #include "operator.hpp"
 #include "os/process.hpp"
 #include "rolling.hpp"
@@ -106,6 +107,37 @@ std::uint64_t compare(Cluster &cluster, const Conninfo &writer, const DrillClien
     return missing;
 }
 
+// `address` is HOST[:PORT], or a connection string.
+Conninfo router_options(const std::string &address, CommandLine &line) {
+    constexpr std::uint16_t default_port = 6432;
+    Conninfo router;
+    if (address.find('=') != std::string::npos || address.find("://") != std::string::npos)
+        router = Conninfo(address);
+    else if (const auto endpoints = parse_peers(address, default_port); endpoints && endpoints->size() == 1)
+        router.set_server(endpoints->front().host, std::to_string(endpoints->front().port));
+    if (router.get("host").empty())
+        line.misuse("--router needs HOST[:PORT], or a connection string with a host");
+    router.set_default("port", std::to_string(default_port));
+    return router;
+}
+
+// The login of `writer` at the router.  A wrong address is found here, and not by a client that never writes.
+Conninfo through_router(Conninfo writer, const Conninfo &router, const std::string &cluster_id) {
+    writer.set_server(router.get("host"), router.get("port"));
+    const Conninfo routed(writer.text() + " " + router.text());
+    try {
+        Session session(routed);
+        if (session.value("SELECT cluster_id FROM " + session.required_schema() + "ha_cluster") != cluster_id)
+            throw Failure(session.server() + " leads to another cluster");
+        if (session.value("SHOW transaction_read_only") == "on")
+            throw Failure(session.server() + " does not accept writes");
+    } catch (const Failure &failure) {
+        throw Failure(std::string("cannot run the drill through the router: ") + failure.what(),
+                      "Nothing has been done. Name the router's write port. For a router without TLS, use --router \"host=HOST port=PORT sslmode=disable\".");
+    }
+    return routed;
+}
+
 class Table {
 public:
     // `own_login`: the client has the user's login, so a table that the user creates is of use to it.
@@ -147,8 +179,12 @@ int run_drill(const DrillOptions &options) {
     Conninfo writer = cluster.client_conninfo();
     const bool own_login = writer.text() == options.conninfo.text();
     writer.set("target_session_attrs", "read-write");
+    const bool routed = !options.router.text().empty();
+    const Conninfo clients_login = routed ? through_router(writer, options.router, before.cluster.text(0, "cluster_id")) : writer;
+    if (routed)
+        std::cout << "the client connects through the router at " << host_and_port(clients_login.get("host"), clients_login.get("port")) << std::endl;
     const Table made(cluster, Session(writer).value("SELECT current_user"), own_login);
-    DrillClient client(writer, table);
+    DrillClient client(clients_login, table);
     const auto hand_over_to = [&](const std::string &name) { return [&cluster, name] { switch_over(cluster, name); }; };
     if (options.kill.empty())
         interrupt(cluster, client, hand_over_to(""));
@@ -156,6 +192,8 @@ int run_drill(const DrillOptions &options) {
         interrupt(cluster, client, [&] { kill_primary(cluster, options); });
     interrupt(cluster, client, hand_over_to(first));
     client.stop();
+    if (client.errors().empty())
+        std::cout << "the client got no error" << std::endl;
     for (const auto &[text, count] : client.errors())
         std::cout << "the client got " << count << (count == 1 ? " time: " : " times: ") << text << std::endl;
     const std::uint64_t missing = compare(cluster, writer, client);
@@ -165,20 +203,23 @@ int run_drill(const DrillOptions &options) {
 
 Action drill_command(CommandLine &line) {
     DrillOptions drill;
-    std::string conninfo;
+    std::string conninfo, router;
     line.option("dbname,d", "CONNINFO", conninfo, "all servers, e.g. \"host=db1,db2,db3 user=alice\" (default: libpq's environment variables)");
     line.option("kill", "COMMAND", drill.kill, "kill the primary with this shell command instead of switching over; {host}, {port} and {name} are replaced");
+    line.option("router", "ADDRESS", router, "connect the test client through this pg_ha_router: HOST[:PORT] (default port: 6432), or a connection string");
     line.parse({
         .description = "pg_hactl drill tests a failover. It switches over to another server and back while a test\n"
                        "client writes to a table of its own. It then reports the write downtime, the errors that\n"
                        "the client received, and whether every server has every acknowledged row. Clients of the\n"
-                       "primary are disconnected twice.\n" +
+                       "primary are disconnected twice, unless a router moves their sessions.\n" +
                        std::string(privileges_help),
-        .usage = {"[-d CONNINFO] >report",
+        .usage = {"[-d CONNINFO] [--router ADDRESS] >report",
                   "[-d CONNINFO] --kill 'ssh {host} systemctl kill -s KILL postgresql@15-main' >report"},
         .exit_status = "0 passed, 1 refused or failed, 2 no primary, 3 no server reachable,\n"
                        "4 invalid command line.",
     });
+    if (line.given("router"))
+        drill.router = router_options(router, line);
     return with_members(run_drill, drill, conninfo);
 }
 

@@ -15,6 +15,9 @@ namespace pg_ha::cli {
 struct DrillOptions {
     Conninfo conninfo; // of all servers, or of the local one
     std::string kill;  // for the shell, with {host}, {port} and {name} of the primary; empty: hand over
+
+    // The connection options that lead the client to a router. Empty: the client connects to the servers.
+    Conninfo router;
 };
 int run_drill(const DrillOptions &options); // throws Failure
 

@@ -5,6 +5,9 @@
 #include "os/process.hpp"
 #include "client/session.hpp"
 #include "cli/output/table.hpp"
+#include "cli/output/json.hpp"
+#include "net/addresses.hpp"
+#include "routed_sessions.hpp"
 
 #include <chrono>
 #include <cstdint>
@@ -12,6 +15,7 @@
 #include <iostream>
 #include <optional>
 #include <set>
+#include <sstream>
 #include <unistd.h>
 #include <vector>
 
@@ -111,24 +115,45 @@ void request_checkpoint(Cluster &cluster, Connection &primary) {
 
 // ---- what a switchover would do: the primary says who and why not, as it would for the order ----------------------
 
-void tell_sessions(Session &session) {
-    const Answer found = session.ask("SELECT count(*) AS sessions, count(xact_start) AS busy,"
-                                     " date_trunc('second', max(now() - xact_start)) AS longest FROM pg_catalog.pg_stat_activity"
-                                     " WHERE backend_type = 'client backend' AND pid <> pg_catalog.pg_backend_pid()");
-    std::cout << "  sessions that would end: " << found.text(0, "sessions");
+// The same facts for people and for programs.
+struct Forecast {
+    std::ostringstream text;
+    Json json;
+};
+
+void tell_sessions(Connection &primary, Forecast &forecast) {
+    const std::optional<RoutedSessions> routed = read_routed_sessions(primary.session, primary.schema);
+    Parameters moving, unmovable;
+    for (const RoutedSession &session : routed.value_or(RoutedSessions{}))
+        (session.can_move ? moving : unmovable).emplace_back(std::to_string(session.pid));
+    const Answer found = primary.session.ask("SELECT count(*) AS sessions, count(xact_start) AS busy,"
+                                             " date_trunc('second', max(now() - xact_start)) AS longest FROM pg_catalog.pg_stat_activity"
+                                             " WHERE (backend_type = 'client backend' OR pid = ANY ($1::int[])) AND pid <> ALL ($2::int[])"
+                                             " AND pid <> pg_catalog.pg_backend_pid()",
+                                             {text_array(unmovable), text_array(moving)});
+    forecast.text << "  sessions that would end: " << found.text(0, "sessions");
     if (found.text(0, "busy") != "0")
-        std::cout << ", of which " << found.text(0, "busy") << " would lose a transaction; the oldest has run for " << found.text(0, "longest");
-    std::cout << "\n";
+        forecast.text << ", of which " << found.text(0, "busy") << " would lose a transaction; the oldest has run for " << found.text(0, "longest");
+    forecast.text << "\n"
+                  << (routed ? format_routed_sessions(*routed) : "");
+    forecast.json["ending_sessions"] = number(found.text(0, "sessions"));
+    forecast.json["ending_transactions"] = number(found.text(0, "busy"));
+    forecast.json["moving_sessions"] = routed ? Json(moving.size()) : Json();
+    forecast.json["unmovable_sessions"] = routed ? unmovable_json(*routed) : Json();
 }
 
-void tell_prepared(Session &session, const std::string &successor) {
-    if (const std::string count = session.value("SELECT count(*) FROM pg_catalog.pg_prepared_xacts"); count != "0")
-        std::cout << "  prepared transactions: " << count << ", which can be finished on " << successor << "\n";
+void tell_prepared(Session &session, const std::string &successor, Forecast &forecast) {
+    const std::uint64_t count = number(session.value("SELECT count(*) FROM pg_catalog.pg_prepared_xacts"));
+    forecast.json["prepared_transactions"] = count;
+    if (count != 0)
+        forecast.text << "  prepared transactions: " << count << ", which can be finished on " << successor << "\n";
 }
 
-void tell_backups(const std::string &name, Session &session) {
-    if (const std::string count = session.value("SELECT count(*) FROM pg_catalog.pg_stat_progress_basebackup"); count != "0")
-        std::cout << "  base backups of " << name << " that would fail: " << count << "\n";
+void tell_backups(const std::string &name, Session &session, Forecast &forecast) {
+    const std::uint64_t count = number(session.value("SELECT count(*) FROM pg_catalog.pg_stat_progress_basebackup"));
+    forecast.json["base_backups"][name] = count;
+    if (count != 0)
+        forecast.text << "  base backups of " << name << " that would fail: " << count << "\n";
 }
 
 std::set<std::string> logical_slots(Session &session, const std::string &condition) {
@@ -139,41 +164,49 @@ std::set<std::string> logical_slots(Session &session, const std::string &conditi
     return names;
 }
 
-void tell_slots(Cluster &cluster, Session &session, const Address &successor) {
+void tell_slots(Cluster &cluster, Session &session, const Address &successor, Forecast &forecast) {
     try {
-        if (const std::string lost = lost_slots(cluster, session, {successor}); !lost.empty())
-            std::cout << "  logical replication slots that would be lost: " << lost << "\n";
+        const std::string lost = lost_slots(cluster, session, {successor});
+        forecast.json["lost_slots"] = split_list(lost);
+        if (!lost.empty())
+            forecast.text << "  logical replication slots that would be lost: " << lost << "\n";
     } catch (const Failure &failure) { // it need not let this role in
-        std::cout << "  logical replication slots may be lost: " << successor.name << " could not be queried for its copies: " << failure.what() << "\n";
+        forecast.json["lost_slots"] = nullptr;
+        forecast.text << "  logical replication slots may be lost: " << successor.name << " could not be queried for its copies: " << failure.what() << "\n";
     }
 }
 
-int foresee_switchover(Cluster &cluster, Connection &primary, const std::string &to) {
+int foresee_switchover(Cluster &cluster, Connection &primary, const OrderOptions &options) {
     Session &session = primary.session;
     const std::string &schema = primary.schema, &name = primary.name;
-    const Answer found = cluster.call(primary, "switchover_check", {null_if_empty(to)});
+    const Answer found = cluster.call(primary, "switchover_check", {null_if_empty(options.name)});
     if (found.get(0, "obstacle"))
         throw Failure("a switchover would be refused: " + found.text(0, "obstacle"), "\"pg_hactl status\" shows the state of each member.");
     const std::string successor = found.text(0, "successor");
-    std::cout << successor << " would become the primary instead of " << name << "; nothing has been changed\n";
     const Answer member = session.ask("SELECT * FROM " + schema + "ha_members WHERE name = $1", {successor});
-    std::cout << "  WAL that " << successor << " lacks: " << format_bytes(number(member.text(0, "lag_bytes")))
-              << "; commits would wait until it has replayed all WAL, and if that took 3 s, " << name << " would remain the primary\n";
-    tell_sessions(session);
-    tell_prepared(session, successor);
-    tell_backups(name, session);
-    tell_slots(cluster, session, address_of(member, 0));
+    const std::uint64_t lag = number(member.text(0, "lag_bytes"));
+    const bool paused = session.value("SELECT paused FROM " + schema + "ha_cluster") == "t";
+    Forecast forecast;
+    forecast.json = {{"primary", name}, {"successor", successor}, {"lag_bytes", lag}, {"paused", paused}};
+    forecast.text << successor << " would become the primary instead of " << name << "; nothing has been changed\n"
+                  << "  WAL that " << successor << " lacks: " << format_bytes(lag)
+                  << "; commits would wait until it has replayed all WAL, and if that took 3 s, " << name << " would remain the primary\n";
+    tell_sessions(primary, forecast);
+    tell_prepared(session, successor, forecast);
+    tell_backups(name, session, forecast);
+    tell_slots(cluster, session, address_of(member, 0), forecast);
     try {
         Connection there = cluster.connect(address_of(member, 0));
-        tell_backups(successor, there.session);
+        tell_backups(successor, there.session, forecast);
     } catch (const Failure &) { // it need not let this role in
     }
-    if (session.value("SELECT paused FROM " + schema + "ha_cluster") == "t")
-        std::cout << "  elections are paused and will stay paused; this does not prevent a switchover\n";
+    if (paused)
+        forecast.text << "  elections are paused and will stay paused; this does not prevent a switchover\n";
     const Answer last = session.ask("SELECT extract(epoch FROM length)::numeric(9, 2) AS s FROM " + schema +
                                     "ha_failovers WHERE length IS NOT NULL ORDER BY at DESC LIMIT 1");
     if (last.rows() == 1)
-        std::cout << "  the last change of the primary took " << last.text(0, "s") << " s\n";
+        forecast.text << "  the last change of the primary took " << last.text(0, "s") << " s\n";
+    std::cout << (options.json ? json_line(forecast.json) : forecast.text.str());
     return exit_done;
 }
 
@@ -264,7 +297,7 @@ int run_order(const OrderOptions &options) {
     }
     Connection primary = cluster.primary();
     switch (options.order) {
-    case Order::switchover: return foresee_switchover(cluster, primary, options.name);
+    case Order::switchover: return foresee_switchover(cluster, primary, options);
     case Order::pause: return call(cluster, primary, "pause");
     case Order::resume: return call(cluster, primary, "resume");
     case Order::remove: return remove(cluster, primary, options.name);

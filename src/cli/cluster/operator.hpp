@@ -27,6 +27,7 @@ struct OrderOptions {
     std::string name;     // of the member, or of whom to hand over to; empty: the best.  Of set: NAME=VALUE; empty: show all
     std::string reason{}; // of a fence
     bool dry_run = false; // of a switchover
+    bool json = false;    // of its dry run
 };
 int run_order(const OrderOptions &options); // throws Failure
 

@@ -37,14 +37,17 @@ Action switchover_command(CommandLine &line) {
     order.order = Order::switchover;
     line.option("to", "NAME", order.name, "switch over to this member");
     line.flag("dry-run", order.dry_run, "only show the target, any reason for refusal and the effect on clients");
+    line.flag("json", order.json, "with --dry-run: print one JSON object");
     const std::string description =
         "pg_hactl switchover makes a standby the primary, without data loss. By default it chooses\n"
         "the standby with the highest priority and the most replayed WAL. The old primary\n"
-        "disconnects its clients and becomes a standby. The command waits until the new primary\n"
-        "accepts writes.";
-    const std::string conninfo = parse_order(line, description, " [--to NAME] [--dry-run]");
+        "disconnects its clients and becomes a standby; pg_ha_router moves its sessions to the new\n"
+        "one. The command waits until the new primary accepts writes.";
+    const std::string conninfo = parse_order(line, description, " [--to NAME] [--dry-run [--json]]");
     if (line.given("to") && order.name.empty())
         line.misuse("the name of the member is empty");
+    if (order.json && !order.dry_run)
+        line.misuse("--json needs --dry-run");
     return with_members(run_order, order, conninfo);
 }
 

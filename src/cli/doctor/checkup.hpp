@@ -4,6 +4,7 @@
 #pragma once
 
 #include "cli/host/member_settings.hpp"
+#include "cli/cluster/routed_sessions.hpp"
 #include "cli/cluster/verdicts.hpp"
 
 #include <functional>
@@ -77,6 +78,8 @@ struct ServerFacts {
     std::vector<OverriddenLine> overridden;
     std::vector<CheckProblem> health;    // the problems in ha_health
     std::vector<CheckProblem> unchecked; // doctor's checks whose queries have failed
+
+    std::optional<RoutedSessions> routed; // nothing if the server does not show them
 };
 
 struct PlacedMember {

@@ -6,6 +6,7 @@
 #include "cli/member/clone_source.hpp"
 #include "client/failure.hpp"
 #include "host_checks.hpp"
+#include "router_checks.hpp"
 #include "server_facts.hpp"
 #include "cli/host/reach.hpp"
 #include "os/files.hpp"
@@ -114,6 +115,8 @@ void check_running(const LocalServer &server, Report &report) {
     std::vector<ServerFacts> servers = {read_server_facts(view.asked, here, login.get("user"))};
     visit_members(view.members, login, servers, report);
     check_servers(servers, report);
+    check_routers(servers, report);
+    check_router_key(servers.front(), server.directory, report);
 }
 
 } // namespace

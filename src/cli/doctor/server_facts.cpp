@@ -146,6 +146,8 @@ private:
         if (const auto own = session_.try_ask("SELECT string_agg('pg_ha.' || name, ', ') AS names FROM " + schema +
                                               "ha_settings WHERE value <> own AND own <> 'auto'"))
             facts_.overruled = own->text(0, "names");
+        if (has_view("ha_routed_sessions"))
+            facts_.routed = read_routed_sessions(session_, schema);
         if (!has_view("ha_health") || !facts_.settings.contains("pg_ha.http_port"))
             return;
         attempt("health", [&] {

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "routed_sessions.hpp"
+
+#include "cli/output/json.hpp"
+#include "cli/output/table.hpp"
+
+#include <algorithm>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr std::size_t listed_sessions_max = 20;
+
+// Other users choose these names, and must not control the operator's terminal with them.
+std::string without_control_characters(std::string name) {
+    std::ranges::replace_if(
+        name, [](unsigned char c) { return c < ' ' || c == 0x7f; }, '?');
+    return name;
+}
+
+std::string format_unmovable(const RoutedSessions &sessions) {
+    constexpr const char *indent = "  "; // and the gap after this column
+    std::vector<std::vector<std::string>> rows = {{indent, "PID", "USER", "DATABASE", "APPLICATION", "REASON"}};
+    std::size_t count = 0;
+    for (const RoutedSession &session : sessions)
+        if (!session.can_move && ++count <= listed_sessions_max)
+            rows.push_back({indent, std::to_string(session.pid), without_control_characters(session.user),
+                            without_control_characters(session.database), session.application, session.reason});
+    if (count == 0)
+        return "";
+    std::string text = "  routed sessions that cannot move: " + std::to_string(count) + "\n" + format_table(rows);
+    if (count > listed_sessions_max)
+        text += "    and " + std::to_string(count - listed_sessions_max) + " more, which --json lists\n";
+    return text;
+}
+
+} // namespace
+
+std::optional<RoutedSessions> read_routed_sessions(Session &session, const std::string &schema) {
+    const std::optional<Answer> rows = session.try_ask(
+        "SELECT r.*, a.usename, a.datname, a.application_name, a.xact_start IS NOT NULL AS in_transaction FROM " +
+        schema + "ha_routed_sessions r JOIN pg_catalog.pg_stat_activity a USING (pid)" +
+        " WHERE pid <> pg_catalog.pg_backend_pid() ORDER BY pid");
+    if (!rows)
+        return std::nullopt;
+    RoutedSessions sessions;
+    for (std::size_t row = 0; row < rows->rows(); row++)
+        sessions.push_back({.pid = number(rows->text(row, "pid")),
+                            .router_address = rows->text(row, "router_address"),
+                            .user = rows->text(row, "usename"),
+                            .database = rows->text(row, "datname"),
+                            .application = rows->text(row, "application_name"),
+                            .in_transaction = rows->is_true(row, "in_transaction"),
+                            .can_move = rows->is_true(row, "can_move"),
+                            .reason_code = rows->text(row, "reason_code"),
+                            .reason = rows->text(row, "reason")});
+    return sessions;
+}
+
+std::string format_routed_sessions(const RoutedSessions &sessions) {
+    if (sessions.empty())
+        return "";
+    const auto moving = std::ranges::count_if(sessions, &RoutedSession::can_move);
+    const auto busy = std::ranges::count_if(
+        sessions, [](const RoutedSession &session) { return session.can_move && session.in_transaction; });
+    std::string text = "  routed sessions that would move: " + std::to_string(moving);
+    if (busy != 0)
+        text += ", of which " + std::to_string(busy) + " would lose a transaction if it outlasts pg_ha.drain_timeout";
+    return text + "\n" + format_unmovable(sessions);
+}
+
+Json unmovable_json(const RoutedSessions &sessions) {
+    Json list = Json::array();
+    for (const RoutedSession &session : sessions)
+        if (!session.can_move)
+            list.push_back({{"pid", session.pid},
+                            {"user", session.user},
+                            {"database", text_or_null(session.database)},
+                            {"application", session.application},
+                            {"router_address", session.router_address},
+                            {"reason_code", session.reason_code},
+                            {"reason", session.reason}});
+    return list;
+}
+
+} // namespace pg_ha::cli

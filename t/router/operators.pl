@@ -1,0 +1,131 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# What operators see of routed sessions: in /metrics and /pg_ha, in the dry run of a switchover and in doctor. A drill
+# through the router sees no error, and the same drill without it does.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use JSON::PP;
+use PgHaCluster;
+use PgHaCtl;
+use PgHaHttp;
+use PgHaRouter;
+use PgHaSession;
+use Test::More;
+
+my $cluster = PgHaCluster->new(http => 1, limit => 300);
+my $ctl = PgHaCtl->new($cluster);
+local $ENV{PGUSER} = 'postgres';
+$cluster->start_all;
+my $router = PgHaRouter->new($cluster);
+my @all = ('-d', $ctl->conninfo);
+my @dry_run = (qw(switchover --dry-run), @all);
+
+sub open_session {
+    my ($conninfo, $statement) = @_;
+    my $session = PgHaSession->new($cluster, $conninfo);
+    $session->{backend} = $session->ask("$statement; SELECT pg_backend_pid()");
+    return $session;
+}
+
+sub routed_metrics {
+    my $text = (PgHaHttp::ask($cluster, shift, '/metrics'))[1];
+    return join ' ', $text =~ /^pg_ha_(?:routed|unmovable)_sessions\{.*="(\w+)"\} (\d+)$/mg;
+}
+
+sub metrics_become {
+    my ($name, $expected, $what) = @_;
+    $cluster->until_true(20, "$name reports $expected", sub { routed_metrics($name) eq $expected });
+    return pass($what);
+}
+
+sub doctor { return join '', ($ctl->run('doctor', '-D', $cluster->data(shift)))[ 1, 2 ]; }
+
+# An empty value resets the setting.
+sub configure {
+    my ($name, $setting, $value, $default) = @_;
+    $cluster->sql($name, $value eq '' ? "ALTER SYSTEM RESET $setting" : "ALTER SYSTEM SET $setting = '$value'");
+    $cluster->sql($name, 'SELECT pg_reload_conf()');
+    $cluster->poll($name, "SHOW $setting", $default // $value, "$name has reloaded $setting");
+    return;
+}
+
+sub wait_healthy { return $ctl->comes_to_say(0, qr{healthy}, 'the cluster is healthy', 'status', @all); }
+
+# ---- without routed sessions ----
+
+wait_healthy();
+is(routed_metrics('london'), 'write 0 read 0', 'a router alone is no session');
+unlike($ctl->says(0, qr{would become}, 'a dry run', @dry_run), qr{routed}, '... does not mention routers');
+like(doctor('london'), qr{^ok +routers +no member reports a routed session$}m, 'doctor sees none');
+
+# ---- with them ----
+
+$cluster->sql('london', qq{CREATE ROLE "al\e\[2Jice" LOGIN});
+my @sessions = (
+    open_session($router->conninfo, 'BEGIN'),
+    open_session($router->conninfo . " user='al\e[2Jice' application_name=jobs", 'LISTEN jobs'),
+    open_session($router->conninfo, 'CREATE TEMPORARY TABLE scratch ()'),
+    open_session($router->read_conninfo, 'SET work_mem = 1024'));
+my $listener = $sessions[1]{backend};
+my $standby = $sessions[3]->ask('SHOW pg_ha.node_name');
+
+metrics_become('london', 'write 3 read 0 listen 1 temporary_objects 1', 'the metrics count by port and reason');
+metrics_become($standby, 'write 0 read 1', '... on each server its own sessions');
+is_deeply(PgHaHttp::document($cluster, 'london', '/pg_ha')->{routed_sessions},
+    { write_port => 3, read_port => 0, unmovable => { listen => 1, temporary_objects => 1 } }, 'so does the page');
+
+my $text = $ctl->says(0, qr{would move: 1, of which 1 .*\n  routed sessions that cannot move: 2\n},
+    'a dry run counts the sessions that move, and those that cannot', @dry_run);
+like($text, qr{^ +$listener +al\?\[2Jice +postgres +jobs +It listens for notifications\.$}m,
+    '... and names the latter, without control characters');
+my $forecast = decode_json($ctl->says(0, qr/^\{/, 'as JSON', @dry_run, '--json'));
+is_deeply([ grep { $_->{pid} == $listener } @{ $forecast->{unmovable_sessions} } ],
+    [ { pid => $listener, user => "al\e[2Jice", database => 'postgres', application => 'jobs',
+            router_address => '127.0.0.1', reason_code => 'listen', reason => 'It listens for notifications.' } ],
+    '... with the exact names');
+is("@$forecast{qw(primary moving_sessions ending_transactions)}", 'london 1 0', 'a session that moves does not end');
+$ctl->says(4, qr{--json needs --dry-run}, '--json alone is refused', qw(switchover --json), @all);
+
+$cluster->sql('london', 'ALTER VIEW ha_routed_sessions RENAME TO hidden');
+$forecast = decode_json($ctl->says(0, qr/^\{/, 'a dry run works if the SQL lacks the view', @dry_run, '--json'));
+is_deeply([ @$forecast{qw(moving_sessions unmovable_sessions ending_transactions)} ], [ undef, undef, 1 ],
+    '... and then expects every session to end');
+like(doctor('london'), qr{^ok +routers }m, 'so does doctor');
+$cluster->sql('london', 'ALTER VIEW hidden RENAME TO ha_routed_sessions');
+$cluster->poll($_, q{SELECT to_regclass('hidden') IS NULL}, 't', "$_ has the view again") for qw(paris rome);
+
+my $checkup = doctor('paris');
+like($checkup, qr{^ok +routers +sessions come through 127\.0\.0\.1 \(4\)$}m, 'doctor reports the routers in use');
+like($checkup, qr{^Routed sessions on london that cannot move .*: listen \(1\), temporary_objects \(1\)\.}m,
+    '... and notes the sessions that cannot move');
+
+my $key = $cluster->dir . '/router.key';
+configure('rome', 'pg_ha.routers', 'off');
+configure('paris', 'pg_ha.router_key_file', $key);
+$checkup = doctor('paris');
+like($checkup, qr{^MEND +routers +rome: it does not accept routers}m, 'doctor finds a member that refuses routers');
+like($checkup, qr{^MEND +routers +london: pg_ha.router_key_file is set on paris but not}m, '... keys of two kinds');
+like($checkup, qr{^MEND +routers +paris: .*\Q$key\E}m, '... and a missing key file');
+PgHaCluster::write_file($key, 'ab' x 32 . "\n");
+chmod 0600, $key;
+unlike(doctor('paris'), qr{^MEND +routers +paris}m, 'it accepts a valid one');
+configure('rome', 'pg_ha.routers', '', 'on');
+configure('paris', 'pg_ha.router_key_file', '');
+
+$_->leave for reverse @sessions;
+metrics_become('london', 'write 0 read 0', 'closed sessions are not counted');
+
+# ---- drills ----
+
+$ctl->says(4, qr{--router needs HOST}, "--router '$_' is refused", 'drill', @all, '--router', $_) for 'a,b', 'port=1';
+wait_healthy();
+$ctl->says(1, qr{does not accept writes.*Nothing has been done}s, 'a drill refuses the read port',
+    'drill', @all, '--router', $router->read_conninfo);
+$ctl->says(0, qr{through the router at .*\nthe client got no error\n.*passed: nothing was lost}s,
+    'through the router, the client of a drill gets no error', 'drill', @all, '--router', '127.0.0.1:' . $router->port);
+wait_healthy();
+$ctl->says(0, qr{^the client got \d+ time}m, 'control: without it, the client gets errors', 'drill', @all);
+
+done_testing();
