@@ -26,6 +26,7 @@ WHERE refclassid = 'pg_extension'::regclass AND refobjid = (SELECT oid FROM pg_e
 \d ha_settings
 \d ha_fitness
 \d ha_resources
+\d ha_routed_sessions
 
 -- Everything has a comment.
 SELECT pg_describe_object(classid, objid, 0) AS without_comment
