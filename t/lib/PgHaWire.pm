@@ -101,6 +101,7 @@ sub describe {
         $self->{error} = { map { (substr($_, 0, 1), substr $_, 1) } split /\0/, $body };
         return "$self->{error}{S} $self->{error}{C}";
     }
+    $self->{parameters}{$1} = $2 if $type eq 'S' && $body =~ /^(.*?)\0(.*)\0/s;
     $self->{key} = $body if $type eq 'K';
     if ($type eq 'R' && (my $method = unpack 'N', $body)) {
         return "authentication $method" unless $method == 3 && defined $self->{password};
@@ -116,15 +117,18 @@ sub answer {
     @$self{qw(types error)} = ('', {});
     until (@parts && $parts[-1] =~ /^(?:ready .|copy|authentication \d+|closed|timeout)\z/) {
         my ($type, $body) = $self->next_message;
-        $self->{types} .= $type if defined $body;
+        $self->{types} .= $type if defined $body && $type ne 'S';
         push @parts, $self->describe($type, $body);
     }
     return join '; ', @parts;
 }
 
-# Of the last answer: the types of all its messages, and a field of its error (M, D or H).
+# Of the last answer: the types of its messages but ParameterStatus, and a field of its error (M, D or H).
 sub types { return $_[0]{types}; }
 sub error { return $_[0]{error}{ $_[1] } // ''; }
+
+# The last value that a ParameterStatus has reported.
+sub parameter { return $_[0]{parameters}{ $_[1] }; }
 
 sub request { return shift->put(@_)->answer; }
 sub query { return $_[0]->request(simple($_[1])); }

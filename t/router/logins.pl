@@ -27,7 +27,7 @@ my $dir = $cluster->dir;
 sub make_certificate {
     my ($name, $subject) = @_;
     $cluster->must_run(qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj), "/CN=$subject",
-        '-keyout', "$dir/$name.key", '-out', "$dir/$name.crt");
+        '-addext', "subjectAltName=IP:$subject", '-keyout', "$dir/$name.key", '-out', "$dir/$name.crt");
     return;
 }
 make_certificate(server => '127.0.0.1');
@@ -210,7 +210,7 @@ like($_->[1]->ask($where, 60), $_->[2], "$_->[0]: the session ends") for @ending
 # -- pg_ha.routers = off
 $cluster->sql($primary, $_) for 'ALTER SYSTEM SET pg_ha.routers = off', 'SELECT pg_reload_conf()';
 $cluster->poll($primary, 'SHOW pg_ha.routers', 'off', 'the primary accepts no routers');
-like(greet()->answer, qr/^v; .*closed$/, 'it treats a Hello as PostgreSQL does');
+is(greet()->answer, 'v; ready I', "it rejects the router's startup option, as PostgreSQL does");
 my $unwelcome = PgHaRouter->new($cluster, wait => 0, options => [qw(--wait-timeout 1)]);
 is(PgHaWire->new($unwelcome->port)->login, 'FATAL 57P03; closed', 'a router finds no primary');
 like($unwelcome->log_text, qr/does not accept pg_ha_router/, 'and logs why');

@@ -11,7 +11,7 @@ use IO::Select;
 use IO::Socket::INET;
 use PgHaCluster;
 use PgHaRouter;
-use PgHaWire qw(simple parse run_prepared extended sync);
+use PgHaWire qw(message simple parse run_prepared extended sync);
 use Test::More;
 
 my $settings = "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\nmax_prepared_transactions = 10\n";
@@ -25,7 +25,9 @@ sub start_cluster {
     $cluster->sql($primary, <<'END');
 CREATE TABLE t (v text DEFAULT current_setting('application_name'));
 CREATE PROCEDURE twice() LANGUAGE plpgsql
-    AS 'BEGIN INSERT INTO t DEFAULT VALUES; COMMIT; INSERT INTO t DEFAULT VALUES; END'
+    AS 'BEGIN INSERT INTO t DEFAULT VALUES; COMMIT; INSERT INTO t DEFAULT VALUES; END';
+CREATE FUNCTION flush_and_wait() RETURNS text LANGUAGE plpgsql
+    AS 'BEGIN RAISE NOTICE ''flush''; RETURN pg_advisory_xact_lock_shared(1); END'
 END
     $router = PgHaRouter->new($cluster, options => [qw(--wait-timeout 60)]);
     return;
@@ -49,8 +51,19 @@ my @committed = (
     [ 'whole transaction', [], simple("BEGIN; $insert; COMMIT"), 'BEGIN; INSERT 0 1; COMMIT; ready I', 1 ],
     [ 'two statements', [], simple("$insert; $insert"), "INSERT 0 1; $inserted", 2 ],
     [ 'batch', [], extended($insert) x 2 . sync, "INSERT 0 1; $inserted", 2 ],
-    [ 'pipeline', [], (extended($insert) . sync) x 2, $inserted, 2, then => [ undef, $inserted ] ],
+    [ 'pipeline', [], extended($insert) . sync . simple($insert), $inserted, 2, then => [ undef, $inserted ] ],
     [ 'commit without repeats', ['SET pg_ha.repeat_requests = off'], simple($insert), $inserted, 1 ],
+    [ 'SELECT that writes', [], simple("WITH w AS ($insert) SELECT 7"), '7; SELECT 1; ready I', 1 ],
+    [ 'EXECUTE', ["PREPARE p AS $insert"], simple('EXECUTE p'), $inserted, 1 ],
+    [ 'DO', [], simple("DO 'BEGIN $insert; END'"), 'DO; ready I', 1 ],
+    [ 'CREATE TABLE AS', ['DROP TABLE IF EXISTS made'], simple('CREATE TABLE made AS SELECT 1'), 'SELECT 1; ready I', 0,
+        then => [ 'TABLE made' => '1; SELECT 1; ready I' ] ],
+    [ 'COPY', [], simple('COPY t FROM STDIN') . message('d', "copied\n") . message('c'), 'copy', 0,
+        then => [ undef, 'COPY 1; ready I' ] ],
+    [ 'large RETURNING', [], simple("$insert RETURNING repeat('x', 70000)"), "70000 bytes; $inserted", 1 ],
+    [ 'SET LOCAL', [ 'BEGIN', 'SET LOCAL app.tenant = 7', $insert ], simple('COMMIT'), 'COMMIT; ready I', 1 ],
+    [ 'commit of a setting', [ 'BEGIN', 'SET app.tenant = 7', $insert ], simple('COMMIT'), 'closed', 1 ],
+    [ 'COMMIT AND CHAIN', [ 'BEGIN', $insert ], simple('COMMIT AND CHAIN'), 'closed', 1 ],
     [ 'procedure that commits', [], simple('CALL twice()'), 'closed', 1 ],
     [ 'statement after COMMIT', [], simple("BEGIN; $insert; COMMIT; $insert"), 'closed', 1 ],
     [ 'PREPARE TRANSACTION', [ 'BEGIN', $insert ], simple(q{PREPARE TRANSACTION 'a'}), 'closed', 1,
@@ -69,6 +82,8 @@ my @running = (
         then => [ 'SELECT 1' => 'ERROR 25P02; ready E', ROLLBACK => 'ROLLBACK; ready I' ] ],
     [ 'after a savepoint', [ 'BEGIN', $insert, 'SAVEPOINT s' ], extended($blocked) . sync, 'ERROR 40001; ready E', 0,
         then => [ 'ROLLBACK TO s' => 'ERROR 40001; ready E', COMMIT => 'ROLLBACK; ready I' ] ],
+    [ 'partly delivered result', [], simple("SELECT repeat('x', 70000) UNION ALL SELECT flush_and_wait()"),
+        '70000 bytes; ERROR 40001; ready I', 0 ],
     [ 'repeats forbidden', ['SET pg_ha.repeat_requests = off'], simple($blocked), 'ERROR 40001; ready I', 0 ],
     [ 'external effects', [], simple("COPY (SELECT 1) TO PROGRAM 'cat >>../effects'; $blocked"),
         'ERROR 40001; ready I', 0 ],
@@ -80,10 +95,11 @@ my @unreplicated = (
     [ 'unreplicated COMMIT', [ 'BEGIN', $insert ], simple('COMMIT'), 'ERROR 40001; ready I', 0 ],
 );
 
-# These have no request in flight.
+# In these, the server waits for the client.
 my @idle = (
     [ 'idle, then ROLLBACK', [ 'BEGIN', $insert ], '', undef, 0, then => [ ROLLBACK => 'ROLLBACK; ready I' ] ],
     [ 'idle, then COMMIT', [ 'BEGIN', $insert ], '', undef, 0, then => [ COMMIT => 'ERROR 40001; ready I' ] ],
+    [ 'unfinished COPY', [], '', undef, 0, start => 'COPY t FROM STDIN', then => [ undef, 'ERROR 40001; ready I' ] ],
     [ 'idle, then a retry', [ 'BEGIN', $insert ], '', undef, 1,
         then => [ $insert => 'ERROR 40001; ready E', ROLLBACK => 'ROLLBACK; ready I', $insert => $inserted ] ],
 );
@@ -92,6 +108,7 @@ sub open_sessions {
     return map {
         my ($name, $before, $request, $answer, $rows, %options) = @$_;
         my $session = PgHaWire->new($router->port, application_name => "$round $name")->must(@$before);
+        $session->query($options{start}) if $options{start};
         +{ name => $name, session => $session, request => $request, answer => $answer, rows => $rows, %options };
     } @_;
 }
@@ -178,6 +195,25 @@ for my $fault ([ 'kill -9', 'kill_everything', 'start' ], [ 'freeze', 'freeze', 
     $primary = $cluster->wait_whole;
 }
 cmp_ok(interrupted($_), '>', 0, "$_ requests are counted") for qw(committed repeated failed);
+
+# -- the primary changes twice before the router can ask
+{
+    $round++;
+    my @answered = open_sessions(@committed[ 0 .. 6 ]);
+    my @lost = open_sessions(@unreplicated);
+    commit_without_answer(@answered);
+    signal_senders('STOP');
+    send_requests('SyncRep', @lost);
+    kill 'STOP', $router->pid;
+    my $old = fail_over('kill_everything');
+    $cluster->start($old);
+    $cluster->wait_standby_of($old, $primary);
+    $primary = $cluster->wait_whole;
+    fail_over('switch_over');
+    kill 'CONT', $router->pid;
+    check('two failovers', @answered, @lost);
+    $primary = $cluster->wait_whole;
+}
 
 # -- only the link fails. At SIGUSR1 this relay closes its connections to the router, and the server notices nothing.
 sub relay {

@@ -67,7 +67,7 @@ is($plain->query('BEGIN READ ONLY; DELETE FROM t'), 'BEGIN; ERROR 25006; ready E
 $plain->must('ROLLBACK');
 cancels($plain, undef, 'a query can be canceled');
 my $terminated = session();
-is($terminated->query('SELECT pg_terminate_backend(pg_backend_pid())'), 'FATAL 57P01; closed',
+like($terminated->query('SELECT pg_terminate_backend(pg_backend_pid())'), qr/FATAL 57P01; closed$/,
     'pg_terminate_backend() ends a session');
 
 my $replication = PgHaWire->new($router->port, replication => 'true');
@@ -113,6 +113,8 @@ sub state_has_moved {
         enable_seqscan);
     is($stateful->value('SELECT current_user, session_user, ' . join ', ', map { "current_setting('$_')" } @names),
         q{clerk|postgres|12MB|"a b", public|it's 7|German, DMY|99999ms|7s|0|on}, 'it has its role and its settings');
+    is(join('|', map { $stateful->parameter($_) } qw(DateStyle is_superuser)), 'German, DMY|off',
+        'its driver knows the restored values');
     is($stateful->value('EXECUTE by_sql(1)'), 2, 'it has the statement of PREPARE');
     is($stateful->request(run_prepared('by_protocol', 4), sync), '8; SELECT 1; ready I', 'and the one of Parse');
     is($stateful->types, '2TDCZ', 'the client sees no message of the move');
