@@ -53,10 +53,12 @@ TEST(Events, HaveOneOfFewCauses) {
 }
 
 TEST(Events, KeepTheirCauseInTheFile) {
-    const std::string line = event_line({.code = "new_primary", .cause = LossCause::clean_stop});
+    ServerEvent with_cause;
+    with_cause.cause = LossCause::clean_stop;
+    const std::string line = event_line(with_cause);
     EXPECT_EQ(nlohmann::json::parse(line)["cause_code"], "clean_stop");
     EXPECT_EQ(parse_event(line)->cause, LossCause::clean_stop);
-    EXPECT_FALSE(nlohmann::json::parse(event_line({.code = "role"})).contains("cause_code"));
+    EXPECT_FALSE(nlohmann::json::parse(event_line(ServerEvent{})).contains("cause_code"));
     EXPECT_EQ(parse_loss_cause("of_a_later_release"), LossCause::unknown);
 }
 
