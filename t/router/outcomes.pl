@@ -18,10 +18,17 @@ my $settings = "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\nmax_pr
 my ($cluster, $router, $primary);
 my $round = 0;
 
+# A failover is possible before the old primary has rejoined, but the next fault needs both standbys.
+sub wait_for_standbys {
+    $primary = $cluster->wait_whole;
+    $cluster->wait_standby_of($_, $primary) for grep { $_ ne $primary } $cluster->names;
+    return;
+}
+
 sub start_cluster {
     $cluster = PgHaCluster->new(settings => $settings, more_ports => 1, @_);
     $cluster->start_all;
-    $primary = $cluster->wait_whole;
+    wait_for_standbys();
     $cluster->sql($primary, <<'END');
 CREATE TABLE t (v text DEFAULT current_setting('application_name'));
 CREATE PROCEDURE twice() LANGUAGE plpgsql
@@ -191,8 +198,7 @@ for my $fault ([ 'kill -9', 'kill_everything', 'start' ], [ 'freeze', 'freeze', 
     check($event, map { @$_ } @groups);
     is(PgHaCluster::read_file($cluster->dir . '/effects'), "1\n" x $round, "$event: the program has run once");
     $cluster->$repair($old);
-    $cluster->wait_standby_of($old, $primary);
-    $primary = $cluster->wait_whole;
+    wait_for_standbys();
 }
 cmp_ok(interrupted($_), '>', 0, "$_ requests are counted") for qw(committed repeated failed);
 
@@ -207,12 +213,11 @@ cmp_ok(interrupted($_), '>', 0, "$_ requests are counted") for qw(committed repe
     kill 'STOP', $router->pid;
     my $old = fail_over('kill_everything');
     $cluster->start($old);
-    $cluster->wait_standby_of($old, $primary);
-    $primary = $cluster->wait_whole;
+    wait_for_standbys();
     fail_over('switch_over');
     kill 'CONT', $router->pid;
     check('two failovers', @answered, @lost);
-    $primary = $cluster->wait_whole;
+    wait_for_standbys();
 }
 
 # -- only the link fails. At SIGUSR1 this relay closes its connections to the router, and the server notices nothing.

@@ -13,10 +13,17 @@ use Test::More;
 my $settings = "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\npg_ha.drain_timeout = '5s'\n";
 my ($cluster, $router, $primary);
 
+# A failover is possible before the old primary has rejoined, but the next fault needs both standbys.
+sub wait_for_standbys {
+    $primary = $cluster->wait_whole;
+    $cluster->wait_standby_of($_, $primary) for grep { $_ ne $primary } $cluster->names;
+    return;
+}
+
 sub start_cluster {
     $cluster = PgHaCluster->new(settings => $settings, more_ports => 1, @_);
     $cluster->start_all;
-    $primary = $cluster->wait_whole;
+    wait_for_standbys();
     $cluster->sql($primary, 'CREATE TABLE t (v text); CREATE TABLE shape AS SELECT 1 AS v; CREATE ROLE clerk');
     $router = PgHaRouter->new($cluster, hosts => ['paris'], options => [qw(--wait-timeout 60)]);
     return;
@@ -219,7 +226,7 @@ sub kill_after_local_commit {
     is(rows('lost'), 0, 'the failover has lost a local commit');
     return ($old, $loser);
 }
-$primary = $cluster->wait_whole;
+wait_for_standbys();
 pin_sessions();
 my ($old, $loser) = kill_after_local_commit();
 is($loser->query('SELECT 1'), 'FATAL HA011; closed', 'its session ends');
@@ -229,15 +236,15 @@ pgbouncer_goes_on();
 $cluster->start($old);
 
 # -- a frozen primary
-$old = $primary = $cluster->wait_whole;
+wait_for_standbys();
+$old = $primary;
 $plain->must('SELECT 1');
 $cluster->freeze($old);
 is($plain->query(q{INSERT INTO t VALUES ('frozen')}), 'INSERT 0 1; ready I', 'a request to a frozen primary succeeds');
 $primary = $cluster->wait_primary(others());
 state_has_moved('a freeze');
 $cluster->thaw($old);
-$cluster->wait_standby_of($old, $primary);
-$primary = $cluster->wait_whole;
+wait_for_standbys();
 is(rows('frozen'), 1, 'the request has run once');
 
 # -- a fast stop drains
@@ -252,7 +259,7 @@ is($open->value(q{SELECT count(*) FROM t WHERE v = 'stopped'}), 2, 'its session 
 $cluster->start($old);
 
 # -- control: no drain
-$primary = $cluster->wait_whole;
+wait_for_standbys();
 $cluster->sql($primary, $_) for 'ALTER SYSTEM SET pg_ha.drain_timeout = 0', 'SELECT pg_reload_conf()';
 $cluster->poll($primary, 'SHOW pg_ha.drain_timeout', '0', 'the drain is disabled');
 $open->must('BEGIN', q{INSERT INTO t VALUES ('undrained')});
@@ -262,7 +269,7 @@ $primary = $cluster->wait_primary(others());
 is(rows('undrained'), 0, 'and leaves no row');
 
 # -- no primary
-$primary = $cluster->wait_whole;
+wait_for_standbys();
 my $impatient = PgHaWire->new($second->port);
 $cluster->power_off;
 $_->wait_metric('pg_ha_router_primary_known', 0) for $router, $second;
