@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # PostgreSQL's regression and isolation suites through a router, each time on a new cluster of three servers.
-# Started by scripts/regress-router. Exits with 1 if a test fails, unless it also fails in the control.
+# Started by scripts/regress-router. Exits with 1 if a test fails, unless the control has the same output.
 use strict;
 use warnings;
 use FindBin;
@@ -56,10 +56,15 @@ sub run_suite {
     return @failed;
 }
 
+sub output_of { my ($run, $test) = @_; return PgHaCluster::read_file("$out/$run/results/$test.out"); }
+
 print row(qw(suite connection tests failed)), '|', '---|' x 4, "\n";
 for my $suite (@suites) {
     my @failed = run_suite($suite, 'router');
-    my %fails_anyway = map { $_ => 1 } $control ? run_suite($suite, 'direct') : ();
-    is(join(' ', grep { !$fails_anyway{$_} } @failed), '', "$suite passes; see $out/$suite-router/regression.diffs");
+    if ($control) {
+        run_suite($suite, 'direct');
+        @failed = grep { output_of("$suite-router", $_) ne output_of("$suite-direct", $_) } @failed;
+    }
+    is("@failed", '', "$suite passes; see $out/$suite-router/regression.diffs");
 }
 done_testing();
