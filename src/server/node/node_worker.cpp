@@ -57,9 +57,10 @@ constexpr Duration slow_restore_after = seconds(2);
 constexpr Duration last_words = milliseconds(20);
 constexpr Duration smart_stop_patience = seconds(1); // most sessions end at once, and then so does the server
 constexpr Duration hand_over_again = seconds(15);    // each attempt may cost commits a wait
+constexpr Duration switchover_answer_timeout = seconds(1);
 constexpr Duration drain_poll = milliseconds(1);
-constexpr int exit_again = 1;                        // the postmaster starts the worker again
-constexpr int exit_crash = 2;                        // the postmaster restarts all processes
+constexpr int exit_again = 1; // the postmaster starts the worker again
+constexpr int exit_crash = 2; // the postmaster restarts all processes
 
 // Others live, and none of them gets WAL from this primary.
 bool shuts_out_standbys(const Status &status) {
@@ -457,7 +458,9 @@ void NodeWorker::demote_if_asked() {
     }
     if (must_not_demote())
         return;
-    if (!(archiver_is_done() && promotion_is_over()) && runtime_.now() - demotion_since_ < demotion_patience) {
+    // ha_switchover() ends its drain just before it answers, and the restart would take that answer away.
+    const Duration waited = runtime_.now() - demotion_since_;
+    if ((!(archiver_is_done() && promotion_is_over()) && waited < demotion_patience) || (is_draining() && waited < switchover_answer_timeout)) {
         retry_due_ = runtime_.now() + last_words;
         return;
     }
