@@ -27,6 +27,7 @@ use Time::HiRes qw(clock_gettime time sleep);
 my %faults = (
     kill_postmaster => { inject => 'kill_postmaster', what => 'kill -9 of the postmaster' },
     kill_everything => { inject => 'kill_everything', what => 'kill -9 of all processes' },
+    storm => { inject => 'kill_and_reconnect', what => 'kill -9, and all sessions reconnect at once' },
     freeze => { inject => 'freeze', learned => 1, what => 'frozen host, once the cluster has learned how long to wait' },
     freeze_300ms => { inject => 'freeze', what => 'frozen host, lease of 300 ms',
         settings => short_lease(300, 50) },
@@ -94,6 +95,36 @@ sub PgHaCluster::hand_over {
     die $err if $err =~ /HA008/;
 }
 
+# A lost host takes no CPU from the others, but 2,000 exiting processes on the same host do, for seconds.  So the idle
+# sessions' processes are stopped before the fault, and killed after the measurement.
+my ($crowd, @parked);
+
+sub park_sessions {
+    my ($primary) = @_;
+    @parked = split ' ', $cluster->sql($primary, q{SELECT pid FROM pg_stat_activity WHERE usename = 'app'});
+    kill 'STOP', @parked;
+    $cluster->until_true($patience, 'the idle sessions are stopped',
+        sub { !grep { PgHaCluster::read_file("/proc/$_/stat") !~ /\) T / } @parked });
+    return;
+}
+
+sub PgHaCluster::kill_and_reconnect {
+    my ($self, $victim) = @_;
+    my %is_parked = map { $_ => 1 } @parked;
+    kill 'STOP', $self->postmaster($victim);
+    my @working = grep { !$is_parked{$_} } PgHaCluster::family($self->postmaster($victim));
+    kill $_, @working for qw(STOP KILL);
+    kill 'USR1', $crowd if $crowd;
+    return;
+}
+
+sub end_parked_sessions {
+    kill 'KILL', @parked;
+    $cluster->until_true($patience, 'the idle sessions have ended',
+        sub { !grep { PgHaCluster::is_running($_) } @parked });
+    return;
+}
+
 # (how long nobody acknowledged, when the new primary did for the first time: both in ms, the second since $since)
 sub outage {
     my ($since) = @_;
@@ -150,6 +181,7 @@ sub one_round {
     my $filled = $cluster->sql($old, 'SELECT pg_current_wal_flush_lsn()');    # over a distance that takes seconds, and commits may go on without them
     $cluster->poll($old, "SELECT bool_and(flush_lsn >= '$filled') FROM pg_stat_replication", 't', 'the standbys have all that', $patience);
     $old = whole_again();
+    park_sessions($old) if $name eq 'storm';
     $ledger->start(@through);
     $ledger->wait(100, 'before the fault');
     # The fault shall not keep step with anything that happens regularly.
@@ -158,6 +190,7 @@ sub one_round {
     my $inject = $fault->{inject};
     $cluster->$inject($old, $inject eq 'request_stop' ? 'fast' : ());
     my ($ms, $end) = outage($since);
+    end_parked_sessions();
     my $new = $cluster->wait_primary(grep { $_ ne $old } $cluster->names);
     $ledger->wait(100, 'after the fault');
     $ledger->stop;
@@ -250,7 +283,7 @@ sub start_crowd {
     my @nodes = map { $cluster->node($_) } $cluster->names;
     my $conninfo = sprintf 'host=%s port=%s user=app dbname=postgres target_session_attrs=read-write',
         map { my $key = $_; join ',', map { $_->{$key} } @nodes } qw(host port);
-    $cluster->start_program('crowd', $cluster->dir . '/crowd', $conninfo, $sessions);
+    $crowd = $cluster->start_program('crowd', $cluster->dir . '/crowd', $conninfo, $sessions);
 }
 
 # What pg_ha's processes take while nobody writes: percent of a core and kB of memory, of the primary and of a standby (median).
