@@ -65,7 +65,7 @@ sub readmitted {
 my %damage = (
     missing => sub { unlink $cluster->state_directory('paris') . '/state' or die $!; },
     corrupt => sub {
-        for my $file (grep { $_ ne $cluster->secret('paris') } glob $cluster->state_directory('paris') . '/*') {
+        for my $file (grep { -f && $_ ne $cluster->secret('paris') } glob $cluster->state_directory('paris') . '/*') {
             open my $out, '+<', $file or die "$file: $!";
             print $out 'garbage' x 20000;
         }
