@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The requests of a client that have no answer yet. A request is all messages up to a Sync, a Query or a FunctionCall,
-// and its answer ends with ReadyForQuery. Where that pairing is in doubt, tracking ends for good: a request that is
+// and its answer ends with ReadyForQuery. Where that pairing is in doubt, tracking stops: a request that is
 // wrongly taken for unanswered could be sent twice.
 #pragma once
 
