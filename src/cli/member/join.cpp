@@ -323,12 +323,12 @@ std::string make_member(const Steps &steps, Join &join, Undo &undo) {
     return slot;
 }
 
-// This server streams, and votes unless the number of voters would be even.
+// This server streams or is the primary by now, and votes unless the number of voters would be even.
 bool has_joined(const Answer &cluster, const Answer &members) {
     const int voters = std::atoi(cluster.text(0, "voters").c_str());
     int all = 0; // who may vote
     for (std::size_t row = 0; row < members.rows(); row++) {
-        if (members.is_true(row, "is_self") && !members.is_true(row, "streaming"))
+        if (members.is_true(row, "is_self") && !members.is_true(row, "streaming") && !members.is_true(row, "is_primary"))
             return false;
         all += !only_reads(members, row);
     }
