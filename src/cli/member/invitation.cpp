@@ -159,6 +159,7 @@ Invitation get_invitation(const std::string &file, const std::string &host, cons
         return pasted_invitation(from_standard_input());
     if (!file.empty()) {
         try {
+            const AsRoot root; // the file may be root's alone
             return pasted_invitation(os::read_limited(file, invitation_bytes_max));
         } catch (const std::system_error &error) {
             throw Failure("could not read the invitation from \"" + file + "\": " + error.code().message());

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "join.hpp"
 
+#include "cli/host/account.hpp"
 #include "cli/host/libraries.hpp"
 #include "cli/host/programs.hpp"
 #include "clone_target.hpp"
@@ -11,6 +12,7 @@
 #include "invitation.hpp"
 #include "member_router.hpp"
 #include "net/addresses.hpp"
+#include "net/secret.hpp"
 #include "new_server.hpp"
 #include "cli/host/reach.hpp"
 #include "os/descriptor.hpp"
@@ -20,11 +22,13 @@
 #include "cli/cluster/status.hpp"
 #include "server_options.hpp"
 #include "set_aside.hpp"
+#include "unattended.hpp"
 
 #include <algorithm>
 #include <array>
 #include <cstdlib>
 #include <iostream>
+#include <utility>
 
 namespace pg_ha::cli {
 
@@ -48,6 +52,9 @@ struct Join {
     std::string password_file{}, secret_file{};
     HbaChange hba{};
     ClientRules clients{}; // that the other members let in
+
+    // Only with --unattended.
+    std::vector<MemberInfo> members{};
 
     bool configured() const { return keeps_data || !server.debian.empty(); }
 };
@@ -138,6 +145,10 @@ CloneOptions clone_options(const Join &join) {
     const ReadSetting present = [&](const std::string &name) { return foreign.contains(name) ? std::nullopt : server.setting(name); };
     clone.settings = identity_settings(overlay(own, present), join.options.settings, host_name());
     clone.settings.merge(own);
+    std::string &name = clone.settings["pg_ha.node_name"];
+    const auto peer_port = static_cast<std::uint16_t>(number(overlay(clone.settings, present)("pg_ha.port").value_or("7432")));
+    if (const std::string free = free_name(name, {clone.settings["pg_ha.advertise_address"], peer_port}, join.members); free != name)
+        std::cout << "this server joins as \"" << free << "\", because an unreachable member at another address is called \"" << std::exchange(name, free) << "\"\n";
     return clone;
 }
 
@@ -332,7 +343,17 @@ bool has_joined(const Answer &cluster, const Answer &members) {
             return false;
         all += !only_reads(members, row);
     }
-    return members.rows() > 1 && voters >= (all % 2 == 1 ? all : all - 1) && (voters < 3 || cluster.is_true(0, "failover_possible"));
+    return members.rows() > 0 && voters >= (all % 2 == 1 ? all : all - 1) && (voters < 3 || cluster.is_true(0, "failover_possible") || cluster.is_true(0, "paused"));
+}
+
+// A lost member may keep this server from voting, and the cluster from being healthy, until it is removed.
+bool has_joined_beside_lost_member(const Answer &members) {
+    bool follows = false, is_one_lost = false;
+    for (std::size_t row = 0; row < members.rows(); row++) {
+        follows = follows || (members.is_true(row, "is_self") && (members.is_true(row, "streaming") || members.is_true(row, "is_primary")));
+        is_one_lost = is_one_lost || members.text(row, "liveness") == "unreachable";
+    }
+    return follows && is_one_lost;
 }
 
 // A member, or a clone that nobody has started yet.
@@ -371,7 +392,13 @@ void start_and_wait(const LocalServer &server) {
         control(server, "start");
     if (!is_running(server)) // systemd does not start a unit that is active
         throw Failure("another server runs in place of " + server.name(), "Stop it, and run the same command again.");
-    wait_and_show(server, "the server was cloned and started, but has not joined", has_joined);
+    using Clock = std::chrono::steady_clock;
+    static constexpr auto links_come_up = std::chrono::seconds(3); // until then, every member may seem lost
+    auto lost_since = Clock::time_point::max();
+    wait_and_show(server, "the server was cloned and started, but has not joined", [&lost_since](const Answer &cluster, const Answer &members) {
+        lost_since = has_joined_beside_lost_member(members) ? std::min(lost_since, Clock::now()) : Clock::time_point::max();
+        return has_joined(cluster, members) || lost_since < Clock::now() - links_come_up;
+    });
     connect_to_own_address(server);
 }
 
@@ -387,23 +414,21 @@ void tell_missing_clients(const Join &join) {
     std::cout << "Copy them to " << join.server.setting("hba_file").value_or("pg_hba.conf") << " and reload, or these clients cannot log in after a failover.\n";
 }
 
-} // namespace
-
-int run_join(const JoinOptions &options) {
-    const LocalServer server = find_local_server(options.directory);
+void start_member(const LocalServer &server, const JoinOptions &options) {
     const Steps steps(options.dry_run);
-    check_may_control(server);
-    if (done_before(server)) {
-        std::cout << server.name() << " is a member of a cluster already\n";
-        check_router(server, options, settings_of(server));
-        see_to_unit(steps, server);
-        if (!options.dry_run)
-            start_and_wait(server);
-        set_up_router(steps, server, options);
-        return exit_done;
-    }
+    std::cout << server.name() << " is a member of a cluster already\n";
+    check_router(server, options, settings_of(server));
+    see_to_unit(steps, server);
+    if (!options.dry_run)
+        start_and_wait(server);
+    set_up_router(steps, server, options);
+}
+
+void add_member(const LocalServer &server, const JoinOptions &options, const std::vector<MemberInfo> &members) {
+    const Steps steps(options.dry_run);
     check_is_empty(server);
     Join join{server, options, is_plain_standby(server), {}};
+    join.members = members;
     plan_set_aside(join);
     warn_of_state(server, options.settings);
     join.invitation = invitation_for(options);
@@ -418,6 +443,70 @@ int run_join(const JoinOptions &options) {
     if (join.configured() && !options.caller_starts && !options.dry_run)
         tell_missing_clients(join);
     set_up_router(steps, server, options);
+}
+
+JoinOptions with_host(JoinOptions options, const Endpoint &host) {
+    options.host = host.host;
+    options.port = std::to_string(host.port);
+    return options;
+}
+
+JoinOptions with_reachable_seed(const JoinOptions &options) {
+    if (options.seeds.size() < 2)
+        return options;
+    const auto found = std::ranges::find_if(options.seeds, [](const Endpoint &seed) { return why_unreachable(seed).empty(); });
+    return found == options.seeds.end() ? options : with_host(options, *found);
+}
+
+// It needs no connection to the server, which may be starting, and no standby.signal, which a crashed primary lacks.
+// A member may have deleted its invitation.
+bool is_member_at_boot(const LocalServer &server, const JoinOptions &options) {
+    if (was_cloned(server) || !os::exists(server.directory + "/PG_VERSION") || !os::exists(server.secret_file()))
+        return false;
+    if (const AsRoot root; !os::exists(options.invitation))
+        return true;
+    if (read_secret(server.secret_file()).cluster != secret_from_text(invitation_for(options).secret).cluster)
+        throw Failure(server.name() + " belongs to another cluster than the invitation",
+                      "If this server is not needed, stop it, move \"" + server.directory + "\" and \"" + server.state_directory() +
+                          "\" away, and run the same command again.");
+    return os::exists(server.directory + "/standby.signal") || os::exists(server.directory + "/pg_ha.echo");
+}
+
+void attempt_unattended(const LocalServer &server, const JoinOptions &options) {
+    if (is_member_at_boot(server, options))
+        return start_member(server, options);
+    const Invitation invitation = invitation_for(options); // at each attempt, since a rotation may renew the file
+    const std::string own = overlay(options.settings, settings_of(server))("pg_ha.replication_conninfo").value_or("");
+    Conninfo login = login_of_new_member(own, "", invitation.role, "");
+    login.set("password", invitation.password);
+    const FoundCluster found = find_cluster(options.seeds, login);
+    JoinOptions at_primary = with_host(options, found.primary);
+    at_primary.own_invitation = invitation;
+    at_primary.restart = true;
+    add_member(server, at_primary, found.members);
+}
+
+void join_unattended(const LocalServer &server, const JoinOptions &options) {
+    if (!is_member_at_boot(server, options)) { // no later attempt would pass these checks
+        check_is_empty(server);
+        invitation_for(options);
+    }
+    if (options.dry_run)
+        return attempt_unattended(server, options);
+    repeat_until_done(std::chrono::seconds(options.timeout), [&] { attempt_unattended(server, options); });
+}
+
+} // namespace
+
+int run_join(const JoinOptions &options) {
+    const LocalServer server = find_local_server(options.directory);
+    check_may_control(server);
+    if (options.unattended)
+        join_unattended(server, options);
+    else if (done_before(server))
+        start_member(server, options);
+    else
+        add_member(server, with_reachable_seed(options), {});
     return exit_done;
 }
 
@@ -429,18 +518,27 @@ JoinOptions parse_join(CommandLine &line) {
     CopyArguments copy(line, join);
     line.option("invitation", "FILE", join.invitation,
                 "output of \"pg_hactl invite\" on a member, or - for standard input (default: fetch it from HOST with ssh, or prompt for it)");
+    line.flag("unattended", join.unattended, "never prompt, find the primary through any HOST, and try again after a failure; needs --invitation");
+    line.option("timeout", "SECONDS", join.timeout, "with --unattended, give up after this time; 0 means never (default: 3600)");
     line.parse({
         .description = "pg_hactl join adds the server on this host to the cluster of HOST. It clones the data and\n"
                        "writes the necessary settings. An existing standby of that cluster keeps its data; a\n"
                        "server with other data is refused. It is safe to run the command again, for example after\n"
-                       "an interruption.",
-        .usage = {"HOST[:PORT] [--dry-run] [OPTION]..."},
-        .exit_status = "0 success, 1 refused or failed, 3 a server is unreachable,\n"
-                       "4 invalid command line.",
+                       "an interruption or at each boot. Of several hosts, one must be reachable.",
+        .usage = {"HOST[:PORT],... [--dry-run] [OPTION]...", "HOST[:PORT],... --unattended --invitation FILE [OPTION]..."},
+        .exit_status = "0 success, 1 refused or failed, 2 no primary (--unattended),\n"
+                       "3 a server is unreachable, 4 invalid command line.",
     });
     const auto place = parse_peers(where, 5432);
-    if (!place || place->size() != 1)
+    if (!place || place->empty())
         line.misuse(where.empty() ? "no member was named" : "\"" + where + "\" is not a valid host");
+    if (join.unattended && (join.invitation.empty() || join.invitation == "-"))
+        line.misuse("--unattended needs --invitation with the name of a file");
+    if (line.given("timeout") && !join.unattended)
+        line.misuse("--timeout needs --unattended");
+    if (join.invitation != "-")
+        join.invitation = absolute_if_given(join.invitation);
+    join.seeds = *place;
     join.host = place->front().host;
     join.port = std::to_string(place->front().port);
     setup.fill(line, join);

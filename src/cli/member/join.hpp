@@ -8,6 +8,7 @@
 
 #include "cli/command/command_line.hpp"
 #include "clone.hpp"
+#include "core/configuration.hpp"
 #include "invitation.hpp"
 #include "setup.hpp"
 
@@ -19,6 +20,12 @@ struct JoinOptions : SetupOptions, CopyOptions {
     std::string superuser_password;           // with it the member itself is asked for the invitation
     std::optional<Invitation> own_invitation; // of a member that joins again
     bool caller_starts = false;               // the server, when it is ready
+
+    // All hosts of the command line. One of them, or the primary that they name, becomes `host`.
+    std::vector<Endpoint> seeds;
+
+    bool unattended = false;
+    unsigned timeout = 3600; // seconds for which an unattended join tries again; 0: no limit
 };
 int run_join(const JoinOptions &options); // throws Failure
 
