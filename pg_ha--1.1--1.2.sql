@@ -49,7 +49,7 @@ FROM (VALUES ('ha_cluster_status()', 'expected_failover_time', 'interval'),
              ('ha_event_log()', 'cause_code', 'pg_catalog.text')) AS added (function, name, type)
 WHERE oid OPERATOR(pg_catalog.=) added.function::pg_catalog.regprocedure;
 CREATE OR REPLACE VIEW ha_members AS SELECT * FROM ha_status();
-COMMENT ON COLUMN ha_members.reason_codes IS 'For programs: any of rewinding, recloning, lower_limits and read_replica';
+COMMENT ON COLUMN ha_members.reason_codes IS 'For programs: any of rewinding, recloning, lower_limits, read_replica and removal_planned';
 CREATE OR REPLACE VIEW ha_events AS SELECT * FROM ha_event_log();
 CREATE OR REPLACE VIEW ha_failovers AS
     SELECT at, term, old_primary, new_primary, reason AS cause, length, at_risk, cause_code FROM ha_event_log()

@@ -231,7 +231,7 @@ std::optional<MembershipStep> removal_step(const Configuration &current, const M
         if (!member || id == facts.self)
             continue;
         MembershipStep step{current, false,
-                            member->name + (facts.unwanted.contains(id) ? " is removed by an operator"
+                            member->name + (facts.unwanted.contains(id) ? " is removed from the cluster"
                                                                         : " is removed: a node with the same name and a new identity has asked to join")};
         if (facts.unwanted.contains(id)) // a new identity of the same server stays fenced
             step.next.fences.erase(member->name);

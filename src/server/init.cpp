@@ -42,6 +42,7 @@
 #include "probes/catalog_scan.hpp"
 #include "probes/probe_log.hpp"
 #include "node/rejoin_voter.hpp"
+#include "node/removal.hpp"
 
 extern "C" {
 #include "fmgr.h"
@@ -139,6 +140,7 @@ void _PG_init(void) {
     plant_from_environment();
 #endif
     config::define_setting();
+    define_removal_timeout();
     run_settings_trial_if_requested(register_workers);
     guc_define();
     if (config::install_in_trial())

@@ -21,6 +21,7 @@ constexpr ReasonForms reason_forms[] = {
     {Reason::rejoining, "recloning", "is being cloned anew"},
     {Reason::lower_limits, "lower_limits", "not follow "},
     {Reason::read_replica, "read_replica", "pg_ha.voter is off"},
+    {Reason::removal_planned, "removal_planned", "is due for removal"},
 };
 
 } // namespace

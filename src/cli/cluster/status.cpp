@@ -84,10 +84,11 @@ std::string format_members(const View &view) {
     return format_table(rows);
 }
 
-// The progress of a rejoin is current although its member is down: the primary reports it.
+// The progress of a rejoin or a removal is current although its member is down: the primary reports it.
 std::string note_of(const Answer &members, std::size_t row) {
     const std::string reason = members.text(row, "reason");
-    const bool current = is_alive(members, row) ? role_of(members, row) != "deposed" : has_reason(members, row, Reason::rejoining);
+    const bool current = is_alive(members, row) ? role_of(members, row) != "deposed"
+                                                : has_reason(members, row, Reason::rejoining) || has_reason(members, row, Reason::removal_planned);
     return current || reason.empty() ? reason : "last known: " + reason;
 }
 

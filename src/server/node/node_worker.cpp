@@ -23,6 +23,7 @@
 #include "shared/sessions.hpp"
 #include "process.hpp"
 #include "quick_stop.hpp"
+#include "removal.hpp"
 #include "router_key_file.hpp"
 #include "snapshot.hpp"
 #include "start/recovery_limits.hpp"
@@ -288,6 +289,8 @@ void NodeWorker::write_status() {
         add_to_reason(status, links_by_secret(runtime_.without_certificate()));
         look_for_rejoins(somebody_is_away(status));
         raise_alarm(status.alarm);
+        for (const RemovalPlan::Notice &notice : remove_lost_members(*driver(), status, now))
+            membership_->control.note(note_now(notice.code, notice.text));
         if (const std::string &why = membership_->identity.why_new; status.role == Role::joining && !why.empty())
             status.reason += "; its state was not usable: " + why;
         fill_snapshot(status, now, snapshot_.get());

@@ -1,0 +1,61 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# The primary's host is destroyed under load and an empty one boots. No operator acts: the cluster has three voters
+# again, has lost no row, and survives the next failover.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use PgHaCluster;
+use PgHaCtl;
+use PgHaLedger;
+use PgHaUnattended qw(install_three join_arguments boot wait_booted destroy wait_members reason_of);
+use Test::More;
+use Time::HiRes qw(time);
+
+my $cluster = PgHaCluster->new(nodes => [qw(db1 db2 db3 db4)]);
+my $ctl = PgHaCtl->new($cluster);
+my $old = install_three($cluster, db1 => [qw(-c pg_ha.removal_timeout=1s)]);
+my @others = grep { $_ ne $old } qw(db1 db2 db3);
+my $ledger = $cluster->ledger;
+$ledger->start;
+$ledger->wait(100, 'at first');
+
+destroy($cluster, $old);
+my $primary = $cluster->wait_primary(@others);
+$cluster->poll($primary, reason_of($old), qr/^is due for removal, but no replacement has caught up/,
+    'the timeout alone removes no voter');
+$ctl->says(1, qr/^  $old: is due for removal, but no replacement/m, 'status shows why the removal waits',
+    'status', '-d', $ctl->conninfo($primary));
+
+my $booted = time;
+boot($cluster, 'db4', seeds => [ $old, @others ]);
+wait_members($cluster, $primary, "@others db4", 'the new host has taken the place of the lost one');
+$cluster->poll($primary, 'SELECT failover_possible FROM ha_cluster', 't', 'a failover is possible again');
+note(sprintf 'from the boot to three voters that can fail over: %.1f s', time - $booted);
+wait_booted($cluster, 'db4');
+$cluster->poll($primary, q{SELECT string_agg(code, ' ' ORDER BY code) FROM (SELECT DISTINCT code FROM ha_events) e}
+    . q{ WHERE code ~ 'remov'}, 'member_removed removal_planned removal_waits', 'each step has its event');
+$cluster->poll($primary, q{SELECT count(*) FROM pg_replication_slots WHERE slot_name ~ '^pg_ha_[0-9a-f]{16}$'}, '2',
+    'the slot of the lost member is dropped');
+$ledger->wait(100, 'with the new member');
+
+$cluster->kill_everything($primary);
+my $next = $cluster->wait_primary(grep { $_ ne $primary } @others, 'db4');
+$ledger->wait(100, 'after another failover', $next);
+
+$ctl->says(0, qr/is a member of a cluster already/, 'at the next boot, the same command starts a crashed primary',
+    join_arguments($cluster, $primary));
+$cluster->adopt($primary);
+$cluster->wait_standby_of($primary, $next);
+$ledger->verify($next);
+
+my @join = ('join', $cluster->addresses($old), '-D', $cluster->data($old));
+$ctl->says(4, qr/--unattended needs --invitation/, 'no prompt for an invitation', @join, '--unattended');
+$ctl->says(4, qr/--timeout needs --unattended/, '--timeout alone is refused', @join, qw(--timeout 1));
+$ctl->says(1, qr/could not read the invitation/, 'a missing invitation fails at once',
+    @join, '--unattended', '--invitation', $cluster->dir . '/missing');
+$ctl->says(3, qr/waiting: no primary was found.*error: no primary was found/s, 'it gives up after --timeout',
+    join_arguments($cluster, $old, seeds => [$old], options => [qw(--timeout 1)]));
+
+done_testing();
