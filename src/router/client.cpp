@@ -11,7 +11,7 @@ constexpr int negotiations_max = 2;        // one for GSSAPI, one for TLS
 
 } // namespace
 
-Client::Client(ClientContext &context, Socket socket, bool read_only, bool beyond_limit, std::function<void()> ended)
+Client::Client(ClientContext &context, Socket socket, Port port, bool beyond_limit, std::function<void()> ended)
     : context_(context), beyond_limit_(beyond_limit), ended_(std::move(ended)),
       login_timer_(context.cluster.dial_settings().io) {
     boost::system::error_code ignored; // the first read then fails
@@ -19,7 +19,8 @@ Client::Client(ClientContext &context, Socket socket, bool read_only, bool beyon
     const std::string address = peer.address().to_string();
     options_ = {.has_key = !context.options.key_file.empty(),
                 .keep_passwords = context.options.keep_passwords,
-                .read_only = read_only,
+                .read_only = port == Port::read,
+                .splits = port == Port::split,
                 .client_address = address.substr(0, address.find('%')),
                 .client_port = peer.port()};
     stream_.reset(std::make_shared<Stream>(std::move(socket)));

@@ -11,6 +11,8 @@
 
 namespace pg_ha::router {
 
+enum class Port { write, read, split };
+
 // What the connections of one router share.
 struct ClientContext {
     const Options &options;
@@ -24,13 +26,14 @@ struct ClientContext {
 class Client {
 public:
     // A client beyond the limit may only cancel. `ended` is called once, and must not destroy the client at once.
-    Client(ClientContext &context, Socket socket, bool read_only, bool beyond_limit, std::function<void()> ended);
+    Client(ClientContext &context, Socket socket, Port port, bool beyond_limit, std::function<void()> ended);
     Client(const Client &) = delete;
     Client &operator=(const Client &) = delete;
     ~Client() { forget_cancel_key(); }
 
     Relay *relay() { return relay_ && ended_ ? &*relay_ : nullptr; }
     bool is_read_only() const { return options_.read_only; }
+    bool splits() const { return options_.splits; }
 
 private:
     void read_startup(std::string_view bytes);

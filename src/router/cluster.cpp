@@ -65,7 +65,7 @@ std::string Cluster::describe_problems() const {
 }
 
 void Cluster::note_commit(const routing::Position &position) {
-    if (std::pair(position.timeline, position.lsn) > std::pair(newest_commit_.timeline, newest_commit_.lsn))
+    if (routing::is_before(newest_commit_, position))
         newest_commit_ = position;
 }
 

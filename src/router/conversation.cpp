@@ -130,6 +130,8 @@ void Conversation::end_answer(char status) {
 void Conversation::take_report(std::string_view body) {
     if (routing::Reached reached; routing::decode_message(body, reached)) {
         position_ = reached.position;
+    } else if (routing::Seen seen; routing::decode_message(body, seen)) {
+        seen_ = seen.position;
     } else if (routing::Mobility mobility; routing::decode_message(body, mobility)) {
         mobility_ = mobility;
     } else if (body.starts_with(routing::Settings::kind)) {

@@ -17,6 +17,7 @@ public:
     void from_client(const Piece &piece, bool was_sent, std::string &to_client);
     void from_server(const Piece &piece, std::string &to_client);
     void take_report(std::string_view body); // a routing message
+    bool holds_back(const Piece &piece) const;
 
     // ---- after the backend has failed; each concerns the first request ----
 
@@ -38,6 +39,7 @@ public:
     bool is_skipping() const { return skipping_; } // the rest of a failed request, which no server may get
     bool is_busy() const { return !requests_.queue().empty(); }
     bool in_transaction() const { return status_ != 'I'; }
+    bool has_failed_block() const { return status_ == 'E'; }
     bool client_is_inside_message() const { return answer_.inside_message; }
     routing::Pin pin() const;
     bool may_repeat() const { return mobility_.may_repeat; }
@@ -45,8 +47,10 @@ public:
     Requests &requests() { return requests_; }
     const Requests &requests() const { return requests_; }
     Statements &statements() { return statements_; }
+    const Statements &statements() const { return statements_; }
     const std::string &settings() const { return settings_; }
     const routing::Position &position() const { return position_; }
+    const routing::Position &seen() const { return seen_; }
 
 private:
     struct Answer {
@@ -59,7 +63,6 @@ private:
         bool inside_message = false;
     };
 
-    bool holds_back(const Piece &piece) const;
     void deliver(const Piece &piece, std::string &to_client);
     void note_delivery(const Piece &piece);
     void end_answer(char status);
@@ -72,6 +75,7 @@ private:
     char status_ = 'I';
     std::string settings_;
     routing::Position position_;
+    routing::Position seen_;
     routing::Mobility mobility_;
 };
 

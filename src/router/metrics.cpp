@@ -40,7 +40,7 @@ std::string metrics_text(const Topology &topology, const Counters &counters, con
     std::string out;
     put_metric(out, "primary_known", "1 if a member takes writes.", {{"", topology.primary() ? 1 : 0}});
     put_metric(out, "clients", "Open client connections.",
-               labelled("port", {{"write", clients.write}, {"read", clients.read}}));
+               labelled("port", {{"write", clients.write}, {"read", clients.read}, {"split", clients.split}}));
     put_metric(out, "waiting_clients", "Clients that wait for a server.", {{"", clients.waiting}});
     put_metric(out, "member_up", "1 if the member answers this router.", up);
     put_metric(out, "member_sessions", "Sessions on the member.", sessions);
@@ -50,6 +50,8 @@ std::string metrics_text(const Topology &topology, const Counters &counters, con
                labelled("reason", counters.sessions_ended));
     put_metric(out, "interrupted_requests_total", "Requests whose backend was lost before it answered.",
                labelled("outcome", counters.interrupted_requests));
+    put_metric(out, "split_transactions_total", "Transactions on the split port, by what a standby did with them.",
+               labelled("standby", counters.split_transactions));
     put_metric(out, "refused_total", "Clients that the router refused.", labelled("reason", counters.refused));
     return out;
 }

@@ -11,6 +11,7 @@ namespace pg_ha::router {
 struct ClientCounts {
     std::size_t write = 0;
     std::size_t read = 0;
+    std::size_t split = 0;
     std::size_t waiting = 0;
 };
 

@@ -9,6 +9,7 @@
 #include <boost/program_options.hpp>
 
 #include <charconv>
+#include <set>
 #include <sstream>
 
 namespace pg_ha::router {
@@ -31,16 +32,17 @@ program::options_description known_options() {
     add("listen", text("ADDRESS,...", "localhost"), "addresses to listen on, or *; all but loopback need --key-file");
     add("port", text("PORT", "6432"), "the port that leads to the primary");
     add("read-port", text("PORT"), "a read-only port that balances over the standbys");
+    add("split-port", text("PORT"), "a port that sends reads to a standby, and all else to the primary");
     add("metrics-port", text("PORT"), "an HTTP port for /metrics and /health");
     add("key-file", text("FILE"), "the router key, with which the servers see the clients' addresses");
     add("ssl-cert-file", text("FILE"), "the certificate for clients; needs --key-file");
     add("ssl-key-file", text("FILE"), "its private key");
     add("sslmode", text("MODE", "prefer"), "TLS to the servers: disable, prefer, require, verify-ca or verify-full");
     add("sslrootcert", text("FILE"), "the authorities for verify-ca and verify-full");
-    add("max-lag", text("MB", "16"), "the read port avoids a standby that has more WAL to replay");
-    add("zone", text("NAME"), "the read port prefers standbys with this pg_ha.zone");
+    add("max-lag", text("MB", "16"), "reads avoid a standby that has more WAL to replay");
+    add("zone", text("NAME"), "reads prefer standbys with this pg_ha.zone");
     add("tag", program::value<std::vector<std::string>>()->value_name("NAME[=VALUE]"),
-        "the read port uses only standbys with this tag; may be repeated");
+        "reads use only standbys with this tag; may be repeated");
     add("read-your-writes", "a transaction on the read port sees all earlier commits through this router");
     add("keep-passwords", "keep passwords in memory, so that sessions without SCRAM can move");
     add("wait-timeout", text("SECONDS", "10"), "how long a client waits for a server");
@@ -128,8 +130,9 @@ void read_balancing_options(const program::variables_map &given, Options &option
         }
     }
     for (const char *name : {"zone", "max-lag", "tag", "read-your-writes"})
-        if (options.read_port == 0 && given.count(name) > 0 && !given[name].defaulted())
-            throw UsageError(std::string("--") + name + " applies to the read port only", "Give --read-port too.");
+        if (options.read_port == 0 && options.split_port == 0 && given.count(name) > 0 && !given[name].defaulted())
+            throw UsageError(std::string("--") + name + " applies to reads on standbys only",
+                             "Give --read-port or --split-port too.");
 }
 
 Options options_from(const program::variables_map &given) {
@@ -142,8 +145,10 @@ Options options_from(const program::variables_map &given) {
     options.port = static_cast<std::uint16_t>(number_of(given, "port", port_max));
     options.read_port = static_cast<std::uint16_t>(number_of(given, "read-port", port_max));
     options.metrics_port = static_cast<std::uint16_t>(number_of(given, "metrics-port", port_max));
-    if (options.port == options.read_port || options.port == options.metrics_port ||
-        (options.read_port != 0 && options.read_port == options.metrics_port))
+    options.split_port = static_cast<std::uint16_t>(number_of(given, "split-port", port_max));
+    std::vector<std::uint16_t> ports = {options.port, options.read_port, options.split_port, options.metrics_port};
+    std::erase(ports, 0);
+    if (std::set(ports.begin(), ports.end()).size() < ports.size())
         throw UsageError("two of the router's ports are the same", "Give each port another number.");
     read_tls_options(given, options);
     read_balancing_options(given, options);

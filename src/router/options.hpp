@@ -26,7 +26,8 @@ struct Options {
     std::vector<Endpoint> hosts;
     std::vector<std::string> listen; // numeric addresses
     std::uint16_t port = 0;
-    std::uint16_t read_port = 0; // 0: none, as the next
+    std::uint16_t read_port = 0; // 0: none, as the next two
+    std::uint16_t split_port = 0;
     std::uint16_t metrics_port = 0;
     std::string key_file;
     std::string certificate_file;

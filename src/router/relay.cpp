@@ -18,62 +18,77 @@ std::chrono::milliseconds pause_after(int pauses) { return std::chrono::millisec
 Relay::Relay(Cluster &cluster, Counters &counters, Stream &client, const StartupPacket &startup,
              const SessionOptions &options, Handlers handlers)
     : cluster_(cluster), client_(client), session_(startup, options, counters), handlers_(std::move(handlers)),
-      read_only_(options.read_only), pause_(cluster.dial_settings().io), deadline_(cluster.dial_settings().io) {}
+      read_only_(options.read_only), link_(cluster, read_only_), pause_(cluster.dial_settings().io),
+      deadline_(cluster.dial_settings().io) {
+    if (options.splits)
+        reader_ = std::make_unique<ReaderRelay>(cluster, session_, [this] { advance(); });
+}
 
 void Relay::from_client(std::string_view bytes) {
-    if (server_ && !read_only_)
-        session_.note_server_position(server_->timeline, server_->flushed_lsn);
-    if (read_only_ && cluster_.dial_settings().options.read_your_writes)
+    if (const ServerPointer &server = link_.server(); server && !read_only_)
+        session_.note_server_position(server->timeline, server->flushed_lsn);
+    if (reader_ || (read_only_ && cluster_.dial_settings().options.read_your_writes))
         session_.require_position(cluster_.newest_commit());
     session_.from_client(bytes);
     advance();
 }
 
 void Relay::follow_topology() {
-    const Advice advice = server_ ? cluster_.topology().advice(*server_, read_only_) : Advice::stay;
-    const bool waits_in_vain = advice == Advice::leave && session_.is_waiting() && server_->contact != Contact::answers;
+    const ServerPointer &server = link_.server();
+    const Advice advice = server ? cluster_.topology().advice(*server, read_only_) : Advice::stay;
+    const bool waits_in_vain = advice == Advice::leave && session_.is_waiting() && server->contact != Contact::answers;
     if (advice == Advice::abandon || waits_in_vain) {
         session_.server_lost(Loss::silent);
-        drop_server();
+        link_.close();
     } else if (advice == Advice::leave) {
         session_.leave_server();
     }
-    if (!server_) {
+    if (!link_.server()) {
         refused_.clear();
         pause_.stop();
     }
+    if (reader_)
+        reader_->follow_topology();
     advance();
 }
 
-void Relay::leave_server() {
-    session_.leave_server();
+ServerPointer Relay::read_server() const {
+    return session_.has_reader() ? reader_->server() : read_only_ ? link_.server() : nullptr;
+}
+
+void Relay::leave_read_server() {
+    reader_ ? session_.leave_reader() : session_.leave_server();
     advance();
 }
 
 ServerPointer Relay::cancel() {
     const bool is_on_server = session_.cancel();
     advance();
-    return is_on_server ? server_ : nullptr;
+    return !is_on_server ? nullptr : session_.reader_is_answering() ? reader_->server() : link_.server();
 }
 
 // Carries out what the session wants after an event.
 void Relay::advance() {
-    if (session_.waits_for_replay() && !pause_.is_running())
-        wait_for_replay();
-    if (stream_)
-        stream_->send(session_.output.to_server);
-    if ((stream_ && !session_.has_server()) || (dialer_ && !session_.wants_server()))
-        drop_server();
-    if (session_.wants_server() && !server_ && !pause_.is_running())
-        connect();
     if (!read_only_)
         cluster_.note_commit(session_.position());
+    if (reader_)
+        reader_->advance();
+    if (session_.waits_for_replay() && !pause_.is_running())
+        wait_for_replay();
+    if (Stream *stream = link_.stream())
+        stream->send(session_.output.to_server);
+    if ((link_.stream() && !session_.has_server()) || (link_.is_dialing() && !session_.wants_server()))
+        link_.close();
+    if (session_.wants_server() && !link_.server() && !pause_.is_running())
+        connect();
     if (session_.is_logged_in() && !std::exchange(reported_login_, true))
         handlers_.logged_in();
     client_.send(session_.output.to_client);
-    client_.set_reading(session_.takes_client_data() && (!stream_ || stream_->backlog() < backlog_bytes_max));
-    if (stream_)
-        stream_->set_reading(client_.backlog() < backlog_bytes_max);
+    Stream *server = link_.stream();
+    client_.set_reading(session_.takes_client_data() && (!server || server->backlog() < backlog_bytes_max));
+    for (Stream *source : {server, reader_ ? reader_->stream() : nullptr})
+        if (source)
+            source->set_reading(client_.backlog() < backlog_bytes_max);
     update_timers();
     if (session_.has_ended() && client_.backlog() == 0)
         handlers_.ended();
@@ -94,56 +109,30 @@ void Relay::update_timers() {
 
 void Relay::connect() {
     const ServerPointer server = cluster_.topology().choose(read_only_, refused_);
-    const std::optional<Address> address = server ? cluster_.address_of(server) : std::nullopt;
-    if (!address) {
+    const auto advanced = [this] { advance(); };
+    const Link::Handlers handlers = {
+        .connected =
+            [this](const Channel &channel) {
+                dial_failure_.clear();
+                session_.server_connected(channel);
+            },
+        .dial_failed = [this](const std::string &reason) { dial_failure_ = reason; },
+        .received = [this](std::string_view bytes) { session_.from_server(bytes); },
+        .closed = [this](bool in_order) { session_.server_lost(in_order ? Loss::closed : Loss::silent); },
+        .changed = advanced};
+    if (link_.open(server, handlers)) {
+        refused_.insert(server.get());
+        probes_ = 0;
+    } else if (!std::exchange(refused_, {}).empty()) {
         // Without a server to try, only a change of the topology helps.
-        if (!std::exchange(refused_, {}).empty())
-            pause_.start(pause_after(pauses_++), [this] { advance(); });
-        return;
+        pause_.start(pause_after(pauses_++), advanced);
     }
-    server_ = server;
-    (read_only_ ? server->read_sessions : server->write_sessions)++;
-    refused_.insert(server.get());
-    probes_ = 0;
-    dialer_ = std::make_unique<Dialer>(cluster_.dial_settings(), *address, server->address.host,
-                                       [this](Dialer::Result result) { connected(std::move(result)); });
-}
-
-void Relay::connected(Dialer::Result result) {
-    dialer_.reset();
-    dial_failure_ = result.failure;
-    if (!result.stream) {
-        drop_server();
-        return advance();
-    }
-    stream_.reset(std::move(result.stream));
-    stream_->start({.received =
-                        [this](std::string_view bytes) {
-                            session_.from_server(bytes);
-                            advance();
-                        },
-                    .closed =
-                        [this](const std::string &) {
-                            session_.server_lost(stream_->peer_has_closed() ? Loss::closed : Loss::silent);
-                            advance();
-                        },
-                    .drained = [this] { advance(); }});
-    result.channel.cluster = cluster_.topology().cluster();
-    session_.server_connected(result.channel);
-    advance();
-}
-
-void Relay::drop_server() {
-    dialer_.reset();
-    stream_.reset();
-    if (const ServerPointer server = std::exchange(server_, nullptr))
-        (read_only_ ? server->read_sessions : server->write_sessions)--;
 }
 
 void Relay::wait_for_replay() {
     if (++probes_ > probes_max && session_.can_move()) {
-        cluster_.avoid(server_);
-        refused_.insert(server_.get());
+        cluster_.avoid(link_.server());
+        refused_.insert(link_.server().get());
         session_.stop_waiting_for_replay();
         return;
     }

@@ -4,8 +4,7 @@
 // the other cannot take more. Every decision about requests is the session's.
 #pragma once
 
-#include "cluster.hpp"
-#include "session.hpp"
+#include "reader_relay.hpp"
 
 namespace pg_ha::router {
 
@@ -20,24 +19,23 @@ public:
           const SessionOptions &options, Handlers handlers);
     Relay(const Relay &) = delete;
     Relay &operator=(const Relay &) = delete;
-    ~Relay() { drop_server(); }
 
     void from_client(std::string_view bytes);
     void client_drained() { advance(); }
     void follow_topology();
-    void leave_server();
+
+    // The server of the read port, or the standby of the split port. Null if there is none.
+    ServerPointer read_server() const;
+    void leave_read_server();
 
     // Returns the server to which the cancel request must go, or null.
     ServerPointer cancel();
 
     const Session &session() const { return session_; }
-    const ServerPointer &server() const { return server_; }
 
 private:
     void advance();
     void connect();
-    void connected(Dialer::Result result);
-    void drop_server();
     void update_timers();
     void wait_for_replay();
     void time_out();
@@ -49,9 +47,8 @@ private:
     bool read_only_;
     bool reported_login_ = false;
 
-    ServerPointer server_;
-    std::unique_ptr<Dialer> dialer_;
-    CloseStream stream_;
+    Link link_;
+    std::unique_ptr<ReaderRelay> reader_;
     std::set<const Server *> refused_; // since the last pause
     std::string dial_failure_;
     int pauses_ = 0;

@@ -21,6 +21,18 @@ Restoration::Restoration(const Statements &statements, bool in_transaction, std:
     }
 }
 
+Restoration::Restoration(const Statements &statements, const StatementNames &outdated, std::string &to_server) {
+    for (const std::string &name : outdated) {
+        put_message(to_server, 'C', "S" + zero_terminated(name));
+        const auto found = statements.all().find(name);
+        const bool prepares = found != statements.all().end() && found->second.message.starts_with('P');
+        if (prepares)
+            to_server += found->second.message;
+        put_message(to_server, 'S', "");
+        steps_.push_back({prepares, name, prepares ? found->second.signature : 0});
+    }
+}
+
 bool Restoration::from_server(const Piece &piece, Statements &statements, std::string &to_server) {
     if (is_done() || !piece.first)
         return true;

@@ -15,6 +15,9 @@ class Restoration {
 public:
     Restoration(const Statements &statements, bool in_transaction, std::string &to_server);
 
+    // For a backend that has all but these. It does not get statements of the SQL command PREPARE.
+    Restoration(const Statements &statements, const StatementNames &outdated, std::string &to_server);
+
     // Returns false if the session cannot go on with this backend.
     bool from_server(const Piece &piece, Statements &statements, std::string &to_server);
     bool is_done() const { return steps_.empty(); }

@@ -22,13 +22,14 @@ constexpr std::size_t http_clients_max = 32;
 constexpr std::size_t http_request_bytes_max = 8192;
 constexpr std::size_t spare_descriptors = 512;
 
-// A session needs two descriptors.
-std::size_t fit_descriptor_limit(std::size_t connections) {
+std::size_t fit_descriptor_limit(std::size_t connections, std::size_t descriptors_of_session) {
     rlimit limit{};
     getrlimit(RLIMIT_NOFILE, &limit);
     limit.rlim_cur = limit.rlim_max;
     setrlimit(RLIMIT_NOFILE, &limit);
-    const std::size_t possible = std::max<rlim_t>(limit.rlim_max, spare_descriptors + 2) / 2 - spare_descriptors / 2;
+    const std::size_t possible =
+        (std::max<rlim_t>(limit.rlim_max, spare_descriptors + descriptors_of_session) - spare_descriptors) /
+        descriptors_of_session;
     if (possible < connections)
         write_log(LogLevel::warning, "",
                   "the limit on open files allows only " + std::to_string(possible) +
@@ -43,12 +44,11 @@ public:
                                                                           .cluster = cluster_,
                                                                           .counters = counters_,
                                                                           .tls = context_for_clients(options)} {
-        listeners_.emplace_back(io_, options.listen, options.port, [this](Socket s) { accept(std::move(s), false); });
-        if (options.read_port != 0) {
-            listeners_.emplace_back(io_, options.listen, options.read_port,
-                                    [this](Socket s) { accept(std::move(s), true); });
+        listen(options.port, Port::write);
+        listen(options.read_port, Port::read);
+        listen(options.split_port, Port::split);
+        if (options.read_port != 0 || options.split_port != 0)
             balance();
-        }
         if (options.metrics_port != 0)
             listeners_.emplace_back(io_, options.listen, options.metrics_port,
                                     [this](Socket s) { accept_http(std::move(s)); });
@@ -84,7 +84,13 @@ private:
         });
     }
 
-    void accept(Socket socket, bool read_only) {
+    void listen(std::uint16_t number, Port port) {
+        if (number != 0)
+            listeners_.emplace_back(io_, context_.options.listen, number,
+                                    [this, port](Socket socket) { accept(std::move(socket), port); });
+    }
+
+    void accept(Socket socket, Port port) {
         const std::size_t limit = context_.options.connections_max;
         if (clients_.size() >= limit + spare_clients) {
             counters_.refused["too_many_clients"]++;
@@ -92,7 +98,7 @@ private:
         }
         const bool beyond_limit = clients_.size() >= limit;
         const auto place = clients_.emplace(clients_.end());
-        *place = std::make_unique<Client>(context_, std::move(socket), read_only, beyond_limit, [this, place] {
+        *place = std::make_unique<Client>(context_, std::move(socket), port, beyond_limit, [this, place] {
             boost::asio::post(io_, [this, place] { clients_.erase(place); });
         });
     }
@@ -112,12 +118,13 @@ private:
         const auto [least, most] = std::ranges::minmax(topology.read_servers(), {}, &Server::read_sessions);
         std::size_t moves = ((most->read_sessions - least->read_sessions) / 2 + 9) / 10;
         for (const std::unique_ptr<Client> &client : clients_) {
-            Relay *relay = client->is_read_only() ? client->relay() : nullptr;
-            if (relay == nullptr || !relay->server() || !relay->session().can_move())
+            Relay *relay = client->relay();
+            const ServerPointer server = relay != nullptr ? relay->read_server() : nullptr;
+            if (!server || !relay->session().can_move())
                 continue;
-            const bool is_excess = moves > 0 && relay->server() == most;
-            if (is_excess || topology.advice(*relay->server(), true) != Advice::stay)
-                relay->leave_server();
+            const bool is_excess = moves > 0 && server == most;
+            if (is_excess || topology.advice(*server, true) != Advice::stay)
+                relay->leave_read_server();
             moves -= is_excess ? 1 : 0;
         }
     }
@@ -125,7 +132,7 @@ private:
     ClientCounts count_clients() {
         ClientCounts counts;
         for (const std::unique_ptr<Client> &client : clients_) {
-            (client->is_read_only() ? counts.read : counts.write)++;
+            (client->is_read_only() ? counts.read : client->splits() ? counts.split : counts.write)++;
             counts.waiting += client->relay() != nullptr && client->relay()->session().is_waiting() ? 1 : 0;
         }
         return counts;
@@ -166,7 +173,7 @@ private:
 } // namespace
 
 void run_router(Options options) {
-    options.connections_max = fit_descriptor_limit(options.connections_max);
+    options.connections_max = fit_descriptor_limit(options.connections_max, options.split_port != 0 ? 3 : 2);
     Router(options).run();
 }
 

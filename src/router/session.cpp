@@ -25,6 +25,10 @@ Session::Session(const StartupPacket &startup, SessionOptions options, Counters 
         parameters_ += zero_terminated("default_transaction_read_only") + zero_terminated("on");
     if (replication_)
         conversation_.requests().lose_track();
+    if (options_.splits && !replication_) {
+        split_ = std::make_unique<Split>();
+        conversation_.statements().record_changes();
+    }
 }
 
 // ---- from the client ----
@@ -37,6 +41,8 @@ void Session::from_client(std::string_view bytes) {
             break;
         client_piece(*piece);
     }
+    if (route_ != Route::primary && !has_ended())
+        route_request();
     if (client_frames_.broken() && !has_ended()) {
         counters_.refused["invalid_input"]++;
         end(is_between_transactions() ? std::optional(Error{"08P01", "invalid message length"}) : std::nullopt);
@@ -56,22 +62,25 @@ void Session::client_piece(const Piece &piece) {
     }
     if (piece.type == 'p')
         return; // a password that the server in the end did not ask for
-    if (phase_ == Phase::attached && is_between_transactions() && is_behind() && piece.first &&
-        std::string_view("cdfH").find(piece.type) == std::string_view::npos)
-        phase_ = Phase::behind;
-    const bool is_sent =
-        phase_ == Phase::attached && !conversation_.is_skipping() && (piece.first || has_message_start_);
+    if (is_between_transactions() && piece.first &&
+        std::string_view("cdfH").find(piece.type) == std::string_view::npos) {
+        if (split_ && conversation_.requests().is_tracked())
+            route_ = Route::undecided;
+        else if (phase_ == Phase::attached && is_behind())
+            phase_ = Phase::behind;
+    }
+    const bool is_sent = is_attached() && !conversation_.is_skipping() && (piece.first || has_message_start_);
     has_message_start_ = is_sent;
     if (is_sent)
         output.to_server += piece.bytes;
     conversation_.from_client(piece, is_sent, output.to_client);
-    if (phase_ != Phase::attached && !conversation_.requests().is_tracked())
+    if (!is_attached() && !conversation_.requests().is_tracked())
         end_moving("protocol", std::nullopt);
 }
 
 bool Session::takes_client_data() const {
     const Requests &requests = conversation_.requests();
-    if (phase_ == Phase::attached || conversation_.is_skipping())
+    if (is_attached() || conversation_.is_skipping())
         return requests.queue().size() < Requests::count_max;
     return requests.kept_bytes() < unsent_bytes_max;
 }
@@ -89,6 +98,8 @@ void Session::from_server(std::string_view bytes) {
             probe_piece(*piece);
         else if (phase_ == Phase::restoring)
             restoring_piece(*piece);
+        else if (phase_ == Phase::replaying)
+            replayed_piece(*piece);
         else
             login_piece(*piece);
     }
@@ -121,16 +132,27 @@ bool Session::is_shutdown_report(const Piece &piece) {
 void Session::attached_piece(const Piece &piece) {
     if (is_shutdown_report(piece))
         return;
+    const bool ends_session = piece.type == 'E' && piece.whole() && is_fatal(piece.body());
+    // idle_session_timeout must not end a session that is busy on a standby.
+    if (ends_session && split_ && (split_->primary_seems_idle || route_ == Route::reader) &&
+        error_field(piece.body(), 'C') == "57P05") {
+        end_was_announced_ = true;
+        return server_lost(Loss::closed);
+    }
+    if (route_ == Route::reader)
+        return ends_session ? end(read_error(piece.body())) : void();
     if (piece.type == routing::message_type && piece.whole() &&
         piece.body().starts_with(routing::ExternalEffects::kind))
         external_effects_ = true;
     conversation_.from_server(piece, output.to_client);
-    if (piece.type == 'E' && piece.whole() && is_fatal(piece.body())) {
+    if (ends_session) {
         conversation_.flush(output.to_client);
         end(std::nullopt);
     } else if (piece.type == 'Z') {
         ready_count_++;
         attempts_ = {};
+        if (split_)
+            split_->primary_seems_idle = false;
         if (position().timeline == search_from_.timeline)
             search_from_.lsn = std::max(search_from_.lsn, position().lsn);
     }
@@ -144,13 +166,12 @@ void Session::note_server_position(std::uint32_t timeline, std::uint64_t lsn) {
 // ---- waiting for replay ----
 
 void Session::require_position(const routing::Position &position) {
-    if (is_between_transactions())
+    if (is_between_transactions() || split_)
         required_ = position;
 }
 
 bool Session::is_behind() const {
-    return conversation_.requests().is_tracked() &&
-           std::pair(position().timeline, position().lsn) < std::pair(required_.timeline, required_.lsn);
+    return !split_ && conversation_.requests().is_tracked() && routing::is_before(position(), required_);
 }
 
 // Between transactions a Sync changes nothing, and its answer has the server's position.
@@ -177,10 +198,8 @@ void Session::probe_piece(const Piece &piece) {
 }
 
 void Session::stop_waiting_for_replay() {
-    if (phase_ == Phase::behind && can_move()) {
-        put_message(output.to_server, 'X', "");
-        disconnect();
-    }
+    if (phase_ == Phase::behind && can_move())
+        log_out();
 }
 
 // ---- other events ----
@@ -194,12 +213,18 @@ void Session::leave_if_wanted() {
     if (!wants_to_leave_ || phase_ != Phase::attached || !is_between_transactions() || !can_move() ||
         server_frames_.inside_message() || client_frames_.inside_message())
         return;
+    log_out();
+}
+
+void Session::log_out() {
+    if (!connected_)
+        return;
     put_message(output.to_server, 'X', "");
     disconnect();
 }
 
 void Session::disconnect() {
-    if (phase_ == Phase::attached || phase_ == Phase::behind)
+    if (phase_ == Phase::attached || phase_ == Phase::behind || phase_ == Phase::replaying)
         previous_ = channel_.id;
     connected_ = false;
     phase_ = Phase::detached;
@@ -209,8 +234,14 @@ bool Session::cancel() {
     if (!logged_in_ || has_ended())
         return false;
     attempts_.cancelled = conversation_.is_busy() && !conversation_.is_skipping();
-    if (phase_ == Phase::attached)
+    if (is_attached() || reader_is_answering())
         return true;
+    if (attempts_.cancelled && route_ == Route::reader) {
+        return_to_primary("skipped");
+        return false;
+    }
+    if (attempts_.cancelled && split_ && !split_->transcript.is_empty())
+        give_up_replay();
     if (attempts_.cancelled && !unresolved_ && conversation_.can_fail()) {
         conversation_.fail({"57014", "canceling statement due to user request"}, output.to_client);
         attempts_ = {};
@@ -219,7 +250,7 @@ bool Session::cancel() {
 }
 
 bool Session::is_waiting() const {
-    if (phase_ == Phase::attached || has_ended() || authentication_.awaits_client())
+    if (phase_ == Phase::attached || phase_ == Phase::replaying || has_ended() || authentication_.awaits_client())
         return false;
     return !logged_in_ || needs_backend();
 }
@@ -237,6 +268,8 @@ void Session::end(const std::optional<Error> &error) {
         put_error(output.to_client, "FATAL", *error);
     connected_ = false;
     phase_ = Phase::ended;
+    route_ = Route::primary;
+    drop_reader();
 }
 
 } // namespace pg_ha::router

@@ -11,6 +11,9 @@
 #include "conversation.hpp"
 #include "counters.hpp"
 #include "restoration.hpp"
+#include "split.hpp"
+
+#include <memory>
 
 namespace pg_ha::router {
 
@@ -18,6 +21,7 @@ struct SessionOptions {
     bool has_key = false;
     bool keep_passwords = false;
     bool read_only = false;
+    bool splits = false; // reads go to a standby
     std::string client_address{};
     std::uint16_t client_port = 0;
     bool client_uses_tls = false;
@@ -57,6 +61,22 @@ public:
 
     void time_out(const Error &error);
 
+    // ---- the second backend on the split port ----
+
+    void reader_connected(const Channel &channel);
+    void from_reader(std::string_view bytes);
+    void drop_reader();
+    void leave_reader(); // after its transaction
+    void probe_reader();
+    void stop_waiting_for_reader();
+
+    std::string to_reader;
+
+    bool wants_reader() const;
+    bool has_reader() const { return split_ && split_->reader; } // otherwise the caller closes the connection to it
+    bool reader_is_behind() const { return split_ && split_->reader && split_->reader->is_behind(); }
+    bool reader_is_answering() const { return split_ && split_->reader && split_->reader->is_answering(); }
+
     // ---- results ----
 
     Output output;
@@ -74,7 +94,8 @@ public:
     const std::optional<Error> &last_refusal() const { return last_refusal_; } // of a server, since it began to wait
 
 private:
-    enum class Phase { detached, greeting, login, restoring, attached, behind, ended };
+    enum class Phase { detached, greeting, login, restoring, replaying, attached, behind, ended };
+    enum class Route { primary, undecided, reader }; // of the first request, or the open transaction
 
     // Requests that a lost backend has not answered.
     struct Unresolved {
@@ -84,7 +105,10 @@ private:
 
     // session.cpp
     routing::Pin pin() const { return replication_ ? routing::Pin::replication : conversation_.pin(); }
-    bool needs_backend() const { return unresolved_ || (conversation_.is_busy() && !conversation_.is_skipping()); }
+    bool needs_backend() const {
+        return unresolved_ || (route_ == Route::primary && conversation_.is_busy() && !conversation_.is_skipping());
+    }
+    bool is_attached() const { return phase_ == Phase::attached && route_ == Route::primary; }
     bool is_between_transactions() const { return !conversation_.is_busy() && !conversation_.in_transaction(); }
     bool is_behind() const;
     void client_piece(const Piece &piece);
@@ -92,17 +116,32 @@ private:
     bool is_shutdown_report(const Piece &piece);
     void probe_piece(const Piece &piece);
     void disconnect();
+    void log_out();
     void leave_if_wanted();
     void end(const std::optional<Error> &error);
 
     // session_login.cpp
+    routing::Request login_request(const Channel &channel) const;
+    bool has_lost_transaction() const;
     void login_piece(const Piece &piece);
     void login_report(std::string_view body);
     void login_failed(const Error &error, std::string_view message);
     void finish_login();
     void send_resume();
     void restoring_piece(const Piece &piece);
+    void take_unseen_report(std::string_view body);
     void attach();
+
+    // session_split.cpp
+    void note_statement_changes(bool by_reader);
+    const char *obstacle_to_reading();
+    void route_request();
+    void return_to_primary(const char *reason);
+    void remember_as_declined();
+    void reader_piece(const Piece &piece);
+    void deliver_from_reader(const Piece &piece);
+    void replayed_piece(const Piece &piece);
+    void give_up_replay();
 
     // session_recovery.cpp
     void backend_failed(Loss loss);
@@ -123,6 +162,8 @@ private:
     std::string cluster_;
     routing::Position required_;
     std::optional<Error> last_refusal_;
+    std::unique_ptr<Split> split_;
+    Route route_ = Route::primary;
 
     // Of the current backend.
     bool connected_ = false;

@@ -25,11 +25,16 @@ void Session::server_connected(const Channel &channel) {
     ready_count_ = 0;
     has_outcome_ = wants_to_leave_ = probing_ = end_was_announced_ = false;
     authentication_.begin_attempt(channel);
+    output.to_server = greeting(parameters_, login_request(channel), channel_);
+}
+
+routing::Request Session::login_request(const Channel &channel) const {
     routing::Request request{.connection = channel.id,
                              .cancel_key = logged_in_ ? cancel_key_ : 0,
                              .read_only = options_.read_only,
                              .resumes = logged_in_,
-                             .keeps_passwords = options_.keep_passwords};
+                             .keeps_passwords = options_.keep_passwords,
+                             .splitting = split_ ? routing::Splitting::primary : routing::Splitting::none};
     if (options_.has_key) {
         request.client_address = options_.client_address;
         request.client_port = options_.client_port;
@@ -37,7 +42,12 @@ void Session::server_connected(const Channel &channel) {
         if (authentication_.relays())
             request.certificate = options_.certificate;
     }
-    output.to_server = greeting(parameters_, request, channel_);
+    return request;
+}
+
+// A standby's transaction is not lost while it can be replayed.
+bool Session::has_lost_transaction() const {
+    return conversation_.in_transaction() && !(split_ && !split_->transcript.is_empty());
 }
 
 void Session::login_piece(const Piece &piece) {
@@ -104,7 +114,7 @@ void Session::login_failed(const Error &error, std::string_view message) {
 }
 
 void Session::send_resume() {
-    routing::Resume resume{conversation_.settings(), position(), conversation_.in_transaction(), previous_};
+    routing::Resume resume{conversation_.settings(), position(), has_lost_transaction(), previous_};
     if (unresolved_) {
         resume.first_unanswered = unresolved_->first_request;
         resume.search_from = unresolved_->search_from;
@@ -130,17 +140,17 @@ void Session::finish_login() {
     }
     counters_.sessions_moved++;
     phase_ = Phase::restoring;
-    if (restoration_.emplace(conversation_.statements(), conversation_.in_transaction(), output.to_server).is_done())
+    if (split_)
+        split_->outdated.clear();
+    if (restoration_.emplace(conversation_.statements(), has_lost_transaction(), output.to_server).is_done())
         attach();
 }
 
 void Session::restoring_piece(const Piece &piece) {
     if (is_shutdown_report(piece) || !restoration_)
         return;
-    if (piece.type == routing::message_type && piece.whole()) {
-        external_effects_ = external_effects_ || piece.body().starts_with(routing::ExternalEffects::kind);
-        return conversation_.take_report(piece.body());
-    }
+    if (piece.type == routing::message_type && piece.whole())
+        return take_unseen_report(piece.body());
     const bool is_error = piece.type == 'E' && piece.whole();
     if ((is_error && is_fatal(piece.body())) ||
         !restoration_->from_server(piece, conversation_.statements(), output.to_server))
@@ -152,8 +162,18 @@ void Session::restoring_piece(const Piece &piece) {
         attach();
 }
 
+// For requests of the router's own, whose answers the client does not get.
+void Session::take_unseen_report(std::string_view body) {
+    external_effects_ = external_effects_ || body.starts_with(routing::ExternalEffects::kind);
+    conversation_.take_report(body);
+}
+
 void Session::attach() {
     restoration_.reset();
+    if (split_ && !split_->transcript.is_empty()) {
+        phase_ = Phase::replaying;
+        return split_->transcript.start_replay(output.to_server);
+    }
     if (needs_backend() && !conversation_.in_transaction() && is_behind()) {
         phase_ = Phase::behind;
         return;

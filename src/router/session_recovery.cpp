@@ -22,7 +22,7 @@ void Session::server_lost(Loss loss) {
     if (!connected_)
         return;
     output.to_server.clear();
-    if (phase_ == Phase::attached)
+    if (is_attached())
         return backend_failed(loss);
     disconnect();
     if (!logged_in_ && !authentication_.can_repeat())

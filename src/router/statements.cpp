@@ -36,6 +36,8 @@ void Statements::add(std::string_view name, std::string message, std::uint32_t s
 }
 
 void Statements::remove(std::string_view name) {
+    if (records_changes_ && changes_.size() <= changes_max)
+        changes_.emplace(name.substr(0, statement_name_bytes_max));
     const auto found = by_name_.find(name.substr(0, statement_name_bytes_max));
     if (found == by_name_.end())
         return;

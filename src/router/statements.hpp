@@ -5,13 +5,18 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
+#include <utility>
 
 namespace pg_ha::router {
+
+using StatementNames = std::set<std::string>;
 
 class Statements {
 public:
     static constexpr std::size_t bytes_max = std::size_t{4} * 1024 * 1024;
+    static constexpr std::size_t changes_max = 1024;
 
     struct Statement {
         std::string message;     // Parse, or a Query with PREPARE; empty: it could not be kept
@@ -30,7 +35,13 @@ public:
     const ByName &all() const { return by_name_; }
     bool can_be_restored() const;
 
+    // The names that were added or removed since the last call. With more than changes_max, some may be missing.
+    void record_changes() { records_changes_ = true; }
+    StatementNames take_changes() { return std::exchange(changes_, {}); }
+
 private:
+    StatementNames changes_;
+    bool records_changes_ = false;
     ByName by_name_;
     std::size_t bytes_ = 0;
     bool overflowed_ = false; // not even the name of a statement was kept

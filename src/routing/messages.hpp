@@ -35,9 +35,19 @@ struct Position {
     static auto fields(auto &self) { return std::tie(self.timeline, self.timeline_start, self.lsn, self.server_start); }
 };
 
+inline bool is_before(const Position &one, const Position &other) {
+    return std::tie(one.timeline, one.lsn) < std::tie(other.timeline, other.lsn);
+}
+
 // ---- from the router ----
 
 enum class Purpose : std::uint8_t { session, status, cancel };
+
+// Which of the two backends of a session on the split port.
+enum class Splitting : std::uint8_t { none, primary, standby };
+
+// "SET" of this name, to the body of a Settings in hexadecimal, replaces the settings of the standby's backend.
+inline constexpr std::string_view settings_parameter = "pg_ha.router_settings";
 
 struct Request {
     Purpose purpose = Purpose::session;
@@ -46,6 +56,7 @@ struct Request {
     bool read_only = false;
     bool resumes = false; // a Resume follows the authentication
     bool keeps_passwords = false;
+    Splitting splitting = Splitting::none;
 
     // The rest counts only with a proof.
     std::string_view client_address{};
@@ -55,8 +66,8 @@ struct Request {
 
     static auto fields(auto &self) {
         return std::tie(self.purpose, self.connection, self.cancel_key, self.read_only, self.resumes,
-                        self.keeps_passwords, self.client_address, self.client_port, self.client_uses_tls,
-                        self.certificate);
+                        self.keeps_passwords, self.splitting, self.client_address, self.client_port,
+                        self.client_uses_tls, self.certificate);
     }
 };
 
@@ -159,6 +170,26 @@ struct Reached {
     static constexpr char kind = 'L';
     Position position{};
     static auto fields(auto &self) { return std::tie(self.position); }
+};
+
+// On the split port: what the session could see on the primary. Its reads on a standby wait for that.
+struct Seen {
+    static constexpr char kind = 'V';
+    Position position{};
+    static auto fields(auto &self) { return std::tie(self.position); }
+};
+
+// On the split port: the request is for the primary, whatever answer follows.
+struct Declined {
+    static constexpr char kind = 'N';
+    static auto fields(auto &) { return std::tuple<>(); }
+};
+
+// On the split port: the standby has a read-only transaction block.
+struct ReadTransaction {
+    static constexpr char kind = 'T';
+    bool keeps_results = false; // in a snapshot, a cursor or a setting, so later answers depend on this one
+    static auto fields(auto &self) { return std::tie(self.keeps_results); }
 };
 
 // Why a session cannot move.

@@ -24,13 +24,15 @@ sub free_ports {
 }
 
 # options: further arguments. hosts: the members to name, by default all. wait => 0: it need not find a primary.
+# split => 1: it has a split port, which is a fourth port.
 sub new {
     my ($class, $cluster, %given) = @_;
     my $self = bless { cluster => $cluster, name => 'router' . ++$started }, $class;
-    @$self{qw(port read_port metrics_port)} = free_ports($cluster, 3);
+    my @ports = (qw(port read_port metrics_port), $given{split} ? 'split_port' : ());
+    @$self{@ports} = free_ports($cluster, scalar @ports);
     $self->{pid} = $cluster->start_program($self->{name}, PgHaCluster::default_bindir() . '/pg_ha_router',
         '--hosts', $cluster->addresses($given{hosts} ? @{ $given{hosts} } : $cluster->names),
-        (map { ('--' . tr/_/-/r, $self->{$_}) } qw(port read_port metrics_port)), @{ $given{options} // [] });
+        (map { ('--' . tr/_/-/r, $self->{$_}) } @ports), @{ $given{options} // [] });
     $cluster->until_true(60, "$self->{name} is ready", sub {
         $cluster->give_up("$self->{name} has exited:\n" . $self->log_text) unless PgHaCluster::is_running($self->pid);
         return ($given{wait} // 1) ? $self->metric('pg_ha_router_primary_known') : $self->metrics ne '';
@@ -40,6 +42,7 @@ sub new {
 
 sub port { return $_[0]{port}; }
 sub read_port { return $_[0]{read_port}; }
+sub split_port { return $_[0]{split_port}; }
 sub metrics_port { return $_[0]{metrics_port}; }
 sub pid { return $_[0]{pid}; }
 sub conninfo { return "host=127.0.0.1 port=$_[0]{port} user=postgres dbname=postgres"; }

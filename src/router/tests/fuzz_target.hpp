@@ -14,10 +14,13 @@ inline bool survives(std::string_view input) {
         return true;
     input.remove_prefix(startup.size);
     Counters counters;
-    Session session(startup, {.has_key = startup.user == "key", .read_only = startup.user == "read"}, counters);
+    Session session(
+        startup,
+        {.has_key = startup.user == "key", .read_only = startup.user == "read", .splits = startup.user == "split"},
+        counters);
     Framer client;
     while (input.size() >= 2) {
-        const int kind = static_cast<unsigned char>(input[0]) % 7;
+        const int kind = static_cast<unsigned char>(input[0]) % 10;
         const std::string_view bytes = input.substr(2, static_cast<unsigned char>(input[1]));
         input.remove_prefix(2 + bytes.size());
         if (kind == 0)
@@ -34,6 +37,12 @@ inline bool survives(std::string_view input) {
             session.leave_server();
         else if (kind == 6 && session.is_waiting())
             session.time_out({"57P03", "no server"});
+        else if (kind == 7 && session.wants_reader())
+            session.reader_connected({.nonce = "nonce"});
+        else if (kind == 8)
+            session.from_reader(bytes);
+        else if (kind == 9)
+            session.drop_reader();
         std::string_view sent = session.output.to_client;
         while (const std::optional<Piece> piece = client.next(sent))
             if (piece->type == routing::message_type)

@@ -14,6 +14,7 @@
 #include "shared/errcodes.hpp"
 #include "shared/shmem.hpp"
 #include "shared/wake_sources.hpp"
+#include "standby_reads.hpp"
 #include "statement_hooks.hpp"
 
 extern "C" {
@@ -72,7 +73,11 @@ bool is_due_to_server_state(int sqlstate) {
 
 int put_error(std::string_view body) {
     const int sqlstate = sqlstate_of(body);
-    const bool ends_session = error_field(body, PG_DIAG_SEVERITY_NONLOCALIZED) != "ERROR";
+    const std::string_view severity = error_field(body, PG_DIAG_SEVERITY_NONLOCALIZED);
+    const bool ends_session = severity != "ERROR";
+    // A commit record may survive a PANIC, so the router must resolve the request as after any crash.
+    if (severity == "PANIC")
+        return 0;
     if (is_due_to_server_state(sqlstate))
         send_to_router(routing::Unavailable{ends_session});
     else if (!ends_session && transaction_is_lost() && sqlstate != ERRCODE_IN_FAILED_SQL_TRANSACTION)
@@ -138,6 +143,7 @@ void routed_install() {
     PqCommMethods = &routed_methods;
     login_install();
     statement_hooks_install();
+    standby_reads_install();
 }
 
 Buffer new_buffer() {

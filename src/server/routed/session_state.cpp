@@ -45,6 +45,7 @@ Buffer current_values;
 routing::Settings reported_identity;
 routing::Mobility reported_mobility;
 routing::Position reported_position;
+routing::Position reported_as_seen;
 
 constexpr unsigned bit_of(Pin pin) { return 1U << static_cast<unsigned>(pin); }
 
@@ -181,6 +182,9 @@ void report_session_state(bool idle) {
         report_position(current_position());
     else if (const LastCommit commit = fence_last_commit(); commit.end > reported_position.lsn)
         report_position(commit_position(commit.end, commit.flushed));
+    if (idle && routed.request.splitting == routing::Splitting::primary)
+        if (const routing::Position now = current_position(); std::exchange(reported_as_seen, now) != now)
+            send_to_router(routing::Seen{now});
 }
 
 void report_position(const routing::Position &position) {

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// One connection of a session to a member, from dialing to closing. It keeps the member's count of sessions.
+#pragma once
+
+#include "cluster.hpp"
+
+namespace pg_ha::router {
+
+class Link {
+public:
+    struct Handlers {
+        std::function<void(const Channel &)> connected;
+        std::function<void(const std::string &reason)> dial_failed; // the link is closed by then
+        std::function<void(std::string_view)> received;
+        std::function<void(bool in_order)> closed;
+        std::function<void()> changed; // after each of the others, and when the backlog has been sent
+    };
+
+    Link(Cluster &cluster, bool read_only) : cluster_(cluster), read_only_(read_only) {}
+    Link(const Link &) = delete;
+    Link &operator=(const Link &) = delete;
+    ~Link() { close(); }
+
+    // False if the server is null, or no longer a member.
+    bool open(const ServerPointer &server, Handlers handlers);
+    void close();
+
+    const ServerPointer &server() const { return server_; }
+    bool is_dialing() const { return dialer_ != nullptr; }
+    Stream *stream() const { return stream_.stream.get(); }
+
+private:
+    void dialed(Dialer::Result result, const Handlers &handlers);
+
+    Cluster &cluster_;
+    bool read_only_;
+    ServerPointer server_;
+    std::unique_ptr<Dialer> dialer_;
+    CloseStream stream_;
+};
+
+} // namespace pg_ha::router

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "request_shape.hpp"
+
+#include <utility>
+
+namespace pg_ha::router {
+
+RequestShape shape_of(const Request &request, const Statements &statements) {
+    RequestShape shape;
+    const auto add_to_key = [&shape](std::string_view text) {
+        shape.key = shape.key * 31 + std::hash<std::string_view>()(text);
+    };
+    bool has_parse = false;
+    std::string_view bytes = request.bytes;
+    for (Framer frames; const std::optional<Piece> piece = frames.next(bytes);) {
+        if (!piece->first)
+            continue;
+        std::string_view body = piece->body();
+        shape.statements_run += piece->type == 'Q' || piece->type == 'B' ? 1 : 0;
+        shape.has_flush = shape.has_flush || piece->type == 'H';
+        if (piece->type == 'Q' || piece->type == 'P') {
+            add_to_key(piece->bytes);
+            has_parse = true;
+        } else if (piece->type == 'B' && !std::exchange(has_parse, false)) {
+            take_string(body); // the portal
+            if (const auto found = statements.all().find(take_string(body)); found != statements.all().end())
+                add_to_key(found->second.message);
+        }
+    }
+    return shape;
+}
+
+bool replaces_unnamed_statement(const Request &request) {
+    const std::string &bytes = request.bytes;
+    return bytes.size() > header_bytes && (bytes[0] == 'Q' || (bytes[0] == 'P' && bytes[header_bytes] == '\0'));
+}
+
+StatementNames take_needed(StatementNames &outdated, const Request &request) {
+    StatementNames needed = std::exchange(outdated, {});
+    if (replaces_unnamed_statement(request))
+        outdated.insert(needed.extract(""));
+    return needed;
+}
+
+} // namespace pg_ha::router

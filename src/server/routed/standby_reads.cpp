@@ -1,0 +1,239 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "standby_reads.hpp"
+
+#include "routed.hpp"
+#include "session_settings.hpp"
+#include "shared/compat.hpp"
+
+extern "C" {
+#include "access/htup_details.h"
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "catalog/objectaccess.h"
+#include "catalog/pg_language.h"
+#include "catalog/pg_proc.h"
+#include "commands/proclang.h"
+#include "executor/executor.h"
+#include "tcop/tcopprot.h"
+#include "tcop/utility.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+}
+
+#include <utility>
+
+namespace pg_ha {
+
+namespace {
+
+ExecutorStart_hook_type executor_start_before_reads = nullptr;
+ProcessUtility_hook_type utility_before_reads = nullptr;
+object_access_hook_type access_before_reads = nullptr;
+emit_log_hook_type log_before_reads = nullptr;
+
+bool in_read_only_block = false;
+bool block_keeps_results = false;
+bool is_declining = false;
+
+bool takes_only_reads() { return routed.logged_in && routed.request.splitting == routing::Splitting::standby; }
+
+// The message reaches the router even if a function catches the error. A client sees the error only if it has already
+// received a part of the answer.
+[[noreturn]] void decline() {
+    send_to_router(routing::Declined{});
+    is_declining = true;
+    ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+                    errmsg("the request began on a standby, but needs the primary"),
+                    errhint("Retry the transaction, or use the router's write port for it.")));
+}
+
+// Each write may pass here first, and must not fill the log.
+void before_log_entry(ErrorData *error) {
+    if (error->sqlerrcode == ERRCODE_T_R_SERIALIZATION_FAILURE && std::exchange(is_declining, false))
+        error->output_to_server = false;
+    else if (log_before_reads)
+        log_before_reads(error);
+}
+
+void keep_results_of_block() {
+    if (in_read_only_block && !std::exchange(block_keeps_results, true))
+        send_to_router(routing::ReadTransaction{true});
+}
+
+// ---- queries ----
+
+// System views describe the server that answers, and a standby's sequences are ahead of the primary's.
+bool is_same_on_all_servers(const RangeTblEntry *entry) {
+    if (!OidIsValid(entry->relid))
+        return true;
+    const char kind = entry->relkind != 0 ? entry->relkind : get_rel_relkind(entry->relid);
+    return kind != RELKIND_FOREIGN_TABLE && kind != RELKIND_SEQUENCE &&
+           (kind != RELKIND_VIEW || entry->relid >= FirstNormalObjectId);
+}
+
+bool only_reads(const PlannedStmt *planned) {
+    if (planned->commandType != CMD_SELECT || planned->hasModifyingCTE || planned->rowMarks != NIL)
+        return false;
+    ListCell *cell = nullptr;
+    foreach (cell, planned->rtable)
+        if (!is_same_on_all_servers(static_cast<const RangeTblEntry *>(lfirst(cell))))
+            return false;
+    return true;
+}
+
+// PostgreSQL gives each statement of a multi-statement query a length, except a last one without a semicolon.
+bool has_successor(const QueryDesc *query) {
+    const PlannedStmt *planned = query->plannedstmt;
+    if (query->sourceText != debug_query_string || planned->stmt_location < 0 || planned->stmt_len <= 0)
+        return false;
+    const char *rest = query->sourceText + planned->stmt_location + planned->stmt_len;
+    return rest[strspn(rest, "; \t\r\n")] != '\0';
+}
+
+void before_read(QueryDesc *query, int flags) {
+    if (takes_only_reads()) {
+        if (!RecoveryInProgress() || !only_reads(query->plannedstmt) || (!in_read_only_block && has_successor(query)))
+            decline();
+        if (IsolationUsesXactSnapshot())
+            keep_results_of_block();
+    }
+    (executor_start_before_reads ? executor_start_before_reads : standard_ExecutorStart)(query, flags);
+}
+
+// What SQL and PL/pgSQL functions do passes these hooks too. Of other stable functions, those that depend on the state
+// of the backend or the server are not parallel safe.
+bool function_only_reads(Oid function) {
+    HeapTuple row = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
+    if (!HeapTupleIsValid(row))
+        return false;
+    const auto *entry = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row));
+    const char volatility = entry->provolatile;
+    const bool is_parallel_safe = entry->proparallel == PROPARALLEL_SAFE;
+    const Oid language = entry->prolang;
+    ReleaseSysCache(row);
+    if (language == INTERNALlanguageId || language == ClanguageId)
+        return volatility == PROVOLATILE_IMMUTABLE || (volatility == PROVOLATILE_STABLE && is_parallel_safe);
+    return (volatility != PROVOLATILE_VOLATILE || in_read_only_block) &&
+           (language == SQLlanguageId || language == get_language_oid("plpgsql", true));
+}
+
+void before_function(ObjectAccessType access, Oid catalog, Oid object, int sub_object, void *argument) {
+    if (access == OAT_FUNCTION_EXECUTE && takes_only_reads()) {
+        if (object == F_SET_CONFIG && in_read_only_block)
+            keep_results_of_block();
+        else if (!function_only_reads(object))
+            decline();
+    }
+    if (access_before_reads)
+        access_before_reads(access, catalog, object, sub_object, argument);
+}
+
+// ---- utility statements ----
+
+bool begins_read_only(const TransactionStmt *begin) {
+    bool read_only = DefaultXactReadOnly;
+    ListCell *cell = nullptr;
+    foreach (cell, begin->options)
+        if (const auto *option = static_cast<DefElem *>(lfirst(cell));
+            strcmp(option->defname, "transaction_read_only") == 0)
+            read_only = reinterpret_cast<const A_Const *>(option->arg)->val.ival.ival != 0;
+    return read_only;
+}
+
+bool accept_transaction_statement(const TransactionStmt *statement) {
+    switch (statement->kind) {
+    case TRANS_STMT_BEGIN:
+    case TRANS_STMT_START:
+        if (!RecoveryInProgress() || !begins_read_only(statement))
+            return false;
+        in_read_only_block = true;
+        send_to_router(routing::ReadTransaction{false});
+        return true;
+    case TRANS_STMT_PREPARE:
+    case TRANS_STMT_COMMIT_PREPARED:
+    case TRANS_STMT_ROLLBACK_PREPARED:
+        return false;
+    default:
+        return IsTransactionBlock() || IsAbortedTransactionBlockState();
+    }
+}
+
+// A SET that outlasts the block shows in the report of the settings, which the router takes for a refusal.
+bool accept_utility(const Node *statement) {
+    switch (nodeTag(statement)) {
+    case T_TransactionStmt:
+        return accept_transaction_statement(reinterpret_cast<const TransactionStmt *>(statement));
+    case T_DeclareCursorStmt:
+        keep_results_of_block();
+        return in_read_only_block &&
+               (reinterpret_cast<const DeclareCursorStmt *>(statement)->options & CURSOR_OPT_HOLD) == 0;
+    case T_VariableSetStmt:
+    case T_FetchStmt:
+    case T_ClosePortalStmt:
+        return in_read_only_block;
+    default:
+        return false;
+    }
+}
+
+// The encoded routing::Settings of the primary's backend, or null for any other statement.
+const char *settings_in(Node *statement) {
+    auto *set = reinterpret_cast<VariableSetStmt *>(statement);
+    const bool has_settings =
+        IsA(statement, VariableSetStmt) && set->kind == VAR_SET_VALUE && set->name == routing::settings_parameter;
+    return has_settings ? ExtractSetVariableArgs(set) : nullptr;
+}
+
+// The reset is that of DISCARD ALL.
+void replace_settings(const char *hex) {
+    const std::size_t digits = strlen(hex);
+    auto *body = static_cast<char *>(palloc(digits / 2 + 1));
+    const uint64 size = hex_decode(hex, digits, body);
+    SetPGVariable("session_authorization", NIL, false);
+    SetPGVariable("role", NIL, false);
+    ResetAllOptions();
+    restore_settings({body, size});
+}
+
+void run_reading_utility(PlannedStmt *planned, const char *text, bool read_only_tree, ProcessUtilityContext context,
+                         ParamListInfo parameters, QueryEnvironment *environment, DestReceiver *destination,
+                         QueryCompletion *completion) {
+    if (takes_only_reads()) {
+        const char *settings = context == PROCESS_UTILITY_TOPLEVEL ? settings_in(planned->utilityStmt) : nullptr;
+        if (settings != nullptr)
+            return replace_settings(settings);
+        if (!accept_utility(planned->utilityStmt))
+            decline();
+    }
+    const ProcessUtility_hook_type next = utility_before_reads ? utility_before_reads : standard_ProcessUtility;
+    next(planned, text, read_only_tree, context, parameters, environment, destination, completion);
+}
+
+// ---- transactions ----
+
+void end_read_only_block(XactEvent event, void * /*argument*/) {
+    if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT)
+        in_read_only_block = block_keeps_results = is_declining = false;
+}
+
+// A function may have caught an error that only a standby raises, as for an unlogged table.
+void after_caught_error(SubXactEvent event, SubTransactionId /*own*/, SubTransactionId /*parent*/,
+                        void * /*argument*/) {
+    if (event == SUBXACT_EVENT_ABORT_SUB && takes_only_reads() && !IsAbortedTransactionBlockState())
+        send_to_router(routing::Declined{});
+}
+
+} // namespace
+
+void standby_reads_install() {
+    executor_start_before_reads = std::exchange(ExecutorStart_hook, before_read);
+    utility_before_reads = std::exchange(ProcessUtility_hook, run_reading_utility);
+    access_before_reads = std::exchange(object_access_hook, before_function);
+    log_before_reads = std::exchange(emit_log_hook, before_log_entry);
+    RegisterXactCallback(end_read_only_block, nullptr);
+    RegisterSubXactCallback(after_caught_error, nullptr);
+}
+
+} // namespace pg_ha

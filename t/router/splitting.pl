@@ -1,0 +1,184 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# The split port of pg_ha_router: what a standby answers, and that a client cannot notice it.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use PgHaCluster;
+use PgHaRouter;
+use PgHaWire qw(message simple parse run_prepared extended sync);
+use Test::More;
+
+my $cluster = PgHaCluster->new(settings => "pg_ha.lease_duration = '2s'\n");
+$cluster->start_all;
+$cluster->sql('london', <<'END');
+CREATE TABLE t (v int); INSERT INTO t VALUES (1); CREATE UNLOGGED TABLE u AS SELECT 5 AS v; CREATE SEQUENCE s;
+CREATE ROLE reporter; GRANT SELECT ON t TO reporter;
+CREATE FUNCTION place() RETURNS text STABLE LANGUAGE plpgsql AS $$ BEGIN
+    RETURN CASE current_setting('in_hot_standby') WHEN 'on' THEN 'standby' ELSE 'primary' END; END $$;
+CREATE FUNCTION volatile_place() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETURN place(); END $$;
+CREATE FUNCTION careless() RETURNS int STABLE LANGUAGE plpgsql AS $$ BEGIN
+    RETURN (SELECT v FROM u); EXCEPTION WHEN OTHERS THEN RETURN -1; END $$;
+CREATE FUNCTION noisy() RETURNS int STABLE LANGUAGE plpgsql AS $$ BEGIN RAISE NOTICE 'once'; RETURN v FROM u; END $$;
+CREATE FUNCTION slow() RETURNS void STABLE LANGUAGE plpgsql AS $$ BEGIN
+    LOOP EXIT WHEN place() = 'primary'; END LOOP; END $$;
+END
+my @standbys = qw(paris rome);
+my $router = PgHaRouter->new($cluster, split => 1, options => [qw(--wait-timeout 60)]);
+my $writer = PgHaWire->new($router->port);
+my $serial = 0;
+
+# The primary answers until the second backend has logged in, and whenever the standby is a few milliseconds late.
+sub reach_standby {
+    my ($session) = @_;
+    $cluster->until_true(60, 'a standby answers',
+        sub { $session->value('SELECT place() -- ' . ++$serial) eq 'standby' });
+    return $session;
+}
+sub session { return reach_standby(PgHaWire->new($router->split_port)); }
+
+sub transactions { return $router->metric(qq{pg_ha_router_split_transactions_total{standby="$_[0]"}}); }
+
+# Runs the steps in a new session, again if a standby was late. A step is SQL, or a reference to messages or code.
+sub answers {
+    my @steps = @_;
+    my @answers;
+    $cluster->until_true(60, 'no standby is late', sub {
+        my $session = session();
+        my $late = transactions('behind') + transactions('unavailable');
+        @answers = map { !ref ? $session->query($_) : ref eq 'CODE' ? $_->($session) : $session->request($$_) } @steps;
+        return $late == transactions('behind') + transactions('unavailable');
+    });
+    return join ' / ', @answers;
+}
+sub read_of { return "$_[0]; SELECT 1; ready " . ($_[1] // 'I'); }
+
+# -- what is a read
+for my $case (
+    [ standby => 'SELECT place() FROM t LIMIT 1' ],
+    [ standby => 'WITH a AS (SELECT count(*), now() FROM pg_class) SELECT place() FROM a' ],
+    [ primary => 'SELECT place() FROM t LIMIT 1 FOR UPDATE' ],
+    [ primary => 'WITH a AS (DELETE FROM t WHERE false) SELECT place()' ],
+    [ primary => 'SELECT volatile_place()' ],
+    [ primary => q{SELECT place() WHERE nextval('s') > 0} ],
+    [ primary => 'SELECT place() FROM s' ],
+    [ primary => 'SELECT place() FROM u' ],
+    [ primary => 'SELECT place() WHERE careless() = 5' ],
+    [ primary => 'SELECT place() WHERE pg_backend_pid() > 0' ],
+    [ primary => 'SELECT place() WHERE pg_try_advisory_xact_lock(1)' ],
+    [ primary => 'SELECT place() FROM pg_settings LIMIT 1' ])
+{
+    my ($place, $sql) = @$case;
+    is(answers($sql, \(extended($sql) . sync())), join(' / ', (read_of($place)) x 2), "the $place answers $sql");
+}
+is(answers('SELECT noisy()', sub { $_[0]->types =~ tr/N// }), read_of(5) . ' / 1', 'a notice arrives once');
+is(answers('SELECT 1 / (v - v) FROM t'), 'ERROR 22012; ready I', 'so does an error');
+like(answers('BEGIN', 'SELECT place()'), qr/primary/, 'a transaction that may write is on the primary');
+like(answers('CREATE TEMP TABLE t (v int)', 'SELECT place(), count(*) FROM t'), qr/primary\|0/,
+    'as is a session with temporary objects');
+my $big = q{SELECT repeat('x', 100000)};
+is(answers("$big || place()", "$big; DELETE FROM t WHERE false",
+        \(extended($big) . extended('DELETE FROM t WHERE false') . sync())),
+    join(' / ', read_of('100007 bytes'), ('100000 bytes; SELECT 1; DELETE 0; ready I') x 2),
+    'a write may follow a large result');
+unlike($cluster->log_text($_), qr/needs the primary/, "$_ logs no declined request")
+    for @standbys;
+
+# -- both backends have the session's state
+is(answers('SET app.tenant = 7', 'SET ROLE reporter', q{SELECT place(), current_user, current_setting('app.tenant')},
+        'DISCARD ALL', q{SELECT place(), current_user, current_setting('app.tenant', true)}) =~ s/[A-Z][^\/]*//gr,
+    '/ standby|reporter|7; / / standby|postgres|; ' =~ s/^/\/ /r, 'settings and the role follow');
+is(answers(\(parse('a', 'SELECT place()') . run_prepared('a') . sync()), 'BEGIN', \(run_prepared('a') . sync())),
+    join(' / ', read_of('standby'), 'BEGIN; ready T', read_of('primary', 'T')),
+    'the primary gets a statement that was prepared on the standby');
+is(answers(map { \($_ . sync()) } parse('a', 'SELECT 1, place()'), run_prepared('a'),
+        message('C', "Sa\0") . parse('a', 'SELECT 2, place()'), run_prepared('a')),
+    join(' / ', 'ready I', read_of('1|standby'), 'ready I', read_of('2|standby')), 'the standby gets a replaced one');
+is(answers(map { \($_ . sync()) } extended('DELETE FROM t WHERE false'), parse('b', 'BEGIN'), extended('SELECT place()'),
+        run_prepared('b'), run_prepared('')) =~ s/.* \/ //r, read_of('primary', 'T'), 'the unnamed statement follows too');
+like(answers(\(extended('SELECT 1') . sync() . extended('SELECT place()') . sync()), sub { $_[0]->answer }),
+    qr/primary/, 'a pipeline goes to the primary');
+
+# -- read-only transactions
+my $begun = 'BEGIN; ready T';
+my $insert = sub { $writer->must('INSERT INTO t VALUES (0)'); return () };
+is(answers('BEGIN READ ONLY', 'SET LOCAL app.x = 1', 'SELECT volatile_place()', 'COMMIT'),
+    "$begun / SET; ready T / " . read_of('standby', 'T') . ' / COMMIT; ready I', 'a read-only transaction is on a standby');
+like(answers('SET default_transaction_read_only = on', 'BEGIN', 'SELECT place()'), qr/standby/, 'also by default');
+is(answers('BEGIN READ ONLY', 'SET LOCAL app.x = 1', \(parse('a', 'SELECT count(*) FROM t') . run_prepared('a') . sync()),
+        $insert, q{SELECT place(), current_setting('app.x') FROM u}, \(run_prepared('a') . sync()), 'COMMIT')
+        =~ s/\b\d+; SELECT 1; ready T \/ (primary.*?) \/ \d+; SELECT 1; ready T/$1/r,
+    "$begun / SET; ready T / " . read_of('primary|1', 'T') . ' / COMMIT; ready I',
+    'it continues on the primary when it needs to');
+my @repeatable = ('BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY', 'SELECT count(*) FROM t');
+like(answers(@repeatable, 'SELECT place() FROM u'), qr/primary; SELECT 1; ready T$/,
+    'with a snapshot too, if the primary gives the same results');
+like(answers(@repeatable, $insert, 'SELECT v FROM u', 'ROLLBACK', @repeatable, 'SELECT place()'),
+    qr/ERROR 40001; ready E \/ ROLLBACK; ready I .*primary/, 'otherwise it fails, and its retry is on the primary');
+like(answers('BEGIN READ ONLY', 'DECLARE c CURSOR FOR SELECT generate_series(1, 3)', 'FETCH c', 'SELECT v FROM u',
+        'FETCH c'), qr/2; FETCH 1; ready T$/, 'a cursor keeps its position');
+like(answers('BEGIN READ ONLY', 'SET app.y = 2', 'COMMIT', 'SHOW app.y', q{SELECT current_setting('app.y'), place()}),
+    qr/COMMIT; ready I \/ 2; SHOW.* 2\|standby/, 'a SET outlasts the transaction on both servers');
+like(answers('BEGIN READ ONLY', 'INSERT INTO t VALUES (0)'), qr/ERROR 25006; ready E$/, 'a write fails as always');
+
+# -- cancels and timeouts
+like(answers(q{SET statement_timeout = '1s'}, 'SELECT slow()'), qr/ERROR 57014/, 'a timeout is not tried again');
+sub start_slow_read {
+    my $session = session()->put(simple('SELECT slow()'));
+    my $name;
+    $cluster->until_true(60, 'the read runs on a standby', sub {
+        $session->put(simple('SELECT slow()'))->answer if $session->has_input(0);
+        ($name) = grep { $cluster->sql($_, q{SELECT count(*) FROM pg_stat_activity
+            WHERE query = 'SELECT slow()' AND state = 'active'}) } @standbys;
+        return $name;
+    });
+    return ($session, $name);
+}
+my ($slow) = start_slow_read();
+$slow->cancel;
+is($slow->answer, 'ERROR 57014; ready I', 'a cancel request reaches the standby');
+{
+    my $session = session()->must(q{SET idle_session_timeout = '1s'});
+    my $pid = $session->value('SELECT pg_backend_pid()');
+    $cluster->until_true(60, 'the primary has ended the idle backend', sub {
+        return $session->must('SELECT 1') && !$writer->value("SELECT count(*) FROM pg_stat_activity WHERE pid = $pid");
+    });
+    is($session->query('DELETE FROM t WHERE false'), 'DELETE 0; ready I', 'a session that only reads is not idle');
+}
+
+# -- read your writes
+{
+    my $session = session();
+    my $before = transactions('answered');
+    my @missed = grep {
+        $writer->must("INSERT INTO t VALUES ($_)");
+        $session->value('SELECT max(v) FROM t') ne $_;
+    } 1 .. 100;
+    is("@missed", '', 'each read sees the write of another connection');
+    cmp_ok(transactions('answered'), '>', $before, 'and standbys have answered');
+    reach_standby($session);
+    $cluster->sql($_, 'SELECT pg_wal_replay_pause()') for @standbys;
+    $cluster->poll($_, 'SELECT pg_get_wal_replay_pause_state()', 'paused', "$_ has paused its replay") for @standbys;
+    $cluster->sql('london', 'INSERT INTO t VALUES (101)');
+    is($session->value('SELECT max(v), place() FROM t'), '100|standby', 'control: a write that bypasses the router');
+    is($session->value('SELECT max(v) FROM t, u'), 'ERROR 42702; ready I', 'a request goes to the primary');
+    is($session->value('SELECT max(v), place() FROM t'), '101|primary', 'what it could see there stays visible');
+    $cluster->sql($_, 'SELECT pg_wal_replay_resume()') for @standbys;
+}
+
+# -- failures
+my ($orphan, $lost) = start_slow_read();
+my @open = map { session()->must('BEGIN READ ONLY', 'SET LOCAL app.x = 3') } 1 .. 3;
+$cluster->kill_everything($lost);
+is($orphan->answer, read_of(''), 'the primary answers the read of a standby that fails');
+is($_->value(q{SELECT current_setting('app.x')}), 3, 'an open transaction goes on') for @open;
+$cluster->start($lost);
+$cluster->wait_ready('london');
+my $session = session()->must('SET app.tenant = 8');
+$cluster->kill_everything('london');
+is($session->query('INSERT INTO t VALUES (102)'), 'INSERT 0 1; ready I', 'a session survives a failover');
+is(reach_standby($session)->value(q{SELECT max(v), current_setting('app.tenant') FROM t}), '102|8',
+    'and reads on the remaining standby');
+
+done_testing();
