@@ -90,6 +90,8 @@ void resume_session() {
         confirm_wal_with_quorum(FATAL, ERRCODE_CANNOT_CONNECT_NOW);
         outcome = search_outcome(resume.previous, resume.first_unanswered, resume.search_from);
     }
+    if (outcome.verdict == routing::Verdict::committed)
+        report_position(current_position());
     send_to_router(outcome); // the client gets its answer even if the rest fails
     require_position(resume.position);
     restore_settings(resume.settings);
@@ -97,9 +99,7 @@ void resume_session() {
     ReportChangedGUCOptions();
     ExitOnAnyError = exits_on_error;
     MemoryContextSwitchTo(caller);
-    if (outcome.verdict == routing::Verdict::committed)
-        report_position(current_position());
-    else if (resume.in_transaction)
+    if (outcome.verdict != routing::Verdict::committed && resume.in_transaction)
         expect_lost_transaction();
 }
 
