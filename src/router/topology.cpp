@@ -79,8 +79,8 @@ void Topology::discover() {
     std::vector<Endpoint> wanted;
     for (const auto &peer : newest->peers) {
         const auto is_this_member = [this, &peer](const ServerPointer &server) {
-            return server->is_listed && (server->address == peer.second.address ||
-                                         (server->name == peer.first && server->cluster == cluster_));
+            return server->is_listed &&
+                   (server->address == peer.second.address || (server->name == peer.first && counts(*server)));
         };
         if (std::ranges::none_of(servers_, is_this_member) && peer.second.address.port != 0)
             wanted.push_back(peer.second.address);

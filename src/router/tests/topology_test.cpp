@@ -77,11 +77,27 @@ TEST_F(ThreeMembers, ASilentStandbyIsAbandonedOnlyIfAMemberAgrees) {
     EXPECT_EQ(topology.advice(*server(1), true), Advice::abandon);
 }
 
+TEST(Discovery, AMemberThatReplacesAListedHostUnderItsNameIsFound) {
+    Topology topology(options_of({"--hosts", "old,b"}));
+    const auto report = [&topology](std::size_t index, std::string_view name, std::string_view host_of_a) {
+        std::string members;
+        routing::encode(members, routing::ListedMember{"a", host_of_a, 5432, true});
+        topology.take_status(*topology.servers().at(index), "ours", {.name = name, .members = members});
+        topology.update();
+    };
+    report(0, "a", "private");
+    EXPECT_EQ(topology.servers().size(), 2U);
+    topology.servers().at(0)->contact = Contact::none;
+    report(1, "b", "new");
+    EXPECT_EQ(topology.servers().back()->address.host, "new");
+}
+
 TEST(Options, UnsafeOrContradictoryOnesAreRefused) {
     for (std::vector<std::string> wrong :
          std::vector<std::vector<std::string>>{{"--listen", "*"},
                                                {"--port", "70000"},
                                                {"--read-port", "6432"},
+                                               {"--split-port", "6432"},
                                                {"--wait-timeout", "10s"},
                                                {"--zone", "a"},
                                                {"--sslmode", "verify-full"},
