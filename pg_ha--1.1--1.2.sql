@@ -21,6 +21,12 @@ CREATE FUNCTION ha_set_replication_password(verifier text) RETURNS void
 COMMENT ON FUNCTION ha_set_replication_password(text) IS 'A step of pg_hactl rotate: sets the role''s SCRAM verifier';
 REVOKE ALL ON FUNCTION ha_set_replication_password(text) FROM PUBLIC;
 
+CREATE FUNCTION ha_backup_probe(repository text, marker text, keep boolean,
+    OUT version text, OUT listing text, OUT error text)
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_backup_probe(text, text, boolean) IS 'A step of pg_hactl backup setup: tests the repository here';
+REVOKE ALL ON FUNCTION ha_backup_probe(text, text, boolean) FROM PUBLIC;
+
 CREATE FUNCTION ha_fitness_status(
     OUT name text, OUT can_serve boolean, OUT can_be_promoted boolean, OUT reasons text[], OUT detail text,
     OUT promotion_time interval, OUT received_lag_bytes bigint, OUT replay_lag_bytes bigint) RETURNS SETOF record

@@ -19,6 +19,7 @@ BuildRequires: postgresql%{pgmajor}-devel protobuf-compiler protobuf-devel proto
 Requires:      postgresql%{pgmajor}-server >= %(case %{pgmajor} in (15) echo 15.13;; (16) echo 16.9;; (17) echo 17.7;; (*) echo %{pgmajor}.1;; esac)
 Recommends:    pg_ha_router
 Suggests:      curl
+Suggests:      pgbackrest
 
 %description
 One library, loaded by three or more servers: they elect a primary among

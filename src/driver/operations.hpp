@@ -44,6 +44,7 @@ inline constexpr Operation operations[] = {
     {"drill_table", "SELECT @ha_drill_table($1::text)"},
     {"rejoin", "SELECT @ha_rejoin($1::boolean) AS result"},
     {"set_replication_password", "SELECT @ha_set_replication_password($1::text)", Privilege::superuser},
+    {"backup_probe", "SELECT * FROM @ha_backup_probe($1::text, $2::text, $3::boolean)", Privilege::superuser},
     {"config_set", "SELECT @ha_config_set(VARIADIC $1::text[]) AS result", Privilege::superuser},
     {"config_reset", "SELECT @ha_config_reset(VARIADIC $1::text[]) AS result", Privilege::superuser},
     {"config_replace", "SELECT @ha_config_replace($1::text, $2::text, $3::text, $4::text) AS result",
@@ -57,6 +58,10 @@ inline constexpr Operation operations[] = {
     {"restart", "SELECT @ha_restart($1::boolean)"},
     {"config_check", "SELECT @ha_config_check()"},
     {"config_apply", "SELECT @ha_config_apply()", Privilege::superuser},
+    {"backup_record",
+     "SELECT @ha_backup_record($1::text, $2::text, $3::text, $4::text, $5::text, $6::float8, $7::float8, $8::float8,"
+     " $9::text)",
+     Privilege::superuser},
 };
 
 // Null if no operation has this name.

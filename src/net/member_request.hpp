@@ -4,7 +4,7 @@
 // encryption and must reach witnesses, and the removal of a member whose server is stopped.
 //
 // pg_hactl authenticates as a member does, sends one request in place of the greeting, and gets one reply.
-// It always dials the member's recorded address. No reply contains a secret or a password.
+// It always dials the member's recorded address. No reply contains the cluster secret or the password.
 #pragma once
 
 #include "credentials.hpp"
@@ -23,7 +23,8 @@ enum class RequestKind : std::uint8_t {
     add_password = 6,   // the value is the password, as in the next two
     prefer_password = 7,
     keep_only_password = 8,
-    remove_member = 9, // to the primary; the value is the node ID in decimal
+    remove_member = 9,    // to the primary; the value is the node ID in decimal
+    read_repository = 10, // the value is an offset and an ID (repository_transfer.hpp)
 };
 
 // Each request can be repeated.
@@ -47,7 +48,7 @@ enum class ReplyStatus : std::uint8_t {
 
 struct MemberReply {
     ReplyStatus status = ReplyStatus::done;
-    std::string text{}; // why it is not done
+    std::string text{}; // why it is not done, or what was read
 };
 
 std::string encode(const MemberRequest &request);

@@ -7,6 +7,7 @@
 //
 // With pg_ha.mode = observe there are settings and one worker, and nothing of all the rest.
 #include "config/config.hpp"
+#include "repository/repository.hpp"
 #include "routed/routed.hpp"
 #include "session/admission.hpp"
 #include "shared/compat.hpp"
@@ -141,12 +142,14 @@ void _PG_init(void) {
 #endif
     config::define_setting();
     define_removal_timeout();
+    repository_define_setting();
     run_settings_trial_if_requested(register_workers);
     guc_define();
     if (config::install_in_trial())
         return register_workers();
     if (only_observes())
         return register_worker("pg_ha observer", "pg_ha_observer_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_ConsistentState);
+    repository_export_directory();
     restart_install();
     require_server_version();
     layout_check_install();

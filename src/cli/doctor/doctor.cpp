@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "doctor.hpp"
 
+#include "backup_checks.hpp"
 #include "checkup.hpp"
 #include "cli/command/command_line.hpp"
 #include "cli/member/clone_source.hpp"
@@ -115,6 +116,7 @@ void check_running(const LocalServer &server, Report &report) {
     std::vector<ServerFacts> servers = {read_server_facts(view.asked, here, login.get("user"))};
     visit_members(view.members, login, servers, report);
     check_servers(servers, report);
+    check_backup_repository(here, view.members, report);
     check_routers(servers, report);
     check_router_key(servers.front(), server.directory, report);
 }

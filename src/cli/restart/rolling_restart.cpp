@@ -4,6 +4,8 @@
 //
 // It must never restart a server while another is down, or continue after a server has failed to start. A server
 // restarts in place for new settings. Otherwise pg_hactl runs the user's command, or prompts the user.
+#include "rolling_restart.hpp"
+
 #include "cli/cluster/connection_option.hpp"
 #include "cli/cluster/operator.hpp"
 #include "cli/cluster/reason_codes.hpp"
@@ -407,6 +409,12 @@ int RollingRestart::run() {
 }
 
 } // namespace
+
+int restart_pending_servers(const Conninfo &conninfo) {
+    RollingOptions options;
+    options.conninfo = conninfo;
+    return RollingRestart(options).run();
+}
 
 Action restart_command(CommandLine &line) {
     RollingOptions rolling;

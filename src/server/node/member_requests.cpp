@@ -2,6 +2,8 @@
 //
 // The node worker's answers to pg_hactl rotate and pg_hactl leave, which arrive at the peer port
 // (net/member_request.hpp).
+#include "net/repository_transfer.hpp"
+
 #include "node_worker.hpp"
 #include "shared/guc.hpp"
 
@@ -32,6 +34,8 @@ MemberReply NodeWorker::answer_member_request(const MemberRequest &request) {
         return {ReplyStatus::refused, "it is not a member yet"};
     if (request.kind == RequestKind::remove_member)
         return answer_removal(*driver(), request.value);
+    if (request.kind == RequestKind::read_repository)
+        return answer_for_repository(state_directory(), request.value);
     return keeper_.answer(request, {secret_file(), state_directory(), guc_replication_conninfo}, [this] {
         reload_credentials();
         return membership_->credentials.secret;

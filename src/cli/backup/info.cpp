@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "info.hpp"
+
+#include "cli/output/json.hpp"
+#include "pgbackrest.hpp"
+
+#include <algorithm>
+
+namespace pg_ha::cli {
+
+namespace {
+
+// The codes of a stanza's status.
+constexpr int stanza_ok = 0;
+constexpr int stanza_missing = 1;
+constexpr int stanza_without_backup = 2;
+constexpr int stanza_without_data = 3;
+
+constexpr std::chrono::seconds info_timeout{600};
+
+std::string info_text(const Json &object, const char *pointer) {
+    const Json value = object.value(Json::json_pointer(pointer), Json());
+    return value.is_string() ? value.get<std::string>() : "";
+}
+
+Backup backup_from(const Json &entry) {
+    Backup backup;
+    backup.label = entry.at("label");
+    backup.type = entry.at("type");
+    backup.prior = info_text(entry, "/prior");
+    backup.start = entry.at("timestamp").at("start");
+    backup.stop = entry.at("timestamp").at("stop");
+    backup.start_wal = info_text(entry, "/archive/start");
+    backup.stop_wal = info_text(entry, "/archive/stop");
+    backup.timeline = static_cast<std::uint32_t>(std::strtoul(backup.stop_wal.substr(0, 8).c_str(), nullptr, 16));
+    backup.start_lsn = info_text(entry, "/lsn/start");
+    backup.stop_lsn = info_text(entry, "/lsn/stop");
+    backup.database_bytes = entry.at("info").at("size");
+    backup.stored_bytes = entry.at("info").at("repository").at("delta");
+    backup.has_page_errors = entry.value("error", Json()) == true;
+    return backup;
+}
+
+RepositoryInfo info_from(const Json &stanza) {
+    RepositoryInfo info;
+    const int code = stanza.at("status").at("code");
+    if (code == stanza_missing || code == stanza_without_data)
+        return info;
+    if (code != stanza_ok && code != stanza_without_backup)
+        throw Failure("could not read the backup repository: " +
+                          pgbackrest_message(info_text(stanza, "/repo/0/status/message")),
+                      "Check the storage and the credentials. An encrypted repository needs its cipher-pass.");
+    const Json &current = stanza.at("db").back();
+    info.has_stanza = true;
+    info.system_identifier = current.at("system-id");
+    info.postgres_major = static_cast<int>(number(current.at("version")));
+    for (const Json &entry : stanza.at("backup"))
+        if (entry.at("database").at("id") == current.at("id"))
+            info.backups.push_back(backup_from(entry));
+    for (const Json &archive : stanza.at("archive")) {
+        if (archive.at("database").at("id") != current.at("id"))
+            continue;
+        info.archive_id = archive.at("id");
+        info.oldest_wal = info_text(archive, "/min");
+        info.newest_wal = info_text(archive, "/max");
+    }
+    return info;
+}
+
+} // namespace
+
+// The error about an encrypted file quotes its bytes.
+RepositoryInfo parse_info(const std::string &json) {
+    std::string ascii = json;
+    std::ranges::replace_if(
+        ascii, [](unsigned char c) { return c > '~' || (c < ' ' && c != '\n'); }, '?');
+    try {
+        const Json stanzas = Json::parse(ascii);
+        return stanzas.is_array() && stanzas.empty() ? RepositoryInfo{} : info_from(stanzas.at(0));
+    } catch (const Json::exception &error) {
+        throw Failure(std::string("the output of pgbackrest info was not understood: ") + error.what());
+    }
+}
+
+RepositoryInfo read_info(const Repository &repository) {
+    return parse_info(
+        run_pgbackrest(repository, {.command = "info", .arguments = {"--output=json"}, .timeout = info_timeout}));
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// What a repository holds, from "pgbackrest info". An unreadable repository must never appear as an empty one.
+#pragma once
+
+#include "repository.hpp"
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace pg_ha::cli {
+
+struct Backup {
+    std::string label; // "20261227-081500F"
+    std::string type;  // "full", "diff" or "incr"
+    std::string prior; // the label of the backup that it is based on
+
+    // In seconds since 1970, rounded down. Only a time after `stop` + 1 is sure to be restorable from this backup.
+    std::int64_t start = 0;
+    std::int64_t stop = 0;
+
+    std::uint32_t timeline = 0;
+    std::string start_wal, stop_wal; // segment names
+    std::string start_lsn, stop_lsn; // "0/3000028"
+
+    std::uint64_t database_bytes = 0; // after a restore
+    std::uint64_t stored_bytes = 0;   // what this backup has added to the repository
+    bool has_page_errors = false;
+};
+
+// Only what belongs to the stanza's current database system.
+struct RepositoryInfo {
+    bool has_stanza = false;
+    std::uint64_t system_identifier = 0;
+    int postgres_major = 0;
+    std::string archive_id;      // "15-1", the directory in archive/STANZA
+    std::vector<Backup> backups; // oldest first
+
+    // Segment names, empty if the archive is. The order is by timeline first.
+    std::string oldest_wal, newest_wal;
+};
+
+// Both throw Failure if the repository cannot be read.
+RepositoryInfo parse_info(const std::string &json);
+RepositoryInfo read_info(const Repository &repository);
+
+} // namespace pg_ha::cli

@@ -1,0 +1,226 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "pgbackrest.hpp"
+
+#include "driver/repository_file.hpp"
+#include "os/process.hpp"
+#include "os/user_text.hpp"
+
+#include <array>
+#include <cstdlib>
+#include <iostream>
+#include <pwd.h>
+#include <sstream>
+#include <sys/wait.h>
+#include <unistd.h>
+#include <utility>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr std::chrono::seconds progress_log_interval{5};
+constexpr std::chrono::seconds ssh_test_timeout{60};
+constexpr const char *host_options_variable = "PG_HA_PGBACKREST_OPTIONS";
+
+std::string find_program(const std::string &name) {
+    const char *path = std::getenv("PATH");
+    std::istringstream directories(std::string(path != nullptr ? path : "") + ":/usr/local/bin:/usr/bin");
+    for (std::string directory; std::getline(directories, directory, ':');)
+        if (directory.starts_with('/') && ::access(directory.append("/").append(name).c_str(), X_OK) == 0)
+            return directory;
+    throw Failure(name + " is not installed on this host", "Install it with the system's package manager.");
+}
+
+// They would override the configuration file, here but not in the server.
+void unset_pgbackrest_variables() {
+    std::vector<std::string> names;
+    for (char **variable = environ; *variable != nullptr; variable++)
+        if (const std::string_view text = *variable; text.starts_with("PGBACKREST_"))
+            names.emplace_back(text.substr(0, text.find('=')));
+    for (const std::string &name : names)
+        ::unsetenv(name.c_str());
+}
+
+std::string shell_word(const std::string &word) {
+    std::string quoted = "'";
+    for (const char c : word)
+        quoted += c == '\'' ? "'\\''" : std::string(1, c);
+    return quoted + "'";
+}
+
+std::string shell_words(const std::vector<std::string> &words) {
+    std::string command;
+    for (const std::string &word : words)
+        command += (command.empty() ? "" : " ") + shell_word(word);
+    return command;
+}
+
+std::vector<std::string> ssh_command(const Repository &repository, const std::string &port, const std::string &target) {
+    const std::string program = repository.option("cmd-ssh");
+    std::vector<std::string> command = {program.empty() ? "ssh" : program, "-o", "BatchMode=yes", "-o",
+                                        "LogLevel=error"};
+    if (!port.empty())
+        command.insert(command.end(), {"-p", port});
+    command.push_back(target);
+    return command;
+}
+
+// The options travel as variables through ssh's standard input, so the repository host stores no passphrase.
+std::vector<std::string> on_repository_host(const Repository &repository, const std::vector<std::string> &words) {
+    std::string variables;
+    for (const auto &[name, value] : repository.options) {
+        if (name.starts_with("repo1-host"))
+            continue;
+        variables += "PGBACKREST_";
+        for (const char c : name)
+            variables += c == '-' ? '_' : static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
+        variables.append("=").append(value).append("\n");
+    }
+    variables.pop_back();
+    ::setenv(host_options_variable, variables.c_str(), 1);
+    std::vector<std::string> ssh =
+        ssh_command(repository, repository.option("repo1-host-port"),
+                    repository.option("repo1-host-user") + "@" + repository.option("repo1-host"));
+    ssh.push_back(R"(while IFS= read -r line; do export "$line"; done; exec )" + shell_words(words));
+    return {"/bin/sh", "-c", std::string("printenv ") + host_options_variable + " | " + shell_words(ssh)};
+}
+
+// Reads pgBackRest's log at the level "detail", in which the line of each file has "(SIZE, 12.34%)".
+class CopyProgress {
+public:
+    explicit CopyProgress(std::string text) : text_(std::move(text)) {}
+
+    os::Heard hear(const std::string &line) {
+        const std::string_view level = std::string_view(line).substr(0, line.find(':'));
+        if (level.ends_with(" WARN")) {
+            end();
+            std::cerr << "WARNING:  pgBackRest:" << line.substr(level.size() + 1);
+        } else if (const std::size_t sign = line.rfind("%)"); level.ends_with(" DETAIL") && sign != std::string::npos) {
+            show(std::strtoul(line.c_str() + line.rfind(' ', sign) + 1, nullptr, 10));
+        } else if (!level.ends_with(" DETAIL") && !level.ends_with(" INFO")) {
+            return os::Heard::a_line;
+        }
+        return os::Heard::progress;
+    }
+
+    void end() {
+        if (std::exchange(has_open_line_, false))
+            std::cerr << "\n";
+    }
+
+private:
+    void show(unsigned long percent) {
+        const auto now = std::chrono::steady_clock::now();
+        if (percent == shown_percent_ || (!is_terminal_ && percent < 100 && now - shown_at_ < progress_log_interval))
+            return;
+        shown_percent_ = percent;
+        shown_at_ = now;
+        has_open_line_ = is_terminal_;
+        std::cerr << (is_terminal_ ? "\r\033[K" : "") + text_ + ": " + std::to_string(percent) + " %" +
+                         (is_terminal_ ? "" : "\n");
+    }
+
+    std::string text_;
+    bool is_terminal_ = ::isatty(STDERR_FILENO) != 0;
+    bool has_open_line_ = false;
+    std::optional<unsigned long> shown_percent_;
+    std::chrono::steady_clock::time_point shown_at_{};
+};
+
+std::vector<std::string> command_for(const Repository &repository, const PgBackRestCall &call) {
+    // pgBackRest runs these two only where the repository is.
+    const bool is_remote =
+        !repository.option("repo1-host").empty() && (call.command == "backup" || call.command == "expire");
+    const std::string remote_program = repository.option("repo1-host-cmd");
+    std::vector<std::string> words = pgbackrest_command(repository);
+    if (is_remote)
+        words = {remote_program.empty() ? "pgbackrest" : remote_program, "--no-config",
+                 "--stanza=" + repository.stanza()};
+    else if (call.command.starts_with("repo-") || call.command == "check" || call.command == "verify")
+        words.pop_back(); // they refuse a lock path
+    if (!call.progress.empty())
+        words.insert(words.end(), {"--log-level-console=detail", "--log-level-stderr=off"});
+    else
+        words.insert(words.end(), {"--log-level-console=off",
+                                   call.returns_warnings ? "--log-level-stderr=warn" : "--log-level-stderr=error"});
+    words.insert(words.end(), {"--no-log-timestamp", call.command});
+    words.insert(words.end(), call.arguments.begin(), call.arguments.end());
+    return is_remote ? on_repository_host(repository, words) : words;
+}
+
+} // namespace
+
+std::string pgbackrest_message(const std::string &output) {
+    constexpr std::size_t message_bytes_max = 1500;
+    std::string message;
+    std::istringstream lines(output);
+    for (std::string line; std::getline(lines, line);) {
+        const std::string_view text = os::trim_blanks(std::string_view(line).substr(line.starts_with("P00 ") ? 4 : 0));
+        if (!text.empty() && message.size() < message_bytes_max)
+            message.append(message.empty() ? "" : "\n  ").append(text.substr(0, message_bytes_max));
+    }
+    return message;
+}
+
+std::vector<std::string> pgbackrest_command(const Repository &repository) {
+    return {find_program("pgbackrest"), "--config=" + repository.config_file(), "--stanza=" + repository.stanza(),
+            "--lock-path=" + backup_directory(repository.state_directory) + "/lock"};
+}
+
+std::string run_pgbackrest(const Repository &repository, const PgBackRestCall &call) {
+    unset_pgbackrest_variables();
+    CopyProgress progress(call.progress);
+    os::Hear hear;
+    if (!call.progress.empty())
+        hear = [&progress](const std::string &line) { return progress.hear(line); };
+    const os::Ran ran = os::run(command_for(repository, call), os::Echo::off, hear, os::Family::group, call.timeout);
+    ::unsetenv(host_options_variable);
+    progress.end();
+    if (ran.status != 0)
+        throw PgBackRestError("pgbackrest " + call.command + " failed: " + pgbackrest_message(ran.output), "",
+                              WIFEXITED(ran.status) ? WEXITSTATUS(ran.status) : -1);
+    return ran.output;
+}
+
+std::string pgbackrest_version() { return os::run({find_program("pgbackrest"), "version"}, os::Echo::off).output; }
+
+std::string system_user_name() {
+    const passwd *user = ::getpwuid(::geteuid());
+    return user != nullptr ? user->pw_name : std::to_string(::geteuid());
+}
+
+std::string version_from_repository_host(const Repository &repository, const std::string &host) {
+    const std::string user = repository.option("pg1-host-user");
+    std::vector<std::string> words = ssh_command(repository, repository.option("pg1-host-port"),
+                                                 (user.empty() ? system_user_name() : user) + "@" + host);
+    words.emplace_back("pgbackrest version");
+    const os::Ran ran =
+        os::run(on_repository_host(repository, words), os::Echo::off, {}, os::Family::group, ssh_test_timeout);
+    ::unsetenv(host_options_variable);
+    if (ran.status != 0)
+        throw Failure(pgbackrest_message(ran.output));
+    return ran.output;
+}
+
+std::string version_problem(const std::string &version_output, int postgres_major) {
+    using Version = std::array<unsigned long, 3>;
+    const std::size_t begin = version_output.find_first_of("0123456789");
+    if (!version_output.starts_with("pgBackRest ") || begin == std::string::npos)
+        return "pgBackRest is not installed";
+    const std::string number = version_output.substr(begin, version_output.find('\n') - begin);
+    Version found{};
+    std::istringstream parts(number);
+    std::string part;
+    for (std::size_t i = 0; i < found.size() && std::getline(parts, part, '.'); i++)
+        found.at(i) = std::strtoul(part.c_str(), nullptr, 10);
+    const Version needed = postgres_major <= 15   ? Version{2, 41, 0}
+                           : postgres_major == 16 ? Version{2, 46, 0}
+                           : postgres_major == 17 ? Version{2, 53, 1}
+                                                  : Version{2, 55, 0};
+    if (found >= needed)
+        return "";
+    return "pgBackRest " + number + " is too old: PostgreSQL " + std::to_string(postgres_major) + " needs 2." +
+           std::to_string(needed[1]) + (needed[2] == 0 ? "" : "." + std::to_string(needed[2])) + " or later";
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Runs pgBackRest. No command line contains a credential, and no process of pgBackRest outlives pg_hactl.
+#pragma once
+
+#include "repository.hpp"
+
+#include "client/failure.hpp"
+
+#include <chrono>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace pg_ha::cli {
+
+class PgBackRestError : public Failure {
+public:
+    PgBackRestError(const std::string &text, const std::string &hint, int code) : Failure(text, hint), code_(code) {}
+    [[nodiscard]] int code() const { return code_; } // pgBackRest's exit status
+
+private:
+    int code_;
+};
+
+struct PgBackRestCall {
+    std::string command;                  // "restore"
+    std::vector<std::string> arguments{}; // "--pg1-path=..."; the configuration, stanza and lock path are added
+
+    // For "backup" and "restore": if it is not empty, standard error shows this text with the percentage.
+    std::string progress{};
+
+    std::chrono::seconds timeout = std::chrono::hours(24 * 365);
+    bool returns_warnings = false; // as part of the output
+};
+
+// Returns its output. Throws PgBackRestError with pgBackRest's message, or Failure if it is not installed.
+std::string run_pgbackrest(const Repository &repository, const PgBackRestCall &call);
+
+// The program with its configuration and stanza, for a command of your own such as a restore_command.
+std::vector<std::string> pgbackrest_command(const Repository &repository);
+
+// pgBackRest's error output without its margins, and shortened.
+std::string pgbackrest_message(const std::string &output);
+
+// The output of "pgbackrest version" on this host. Throws Failure if it is not installed.
+std::string pgbackrest_version();
+
+// The user that pgBackRest runs as, which is the server's.
+std::string system_user_name();
+
+// The version on `host`, as the repository host gets it over SSH. Throws Failure.
+std::string version_from_repository_host(const Repository &repository, const std::string &host);
+
+// Why the pgBackRest that prints this for "pgbackrest version" cannot serve that PostgreSQL. Empty if it can.
+std::string version_problem(const std::string &version_output, int postgres_major);
+
+} // namespace pg_ha::cli

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "probe.hpp"
+
+#include "os/process.hpp"
+#include "pgbackrest.hpp"
+
+#include <iostream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr std::chrono::seconds marker_timeout{120};
+constexpr const char *own_marker = "setup";
+
+bool lists_file(const std::string &listing, const std::string &name) {
+    return ("\n" + listing).find("\n" + name + "\n") != std::string::npos;
+}
+
+struct MemberProbe {
+    std::string listing;
+    std::string problem;
+};
+
+MemberProbe probe_member(Cluster &cluster, const Address &member, const Parameters &arguments) {
+    Connection connection = cluster.connect(member);
+    const Answer answer = cluster.call(connection, "backup_probe", arguments);
+    const std::string problem = version_problem(answer.text(0, "version"), connection.session.version() / 10000);
+    return {answer.text(0, "listing"), problem.empty() ? pgbackrest_message(answer.text(0, "error")) : problem};
+}
+
+// pgBackRest backs up from the repository host, which therefore has to log in to whichever member is the primary.
+std::string way_back_problem(const Repository &repository, const Address &member) {
+    if (repository.option("repo1-host").empty())
+        return "";
+    try {
+        version_from_repository_host(repository, member.host);
+        return "";
+    } catch (const Failure &failure) {
+        return "the repository host cannot run pgBackRest as " + system_user_name() + "@" + member.host + ": " +
+               failure.what();
+    }
+}
+
+class MarkerDirectory {
+public:
+    explicit MarkerDirectory(const Repository &repository) : repository_(repository), path_("pg_ha-" + repository.id) {}
+
+    // pgBackRest only warns of an option that it does not know.
+    void create() const {
+        const std::string warnings = run("repo-put", {"--raw", path_ + "/" + own_marker}, true);
+        if (!warnings.empty())
+            throw Failure("pgBackRest does not accept the options: " + pgbackrest_message(warnings));
+    }
+
+    [[nodiscard]] std::string list() const { return run("repo-ls", {path_}, false); }
+
+    void remove() const { (void)run("repo-rm", {"--recurse", path_}, false); }
+
+private:
+    [[nodiscard]] std::string run(const char *command, const std::vector<std::string> &arguments, bool warnings) const {
+        return run_pgbackrest(
+            repository_,
+            {.command = command, .arguments = arguments, .timeout = marker_timeout, .returns_warnings = warnings});
+    }
+
+    const Repository &repository_;
+    std::string path_;
+};
+
+// One line for each member that fails.
+std::string exchange_markers(Cluster &cluster, const std::vector<Address> &members, const Repository &repository,
+                             const MarkerDirectory &markers) {
+    std::string problems;
+    for (std::size_t i = 0; i < members.size(); i++) {
+        const std::string marker = "member-" + std::to_string(i);
+        auto [listing, problem] = probe_member(cluster, members[i], {repository.id, marker, "false"});
+        if (problem.empty() && !lists_file(listing, own_marker))
+            problem = "it does not see a file that this host has written there, so the repository is not shared";
+        if (problem.empty() && !lists_file(markers.list(), marker))
+            problem = "this host does not see a file that it has written there, so the repository is not shared";
+        if (problem.empty())
+            problem = way_back_problem(repository, members[i]);
+        if (problem.empty())
+            std::cout << "  " << members[i].name << " reads and writes it" << std::endl;
+        else
+            problems += "\n" + members[i].name + ": " + problem;
+    }
+    return problems;
+}
+
+} // namespace
+
+void prove_shared_repository(Cluster &cluster, const std::vector<Address> &members, const Repository &repository) {
+    const MarkerDirectory markers(repository);
+    std::string problems;
+    try {
+        markers.create();
+        problems = exchange_markers(cluster, members, repository, markers);
+    } catch (const PgBackRestError &error) {
+        throw Failure("this host cannot write to " + repository.location() + ": " + error.what(),
+                      "Check the location and the credentials, and that the user " + system_user_name() +
+                          " may write there.");
+    } catch (const Failure &) {
+        markers.remove();
+        throw;
+    }
+    markers.remove();
+    if (!problems.empty())
+        throw Failure("not all members can use " + repository.location() + ":" + problems,
+                      "Each member needs a recent pgBackRest and access to the same storage, because any of them may "
+                      "become the primary.");
+}
+
+std::string archiving_problem(Cluster &cluster, const Address &member, const std::string &id, bool keep) {
+    const MemberProbe probe = probe_member(cluster, member, {id, "", keep ? "true" : "false"});
+    if (probe.problem.empty() && !lists_file(probe.listing, "archive.info"))
+        return "the stanza is missing from the repository as this member sees it";
+    return probe.problem;
+}
+
+} // namespace pg_ha::cli

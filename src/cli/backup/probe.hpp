@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Tests a repository on a member, through ha_backup_probe().
+#pragma once
+
+#include "cli/cluster/cluster.hpp"
+#include "repository.hpp"
+
+namespace pg_ha::cli {
+
+// Each member has to find a file that this host writes, and this host a file that each member writes. It leaves no file
+// in the repository or on a member. Throws Failure.
+void prove_shared_repository(Cluster &cluster, const std::vector<Address> &members, const Repository &repository);
+
+// Why this member cannot archive to the repository's stanza; empty if it can. With `keep`, it stores the configuration
+// file if it lacks it. Throws Failure if it cannot be queried.
+std::string archiving_problem(Cluster &cluster, const Address &member, const std::string &id, bool keep);
+
+} // namespace pg_ha::cli

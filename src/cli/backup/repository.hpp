@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A pgBackRest repository as this host knows it: one configuration file in the state directory
+// (driver/repository_file.hpp). The file may hold credentials, so no message quotes it.
+#pragma once
+
+#include "cli/host/local_server.hpp"
+#include "client/session.hpp"
+#include "core/configuration.hpp"
+#include "net/credentials.hpp"
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace pg_ha::cli {
+
+// pgBackRest's options by their long names, such as "repo1-path".
+using RepositoryOptions = std::map<std::string, std::string>;
+
+struct Repository {
+    std::string state_directory;
+    std::string id; // the value of pg_ha.backup_repository
+    RepositoryOptions options;
+    bool is_staged = false; // pg_hactl backup setup has yet to test it
+
+    [[nodiscard]] std::string stanza() const;
+    [[nodiscard]] std::string config_file() const;
+    [[nodiscard]] std::string option(const std::string &name) const; // empty if it is not set
+    [[nodiscard]] std::string location() const;                      // as "backup setup" takes it
+
+    // The cluster-wide settings that make the members archive to it and take backups.
+    [[nodiscard]] std::map<std::string, std::string> settings() const;
+};
+
+std::string config_text(const RepositoryOptions &options);
+
+// Nothing if the state directory has no such file.
+std::optional<Repository> read_repository(const std::string &state_directory, const std::string &id);
+
+// Throws Failure instead.
+Repository require_repository(const std::string &state_directory, const std::string &id);
+
+// The one that was set up last. It needs neither a server nor a data directory.
+std::optional<Repository> newest_repository(const std::string &state_directory);
+
+// Writes the file into this state directory, which it creates if necessary.
+Repository install_repository(const Repository &repository, const std::string &state_directory);
+
+// Gets the file from one of `peers`, unless the state directory has it. Throws Failure.
+Repository fetch_repository(const std::string &state_directory, const std::string &id, const Credentials &credentials,
+                            const std::vector<Member> &peers);
+
+// The repository that the server's settings name, or else the newest one. The server may be stopped, and its data
+// directory may be empty. Throws Failure if this host knows none.
+Repository host_repository(const LocalServer &server);
+
+// pg_ha.backup_repository on a running member; empty if backups are not set up. It needs pg_monitor.
+std::string repository_id_of(Session &member);
+
+} // namespace pg_ha::cli

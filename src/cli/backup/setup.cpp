@@ -1,0 +1,331 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// pg_hactl backup setup. All tests come first, and then one change of the cluster's configuration switches all members
+// to the repository. A refusal or an interruption therefore leaves no member with other settings than the rest.
+#include "cli/config/change.hpp"
+#include "cli/restart/rolling_restart.hpp"
+#include "driver/repository_file.hpp"
+#include "info.hpp"
+#include "os/files.hpp"
+#include "os/user_text.hpp"
+#include "pgbackrest.hpp"
+#include "probe.hpp"
+#include "setup_options.hpp"
+
+#include "cli/command/command_line.hpp"
+#include "cli/host/programs.hpp"
+
+#include <iostream>
+#include <unistd.h>
+
+namespace pg_ha::cli {
+
+namespace {
+
+// It succeeds, so that no WAL piles up while archive_mode stays on.
+constexpr const char *archive_command_when_off = ": pg_ha backups are off";
+constexpr const char *default_archive_timeout = "61s"; // an odd value, by which --off recognizes it
+
+struct BackupSetup {
+    std::string directory;
+    std::string stanza;
+    std::string secrets_file;
+    SetupChanges changes;
+    bool replace = false;
+    bool no_restart = false;
+    bool dry_run = false;
+    bool attach = false;
+    bool off = false;
+};
+
+// What the data members are running with.
+struct Archiving {
+    std::vector<Address> members;
+    bool needs_restart = false;
+    bool has_timeout = false;
+    bool has_library = false;
+};
+
+bool is_our_command(const std::string &command) {
+    return command.empty() || command == archive_command_when_off ||
+           command.find(backup_directory_variable) != std::string::npos;
+}
+
+// The other tool's command is not shown, because it may contain a password.
+void examine_member(Connection &member, bool replace, Archiving &archiving) {
+    const Answer settings = member.session.ask(
+        "SELECT name, reset_val, source = 'command line' OR sourcefile LIKE '%/postgresql.auto.conf' AS overrides"
+        " FROM pg_catalog.pg_settings WHERE name IN"
+        " ('archive_mode', 'archive_command', 'archive_library', 'archive_timeout', 'restore_command')");
+    for (std::size_t row = 0; row < settings.rows(); row++) {
+        const std::string name = settings.text(row, "name");
+        const std::string value = settings.text(row, "reset_val");
+        if (name == "archive_timeout") {
+            archiving.has_timeout = archiving.has_timeout || value != "0";
+            continue;
+        }
+        const bool is_mode = name == "archive_mode";
+        if ((is_mode && value == "on") || (name == "archive_library" && value.empty()))
+            continue;
+        archiving.needs_restart = archiving.needs_restart || is_mode;
+        archiving.has_library = archiving.has_library || name == "archive_library";
+        if (!is_mode && !replace && !is_our_command(value))
+            throw Failure("another tool has set " + name + " on " + member.name,
+                          "pg_ha also works with that tool; see docs/archiving.md. To stop using it, add --replace.");
+        if (settings.is_true(row, "overrides"))
+            throw Failure(member.name + " has its own value for " + name + ", which would override the cluster's",
+                          "Run ALTER SYSTEM RESET " + name +
+                              " there and reload, or remove it from the server's command line.");
+    }
+}
+
+Archiving examine_archiving(Cluster &cluster, bool replace) {
+    Archiving archiving;
+    Connection primary = cluster.primary();
+    const Answer members =
+        primary.session.ask("SELECT * FROM " + primary.schema + "ha_members WHERE kind = 'data' ORDER BY name");
+    for (std::size_t row = 0; row < members.rows(); row++) {
+        const Address &address = archiving.members.emplace_back(address_of(members, row));
+        try {
+            Connection member = cluster.connect(address);
+            examine_member(member, replace, archiving);
+        } catch (const Failure &failure) {
+            if (failure.status() != exit_unreachable)
+                throw;
+            throw Failure("the repository cannot be tested on " + address.name + ": " + failure.what(),
+                          "Start that member, or remove it with \"pg_hactl remove\".", exit_unreachable);
+        }
+    }
+    return archiving;
+}
+
+// Later than every ID on this host, whatever the clock says.
+std::string new_repository_id(const std::string &stanza, const std::optional<Repository> &newest) {
+    auto time = static_cast<std::uint64_t>(std::time(nullptr));
+    if (newest)
+        time = std::max(time, number(newest->id.substr(newest->stanza().size() + 1, repository_time_digits)) + 1);
+    std::string id = stanza + "-" + std::to_string(time) + "-";
+    const SecretKey random = make_secret().keys.front();
+    for (std::size_t i = 0; i < repository_random_digits; i++)
+        id += std::string_view("0123456789abcdef")[random.at(i) % 16];
+    return id;
+}
+
+// It keeps its ID if nothing changes, and is staged otherwise.
+Repository wanted_repository(const BackupSetup &setup, const LocalServer &server, const std::string &current_id) {
+    const std::string directory = server.state_directory();
+    const std::optional<Repository> newest = newest_repository(directory);
+    const std::optional<Repository> current = read_repository(directory, current_id);
+    if (!current && !current_id.empty() && setup.changes.location.empty())
+        require_repository(directory, current_id);
+    const std::optional<Repository> &present = current ? current : newest;
+    const RepositoryOptions options = changed_options(present ? present->options : RepositoryOptions{}, setup.changes);
+    const std::string stanza = !setup.stanza.empty() ? setup.stanza : present ? present->stanza() : "main";
+    if (newest && newest->options == options && newest->stanza() == stanza)
+        return *newest;
+    Repository repository = {directory, new_repository_id(stanza, newest), options, true};
+    if ((repository.location() + "/").starts_with(server.directory + "/"))
+        throw Failure("the repository must not be inside the data directory", "", exit_misused);
+    return repository;
+}
+
+// Holds the staged file for as long as the tests need it.
+class Staging {
+public:
+    explicit Staging(const Repository &repository) : path_(repository.is_staged ? repository.config_file() : "") {
+        if (repository.is_staged)
+            install_repository(repository, repository.state_directory);
+    }
+    ~Staging() {
+        if (!path_.empty())
+            ::unlink(path_.c_str());
+    }
+    Staging(const Staging &) = delete;
+    Staging &operator=(const Staging &) = delete;
+    Staging(Staging &&) = delete;
+    Staging &operator=(Staging &&) = delete;
+
+private:
+    std::string path_;
+};
+
+void require_local_pgbackrest() {
+    if (const std::string problem = version_problem(pgbackrest_version(), local_version() / 10000); !problem.empty())
+        throw Failure(problem, "Install a newer one on all members, such as the package from apt.postgresql.org.");
+}
+
+// Without a connection, pgBackRest reads only the control file, so this also works on a standby.
+void create_stanza(const Repository &repository, const LocalServer &server) {
+    try {
+        run_pgbackrest(repository, {"stanza-create", {"--no-online", "--pg1-path=" + server.directory}});
+    } catch (const PgBackRestError &error) {
+        throw Failure(error.what(), "A stanza belongs to one cluster, one major version and one passphrase. If \"" +
+                                        repository.stanza() +
+                                        "\" already exists with another, choose a new name with --stanza.");
+    }
+}
+
+void change_settings(Cluster &cluster, const std::map<std::string, std::optional<std::string>> &settings) {
+    Parameters pairs;
+    for (const auto &[name, value] : settings)
+        pairs.insert(pairs.end(), {name, value});
+    store_config(cluster, "config_set", {text_array(pairs)});
+    wait_for_config(cluster);
+}
+
+void switch_to_repository(Cluster &cluster, const Archiving &archiving, const Repository &repository) {
+    for (const Address &member : archiving.members)
+        if (const std::string problem = archiving_problem(cluster, member, repository.id, true); !problem.empty())
+            throw Failure(member.name + " cannot use the repository: " + problem,
+                          "No setting has been changed. Fix that, and run the same command again.");
+    const std::map<std::string, std::string> own = repository.settings();
+    std::map<std::string, std::optional<std::string>> settings(own.begin(), own.end());
+    if (!archiving.has_timeout)
+        settings["archive_timeout"] = default_archive_timeout;
+    if (archiving.has_library)
+        settings["archive_library"] = "";
+    change_settings(cluster, settings);
+}
+
+void turn_archive_mode_on(const LocalServer &server) {
+    std::cout << "restarting the servers one at a time, to turn archive_mode on" << std::endl;
+    try {
+        restart_pending_servers(server.conninfo());
+    } catch (const Failure &failure) {
+        throw Failure(std::string("backups are set up, but begin only after a restart: ") + failure.what(),
+                      failure.hint(), failure.status());
+    }
+}
+
+int set_up_backups(const BackupSetup &setup, const LocalServer &server) {
+    Cluster cluster(server.conninfo());
+    Connection local = cluster.connect();
+    const Repository repository = wanted_repository(setup, server, repository_id_of(local.session));
+    const Staging staging(repository);
+    Archiving archiving;
+    try {
+        require_local_pgbackrest();
+        archiving = examine_archiving(cluster, setup.replace);
+        std::cout << "testing " << repository.location() << std::endl;
+        prove_shared_repository(cluster, archiving.members, repository);
+        if (!setup.dry_run)
+            create_stanza(repository, server);
+    } catch (const Failure &failure) {
+        throw Failure(failure.what(), "Nothing has been changed. " + failure.hint(), failure.status());
+    }
+    if (setup.dry_run) {
+        std::cout << "all tests passed" << (archiving.needs_restart ? "; the servers would be restarted" : "") << "\n";
+        return exit_done;
+    }
+    switch_to_repository(cluster, archiving, repository);
+    if (archiving.needs_restart && !setup.no_restart)
+        turn_archive_mode_on(server);
+    std::cout << "backups are set up: stanza " << repository.stanza() << " in " << repository.location() << "\n";
+    if (archiving.needs_restart && setup.no_restart)
+        std::cout << "They begin after a restart. Run: pg_hactl restart --rolling\n";
+    if (setup.changes.secrets.contains("repo1-cipher-pass"))
+        std::cout << "Keep a copy of the passphrase outside the cluster. No backup can be restored without it.\n";
+    return exit_done;
+}
+
+int attach_repository(const BackupSetup &setup, const LocalServer &server) {
+    require_local_pgbackrest();
+    Repository repository = wanted_repository(setup, server, "");
+    const Staging staging(repository);
+    const RepositoryInfo info = read_info(repository);
+    if (!info.has_stanza)
+        throw Failure(repository.location() + " has no stanza \"" + repository.stanza() + "\"",
+                      "Check --repository and --stanza.");
+    repository.is_staged = false;
+    install_repository(repository, repository.state_directory);
+    std::cout << "this host now uses stanza " << repository.stanza() << " in " << repository.location()
+              << "; number of backups: " << info.backups.size() << "\n";
+    return exit_done;
+}
+
+int turn_backups_off(const LocalServer &server) {
+    Cluster cluster(server.conninfo());
+    Connection primary = cluster.primary();
+    if (repository_id_of(primary.session).empty()) {
+        std::cout << "nothing changed: backups are not set up\n";
+        return exit_done;
+    }
+    std::map<std::string, std::optional<std::string>> settings = {{repository_setting, std::nullopt}};
+    if (is_our_command(primary.session.value("SELECT reset_val FROM pg_catalog.pg_settings"
+                                             " WHERE name = 'archive_command'")))
+        settings["archive_command"] = archive_command_when_off;
+    if (is_our_command(primary.session.value("SHOW restore_command")))
+        settings["restore_command"] = std::nullopt;
+    if (primary.session.value("SHOW archive_timeout") == default_archive_timeout)
+        settings["archive_timeout"] = std::nullopt;
+    change_settings(cluster, settings);
+    std::cout << "backups and WAL archiving are off; the repository keeps what it has\n";
+    return exit_done;
+}
+
+// Root reads its file before it becomes the server's user.
+int run_backup_setup(BackupSetup setup) {
+    if (!setup.secrets_file.empty())
+        setup.changes.secrets = parse_secrets(setup.secrets_file == "-"
+                                                  ? os::read_limited(STDIN_FILENO, "standard input", secrets_bytes_max)
+                                                  : os::read_limited(setup.secrets_file, secrets_bytes_max));
+    const LocalServer server = find_local_server(setup.directory);
+    if (setup.off)
+        return turn_backups_off(server);
+    return setup.attach ? attach_repository(setup, server) : set_up_backups(setup, server);
+}
+
+void check_setup_arguments(const CommandLine &line, const BackupSetup &setup) {
+    for (const char *name : {"repository", "stanza", "secrets", "s3-endpoint", "s3-region", "keep-full", "option"})
+        if (setup.off && line.given(name))
+            line.misuse(std::string("--off cannot be combined with --") + name);
+    if (setup.off && (setup.attach || setup.changes.no_encryption))
+        line.misuse("--off cannot be combined with --attach or --no-encryption");
+    if ((setup.off || setup.attach) && (setup.dry_run || setup.replace || setup.no_restart))
+        line.misuse("--off and --attach cannot be combined with --dry-run, --replace or --no-restart");
+    if (line.given("stanza") && !is_stanza_name(setup.stanza))
+        line.misuse("--stanza takes up to 63 letters, digits, hyphens and underscores");
+    if ((line.given("repository") && setup.changes.location.empty()) ||
+        (line.given("secrets") && setup.secrets_file.empty()))
+        line.misuse("--repository and --secrets must not be empty");
+}
+
+} // namespace
+
+Action backup_setup_command(CommandLine &line) {
+    BackupSetup setup;
+    unsigned keep_full = 0;
+    line.option("pgdata,D", "DIRECTORY", setup.directory, local_directory_help);
+    line.option("repository", "LOCATION", setup.changes.location,
+                "a directory that all members share, s3://BUCKET/PATH, or ssh://USER@HOST/DIRECTORY");
+    line.option("stanza", "NAME", setup.stanza, "this cluster's name in the repository (default: main)");
+    line.option("secrets", "FILE", setup.secrets_file,
+                "lines with s3-key=, s3-key-secret= and, for encryption, cipher-pass=; - is standard input");
+    line.option("s3-endpoint", "HOST[:PORT]", setup.changes.s3_endpoint, "the S3 server (default: Amazon's)");
+    line.option("s3-region", "REGION", setup.changes.s3_region, "the bucket's region (default: us-east-1)");
+    line.option("keep-full", "COUNT", keep_full, "how many full backups to keep, with their WAL (default: 2)");
+    line.option("option,o", "NAME=VALUE", setup.changes.options,
+                "another option of pgBackRest; an empty value removes it; can be repeated");
+    line.flag("no-encryption", setup.changes.no_encryption, "drop the passphrase, for a new stanza or repository");
+    line.flag("replace", setup.replace, "replace another tool's archive_command and restore_command");
+    line.flag("no-restart", setup.no_restart, "leave the rolling restart for archive_mode to you");
+    line.flag("dry-run", setup.dry_run, "only test the members and the repository");
+    line.flag("attach", setup.attach, "only point this host at an existing repository, to restore from it");
+    line.flag("off", setup.off, "stop backups and WAL archiving");
+    line.parse({
+        .description = "pg_hactl backup setup makes all members archive WAL and take backups with pgBackRest. It\n"
+                       "first proves that they all read and write the same repository. If archive_mode is off, it\n"
+                       "ends with a rolling restart. Run it again to change an option; the others stay as they are.",
+        .usage = {"--repository LOCATION [--secrets FILE] [--keep-full COUNT]",
+                  "--attach --repository LOCATION [--stanza NAME] [--secrets FILE]", "--off"},
+        .exit_status = "0 success, 1 refused or not finished, 2 no primary, 3 a server is unreachable,\n"
+                       "4 invalid command line.",
+    });
+    check_setup_arguments(line, setup);
+    if (line.given("keep-full"))
+        setup.changes.keep_full = keep_full;
+    setup.directory = absolute_if_given(setup.directory);
+    return [setup] { return run_backup_setup(setup); };
+}
+
+} // namespace pg_ha::cli

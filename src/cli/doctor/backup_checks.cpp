@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "backup_checks.hpp"
+
+#include "cli/backup/probe.hpp"
+
+namespace pg_ha::cli {
+
+void check_backup_repository(Session &local, const Answer &members, Report &report) {
+    const std::string id = local.is_superuser() ? repository_id_of(local) : "";
+    if (id.empty())
+        return;
+    report.look("repository", "each member has pgBackRest and reads the backup repository");
+    Cluster cluster(local.conninfo());
+    for (std::size_t row = 0; row < members.rows(); row++) {
+        if (members.text(row, "kind") != "data" || members.text(row, "liveness") != "alive")
+            continue;
+        const Address member = address_of(members, row);
+        try {
+            if (const std::string problem = archiving_problem(cluster, member, id, false); !problem.empty())
+                report.find("repository", member.name, "cannot archive WAL or take backups: " + problem,
+                            "Install pgBackRest there, and give it access to the repository; see docs/backups.md.");
+        } catch (const Failure &failure) {
+            report.find("repository", member.name, std::string("was not tested: ") + failure.what(),
+                        failure.hint().empty() ? "Run pg_hactl doctor on that host." : failure.hint());
+        }
+    }
+}
+
+} // namespace pg_ha::cli

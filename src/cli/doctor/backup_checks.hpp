@@ -1,0 +1,14 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// What pg_hactl doctor reports about the backup repository. Only the primary uses it, so a standby that cannot would
+// otherwise go unnoticed until a failover.
+#pragma once
+
+#include "checkup.hpp"
+
+namespace pg_ha::cli {
+
+// Nothing unless backups are set up. `members` are the rows of ha_members.
+void check_backup_repository(Session &local, const Answer &members, Report &report);
+
+} // namespace pg_ha::cli

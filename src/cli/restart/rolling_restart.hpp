@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The rolling restart, for other subcommands that change a setting.
+#pragma once
+
+#include "client/conninfo.hpp"
+
+namespace pg_ha::cli {
+
+// As pg_hactl restart --rolling without further options. Throws Failure.
+int restart_pending_servers(const Conninfo &conninfo);
+
+} // namespace pg_ha::cli

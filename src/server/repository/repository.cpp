@@ -1,0 +1,196 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Also ha_backup_probe(), by which pg_hactl tests a repository on each member. It runs pgBackRest with the user and the
+// environment that archive_command gets.
+#include "repository.hpp"
+
+#include "driver/repository_file.hpp"
+#include "driver/state_file.hpp"
+#include "net/repository_transfer.hpp"
+#include "os/descriptor.hpp"
+#include "os/files.hpp"
+
+#include "shared/backend.hpp"
+#include "shared/entry.hpp"
+#include "shared/guc.hpp"
+#include "shared/shell.hpp"
+
+#include <array>
+#include <chrono>
+#include <sys/mman.h>
+#include <sys/wait.h>
+
+extern "C" {
+#include "access/htup_details.h"
+#include "funcapi.h"
+#include "miscadmin.h"
+#include "postmaster/interrupt.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+
+PG_FUNCTION_INFO_V1(ha_backup_probe);
+PGDLLEXPORT Datum ha_backup_probe(PG_FUNCTION_ARGS);
+}
+
+namespace pg_ha {
+
+char *guc_backup_repository = nullptr;
+
+namespace {
+
+constexpr std::chrono::seconds probe_timeout{90};
+constexpr long probe_poll_us = 5000;
+constexpr std::size_t probe_output_max = 4096;
+
+bool check_repository_id(char **value, void **, GucSource) {
+    if (**value == '\0' || is_repository_id(*value))
+        return true;
+    GUC_check_errhint("\"pg_hactl backup setup\" sets this parameter.");
+    return false;
+}
+
+std::string fetch_from_others(const std::string &id) {
+    const DurableState state = read_state(state_directory()).state;
+    const Member *self = state.configuration.find(state.node_name);
+    if (self == nullptr)
+        throw std::runtime_error("this server is not a member yet");
+    std::vector<Member> others = state.configuration.members;
+    std::erase_if(others, [self](const Member &member) { return member.name == self->name; });
+    const auto file = [](const char *name) { return std::string(GetConfigOption(name, false, false)); };
+    const CertificateFiles certificate = {file("pg_ha.ssl_cert_file"), file("pg_ha.ssl_key_file"),
+                                          file("pg_ha.ssl_ca_file")};
+    return fetch_repository_text(read_credentials({secret_file(), certificate, self->peer.host}), others, id,
+                                 [] { return ShutdownRequestPending != 0 || InterruptPending != 0; });
+}
+
+// The configuration file for one probe. One that the member does not keep is removed afterwards.
+class ProbedFile {
+public:
+    ProbedFile(const std::string &id, bool keep) : path_(repository_path(state_directory(), id)) {
+        if (os::exists(path_))
+            return;
+        std::string text = os::read_text(staged_repository_path(state_directory(), id));
+        if (text.empty())
+            text = fetch_from_others(id);
+        is_temporary_ = !keep;
+        if (is_temporary_)
+            path_ += ".probe" + std::to_string(MyProcPid);
+        write_repository_file(path_, text);
+    }
+    ~ProbedFile() {
+        if (is_temporary_)
+            ::unlink(path_.c_str());
+    }
+    ProbedFile(const ProbedFile &) = delete;
+    ProbedFile &operator=(const ProbedFile &) = delete;
+    ProbedFile(ProbedFile &&) = delete;
+    ProbedFile &operator=(ProbedFile &&) = delete;
+
+    [[nodiscard]] const std::string &path() const { return path_; }
+
+private:
+    std::string path_;
+    bool is_temporary_ = false;
+};
+
+// Returns the command's output, or throws it. The values in `variables` are never parsed by the shell.
+std::string run_probe_command(std::string command, const std::vector<std::string> &variables) {
+    const Fd output(::memfd_create("pg_ha probe", MFD_CLOEXEC));
+    const pid_t child = output.get() < 0 ? 0 : run_shell(command.data(), variables, output.get());
+    if (child == 0)
+        throw std::runtime_error("could not start a shell");
+    const auto deadline = std::chrono::steady_clock::now() + probe_timeout;
+    int status = -1;
+    while (::waitpid(child, &status, WNOHANG) == 0) {
+        if (QueryCancelPending != 0 || ProcDiePending != 0 || std::chrono::steady_clock::now() > deadline) {
+            end_shell(child);
+            throw std::runtime_error("pgBackRest did not finish in time");
+        }
+        pg_usleep(probe_poll_us);
+    }
+    std::string text = read_up_to(output.get(), probe_output_max, "the output of pgBackRest");
+    if (status != 0)
+        throw std::runtime_error(text.empty() ? "pgBackRest failed" : text);
+    return text;
+}
+
+struct Probe {
+    std::string version, listing, error;
+};
+
+// It writes only where it has found pg_hactl's marker, so it creates no directory on a host that lacks the repository.
+Probe probe_repository(const std::string &id, const std::string &marker, bool keep) {
+    const std::string pgbackrest = R"(exec pgbackrest --config="$PG_HA_FILE" --log-level-console=off )"
+                                   "--log-level-stderr=error --no-log-timestamp </dev/null ";
+    Probe probe;
+    try {
+        probe.version = run_probe_command("exec pgbackrest version", {});
+        const ProbedFile file(id, keep);
+        const std::string place = marker.empty() ? "archive/" + std::string(stanza_in(id)) : "pg_ha-" + id;
+        const std::vector<std::string> variables = {"PG_HA_FILE=" + file.path(), "PG_HA_PLACE=" + place,
+                                                    "PG_HA_MARKER=" + marker};
+        probe.listing = run_probe_command(pgbackrest + R"(repo-ls "$PG_HA_PLACE")", variables);
+        if (!marker.empty() && !probe.listing.empty())
+            run_probe_command(pgbackrest + R"(--raw repo-put "$PG_HA_PLACE/$PG_HA_MARKER")", variables);
+    } catch (const std::runtime_error &error) {
+        probe.error = error.what();
+    }
+    return probe;
+}
+
+// Another program's output may be in any encoding.
+Datum ascii_datum(std::string text) {
+    std::ranges::replace_if(
+        text, [](char c) { return c == '\0' || IS_HIGHBIT_SET(c); }, '?');
+    Datum value = 0;
+    guarded([&] { value = CStringGetTextDatum(text.c_str()); });
+    return value;
+}
+
+} // namespace
+
+void repository_define_setting() {
+    DefineCustomStringVariable(repository_setting, "Names the configuration of the backup repository.",
+                               "pg_hactl backup setup sets it. Empty means that pg_ha takes no backups.",
+                               &guc_backup_repository, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY, check_repository_id, nullptr,
+                               nullptr);
+}
+
+void repository_export_directory() {
+    ::setenv(backup_directory_variable, backup_directory(state_directory()).c_str(), 1);
+}
+
+void ensure_repository_file() {
+    const std::string id = guc_backup_repository;
+    if (const std::string path = repository_path(state_directory(), id); !id.empty() && !os::exists(path))
+        write_repository_file(path, fetch_from_others(id));
+}
+
+} // namespace pg_ha
+
+// An ERROR may leave from anywhere except run_cpp(), so nothing outside it has a destructor.
+Datum ha_backup_probe(PG_FUNCTION_ARGS) {
+    using namespace pg_ha;
+    const char *id = text_to_cstring(PG_GETARG_TEXT_PP(0));
+    const char *marker = text_to_cstring(PG_GETARG_TEXT_PP(1));
+    const bool keep = PG_GETARG_BOOL(2);
+    if (!superuser())
+        ereport(ERROR,
+                (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE), errmsg("must be superuser to test a backup repository")));
+    if (!is_repository_id(id) || (marker[0] != '\0' && !is_stanza_name(marker)))
+        ereport(ERROR, (errcode(ERRCODE_INVALID_PARAMETER_VALUE), errmsg("invalid repository ID or marker"),
+                        errhint("Run \"pg_hactl backup setup\".")));
+    TupleDesc row = nullptr;
+    if (get_call_result_type(fcinfo, nullptr, &row) != TYPEFUNC_COMPOSITE)
+        elog(ERROR, "return type must be a row type");
+    std::array<Datum, 3> values{};
+    std::array<bool, 3> nulls{};
+    const Failure failure = run_cpp([&] {
+        const Probe probe = probe_repository(id, marker, keep);
+        values = {ascii_datum(probe.version), ascii_datum(probe.listing), ascii_datum(probe.error)};
+    });
+    CHECK_FOR_INTERRUPTS();
+    if (failure.failed)
+        elog(ERROR, "could not test the backup repository: %s", failure.text);
+    PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(row), values.data(), nulls.data())));
+}

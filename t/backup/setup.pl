@@ -1,0 +1,111 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# pg_hactl backup setup, now and list with a shared directory, by the commands of docs/backups.md. A refused setup
+# changes nothing. The passphrase reaches a member that has lost it, and appears nowhere else.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use JSON::PP qw(decode_json);
+use PgHaBackup;
+use Test::More;
+
+my $cluster = PgHaBackup->new(limit => 600,
+    settings => "pg_ha.replication_conninfo = 'user=replicator'\narchive_command = 'other-tool %p'\n");
+my ($dir, $repository) = ($cluster->dir, $cluster->repository);
+my @setup = (qw(backup setup --repository), $repository);
+my $passphrase = 'correct horse $battery "staple';
+
+# rome's server finds this program first, which stands for the differences of another host.
+mkdir "$dir/bin" or die "$dir/bin: $!\n";
+$cluster->node('rome')->{command} =
+    ['env', "PATH=$dir/bin:$ENV{PATH}", $cluster->server_command($cluster->node('rome'))];
+
+sub pgbackrest_on_rome {
+    my ($script) = @_;
+    PgHaCluster::write_file("$dir/bin/pgbackrest", "#!/bin/sh\nPATH='$ENV{PATH}'\n$script\n");
+    chmod 0755, "$dir/bin/pgbackrest";
+    return;
+}
+
+sub section_says {
+    my ($name, $heading, $pattern) = @_;
+    my ($status, $output) = $cluster->run_section($name, $heading, '/mnt/backups' => $repository);
+    ok($status == 0 && $output =~ $pattern, "the commands of \"$heading\" work") or diag("status $status:\n$output");
+    return;
+}
+
+sub current_primary { return $cluster->sql('london', 'SELECT name FROM ha_primary()'); }
+
+$cluster->start_all(sub {
+    $cluster->sql('london', $_) for 'CREATE ROLE replicator REPLICATION LOGIN', PgHaCluster::documented_grants();
+});
+
+# -- refusals
+$cluster->hactl_says('london', 1, qr/backups are not set up/, 'there is no backup without a setup', qw(backup now));
+$cluster->hactl_says('paris', 1, qr/another tool has set archive_command.*--replace/s, 'another tool stays', @setup);
+pgbackrest_on_rome(qq{[ "\$1" = version ] || set -- --repo1-path='$dir/local' "\$@"; exec pgbackrest "\$@"});
+$cluster->hactl_says('paris', 1, qr/^rome: .* is not shared/m, 'a directory that rome does not share is refused',
+    @setup, '--replace');
+pgbackrest_on_rome('echo pgBackRest 2.33');
+$cluster->hactl_says('paris', 1, qr/^rome: pgBackRest 2.33 is too old/m, 'an old pgBackRest is refused',
+    @setup, '--replace');
+unlink "$dir/bin/pgbackrest";
+$cluster->hactl_says('paris', 1, qr/does not accept the options.*proces-max/s, 'a misspelled option is refused',
+    @setup, qw(--replace -o proces-max=2));
+is(join(' ', glob "$repository/* $dir/local* $dir/*.pg_ha/backup/*"), '', 'the refusals have left no file');
+is($cluster->sql('london', 'SELECT version FROM ha_config_current'), 0, 'and have changed no setting');
+
+# -- an encrypted repository, set up from a standby
+PgHaCluster::write_file("$dir/secrets", "cipher-pass = $passphrase\r\n");
+$cluster->hactl_says('paris', 0, qr/rome reads and writes it.*3 restarted.*backups are set up/s,
+    'one command sets up all members', @setup, '--replace', '--secrets', "$dir/secrets");
+my $primary = current_primary();
+my ($standby) = grep { $_ ne $primary && $_ ne 'rome' } $cluster->names;
+my $version = $cluster->sql($primary, 'SELECT version FROM ha_config_current');
+section_says($standby, 'Setting up', qr/backups are set up/);
+is($cluster->sql($primary, 'SELECT version FROM ha_config_current'), $version, 'a repeated setup changes nothing');
+$cluster->hactl_says($standby, 1, qr/on the primary, which is $primary/, 'a standby names the primary', qw(backup now));
+section_says($primary, 'Taking and listing backups', qr/encrypted.*^\S+F +full .*backing up: 100 %/ms);
+PgHaCluster::write_file("$dir/wrong", "cipher-pass=another\n");
+$cluster->hactl_says($standby, 1, qr/Nothing has been changed.*--stanza/, 'another passphrase is refused',
+    qw(backup setup --secrets), "$dir/wrong");
+
+# -- a member that has lost the credentials gets them back, also after a rotation, and takes over
+section_says($standby, 'Changing the setup', qr/backups are set up/);
+$cluster->hactl_says($standby, 0, qr/change the cluster secret/, 'the cluster secret changes', qw(rotate --secret));
+$cluster->must_run('rm', '-r', $cluster->state_directory($standby) . '/backup');
+$cluster->must_run($cluster->hactl_command($primary, qw(backup setup)));
+$cluster->until_true(60, "$standby has fetched the configuration",
+    sub { my @files = glob $cluster->state_directory($standby) . '/backup/*.conf'; scalar @files });
+$cluster->switch_over($primary, $standby);
+$cluster->poll($standby, 'SELECT ha_is_primary()', 't', "$standby is the primary");
+$cluster->wait_ready($standby);
+($primary, $standby) = ($standby, $primary);
+$cluster->backup_now($primary, qw(--type diff));
+my @backups = $cluster->backups('rome');
+is("$backups[1]{type} $backups[1]{prior}", "diff $backups[0]{label}", "its backup builds on its predecessor's");
+cmp_ok($backups[1]{timeline}, '>', $backups[0]{timeline}, 'on the new timeline');
+
+my @public = ($repository, map { ($cluster->data($_), "$dir/$_.log") } $cluster->names);
+is((PgHaCluster::run_command(60, qw(grep -rlsF), $passphrase, @public))[1], '',
+    'the passphrase is in no data directory, WAL, log or backup');
+like($cluster->must_run(qw(grep -rlF), $passphrase, $cluster->state_directory('rome')), qr/[.]conf$/,
+    'control: that search finds it in the state directory');
+
+# -- doctor, a new host, and the end
+pgbackrest_on_rome('exit 127');
+$cluster->hactl_says($standby, 1, qr/rome.*pgBackRest is not installed/, 'doctor misses pgBackRest on rome', 'doctor');
+unlink "$dir/bin/pgbackrest";
+$cluster->{nodes}{fresh} = { data => "$dir/fresh", port => 1 };
+$cluster->hactl_says('fresh', 1, qr/knows no backup repository.*--attach/s, 'a new host has none', qw(backup list));
+$cluster->hactl_says('fresh', 1, qr/could not read the backup repository/, 'it needs the passphrase',
+    @setup, '--attach');
+my ($status, $output) = $cluster->run_section('fresh', 'After the loss of all hosts',
+    '/mnt/backups' => "$repository --secrets secrets");
+like($output, qr/^$backups[1]{label} +diff/m, 'with it, a new host lists the backups');
+delete $cluster->{nodes}{fresh};
+section_says('rome', 'Turning backups off', qr/archiving are off/);
+$cluster->archive_all($primary);
+is($cluster->sql($primary, 'SHOW pg_ha.backup_repository'), '', 'backups are off, and no WAL piles up');
+done_testing();
