@@ -17,7 +17,7 @@ Source0:       pg_ha-%{version}.tar.gz
 BuildRequires: boost-devel cmake gcc-c++ gtest-devel json-devel libcurl-devel libidn-devel libpq-devel make ninja-build openssl-devel
 BuildRequires: postgresql%{pgmajor}-devel protobuf-compiler protobuf-devel protobuf-lite-devel systemd-rpm-macros
 Requires:      postgresql%{pgmajor}-server >= %(case %{pgmajor} in (15) echo 15.13;; (16) echo 16.9;; (17) echo 17.7;; (*) echo %{pgmajor}.1;; esac)
-Recommends:    pg_ha_router
+Recommends:    pg_ha_router pgbackrest
 Suggests:      curl
 Suggests:      pgbackrest
 

@@ -1,0 +1,135 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# scripts/release, on a copy of the tree whose package build compiles nothing: what it refuses, what it writes, and
+# whether a private apt accepts the result.  scripts/check-packages installs a real release.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use File::Temp qw(tempdir);
+use PgHaCluster;
+use Test::More;
+
+my $root = "$FindBin::Bin/../..";
+my $dir = tempdir(CLEANUP => 1);
+chmod 0755, $dir;
+local @ENV{qw(GNUPGHOME LC_ALL)} = ("$dir/gnupg", 'C');
+
+# Returns the exit status and all output.
+sub shell {
+    my ($command) = @_;
+    return (PgHaCluster::run_command(120, 'sh', '-ec', "exec 2>&1; cd $dir; $command"))[0, 1];
+}
+
+sub must {
+    my ($command) = @_;
+    my ($status, $output) = shell($command);
+    die "$command ended with status $status:\n$output" if $status;
+    return $output;
+}
+
+sub refused {
+    my ($command, $reason, $name) = @_;
+    my ($status, $output) = shell($command);
+    ok($status && $output =~ $reason, $name) or diag "status $status: $output";
+    return;
+}
+
+sub commit {
+    my ($change) = @_;
+    must("cd tree; $change; git add .; git -c user.name=t -c user.email=t\@example.invalid -c commit.gpgsign=false "
+            . 'commit -q -m change');
+    return;
+}
+
+# A new apt, which knows only this release, downloads the package.
+sub download {
+    my ($release) = @_;
+    return "rm -rf apt; mkdir -p apt/etc/apt/sources.list.d apt/etc/apt/apt.conf.d apt/var/lib/apt/lists/partial; "
+        . "mkdir -p apt/var/cache/apt; cp $release/pg_ha.sources apt/etc/apt/sources.list.d; cd apt; "
+        . "echo 'Dir \"$dir/apt\"; Dir::State::status \"/dev/null\";' >conf; export APT_CONFIG=\$PWD/conf; "
+        . 'apt-get update --error-on=any; apt-get download pg-ha-test';
+}
+
+plan skip_all => 'this test needs git, gpg, apt and dpkg-dev'
+    if (shell('for p in git gpg gpg-agent apt-get dpkg-buildpackage; do command -v $p; done'))[0];
+
+my @versioned = qw(src/core/version.hpp src/server/shared/compat.hpp Makefile debian/changelog rpm/pg_ha.spec
+    META.json);
+must("mkdir tree; cd $root; cp --parents pg_ha.control @versioned scripts/lib.sh scripts/release "
+        . "scripts/check-version $dir/tree");
+PgHaCluster::write_file("$dir/tree/debian/control", <<'END');
+Source: pg-ha
+Maintainer: t <t@example.invalid>
+Rules-Requires-Root: no
+
+Package: pg-ha-test
+Architecture: all
+Description: test
+END
+# Like pg_buildext, it rewrites debian/control.
+PgHaCluster::write_file("$dir/tree/debian/rules", <<"END");
+#!/usr/bin/make -f
+clean build:
+\techo >>debian/control
+binary:
+\tmkdir -p debian/tmp/DEBIAN && dpkg-gencontrol && dpkg-deb -b debian/tmp .. && test -z "\$\$BREAK_BUILD"
+END
+commit('chmod +x debian/rules; git init -q');
+chomp(my $version = must('tree/scripts/check-version'));
+my $release = 'tree/scripts/release';
+
+for my $file (@versioned) {
+    must("sed -i 's/$version/9.9/g' tree/$file");
+    refused('tree/scripts/check-version', qr/^\Q$file\E has version 9\.9/, "another version in $file is reported");
+    must('git -C tree checkout -q .');
+}
+commit("sed -i '1 s/$version/9.9/' debian/changelog");
+refused("$release out", qr{debian/changelog has version 9\.9}, 'a release needs one version');
+commit("sed -i '1 s/9.9/$version/' debian/changelog");
+commit(q{sed -i '1 a Build-Depends: pg-ha-missing' debian/control});
+refused("$release out", qr/apt build-dep/, 'a missing build dependency is refused with a hint');
+commit('sed -i 2d debian/control');
+must('touch tree/forgotten.cpp');
+refused("$release out", qr/forgotten\.cpp/, 'an uncommitted file is refused by name');
+must('rm tree/forgotten.cpp; mkdir -m 700 gnupg');
+refused("$release --key unknown out", qr/cannot sign/, 'an unknown key is refused');
+refused("$release --url http://localhost/pg_ha out", qr/add --key/, 'a network URL needs a key');
+refused("$release --url /srv/pg_ha out", qr/cannot use the URL/, 'a path is not a URL');
+refused("$release tree", qr/not an empty directory/, 'a directory with files is refused');
+ok(!-e "$dir/out", 'the refusals came before the build');
+refused("BREAK_BUILD=1 $release out", qr/the build failed/, 'a failed build is reported');
+is(must('ls -A out'), '', 'it leaves no files, so the command can be repeated');
+
+must("umask 077; $release --url file:$dir/out out");
+is(must('git -C tree status --porcelain --ignored'), '', 'the tree is unchanged');
+is(must('find out -mindepth 1 ! -perm -o=r'), '', 'every user can read the release');
+is(must("tar -xOf out/pg_ha-$version.tar.gz pg_ha-$version/debian/control"), must('cat tree/debian/control'),
+    'the archive has the committed files');
+is(must('cd out; sha256sum -c SHA256SUMS | sed "s/: OK//" | sort'), must('ls out | grep -v SHA256SUMS'),
+    'every file has a correct checksum');
+must(download('out'));
+ok(-s "$dir/apt/pg-ha-test_${version}_all.deb", 'apt accepts the unsigned repository');
+
+must('gpg -q --batch --passphrase "" --quick-generate-key release@example.invalid ed25519 sign never');
+END { local $? = 0; shell("gpgconf --homedir $dir/gnupg --kill gpg-agent") if $dir && -d "$dir/gnupg" }
+must("$release --key release\@example.invalid --url file:$dir/signed signed");
+must(download('signed'));
+ok(-s "$dir/apt/pg-ha-test_${version}_all.deb", 'apt accepts the signed repository');
+is((shell('gpg --dearmor <signed/pg_ha.asc >key.gpg; gpgv --keyring ./key.gpg signed/SHA256SUMS.asc signed/SHA256SUMS'))
+    [0], 0, 'the published key verifies the checksums');
+
+must('mv signed original');
+my %damage = (
+    'a changed package' => ['printf xx | dd of=$(echo *.deb) bs=1 seek=200 conv=notrunc', qr/Hash Sum mismatch/],
+    'a changed index' => ['sed -i s/test$/best/ Packages', qr/Hash Sum mismatch/],
+    'a changed signed text' => ['sed -i s/^Label.*/Label:\ x/ InRelease', qr/is not signed/],
+    'a missing signature' => ['rm InRelease', qr/is not signed/],
+);
+for my $name (sort keys %damage) {
+    my ($change, $reason) = @{ $damage{$name} };
+    must("rm -rf signed; cp -r original signed; cd signed; $change");
+    refused(download('signed'), $reason, "apt refuses $name");
+}
+
+done_testing();
