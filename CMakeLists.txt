@@ -258,6 +258,14 @@ target_link_libraries(config_tests pg_ha_os GTest::gtest GTest::gtest_main Threa
 target_compile_options(config_tests PRIVATE -O0 -Wno-subobject-linkage)
 add_test(NAME config COMMAND config_tests)
 
+# The same for the backup schedule.
+add_executable(schedule_tests src/server/backup/tests/schedule_test.cpp src/server/backup/problems.cpp
+  src/server/backup/runs.cpp src/server/backup/schedule.cpp)
+target_include_directories(schedule_tests PRIVATE src/server)
+target_link_libraries(schedule_tests GTest::gtest GTest::gtest_main Threads::Threads)
+target_compile_options(schedule_tests PRIVATE -O0)
+add_test(NAME schedule COMMAND schedule_tests)
+
 # All that reads strangers' bytes: what was ever found runs as a test; scripts/fuzz looks for more, with clang.
 if(TARGET pg_ha_cli AND TARGET pg_ha_http AND TARGET pg_ha_router)
   add_library(fuzz_parsers STATIC test/fuzz/parsers.cpp)

@@ -172,6 +172,51 @@ REVOKE ALL ON ha_config_history, ha_config_current, ha_config, ha_config_members
 GRANT EXECUTE ON FUNCTION ha_config_check(), ha_config_status(), ha_config_member_status() TO pg_monitor;
 GRANT SELECT ON ha_config, ha_config_members TO pg_monitor;
 
+-- Only src/server/backup/store.cpp reads and writes these rows.  Times are in seconds since 1970.
+CREATE MATERIALIZED VIEW ha_backup_store USING heap AS
+SELECT NULL::bigint AS number, NULL::text AS repository, NULL::text AS kind, NULL::text AS outcome,
+       NULL::text AS member, NULL::text AS label, NULL::float8 AS finished, NULL::float8 AS seconds,
+       NULL::float8 AS restore_seconds, NULL::float8 AS restorable_from, NULL::text AS detail
+WHERE false WITH NO DATA;
+COMMENT ON MATERIALIZED VIEW ha_backup_store IS 'Internal; read ha_backup_history instead';
+
+CREATE FUNCTION ha_backup_record(repository text, kind text, outcome text, member text, label text, seconds float8,
+                                 restore_seconds float8, restorable_from float8, detail text) RETURNS void
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_backup_record(text, text, text, text, text, float8, float8, float8, text) IS
+    'For pg_hactl, on the primary: records the result of a backup or a restore test';
+
+CREATE FUNCTION ha_backup_status(
+    OUT configured boolean, OUT last_backup_at timestamptz, OUT last_backup_age interval, OUT last_backup_label text,
+    OUT last_full_backup_at timestamptz, OUT last_verify_at timestamptz, OUT last_verify_age interval,
+    OUT restore_time interval, OUT restorable_from timestamptz, OUT restorable_to timestamptz, OUT running text,
+    OUT last_failure_at timestamptz, OUT last_failure text, OUT problem text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 1;
+COMMENT ON FUNCTION ha_backup_status() IS 'The row of the view ha_backups';
+CREATE VIEW ha_backups AS SELECT * FROM ha_backup_status();
+COMMENT ON VIEW ha_backups IS 'The last backup, the last restore test, and the time span that can be restored';
+COMMENT ON COLUMN ha_backups.configured IS 'False until pg_hactl backup setup has run; other tools are not shown';
+COMMENT ON COLUMN ha_backups.last_verify_at IS 'The end of the last restore test that succeeded';
+COMMENT ON COLUMN ha_backups.restore_time IS 'How long that test took to restore the backup and replay the WAL';
+COMMENT ON COLUMN ha_backups.restorable_to IS 'All commits before this time are archived; later ones may be, too';
+COMMENT ON COLUMN ha_backups.running IS 'What the schedule runs on this member now: backup, verify or null';
+COMMENT ON COLUMN ha_backups.last_failure IS 'The newest failure, even if a later run has succeeded';
+COMMENT ON COLUMN ha_backups.problem IS 'What needs attention now, as in ha_health; null: nothing';
+
+CREATE FUNCTION ha_backup_runs(
+    OUT finished_at timestamptz, OUT kind text, OUT outcome text, OUT member text, OUT label text,
+    OUT duration interval, OUT restore_time interval, OUT detail text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE ROWS 200;
+COMMENT ON FUNCTION ha_backup_runs() IS 'The rows of the view ha_backup_history';
+CREATE VIEW ha_backup_history AS SELECT * FROM ha_backup_runs();
+COMMENT ON VIEW ha_backup_history IS 'The results of about the last 200 backups and restore tests, oldest first';
+
+REVOKE ALL ON FUNCTION ha_backup_record(text, text, text, text, text, float8, float8, float8, text),
+    ha_backup_status(), ha_backup_runs() FROM PUBLIC;
+REVOKE ALL ON ha_backup_store, ha_backups, ha_backup_history FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION ha_backup_status(), ha_backup_runs() TO pg_monitor;
+GRANT SELECT ON ha_backups, ha_backup_history TO pg_monitor;
+
 CREATE FUNCTION ha_failover_check(OUT obstacle text, OUT missing_voters text, OUT data_loss text) RETURNS record
     AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_failover_check() IS

@@ -27,6 +27,8 @@ WHERE refclassid = 'pg_extension'::regclass AND refobjid = (SELECT oid FROM pg_e
 \d ha_fitness
 \d ha_resources
 \d ha_routed_sessions
+\d ha_backups
+\d ha_backup_history
 
 -- Everything has a comment.
 SELECT pg_describe_object(classid, objid, 0) AS without_comment
@@ -49,6 +51,7 @@ SELECT count(*) FROM ha_links;
 SELECT count(*) FROM ha_slots;
 SELECT count(*) FROM ha_fitness;
 SELECT expected_failover_time FROM ha_cluster;
+SELECT configured, last_backup_at, problem FROM ha_backups;
 
 -- The fence does not apply: writing, notifying and preparing are stock.
 CREATE TABLE written (id integer PRIMARY KEY);

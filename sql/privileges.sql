@@ -26,6 +26,8 @@ SELECT count(*) FROM ha_resources;
 SELECT count(*) FROM ha_routed_session_status();
 SELECT count(*) FROM ha_routed_sessions;
 SELECT count(*) FROM ha_fitness;
+SELECT count(*) FROM ha_backup_status();
+SELECT count(*) FROM ha_backup_runs();
 SELECT ha_bootstrap();
 SELECT ha_failover(accept_data_loss => true);
 \set VERBOSITY sqlstate
@@ -50,6 +52,8 @@ SELECT count(*) >= 0 AS readable FROM ha_resources;
 SELECT count(*) >= 0 AS readable FROM ha_routed_sessions;
 SELECT count(*) >= 0 AS readable FROM ha_fitness;
 SELECT count(*) >= 0 AS readable FROM ha_settings;
+SELECT count(*) >= 0 AS readable FROM ha_backups;
+SELECT ha_backup_record('id', 'full', 'ok', 'db1', NULL, 1, NULL, 1, NULL);
 SELECT ha_bootstrap();
 SELECT ha_failover();
 SELECT ha_switchover();

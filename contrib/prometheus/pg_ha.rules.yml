@@ -189,3 +189,28 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.name }} expires in {{ $value | humanizeDuration }}"
           description: "After that, lost links to other members cannot reconnect. Renew it, then SELECT pg_reload_conf()."
+
+      # These need "pg_hactl backup setup". The limits follow the schedule's settings, so the primary applies them.
+      - alert: PgHaBackupMissing
+        expr: max by (scope) (pg_ha_backup_problem{check="backup_age_seconds"} * on (scope, name) group_left patroni_primary) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup of {{ $labels.scope }} has failed, or is overdue"
+          description: "ha_backups has the reason."
+
+      - alert: PgHaRestoreNotProven
+        expr: max by (scope) (pg_ha_backup_problem{check="restore_test_age_seconds"} * on (scope, name) group_left patroni_primary) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last restore test of {{ $labels.scope }} has failed, or is overdue"
+          description: "The backups may not be restorable. ha_backups has the reason."
+
+      - alert: PgHaRestorableSpanStale
+        expr: max by (scope) (pg_ha_backup_problem{check="restorable_lag_seconds"} * on (scope, name) group_left patroni_primary) == 1
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "The newest commits of {{ $labels.scope }} are not reaching the backup repository"
+          description: "Archiving fails, hangs or is off. ha_backups shows up to when the cluster can be restored."

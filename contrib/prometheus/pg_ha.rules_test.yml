@@ -210,3 +210,26 @@ tests:
           - {labels: '{alertname="PgHaConnectionsRunOut"}', value: 1}
           - {labels: '{alertname="PgHaClocksApart"}', value: 1}
           - {labels: '{alertname="PgHaCertificateExpires"}', value: 1}
+
+  - name: backups, as the primary sees them
+    interval: 1m
+    input_series:
+      - {series: 'patroni_primary{scope="bad",name="a"}', values: '1x10 0x30'}
+      - {series: 'patroni_primary{scope="bad",name="b"}', values: '0x10 1x30'}
+      - {series: 'pg_ha_backup_problem{scope="bad",name="a",check="backup_age_seconds"}', values: '1x40'}
+      - {series: 'pg_ha_backup_problem{scope="bad",name="b",check="backup_age_seconds"}', values: '1x40'}
+      - {series: 'pg_ha_backup_problem{scope="bad",name="b",check="restore_test_age_seconds"}', values: '1x40'}
+      - {series: 'pg_ha_backup_problem{scope="bad",name="a",check="restorable_lag_seconds"}', values: '1x40'}
+      - {series: 'pg_ha_backup_problem{scope="bad",name="b",check="restorable_lag_seconds"}', values: '1x40'}
+      # A retry succeeds in time, and a standby that does not stream has old results.
+      - {series: 'patroni_primary{scope="ok",name="a"}', values: '1x40'}
+      - {series: 'patroni_primary{scope="ok",name="b"}', values: '0x40'}
+      - {series: 'pg_ha_backup_problem{scope="ok",name="a",check="backup_age_seconds"}', values: '0x12 1x10 0x20'}
+      - {series: 'pg_ha_backup_problem{scope="ok",name="b",check="backup_age_seconds"}', values: '1x40'}
+    promql_expr_test:
+      - expr: 'count by (alertname, scope) (ALERTS{alertstate="firing",alertname=~"PgHa(Backup|Restor).*"})'
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PgHaBackupMissing",scope="bad"}', value: 1}
+          - {labels: '{alertname="PgHaRestoreNotProven",scope="bad"}', value: 1}
+          - {labels: '{alertname="PgHaRestorableSpanStale",scope="bad"}', value: 1}

@@ -200,6 +200,22 @@ Json overview_member(const HttpView &view, const HttpMember &m) {
     return json;
 }
 
+// NAN is written as null.
+Json backups_json(const HttpBackups &backups) {
+    Json json = {{"last_backup_time", backups.last_backup_time},
+                 {"last_full_backup_time", backups.last_full_backup_time},
+                 {"last_verify_time", backups.last_verify_time},
+                 {"restore_seconds", backups.restore_seconds},
+                 {"restorable_from", backups.restorable_from},
+                 {"restorable_to", backups.restorable_to},
+                 {"last_failure_time", backups.last_failure_time},
+                 {"last_failure", backups.last_failure},
+                 {"running", backups.running}};
+    for (const HttpCheck &check : backups.checks)
+        json[check.name] = check.value;
+    return json;
+}
+
 } // namespace
 
 std::string scope_of(const HttpView &view) {
@@ -280,6 +296,7 @@ std::string overview_document(const HttpView &view, const std::vector<ServerEven
     json["routed_sessions"] = {{"write_port", view.routed.write_port},
                                {"read_port", view.routed.read_port},
                                {"unmovable", view.routed.unmovable}};
+    json["backups"] = view.backups ? backups_json(*view.backups) : Json();
     json["problems"] = Json::array();
     for (const HttpCheck &check : view.checks) {
         if (!check.problem.empty())

@@ -79,6 +79,16 @@ struct HttpCheck { // a row of ha_health
     std::string problem, hint; // empty: there is none
 };
 
+// As in ha_backups. Times are in seconds since 1970; NAN: there is none.
+struct HttpBackups {
+    double last_backup_time, last_full_backup_time, last_verify_time;
+    double restore_seconds;
+    double restorable_from, restorable_to;
+    double last_failure_time;
+    std::string last_failure, running;
+    std::vector<HttpCheck> checks; // they are among the view's checks, too
+};
+
 struct HttpRoutedSessions { // on this server, as in ha_routed_sessions
     std::uint32_t write_port = 0, read_port = 0;
     std::map<std::string, std::uint32_t> unmovable{}; // by reason code
@@ -117,6 +127,7 @@ struct HttpView {
     std::vector<HttpKeptWal> kept_wal;
     std::vector<HttpRejoin> rejoins;
     std::vector<HttpCheck> checks;
+    std::optional<HttpBackups> backups;  // absent until they are set up
     std::map<std::string, int> settings; // of the cluster, as far as they were set
 
     // As configured.

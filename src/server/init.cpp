@@ -6,6 +6,7 @@
 // set up, which is before recovery, at a start and in every crash restart.
 //
 // With pg_ha.mode = observe there are settings and one worker, and nothing of all the rest.
+#include "backup/backup.hpp"
 #include "config/config.hpp"
 #include "repository/repository.hpp"
 #include "routed/routed.hpp"
@@ -140,6 +141,7 @@ void _PG_init(void) {
 #ifdef PG_HA_PLANTED
     plant_from_environment();
 #endif
+    backup::define_settings();
     config::define_setting();
     define_removal_timeout();
     repository_define_setting();
@@ -179,5 +181,6 @@ void _PG_init(void) {
     catalog_changes_install();
     replay_waits_install();
     config::install();
+    backup::install();
     register_workers();
 }

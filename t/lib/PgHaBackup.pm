@@ -20,11 +20,13 @@ sub skip_without_pgbackrest {
     return;
 }
 
+# Backups and restore tests run only on request, unless the option "schedule" is set.
 sub new {
     my ($class, %options) = @_;
     skip_without_pgbackrest();
     my $self = $class->SUPER::new(%options);
-    $self->{settings} = "unix_socket_directories = '$self->{dir}'\n$self->{settings}";
+    my $no_schedule = $options{schedule} ? '' : "pg_ha.backup_interval = 0\npg_ha.backup_verify_interval = 0\n";
+    $self->{settings} = "unix_socket_directories = '$self->{dir}'\n$no_schedule$self->{settings}";
     return $self;
 }
 

@@ -142,6 +142,7 @@ View look_at_one(Session &session, const std::string &schema) {
         view.troubles_json = session.value("SELECT coalesce(pg_catalog.json_agg(h), '[]') " + troubles);
     }
     view.verdicts = read_verdicts(session, schema, view.cluster);
+    view.backups = read_backup_summary(session, schema, view.verdicts.unavailable.empty());
     view.asked = view.cluster.text(0, "node_name");
     return view;
 }
@@ -238,6 +239,7 @@ std::string format_status(const View &view, const Health &health) {
         text += "  ! " + problem + "\n";
     if (const std::string time = expected_failover_time(view.verdicts); !time.empty())
         text += "  expected failover time: " + time + "\n";
+    text += format_backup_summary(view.backups);
     for (const std::string &part : {format_members(view), format_details(view.members), format_troubles(view)})
         if (!part.empty())
             text += "\n" + part;
@@ -251,7 +253,8 @@ std::string format_json(const View &view, const Health &health) {
                       {"cluster", json_from_server(view.cluster_json)},
                       {"members", json_from_server(view.members_json)},
                       {"troubles", json_from_server(view.troubles_json, Json::array())},
-                      {"fitness", json_from_server(view.verdicts.json)}});
+                      {"fitness", json_from_server(view.verdicts.json)},
+                      {"backups", json_from_server(view.backups.json)}});
 }
 
 // A cut-off member answers, too; so the others are asked as long as nobody knows of a primary.

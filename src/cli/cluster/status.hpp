@@ -6,6 +6,7 @@
 // Must never call a cluster healthy because something could not be read.
 #pragma once
 
+#include "backup_summary.hpp"
 #include "client/failure.hpp"
 #include "client/session.hpp"
 #include "cluster.hpp"
@@ -21,6 +22,7 @@ struct View {
     Answer members{{}, {}};  // rows of ha_members
     Answer troubles{{}, {}}; // rows of ha_health with a problem: of the member that was asked
     Verdicts verdicts;
+    BackupSummary backups;
     std::string cluster_json, members_json, troubles_json;
     std::string asked; // name of the member
 };

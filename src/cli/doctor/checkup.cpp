@@ -101,11 +101,15 @@ void check_overridden(const ServerFacts &server, Report &report) {
 void check_health(const ServerFacts &server, bool is_local, Report &report) {
     static const std::set<std::string> covered = {"defects", "archive_failure_seconds", "clock_offset_seconds"};
     static const std::set<std::string> covered_locally = {"wal_disk_free_ratio", "certificate_seconds_left"};
+    static const std::set<std::string> of_backups = {"backup_age_seconds", "restore_test_age_seconds", "restorable_lag_seconds"};
     for (const CheckProblem &problem : server.health) {
         const bool is_drift = problem.check == "config_drift"; // each member reports the drift of all
         if (covered.contains(problem.check) || (is_local ? covered_locally.contains(problem.check) : is_drift))
             continue;
         const char *about = problem.check == "missing_workers" ? "workers" : "health";
+        const auto is_same = [&problem](const Finding &found) { return found.cure == problem.hint; };
+        if (of_backups.contains(problem.check) && std::ranges::any_of(report.findings(), is_same))
+            continue; // all members see the same backups
         report.find(is_drift ? "settings" : about, is_drift ? "" : server.name, problem.text, problem.hint);
     }
     for (const CheckProblem &failed : server.unchecked)
@@ -394,6 +398,9 @@ void check_servers(const std::vector<ServerFacts> &servers, Report &report) {
     check_libraries(servers, report);
     check_clients(servers, report);
     note_differences(servers, report);
+    const auto &settings = servers.front().settings;
+    if (const auto repository = settings.find("pg_ha.backup_repository"); repository != settings.end() && repository->second.empty())
+        report.note("pg_ha makes no backups of this cluster. Unless another tool does, run \"pg_hactl backup setup\".");
 }
 
 } // namespace pg_ha::cli

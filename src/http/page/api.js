@@ -84,6 +84,15 @@
  */
 
 /**
+ * @typedef {object} Backups Times are in seconds since 1970. Null means "none".
+ * @property {?number} backup_age_seconds
+ * @property {?number} restore_test_age_seconds
+ * @property {?number} restore_seconds
+ * @property {?number} restorable_from
+ * @property {?number} restorable_to
+ */
+
+/**
  * @typedef {object} State The document /pg_ha.
  * @property {string} name
  * @property {string} scope
@@ -100,6 +109,7 @@
  * @property {number} expected_failover_ms
  * @property {Member[]} members
  * @property {{write_port: number, read_port: number, unmovable: Record<string, number>}} [routed_sessions]
+ * @property {?Backups} [backups] Null until they are set up.
  * @property {{problem: string, hint: string}[]} problems
  * @property {ServerEvent[]} events Oldest first.
  */

@@ -83,15 +83,42 @@ function routerFacts({ name, routed_sessions: routed }) {
   ];
 }
 
+/** @type {(seconds: number) => string} */
+function minuteOf(seconds) {
+  return localTime(seconds * 1000).slice(0, 16);
+}
+
+/** @type {(seconds: ?number) => string} */
+function ago(seconds) {
+  return seconds === null ? 'none yet' : `${duration(Math.round(seconds) * 1000 || 1000)} ago`;
+}
+
+/**
+ * Without pg_hactl backup setup, only the base backups of other tools are known.
+ * @type {(state: State) => [string, string][]}
+ */
+function backupFacts({ backups, members }) {
+  if (!backups) {
+    const last = Math.max(0, ...members.map(member => member.resources?.last_backup_time ?? 0));
+    return [['Last base backup', last ? `${minuteOf(last)} ${timeZone(last * 1000)}` : unknown]];
+  }
+  const { restorable_from: from, restorable_to: to, restore_seconds: restore } = backups;
+  return [
+    ['Last backup', ago(backups.backup_age_seconds)],
+    ['Last good restore test', ago(backups.restore_test_age_seconds)],
+    ['Measured restore time', restore === null ? unknown : duration(restore * 1000)],
+    ['Restorable', from && to ? `${minuteOf(from)} to ${minuteOf(to)} ${timeZone(to * 1000)}` : 'nothing yet'],
+  ];
+}
+
 /** @type {(state: State) => [string, string][]} */
 function facts(state) {
   const voters = state.members.filter(member => member.voter);
-  const backup = Math.max(0, ...state.members.map(member => member.resources?.last_backup_time ?? 0)) * 1000;
   return [
     ['Expected failover time', duration(state.expected_failover_ms)],
     ['Voters reachable', `${voters.filter(member => member.liveness === 'alive').length} of ${voters.length}`],
     ['Replication', state.synchronous ? `synchronous, quorum ${state.write_quorum}` : 'asynchronous'],
-    ['Last base backup', backup ? `${localTime(backup).slice(0, 16)} ${timeZone(backup)}` : unknown],
+    ...backupFacts(state),
     ...routerFacts(state),
   ];
 }

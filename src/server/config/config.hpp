@@ -12,6 +12,14 @@ void define_setting();
 bool install_in_trial();
 void install();
 
+// Other work that needs the database postgres. The worker runs while `is_wanted`, and calls `step` every 50 ms outside
+// a transaction. `step` must not wait.
+struct Guest {
+    bool (*is_wanted)();
+    void (*step)();
+};
+void share_worker(const Guest &guest); // from _PG_init, once
+
 // In the manager worker: starts the config worker when it is needed. Returns the time until the next call, in ms.
 long keep_worker();
 

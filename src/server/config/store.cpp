@@ -61,8 +61,8 @@ Extension find_extension() {
     return found;
 }
 
-// The extension has no other materialized view. May raise.
-Oid find_materialized_view(Oid extension) {
+// May raise.
+Oid find_materialized_view(Oid extension, const char *column) {
     ScanKeyData keys[2];
     ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
                 ObjectIdGetDatum(ExtensionRelationId));
@@ -73,7 +73,7 @@ Oid find_materialized_view(Oid extension) {
     while (HeapTuple tuple = systable_getnext(scan)) {
         const auto *row = reinterpret_cast<Form_pg_depend>(GETSTRUCT(tuple));
         if (row->deptype == DEPENDENCY_EXTENSION && row->classid == RelationRelationId &&
-            get_rel_relkind(row->objid) == RELKIND_MATVIEW)
+            get_rel_relkind(row->objid) == RELKIND_MATVIEW && get_attnum(row->objid, column) != InvalidAttrNumber)
             found = row->objid;
     }
     systable_endscan(scan);
@@ -144,14 +144,16 @@ std::vector<StoredVersion> versions_from(int64 first) {
 
 // Not by name: the store may have been renamed or moved, and any role may have created a relation of its name while the
 // extension was at 1.1.
-Oid store_relation() {
+Oid extension_view_with(const char *column) {
     Oid store = InvalidOid;
-    guarded([&store] {
+    guarded([&store, column] {
         if (const Oid extension = find_extension().oid; OidIsValid(extension))
-            store = find_materialized_view(extension);
+            store = find_materialized_view(extension, column);
     });
     return store;
 }
+
+Oid store_relation() { return extension_view_with("undo_to"); }
 
 std::string extension_schema() {
     const char *name = nullptr;

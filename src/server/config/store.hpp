@@ -18,7 +18,8 @@ struct StoredVersion {
     std::string changed_by, changes;
 };
 
-// InvalidOid if this database has no pg_ha, or one before 1.2.
+// The extension's materialized view that has this column. InvalidOid if this database has no pg_ha, or one before 1.2.
+Oid extension_view_with(const char *column);
 Oid store_relation();
 // The extension's schema, quoted for SQL.
 std::string extension_schema();

@@ -38,8 +38,10 @@ constexpr uint64 reload_timeout_ns = 5 * second_ns;
 constexpr uint64 start_timeout_ns = 10 * second_ns;
 constexpr uint64 stay_after_change_ns = 60 * second_ns;
 
+Guest worker_guest = {};
+
 bool worker_is_wanted() {
-    return loaded_stamp[0] != '\0' || config_status().failed ||
+    return loaded_stamp[0] != '\0' || worker_guest.is_wanted() || config_status().failed ||
            boot_now_ns() < pg_atomic_read_u64(&config_state->worker_wanted_until_ns) ||
            newest_reported_version(*cluster_snapshot()) > 0;
 }
@@ -167,6 +169,7 @@ void run_worker() {
         if (keeper.is_due())
             keep_in_transaction(keeper);
         keeper.publish();
+        worker_guest.step();
         if (keeper.is_unused() && !worker_is_wanted())
             return;
         guarded([] {
@@ -198,6 +201,8 @@ bool launch_worker(BackgroundWorkerHandle **handle) {
 }
 
 } // namespace
+
+void share_worker(const Guest &guest) { worker_guest = guest; }
 
 void wake_worker() {
     pg_atomic_write_u64(&config_state->worker_wanted_until_ns, boot_now_ns() + stay_after_change_ns);

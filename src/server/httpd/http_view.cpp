@@ -5,6 +5,7 @@
 #include "http_view.hpp"
 
 #include "driver/timeline_history.hpp"
+#include "shared/backup_state.hpp"
 #include "shared/compat.hpp"
 #include "shared/events.hpp"
 #include "shared/health.hpp"
@@ -111,6 +112,26 @@ HttpRoutedSessions count_routed_sessions() {
 constexpr const char *setting_names[cluster_settings] = {"lease_duration_ms", "heartbeat_interval_ms", "synchronous",
                                                          "min_sync_standbys", "retention_size_mb", "retention_time_s"};
 
+std::optional<HttpBackups> backups_of(const BackupStatus &status) {
+    if (!status.configured)
+        return std::nullopt;
+    HttpBackups backups{
+        .last_backup_time = status.last_backup_at,
+        .last_full_backup_time = status.last_full_backup_at,
+        .last_verify_time = status.last_test_at,
+        .restore_seconds = status.restore_seconds,
+        .restorable_from = status.restorable_from,
+        .restorable_to = status.restorable_to,
+        .last_failure_time = status.last_failure_at,
+        .last_failure = status.last_failure,
+        .running = status.running,
+        .checks = {},
+    };
+    for (const HealthRow &row : status.checks)
+        backups.checks.push_back({row.name, row.value, row.problem, row.hint});
+    return backups;
+}
+
 } // namespace
 
 ServerView::ServerView()
@@ -216,7 +237,8 @@ void ServerView::copy_rejoins() {
 }
 
 void ServerView::copy_health() {
-    view_.checks.clear();
+    view_.backups = backups_of(backup_status());
+    view_.checks = view_.backups ? view_.backups->checks : std::vector<HttpCheck>();
     HealthTable table;
     if (!read_health(&table))
         return;

@@ -18,6 +18,7 @@
 
 #include "archive_watch.hpp"
 #include "config/config.hpp"
+#include "shared/backup_state.hpp"
 #include "shared/compat.hpp"
 #include "first_checkpoint.hpp"
 #include "history_archiving.hpp"
@@ -246,6 +247,7 @@ void pg_ha_manager_main(Datum) {
         timeout = std::min(timeout, archive_histories());
         timeout = std::min(timeout, scan_catalogs());
         timeout = std::min(timeout, config::keep_worker());
+        forward_backup_note();
         if (!shared->node_latch) {
             remind_postmaster();
             timeout = std::min(timeout, node_missing_ms);

@@ -6,6 +6,7 @@
 //
 // Plain C in C++: nothing here has a destructor, so an ERROR may leave from anywhere.
 #include "config/config.hpp"
+#include "shared/backup_state.hpp"
 #include "shared/events.hpp"
 #include "shared/health.hpp"
 #include "shared/guc.hpp"
@@ -474,6 +475,11 @@ Datum ha_health_status(PG_FUNCTION_ARGS) {
         put_check(check);
     if (HealthRow drift; config::read_drift(&drift))
         put_check(drift);
+    if (const BackupStatus backups = backup_status(); backups.configured)
+        for (HealthRow check : backups.checks) {
+            make_readable(check.problem);
+            put_check(check);
+        }
     Look seen = look();
     Row row = {};
     add_own_defects(&row, &seen);

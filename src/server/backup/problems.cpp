@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "problems.hpp"
+
+#include <algorithm>
+
+namespace pg_ha::backup {
+
+namespace {
+
+std::string rough_duration(double seconds) {
+    const auto in = [seconds](double unit, const char *name) {
+        return std::to_string(std::llround(seconds / unit)) + name;
+    };
+    if (seconds < 2 * minute_s)
+        return in(1, " s");
+    if (seconds < 2 * hour_s)
+        return in(minute_s, " min");
+    return seconds < 2 * day_s ? in(hour_s, " h") : in(day_s, " days");
+}
+
+// The next run may be half an interval late, and take as long as the last one.
+bool is_overdue(const Run &last, double interval, double now) {
+    return now - last.finished > 1.5 * interval + (last.finished - last.started());
+}
+
+} // namespace
+
+Problem backup_problem(const Runs &runs, const Policy &policy, double now, double watched_since) {
+    const char *hint = "Check the primary's log, or run \"pg_hactl backup now\" there to see the error.";
+    if (const Run *failure = open_failure(runs, Job::backup))
+        return {describe(*failure), hint};
+    if (policy.interval == 0)
+        return {};
+    const Run *last = newest_success(runs, Job::backup);
+    if (last == nullptr && now - watched_since > std::min(policy.interval, hour_s))
+        return {"no backup has been completed yet", hint};
+    const double longest = policy.window.is_whole_day() ? policy.interval : std::max(policy.interval, day_s);
+    if (last != nullptr && is_overdue(*last, longest, now))
+        return {"the last backup is " + rough_duration(now - last->finished) + " old", hint};
+    return {};
+}
+
+Problem test_problem(const Runs &runs, const Policy &policy, double now) {
+    if (const Run *failure = open_failure(runs, Job::test))
+        return {describe(*failure), failure->outcome == Outcome::no_space
+                                        ? "Free disk space on a standby's host, for one more copy of the data."
+                                        : "The backups may not be restorable. Run \"pg_hactl backup now --type full\", "
+                                          "then \"pg_hactl backup verify\"."};
+    if (policy.test_interval == 0)
+        return {};
+    const char *hint = "A scheduled test needs a standby that keeps up. Run \"pg_hactl backup verify\" on any member.";
+    const Run *last = newest_success(runs, Job::test);
+    if (last != nullptr && is_overdue(*last, policy.test_interval, now))
+        return {"the last successful restore test is " + rough_duration(now - last->finished) + " old", hint};
+    const auto is_untested = [&](const Run &run) {
+        return run.outcome == Outcome::ok && is_overdue(run, std::min(policy.test_interval, day_s), now);
+    };
+    if (last == nullptr && std::ranges::any_of(runs, is_untested))
+        return {"no restore test has been completed yet", hint};
+    return {};
+}
+
+Problem archive_problem(const Archiving &archiving) {
+    const std::string consequence = ", so newer commits cannot be restored";
+    if (archiving.is_off)
+        return {"archive_mode is off on the primary" + consequence,
+                "Run \"pg_hactl backup setup\" again, and restart the members as it says."};
+    const char *hint = "Check pg_stat_archiver and the log on the primary.";
+    if (archiving.failing_seconds >= minute_s)
+        return {"archiving has failed for " + rough_duration(archiving.failing_seconds) + consequence, hint};
+    if (archiving.backlog_seconds >= 5 * minute_s)
+        return {"archiving is " + rough_duration(archiving.backlog_seconds) + " behind" + consequence, hint};
+    return {};
+}
+
+std::string describe(const Run &run) {
+    std::string text =
+        run.job() == Job::test ? "the restore test" : "the " + std::string(name_of(run.kind)) + " backup";
+    text += " on " + run.member;
+    if (run.has_failed())
+        return text + (run.outcome == Outcome::no_space ? " found too little disk space" : " failed") +
+               (run.detail.empty() ? "" : ": " + run.detail);
+    text += " succeeded";
+    if (!std::isnan(run.seconds))
+        text += " in " + rough_duration(run.seconds);
+    return run.label.empty() ? text : text + " (" + run.label + ")";
+}
+
+} // namespace pg_ha::backup

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Decides which problems ha_health reports about backups, and words the runs for events. It uses no clock and no
+// PostgreSQL.
+#pragma once
+
+#include "schedule.hpp"
+
+namespace pg_ha::backup {
+
+struct Problem {
+    std::string text{}, hint{}; // both empty: there is none
+};
+
+// `watched_since` is when this member began to use the repository.
+Problem backup_problem(const Runs &runs, const Policy &policy, double now, double watched_since);
+Problem test_problem(const Runs &runs, const Policy &policy, double now);
+
+// Of the primary. NAN: not known.
+struct Archiving {
+    bool is_off = false;
+    double failing_seconds = NAN;
+    double backlog_seconds = NAN;
+};
+Problem archive_problem(const Archiving &archiving);
+
+// Such as "the full backup on db1 failed: the disk is full".
+std::string describe(const Run &run);
+
+} // namespace pg_ha::backup

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "publisher.hpp"
+
+extern "C" {
+#include "access/xlog.h"
+}
+
+#include <span>
+
+namespace pg_ha::backup {
+
+namespace {
+
+constexpr std::size_t waiting_events_max = 20;
+
+// A heartbeat carries a position that was read a moment before it was sent.
+constexpr double heartbeat_delay_s = 1;
+
+template <std::size_t size> void copy_text(char (&to)[size], const std::string &from) {
+    strlcpy(to, from.c_str(), size);
+}
+
+void copy_problem(HealthRow &row, const Problem &problem) {
+    copy_text(row.problem, problem.text);
+    copy_text(row.hint, problem.hint);
+}
+
+void copy_runs(BackupStatus &status, const Runs &runs, double archived_until) {
+    if (const Run *backup = newest_success(runs, Job::backup)) {
+        status.last_backup_at = backup->finished;
+        copy_text(status.last_backup_label, backup->label);
+        status.restorable_from = backup->restorable_from;
+        status.restorable_to = std::fmax(std::fmax(backup->restorable_from, backup->started()), archived_until);
+    }
+    if (const Run *full = newest_full_backup(runs))
+        status.last_full_backup_at = full->finished;
+    if (const Run *test = newest_success(runs, Job::test)) {
+        status.last_test_at = test->finished;
+        status.restore_seconds = test->restore_seconds;
+    }
+    if (const Run *failure = newest(runs, [](const Run &run) { return run.has_failed(); })) {
+        status.last_failure_at = failure->finished;
+        copy_text(status.last_failure, describe(*failure));
+    }
+}
+
+// A delayed standby has not seen the newest runs, and must not call them overdue.
+double own_replay_lag_s(const pg_ha::Snapshot &cluster) {
+    for (const MemberRow &member : std::span(cluster.members, static_cast<std::size_t>(cluster.member_count)))
+        if (member.self && member.lag_ms > 0)
+            return static_cast<double>(member.lag_ms) / 1e3;
+    return 0;
+}
+
+} // namespace
+
+void Publisher::note_new_runs(const Runs &stored) {
+    for (const Run &run : stored) {
+        if (!noted_number_ || run.number <= *noted_number_ || run.outcome == Outcome::running)
+            continue;
+        if (run.job() == Job::backup)
+            add_event(run.has_failed() ? "backup_failed" : "backup_done", describe(run));
+        else
+            add_event(run.has_failed() ? "restore_test_failed" : "restore_test_done", describe(run));
+    }
+    noted_number_ = stored.empty() ? 0 : stored.back().number;
+}
+
+void Publisher::publish(const Runs &runs, const Policy &policy, const pg_ha::Snapshot &cluster, const OwnState &own,
+                        double now) {
+    const double replayed = now - own_replay_lag_s(cluster);
+    BackupStatus status = empty_backup_status(true);
+    copy_problem(status.checks[restorable_lag_check], archive_problem(observe_primary(cluster, now)));
+    copy_problem(status.checks[backup_age_check], backup_problem(runs, policy, replayed, watched_since_));
+    copy_problem(status.checks[restore_test_age_check], test_problem(runs, policy, replayed));
+    copy_runs(status, runs, archive_.archived_until());
+    if (!own.fetch_error.empty())
+        copy_problem(status.checks[backup_age_check],
+                     {own.fetch_error, "This member cannot archive without it. Run \"pg_hactl backup setup\" again."});
+    copy_text(status.running, own.running);
+    backup_state->status.write(status);
+    if (!RecoveryInProgress()) // every member sees the same problems, and a webhook should get each one once
+        note_problems();
+}
+
+void Publisher::send_event() {
+    if (events_.empty() || backup_state->note.version() != pg_atomic_read_u32(&backup_state->note_taken))
+        return;
+    backup_state->note.write(events_.front());
+    events_.pop_front();
+    if (Latch *manager = shared->manager_latch)
+        SetLatch(manager);
+}
+
+Archiving Publisher::observe_primary(const pg_ha::Snapshot &cluster, double now) {
+    for (const MemberRow &member : std::span(cluster.members, static_cast<std::size_t>(cluster.member_count))) {
+        if (!member.is_primary || strcmp(member.role, "primary") != 0 || member.lsn == 0 || member.last_heard_ms < 0)
+            continue;
+        const double age = static_cast<double>(boot_now_ns() - cluster.taken_ns) / 1e9 +
+                           static_cast<double>(member.last_heard_ms) / 1e3;
+        if (member.archived_timeline != 0) // a new primary reports no position at first
+            archive_.observe(now - age - heartbeat_delay_s, member.lsn, member.archived_lsn, wal_segment_size);
+        return {.is_off = member.resources[Resource::archive_mode] == 0,
+                .failing_seconds = member.resources[Resource::archive_failure],
+                .backlog_seconds = now - archive_.backlog_since()};
+    }
+    return {};
+}
+
+void Publisher::add_event(const char *code, const std::string &text) {
+    if (events_.size() == waiting_events_max)
+        events_.pop_front();
+    ManagerNote &note = events_.emplace_back();
+    copy_text(note.code, code);
+    copy_text(note.text, text);
+}
+
+void Publisher::note_problems() {
+    const BackupStatus status = backup_status();
+    for (std::size_t check = 0; check < backup_checks; check++) {
+        const HealthRow &row = status.checks[check];
+        const bool has_problem = row.problem[0] != '\0';
+        if (std::exchange(noted_problems_.at(check), has_problem) == has_problem)
+            continue;
+        if (has_problem)
+            add_event("problem", std::string(row.problem) + ": " + row.hint);
+        else
+            add_event("problem_over", row.name);
+    }
+}
+
+} // namespace pg_ha::backup

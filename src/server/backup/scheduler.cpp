@@ -1,0 +1,288 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Starts the backup or restore test that is due on this member, and stops it when the member's role changes. It runs
+// in the config worker, which a cluster with backups has anyway, so it needs no slot of max_worker_processes.
+//
+// It must never wait for its child, and a backup must never continue without the lease: the next primary writes to
+// the same repository, and pgBackRest's lock covers one host only.
+#include "backup.hpp"
+
+#include "config/config.hpp"
+#include "config/server.hpp"
+#include "program.hpp"
+#include "publisher.hpp"
+#include "repository/repository.hpp"
+#include "settings.hpp"
+#include "shared/drain.hpp"
+#include "shared/wake_sources.hpp"
+#include "store.hpp"
+
+extern "C" {
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "pgtime.h"
+#include "postmaster/interrupt.h"
+#include "storage/ipc.h"
+#include "storage/shmem.h"
+}
+
+#include <algorithm>
+#include <chrono>
+#include <span>
+
+namespace pg_ha::backup {
+
+namespace {
+
+// A standby that replays later than this would not see that a test has been run.
+constexpr int64 tester_lag_max_ms = 60000;
+constexpr double fetch_retry_s = 5;
+constexpr double first_release_with_tests = 10200;
+
+double wall_clock() {
+    return std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch()).count();
+}
+
+double steady_clock() { return static_cast<double>(boot_now_ns()) / 1e9; }
+
+double utc_offset_at(double now) {
+    const auto time = static_cast<pg_time_t>(now);
+    const pg_tm *local = pg_localtime(&time, session_timezone);
+    return local != nullptr ? static_cast<double>(local->tm_gmtoff) : 0;
+}
+
+bool can_test(const MemberRow &member) {
+    return config::is_alive(member) && member.in_recovery && member.streaming && !member.fenced &&
+           member.lag_ms < tester_lag_max_ms && strstr(member.defects, "replay_paused") == nullptr &&
+           member.resources[Resource::pg_ha_version] >= first_release_with_tests;
+}
+
+std::vector<Tester> testers_of(const pg_ha::Snapshot &cluster) {
+    std::vector<Tester> testers;
+    for (const MemberRow &member : std::span(cluster.members, static_cast<std::size_t>(cluster.member_count)))
+        if (can_test(member))
+            testers.push_back({member.name, member.voter, member.priority});
+    return testers;
+}
+
+// Why this member may not run the job now; null if it may. A smart shutdown would wait for pgBackRest's session.
+const char *reason_to_stop(Job job) {
+    if (ShutdownRequestPending || postmaster_stops())
+        return "the server is shutting down";
+    if (job == Job::test)
+        return RecoveryInProgress() ? nullptr : "this server was promoted";
+    if (RecoveryInProgress() || !lease_holds())
+        return "this server holds no lease";
+    return is_draining() ? "a switchover has begun" : nullptr;
+}
+
+const char *noun_for(Job job) { return job == Job::test ? "restore test" : "backup"; }
+
+// This member's attempts at one job since its last recorded success. pg_hactl may be unable to record them.
+struct Attempts {
+    std::int64_t success = 0; // the number of that run
+    int count = 0;
+    double last_end = 0; // steady_clock()
+};
+
+class Scheduler {
+public:
+    explicit Scheduler(std::string repository) : repository_(std::move(repository)), publisher_(wall_clock()) {}
+
+    void step() {
+        supervise();
+        if (steady_clock() >= next_check_ && is_current()) {
+            next_check_ = steady_clock() + 1;
+            check();
+        }
+        publisher_.send_event();
+    }
+
+    bool is_current() const { return repository_ == guc_backup_repository; }
+    bool is_busy() const { return program_.has_value(); }
+
+private:
+    void check() {
+        read_runs();
+        const auto cluster = config::cluster_snapshot();
+        const Policy policy = current_policy();
+        const double now = wall_clock();
+        if (!program_ && cluster->member_count > 0 && has_repository_file())
+            if (const std::optional<Kind> kind = due_here(*cluster, policy, now))
+                start(*kind, *cluster);
+        const char *running = !program_ ? "" : started_.job() == Job::test ? "verify" : "backup";
+        publisher_.publish(runs_with_own_failure(), policy, *cluster, {running, fetch_error_}, now);
+    }
+
+    void read_runs() {
+        guarded([] {
+            SetCurrentStatementStartTimestamp();
+            StartTransactionCommand();
+        });
+        runs_ = stored_runs();
+        guarded([] { CommitTransactionCommand(); });
+        std::erase_if(runs_, [this](const Run &run) { return run.repository != repository_; });
+        publisher_.note_new_runs(runs_);
+    }
+
+    // A member that has joined, or was down during the setup, gets the file from the others.
+    bool has_repository_file() {
+        if (steady_clock() < next_fetch_)
+            return false;
+        try {
+            ensure_repository_file();
+            fetch_error_.clear();
+        } catch (const std::runtime_error &error) {
+            next_fetch_ = steady_clock() + fetch_retry_s;
+            if (std::exchange(fetch_error_, error.what()) != error.what())
+                config::emit(LOG, "pg_ha: " + fetch_error_);
+        }
+        return fetch_error_.empty();
+    }
+
+    std::optional<Kind> due_here(const pg_ha::Snapshot &cluster, const Policy &policy, double now) {
+        const Job job = RecoveryInProgress() ? Job::test : Job::backup;
+        Attempts &attempts = attempts_at(job);
+        if (const std::int64_t success = number_of(newest_success(runs_, job)); success != attempts.success)
+            attempts = {.success = success};
+        const bool must_pause =
+            attempts.count > 0 && steady_clock() < attempts.last_end + retry_delay(job, policy, attempts.count);
+        if (job == Job::test)
+            return has_turn(cluster, policy, now) && !must_pause ? std::optional(Kind::verify) : std::nullopt;
+        const bool is_ready =
+            XLogArchivingActive() && !cluster.handing_over && pg_atomic_read_u32(&shared->settled) != 0;
+        return is_ready && !must_pause ? backup_due(runs_, policy, now, utc_offset_at(now)) : std::nullopt;
+    }
+
+    bool has_turn(const pg_ha::Snapshot &cluster, const Policy &policy, double now) {
+        const std::vector<std::string> line = testers_in_line(runs_, policy, now, testers_of(cluster));
+        if (std::exchange(line_, line) != line)
+            line_since_ = steady_clock();
+        const auto place = std::ranges::find(line, cluster.node_name);
+        return place != line.end() &&
+               steady_clock() >= line_since_ + static_cast<double>(place - line.begin()) * turn_seconds(policy);
+    }
+
+    void start(Kind kind, const pg_ha::Snapshot &cluster) {
+        started_ = {.number = runs_.empty() ? 0 : runs_.back().number, .kind = kind, .member = cluster.node_name};
+        if (reason_to_stop(started_.job()) != nullptr)
+            return;
+        program_.emplace(kind);
+        config::emit(LOG, std::string("pg_ha: starting a scheduled ") + noun_for(started_.job()));
+    }
+
+    void supervise() {
+        if (!program_)
+            return;
+        const Job job = started_.job();
+        if (const std::optional<std::string> result = program_->result()) {
+            if (!program_->was_stopped())
+                note_end(*result);
+            program_.reset();
+            next_check_ = std::min(next_check_, steady_clock() + 0.1);
+            return;
+        }
+        const char *reason = is_current() ? reason_to_stop(job) : "pg_ha.backup_repository has changed";
+        if (reason != nullptr && !program_->was_stopped())
+            config::emit(LOG, std::string("pg_ha: stopping the scheduled ") + noun_for(job) + ": " + reason);
+        if (reason != nullptr || program_->was_stopped())
+            program_->stop();
+    }
+
+    void note_end(const std::string &failure) {
+        Attempts &attempts = attempts_at(started_.job());
+        attempts.count++;
+        attempts.last_end = steady_clock();
+        if (failure.empty())
+            return;
+        own_failure_ = started_;
+        own_failure_->outcome = Outcome::failed;
+        own_failure_->finished = wall_clock();
+        own_failure_->detail = failure;
+        config::emit(LOG, "pg_ha: " + describe(*own_failure_));
+    }
+
+    // A failure that pg_hactl could not record is shown on this member, until the job has a newer result.
+    Runs runs_with_own_failure() const {
+        Runs runs = runs_;
+        const auto replaces_it = [this](const Run &run) {
+            return run.job() == own_failure_->job() && run.outcome != Outcome::running &&
+                   run.number > own_failure_->number;
+        };
+        if (own_failure_ && std::ranges::none_of(runs_, replaces_it))
+            runs.push_back(*own_failure_);
+        return runs;
+    }
+
+    Attempts &attempts_at(Job job) { return job == Job::test ? test_attempts_ : backup_attempts_; }
+
+    std::string repository_;
+    Publisher publisher_;
+    Runs runs_;
+    double next_check_ = 0, next_fetch_ = 0;
+    std::string fetch_error_;
+
+    std::optional<Program> program_;
+    Run started_; // of program_, with the number of the newest run before it
+    std::optional<Run> own_failure_;
+    Attempts backup_attempts_, test_attempts_;
+
+    std::vector<std::string> line_;
+    double line_since_ = 0;
+};
+
+std::unique_ptr<Scheduler> scheduler;
+
+bool is_wanted() { return guc_backup_repository[0] != '\0' || scheduler != nullptr; }
+
+void step_or_throw() {
+    if (scheduler && !scheduler->is_current() && !scheduler->is_busy())
+        scheduler.reset();
+    if (!scheduler && is_wanted())
+        scheduler = std::make_unique<Scheduler>(guc_backup_repository);
+    if (scheduler)
+        scheduler->step();
+    else if (backup_status().configured)
+        backup_state->status.write(empty_backup_status(false));
+}
+
+// An error must not end the worker, which also keeps the configuration.
+void step() {
+    static std::string logged;
+    const Failure failure = run_cpp(step_or_throw);
+    if (!failure.failed)
+        return;
+    guarded([] { AbortCurrentTransaction(); });
+    if (std::exchange(logged, failure.text) != failure.text && !ShutdownRequestPending)
+        config::emit(LOG, std::string("pg_ha: could not check the backup schedule: ") + failure.text);
+}
+
+shmem_request_hook_type next_request_hook = nullptr;
+shmem_startup_hook_type next_startup_hook = nullptr;
+
+void request_state() {
+    if (next_request_hook != nullptr)
+        next_request_hook();
+    RequestAddinShmemSpace(MAXALIGN(sizeof(BackupState)));
+}
+
+void create_state() {
+    bool found = false;
+    backup_state = static_cast<BackupState *>(ShmemInitStruct("pg_ha backup", sizeof(BackupState), &found));
+    if (!found)
+        memset(static_cast<void *>(backup_state), 0, sizeof(BackupState));
+    if (next_startup_hook != nullptr)
+        next_startup_hook();
+    if (!found) // a restored copy has the setting, but is not a member
+        backup_state->status.write(empty_backup_status(is_wanted() && pg_atomic_read_u32(&shared->armed) != 0));
+}
+
+} // namespace
+
+void install() {
+    next_request_hook = std::exchange(shmem_request_hook, request_state);
+    next_startup_hook = std::exchange(shmem_startup_hook, create_state);
+    config::share_worker({is_wanted, step});
+}
+
+} // namespace pg_ha::backup

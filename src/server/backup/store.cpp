@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "store.hpp"
+
+#include "config/store.hpp"
+#include "shared/compat.hpp"
+
+extern "C" {
+#include "access/genam.h"
+#include "access/heapam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/snapmgr.h"
+}
+
+#include <algorithm>
+
+namespace pg_ha::backup {
+
+namespace {
+
+enum RunColumn : std::uint8_t {
+    number_column,
+    repository_column,
+    kind_column,
+    outcome_column,
+    member_column,
+    label_column,
+    finished_column,
+    seconds_column,
+    restore_seconds_column,
+    restorable_from_column,
+    detail_column,
+    run_columns,
+};
+
+Oid runs_relation() { return config::extension_view_with("restorable_from"); }
+
+// Calls visit(relation, tuple, values) for each row that is committed now, or is this transaction's. No value is null.
+template <class Visit> void scan_runs(Oid store, const Visit &visit) {
+    guarded([&] {
+        Relation relation = table_open(store, AccessShareLock);
+        if (RelationGetDescr(relation)->natts != run_columns)
+            elog(ERROR, "ha_backup_store has unexpected columns");
+        PushActiveSnapshot(GetLatestSnapshot());
+        SysScanDesc scan = systable_beginscan(relation, InvalidOid, false, GetActiveSnapshot(), 0, nullptr);
+        while (HeapTuple tuple = systable_getnext(scan)) {
+            Datum values[run_columns];
+            bool nulls[run_columns];
+            heap_deform_tuple(tuple, RelationGetDescr(relation), values, nulls);
+            visit(relation, tuple, values);
+        }
+        systable_endscan(scan);
+        PopActiveSnapshot();
+        table_close(relation, AccessShareLock);
+    });
+}
+
+void insert_run(Oid store, const Run &run) {
+    guarded([&] {
+        Datum values[run_columns];
+        bool nulls[run_columns] = {};
+        values[number_column] = Int64GetDatum(run.number);
+        values[repository_column] = CStringGetTextDatum(run.repository.c_str());
+        values[kind_column] = CStringGetTextDatum(name_of(run.kind));
+        values[outcome_column] = CStringGetTextDatum(name_of(run.outcome));
+        values[member_column] = CStringGetTextDatum(run.member.c_str());
+        values[label_column] = CStringGetTextDatum(run.label.c_str());
+        values[finished_column] = Float8GetDatum(run.finished);
+        values[seconds_column] = Float8GetDatum(run.seconds);
+        values[restore_seconds_column] = Float8GetDatum(run.restore_seconds);
+        values[restorable_from_column] = Float8GetDatum(run.restorable_from);
+        values[detail_column] = CStringGetTextDatum(run.detail.c_str());
+        Relation relation = table_open(store, RowExclusiveLock);
+        heap_insert(relation, heap_form_tuple(RelationGetDescr(relation), values, nulls), GetCurrentCommandId(true),
+                    HEAP_INSERT_NO_LOGICAL, nullptr);
+        table_close(relation, NoLock);
+        CommandCounterIncrement();
+    });
+}
+
+} // namespace
+
+Runs stored_runs() {
+    Runs runs;
+    const Oid store = runs_relation();
+    if (!OidIsValid(store))
+        return runs;
+    scan_runs(store, [&runs](Relation, HeapTuple, const Datum *values) {
+        Run &run = runs.emplace_back();
+        run.number = DatumGetInt64(values[number_column]);
+        run.repository = TextDatumGetCString(values[repository_column]);
+        run.kind = kind_named(TextDatumGetCString(values[kind_column])).value_or(Kind::incr);
+        run.outcome = outcome_named(TextDatumGetCString(values[outcome_column])).value_or(Outcome::failed);
+        run.member = TextDatumGetCString(values[member_column]);
+        run.label = TextDatumGetCString(values[label_column]);
+        run.finished = DatumGetFloat8(values[finished_column]);
+        run.seconds = DatumGetFloat8(values[seconds_column]);
+        run.restore_seconds = DatumGetFloat8(values[restore_seconds_column]);
+        run.restorable_from = DatumGetFloat8(values[restorable_from_column]);
+        run.detail = TextDatumGetCString(values[detail_column]);
+    });
+    std::ranges::sort(runs, {}, &Run::number);
+    return runs;
+}
+
+void store_run(Run run) {
+    const Oid store = runs_relation();
+    if (!OidIsValid(store))
+        throw config::Refusal("the extension pg_ha has no relation \"ha_backup_store\"", "",
+                              "Add it again with ALTER EXTENSION, or create the extension again.",
+                              ERRCODE_UNDEFINED_TABLE);
+    guarded([store] { LockRelationOid(store, ExclusiveLock); });
+    const Runs runs = stored_runs();
+    run.number = runs.empty() ? 1 : runs.back().number + 1;
+    const std::vector<std::int64_t> obsolete = obsolete_runs(runs, run);
+    scan_runs(store, [&obsolete](Relation relation, HeapTuple tuple, const Datum *values) {
+        if (std::ranges::count(obsolete, DatumGetInt64(values[number_column])) > 0)
+            simple_heap_delete(relation, &tuple->t_self);
+    });
+    insert_run(store, run);
+}
+
+} // namespace pg_ha::backup
