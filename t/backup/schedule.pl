@@ -89,6 +89,9 @@ like((PgHaCluster::run_command(90, $hactl, qw(doctor -D), $cluster->data('london
     'doctor has a note on that');
 like(($cluster->try_sql('london', q{SELECT ha_config_set('pg_ha.backup_window', '2-5')}, 60))[2], qr/22:00-05:00/,
     'a bad window is refused with an example');
+my ($documented) = PgHaCluster::from_tree('docs/backups.md') =~ /^## The schedule\n.*?^pg_hactl (.*?)\n/ms;
+is((hactl('london', split ' ', $documented))[0], 0, "the manual's command changes the schedule");
+$cluster->sql('london', 'SELECT ha_config_undo()', 60);
 like(($cluster->try_sql('london', "SELECT ha_backup_record('$id', $_, NULL, NULL, NULL)"))[2], qr/ERROR/,
     "ha_backup_record() refuses $_")
     for q{'copy', 'ok', 'a', 'L', 1}, q{'full', 'ok', 'a', 'L', 1}, q{'verify', 'ok', 'a', 'L', 'NaN'};
