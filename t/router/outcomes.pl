@@ -34,7 +34,12 @@ CREATE TABLE t (v text DEFAULT current_setting('application_name'));
 CREATE PROCEDURE twice() LANGUAGE plpgsql
     AS 'BEGIN INSERT INTO t DEFAULT VALUES; COMMIT; INSERT INTO t DEFAULT VALUES; END';
 CREATE FUNCTION flush_and_wait() RETURNS text LANGUAGE plpgsql
-    AS 'BEGIN RAISE NOTICE ''flush''; RETURN pg_advisory_xact_lock_shared(1); END'
+    AS 'BEGIN RAISE NOTICE ''flush''; RETURN pg_advisory_xact_lock_shared(1); END';
+CREATE EXTENSION dblink;
+CREATE EXTENSION file_fdw;
+CREATE EXTENSION pgcrypto;
+CREATE SERVER files FOREIGN DATA WRAPPER file_fdw;
+CREATE FOREIGN TABLE outside (v text) SERVER files OPTIONS (filename '/dev/null')
 END
     $router = PgHaRouter->new($cluster, options => [qw(--wait-timeout 60)]);
     return;
@@ -42,6 +47,7 @@ END
 
 my $insert = 'INSERT INTO t DEFAULT VALUES';
 my $blocked = 'INSERT INTO t SELECT FROM pg_advisory_xact_lock_shared(1)';
+my $call_of_version = message('F', pack 'N n n n', 89, 0, 0, 0);
 my $inserted = 'INSERT 0 1; ready I';
 
 # A case has its name, the statements before, the request in flight, the answer, the rows in the end, and options.
@@ -73,6 +79,9 @@ my @committed = (
     [ 'COMMIT AND CHAIN', [ 'BEGIN', $insert ], simple('COMMIT AND CHAIN'), 'closed', 1 ],
     [ 'procedure that commits', [], simple('CALL twice()'), 'closed', 1 ],
     [ 'statement after COMMIT', [], simple("BEGIN; $insert; COMMIT; $insert"), 'closed', 1 ],
+    [ 'query after an Execute', [ 'BEGIN', $insert ], extended('COMMIT') . simple($insert), 'closed', 1 ],
+    [ 'write after a read', [], simple('SELECT 1') . simple($insert), '1; SELECT 1; ready I', 1,
+        then => [ undef, $inserted ] ],
     [ 'PREPARE TRANSACTION', [ 'BEGIN', $insert ], simple(q{PREPARE TRANSACTION 'a'}), 'closed', 1,
         finish => q{COMMIT PREPARED 'a'} ],
     [ 'COMMIT PREPARED', [ 'BEGIN', $insert, q{PREPARE TRANSACTION 'b'} ], simple(q{COMMIT PREPARED 'b'}),
@@ -94,18 +103,28 @@ my @running = (
     [ 'repeats forbidden', ['SET pg_ha.repeat_requests = off'], simple($blocked), 'ERROR 40001; ready I', 0 ],
     [ 'external effects', [], simple("COPY (SELECT 1) TO PROGRAM 'cat >>../effects'; $blocked"),
         'ERROR 40001; ready I', 0 ],
+    [ 'volatile C function', ['SELECT dblink_get_connections()'], simple($blocked), 'ERROR 40001; ready I', 0 ],
+    [ 'foreign table', [], simple("TABLE outside; $blocked"), 'ERROR 40001; ready I', 0 ],
+    [ 'random bytes', ['SELECT gen_random_bytes(1)'], simple($blocked), $inserted, 1 ],
+    [ 'running pipeline', [], simple($blocked) . extended($insert) . sync, $inserted, 2, then => [ undef, $inserted ] ],
 );
 
 # These have committed on the old primary only.
 my @unreplicated = (
     [ 'unreplicated INSERT', [], simple("$insert RETURNING 7"), "7; $inserted", 1, types => 'TDCZ' ],
     [ 'unreplicated COMMIT', [ 'BEGIN', $insert ], simple('COMMIT'), 'ERROR 40001; ready I', 0 ],
+    [ 'unreplicated procedure', [], simple('CALL twice()'), 'CALL; ready I', 2 ],
+    [ 'unreplicated PREPARE', [ 'BEGIN', $insert ], simple(q{PREPARE TRANSACTION 'c'}), 'ERROR 40001; ready I', 0 ],
+    [ 'unreplicated COMMIT PREPARED', [ 'BEGIN', $insert, q{PREPARE TRANSACTION 'd'} ], simple(q{COMMIT PREPARED 'd'}),
+        'COMMIT PREPARED; ready I', 1 ],
 );
 
 # In these, the server waits for the client.
 my @idle = (
     [ 'idle, then ROLLBACK', [ 'BEGIN', $insert ], '', undef, 0, then => [ ROLLBACK => 'ROLLBACK; ready I' ] ],
     [ 'idle, then COMMIT', [ 'BEGIN', $insert ], '', undef, 0, then => [ COMMIT => 'ERROR 40001; ready I' ] ],
+    [ 'idle, then a fast-path call', [ 'BEGIN', $insert ], '', undef, 0,
+        then => [ \$call_of_version => 'ERROR 40001; ready E', ROLLBACK => 'ROLLBACK; ready I' ] ],
     [ 'unfinished COPY', [], '', undef, 0, start => 'COPY t FROM STDIN', then => [ undef, 'ERROR 40001; ready I' ] ],
     [ 'idle, then a retry', [ 'BEGIN', $insert ], '', undef, 1,
         then => [ $insert => 'ERROR 40001; ready E', ROLLBACK => 'ROLLBACK; ready I', $insert => $inserted ] ],
@@ -160,10 +179,11 @@ sub check {
         is($session->types, $case->{types}, "$name: each message arrives once") if $case->{types};
         my @steps = @{ $case->{then} // [] };
         while (my ($sql, $expected) = splice @steps, 0, 2) {
-            is(defined $sql ? $session->query($sql) : $session->answer, $expected, "$name: then $expected");
+            my $request = ref $sql ? $$sql : defined $sql ? simple($sql) : '';
+            is($session->request($request), $expected, "$name: then $expected");
         }
         is($session->query('SELECT 1'), '1; SELECT 1; ready I', "$name: the session continues")
-            if ($case->{answer} // '') ne 'closed';
+            if ($case->{answer} // '') !~ /closed\z/;
         $cluster->sql($primary, $case->{finish}) if $case->{finish};
         is(rows_of($case), $case->{rows}, "$name: rows");
     }
@@ -217,6 +237,25 @@ cmp_ok(interrupted($_), '>', 0, "$_ requests are counted") for qw(committed repe
     fail_over('switch_over');
     kill 'CONT', $router->pid;
     check('two failovers', @answered, @lost);
+    wait_for_standbys();
+}
+
+# -- the search starts at a WAL segment that follows a switch, and a commit with synchronous_commit = off is lost
+{
+    $round++;
+    my $holder = lock_holder();
+    my ($unsafe) = open_sessions([ 'lost commit', ['SET synchronous_commit = off'], '', undef, 0 ]);
+    $cluster->sql($primary, 'SELECT pg_switch_wal()');
+    my @cases = open_sessions($running[0], $committed[0]);
+    send_requests('advisory', $cases[0]);
+    commit_without_answer($cases[1]);
+    signal_senders('STOP');
+    $unsafe->{session}->must($insert);
+    send_requests('advisory', { %$unsafe, request => simple($blocked) });
+    my $old = fail_over('kill_everything');
+    check('WAL switch', @cases);
+    check('synchronous_commit = off', { %$unsafe, answer => 'FATAL HA011; closed' });
+    $cluster->start($old);
     wait_for_standbys();
 }
 

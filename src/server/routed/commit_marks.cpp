@@ -12,6 +12,7 @@ extern "C" {
 #include "catalog/pg_control.h"
 #undef ENABLE_GSS // libpq/libpq.h would need the Kerberos headers for one pointer that is not used here
 #include "libpq/libpq.h"
+#include "tcop/pquery.h"
 }
 
 namespace pg_ha {
@@ -93,10 +94,11 @@ void note_message_sent(char type, std::string_view body) {
 
 void note_statement_started() { answer_so_far.unsent_tag = CMDTAG_UNKNOWN; }
 
+// Only the portal of a simple query is invisible. After an Execute, a Query of the same request may be yet to run.
 void note_statement_finished(CommandTag tag, uint64 rows, bool ends_query) {
     answer_so_far.unsent_tag = tag;
     answer_so_far.rows = rows;
-    answer_so_far.ends_query = ends_query;
+    answer_so_far.ends_query = ends_query && (ActivePortal == nullptr || !ActivePortal->visible);
 }
 
 void mark_commit() {

@@ -2,6 +2,8 @@
 #include "function_effects.hpp"
 
 #include "commit_marks.hpp"
+#include "lost_transaction.hpp"
+#include "session/statements.hpp"
 #include "session_state.hpp"
 #include "shared/compat.hpp"
 
@@ -44,16 +46,10 @@ bool c_function_may_have_effects(HeapTuple row) {
 } // namespace
 
 void before_builtin_function(Oid function) {
-    switch (function) {
-    case F_PG_ADVISORY_LOCK_INT8:
-    case F_PG_ADVISORY_LOCK_SHARED_INT8:
-    case F_PG_ADVISORY_LOCK_INT4_INT4:
-    case F_PG_ADVISORY_LOCK_SHARED_INT4_INT4:
-    case F_PG_TRY_ADVISORY_LOCK_INT8:
-    case F_PG_TRY_ADVISORY_LOCK_SHARED_INT8:
-    case F_PG_TRY_ADVISORY_LOCK_INT4_INT4:
-    case F_PG_TRY_ADVISORY_LOCK_SHARED_INT4_INT4:
+    fail_if_transaction_is_lost(); // a fast-path call is no statement
+    if (takes_session_advisory_lock(function))
         return note_session_state(routing::Pin::advisory_locks);
+    switch (function) {
     case F_PG_REPLICATION_ORIGIN_SESSION_SETUP:
         return note_session_state(routing::Pin::loaded_code);
     case F_PG_NOTIFY:

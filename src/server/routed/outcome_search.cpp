@@ -87,8 +87,9 @@ routing::Outcome search_outcome(const routing::ConnectionId &connection, std::ui
     XLogReaderState *reader = XLogReaderAllocate(wal_segment_size, nullptr, &routine, &reader_state);
     if (reader == nullptr)
         ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
-    // Starting at a page keeps XLogFindNextRecord() from looking for a record after the last one.
-    const XLogRecPtr page = (from.lsn - 1) - (from.lsn - 1) % XLOG_BLCKSZ;
+    // Starting at a page keeps XLogFindNextRecord() from looking for a record after the last one. It must not be the
+    // page before `from`, which is empty after a switch to a new segment.
+    const XLogRecPtr page = from.lsn - from.lsn % XLOG_BLCKSZ;
     if (XLogRecPtrIsInvalid(XLogFindNextRecord(reader, page)))
         report_unreadable_wal(nullptr);
     while (reader->EndRecPtr < end) {

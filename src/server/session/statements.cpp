@@ -166,14 +166,6 @@ bool shows_without_commit(Oid function) {
     case F_PG_BACKUP_START:
     case F_PG_BACKUP_STOP:
     // By these some applications elect who of them works.  The next primary knows nothing of the locks here.
-    case F_PG_ADVISORY_LOCK_INT8:
-    case F_PG_ADVISORY_LOCK_SHARED_INT8:
-    case F_PG_ADVISORY_LOCK_INT4_INT4:
-    case F_PG_ADVISORY_LOCK_SHARED_INT4_INT4:
-    case F_PG_TRY_ADVISORY_LOCK_INT8:
-    case F_PG_TRY_ADVISORY_LOCK_SHARED_INT8:
-    case F_PG_TRY_ADVISORY_LOCK_INT4_INT4:
-    case F_PG_TRY_ADVISORY_LOCK_SHARED_INT4_INT4:
     case F_PG_ADVISORY_XACT_LOCK_INT8:
     case F_PG_ADVISORY_XACT_LOCK_SHARED_INT8:
     case F_PG_ADVISORY_XACT_LOCK_INT4_INT4:
@@ -184,7 +176,7 @@ bool shows_without_commit(Oid function) {
     case F_PG_TRY_ADVISORY_XACT_LOCK_SHARED_INT4_INT4:
         return true;
     default:
-        return false;
+        return takes_session_advisory_lock(function);
     }
 }
 
@@ -317,6 +309,22 @@ void utility(PlannedStmt *planned, const char *query, bool read_only_tree, Proce
 }
 
 } // namespace
+
+bool takes_session_advisory_lock(Oid function) {
+    switch (function) {
+    case F_PG_ADVISORY_LOCK_INT8:
+    case F_PG_ADVISORY_LOCK_SHARED_INT8:
+    case F_PG_ADVISORY_LOCK_INT4_INT4:
+    case F_PG_ADVISORY_LOCK_SHARED_INT4_INT4:
+    case F_PG_TRY_ADVISORY_LOCK_INT8:
+    case F_PG_TRY_ADVISORY_LOCK_SHARED_INT8:
+    case F_PG_TRY_ADVISORY_LOCK_INT4_INT4:
+    case F_PG_TRY_ADVISORY_LOCK_SHARED_INT4_INT4:
+        return true;
+    default:
+        return false;
+    }
+}
 
 void statements_install() {
     earlier_executor_hook = ExecutorStart_hook;
