@@ -10,7 +10,8 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../t/lib";
+use lib $FindBin::Bin, "$FindBin::Bin/../t/lib";
+use ChaosRouters;
 use Getopt::Long;
 use List::Util qw(sum0);
 use PgHaCluster;
@@ -26,8 +27,9 @@ use Time::HiRes qw(time sleep);
 
 my ($seed, $minutes, $servers, $witness, $synchronous, $only, $history) = (int(time) % 1_000_000, 3, 3, 0, 'on', '', '');
 my ($commit, $options, $results) = ('', '', '/dev/null');    # of the tree, and of scripts/chaos: to repeat this run
-my $learned;
-GetOptions('learned' => \$learned, 'seed=i' => \$seed, 'minutes=f' => \$minutes, 'nodes=i' => \$servers, 'witness' => \$witness, 'sync=s' => \$synchronous,
+my ($learned, $router_count, $split);
+GetOptions('routers=i' => \$router_count, 'split' => \$split,
+    'learned' => \$learned, 'seed=i' => \$seed, 'minutes=f' => \$minutes, 'nodes=i' => \$servers, 'witness' => \$witness, 'sync=s' => \$synchronous,
     'faults=s' => \$only, 'history=s' => \$history, 'commit=s' => \$commit, 'options=s' => \$options, 'results=s' => \$results) or exit 2;
 open my $results_file, '>>', $results or die "$results: $!\n";    # while this is still root
 $results_file->autoflush;
@@ -81,11 +83,15 @@ my $lease = (0.6, 1, 1, 2)[ rand 4 ];    # faults last about so long, also where
 my $lease_setting = $learned ? 'auto' : $lease == int $lease ? "${lease}s" : 1000 * $lease . 'ms';
 my @kinds = $only ? split(/,/, $only) : PgHaFaults::kinds($network, $last_release);
 my @phases = map { draw_phase(2, @kinds) } 1 .. 4 * $minutes + 2;
+for my $phase ($router_count ? @phases : ()) {    # drawn last, so that the seed gives the same other faults
+    my $kill = { at => rand $phase->{length}, kind => 'kill_router', which => rand, numbers => [ rand, rand ] };
+    $phase->{events} = [ sort { $a->{at} <=> $b->{at} } @{ $phase->{events} }, $kill ];
+}
 
 # ---- the run ---------------------------------------------------------------------------------------------------
 
 my $begun = time;
-my (@findings, %count, %verdict, $cluster, $ledger, $faults, $subscriber);
+my (@findings, %count, %verdict, $cluster, $ledger, $faults, $subscriber, $routers, $closed);
 my ($phases_done, $phases_learned, $slowest) = (0, 0, 0);
 
 sub say_at { printf "%7.2f  %s\n", time - $begun, $_[0]; }
@@ -110,7 +116,8 @@ sub inject {
     my $primary = primary();
     my $others = [ grep { $_ ne $primary } @names ];
     my $name = $event->{primary} ? $primary : PgHaFaults::pick($event->{which}, @$others);
-    my ($text, @later) = $faults->inject($event->{kind}, $name, @{ $event->{numbers} });
+    my @numbers = @{ $event->{numbers} };
+    my ($text, @later) = $event->{kind} eq 'kill_router' ? $routers->kill_router(@numbers) : $faults->inject($event->{kind}, $name, @numbers);
     return unless defined $text;
     ++$count{ $event->{kind} };
     say_at($text);
@@ -293,6 +300,7 @@ sub make_cluster {
     $_->{wanted} = 1 for map { $cluster->node($_) } @names;
     $subscriber = PgHaSubscriber->new($cluster, 'london', PgHaCtl->new($cluster)->conninfo($cluster->names, $guest)) if $subscribes;
     look_at_subscriber('london') if $subscriber;
+    $routers = ChaosRouters->new($cluster, count => $router_count, split => $split, hosts => $faults->{servers}) if $router_count;
 }
 
 # Every second server runs the last release, the first one included: so the database has the interface that both know.
@@ -312,6 +320,7 @@ sub look_at_subscriber {
 # while this is still root, and end when their standard input does.
 my %program = map { $_ => PgHaCluster::read_file("$FindBin::Bin/clients/$_.py") } qw(appenders two_phase);
 my (%client, %did);
+my $appenders = 6;
 sub start_client {
     my ($name, @arguments) = @_;
     my @nodes = map { $cluster->node($_) } $cluster->names, $guest;
@@ -345,6 +354,18 @@ sub look_at_clients {
     $cluster->until_true(60, 'two-phase commits go on after the storm', sub { $rows->() >= $goal });
 }
 
+sub counts_text { my ($counts) = @_; return join ', ', map { qq("$_": $counts->{$_}) } sort keys %$counts; }
+
+# A signal to a backend ends its session, as it does without a router.
+sub look_at_routers {
+    my %allowed = (backend_terminated => ($count{kill_one} // 0) + $appenders * ($count{end_waits} // 0), commit_lost => $synchronous eq 'on' ? 0 : 'Inf');
+    ($closed, my @unexpected) = $routers->closed_connections(PgHaCluster::read_file("$cluster->{dir}/appenders.log"), %allowed);
+    say_at('connections closed: ' . (counts_text($closed) || 'none'));
+    say_at('the routers counted: ' . counts_text($routers->work));
+    finding('no standby has answered through a router') if $split && !$routers->work->{split_answered};
+    finding($_) for @unexpected;
+}
+
 # A run that tried nothing finds nothing.
 sub look_for_silence {
     my $faults_done = sum0 values %count;
@@ -358,7 +379,7 @@ sub look_for_silence {
 
 sub all_phases {
     $ledger->start($cluster->names, $guest);
-    start_client('appenders', 6, $history) if $history;
+    start_client('appenders', $appenders, $history, $routers ? $routers->client_arguments : ()) if $history;
     # Each logical slot waits for prepared transactions that a client has left behind.
     start_client('two_phase', 3) if $synchronous eq 'on' && !$subscriber;
     $ledger->wait(100, 'before');
@@ -369,6 +390,7 @@ sub all_phases {
         say_at("phase $phases_done" . ($phase->{supervised} ? ', ended servers are started again' : ''));
         storm($phase);
         $faults->mend;
+        $routers->restart if $routers;
         my $primary = wait_home();
         look_at_logs();
         return report() if @findings;
@@ -386,6 +408,7 @@ sub all_phases {
     $primary //= wait_home();
     verify($primary);
     stop_client($_) for sort keys %client;
+    look_at_routers() if $routers;
     say_at("what the clients of lists saw is in $history") if $history;
     open my $errors, '>', \my $text;
     Test::More->builder->failure_output($errors);
@@ -407,9 +430,10 @@ sub result {
         . qq("phases": %d, "phases_learned": %d, "faults": %d, "kinds": {%s}, "slowest_home_s": %.1f, )
         . qq("orders_given": %d, "orders_obeyed": %d, "subscriptions": %d, %s"findings": %d}\n),
         $seed, strftime('%F %T', localtime $begun), (time - $begun) / 60, $complete, $commit, $version, $options,
-        $phases_done, $phases_learned, sum0(values %count), join(', ', map { qq("$_": $count{$_}) } sort keys %count), $slowest,
+        $phases_done, $phases_learned, sum0(values %count), counts_text(\%count), $slowest,
         $faults ? @{ $faults->{orders} }{qw(given obeyed)} : (0, 0), $subscriber ? $subscriber->{subscriptions} : 0,
-        join('', map { defined $verdict{$_} ? qq("$_": $verdict{$_}, ) : '' }
+        ($closed ? sprintf '"closed": {%s}, "routed": {%s}, ', counts_text($closed), counts_text($routers->work) : '')
+        . join('', map { defined $verdict{$_} ? qq("$_": $verdict{$_}, ) : '' }
             qw(acknowledged unknown timelines lost double_acks late_acks vanished refused_but_there)), scalar @findings;
     print $line;
     print $results_file $line;

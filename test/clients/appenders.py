@@ -3,8 +3,12 @@
 #
 # Clients of Jepsen's list-append workload: serializable transactions that append numbers to lists and read them.  Their history is
 # written as Jepsen writes it, so that Elle, a checker of others, can judge it (docs/testing.md).
-# Arguments: conninfo, number of clients, file.  Ends when standard input does, after a last look at every list.
+# Arguments: conninfo, number of clients, file.  To use routers: then "write" or "split", and their ports of that kind.
+# Ends when standard input does, after a last look at every list.
+import collections
 import random
+import socket
+import struct
 import sys
 import threading
 import time
@@ -12,6 +16,9 @@ import time
 import psycopg2
 
 conninfo, clients, path = sys.argv[1], int(sys.argv[2]), sys.argv[3]
+router_ports = [int(port) for port in sys.argv[5:]]
+splits = sys.argv[4:5] == ["split"]
+isolation = "repeatable read" if splits else "serializable"  # the highest that a standby has
 length = 40  # of a list; then another one takes its place
 ended = threading.Event()
 
@@ -120,6 +127,126 @@ def run(client, history, next_steps):
     return process
 
 
+class Closed(Exception):
+    """The connection has closed without an error message."""
+
+
+def message(kind, body=b""):
+    return kind + struct.pack("!I", 4 + len(body)) + body
+
+
+def simple_query(statements):
+    return message(b"Q", "; ".join(statements).encode() + b"\0")
+
+
+def extended_query(statements):
+    bind_and_execute = message(b"B", bytes(8)) + message(b"E", bytes(5))
+    return b"".join(message(b"P", b"\0" + sql.encode() + bytes(3)) + bind_and_execute for sql in statements) + message(b"S")
+
+
+def statement_of(step):
+    verb, key, number = step
+    if verb == "append":
+        return f"INSERT INTO lists VALUES ({key}, ARRAY[{number}]) ON CONFLICT (key) DO UPDATE SET numbers = lists.numbers || excluded.numbers"
+    return f"SELECT array_to_string(numbers, ' ') FROM lists WHERE key = {key}"
+
+
+class RoutedSession:
+    """Speaks the protocol itself, because libpq hides a FATAL error behind the closed connection that follows it."""
+
+    errors, lock = collections.Counter(), threading.Lock()
+
+    def __init__(self):
+        self.port, self.opened, self.status, self.fatal = random.choice(router_ports), time.time(), b"I", None
+        self.socket = socket.create_connection(("127.0.0.1", self.port), timeout=100)
+        self.input = self.socket.makefile("rb")
+        self.exchange(message(b"", struct.pack("!I", 3 << 16) + b"user\0postgres\0application_name\0appender\0\0"))
+        self.exchange(simple_query([f"SET default_transaction_isolation = '{isolation}'", "SET pg_ha.fence_reads = error"]))
+
+    @classmethod
+    def connect(cls):
+        while True:
+            try:
+                return cls()
+            except (ConnectionError, Closed, Refused):
+                time.sleep(0.05)
+
+    def read(self, size):
+        data = self.input.read(size)
+        if len(data) < size:
+            raise ConnectionError
+        return data
+
+    def exchange(self, request):
+        """Returns the tag and the list of each statement. Any error raises Refused, whatever follows it."""
+        results, row, sqlstate = [], b"", None
+        try:
+            self.socket.sendall(request)
+            while (kind := self.read(1)) != b"Z":
+                body = self.read(struct.unpack("!I", self.read(4))[0] - 4)
+                if kind == b"D":
+                    row = body[6:]
+                elif kind == b"C":
+                    results.append((body[:-1].decode(), [int(number) for number in row.split()]))
+                    row = b""
+                elif kind == b"E":
+                    fields = {field[:1]: field[1:].decode() for field in body.split(b"\0")}
+                    sqlstate = fields[b"C"]
+                    self.fatal = sqlstate if fields[b"V"] != "ERROR" else None
+            self.status = self.read(5)[4:]
+        except ConnectionError:
+            self.status = None
+        if sqlstate:
+            raise Refused(sqlstate)
+        if self.status is None:
+            raise Closed
+        return results
+
+    def transact(self, steps):
+        """A transaction is one request, which the router may repeat, or a block with a request for each statement."""
+        encode, statements = random.choice([simple_query, extended_query]), [statement_of(step) for step in steps]
+        in_block = random.random() < 0.5
+        verbs = {step[0] for step in steps}
+        self.commits_with_rows = not in_block and len(verbs) == 2
+        if in_block:
+            begin = "BEGIN" if "append" in verbs else "BEGIN READ ONLY"
+            _, *results, (end, _) = [self.exchange(encode([sql]))[0] for sql in [begin, *statements, "COMMIT"]]
+            assert end == "COMMIT", end
+        else:
+            results = self.exchange(encode(statements))
+        assert [tag.split()[0] for tag, _ in results] == [sql.split()[0] for sql in statements], (statements, results)
+        assert self.status == b"I", self.status
+        return [(verb, key, numbers if verb == "r" else number) for (verb, key, number), (_, numbers) in zip(steps, results)]
+
+    def recover(self, error):
+        """Returns whether the session continues. test/ChaosRouters.pm reads the line about a closed connection."""
+        while self.status not in (None, b"I"):
+            try:
+                self.exchange(simple_query(["ROLLBACK"]))
+            except (Closed, Refused):
+                pass
+        with self.lock:
+            self.errors.update(error.args)
+            if self.status is None:
+                print("closed", self.port, self.opened, time.time(), self.fatal or "none", int(self.commits_with_rows), flush=True)
+        return self.status is not None
+
+
+def run_routed(client, history, next_steps):
+    """Through a router every error is a definite failure. Only a connection that closes without one leaves the outcome unknown."""
+    process, session = client, RoutedSession.connect()
+    while (steps := next_steps()) is not None:
+        history.write("invoke", process, steps)
+        try:
+            history.write("ok", process, session.transact(steps))
+        except (Refused, Closed) as error:
+            history.write("fail" if isinstance(error, Refused) else "info", process, steps)
+            if not session.recover(error):
+                process, session = process + clients, RoutedSession.connect()
+        time.sleep(random.uniform(0, 0.02))
+    return process
+
+
 def main():
     lists, history, last = Lists(), History(path), [0] * clients
     connection = connect()
@@ -132,7 +259,7 @@ def main():
         return None if ended.is_set() else [lists.step() for _ in range(random.randint(1, 4))]
 
     def work(client):
-        last[client] = run(client, history, until_the_end)
+        last[client] = (run_routed if router_ports else run)(client, history, until_the_end)
 
     threads = [threading.Thread(target=work, args=[client]) for client in range(clients)]
     for thread in threads:
@@ -146,7 +273,8 @@ def main():
         looks = iter([[("r", key, None)]])
         run(max(last) + clients + key, history, lambda: next(looks, None))
     history.file.close()
-    print(f"{history.index} events of {clients} clients")
+    errors = "".join(f", {count} errors {sqlstate}" for sqlstate, count in sorted(RoutedSession.errors.items()))
+    print(f"{history.index} events of {clients} clients{errors}")
 
 
 main()
