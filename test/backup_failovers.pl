@@ -69,7 +69,8 @@ sub fail_over {
     my $successor = $cluster->wait_primary(grep { $_ ne $primary } $cluster->names);
     if ($fault ne 'switchover') {
         my @family = @{ $cluster->node($primary)->{family} };
-        $cluster->until_true(60, "no process of $primary is left", sub { !grep { PgHaCluster::is_running($_) } @family });
+        $cluster->until_true(60, "no process of $primary is left",
+            sub { !grep { PgHaCluster::is_running($_) } @family });
         $cluster->start($primary);
     }
     return $successor;
