@@ -11,30 +11,7 @@ use PgHaCtl;
 use PgHaRoot;
 use Test::More;
 
-# Installs pg_ha on overlays, and gives this test empty directories for its clusters.
-my $install = <<'END';
-major=$1 stage=$2
-test -x /usr/bin/pg_createcluster -a -d "$stage/usr/share/postgresql/$major"
-mkdir "$PG_HA_TMP/layers"
-mount -t tmpfs none "$PG_HA_TMP/layers"
-for tree in lib share; do
-    layer=$PG_HA_TMP/layers/$tree real=/usr/$tree/postgresql/$major
-    mkdir "$layer" "$layer.work"
-    (cd "$stage$real" && find . -type f -name 'pg_ha*' -exec cp -p --parents -t "$layer" {} +)
-    chmod -R a+rX "$layer"
-    mount -t overlay none -o "lowerdir=$real,upperdir=$layer,workdir=$layer.work" "$real"
-done
-mount -t tmpfs -o mode=755 none /run
-mkdir /run/postgresql
-for place in /etc /var/lib /var/log /run; do
-    mount -t tmpfs -o "mode=755,uid=$(id -u postgres),gid=$(id -g postgres)" none $place/postgresql
-done
-END
-my $major = PgHaCluster::major();
-my $stage = PgHaCluster::default_bindir() =~ s{/usr/lib/postgresql/$major/bin$}{}r;
-my ($failed, undef, $why) = PgHaCluster::run_command(60, 'sh', '-ec', $install, 'sh', $major, $stage);
-plan skip_all => "this test needs Debian's PostgreSQL and overlays: $why" if $failed;
-
+my $major = PgHaHost::install_as_package();
 my $root = PgHaRoot->new(sub { });
 my $cluster = PgHaCluster->new(nodes => [qw(one two)], bindir => "/usr/lib/postgresql/$major/bin");
 my $ctl = PgHaCtl->new($cluster);

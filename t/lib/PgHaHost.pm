@@ -27,6 +27,25 @@ mount --bind "$PG_HA_TMP/hosts" /etc/hosts
 exec "$@"
 END
 
+my $install = <<'END';
+major=$1 stage=$2
+test -x /usr/bin/pg_createcluster -a -d "$stage/usr/share/postgresql/$major"
+mkdir "$PG_HA_TMP/layers"
+mount -t tmpfs none "$PG_HA_TMP/layers"
+for tree in lib share; do
+    layer=$PG_HA_TMP/layers/$tree real=/usr/$tree/postgresql/$major
+    mkdir "$layer" "$layer.work"
+    (cd "$stage$real" && find . -type f -name 'pg_ha*' -exec cp -p --parents -t "$layer" {} +)
+    chmod -R a+rX "$layer"
+    mount -t overlay none -o "lowerdir=$real,upperdir=$layer,workdir=$layer.work" "$real"
+done
+mount -t tmpfs -o mode=755 none /run
+mkdir /run/postgresql
+for place in /etc /var/lib /var/log /run; do
+    mount -t tmpfs -o "mode=755,uid=$(id -u postgres),gid=$(id -g postgres)" none $place/postgresql
+done
+END
+
 sub import {
     return if $ENV{PG_HA_OWN_HOST};
     my $base = tempdir('pg_ha-h-XXXXXX', DIR => $ENV{PG_HA_TMP} // $ENV{TMPDIR} // '/tmp');
@@ -40,6 +59,15 @@ sub import {
     my $status = system @unshare, 'sh', '-ec', $prepare, 'sh', $^X, $0, @ARGV;
     remove_tree($base) if $status == 0;
     exit($status >> 8 || $status & 127);
+}
+
+# Installs pg_ha on overlays, and gives the test empty directories for Debian's clusters. Returns the major version.
+sub install_as_package {
+    my $major = PgHaCluster::major();
+    my $stage = PgHaCluster::default_bindir() =~ s{/usr/lib/postgresql/$major/bin$}{}r;
+    my ($failed, undef, $why) = PgHaCluster::run_command(60, 'sh', '-ec', $install, 'sh', $major, $stage);
+    plan skip_all => "this test needs Debian's PostgreSQL and overlays: $why" if $failed;
+    return $major;
 }
 
 # Owner, mode and content of everything below these paths. postmaster.pid shows whether a server runs, and since when.

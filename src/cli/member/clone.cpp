@@ -5,6 +5,7 @@
 #include "clone_source.hpp"
 #include "clone_target.hpp"
 #include "client/failure.hpp"
+#include "from_backup.hpp"
 #include "new_server.hpp"
 #include "cli/output/progress.hpp"
 #include "client/tool_conninfo.hpp"
@@ -98,18 +99,30 @@ os::Amount copy(const CloneSource &source, const CloneOptions &options, CloneTar
                   "The incomplete copy has been removed. Fix the cause, and run the same command again.");
 }
 
+bool try_backup(NewServer &server, CloneTarget &target) {
+    try {
+        return restore_backup(server, target.copy());
+    } catch (const std::runtime_error &error) {
+        std::cerr << "WARNING:  no backup is used: " << error.what() << "\n";
+        target.discard_copy();
+        return false;
+    }
+}
+
 void make_copy(NewServer &server, CloneTarget &target, const CloneOptions &options) {
     std::vector<std::string> places;
     for (const Part &part : parts_of(server.source, options))
         places.push_back(part.place);
     target.begin(places);
     double seconds = 0;
-    const os::Amount copied = copy(server.source, options, target, seconds);
+    const bool is_restored = options.prefers_backup && try_backup(server, target);
+    const os::Amount copied = is_restored ? os::Amount{} : copy(server.source, options, target, seconds);
     write_secret_into_copy(server.secret, server.options, *server.source.session, target.copy());
     write_settings(target.copy(), server);
     target.bring_out();
     target.finish();
-    std::cerr << "copied " << format_bytes(copied.done_kb * 1024) << " in " << static_cast<int>(seconds + 0.5) << " s\n";
+    if (!is_restored)
+        std::cerr << "copied " << format_bytes(copied.done_kb * 1024) << " in " << static_cast<int>(seconds + 0.5) << " s\n";
 }
 
 void check_mapping(const CloneSource &source, const CloneOptions &options) {

@@ -34,6 +34,9 @@ struct CloneOptions : CopyOptions {
     // Settings of the new server.
     std::map<std::string, std::string> settings;
 
+    // Restore the cluster's newest backup if that is possible, instead of copying the source.
+    bool prefers_backup = false;
+
     bool restored = false;
     bool check_only = false;
     bool no_sync = false;

@@ -199,10 +199,14 @@ void CloneTarget::finish() {
     os::remove_tree(marker_);
 }
 
-void CloneTarget::remove() {
+void CloneTarget::discard_copy() {
     for (const auto &[place, made_by_us] : places_)
         remove_from(place, made_by_us);
     os::remove_tree(copy());
+}
+
+void CloneTarget::remove() {
+    discard_copy();
     os::remove_tree(marker_);
     if (directory_made_)
         ::rmdir(directory_.c_str());

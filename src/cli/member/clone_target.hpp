@@ -33,6 +33,7 @@ public:
     std::string copy() const { return directory_ + "/pg_hactl.copy"; } // what pg_basebackup makes
     void bring_out();                                                  // the copy becomes the data directory
     void finish();                                                     // it is a server's now, and none of our business any more
+    void discard_copy();                                               // so that another one can be made
     void remove();                                                     // everything that was made since begin()
 
 private:

@@ -137,6 +137,7 @@ CloneOptions clone_options(const Join &join) {
     clone.secret = join.invitation.secret;
     clone.restored = join.keeps_data;
     clone.caller_starts = true;
+    clone.prefers_backup = join.options.unattended && !join.keeps_data && clone.source.empty() && clone.mapping.empty();
     if (clone.wal_directory.empty() && !join.keeps_data)
         clone.wal_directory = join.aside ? join.aside->vacated_wal_directory() : former_wal_directory(server.directory);
     Settings own = join.keeps_data ? Settings{} : own_settings(server);
@@ -323,6 +324,8 @@ std::string make_member(const Steps &steps, Join &join, Undo &undo) {
     make_room(steps, join, undo);
     write_files(steps, join, undo);
     std::string what = join.keeps_data ? "install the cluster's secret" : "copy the data from " + join.options.host;
+    if (join.clone.prefers_backup)
+        what += ", or from a backup";
     if (!join.clone.wal_directory.empty())
         what += ", with the WAL in " + join.clone.wal_directory;
     steps.take(what, [&] {

@@ -34,13 +34,6 @@ ClusterSecret given_secret(const std::string &file, const std::string &text) {
     }
 }
 
-std::string from_hexadecimal(const std::string &digits) {
-    std::string bytes;
-    for (std::size_t at = 0; at < digits.size(); at += 2)
-        bytes += static_cast<char>(std::stoi(digits.substr(at, 2), nullptr, 16));
-    return bytes;
-}
-
 [[noreturn]] void tell_how_to_get_it(Session &source) {
     const auto known = source.try_ask(std::string("SELECT ") + path_on_source + " AS path");
     const std::string host = source.conninfo().get("host"), path = known ? known->text(0, "path") : "STATE_DIRECTORY/secret";

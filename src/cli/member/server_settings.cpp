@@ -74,11 +74,7 @@ std::string value_in(const std::string &line) {
 // Empty if the role may not read it.  The file need not be valid in any encoding.
 std::string auto_conf_of(Session &server) {
     const auto file = server.try_ask("SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file('postgresql.auto.conf'), 'hex') AS digits");
-    const std::string digits = file ? file->text(0, "digits") : "";
-    std::string text;
-    for (std::size_t at = 0; at < digits.size(); at += 2)
-        text += static_cast<char>(std::stoi(digits.substr(at, 2), nullptr, 16));
-    return text;
+    return file ? from_hexadecimal(file->text(0, "digits")) : "";
 }
 
 std::map<std::string, std::string> settings_where(Session &server, const std::string &condition) {
@@ -90,6 +86,13 @@ std::map<std::string, std::string> settings_where(Session &server, const std::st
 }
 
 } // namespace
+
+std::string from_hexadecimal(const std::string &digits) {
+    std::string bytes;
+    for (std::size_t at = 0; at < digits.size(); at += 2)
+        bytes += static_cast<char>(std::stoi(digits.substr(at, 2), nullptr, 16));
+    return bytes;
+}
 
 std::string without_settings(const std::string &text, const std::set<std::string> &names) {
     std::string result;
@@ -221,6 +224,8 @@ void NewSettings::read_from_source() {
     for (const char *name : {"pg_ha.http_port", "pg_ha.http_ssl"})
         if (!options_.settings.contains(name))
             needed += std::string(", '") + name + "'";
+    if (options_.prefers_backup)
+        needed += ", 'restore_command'";
     cluster_wide_ = settings_where(source_, "name IN (" + needed + ") AND sourcefile LIKE '%/" + cluster_conf_name + "'");
     if (options_.restored)
         return;

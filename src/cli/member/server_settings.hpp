@@ -22,6 +22,8 @@ std::string without_settings(const std::string &text, const std::set<std::string
 std::set<std::string> settings_in(const std::string &text);                                // their names, in lower case
 std::map<std::string, std::string> values_in(const std::string &text);                     // without their quotes
 
+std::string from_hexadecimal(const std::string &digits); // the result of PostgreSQL's encode(..., 'hex')
+
 // The file of the cluster-wide settings, beside postgresql.conf.
 inline constexpr const char *cluster_conf_name = "pg_ha.cluster.conf";
 // The text of postgresql.conf with the block that includes that file, after these values of the server's own.  Throws Failure.
