@@ -79,7 +79,7 @@ sub snapshot {
         return if /[.]log$/;
         my (undef, undef, $mode, undef, $owner, $group) = lstat or return;
         my $content = -l _ ? readlink : -f _ ? md5_hex(PgHaCluster::read_file($_)) : '';
-        $content = '' if m{[.]pg_ha/(?:state|events)$};    # a running member rewrites them
+        $content = '' if m{[.]pg_ha/(?:state|events)$|/pg_ha[.]echo$};    # a running member rewrites them
         $files{$_} = sprintf '%o %d:%d %s', $mode, $owner, $group, $content;
         $File::Find::prune = 1 if -e dirname($_) . '/postmaster.pid';
     };
