@@ -44,6 +44,8 @@ std::span<const Subcommand> subcommands() {
         {"backup setup", COMMAND(backup_setup_command), "Set up WAL archiving and backups on all members"},
         {"backup now", COMMAND(backup_now_command), "Take a backup"},
         {"backup list", COMMAND(backup_list_command), "List the backups"},
+        {"backup verify", COMMAND(backup_verify_command), "Test a restore of the newest backup on this host"},
+        {"restore", COMMAND(restore_command), "Open a scratch server with the data of an earlier time"},
         {"set", COMMAND(set_command), "Show or change pg_ha's cluster-wide settings"},
         {"invite", COMMAND(invite_command), "Print the invitation that join needs"},
         {"clone", COMMAND(clone_command), "Create the data directory of a new standby"},

@@ -55,6 +55,10 @@ inline constexpr Operation operations[] = {
      "SELECT settings FROM @ha_config_history WHERE changed_at <= pg_catalog.to_timestamp($1::float8)"
      " ORDER BY version DESC LIMIT 1",
      Privilege::superuser},
+    {"restore_point",
+     "SELECT p AS lsn, pg_catalog.pg_walfile_name(p OPERATOR(pg_catalog.-) 1::numeric) AS segment,"
+     " pg_catalog.pg_switch_wal() FROM pg_catalog.pg_create_restore_point($1::text) p",
+     Privilege::superuser},
     {"restart", "SELECT @ha_restart($1::boolean)"},
     {"config_check", "SELECT @ha_config_check()"},
     {"config_apply", "SELECT @ha_config_apply()", Privilege::superuser},

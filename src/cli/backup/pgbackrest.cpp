@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "pgbackrest.hpp"
 
+#include "cli/output/progress_line.hpp"
 #include "driver/repository_file.hpp"
 #include "os/process.hpp"
 #include "os/user_text.hpp"
@@ -18,7 +19,6 @@ namespace pg_ha::cli {
 
 namespace {
 
-constexpr std::chrono::seconds progress_log_interval{5};
 constexpr std::chrono::seconds ssh_test_timeout{60};
 constexpr const char *host_options_variable = "PG_HA_PGBACKREST_OPTIONS";
 
@@ -88,7 +88,7 @@ std::vector<std::string> on_repository_host(const Repository &repository, const 
 // Reads pgBackRest's log at the level "detail", in which the line of each file has "(SIZE, 12.34%)".
 class CopyProgress {
 public:
-    explicit CopyProgress(std::string text) : text_(std::move(text)) {}
+    explicit CopyProgress(std::string text) : line_(std::move(text)) {}
 
     os::Heard hear(const std::string &line) {
         const std::string_view level = std::string_view(line).substr(0, line.find(':'));
@@ -96,35 +96,17 @@ public:
             end();
             std::cerr << "WARNING:  pgBackRest:" << line.substr(level.size() + 1);
         } else if (const std::size_t sign = line.rfind("%)"); level.ends_with(" DETAIL") && sign != std::string::npos) {
-            show(std::strtoul(line.c_str() + line.rfind(' ', sign) + 1, nullptr, 10));
+            line_.show(std::strtoul(line.c_str() + line.rfind(' ', sign) + 1, nullptr, 10));
         } else if (!level.ends_with(" DETAIL") && !level.ends_with(" INFO")) {
             return os::Heard::a_line;
         }
         return os::Heard::progress;
     }
 
-    void end() {
-        if (std::exchange(has_open_line_, false))
-            std::cerr << "\n";
-    }
+    void end() { line_.end(); }
 
 private:
-    void show(unsigned long percent) {
-        const auto now = std::chrono::steady_clock::now();
-        if (percent == shown_percent_ || (!is_terminal_ && percent < 100 && now - shown_at_ < progress_log_interval))
-            return;
-        shown_percent_ = percent;
-        shown_at_ = now;
-        has_open_line_ = is_terminal_;
-        std::cerr << (is_terminal_ ? "\r\033[K" : "") + text_ + ": " + std::to_string(percent) + " %" +
-                         (is_terminal_ ? "" : "\n");
-    }
-
-    std::string text_;
-    bool is_terminal_ = ::isatty(STDERR_FILENO) != 0;
-    bool has_open_line_ = false;
-    std::optional<unsigned long> shown_percent_;
-    std::chrono::steady_clock::time_point shown_at_{};
+    ProgressLine line_;
 };
 
 std::vector<std::string> command_for(const Repository &repository, const PgBackRestCall &call) {

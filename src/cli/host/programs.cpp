@@ -50,13 +50,16 @@ std::string debian_config_file(const std::string &data_directory) {
     return os::exists(file) ? file : "";
 }
 
+std::string shell_argument(const std::string &text) {
+    return std::regex_match(text, std::regex("[-+./:_[:alnum:]]+")) ? text : shell_word(text);
+}
+
 std::string start_command(const std::string &data_directory, const std::string &config_file) {
     std::smatch parts;
     if (std::regex_match(config_file, parts, std::regex("/etc/postgresql/([0-9]+)/([^/]+)/postgresql\\.conf")))
         return "systemctl start postgresql@" + parts[1].str() + "-" + parts[2].str();
     // pg_ctl passes its option -o to a shell.
-    const bool is_plain = std::regex_match(config_file, std::regex("[-+./:_[:alnum:]]*"));
-    const std::string option = "-c config_file=" + (is_plain ? config_file : shell_word(config_file));
+    const std::string option = "-c config_file=" + shell_argument(config_file);
     return program_directory() + "/pg_ctl -D " + shell_word(data_directory) + " -l " +
            shell_word(data_directory + ".log") + (config_file.empty() ? "" : " -o " + shell_word(option)) + " start";
 }

@@ -2,6 +2,7 @@
 //
 // What a host without a server answers, and where.
 #include "cli/member/newcomer.hpp"
+#include "client/failure.hpp"
 #include "client/session.hpp"
 
 #include <gtest/gtest.h>

@@ -15,6 +15,14 @@ namespace {
 
 int interval_setting = 0, full_interval_setting = 0, test_interval_setting = 0;
 char *window_setting = nullptr;
+char *test_directory_setting = nullptr; // pg_hactl reads it
+
+bool check_test_directory(char **value, void ** /*extra*/, GucSource /*source*/) {
+    if (**value == '\0' || is_absolute_path(*value))
+        return true;
+    GUC_check_errdetail("The path must be absolute.");
+    return false;
+}
 
 bool check_window(char **value, void ** /*extra*/, GucSource /*source*/) {
     bool is_valid = false;
@@ -41,6 +49,9 @@ void define_settings() {
                     7 * day_s);
     define_interval("pg_ha.backup_verify_interval", "Sets the time between restore tests.",
                     "0 disables scheduled restore tests.", &test_interval_setting, 7 * day_s);
+    DefineCustomStringVariable("pg_ha.backup_verify_directory", "Sets the directory for the copy of a restore test.",
+                               "Empty means the parent of the data directory.", &test_directory_setting, "", PGC_SIGHUP,
+                               GUC_SUPERUSER_ONLY, check_test_directory, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.backup_window", "Sets the hours in which a scheduled backup may start.",
                                "They are in the server's time zone. Empty means any time.", &window_setting, "",
                                PGC_SIGHUP, 0, check_window, nullptr, nullptr);

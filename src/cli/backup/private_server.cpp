@@ -1,0 +1,295 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "private_server.hpp"
+
+#include "cli/host/programs.hpp"
+#include "client/failure.hpp"
+#include "client/session.hpp"
+#include "os/descriptor.hpp"
+#include "os/files.hpp"
+#include "os/process.hpp"
+#include "rejoin/control_data.hpp"
+
+#include <array>
+#include <csignal>
+#include <cstdlib>
+#include <fcntl.h>
+#include <sstream>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr const char *port = "5432";
+constexpr std::size_t socket_directory_length_max = 90;
+constexpr std::string_view outside_socket_prefix = "/tmp/pg_hactl-socket.";
+constexpr useconds_t poll_microseconds = 10'000;
+constexpr int kill_polls_max = 3000;
+constexpr std::size_t status_line = 7; // of postmaster.pid
+
+// The server's own configuration has only these, and the defaults for all else.
+ServerSettings isolating_settings() {
+    ServerSettings settings = {
+        {"archive_mode", "off"},
+        {"listen_addresses", ""},
+        {"port", port},
+        {"unix_socket_permissions", "0700"},
+        {"max_worker_processes", "0"},
+        {"max_wal_senders", "0"},
+        {"autovacuum", "off"},
+        {"restart_after_crash", "off"},
+        {"huge_pages", "off"},
+        // Only a hot standby needs as many workers and WAL senders as the primary had.
+        {"hot_standby", "off"},
+        // Replay needs an entry for each replication origin, and the control file does not have their number.
+        {local_version() >= 180000 ? "max_active_replication_origins" : "max_replication_slots", "1000"},
+        {"allow_in_place_tablespaces", "on"},
+    };
+    if (local_version() >= 170000)
+        settings["event_triggers"] = "off";
+    return settings;
+}
+
+// For a configuration file, or for SQL after an E.
+std::string literal(const std::string &value) {
+    std::string text = "'";
+    for (const char c : value)
+        text.append(c == '\'' || c == '\\' ? 2 : 1, c);
+    return text + "'";
+}
+
+std::vector<std::string> lines_of(const std::string &text) {
+    std::istringstream stream(text);
+    std::vector<std::string> lines;
+    for (std::string line; std::getline(stream, line);)
+        lines.push_back(line);
+    return lines;
+}
+
+[[noreturn]] void become_server(const std::vector<std::string> &command, int log, pid_t parent, bool is_detached) {
+    // In its own session, the server does not get the terminal's signals.
+    const bool is_bound = is_detached || (::prctl(PR_SET_PDEATHSIG, SIGQUIT) == 0 && ::getppid() == parent);
+    if (!is_bound || ::setsid() < 0 || ::dup2(::open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO) < 0 ||
+        ::dup2(log, STDOUT_FILENO) < 0 || ::dup2(log, STDERR_FILENO) < 0)
+        ::_exit(EXIT_FAILURE);
+    ::closefrom(STDERR_FILENO + 1);
+    // If memory runs out, the kernel is to end this server rather than the member. A failure does no harm.
+    write_at(::open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC), "1000", 0);
+    std::vector<char *> arguments;
+    arguments.reserve(command.size() + 1);
+    std::vector<std::string> words = command;
+    for (std::string &word : words)
+        arguments.push_back(word.data());
+    arguments.push_back(nullptr);
+    ::execv(arguments.front(), arguments.data());
+    ::_exit(EXIT_FAILURE);
+}
+
+} // namespace
+
+PrivateServer::PrivateServer(std::string directory, std::string data_directory)
+    : directory_(std::move(directory)), data_directory_(std::move(data_directory)) {}
+
+PrivateServer::~PrivateServer() {
+    if (child_ == 0)
+        return;
+    ::kill(child_, SIGQUIT);
+    while (::waitpid(child_, nullptr, 0) < 0 && errno == EINTR) {
+    }
+}
+
+std::string PrivateServer::end_of_log() const { return os::last_lines(os::read_text(log_file())); }
+
+std::string PrivateServer::socket_directory() const {
+    const std::string outside = os::link_target(directory_ + "/socket");
+    return outside.empty() ? directory_ + "/socket" : outside;
+}
+
+// A socket's path has a length limit, and both PostgreSQL and libpq split a list of directories at commas.
+void PrivateServer::make_socket_directory() {
+    const std::string inside = directory_ + "/socket";
+    if (os::exists(socket_directory()))
+        return;
+    if (inside.size() <= socket_directory_length_max && inside.find_first_of(",\"' ") == std::string::npos) {
+        os::make_directory(inside, 0700);
+        return;
+    }
+    std::string outside = std::string(outside_socket_prefix) + "XXXXXX";
+    if (::mkdtemp(outside.data()) == nullptr)
+        fail("create directory", outside);
+    os::make_link(outside, inside);
+}
+
+Conninfo PrivateServer::conninfo(const std::string &user, const std::string &database) const {
+    Conninfo conninfo;
+    conninfo.set_server(socket_directory(), port);
+    conninfo.set("user", user);
+    conninfo.set("dbname", database);
+    return conninfo;
+}
+
+bool PrivateServer::raise_limits() {
+    // Prepared transactions need their slots and their locks. Replay would discard commit times without their setting.
+    static const std::array<std::pair<std::string_view, const char *>, 4> labels = {{
+        {"max_connections setting:", "max_connections"},
+        {"max_prepared_xacts setting:", "max_prepared_transactions"},
+        {"max_locks_per_xact setting:", "max_locks_per_transaction"},
+        {"track_commit_timestamp setting:", "track_commit_timestamp"},
+    }};
+    const os::Ran ran = os::run({program_directory() + "/pg_controldata", "-D", data_directory_}, os::Echo::off);
+    if (ran.status != 0)
+        throw Failure("the restored control file is unreadable: " + os::last_lines(ran.output));
+    bool has_risen = false;
+    for (const std::string &line : lines_of(ran.output)) {
+        for (const auto &[label, name] : labels) {
+            const std::string text = line.substr(line.rfind(' ') + 1);
+            const std::uint64_t value = text == "on" ? 1 : number(text);
+            if (line.starts_with(label) && value > number(limits_.contains(name) ? limits_[name] : "0")) {
+                limits_[name] = std::to_string(value);
+                has_risen = true;
+            }
+        }
+    }
+    return has_risen;
+}
+
+void PrivateServer::configure(const ServerSettings &settings) {
+    os::make_directory(directory_, 0700);
+    make_socket_directory();
+    // PostgreSQL reads this file wherever its configuration is.
+    const std::string auto_conf = data_directory_ + "/postgresql.auto.conf";
+    if (os::exists(auto_conf) && !os::exists(auto_conf + ".restored"))
+        os::move(auto_conf, auto_conf + ".restored");
+    os::write_file(auto_conf, "");
+    raise_limits();
+    ServerSettings all = settings;
+    all.merge(isolating_settings());
+    all.insert(limits_.begin(), limits_.end());
+    all.insert({{"unix_socket_directories", socket_directory()},
+                {"hba_file", directory_ + "/pg_hba.conf"},
+                {"ident_file", directory_ + "/pg_ident.conf"}});
+    std::string text;
+    for (const auto &[name, value] : all)
+        text.append(name).append(" = ").append(literal(value)).append("\n");
+    os::write_file(config_file(), text);
+    os::write_file(directory_ + "/pg_hba.conf", "local all all trust\n");
+    os::write_file(directory_ + "/pg_ident.conf", "");
+}
+
+void PrivateServer::restore_auto_conf() {
+    const std::string auto_conf = data_directory_ + "/postgresql.auto.conf";
+    if (os::exists(auto_conf + ".restored"))
+        os::move(auto_conf + ".restored", auto_conf);
+}
+
+std::vector<std::string> PrivateServer::server_arguments() const {
+    return {"-D", data_directory_, "-c", "config_file=" + config_file()};
+}
+
+void PrivateServer::launch(bool is_detached) {
+    std::vector<std::string> command = server_arguments();
+    command.insert(command.begin(), program_directory() + "/postgres");
+    const Fd log(::open(log_file().c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, 0600));
+    if (log.get() < 0)
+        fail("create", log_file());
+    const pid_t self = ::getpid();
+    const pid_t child = ::fork();
+    if (child < 0)
+        fail("start", command.front());
+    if (child == 0)
+        become_server(command, log.get(), self, is_detached);
+    child_ = child;
+}
+
+void PrivateServer::start() { launch(false); }
+
+void PrivateServer::start_detached() {
+    launch(true);
+    wait_until_ready();
+    child_ = 0;
+}
+
+bool PrivateServer::is_running() {
+    if (child_ != 0 && ::waitpid(child_, nullptr, WNOHANG) != 0)
+        child_ = 0;
+    return child_ != 0;
+}
+
+bool PrivateServer::is_ready() const {
+    const std::vector<std::string> lines = lines_of(os::read_text(data_directory_ + "/postmaster.pid"));
+    return lines.size() > status_line && lines[0] == std::to_string(child_) && lines[status_line].starts_with("ready");
+}
+
+void PrivateServer::wait_until_ready() {
+    for (; !is_ready(); ::usleep(poll_microseconds)) {
+        os::leave_if_stopped();
+        if (!is_running())
+            throw Failure("the restored server does not start:\n" + end_of_log());
+    }
+}
+
+void PrivateServer::stop() {
+    if (is_running())
+        ::kill(child_, SIGINT);
+    for (; is_running(); ::usleep(poll_microseconds))
+        os::leave_if_stopped();
+    if (!rejoin::read_control_data(program_directory(), data_directory_).shut_down())
+        throw Failure("the restored server did not shut down cleanly:\n" + end_of_log());
+}
+
+void PrivateServer::run_single_user(const std::string &statements, const std::string &database) {
+    const std::string script = directory_ + "/statements.sql";
+    os::write_file(script, statements + "\n");
+    std::vector<std::string> command = server_arguments();
+    command.insert(command.begin(),
+                   {"/bin/sh", "-c", R"(exec "$@" <"$0")", script, program_directory() + "/postgres", "--single"});
+    command.insert(command.end(), {"-c", "exit_on_error=on", "-c", "search_path=pg_catalog", "-c",
+                                   "default_transaction_read_only=off", "-c", "log_checkpoints=off", "--", database});
+    const os::Ran ran = os::run(command, os::Echo::off);
+    if (ran.status != 0)
+        throw Failure("could not open the restored database \"" + database + "\": " + os::last_lines(ran.output));
+}
+
+// Names in shared catalogs may have any encoding, so they pass as bytes.
+std::vector<std::string> PrivateServer::query_names(const std::string &query) {
+    const std::string file = directory_ + "/names";
+    run_single_user("COPY (SELECT encode(namesend(name), 'hex') FROM (" + query + ") q) TO E" + literal(file));
+    std::vector<std::string> names;
+    for (const std::string &line : lines_of(os::read_whole_file(file))) {
+        std::string &name = names.emplace_back();
+        for (std::size_t at = 0; at < line.size(); at += 2)
+            name += static_cast<char>(std::stoi(line.substr(at, 2), nullptr, 16));
+    }
+    return names;
+}
+
+std::string PrivateServer::superuser() {
+    const std::vector<std::string> names =
+        query_names("SELECT rolname AS name FROM pg_authid WHERE rolsuper AND rolcanlogin ORDER BY oid");
+    if (names.empty())
+        throw Failure("the restored server has no superuser that can log in");
+    return names.front();
+}
+
+void PrivateServer::discard() {
+    // The command line shows that the process is this server, and not a later owner of its number or its data.
+    const std::vector<std::string> lines = lines_of(os::read_text(data_directory_ + "/postmaster.pid"));
+    const pid_t process = child_ != 0 || lines.empty() ? child_ : static_cast<pid_t>(number(lines[0]));
+    const auto is_alive = [&] {
+        const std::string words = os::read_text("/proc/" + std::to_string(process) + "/cmdline");
+        return is_running() || words.find(server_arguments().back() + '\0') != std::string::npos;
+    };
+    for (int polls = 0; process > 0 && is_alive(); polls++, ::usleep(poll_microseconds)) {
+        if (polls == kill_polls_max)
+            throw Failure("the server in \"" + data_directory_ + "\" does not stop",
+                          "Its process ID is " + std::to_string(process) + ".");
+        ::kill(process, SIGQUIT);
+        ::kill(process, SIGCONT);
+    }
+    if (const std::string sockets = socket_directory(); sockets.starts_with(outside_socket_prefix))
+        os::remove_tree(sockets);
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "wal_archive.hpp"
+
+#include "cli/host/programs.hpp"
+#include "cli/output/json.hpp"
+#include "driver/timeline_history.hpp"
+#include "pgbackrest.hpp"
+#include "rejoin/wal_files.hpp"
+
+#include <algorithm>
+#include <sstream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr std::uint64_t megabyte = 1024ULL * 1024;
+constexpr std::size_t segment_name_length = 24;
+constexpr std::size_t directory_name_length = 16;
+
+std::vector<std::string> list_names(const Repository &repository, const std::string &path) {
+    std::istringstream lines(run_pgbackrest(repository, {.command = "repo-ls", .arguments = {path}}));
+    std::vector<std::string> names;
+    for (std::string line; std::getline(lines, line);)
+        names.push_back(line);
+    return names;
+}
+
+// The archive has a directory "MAJOR-N" for each database system of the stanza. The current one has the highest N.
+std::string archive_path(const Repository &repository, const RepositoryInfo &info) {
+    const std::string parent = "archive/" + repository.stanza();
+    const std::string prefix = std::to_string(info.postgres_major) + "-";
+    std::uint64_t newest = 1;
+    for (const std::string &name : list_names(repository, parent))
+        if (name.starts_with(prefix))
+            newest = std::max(newest, number(name.substr(prefix.size())));
+    return parent + "/" + prefix + std::to_string(newest);
+}
+
+// pgBackRest does not report the size, but each backup has an LSN together with the name of its segment.
+std::uint64_t segment_bytes_of(const RepositoryInfo &info) {
+    const auto fits = [&](std::uint64_t bytes) {
+        return std::ranges::all_of(info.backups, [&](const Backup &backup) {
+            const auto segment = rejoin::parse_segment(backup.start_wal, bytes);
+            return segment && segment->number == lsn_value(backup.start_lsn) / bytes;
+        });
+    };
+    if (fits(16 * megabyte))
+        return 16 * megabyte;
+    for (std::uint64_t bytes = megabyte; bytes <= 1024 * megabyte; bytes *= 2)
+        if (fits(bytes))
+            return bytes;
+    throw Failure("the backups in the repository do not agree on the size of WAL segments");
+}
+
+} // namespace
+
+std::string WalArchive::segment_name(std::uint32_t timeline, std::uint64_t segment) const {
+    return rejoin::segment_name({static_cast<Timeline>(timeline), segment}, segment_bytes);
+}
+
+std::optional<std::int64_t> WalArchive::time_of(std::uint32_t timeline, std::uint64_t segment) const {
+    const auto found = timelines.find(timeline);
+    if (found == timelines.end() || !found->second.segments.contains(segment))
+        return std::nullopt;
+    return found->second.segments.at(segment);
+}
+
+std::uint32_t Lineage::timeline_of(std::uint64_t segment, std::uint64_t segment_bytes) const {
+    for (const TimelineFork &fork : forks)
+        if (segment < fork.lsn / segment_bytes)
+            return fork.parent;
+    return timeline;
+}
+
+bool Lineage::contains(std::uint32_t other, std::uint64_t lsn) const {
+    return other == timeline ||
+           std::ranges::any_of(forks, [&](const auto &fork) { return fork.parent == other && lsn <= fork.lsn; });
+}
+
+std::uint64_t lsn_value(const std::string &text) {
+    const std::optional<Lsn> lsn = rejoin::parse_lsn(text);
+    if (!lsn)
+        throw Failure("\"" + text + "\" is not a WAL location");
+    return raw(*lsn);
+}
+
+// PostgreSQL records a recovery target in the third column, which it does not translate.
+std::vector<TimelineFork> parse_history(const std::string &text) {
+    std::vector<TimelineFork> forks;
+    std::istringstream lines(text);
+    for (std::string line; std::getline(lines, line);) {
+        const std::optional<HistoryLine> parsed = parse_history_line(line.c_str());
+        if (!parsed)
+            continue;
+        const std::string_view target = parsed->reason;
+        forks.push_back({raw(parsed->timeline), raw(parsed->end),
+                         target.starts_with("before ") || target.starts_with("after ") || target.starts_with("at ")});
+    }
+    return forks;
+}
+
+RepositoryInfo read_restorable_info(const Repository &repository) {
+    RepositoryInfo info = read_info(repository);
+    if (info.backups.empty())
+        throw Failure("the repository has no backup", "\"pg_hactl backup now\" makes one.");
+    if (info.postgres_major != local_version() / 10000)
+        throw Failure("the backups are of PostgreSQL " + std::to_string(info.postgres_major) +
+                          ", but this pg_hactl belongs to PostgreSQL " + std::to_string(local_version() / 10000),
+                      "Run the pg_hactl of that version.");
+    return info;
+}
+
+WalArchive read_archive(const Repository &repository, const RepositoryInfo &info) {
+    WalArchive archive{archive_path(repository, info), segment_bytes_of(info), {}};
+    const std::string listing =
+        run_pgbackrest(repository, {.command = "repo-ls", .arguments = {"--recurse", "--output=json", archive.path}});
+    const nlohmann::json files = nlohmann::json::parse(listing); // Json would insert each key in linear time
+    for (const auto &[path, file] : files.items()) {
+        // A segment is stored as NAME-CHECKSUM.COMPRESSION, and has another suffix while it is being written.
+        const std::string name = path.substr(path.rfind('/') + 1);
+        const auto segment = rejoin::parse_segment(name.substr(0, name.find('-')), archive.segment_bytes);
+        const auto time = file.value<std::int64_t>("time", 0);
+        if (rejoin::is_history_file(name))
+            archive.timelines[std::stoul(name, nullptr, 16)].history_time = time;
+        else if (segment && name.size() > segment_name_length && !name.ends_with(".tmp"))
+            archive.timelines[raw(segment->timeline)].segments[segment->number] = time;
+    }
+    return archive;
+}
+
+Lineage read_lineage(const Repository &repository, const WalArchive &archive, std::uint32_t timeline) {
+    const auto found = archive.timelines.find(timeline);
+    // A stanza that was created on a later timeline lacks the history, and recovery then needs none.
+    if (found == archive.timelines.end() || found->second.history_time == 0)
+        return {timeline};
+    const std::string file = archive.path + "/" + archive.segment_name(timeline, 0).substr(0, 8) + ".history";
+    return {timeline, parse_history(run_pgbackrest(repository, {.command = "repo-get", .arguments = {file}}))};
+}
+
+bool is_archived(const Repository &repository, const RepositoryInfo &info, const std::string &segment_name) {
+    const std::string path = archive_path(repository, info) + "/" + segment_name.substr(0, directory_name_length);
+    return std::ranges::any_of(list_names(repository, path), [&](const std::string &name) {
+        return name.starts_with(segment_name + "-") && !name.ends_with(".tmp");
+    });
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The command line of pg_hactl restore.
+#include "scratch_restore.hpp"
+
+#include "cli/host/local_server.hpp"
+#include "cli/command/command_line.hpp"
+
+namespace pg_ha::cli {
+
+Action restore_command(CommandLine &line) {
+    ScratchRestoreOptions options;
+    std::string time;
+    bool removes = false;
+    line.option("to", "TIME", time, R"(such as "2026-12-27 14:05", "yesterday 2pm", "10 minutes ago" or "latest")");
+    line.option("timeline", "N", options.timeline, "follow timeline N (default: the cluster's at that time)");
+    line.flag("remove", removes, "stop the scratch server and remove its data");
+    line.option("pgdata,D", "DIRECTORY", options.data_directory, local_directory_help);
+    line.option("directory", "PARENT", options.parent, "make the copy in PARENT (default: beside the data directory)");
+    line.flag("json", options.json, "print the scratch server's address as one JSON object");
+    line.parse({
+        .description = "pg_hactl restore opens a scratch server on this host, with the data as it was at TIME. It\n"
+                       "replaces an earlier scratch server, and changes no data in the cluster. A time without a\n"
+                       "zone is in this host's time zone.",
+        .usage = {"--to TIME [--timeline N] [-D DIRECTORY] [--directory PARENT] [--json]",
+                  "--remove [-D DIRECTORY] [--directory PARENT]"},
+        .exit_status = "0 success, 1 failure, 4 invalid command line or ambiguous time.",
+    });
+    options.data_directory = absolute_if_given(options.data_directory);
+    options.parent = absolute_if_given(options.parent);
+    if (removes == line.given("to"))
+        line.misuse("give either --to or --remove");
+    if (removes)
+        return [options] { return remove_scratch_server(options); };
+    options.time = parse_target_time(time, current_instant());
+    return [options] { return open_scratch_server(options); };
+}
+
+} // namespace pg_ha::cli
