@@ -53,6 +53,8 @@ $cluster->hactl_says('paris', 1, qr/^rome: pgBackRest 2.33 is too old/m, 'an old
 unlink "$dir/bin/pgbackrest";
 $cluster->hactl_says('paris', 1, qr/does not accept the options.*proces-max/s, 'a misspelled option is refused',
     @setup, qw(--replace -o proces-max=2));
+$cluster->hactl_says('paris', 1, qr/not valid.*compress-type/, 'so is a wrong value',
+    @setup, qw(--replace -o compress-type=zip));
 is(join(' ', glob "$repository/* $dir/local* $dir/*.pg_ha/backup/*"), '', 'the refusals have left no file');
 is($cluster->sql('london', 'SELECT version FROM ha_config_current'), 0, 'and have changed no setting');
 
@@ -75,7 +77,6 @@ $cluster->hactl_says($standby, 1, qr/Nothing has been changed.*--stanza/, 'anoth
 section_says($standby, 'Changing the setup', qr/backups are set up/);
 $cluster->hactl_says($standby, 0, qr/change the cluster secret/, 'the cluster secret changes', qw(rotate --secret));
 $cluster->must_run('rm', '-r', $cluster->state_directory($standby) . '/backup');
-$cluster->must_run($cluster->hactl_command($primary, qw(backup setup)));
 $cluster->until_true(60, "$standby has fetched the configuration",
     sub { my @files = glob $cluster->state_directory($standby) . '/backup/*.conf'; scalar @files });
 $cluster->switch_over($primary, $standby);

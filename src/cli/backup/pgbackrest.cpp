@@ -110,9 +110,9 @@ private:
 };
 
 std::vector<std::string> command_for(const Repository &repository, const PgBackRestCall &call) {
-    // pgBackRest runs these two only where the repository is.
-    const bool is_remote =
-        !repository.option("repo1-host").empty() && (call.command == "backup" || call.command == "expire");
+    // pgBackRest runs these only where the repository is.
+    const bool is_remote = !repository.option("repo1-host").empty() &&
+                           (call.command == "backup" || call.command == "expire" || call.command == "repo-rm");
     const std::string remote_program = repository.option("repo1-host-cmd");
     std::vector<std::string> words = pgbackrest_command(repository);
     if (is_remote)

@@ -154,6 +154,15 @@ void require_local_pgbackrest() {
         throw Failure(problem, "Install a newer one on all members, such as the package from apt.postgresql.org.");
 }
 
+// pgBackRest checks a value only in the commands that use it, and the help for a command counts as one.
+void check_option_values(const Repository &repository) {
+    try {
+        run_pgbackrest(repository, {"help", {"backup"}});
+    } catch (const PgBackRestError &error) {
+        throw Failure(std::string("an option is not valid: ") + error.what());
+    }
+}
+
 // Without a connection, pgBackRest reads only the control file, so this also works on a standby.
 void create_stanza(const Repository &repository, const LocalServer &server) {
     try {
@@ -205,6 +214,7 @@ int set_up_backups(const BackupSetup &setup, const LocalServer &server) {
     Archiving archiving;
     try {
         require_local_pgbackrest();
+        check_option_values(repository);
         archiving = examine_archiving(cluster, setup.replace);
         std::cout << "testing " << repository.location() << std::endl;
         prove_shared_repository(cluster, archiving.members, repository);

@@ -36,7 +36,7 @@ std::string secret_option(std::string name) {
     return name == "cipher-pass" ? "repo1-cipher-pass" : "";
 }
 
-// pgBackRest's configuration file has no quoting, so a passphrase with quotation marks would be ambiguous.
+// pgBackRest's configuration file has no quoting, so quotation marks or a comment would become part of a passphrase.
 void add_secret(RepositoryOptions &secrets, std::string_view line, const std::string &place) {
     const std::size_t equals = line.find('=');
     const std::string option = secret_option(std::string(os::trim_blanks(line.substr(0, equals))));
@@ -47,6 +47,9 @@ void add_secret(RepositoryOptions &secrets, std::string_view line, const std::st
         throw Failure(place + " has no value", "Add the value, or remove the line.");
     if (value.size() > 1 && value.front() == value.back() && (value.front() == '"' || value.front() == '\''))
         throw Failure(place + " has its value in quotation marks", "Write the value without them.");
+    for (const char *comment : {" #", "\t#", " ;", "\t;"})
+        if (value.find(comment) != std::string_view::npos)
+            throw Failure(place + " seems to have a comment after its value", "Put the comment on a line of its own.");
     if (!secrets.emplace(option, value).second)
         throw Failure(place + " repeats an earlier name", "Remove one of the two lines.");
 }
