@@ -56,7 +56,10 @@ my $third = $cluster->wait_primary;
 my ($standby) = grep { $_ ne $second && $_ ne $third } $cluster->names;
 insert($third, 6);
 
-$cluster->hactl_says($standby, 0, qr/has passed/, 'a standby tests a restore right after a failover', qw(backup verify));
+$cluster->sql($third, q{SELECT ha_config_set('pg_ha.backup_verify_interval', '1d')}, 60);
+my $outcome = q{SELECT outcome || ' ' || member FROM ha_backup_history WHERE kind = 'verify' AND outcome <> 'running'};
+$cluster->until_true(180, 'a scheduled test has ended', sub { $cluster->sql($third, $outcome) ne '' });
+is($cluster->sql($third, $outcome), "ok $standby", 'the standby tests a restore right after a failover');
 wait_until_older($third, $cluster->sql($third, 'SELECT now()'));
 my $archive = archive();
 is(rows_at($standby, $before_failovers), '1 2', 'a time before both failovers');
