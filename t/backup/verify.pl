@@ -87,7 +87,7 @@ is(shell("$psql -c 'SELECT o.n + n.n FROM old_rows o, new_rows n' postgres") + 0
 like(shell(qq{$psql -c "SELECT string_agg(current_setting(s), ',') FROM unnest('{archive_mode, listen_addresses,
     shared_preload_libraries, max_worker_processes, primary_conninfo, transaction_read_only}'::text[]) s" template1}),
     qr/^off,,,0,,on$/, 'it cannot archive, listen, load a library, start a worker or stream');
-is((stat $scratch->{directory})[2] % 512, 0700, 'other users cannot reach it');
+is((stat $scratch->{directory})[2] % 512, oct 700, 'other users cannot reach it');
 $cluster->hactl_says('london', 0, qr/^Removed/, 'it can be removed', qw(restore --remove));
 is(shell($outside), $untouched, 'neither copy has touched a tablespace or a trap');
 is(shell("find $repository/archive -name '*.history*'"), '', 'neither copy has archived its timeline');
