@@ -180,6 +180,10 @@ if(libpq_include AND libpq_library AND json_include)
   target_link_libraries(cli pg_ha_cli)
   target_link_options(cli PRIVATE -Wl,--as-needed)
   pg_ha_tests(cli)
+  option(OPTIMIZE_CLI "Continuous integration turns it off: pg_hactl mostly waits, and compiles faster without" ON)
+  if(NOT OPTIMIZE_CLI)
+    target_compile_options(pg_ha_cli PRIVATE -O0)
+  endif()
 endif()
 
 # The helper that sends webhooks, so that the server need not load libcurl.

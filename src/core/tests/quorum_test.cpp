@@ -5,6 +5,8 @@
 
 #include <gtest/gtest.h>
 
+#include <bit>
+
 using namespace pg_ha;
 
 namespace quorum {
@@ -23,17 +25,17 @@ std::vector<NodeId> members_of(unsigned bits) {
 
 // Every group of w members of `write` shares one with every group that `record` lets elect?
 bool meet_by_trying(const SyncRule &write, const SyncRule &record) {
+    unsigned writers = 0, voters = 0;
+    for (unsigned n = 0; n < 5; ++n) {
+        writers |= contains(write.set, id(n + 1)) << n;
+        voters |= contains(record.set, id(n + 1)) << n;
+    }
     std::vector<unsigned> acknowledging, electing;
     for (unsigned group = 0; group < 32; ++group) {
-        const auto members = members_of(group);
-        std::size_t acks = 0, answers = 0;
-        for (NodeId n : members) {
-            acks += contains(write.set, n);
-            answers += contains(record.set, n);
-        }
-        if (acks == members.size() && acks >= write.quorum)
+        const std::size_t size = std::popcount(group);
+        if ((group & ~writers) == 0 && size >= write.quorum)
             acknowledging.push_back(group);
-        if (answers == members.size() && answers + record.quorum >= record.set.size() + 1)
+        if ((group & ~voters) == 0 && size + record.quorum >= record.set.size() + 1)
             electing.push_back(group);
     }
     for (const unsigned a : acknowledging)

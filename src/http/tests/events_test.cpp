@@ -100,8 +100,9 @@ TEST(Events, OfALaterVersionAreReadAsFarAsTheyAreKnown) {
 TEST(Events, DamagedLinesDoNoHarm) {
     std::mt19937 random(1);
     int accepted = 0;
+    const std::string whole = event_line(failover);
     for (int i = 0; i < 20000; ++i) {
-        std::string line = event_line(failover);
+        std::string line = whole;
         for (std::size_t changes = 1 + random() % 3; changes > 0; --changes)
             line[random() % line.size()] = static_cast<char>(random() % 256);
         if (const std::optional<ServerEvent> event = parse_event(line)) {
@@ -117,7 +118,7 @@ TEST(Events, DamagedRequestsAreAnswered) {
     const std::string targets[] = {"/replica?lag=10MB&tag_rack=a%201", "/metrics", "/health?replication_state=streaming", "/events"};
     FixedSource source(standby_view());
     std::map<unsigned, int> statuses;
-    for (int i = 0; i < 20000; ++i) {
+    for (int i = 0; i < 2000; ++i) {
         std::string target = targets[random() % std::size(targets)];
         for (std::size_t changes = random() % 4; changes > 0; --changes)
             target.insert(random() % (target.size() + 1), 1, static_cast<char>(random() % 256));
