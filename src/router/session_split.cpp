@@ -57,7 +57,8 @@ void Session::leave_reader() {
 void Session::drop_reader() {
     if (!has_reader())
         return;
-    put_message(to_reader, 'X', "");
+    if (split_->reader && split_->reader->is_logged_in()) // during a login, the server would log a failure
+        put_message(to_reader, 'X', "");
     split_->reader.reset();
     if (route_ == Route::reader && conversation_.is_busy())
         return_to_primary("failed");
