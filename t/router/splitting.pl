@@ -95,8 +95,9 @@ is(answers(\(parse('a', 'SELECT place()') . run_prepared('a') . sync()), 'BEGIN'
 is(answers(map { \($_ . sync()) } parse('a', 'SELECT 1, place()'), run_prepared('a'),
         message('C', "Sa\0") . parse('a', 'SELECT 2, place()'), run_prepared('a')),
     join(' / ', 'ready I', read_of('1|standby'), 'ready I', read_of('2|standby')), 'the standby gets a replaced one');
-is(answers(map { \($_ . sync()) } extended('DELETE FROM t WHERE false'), parse('b', 'BEGIN'), extended('SELECT place()'),
-        run_prepared('b'), run_prepared('')) =~ s/.* \/ //r, read_of('primary', 'T'), 'the unnamed statement follows too');
+my @unnamed = (extended('DELETE FROM t WHERE false'), parse('b', 'BEGIN'), extended('SELECT place()'));
+is(answers(map { \($_ . sync()) } @unnamed, run_prepared('b'), run_prepared('')) =~ s/.* \/ //r,
+    read_of('primary', 'T'), 'the unnamed statement follows too');
 like(answers(\(extended('SELECT 1') . sync() . extended('SELECT place()') . sync()), sub { $_[0]->answer }),
     qr/primary/, 'a pipeline goes to the primary');
 
@@ -104,12 +105,13 @@ like(answers(\(extended('SELECT 1') . sync() . extended('SELECT place()') . sync
 my $begun = 'BEGIN; ready T';
 my $insert = sub { $writer->must('INSERT INTO t VALUES (0)'); return () };
 is(answers('BEGIN READ ONLY', 'SET LOCAL app.x = 1', 'SELECT volatile_place()', 'COMMIT'),
-    "$begun / SET; ready T / " . read_of('standby', 'T') . ' / COMMIT; ready I', 'a read-only transaction is on a standby');
+    "$begun / SET; ready T / " . read_of('standby', 'T') . ' / COMMIT; ready I',
+    'a read-only transaction is on a standby');
 like(answers('SET default_transaction_read_only = on', 'BEGIN', 'SELECT place()'), qr/standby/, 'also by default');
-is(answers('BEGIN READ ONLY', 'SET LOCAL app.x = 1', \(parse('a', 'SELECT count(*) FROM t') . run_prepared('a') . sync()),
-        $insert, q{SELECT place(), current_setting('app.x') FROM u}, \(run_prepared('a') . sync()), 'COMMIT')
-        =~ s/\b\d+; SELECT 1; ready T \/ (primary.*?) \/ \d+; SELECT 1; ready T/$1/r,
-    "$begun / SET; ready T / " . read_of('primary|1', 'T') . ' / COMMIT; ready I',
+my $count = run_prepared('a') . sync();
+is(answers('BEGIN READ ONLY', 'SET LOCAL app.x = 1', \(parse('a', 'SELECT count(*) FROM t') . $count), $insert,
+        q{SELECT place(), current_setting('app.x') FROM u}, \$count, 'COMMIT') =~ s/ \d+; SELECT/ N; SELECT/gr,
+    join(' / ', $begun, 'SET; ready T', (map { read_of($_, 'T') } qw(N primary|1 N)), 'COMMIT; ready I'),
     'it continues on the primary when it needs to');
 my @repeatable = ('BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY', 'SELECT count(*) FROM t');
 like(answers(@repeatable, 'SELECT place() FROM u'), qr/primary; SELECT 1; ready T$/,

@@ -14,7 +14,7 @@ use PgHaRouter;
 use Test::More;
 
 GetOptions('source=s' => \my $source, 'programs=s' => \my $programs, 'out=s' => \my $out, 'suite=s' => \my @suites,
-    'control' => \my $control) or exit 2;
+    'control' => \my $control, 'split' => \my $split) or exit 2;
 Test::More->builder->output(File::Spec->devnull);
 STDOUT->autoflush(1);
 
@@ -38,7 +38,8 @@ sub run_suite {
     my ($suite, $path) = @_;
     my $cluster = PgHaCluster->new(settings => $settings, limit => 3600, segment_mb => 16);
     $cluster->start_all;
-    my $port = $path eq 'router' ? PgHaRouter->new($cluster)->port : $cluster->node('london')->{port};
+    my $router = $path eq 'router' && PgHaRouter->new($cluster, split => $split);
+    my $port = !$router ? $cluster->node('london')->{port} : $split ? $router->split_port : $router->port;
     my $results = "$out/$suite-$path";
     mkdir $results or die "mkdir $results: $!\n";
     local $ENV{PGCONNECT_TIMEOUT} = 60;
@@ -46,6 +47,7 @@ sub run_suite {
         "--outputdir=$results", "--bindir=$cluster->{bindir}", '--host=127.0.0.1', "--port=$port", '--user=postgres');
     $cluster->give_up("the suite did not run to its end:\n$text$error") if $status > 1;
     $cluster->must_run('cp', glob($cluster->dir . '/*.log'), $results);
+    print {*STDERR} $router->metrics =~ /^(pg_ha_router_split.*\n)/mg if $router && $split;
     $cluster->end;
 
     # The second form is that of PostgreSQL 16 and later.
