@@ -14,6 +14,7 @@ inline constexpr std::string_view connection_timeout = "08006";
 // Session also sets this one if the server asks for a password and there is none.
 inline constexpr std::string_view invalid_password = "28P01";
 
+inline constexpr std::string_view invalid_parameter_value = "22023";
 inline constexpr std::string_view invalid_authorization = "28000";
 inline constexpr std::string_view serialization_failure = "40001";
 inline constexpr std::string_view insufficient_privilege = "42501";

@@ -14,10 +14,6 @@ namespace pg_ha::rejoin {
 
 namespace {
 
-constexpr const char *directories[] = {"base", "pg_commit_ts", "pg_dynshmem", "pg_logical", "pg_multixact",
-                                       "pg_notify", "pg_replslot", "pg_serial", "pg_snapshots", "pg_stat",
-                                       "pg_stat_tmp", "pg_subtrans", "pg_tblspc", "pg_twophase", "pg_xact"};
-
 constexpr const char *stand_in = "pg_ha.stand_in";
 
 unsigned mode_of(const std::string &directory) {
@@ -86,7 +82,7 @@ void hide(const std::string &data) {
     os::make_directory(hidden, mode_of(data));
     move_over("pg_wal", data, hidden);
     hide_global(data + "/global", hidden + "/global", mode_of(data));
-    move_all(directories, data, hidden);
+    move_all(data_subdirectories, data, hidden);
     for (const char *name : {"/PG_VERSION", "/postgresql.auto.conf"}) // recovery there needs the settings of ALTER SYSTEM
         if (os::exists(data + name))
             os::copy_file(data + name, hidden + name);
@@ -96,7 +92,7 @@ void bring_back(const std::string &data) {
     const std::string hidden = hidden_directory(data);
     if (!os::exists(hidden))
         return;
-    move_all(directories, hidden, data);
+    move_all(data_subdirectories, hidden, data);
     move_over("backup_label", hidden, data); // where recovery has to begin after a rewind
     bring_back_global(hidden + "/global", data + "/global");
     move_over("pg_wal", hidden, data);

@@ -9,9 +9,15 @@
 // any moment, even without pg_ha, finds either the whole server or none.
 #pragma once
 
+#include <array>
 #include <string>
 
 namespace pg_ha::rejoin {
+
+// PostgreSQL's own, besides global and pg_wal.
+inline constexpr std::array data_subdirectories = {"base", "pg_commit_ts", "pg_dynshmem", "pg_logical", "pg_multixact",
+                                                   "pg_notify", "pg_replslot", "pg_serial", "pg_snapshots", "pg_stat",
+                                                   "pg_stat_tmp", "pg_subtrans", "pg_tblspc", "pg_twophase", "pg_xact"};
 
 std::string hidden_directory(const std::string &data_directory);
 // Both may be cut off anywhere and called again.

@@ -165,7 +165,7 @@ ok(-e "$bern/is_here", '... without a copy');
 is(ask('bern', 'SELECT id FROM old'), 7, '... and it has the data');
 is(ask('bern', 'SHOW shared_preload_libraries'), 'auto_explain, pg_ha, auth_delay', "... and the other member's libraries");
 
-# -- the whole cluster is restored from a backup, as docs/backups.md says
+# -- the whole cluster is restored from a backup, as docs/manual-restore.md says
 $cluster->must_run("$cluster->{bindir}/pg_basebackup", '-D', "$dir/backup", '-h', $dir, '-p', $oslo_port, qw(-c fast --no-sync));
 for my $name (qw(bern oslo)) {
     $cluster->must_run("$cluster->{bindir}/pg_ctl", '-D', $cluster->data($name), '-w', 'stop');

@@ -11,6 +11,7 @@
 #include "rejoin/running.hpp"
 
 #include <algorithm>
+#include <cstring>
 #include <deque>
 #include <set>
 #include <thread>
@@ -133,6 +134,14 @@ void check_configuration_found(const LocalServer &server, const std::string &alt
                       "Nothing has been changed. For one of Debian's clusters, omit -D and set "
                       "PGCLUSTER=VERSION/NAME. " +
                           alternative);
+}
+
+WatermarkBlock read_watermark(const std::string &data_directory) {
+    const std::string bytes = os::read_text(data_directory + "/" + watermark_path);
+    WatermarkBlock block = {};
+    if (bytes.size() == sizeof block)
+        std::memcpy(&block, bytes.data(), sizeof block);
+    return is_intact(block) ? block : WatermarkBlock{};
 }
 
 std::string address_text(const Endpoint &endpoint) {

@@ -7,6 +7,7 @@
 #include "cli/host/local_server.hpp"
 #include "client/session.hpp"
 #include "core/event.hpp"
+#include "driver/watermark_block.hpp"
 #include "net/member_request.hpp"
 
 #include <chrono>
@@ -48,6 +49,9 @@ void check_majority_without(const std::string &name, const Answer &members);
 // Throws Failure if the server has data, but its configuration file is not where pg_hactl looks. Every setting would
 // then appear to be unset. `alternative` is the hint for a server that is not one of Debian's clusters.
 void check_configuration_found(const LocalServer &server, const std::string &alternative);
+
+// All zeros if the file is missing or damaged.
+WatermarkBlock read_watermark(const std::string &data_directory);
 
 std::string address_text(const Endpoint &endpoint); // "db1:7432"
 

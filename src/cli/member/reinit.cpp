@@ -23,7 +23,6 @@
 #include "set_aside.hpp"
 
 #include <algorithm>
-#include <cstring>
 #include <functional>
 #include <iostream>
 #include <sstream>
@@ -43,15 +42,6 @@ struct ReinitOptions {
     std::string directory;
     Consent consent;
 };
-
-// All zeros if the file is missing or damaged.
-WatermarkBlock read_watermark(const LocalServer &server) {
-    const std::string bytes = os::read_text(server.directory + "/" + watermark_path);
-    WatermarkBlock block = {};
-    if (bytes.size() == sizeof block)
-        std::memcpy(&block, bytes.data(), sizeof block);
-    return is_intact(block) ? block : WatermarkBlock{};
-}
 
 History history_of(const HostMember &member, const ReachedPrimary &primary) {
     Session stream(primary.session.conninfo(), Session::Kind::replication);
@@ -231,7 +221,7 @@ void run_after_stop(const LocalServer &server, const std::function<void()> &work
 void copy_from_primary(const HostMember &member, const ReachedPrimary &primary) {
     if (!rejoin_unfinished(read_rejoin_journal(member.state_directory).phase)) {
         const History history = history_of(member, primary);
-        const OwnWal own = check_own_wal(member, read_watermark(member.server), history, primary.name);
+        const OwnWal own = check_own_wal(member, read_watermark(member.server.directory), history, primary.name);
         write_rejoin_journal(member.state_directory, request_for(member, primary, history.back().timeline, own));
     }
     run_rejoin_helper(member);
@@ -381,7 +371,7 @@ int run_reinit(const ReinitOptions &options) {
         throw Failure("there is no member's state in \"" + server.state_directory() + "\"",
                       "To add this server to a cluster, run \"pg_hactl join HOST\". Move a damaged data directory "
                       "away first.");
-    const WatermarkBlock mark = read_watermark(server); // before the history, which must not be older
+    const WatermarkBlock mark = read_watermark(server.directory); // before the history, which must not be older
     ReachedPrimary primary = reach_other_primary(*member);
     const bool resumes = rejoin_unfinished(read_rejoin_journal(member->state_directory).phase);
     if (!resumes)

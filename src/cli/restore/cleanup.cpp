@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// pg_hactl restore cleanup: removes the data that restores of the cluster have kept, on all members.
+//
+// It must never remove anything while a restore is unfinished on any member.
+#include "cli/member/consent.hpp"
+#include "cli/member/host_member.hpp"
+#include "client/failure.hpp"
+#include "remote_steps.hpp"
+
+#include <algorithm>
+#include <iostream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+struct CleanupOptions {
+    std::string directory;
+    std::string command;
+    std::vector<std::string> without;
+    Consent consent;
+};
+
+int run_cleanup(const CleanupOptions &options) {
+    const LocalServer server = find_local_server(options.directory);
+    const HostMember own = restorable_member(server);
+    const MemberHosts hosts(server, own.name(), options.command, options.directory);
+    std::vector<RestoreMember> members = restore_members(own.state.configuration);
+    std::erase_if(members, [&options](const RestoreMember &member) {
+        return member.is_witness || std::ranges::count(options.without, member.name) > 0;
+    });
+    StepRequest request = {MemberStep::list_old_data, "", "", to_string(own.state.configuration.cluster)};
+    bool has_any = false;
+    for (const RestoreMember &member : members)
+        for (const std::string &directory : hosts.take(member, request).old_data) {
+            std::cout << member.name << ": " << directory << "\n";
+            has_any = true;
+        }
+    if (has_any)
+        options.consent.require("Remove these directories permanently?");
+    request.kind = MemberStep::remove_old_data;
+    if (!options.consent.dry_run)
+        for (const RestoreMember &member : members)
+            (void)hosts.take(member, request);
+    if (!has_any)
+        std::cout << "no member has old data\n";
+    else if (!options.consent.dry_run)
+        std::cout << "removed the old data\n";
+    return exit_done;
+}
+
+} // namespace
+
+Action restore_cleanup_command(CommandLine &line) {
+    CleanupOptions options;
+    line.option("pgdata,D", "DIRECTORY", options.directory, local_directory_help);
+    declare_member_command(line, options.command);
+    line.option("without", "NAME", options.without, "leave out this member; can be repeated");
+    options.consent.declare(line);
+    line.parse({
+        .description = "pg_hactl restore cleanup removes the old data that \"pg_hactl restore --cluster\" has kept,\n"
+                       "on all members. It is safe to run the command again.",
+        .usage = {"[--yes | --dry-run] [OPTION]..."},
+        .exit_status = "0 success, 1 refused or failed, 3 a member is unreachable,\n"
+                       "4 invalid command line.",
+    });
+    check_member_command(line, options.command);
+    options.directory = absolute_if_given(options.directory);
+    return [options] { return run_cleanup(options); };
+}
+
+} // namespace pg_ha::cli

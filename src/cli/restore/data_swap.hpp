@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Exchanges the data of a stopped member. Only PostgreSQL's directories move. The configuration files, certificates
+// and logs stay, so the member keeps its name and address whichever host the backup came from.
+//
+// pg_wal leaves first and arrives last, so the server cannot start with a mixture. Each move can be interrupted and
+// repeated. Only remove_old_data() may remove old data.
+#pragma once
+
+#include "rejoin/clone_places.hpp"
+
+#include <string>
+#include <vector>
+
+namespace pg_ha::cli {
+
+// The member's directories outside the data directory, by tablespace OID or "pg_wal".
+using OuterDirectories = rejoin::ClonePlaces;
+
+OuterDirectories outer_directories(const std::string &data);
+
+// Where a tablespace goes. One that the member no longer has gets a directory beside the data directory.
+std::string tablespace_directory(const std::string &data, const OuterDirectories &outer, const std::string &oid);
+
+// Throws Failure if the data could not be set aside by renaming.
+void check_can_swap(const std::string &data);
+
+// With its tablespaces.
+std::uint64_t data_bytes(const std::string &data);
+
+void sync_file_system(const std::string &path);
+
+std::string old_data_directory(const std::string &data, const std::string &restore_id);
+
+// The result is a complete data directory, which starts read-only and without pg_ha.
+void set_old_data_aside(const std::string &data, const OuterDirectories &outer, const std::string &restore_id);
+
+void install_data(const std::string &copy, const std::string &data, const OuterDirectories &outer);
+
+// Of all restores, oldest first.
+std::vector<std::string> old_data_directories(const std::string &data);
+
+void remove_old_data(const std::string &old_directory);
+
+} // namespace pg_ha::cli

@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The steps of a restore on one member. The leader takes its own directly, and those of other members through
+// "pg_hactl restore step". Each step can be repeated. No request or reply contains a secret or a password.
+#pragma once
+
+#include "cli/member/host_member.hpp"
+#include "journal.hpp"
+
+namespace pg_ha::cli {
+
+// The numbers are sent.
+enum class MemberStep : std::uint8_t {
+    check = 1,         // changes nothing
+    retire = 2,        // stops the server, and sets its data and its vote aside
+    archive = 3,       // archives the WAL of the old data
+    follow = 4,        // copies the leader's data, and starts the server
+    list_old_data = 5, // changes nothing
+    remove_old_data = 6,
+};
+
+struct StepRequest {
+    MemberStep kind = MemberStep::check;
+    std::string member; // the name of the receiver
+    std::string restore_id{};
+    std::string cluster{}; // the old cluster's ID; for follow, the new one's
+    std::string repository_id{};
+    RestoreMember leader{};
+    std::string peers{};     // for pg_ha.peers
+    std::uint64_t bytes = 0; // of the copy that the member must have space for
+};
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(StepRequest, kind, member, restore_id, cluster, repository_id, leader, peers, bytes)
+
+struct StepReply {
+    // Of check: the member's cluster configuration.
+    std::pair<std::uint32_t, std::uint64_t> version{};
+    std::vector<std::string> members{};
+
+    // Of retire: the end of its WAL, as timeline and LSN.
+    std::pair<std::uint32_t, std::uint64_t> end_of_wal{};
+
+    // Of archive: no new timeline may have this number or a lower one.
+    std::uint32_t newest_timeline = 0;
+
+    std::vector<std::string> old_data{};
+};
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(StepReply, version, members, end_of_wal, newest_timeline, old_data)
+
+// Throws Failure if the server is no member, or is in the middle of a restore.
+HostMember restorable_member(const LocalServer &server);
+
+StepReply take_member_step(const LocalServer &server, const StepRequest &request); // throws Failure
+
+// The last step of the leader's and of follow. `copy` is removed afterwards.
+void install_member_data(const LocalServer &server, const std::string &copy);
+
+// Where the leader restores the backup, and where the server that replays it has its other files.
+std::string restored_copy_directory(const LocalServer &server);
+std::string recovery_directory(const LocalServer &server);
+
+// Also ends a server that a killed command has left in it.
+void remove_restored_copy(const LocalServer &server);
+
+} // namespace pg_ha::cli

@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "remote_steps.hpp"
+
+#include "cli/cluster/rolling.hpp"
+#include "cli/host/account.hpp"
+#include "cli/member/host_member.hpp"
+#include "client/failure.hpp"
+
+#include <algorithm>
+#include <charconv>
+#include <csignal>
+#include <iostream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr std::string_view arguments_placeholder = "{arguments}";
+constexpr std::string_view reply_prefix = "pg_hactl-reply:";
+constexpr const char *default_member_command = "ssh -o ServerAliveInterval=10 {host} pg_hactl {arguments}";
+
+constexpr std::chrono::seconds check_timeout = std::chrono::minutes(5);
+constexpr std::chrono::seconds no_step_timeout = std::chrono::hours(24 * 365);
+
+std::string encode_message(const nlohmann::json &message) {
+    constexpr std::string_view digits = "0123456789abcdef";
+    std::string text;
+    for (const std::uint8_t byte : nlohmann::json::to_cbor(message))
+        text.append({digits[byte / 16], digits[byte % 16]});
+    return text;
+}
+
+// Stops at the first character that is no digit. Throws nlohmann::json::exception.
+nlohmann::json decode_message(std::string_view text) {
+    std::vector<std::uint8_t> bytes;
+    for (std::uint8_t byte = 0; text.size() >= 2; text.remove_prefix(2)) {
+        if (std::from_chars(text.data(), text.data() + 2, byte, 16).ptr != text.data() + 2)
+            break;
+        bytes.push_back(byte);
+    }
+    return nlohmann::json::from_cbor(bytes);
+}
+
+std::string quoted_for_shell(const std::string &word) {
+    std::string result = "'";
+    for (const char character : word)
+        result += character == '\'' ? std::string("'\\''") : std::string(1, character);
+    return result + "'";
+}
+
+// The step continues if the connection to the leader breaks.
+int serve_step(const std::string &directory, const StepRequest &request) {
+    (void)std::signal(SIGPIPE, [](int) {});
+    nlohmann::json reply;
+    try {
+        reply["result"] = take_member_step(find_local_server(directory), request);
+    } catch (const Failure &failure) {
+        reply = {{"error", failure.what()}, {"hint", failure.hint()}};
+    } catch (const std::runtime_error &error) {
+        reply = {{"error", error.what()}, {"hint", ""}};
+    }
+    std::cout << reply_prefix << encode_message(reply) << std::endl;
+    return reply.contains("error") ? exit_failed : exit_done;
+}
+
+} // namespace
+
+void declare_member_command(CommandLine &line, std::string &command) {
+    line.option("command", "COMMAND", command,
+                "shell command that runs pg_hactl on another member; {host}, {port}, {name} and {arguments} are "
+                "replaced (default: 'ssh {host} pg_hactl {arguments}', with the same -D)");
+}
+
+void check_member_command(const CommandLine &line, const std::string &command) {
+    if (line.given("command") && command.find(arguments_placeholder) == std::string::npos)
+        line.misuse("--command needs {arguments}, as in 'ssh {host} sudo pg_hactl {arguments}'");
+}
+
+std::vector<RestoreMember> restore_members(const Configuration &configuration) {
+    std::vector<RestoreMember> members;
+    for (const Member &member : configuration.members)
+        members.push_back({member.name, member.peer.host, member.postgres.port, address_text(member.peer),
+                           member.kind == MemberKind::witness, member.voter});
+    std::ranges::sort(members, {}, &RestoreMember::name);
+    return members;
+}
+
+MemberHosts::MemberHosts(LocalServer server, std::string own_name, const std::string &command,
+                         const std::string &directory)
+    : server_(std::move(server)), own_name_(std::move(own_name)),
+      command_(command.empty() ? default_member_command : command) {
+    if (command.empty() && !directory.empty())
+        command_ += " -D " + quoted_for_shell(quoted_for_shell(directory)); // ssh starts a second shell
+    else if (command.empty())
+        command_.insert(command_.find("pg_hactl"), "env PGCLUSTER=" + quoted_for_shell(server_.debian) + " ");
+}
+
+StepReply MemberHosts::take(const RestoreMember &member, StepRequest request) const {
+    request.member = member.name;
+    try {
+        return member.name == own_name_ ? take_member_step(server_, request) : take_remotely(member, request);
+    } catch (const Failure &failure) {
+        throw Failure(member.name + ": " + failure.what(), failure.hint(), failure.status());
+    }
+}
+
+StepReply MemberHosts::take_remotely(const RestoreMember &member, const StepRequest &request) const {
+    std::string command = fill_in(command_, member.name, member.host, std::to_string(member.port));
+    command.replace(command.find(arguments_placeholder), arguments_placeholder.size(),
+                    "restore step " + encode_message(request));
+    const bool only_checks = request.kind == MemberStep::check || request.kind == MemberStep::list_old_data;
+    std::string encoded;
+    const auto hear = [&](const std::string &line) {
+        if (line.starts_with(reply_prefix))
+            encoded = line.substr(reply_prefix.size());
+        else if (!only_checks && !line.empty())
+            std::cout << "  " << member.name << ": " << line << std::flush;
+        return os::Heard::a_line;
+    };
+    const os::Ran ran = run_as_caller(command, only_checks ? check_timeout : no_step_timeout, hear);
+    try {
+        const nlohmann::json reply = decode_message(encoded);
+        if (reply.contains("error"))
+            throw Failure(reply.at("error").get<std::string>(), reply.at("hint").get<std::string>());
+        return reply.at("result").get<StepReply>();
+    } catch (const nlohmann::json::exception &) {
+        throw Failure("could not run pg_hactl there: " +
+                          (ran.output.empty() ? "the command printed nothing" : os::last_lines(ran.output)),
+                      "The command is \"" + command_ +
+                          "\"; --command changes it. The member needs the same release of pg_ha. If its host is "
+                          "lost, add --without " +
+                          member.name + ".",
+                      exit_unreachable);
+    }
+}
+
+Action restore_step_command(CommandLine &line) {
+    std::string directory;
+    std::string encoded;
+    line.operand("request", encoded);
+    line.option("pgdata,D", "DIRECTORY", directory, local_directory_help);
+    line.parse({
+        .description = "pg_hactl restore step takes one step of \"pg_hactl restore --cluster\" on this member.\n"
+                       "That command runs it through --command. Do not run it yourself.",
+        .usage = {"REQUEST [-D DIRECTORY]"},
+        .exit_status = "0 success, 1 refused or failed, 4 invalid command line.",
+    });
+    try {
+        return [directory = absolute_if_given(directory), request = decode_message(encoded).get<StepRequest>()] {
+            return serve_step(directory, request);
+        };
+    } catch (const nlohmann::json::exception &) {
+        line.misuse("the request is not valid, or comes from another release");
+    }
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,142 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# pg_hactl restore --cluster on members that create and join have made: after a rotation, with a witness, with a
+# tablespace, with a lost member that returns, with the whole cluster down, and after the loss of all hosts.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use File::Copy qw(copy);
+use PgHaCtl;
+use PgHaRestore;
+use PgHaWitness;
+use Test::More;
+
+my $cluster = PgHaRestore->new(limit => 1800, nodes => [qw(london paris rome athens)], files => ['pg_ha_witness']);
+my $ctl = PgHaCtl->new($cluster);
+my ($dir, $host) = ($cluster->dir, '127.0.0.1');
+
+sub must { my ($name, @arguments) = @_; return $cluster->must_run($cluster->hactl_command($name, @arguments)); }
+
+sub set_up {
+    my ($name, @arguments) = @_;
+    $cluster->must_run("$cluster->{bindir}/pg_hactl", @arguments, '-D', $cluster->data($name),
+        $ctl->own_settings($name), '--advertise-address', $host, map { ('-c', $_) }
+        "unix_socket_directories=$dir", "listen_addresses=$host", "pg_ha.listen_addresses=$host", 'fsync=off',
+        'shared_buffers=16MB', 'archive_mode=on', 'pg_ha.backup_interval=0', 'pg_ha.backup_verify_interval=0');
+    $cluster->adopt($name);
+    return;
+}
+
+sub join_member {
+    my ($name, $primary, @arguments) = @_;
+    PgHaCluster::write_file("$dir/invitation", must($primary, 'invite'));
+    set_up($name, 'join', "$host:" . $cluster->node($primary)->{port}, '--invitation', "$dir/invitation", @arguments);
+    return;
+}
+
+sub restore {
+    my ($name, $what, @arguments) = @_;
+    my ($status, $out, $err) = $cluster->hactl($name, $cluster->restore_arguments(@arguments));
+    is($status, 0, $what) or $cluster->give_up("$out$err");
+    return $out;
+}
+
+# Only the test's own sessions are let in without a password.
+set_up('london', 'create');
+PgHaCluster::write_file("$dir/london/pg_hba.conf",
+    "host all postgres $host/32 trust\n" . PgHaCluster::read_file("$dir/london/pg_hba.conf"));
+$cluster->must_run("$cluster->{bindir}/pg_ctl", '-D', "$dir/london", 'reload');
+mkdir "$dir/london_space" or die "mkdir: $!\n";
+$cluster->poll('london', 'SELECT 1', '1', 'the test can log in');
+$cluster->sql('london', "CREATE TABLESPACE space LOCATION '$dir/london_space'");
+$cluster->sql('london', 'CREATE TABLE ledger (id bigint, port int) TABLESPACE space');
+must('london', qw(backup setup --repository), $cluster->repository);
+$cluster->take_backup('london');
+mkdir "$dir/london_late" or die "mkdir: $!\n";
+$cluster->sql('london', "CREATE TABLESPACE late LOCATION '$dir/london_late'");
+$cluster->sql('london', 'CREATE TABLE late TABLESPACE late AS SELECT 7 AS id');
+join_member('paris', 'london', map { "--tablespace-mapping=$dir/london_$_=$dir/paris_$_" } qw(space late));
+add_witness($cluster, 'athens');
+start_witness($cluster, 'athens');
+wait_voters($cluster, 'london', 3);
+$cluster->write_rows('london', 1);
+my $time = $cluster->now('london');
+$cluster->write_rows('london', 2);
+
+# -- a witness, a tablespace, and a password and a secret that are newer than the target
+must('london', 'rotate');
+$cluster->hactl_says('paris', 1, qr{majority}, 'a member and a witness cannot both stay with the old cluster',
+    $cluster->restore_arguments($time, qw(--without london)));
+like(restore('paris', 'a restore after a rotation', $time), qr{witness athens has no vote}, 'it names the witness');
+for my $name (qw(london paris)) {
+    $cluster->adopt($name);
+    is($cluster->rows($name), '1', "$name is restored");
+    is($cluster->sql($name, q{SELECT string_agg(pg_tablespace_location(oid), ' ' ORDER BY oid) FROM pg_tablespace}),
+        "  $dir/${name}_space $dir/${name}_late", 'its tablespaces stay in its own directories');
+    is($cluster->sql($name, 'TABLE late'), 7, 'also the one that is newer than the backup');
+}
+is($cluster->sql('paris', 'SELECT members FROM ha_cluster'), 2, 'the old witness is no member');
+stop_witness($cluster, 'athens');
+copy($cluster->secret('paris'), "$dir/athens/secret") or die "copy: $!\n";
+start_witness($cluster, 'athens');
+wait_voters($cluster, 'paris', 3);
+
+my ($old) = glob "$dir/london.before_restore_*";
+my $port = $cluster->node('rome')->{port};
+$cluster->must_run("$cluster->{bindir}/pg_ctl", '-D', $old, '-l', "$dir/old.log", '-o', "-p $port", 'start');
+is($cluster->must_run("$cluster->{bindir}/psql", qw(-XAt -d postgres -h), $dir, '-p', $port, '-c',
+    'SELECT count(*), pg_is_in_recovery() FROM ledger'), "2|t\n", 'the old data opens read-only');
+$cluster->hactl_says('paris', 1, qr{a server runs in}, 'and is not removed meanwhile', qw(restore cleanup --yes),
+    $cluster->member_command);
+$cluster->must_run("$cluster->{bindir}/pg_ctl", '-D', $old, 'stop');
+must('paris', qw(restore cleanup --yes), $cluster->member_command);
+is_deeply([ glob "$dir/*_space/pg_ha*" ], [], 'the cleanup includes the tablespaces');
+
+# -- the cluster is down, with commits that are not archived, and one host is lost
+stop_witness($cluster, 'athens');
+$cluster->until_true(60, 'the witness is removed', sub {
+    ($cluster->try_sql('paris', q{SELECT ha_remove_member('athens')}))[0] == 0
+});
+join_member('rome', 'paris', map { "--tablespace-mapping=$dir/paris_$_=$dir/rome_$_" } qw(space late));
+$cluster->write_rows($cluster->wait_whole, 3);
+$cluster->power_off;
+like(restore('london', 'a restore of a cluster that is down', 'latest', qw(--without paris)), qr{paris is locked out},
+    'it names the lost member');
+$cluster->adopt($_) for qw(london rome);
+is($cluster->rows($_), '1 3', "$_ has the commit that the archive lacked") for qw(london rome);
+
+$cluster->start('paris');
+$cluster->write_rows('london', 4);
+$cluster->poll('paris', 'SELECT quorum, primary_name IS NULL FROM ha_cluster', 'f|t', 'the old primary has no quorum');
+$cluster->wait_log('london', qr{another cluster|other cluster}, 'the restored cluster refuses it');
+is($cluster->sql('london', 'SELECT members FROM ha_cluster'), 2, 'it does not become a member');
+is($cluster->rows('paris'), '1 3', 'and gets no WAL');
+$cluster->archive_all('london');
+
+# -- all hosts are lost
+$cluster->power_off;
+$cluster->must_run('rm', '-rf', map { glob "$dir/$_ $dir/$_.pg_ha $dir/$_.restore $dir/${_}_*" } $cluster->names);
+mkdir "$dir/london_late" or die "mkdir: $!\n";
+my %here = (
+    '/var/lib/postgresql/15/main' => "$dir/london",
+    '/mnt/backups' => $cluster->repository,
+    'psql' => "psql -X -h $dir -p " . $cluster->node('london')->{port},
+    'pg_ctlcluster 15 main start' => "pg_ctl -D $dir/london -l $dir/london.log start",
+);
+for my $command ($cluster->documented_commands('After the loss of all hosts')) {
+    my $line = $command =~ s/^sudo (-u postgres )?//r;
+    next if $line =~ /^(pg_ctlcluster 15 main stop|mv )/;    # this host has no server yet
+    $line =~ s/\Q$_\E/$here{$_}/g for sort keys %here;
+    $line =~ s{^(pg_hactl (?:backup )?\w+)}{$1 -D $dir/london};
+    die "this command does not name the test's server: $line\n" if index($line, $dir) < 0;
+    $cluster->poll('london', 'SELECT pg_is_in_recovery()', 'f', 'the recovery ends', 120) if $line =~ /psql/;
+    my ($status, $out, $err) = PgHaCluster::run_command(240, 'env', "PATH=$cluster->{bindir}:$ENV{PATH}", 'sh', '-c', $line);
+    is($status, 0, $command) or $cluster->give_up("$out$err");
+}
+$cluster->adopt('london');
+is($cluster->sql('london', 'SELECT ha_is_primary()'), 't', 'a new host is the primary');
+is($cluster->rows('london'), '1 3 4', 'with all archived rows');
+$cluster->archive_all('london');
+
+done_testing();
