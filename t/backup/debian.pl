@@ -45,7 +45,8 @@ sub host_files { return PgHaHost::snapshot('/etc/postgresql', glob '/run/postgre
 my $files = host_files();
 like(run(qw(pg_hactl backup verify)), qr/has passed/, 'the restore test passes');
 my $scratch = decode_json(run(qw(pg_hactl restore --to latest --json)));
-is(run(qw(psql -XAt -h), $scratch->{host}, '-U', $scratch->{user}, '-c', 'TABLE answers'), 42, 'root can read the copy');
+is(run(qw(psql -XAt -h), $scratch->{host}, '-U', $scratch->{user}, '-c', 'TABLE answers'), 42,
+    'root can read the copy');
 is((stat "$scratch->{directory}/data/postmaster.pid")[4], scalar getpwnam('postgres'), 'which runs as postgres');
 ok(-l "$data/pg_wal" && !-l "$scratch->{directory}/data/pg_wal", 'and has a pg_wal of its own');
 like(run(qw(pg_hactl restore --remove)), qr/^Removed/, 'it can be removed');

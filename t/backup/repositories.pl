@@ -109,10 +109,12 @@ $cluster->wait_standby_of('paris', 'london');
 my @s3 = (qw(backup setup --repository s3://backups/shop --s3-endpoint), "localhost:$s3_port",
     '-o', "repo1-storage-ca-file=$dir/s3.crt", '--secrets', "$dir/keys");
 PgHaCluster::write_file("$dir/keys", "s3-key=first\ns3-key-secret=wrong\n");
-$cluster->hactl_says('paris', 1, qr/cannot write to s3:.*403.*Nothing has been changed/s, 'a wrong key is refused', @s3);
+$cluster->hactl_says('paris', 1, qr/cannot write to s3:.*403.*Nothing has been changed/s,
+    'a wrong key is refused', @s3);
 $cluster->sql('paris', $_) for q{ALTER SYSTEM SET restore_command = 'false'}, 'SELECT pg_reload_conf()';
 $cluster->poll('paris', 'SHOW restore_command', 'false', 'paris has its own restore_command');
-$cluster->hactl_says('london', 1, qr/paris has its own value for restore_command/, 'so is an override', @s3, '--replace');
+$cluster->hactl_says('london', 1, qr/paris has its own value for restore_command/, 'so is an override', @s3,
+    '--replace');
 $cluster->sql('paris', $_) for 'ALTER SYSTEM RESET restore_command', 'SELECT pg_reload_conf()';
 $cluster->poll('paris', 'SHOW restore_command', '', 'paris has none');
 section_succeeds('paris', 'S3 and encryption', ACCESS_KEY => 'first', SECRET_KEY => $secrets{first},

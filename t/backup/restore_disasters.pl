@@ -131,7 +131,8 @@ for my $command ($cluster->documented_commands('After the loss of all hosts')) {
     $line =~ s{^(pg_hactl (?:backup )?\w+)}{$1 -D $dir/london};
     die "this command does not name the test's server: $line\n" if index($line, $dir) < 0;
     $cluster->poll('london', 'SELECT pg_is_in_recovery()', 'f', 'the recovery ends', 120) if $line =~ /psql/;
-    my ($status, $out, $err) = PgHaCluster::run_command(240, 'env', "PATH=$cluster->{bindir}:$ENV{PATH}", 'sh', '-c', $line);
+    my ($status, $out, $err) = PgHaCluster::run_command(240, 'env', "PATH=$cluster->{bindir}:$ENV{PATH}", 'sh',
+        '-c', $line);
     is($status, 0, $command) or $cluster->give_up("$out$err");
 }
 $cluster->adopt('london');

@@ -59,7 +59,8 @@ sub journals {
 
 sub files {
     return join ' ', grep { !/[.]partial$|postmaster/ } glob join ' ',
-        map { "$dir/$_/*" } $cluster->names, '*.before_restore_*', 'rome_wal/pg_ha.before_restore_*', 'rome.restore/clone/pg_wal';
+        map { "$dir/$_/*" } $cluster->names, '*.before_restore_*', 'rome_wal/pg_ha.before_restore_*',
+            'rome.restore/clone/pg_wal';
 }
 
 # "old" and "restored", as far as such servers run after an attempt to start all.

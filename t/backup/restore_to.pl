@@ -32,7 +32,8 @@ sub wait_until_older {
 
 sub rows_at {
     my ($name, $time, @options) = @_;
-    my $scratch = decode_json($cluster->must_run($cluster->hactl_command($name, qw(restore --json --to), $time, @options)));
+    my $scratch =
+        decode_json($cluster->must_run($cluster->hactl_command($name, qw(restore --json --to), $time, @options)));
     return shell("psql -XAt -h $scratch->{host} -p $scratch->{port} -U $scratch->{user}"
         . q{ -c "SELECT string_agg(n::text, ' ' ORDER BY n) FROM orders" postgres});
 }

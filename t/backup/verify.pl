@@ -50,7 +50,8 @@ verify_says(1, qr/the repository has no backup/, 'a repository without a backup 
 mkdir "$dir/$_" for qw(old_space new_space traps);
 sql("CREATE TABLESPACE old_space LOCATION '$dir/old_space'", 'CREATE ROLE app LOGIN',
     'CREATE TABLE old_rows TABLESPACE old_space AS SELECT 1 AS n',
-    "CREATE FUNCTION job() RETURNS event_trigger LANGUAGE plpgsql AS \$\$BEGIN COPY (SELECT) TO '$dir/traps/job'; END\$\$",
+    "CREATE FUNCTION job() RETURNS event_trigger LANGUAGE plpgsql "
+        . "AS \$\$BEGIN COPY (SELECT) TO '$dir/traps/job'; END\$\$",
     'CREATE EVENT TRIGGER job ON ddl_command_start EXECUTE FUNCTION job(); ALTER EVENT TRIGGER job ENABLE ALWAYS',
     "ALTER DATABASE template1 SET session_preload_libraries = 'no_such_library'",
     "ALTER SYSTEM SET recovery_end_command = 'touch $dir/traps/end'",

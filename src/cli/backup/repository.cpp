@@ -32,7 +32,7 @@ std::string Repository::option(const std::string &name) const {
 }
 
 std::string Repository::location() const {
-    const std::string path = option("repo1-path");
+    std::string path = option("repo1-path");
     if (option("repo1-type") == "s3")
         return "s3://" + option("repo1-s3-bucket") + path;
     const std::string host = option("repo1-host");

@@ -67,8 +67,7 @@ TEST_F(TargetTimeTest, HasManySpellings) {
                              "1h55m ago",
                              "1 hour and 55 min ago",
                              "@1798376700",
-                             " '2026-12-27\xC2\xA0"
-                             "14:05' ",
+                             " '2026-12-27\u00A014:05' ",
                              "2:05\xE2\x80\xAFPM",
                              "2026-12-27 13:05:00.000 UTC [4711] alice@shop LOG:  statement: DROP TABLE t"})
         EXPECT_EQ(read_time(text), "2026-12-27 14:05:00+01") << text;
