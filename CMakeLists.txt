@@ -308,6 +308,11 @@ if(libpq_include AND libpq_library)
   add_executable(crowd EXCLUDE_FROM_ALL test/crowd.cpp) # of scripts/bench-failover
   target_include_directories(crowd SYSTEM PRIVATE ${libpq_include})
   target_link_libraries(crowd ${libpq_library})
+  foreach(client pause_client pool_client) # of scripts/bench-router
+    add_executable(${client} EXCLUDE_FROM_ALL test/router/${client}.cpp)
+    target_include_directories(${client} SYSTEM PRIVATE ${libpq_include})
+    target_link_libraries(${client} ${libpq_library})
+  endforeach()
 endif()
 
 # Preloaded into servers by files of t/ and by scripts/chaos.

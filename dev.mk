@@ -207,8 +207,15 @@ soak-router: ## 50 switchovers and a rolling restart under six kinds of client o
 regress-router: ## PostgreSQL's regression and isolation suites through the router; SOURCE= their source tree
 	BUILD=$(abspath $(BUILD)) scripts/regress-router $(if $(SOURCE),--source "$(SOURCE)")
 
-bench-router: ## the router beside PgBouncer, HAProxy and Pgpool-II, and its memory; needs an idle machine
+bench-router: ## the router's cost, its pause in a failover, and its reads on standbys; needs an idle machine
 	BUILD=$(abspath $(BUILD)) scripts/bench-router
+
+# pg_ha.so with a switch for the commit marks, for scripts/bench-router; never installed.
+.PHONY: guarantee-module
+guarantee-module: $(BUILD)/guarantee/pg_ha.so
+$(BUILD)/guarantee/pg_ha.so: test/guarantee_module.cpp $(OBJS) $(ARCHIVES)
+	@mkdir -p $(@D)
+	$(CXX) $(CXXFLAGS) $(CPPFLAGS) -MF $(@D)/switch.d -fPIC -shared -o $@ $< $(OBJS) $(LDFLAGS) $(SHLIB_LINK)
 
 .PHONY: chaos
 chaos: ## random faults on real servers: MINUTES=3 SEED=n RUNS=n NODES=3|5|2 (2: and a witness) SYNC=on|off MIXED=yes POSTGRES=n

@@ -13,8 +13,11 @@ import org.postgresql.ds.PGSimpleDataSource;
 
 public class HikariClient {
     static final AtomicLong ids = new AtomicLong();
+    static volatile long lastAcknowledged;
+    static boolean reads;
 
     public static void main(String[] arguments) throws InterruptedException {
+        reads = arguments[5].equals("1");
         // The pool replaces a dead connection silently, so each new one is reported.
         PGSimpleDataSource source = new PGSimpleDataSource() {
             @Override
@@ -45,13 +48,22 @@ public class HikariClient {
         while (!stopFile.exists()) {
             long id = ids.incrementAndGet();
             try (Connection connection = pool.getConnection()) {
+                if (reads && lastAcknowledged > 0) read(connection);
                 write(connection, id);
+                lastAcknowledged = id;
                 System.out.println("ok " + id);
             } catch (SQLException error) {
                 String state = error.getSQLState() == null ? "none" : error.getSQLState();
                 System.out.println("error " + id + " " + state + " " + error.toString().replace('\n', ' '));
             }
             LockSupport.parkNanos((long) (Math.random() * 2e6 * pauseMs));
+        }
+    }
+
+    static void read(Connection connection) throws SQLException {
+        try (PreparedStatement select = connection.prepareStatement("SELECT 1 / count(*) FROM own_rows WHERE id = ?")) {
+            select.setLong(1, lastAcknowledged);
+            select.executeQuery();
         }
     }
 

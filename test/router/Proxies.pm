@@ -1,18 +1,18 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The proxies that the router is compared with, in front of one server. Each has one backend for each client, no TLS,
-# and no parsing of SQL. The cluster needs `more_ports => 4`.
+# The proxies that the router is compared with. None uses TLS. The cluster needs `more_ports => 4`.
 package Proxies;
 
 use strict;
 use warnings;
 use PgHaCluster;
 
-# Returns a hash with name, port and pid for each.
+# In front of one server, with one backend for each client and no parsing of SQL. Returns a hash with name, port and
+# pid for each.
 sub start {
     my ($cluster, $server) = @_;
     my ($dir, $backend) = ($cluster->dir, $cluster->node($server)->{port});
-    my ($pgbouncer, $haproxy, $pgpool, $pcp) = @{ $cluster->{more_ports} };
+    my ($pgbouncer, $haproxy) = @{ $cluster->{more_ports} };
     PgHaCluster::write_file("$dir/users.txt", qq{"postgres" ""\n});
     PgHaCluster::write_file("$dir/pgbouncer.ini", <<"END");
 [databases]
@@ -36,12 +36,36 @@ listen primary
     bind 127.0.0.1:$haproxy
     server primary 127.0.0.1:$backend
 END
+    return (
+        start_one($cluster, 'PgBouncer', $pgbouncer, '/usr/sbin/pgbouncer', "$dir/pgbouncer.ini"),
+        start_one($cluster, 'HAProxy', $haproxy, qw(/usr/sbin/haproxy -db -f), "$dir/haproxy.cfg"),
+        start_pgpool($cluster, "backend_clustering_mode = 'raw'\nload_balance_mode = off", $server),
+    );
+}
+
+# Sends all reads that it can to the standbys. Its backends end with their clients, as the router's do.
+sub start_balancing_pgpool {
+    my ($cluster, $primary, @standbys) = @_;
+    return start_pgpool($cluster, <<'END', $primary, @standbys);
+backend_clustering_mode = 'streaming_replication'
+load_balance_mode = on
+backend_weight0 = 0
+sr_check_user = 'postgres'
+connection_cache = off
+END
+}
+
+sub start_pgpool {
+    my ($cluster, $settings, @servers) = @_;
+    my $dir = $cluster->dir;
+    my (undef, undef, $pgpool, $pcp) = @{ $cluster->{more_ports} };
+    my $backends = '';
+    $backends .= "backend_hostname$_ = '127.0.0.1'\nbackend_port$_ = ${\$cluster->node($servers[$_])->{port}}\n"
+        . "backend_weight$_ = 1\n" for 0 .. $#servers;
     PgHaCluster::write_file("$dir/pcp.conf", '');
     PgHaCluster::write_file("$dir/pgpool.conf", <<"END");
-backend_clustering_mode = 'raw'
-load_balance_mode = off
-backend_hostname0 = '127.0.0.1'
-backend_port0 = $backend
+$backends
+$settings
 listen_addresses = '127.0.0.1'
 port = $pgpool
 pcp_listen_addresses = '127.0.0.1'
@@ -53,10 +77,8 @@ pid_file_name = '$dir/pgpool.pid'
 END
     PgHaCluster::append("$dir/pgpool.conf", "$_ = '$dir'\n")    # each version knows some of these
         for qw(socket_dir unix_socket_directories pcp_socket_dir wd_ipc_socket_dir logdir work_dir);
-    return map { start_one($cluster, @$_) }
-        [ 'PgBouncer', $pgbouncer, '/usr/sbin/pgbouncer', "$dir/pgbouncer.ini" ],
-        [ 'HAProxy', $haproxy, qw(/usr/sbin/haproxy -db -f), "$dir/haproxy.cfg" ],
-        [ 'Pgpool-II', $pgpool, qw(/usr/sbin/pgpool -n -f), "$dir/pgpool.conf", '-F', "$dir/pcp.conf" ];
+    return start_one($cluster, 'Pgpool-II', $pgpool, qw(/usr/sbin/pgpool -n -f), "$dir/pgpool.conf",
+        '-F', "$dir/pcp.conf");
 }
 
 sub start_one {

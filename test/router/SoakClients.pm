@@ -6,8 +6,11 @@
 # and 2). The table has no key, so a repeated write shows. Its column "client" comes from a setting of the session, so
 # a session that loses its settings gets an error.
 #
-# A client program takes NAME PORT SESSIONS PAUSE_MS STOP_FILE, and runs until that file exists. It prints "connect" for
-# each new connection, and "ok ID" or "error ID SQLSTATE MESSAGE" for each write.
+# With READS = 1, a write begins with a SELECT of the client's last acknowledged write, from the view own_rows. A stale
+# read divides by zero, and so counts as an error.
+#
+# A client program takes NAME PORT SESSIONS PAUSE_MS STOP_FILE READS, and runs until that file exists. It prints
+# "connect" for each new connection, and "ok ID" or "error ID SQLSTATE MESSAGE" for each write.
 package SoakClients;
 
 use strict;
@@ -25,6 +28,9 @@ my $pgbench_script = <<'END';
 SET app.client = 'NAME';
 \endif
 \set id (:run * 100 + :client_id) * 100000000 + :n
+\if :reads = 1 and :n > 0
+SELECT 1 / count(*) FROM own_rows WHERE id = :id::bigint - 1;
+\endif
 \if :id % 2 = 1
 INSERT INTO written (id, part) VALUES (:id, 0);
 \else
@@ -39,12 +45,14 @@ END
 
 # $tries is pgbench's --max-tries. The other clients go on with the next id after an error.
 sub start {
-    my ($class, $cluster, $port, $tries) = @_;
+    my ($class, $cluster, $port, $tries, $reads) = @_;
     my $dir = $cluster->dir;
-    my $self = bless { cluster => $cluster, dir => $dir, port => $port, tries => $tries }, $class;
+    my $self = bless { cluster => $cluster, dir => $dir, port => $port, tries => $tries, reads => $reads }, $class;
     $cluster->sql($cluster->wait_primary, q{CREATE TABLE written (id bigint, part int,
         client text DEFAULT current_setting('app.client'), at timestamptz DEFAULT clock_timestamp());
-        GRANT ALL ON written TO app});
+        CREATE INDEX ON written (id);
+        CREATE VIEW own_rows AS SELECT id FROM written WHERE client = current_setting('app.client');
+        GRANT ALL ON written, own_rows TO app});
     PgHaCluster::write_file("$dir/$_", $source{$_}) for keys %source;
     my $jars = join ':', map { "/usr/share/java/$_.jar" } qw(postgresql HikariCP slf4j-api slf4j-nop);
     my %program = (
@@ -52,8 +60,8 @@ sub start {
         'pgjdbc' => [ qw(java -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp), $jars, "$dir/HikariClient.java" ],
         'node-postgres' => [ 'node', "$dir/client.js" ],
     );
-    $self->{pid}{$_} = $cluster->start_program($_, @{ $program{$_} }, $_, $port, $sessions, $pause_ms, "$dir/stop")
-        for keys %program;
+    $self->{pid}{$_} = $cluster->start_program($_, @{ $program{$_} }, $_, $port, $sessions, $pause_ms, "$dir/stop",
+        $reads) for keys %program;
     $self->start_pgbench($_) for grep { !$program{$_} } @names;
     return $self;
 }
@@ -65,7 +73,7 @@ sub start_pgbench {
     $self->{pid}{$name} = $cluster->start_program($name, "$cluster->{bindir}/pgbench", qw(-n -T 86400 -D n=0 -l),
         "--define=run=$run", "--file=$dir/$name.sql", "--log-prefix=$dir/$name-$run", "--client=$sessions",
         '--protocol=' . $name =~ s/.*-//r, '--rate=' . $sessions * 1000 / $pause_ms, "--max-tries=$self->{tries}",
-        "host=127.0.0.1 port=$self->{port} user=app dbname=postgres");
+        "--define=reads=$self->{reads}", "host=127.0.0.1 port=$self->{port} user=app dbname=postgres");
     return;
 }
 

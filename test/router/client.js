@@ -9,13 +9,14 @@ const { existsSync } = require('fs');
 const { setTimeout: sleep } = require('timers/promises');
 const { Pool } = require('pg');
 
-const [name, port, sessions, pauseMs, stopFile] = process.argv.slice(2);
+const [name, port, sessions, pauseMs, stopFile, reads] = process.argv.slice(2);
 const pool = new Pool({
     connectionString: `postgresql://app@127.0.0.1:${port}/postgres`, max: Number(sessions), idleTimeoutMillis: 0,
 });
 const text = 'INSERT INTO written (id, part) VALUES ($1, $2)';
 const known = new WeakSet();
 let lastId = 0;
+let lastAcknowledged = 0;
 
 /** @param {Error} error */
 function log(error) {
@@ -30,6 +31,9 @@ async function write(id) {
             known.add(client.on('error', log));
             console.log('connect');
             await client.query(`SET app.client = '${name}'`);
+        }
+        if (reads === '1' && lastAcknowledged) {
+            await client.query('SELECT 1 / count(*) FROM own_rows WHERE id = $1', [lastAcknowledged]);
         }
         if (id % 2) {
             await client.query(text, [id, 0]);
@@ -52,7 +56,10 @@ async function run() {
     while (!existsSync(stopFile)) {
         const id = ++lastId;
         await write(id).then(
-            () => console.log(`ok ${id}`),
+            () => {
+                lastAcknowledged = id;
+                console.log(`ok ${id}`);
+            },
             (error) => console.log(`error ${id} ${error.severity ? error.code : 'none'} ${error.message}`));
         await sleep(Math.random() * 2 * Number(pauseMs));
     }

@@ -8,12 +8,18 @@ import threading
 import time
 from typing import Any, Callable
 
-name, port, sessions, pause_ms, stop_file = sys.argv[1:]
+name, port, sessions, pause_ms, stop_file, reads = sys.argv[1:]
 ids = itertools.count(1)
+last_acknowledged = 0
 
 
 def report(*words: object) -> None:
     os.write(1, (" ".join(" ".join(map(str, words)).split()) + "\n").encode())
+
+
+def read(connection: Any) -> None:
+    if reads == "1" and last_acknowledged:
+        connection.cursor().execute("SELECT 1 / count(*) FROM own_rows WHERE id = %s", (last_acknowledged,))
 
 
 def django_session() -> Callable[[int], None]:
@@ -21,6 +27,7 @@ def django_session() -> Callable[[int], None]:
 
     def write(number: int) -> None:
         try:
+            read(connection)
             if number % 2:
                 Written.objects.create(id=number, part=0)
                 return
@@ -44,6 +51,7 @@ def psycopg_session() -> Callable[[int], None]:
         if connection is None or connection.closed:
             connection = psycopg.connect(f"host=127.0.0.1 port={port} user=app dbname=postgres", autocommit=True)
             connected(connection)
+        read(connection)
         if number % 2:
             connection.execute(insert, (number, 0))
             return
@@ -61,11 +69,13 @@ def connected(connection: Any, **_: object) -> None:
 
 
 def run() -> None:
+    global last_acknowledged
     write = django_session() if name == "django" else psycopg_session()
     while not os.path.exists(stop_file):
         number = next(ids)
         try:
             write(number)
+            last_acknowledged = number
             report("ok", number)
         except Exception as error:
             states = (getattr(each, key, None) for each in (error, error.__cause__) for key in ("sqlstate", "pgcode"))

@@ -20,8 +20,8 @@ use SoakClients;
 use Test::More;
 use Time::HiRes qw(time sleep);
 
-GetOptions('rounds=i' => \my $rounds, 'through=s' => \my $through, 'fault=s' => \my @faults, 'key' => \my $key)
-    or exit 2;
+GetOptions('rounds=i' => \my $rounds, 'through=s' => \my $through, 'fault=s' => \my @faults, 'key' => \my $key,
+    'split' => \my $split) or exit 2;
 Test::More->builder->output(File::Spec->devnull);
 STDOUT->autoflush(1);
 
@@ -75,8 +75,8 @@ sub start_proxy {
     }
     my @tls = ('--key-file', $cluster->state_directory('london') . '/router/key',
         '--ssl-cert-file', "$dir/router.crt", '--ssl-key-file', "$dir/router.key");
-    my $router = PgHaRouter->new($cluster, options => $key ? \@tls : []);
-    return ($router->port, $router);
+    my $router = PgHaRouter->new($cluster, options => $key ? \@tls : [], split => $split);
+    return ($split ? $router->split_port : $router->port, $router);
 }
 
 sub wait_whole {
@@ -132,7 +132,7 @@ sub report {
 
 start_cluster();
 my ($port, $router) = start_proxy();
-my $clients = SoakClients->start($cluster, $port, @faults ? 100 : 1);
+my $clients = SoakClients->start($cluster, $port, @faults ? 100 : 1, $split ? 1 : 0);
 my $primary = wait_whole();
 $clients->wait_for_writes($primary);
 my ($began, $first_term) = (time, $cluster->sql($primary, 'SELECT term FROM ha_cluster'));
@@ -147,9 +147,10 @@ printf "%d %s through %s in %.0f s; the term rose by %d\n", $rounds,
     @faults ? 'failovers (' . join(', ', @faults) . ')' : 'switchovers and a rolling restart', $through, time - $began,
     $cluster->sql($primary, 'SELECT term FROM ha_cluster') - $first_term;
 my $sum = report($clients, $primary);
-print grep { /^pg_ha_router_(?:sessions|interrupted)_/ } split /^/, $router->metrics if $router;
+print grep { /^pg_ha_router_(?:sessions|interrupted|split)_/ } split /^/, $router->metrics if $router;
 
 if ($ENV{PG_HA_PLANTED_BUG}) { ok($sum->{doubled}, 'the control doubles rows'); }
 elsif (!$router) { ok($sum->{errors}, 'the control shows errors'); }
 else { is($sum->{$_}, 0, "no client counts $_") for sort keys %$sum; }
+ok($router->metric('pg_ha_router_split_transactions_total{standby="answered"}'), 'standbys have answered') if $split;
 done_testing();

@@ -6,21 +6,17 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/..", $FindBin::Bin;
+use Bench qw(cpu_us figure header in_turn options pgbench);
 use Figures qw(median row sorted thousands);
-use File::Spec;
-use Getopt::Long;
 use IO::Socket::INET;
-use List::Util qw(min sum0);
+use List::Util qw(min);
 use PgHaCluster;
 use PgHaRouter;
 use Proxies;
 use ScramUser;
 use Test::More;
 
-GetOptions(\my %option, map { "$_=i" } qw(rounds seconds rate idle attached)) or exit 2;
-Test::More->builder->output(File::Spec->devnull);
-STDOUT->autoflush(1);
-
+my %option = options(rounds => 5, seconds => 2, rate => 4000, attached => 1000);
 my $cluster = PgHaCluster->new(limit => 7200, more_ports => 4, segment_mb => 16, settings => <<"END");
 shared_buffers = 128MB
 max_connections = ${\($option{attached} + 100)}
@@ -30,23 +26,10 @@ my $dir = $cluster->dir;
 
 # ---- CPU time, latency and throughput ---------------------------------------------------------------
 
-# Of a process with its threads and children, in user and kernel mode.
-sub cpu_us {
-    my ($pid) = @_;
-    my @files = map { glob "/proc/$_/task/*/schedstat" } $pid ? PgHaCluster::family($pid) : ();
-    return sum0(map { PgHaCluster::read_file($_) =~ /^(\d+)/ } @files) / 1000;
-}
-
-sub pgbench {
-    my ($port, @arguments) = @_;
-    return $cluster->must_run("$cluster->{bindir}/pgbench", @arguments,
-        "host=127.0.0.1 port=$port user=postgres dbname=postgres sslmode=disable");
-}
-
 sub measure {
     my ($path, $load, @arguments) = @_;
     my $before = cpu_us($path->{pid});
-    my $out = pgbench($path->{port}, qw(-n -c 8 -j 2 -T), $option{seconds}, @arguments);
+    my $out = pgbench($cluster, $path->{port}, qw(-n -c 8 -j 2 -T), $option{seconds}, @arguments);
     my ($count, $tps) = $out =~ /actually processed: (\d+).*^tps = ([\d.]+)/ms or $cluster->give_up("pgbench: $out");
     push @{ $path->{"$load cpu"} }, (cpu_us($path->{pid}) - $before) / $count;
     push @{ $path->{"$load tps"} }, $tps;
@@ -66,33 +49,25 @@ sub measure_latency {
     return;
 }
 
-# The median of the rounds, and their range.
-sub figure {
-    my ($format, $values) = @_;
-    my @figures = map { thousands(sprintf $format, $_) } median(@$values), (sorted(@$values))[ 0, -1 ];
-    return "$figures[0] ($figures[1] to $figures[2])";
-}
-
 sub compare_proxies {
     my ($primary) = @_;
     my $direct = { name => 'direct', port => $cluster->node($primary)->{port} };
-    pgbench($direct->{port}, qw(-i -q -s 4));
+    pgbench($cluster, $direct->{port}, qw(-i -q -s 4));
     my $router = PgHaRouter->new($cluster);
     my @others = Proxies::start($cluster, $primary);
     my @paths = ($direct, { name => 'pg_ha_router', port => $router->port, pid => $router->pid }, @others);
     my @writers = @paths[ 0 .. 2 ];
-    pgbench($_->{port}, qw(-n -S -c 8 -t 500)) for @paths;    # warms the caches
+    pgbench($cluster, $_->{port}, qw(-n -S -c 8 -t 500)) for @paths;    # warms the caches
     for my $round (1 .. $option{rounds}) {
-        my $in_turn = sub { @_[ map { ($_ + $round) % @_ } 0 .. $#_ ] };
-        measure_latency($_) for $in_turn->(@paths);
-        measure($_, 'full', '-S') for $in_turn->(@paths);
-        measure($_, 'write', '-N') for $in_turn->(@writers);
+        measure_latency($_) for in_turn($round, @paths);
+        measure($_, 'full', '-S') for in_turn($round, @paths);
+        measure($_, 'write', '-N') for in_turn($round, @writers);
     }
     Proxies::stop($cluster, @others);
     $router->stop;
     my $at_rate = 'at ' . thousands($option{rate}) . '/s';
-    print row('path', "CPU µs per statement $at_rate", "median µs $at_rate", "p99 µs $at_rate",
-        'CPU µs at full speed', 'reads/s', 'write transactions/s'), '|', '---|' x 7, "\n";
+    print header('path', "CPU µs per statement $at_rate", "median µs $at_rate", "p99 µs $at_rate",
+        'CPU µs at full speed', 'reads/s', 'write transactions/s');
     for my $path (@paths) {
         my @cpu = map { $path->{pid} ? figure('%.1f', $path->{"$_ cpu"}) : '' } qw(fixed full);
         my @rest = map { $path->{$_} ? figure('%.0f', $path->{$_}) : '' } qw(p50 p99), 'full tps', 'write tps';
@@ -152,7 +127,7 @@ sub measure_memory {
         print row(thousands($#clients), $_[0],
             map { sprintf '%.1f', $_ } $bytes / 1e6, ($bytes - $empty) / $#clients / 1e3);
     };
-    print "\n", row('idle clients', 'backends', 'resident MB', 'kB per client'), '|', '---|' x 4, "\n";
+    print header('idle clients', 'backends', 'resident MB', 'kB per client');
     while ($#clients < $option{idle}) {
         push @clients, map { log_in($router) } 1 .. min($option{attached}, $option{idle} - $#clients);
         $report->('attached') if $#clients <= $option{attached};
