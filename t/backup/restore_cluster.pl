@@ -43,6 +43,15 @@ for my $case (
     my ($status, $pattern, $what, @arguments) = @$case;
     $cluster->hactl_says('paris', $status, $pattern, "refused: $what", @arguments);
 }
+{
+    # A stand-in for ssh, which also passes its arguments to a shell. All members are on this host.
+    mkdir "$dir/bin" or die "mkdir: $!\n";
+    PgHaCluster::write_file("$dir/bin/ssh", qq{#!/bin/sh\nshift 3\nexec sh -c "\$*"\n});
+    chmod 0755, "$dir/bin/ssh";
+    local $ENV{PATH} = "$dir/bin:$cluster->{bindir}:$ENV{PATH}";
+    $cluster->hactl_says('paris', 1, qr{london: the command has reached "paris"}, 'the default command passes -D on',
+        @bare);
+}
 is($cluster->postmasters, $postmasters, 'no refusal has stopped a server');
 
 # -- back
