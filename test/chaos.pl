@@ -358,6 +358,9 @@ sub counts_text { my ($counts) = @_; return join ', ', map { qq("$_": $counts->{
 
 # A signal to a backend ends its session, as it does without a router.
 sub look_at_routers {
+    my ($primary) = @_;
+    my $doubled = $cluster->sql($primary, 'SELECT count(*) - count(DISTINCT (key, number)) FROM lists, unnest(numbers) number');
+    finding("$doubled appends were made twice") if $doubled;
     my %allowed = (backend_terminated => ($count{kill_one} // 0) + $appenders * ($count{end_waits} // 0), commit_lost => $synchronous eq 'on' ? 0 : 'Inf');
     ($closed, my @unexpected) = $routers->closed_connections(PgHaCluster::read_file("$cluster->{dir}/appenders.log"), %allowed);
     say_at('connections closed: ' . (counts_text($closed) || 'none'));
@@ -408,7 +411,7 @@ sub all_phases {
     $primary //= wait_home();
     verify($primary);
     stop_client($_) for sort keys %client;
-    look_at_routers() if $routers;
+    look_at_routers($primary) if $routers;
     say_at("what the clients of lists saw is in $history") if $history;
     open my $errors, '>', \my $text;
     Test::More->builder->failure_output($errors);
