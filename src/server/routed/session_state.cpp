@@ -25,6 +25,7 @@ extern "C" {
 }
 
 #include <bit>
+#include <utility>
 
 namespace pg_ha {
 
@@ -39,6 +40,7 @@ unsigned pins_to_check = 0;
 unsigned pins_found = 0;
 
 bool request_has_committed = false;
+bool settings_are_unchanged = false; // as found before the last commit
 List *held_cursor_names = NIL;
 Buffer reported_values;
 Buffer current_values;
@@ -123,7 +125,11 @@ bool read_current_values() {
     return encode_session_settings(&current_values) && current_values.bytes.len <= settings_bytes_max;
 }
 
+// On PostgreSQL 15, reading the settings means a scan of all of them, which a commit should not need twice.
 void report_settings() {
+    if (std::exchange(settings_are_unchanged, false) && GetSessionUserId() == reported_identity.session_user &&
+        GetUserId() == reported_identity.current_user)
+        return set_pin(Pin::settings, false);
     const bool can_move = read_current_values();
     set_pin(Pin::settings, !can_move);
     const routing::Settings now = {MyDatabaseId, GetSessionUserId(), GetUserId(), current_values.view()};
@@ -162,10 +168,14 @@ void note_held_cursor(const char *name) {
     MemoryContextSwitchTo(caller);
 }
 
+void note_end_of_transaction() { settings_are_unchanged = false; }
+
 void note_commit() { request_has_committed = true; }
 
 bool session_state_may_have_changed() {
-    return pins_to_check != 0 || !read_current_values() || current_values.view() != reported_values.view();
+    settings_are_unchanged =
+        pins_to_check == 0 && read_current_values() && current_values.view() == reported_values.view();
+    return !settings_are_unchanged;
 }
 
 void report_session_state(bool idle) {

@@ -15,6 +15,7 @@ namespace pg_ha {
 // The session may have gained or lost state of this kind.
 void note_session_state(routing::Pin kind);
 void note_held_cursor(const char *name);
+void note_end_of_transaction(); // before its commit mark, if it has one
 void note_commit();
 
 // Before a commit: whether the next report could differ from the last one.

@@ -245,6 +245,8 @@ void around_function_call(FmgrHookEventType event, FmgrInfo *function, Datum *st
 void at_transaction_event(XactEvent event, void * /*argument*/) {
     if (!is_observed())
         return;
+    if (event != XACT_EVENT_COMMIT)
+        note_end_of_transaction();
     if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_PREPARE)
         note_commit();
     if (event == XACT_EVENT_ABORT)
