@@ -118,7 +118,7 @@ pass('SIGHUP loads a new certificate');
 # -- claims without the key. The fields are those of Request and Hello in src/routing/messages.hpp.
 sub greeting {
     my %claim = (address => '', certificate => '', proof => '', @_);
-    my $request = pack 'C a16 x8 x3 N/a* n C N/a*', 0, 'connection', $claim{address}, 1, 1, $claim{certificate};
+    my $request = pack 'C a16 x8 x4 N/a* n C N/a*', 0, 'connection', $claim{address}, 1, 1, $claim{certificate};
     return startup_packet('_pq_.pg_ha_router' => '') . message('h', pack 'a N/a* N/a*', 'H', $request, $claim{proof});
 }
 sub greet { return PgHaWire->dial($cluster->node($primary)->{port})->put(greeting(@_)); }
