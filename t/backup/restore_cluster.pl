@@ -32,8 +32,10 @@ for my $case (
     [ 1, qr{No member has been stopped}, 'a time before the first backup', $cluster->restore_arguments('2 days ago') ],
     [ 1, qr{--confirm main}, 'no confirmation', @bare, $cluster->member_command ],
     [ 1, qr{name is "main", not "test"}, 'a wrong name', @bare, $cluster->member_command, qw(--confirm test) ],
-    [ 3, qr{rome: could not run pg_hactl}, 'an unreachable member', @bare, $cluster->member_command("sh $dir/rome_is_off") ],
-    [ 1, qr{rome: not enough space}, 'too little disk space', @bare, $cluster->member_command("sh $dir/rome_is_small") ],
+    [ 3, qr{rome: could not run pg_hactl}, 'an unreachable member', @bare,
+        $cluster->member_command("sh $dir/rome_is_off") ],
+    [ 1, qr{rome: not enough space}, 'too little disk space', @bare,
+        $cluster->member_command("sh $dir/rome_is_small") ],
     [ 1, qr{has reached "paris"}, 'a command that reaches another member', @bare, '--command',
         "$cluster->{bindir}/pg_hactl {arguments} -D $dir/paris" ],
     [ 1, qr{majority}, 'a majority left out', $cluster->restore_arguments($time, qw(--without london --without rome)) ],
@@ -68,10 +70,12 @@ is($cluster->sql($_, 'SHOW pg_ha.node_name'), $_, "$_ keeps its name") for $clus
 $cluster->poll('rome', 'SHOW work_mem', '7MB', 'the cluster-wide configuration stays');
 is($cluster->sql('paris', q{SELECT value FROM ha_settings WHERE name = 'retention_size'}), '3GB', 'so does ha_set()');
 my ($old_id, $keys) = split /^(?=secret )/m, $secret, 2;
-like(PgHaCluster::read_file($cluster->secret($_)), qr{\A(?!\Q$old_id\E).*\Q$keys\E\z}s, "$_ has a new ID, and the old keys")
+like(PgHaCluster::read_file($cluster->secret($_)), qr{\A(?!\Q$old_id\E).*\Q$keys\E\z}s,
+    "$_ has a new ID, and the old keys")
     for $cluster->names;
 is(scalar(my @old = $cluster->old_directories), 3, 'each member keeps its old data');
-$cluster->hactl_says('paris', 0, qr{finished earlier}, 'a repetition changes nothing', $cluster->restore_arguments($time));
+$cluster->hactl_says('paris', 0, qr{finished earlier}, 'a repetition changes nothing',
+    $cluster->restore_arguments($time));
 
 # -- the restored cluster fails over and archives
 my ($old_timeline) = $output =~ /To go back: .* --timeline (\d+)/;
