@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Archives the last WAL of a cluster that has stopped for good, so that a second restore can reach all its commits.
+// Archives the last WAL of a cluster that has stopped permanently, so that a second restore can reach all its commits.
 //
 // It includes the unfinished segment, so it must never run while a server could continue that timeline.
 #pragma once

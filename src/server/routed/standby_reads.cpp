@@ -4,6 +4,7 @@
 #include "routed.hpp"
 #include "session_settings.hpp"
 #include "shared/compat.hpp"
+#include "statement_hooks.hpp"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -83,13 +84,9 @@ bool only_reads(const PlannedStmt *planned) {
     return true;
 }
 
-// PostgreSQL gives each statement of a multi-statement query a length, except a last one without a semicolon.
+// Only a simple query runs with the very string that the client sent.
 bool has_successor(const QueryDesc *query) {
-    const PlannedStmt *planned = query->plannedstmt;
-    if (query->sourceText != debug_query_string || planned->stmt_location < 0 || planned->stmt_len <= 0)
-        return false;
-    const char *rest = query->sourceText + planned->stmt_location + planned->stmt_len;
-    return rest[strspn(rest, "; \t\r\n")] != '\0';
+    return query->sourceText == debug_query_string && !is_last_statement(query->plannedstmt, query->sourceText);
 }
 
 void before_read(QueryDesc *query, int flags) {

@@ -69,14 +69,6 @@ void after_analysis(ParseState *state, Query *query, JumbleState *jumble) {
     }
 }
 
-// A comment after the last semicolon counts as a further statement, which is the safe mistake.
-bool is_last_statement(const PlannedStmt *planned, const char *text) {
-    if (planned->stmt_location < 0 || planned->stmt_len <= 0)
-        return planned->stmt_location >= 0;
-    const char *rest = text + planned->stmt_location + planned->stmt_len;
-    return rest[strspn(rest, "; \t\r\n")] == '\0';
-}
-
 void before_query(QueryDesc *query, int flags) {
     fail_if_transaction_is_lost();
     (next_executor_start ? next_executor_start : standard_ExecutorStart)(query, flags);
@@ -267,6 +259,14 @@ void at_transaction_event(XactEvent event, void * /*argument*/) {
 }
 
 } // namespace
+
+// A comment after the last semicolon counts as a further statement, which is the safe mistake.
+bool is_last_statement(const PlannedStmt *planned, const char *text) {
+    if (planned->stmt_location < 0 || planned->stmt_len <= 0)
+        return planned->stmt_location >= 0;
+    const char *rest = text + planned->stmt_location + planned->stmt_len;
+    return rest[strspn(rest, "; \t\r\n")] == '\0';
+}
 
 void statement_hooks_install() {
     next_analyze_hook = std::exchange(post_parse_analyze_hook, after_analysis);

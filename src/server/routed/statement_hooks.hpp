@@ -5,9 +5,14 @@
 
 #include <cstdint>
 
+struct PlannedStmt;
+
 namespace pg_ha {
 
 void statement_hooks_install();
+
+// Of a query string that may have several.
+bool is_last_statement(const PlannedStmt *planned, const char *text);
 
 // A hash of the result types of the statement that was just parsed.
 std::uint32_t take_result_signature();
