@@ -55,7 +55,8 @@ $cluster->hactl_says('paris', 1, qr/does not accept the options.*proces-max/s, '
     @setup, qw(--replace -o proces-max=2));
 $cluster->hactl_says('paris', 1, qr/not valid.*compress-type/, 'so is a wrong value',
     @setup, qw(--replace -o compress-type=zip));
-is(join(' ', glob "$repository/* $dir/local* $dir/*.pg_ha/backup/*"), '', 'the refusals have left no file');
+is(join(' ', grep { !m{/lock$} } glob "$repository/*/* $dir/local* $dir/*.pg_ha/backup/{,lock/}*"), '',
+    'the refusals have left no file');
 is($cluster->sql('london', 'SELECT version FROM ha_config_current'), 0, 'and have changed no setting');
 
 # -- an encrypted repository, set up from a standby

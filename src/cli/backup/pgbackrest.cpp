@@ -111,15 +111,15 @@ private:
 
 std::vector<std::string> command_for(const Repository &repository, const PgBackRestCall &call) {
     // pgBackRest runs these only where the repository is.
-    const bool is_remote = !repository.option("repo1-host").empty() &&
-                           (call.command == "backup" || call.command == "expire" || call.command == "repo-rm");
+    const bool is_remote =
+        !repository.option("repo1-host").empty() && (call.command == "backup" || call.command == "expire");
     const std::string remote_program = repository.option("repo1-host-cmd");
-    std::vector<std::string> words = pgbackrest_command(repository);
+    const std::string stanza = "--stanza=" + (call.stanza.empty() ? repository.stanza() : call.stanza);
+    std::vector<std::string> words = {find_program("pgbackrest"), "--config=" + repository.config_file()};
     if (is_remote)
-        words = {remote_program.empty() ? "pgbackrest" : remote_program, "--no-config",
-                 "--stanza=" + repository.stanza()};
-    else if (call.command.starts_with("repo-") || call.command == "check" || call.command == "verify")
-        words.pop_back(); // they refuse a lock path
+        words = {remote_program.empty() ? "pgbackrest" : remote_program, "--no-config", stanza};
+    else if (!call.command.starts_with("repo-"))
+        words.insert(words.end(), {stanza, "--lock-path=" + backup_directory(repository.state_directory) + "/lock"});
     if (!call.progress.empty())
         words.insert(words.end(), {"--log-level-console=detail", "--log-level-stderr=off"});
     else
@@ -142,11 +142,6 @@ std::string pgbackrest_message(const std::string &output) {
             message.append(message.empty() ? "" : "\n  ").append(text.substr(0, message_bytes_max));
     }
     return message;
-}
-
-std::vector<std::string> pgbackrest_command(const Repository &repository) {
-    return {find_program("pgbackrest"), "--config=" + repository.config_file(), "--stanza=" + repository.stanza(),
-            "--lock-path=" + backup_directory(repository.state_directory) + "/lock"};
 }
 
 std::string run_pgbackrest(const Repository &repository, const PgBackRestCall &call) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Runs pgBackRest. No command line contains a credential, and no process of pgBackRest outlives pg_hactl.
+// Use only the commands and options that "pgbackrest help" lists: a release may remove any other.
 #pragma once
 
 #include "repository.hpp"
@@ -32,13 +33,11 @@ struct PgBackRestCall {
 
     std::chrono::seconds timeout = std::chrono::hours(24 * 365);
     bool returns_warnings = false; // as part of the output
+    std::string stanza{};          // in place of the repository's
 };
 
 // Returns its output. Throws PgBackRestError with pgBackRest's message, or Failure if it is not installed.
 std::string run_pgbackrest(const Repository &repository, const PgBackRestCall &call);
-
-// The program with its configuration and stanza, for a command of your own such as a restore_command.
-std::vector<std::string> pgbackrest_command(const Repository &repository);
 
 // pgBackRest's error output without its margins, and shortened.
 std::string pgbackrest_message(const std::string &output);

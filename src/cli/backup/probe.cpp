@@ -5,13 +5,15 @@
 #include "pgbackrest.hpp"
 
 #include <iostream>
+#include <random>
+#include <sstream>
 
 namespace pg_ha::cli {
 
 namespace {
 
 constexpr std::chrono::seconds marker_timeout{120};
-constexpr const char *own_marker = "setup";
+constexpr const char *stanza_file = "archive.info";
 
 bool lists_file(const std::string &listing, const std::string &name) {
     return ("\n" + listing).find("\n" + name + "\n") != std::string::npos;
@@ -42,42 +44,62 @@ std::string way_back_problem(const Repository &repository, const Address &member
     }
 }
 
-class MarkerDirectory {
+// pgBackRest has no command that writes a file, so each marker is an empty stanza. That of this host has a random name,
+// and that of a member adds a hyphen and a number.
+class Markers {
 public:
-    explicit MarkerDirectory(const Repository &repository) : repository_(repository), path_("pg_ha-" + repository.id) {}
+    Markers(const Repository &repository, const std::string &data_directory)
+        : repository_(repository), data_argument_("--pg1-path=" + data_directory),
+          own_("pg_ha-test-" + std::to_string(std::random_device()())) {}
+
+    [[nodiscard]] std::string of_member(std::size_t member) const { return own_ + "-" + std::to_string(member); }
 
     // pgBackRest only warns of an option that it does not know.
-    void create() const {
-        const std::string warnings = run("repo-put", {"--raw", path_ + "/" + own_marker}, true);
+    void create_own() const {
+        const std::string warnings = run("stanza-create", {"--no-online", data_argument_}, own_, true);
         if (!warnings.empty())
             throw Failure("pgBackRest does not accept the options: " + pgbackrest_message(warnings));
     }
 
-    [[nodiscard]] std::string list() const { return run("repo-ls", {path_}, false); }
+    [[nodiscard]] bool exists(const std::string &marker) const {
+        return lists_file(run("repo-ls", {"archive/" + marker}), stanza_file);
+    }
 
-    void remove() const { (void)run("repo-rm", {"--recurse", path_}, false); }
+    void remove_all() const {
+        std::istringstream stanzas(run("repo-ls", {"archive"}));
+        for (std::string stanza; std::getline(stanzas, stanza);) {
+            if (stanza != own_ && !stanza.starts_with(own_ + "-"))
+                continue;
+            (void)run("stop", {}, stanza);
+            (void)run("stanza-delete", {"--force", data_argument_}, stanza);
+        }
+    }
 
 private:
-    [[nodiscard]] std::string run(const char *command, const std::vector<std::string> &arguments, bool warnings) const {
-        return run_pgbackrest(
-            repository_,
-            {.command = command, .arguments = arguments, .timeout = marker_timeout, .returns_warnings = warnings});
+    [[nodiscard]] std::string run(const char *command, const std::vector<std::string> &arguments,
+                                  const std::string &stanza = "", bool warnings = false) const {
+        return run_pgbackrest(repository_, {.command = command,
+                                            .arguments = arguments,
+                                            .timeout = marker_timeout,
+                                            .returns_warnings = warnings,
+                                            .stanza = stanza});
     }
 
     const Repository &repository_;
-    std::string path_;
+    std::string data_argument_;
+    std::string own_;
 };
 
 // One line for each member that fails.
 std::string exchange_markers(Cluster &cluster, const std::vector<Address> &members, const Repository &repository,
-                             const MarkerDirectory &markers) {
+                             const Markers &markers) {
     std::string problems;
     for (std::size_t i = 0; i < members.size(); i++) {
-        const std::string marker = "member-" + std::to_string(i);
+        const std::string marker = markers.of_member(i);
         auto [listing, problem] = probe_member(cluster, members[i], {repository.id, marker, "false"});
-        if (problem.empty() && !lists_file(listing, own_marker))
+        if (problem.empty() && !lists_file(listing, stanza_file))
             problem = "it does not see a file that this host has written there, so the repository is not shared";
-        if (problem.empty() && !lists_file(markers.list(), marker))
+        if (problem.empty() && !markers.exists(marker))
             problem = "this host does not see a file that it has written there, so the repository is not shared";
         if (problem.empty())
             problem = way_back_problem(repository, members[i]);
@@ -91,21 +113,22 @@ std::string exchange_markers(Cluster &cluster, const std::vector<Address> &membe
 
 } // namespace
 
-void prove_shared_repository(Cluster &cluster, const std::vector<Address> &members, const Repository &repository) {
-    const MarkerDirectory markers(repository);
+void prove_shared_repository(Cluster &cluster, const std::vector<Address> &members, const Repository &repository,
+                             const std::string &data_directory) {
+    const Markers markers(repository, data_directory);
     std::string problems;
     try {
-        markers.create();
+        markers.create_own();
         problems = exchange_markers(cluster, members, repository, markers);
     } catch (const PgBackRestError &error) {
         throw Failure("this host cannot write to " + repository.location() + ": " + error.what(),
                       "Check the location and the credentials, and that the user " + system_user_name() +
                           " may write there.");
     } catch (const Failure &) {
-        markers.remove();
+        markers.remove_all();
         throw;
     }
-    markers.remove();
+    markers.remove_all();
     if (!problems.empty())
         throw Failure("not all members can use " + repository.location() + ":" + problems,
                       "Each member needs a recent pgBackRest and access to the same storage, because any of them may "
@@ -114,7 +137,7 @@ void prove_shared_repository(Cluster &cluster, const std::vector<Address> &membe
 
 std::string archiving_problem(Cluster &cluster, const Address &member, const std::string &id, bool keep) {
     const MemberProbe probe = probe_member(cluster, member, {id, "", keep ? "true" : "false"});
-    if (probe.problem.empty() && !lists_file(probe.listing, "archive.info"))
+    if (probe.problem.empty() && !lists_file(probe.listing, stanza_file))
         return "the stanza is missing from the repository as this member sees it";
     return probe.problem;
 }

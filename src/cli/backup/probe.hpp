@@ -10,7 +10,8 @@ namespace pg_ha::cli {
 
 // Each member has to find a file that this host writes, and this host a file that each member writes. It leaves no file
 // in the repository or on a member. Throws Failure.
-void prove_shared_repository(Cluster &cluster, const std::vector<Address> &members, const Repository &repository);
+void prove_shared_repository(Cluster &cluster, const std::vector<Address> &members, const Repository &repository,
+                             const std::string &data_directory);
 
 // Why this member cannot archive to the repository's stanza; empty if it can. With `keep`, it stores the configuration
 // file if it lacks it. Throws Failure if it cannot be queried.

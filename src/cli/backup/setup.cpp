@@ -217,7 +217,7 @@ int set_up_backups(const BackupSetup &setup, const LocalServer &server) {
         check_option_values(repository);
         archiving = examine_archiving(cluster, setup.replace);
         std::cout << "testing " << repository.location() << std::endl;
-        prove_shared_repository(cluster, archiving.members, repository);
+        prove_shared_repository(cluster, archiving.members, repository, server.directory);
         if (!setup.dry_run)
             create_stanza(repository, server);
     } catch (const Failure &failure) {

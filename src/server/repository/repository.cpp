@@ -118,7 +118,8 @@ struct Probe {
     std::string version, listing, error;
 };
 
-// It writes only where it has found pg_hactl's marker, so it creates no directory on a host that lacks the repository.
+// A marker is an empty stanza. The name of pg_hactl's own is that of `marker` before its last hyphen. The member writes
+// only where it has found that one, so it creates no directory on a host that lacks the repository.
 Probe probe_repository(const std::string &id, const std::string &marker, bool keep) {
     const std::string pgbackrest = R"(exec pgbackrest --config="$PG_HA_FILE" --log-level-console=off )"
                                    "--log-level-stderr=error --no-log-timestamp </dev/null ";
@@ -126,12 +127,15 @@ Probe probe_repository(const std::string &id, const std::string &marker, bool ke
     try {
         probe.version = run_probe_command("exec pgbackrest version", {});
         const ProbedFile file(id, keep);
-        const std::string place = marker.empty() ? "archive/" + std::string(stanza_in(id)) : "pg_ha-" + id;
-        const std::vector<std::string> variables = {"PG_HA_FILE=" + file.path(), "PG_HA_PLACE=" + place,
-                                                    "PG_HA_MARKER=" + marker};
-        probe.listing = run_probe_command(pgbackrest + R"(repo-ls "$PG_HA_PLACE")", variables);
+        const std::string stanza = marker.empty() ? std::string(stanza_in(id)) : marker.substr(0, marker.rfind('-'));
+        const std::vector<std::string> variables = {"PG_HA_FILE=" + file.path(), "PG_HA_STANZA=" + stanza,
+                                                    "PG_HA_MARKER=" + marker, "PG_HA_DATA=" + std::string(DataDir),
+                                                    "PG_HA_LOCKS=" + backup_directory(state_directory()) + "/lock"};
+        probe.listing = run_probe_command(pgbackrest + R"(repo-ls "archive/$PG_HA_STANZA")", variables);
         if (!marker.empty() && !probe.listing.empty())
-            run_probe_command(pgbackrest + R"(--raw repo-put "$PG_HA_PLACE/$PG_HA_MARKER")", variables);
+            run_probe_command(pgbackrest + R"(--lock-path="$PG_HA_LOCKS" --stanza="$PG_HA_MARKER" )"
+                                           R"(--pg1-path="$PG_HA_DATA" --no-online stanza-create)",
+                              variables);
     } catch (const std::runtime_error &error) {
         probe.error = error.what();
     }
