@@ -13,6 +13,11 @@ namespace {
 // One WAL segment, as the core demands of a new voter.
 constexpr std::uint64_t caught_up_bytes = std::uint64_t{16} << 20U;
 
+// In a quiet cluster, only the time shows that a standby's replay is delayed.
+constexpr std::int64_t caught_up_ms = 10000;
+
+using Rows = std::vector<const MemberStatus *>;
+
 bool is_data(const MemberStatus &row) { return row.member.kind == MemberKind::data; }
 
 // A server that is being rewound or re-cloned may be down, but its helper reports to the primary.
@@ -33,32 +38,69 @@ bool follows(const Status &status, const MemberStatus &row) {
 
 bool wants_vote(const MemberStatus &row) { return !row.member.voter && !row.report.reads_only; }
 
-// A learner that could take over all duties of the lost member.
-bool can_replace(const Status &status, const MemberStatus &row, const MemberStatus &lost) {
-    if (!wants_vote(row) || row.fenced || !follows(status, row))
+// Whether this member could take over the duties of a voter now.
+bool is_ready(const Status &status, const MemberStatus &row) {
+    if (row.self)
+        return true;
+    if (row.report.reads_only || row.fenced || !follows(status, row))
         return false;
-    if (!is_data(row)) {
-        // The core gives a witness a vote only while the data voters stay more than the witnesses.
-        const auto data_voters = std::ranges::count_if(
-            status.members, [](const MemberStatus &other) { return other.member.voter && is_data(other); });
-        return !is_data(lost) && 2 * static_cast<std::size_t>(data_voters) > status.configuration.voter_count();
-    }
     const LocalState &local = row.report.local;
-    return raw(local.replayed) + caught_up_bytes > raw(local.position.lsn) && row.fitness &&
-           row.fitness->can_be_promoted() && (row.member.priority > 0 || lost.member.priority == 0 || !is_data(lost));
+    return !is_data(row) ||
+           (raw(local.replayed) + caught_up_bytes > raw(local.position.lsn) && row.lag_ms < caught_up_ms &&
+            row.fitness && row.fitness->can_be_promoted() && !row.fitness->has(Defect::replay_paused));
 }
 
-// The core prefers data nodes, too.
-const MemberStatus *find_replacement(const Status &status, const MemberStatus &lost) {
+// A member can replace one of the same rank or a lower one.
+enum class Rank : std::uint8_t {
+    witness,
+    copy, // failover_priority 0
+    candidate,
+};
+
+Rank rank_of(const Member &member) {
+    if (member.kind != MemberKind::data)
+        return Rank::witness;
+    return member.priority == 0 ? Rank::copy : Rank::candidate;
+}
+
+// Whether each of those that go has a replacement of its own among those that come.
+bool are_replaced(std::vector<Rank> going, std::vector<Rank> coming) {
+    std::ranges::sort(going, std::greater{});
+    std::ranges::sort(coming, std::greater{});
+    return going.size() <= coming.size() && std::equal(going.begin(), going.end(), coming.begin(), std::less_equal{});
+}
+
+// The ready learner of the highest rank.
+const MemberStatus *find_replacement(const Status &status, bool accepts_witness) {
     const MemberStatus *found = nullptr;
     for (const MemberStatus &row : status.members)
-        if (can_replace(status, row, lost) && (found == nullptr || is_data(row)))
+        if (!row.member.voter && is_ready(status, row) && (accepts_witness || is_data(row)) &&
+            (found == nullptr || rank_of(row.member) > rank_of(found->member)))
             found = &row;
     return found;
 }
 
+// The core gives a witness a vote only while the data voters stay more than the witnesses.
+bool can_add_witness(const Rows &voters) {
+    const auto servers = std::ranges::count_if(voters, [](const MemberStatus *row) { return is_data(*row); });
+    return 2 * static_cast<std::size_t>(servers) > voters.size() + 1;
+}
+
+// The core gives a vote to any two learners that stream, so a new voter is not always a replacement.
+bool makes_up_for(const Status &status, const Rows &voters, const std::vector<Member> &baseline) {
+    std::vector<Rank> going;
+    std::vector<Rank> coming;
+    for (const Member &member : baseline)
+        if (std::ranges::none_of(voters, [&member](const MemberStatus *row) { return row->member.id == member.id; }))
+            going.push_back(rank_of(member));
+    for (const MemberStatus *row : voters)
+        if (std::ranges::count(baseline, row->member.id, &Member::id) == 0 && is_ready(status, *row))
+            coming.push_back(rank_of(row->member));
+    return are_replaced(going, coming);
+}
+
 // The zones without which these voters have no majority.
-std::set<std::string> critical_zones(const std::vector<const MemberStatus *> &voters) {
+std::set<std::string> critical_zones(const Rows &voters) {
     std::map<std::string, std::size_t> counts;
     for (const MemberStatus *row : voters)
         counts[row->report.zone]++;
@@ -69,8 +111,8 @@ std::set<std::string> critical_zones(const std::vector<const MemberStatus *> &vo
     return zones;
 }
 
-std::string obstacle_for_voter(const Status &status, const MemberStatus &lost, std::size_t voters_wanted) {
-    std::vector<const MemberStatus *> before;
+std::string obstacle_for_voter(const Status &status, const MemberStatus &lost, const std::vector<Member> &baseline) {
+    Rows before;
     std::size_t following = 0;
     for (const MemberStatus &row : status.members) {
         if (!row.member.voter)
@@ -84,15 +126,15 @@ std::string obstacle_for_voter(const Status &status, const MemberStatus &lost, s
     if (following < majority(before.size()))
         return "the reachable voters are no majority";
 
-    std::vector<const MemberStatus *> after = before;
+    Rows after = before;
     std::erase(after, &lost);
-    if (const MemberStatus *replacement = find_replacement(status, lost)) {
+    if (const MemberStatus *replacement = find_replacement(status, can_add_witness(after))) {
         // With an even number of voters it gets its vote anyway, perhaps for the member that was removed last.
         if (before.size() % 2 == 0)
             return replacement->member.name + " is about to become a voter";
         after.push_back(replacement);
     }
-    if (after.size() < voters_wanted)
+    if (!makes_up_for(status, after, baseline))
         return "no replacement has caught up";
 
     const std::set<std::string> critical_before = critical_zones(before);
@@ -104,9 +146,11 @@ std::string obstacle_for_voter(const Status &status, const MemberStatus &lost, s
 
 std::string obstacle_for_learner(const Status &status, const MemberStatus &lost) {
     // The standby of a cluster of two servers has no vote, but it has the only other copy.
-    if (wants_vote(lost) && is_data(lost) && status.configuration.voter_count() == 1 &&
-        find_replacement(status, lost) == nullptr)
-        return "no replacement has caught up";
+    if (wants_vote(lost) && is_data(lost) && status.configuration.voter_count() == 1) {
+        const MemberStatus *replacement = find_replacement(status, false);
+        if (replacement == nullptr || rank_of(replacement->member) < rank_of(lost.member))
+            return "no replacement has caught up";
+    }
     // A second site consists of read replicas, and must keep its WAL through a partition between the sites.
     const std::string &zone = lost.report.zone;
     const auto shows_zone_is_up = [&zone](const MemberStatus &row) {
@@ -114,22 +158,33 @@ std::string obstacle_for_learner(const Status &status, const MemberStatus &lost)
     };
     if (!zone.empty() && std::ranges::none_of(status.members, shows_zone_is_up))
         return "all of zone " + zone + " is unreachable";
+    // Reports are not stored, so they end with a restart of all reachable members.
+    const auto has_zone = [](const MemberStatus &row) { return !row.report.zone.empty(); };
+    if (lost.report.id == NodeId::none && std::ranges::any_of(status.members, has_zone))
+        return "its zone is unknown";
     return "";
 }
 
 // An even number is on its way to the next odd one if a learner waits for a vote.
-std::size_t settled_voter_count(const Status &status) {
-    const std::size_t voters = status.configuration.voter_count();
-    return voters % 2 == 0 && std::ranges::any_of(status.members, wants_vote) ? voters + 1 : voters;
+std::vector<Member> settled_voters(const Status &status) {
+    std::vector<Member> voters;
+    const Member *waiting = nullptr;
+    for (const MemberStatus &row : status.members)
+        if (row.member.voter)
+            voters.push_back(row.member);
+        else if (wants_vote(row) && (waiting == nullptr || rank_of(row.member) > rank_of(*waiting)))
+            waiting = &row.member;
+    if (voters.size() % 2 == 0 && waiting != nullptr)
+        voters.push_back(*waiting);
+    return voters;
 }
 
 std::string in_seconds(Duration time) {
     return std::to_string(std::chrono::ceil<std::chrono::seconds>(time).count()) + " s";
 }
 
-} // namespace
-
-std::string removal_obstacle(const Status &status, const MemberStatus &lost, std::size_t voters_wanted) {
+// What keeps the primary from removing this unreachable member, other than time. Empty: nothing does.
+std::string removal_obstacle(const Status &status, const MemberStatus &lost, const std::vector<Member> &baseline) {
     if (lost.fenced) // a removal would end the fence
         return "it is fenced by an operator";
     // It leaves the sync set only when the other members are sure to have every commit.
@@ -137,14 +192,16 @@ std::string removal_obstacle(const Status &status, const MemberStatus &lost, std
         return "it is still in the sync set";
     if (!status.configuration_in_force)
         return "another change of the configuration is in progress";
-    return lost.member.voter ? obstacle_for_voter(status, lost, voters_wanted) : obstacle_for_learner(status, lost);
+    return lost.member.voter ? obstacle_for_voter(status, lost, baseline) : obstacle_for_learner(status, lost);
 }
+
+} // namespace
 
 void LostMembers::update(const Status &status, bool counts_time, Instant now, RemovalPlan &plan) {
     const bool all_voters_alive = std::ranges::all_of(
         status.members, [](const MemberStatus &row) { return !row.member.voter || row.liveness == Liveness::alive; });
-    if (voters_wanted_ == 0 || all_voters_alive)
-        voters_wanted_ = settled_voter_count(status);
+    if (baseline_.empty() || all_voters_alive)
+        baseline_ = settled_voters(status);
 
     std::map<NodeId, Absence> absences;
     bool is_pending = false;
@@ -186,7 +243,7 @@ RemovalPlan LostMembers::plan(const Status &status, Duration timeout, Instant no
         const Duration left = absence->second.since + timeout - now;
         std::string obstacle = core_obstacle(id);
         if (obstacle.empty())
-            obstacle = removal_obstacle(status, row, voters_wanted_);
+            obstacle = removal_obstacle(status, row, baseline_);
         if (obstacle.empty() && requested_ && requested_->id != id)
             obstacle = requested_->name + " is removed first";
 

@@ -14,10 +14,6 @@
 
 namespace pg_ha {
 
-// What keeps the primary from removing this unreachable member, other than time. Empty: nothing does.
-// `voters_wanted` is the number of voters that the cluster had before it lost any.
-std::string removal_obstacle(const Status &status, const MemberStatus &lost, std::size_t voters_wanted);
-
 struct RemovalPlan {
     struct Notice {
         const char *code; // of the event
@@ -51,8 +47,10 @@ private:
 
     // All of this holds for one term, so a new primary starts every timer again.
     Term term_ = Term::none;
-    std::size_t voters_wanted_ = 0;
     std::map<NodeId, Absence> absences_;
+
+    // The voters before any was lost. Each one that goes needs a replacement.
+    std::vector<Member> baseline_;
 
     // The last plan has asked the core to remove this member.
     std::optional<Member> requested_;

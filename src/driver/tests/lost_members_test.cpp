@@ -31,6 +31,7 @@ public:
     MemberStatus &add(char kind) {
         MemberStatus &row = status.members.emplace_back();
         row.member.id = static_cast<NodeId>(++added_);
+        row.report.id = row.member.id;
         row.member.name = "db" + std::to_string(added_);
         row.member.voter = kind == 'v' || kind == 'w';
         row.member.kind = kind == 'w' || kind == 'x' ? MemberKind::witness : MemberKind::data;
@@ -156,6 +157,8 @@ TEST(LostMembers, says_why_it_waits) {
         {none, [](Scene &s) { s.db(4).lag_bytes = 1 << 30; }},
         {none, [](Scene &s) { s.db(4).report.local.streaming = false; }},
         {none, [](Scene &s) { s.db(4).report.local.position.lsn = Lsn{1 << 30}; }}, // not replayed
+        {none, [](Scene &s) { s.db(4).lag_ms = 60000; }}, // a delayed standby of a quiet cluster
+        {none, [](Scene &s) { s.db(4).fitness = Fitness{.defects = bit_of(Defect::replay_paused)}; }},
         {none, [](Scene &s) { s.db(4).fitness = Fitness{.candidacy = Candidacy::last_resort}; }},
         {none, [](Scene &s) { s.db(4).report.reads_only = true; }},
         {none, [](Scene &s) { s.db(4).member.priority = 0; }},
@@ -206,6 +209,58 @@ TEST(LostMembers, replacements_that_already_vote_count) {
     EXPECT_EQ(scene.voters(), "db1 db2 db3 db6 db7");
 }
 
+// The core gives votes to any two learners that stream.
+TEST(LostMembers, a_vote_alone_makes_no_replacement) {
+    const std::vector<std::function<void(MemberStatus &)>> flaws = {
+        [](MemberStatus &row) { row.member.kind = MemberKind::witness; },
+        [](MemberStatus &row) { row.member.priority = 0; },
+        [](MemberStatus &row) { row.report.local.position.lsn = Lsn{1 << 30}; },
+        [](MemberStatus &row) { row.fitness->candidacy = Candidacy::last_resort; },
+        [](MemberStatus &row) { row.fenced = true; },
+    };
+    for (std::size_t i = 0; i < flaws.size(); i++) {
+        Scene scene("vvv");
+        scene.lose(3);
+        flaws[i](scene.add('l'));
+        flaws[i](scene.add('l'));
+        scene.pass(2 * timeout);
+        EXPECT_EQ(scene.voters(), "db1 db2 db3 db4 db5") << i;
+        scene.add('l');
+        scene.pass(seconds(3));
+        EXPECT_EQ(scene.voters(), "db1 db2 db4 db5 db6") << i;
+    }
+}
+
+TEST(LostMembers, each_lost_voter_gets_the_replacement_of_its_kind) {
+    Scene scene("vvvvw");
+    scene.lose(4);
+    scene.lose(5);
+    scene.add('x');
+    scene.pass(2 * timeout);
+    EXPECT_EQ(scene.voters(), "db1 db2 db3 db4 db6");
+    scene.add('l');
+    scene.pass(seconds(3));
+    EXPECT_EQ(scene.voters(), "db1 db2 db3 db6 db7");
+}
+
+TEST(LostMembers, a_lost_replacement_is_replaced_in_turn) {
+    Scene scene("vvvvv");
+    scene.lose(4);
+    scene.lose(5);
+    scene.add('l');
+    scene.pass(2 * timeout);
+    ASSERT_EQ(scene.voters(), "db1 db2 db3 db5 db6");
+    scene.lose(6);
+    scene.pass(2 * timeout);
+    EXPECT_EQ(scene.voters(), "db1 db2 db3 db5 db6");
+    scene.add('l');
+    scene.pass(seconds(3));
+    EXPECT_EQ(scene.status.members.size(), 5U);
+    scene.add('l');
+    scene.pass(seconds(3));
+    EXPECT_EQ(scene.voters(), "db1 db2 db3 db7 db8");
+}
+
 TEST(LostMembers, a_witness_replaces_a_witness) {
     Scene scene("vvwx");
     scene.lose(3);
@@ -237,6 +292,18 @@ TEST(LostMembers, a_read_replica_needs_no_replacement_unless_its_whole_zone_is_l
     scene.pass(seconds(1));
     EXPECT_EQ(scene.status.members.back().member.name, "db6");
     EXPECT_EQ(scene.status.members.size(), 4U);
+}
+
+// Zones are in the members' reports, which no member stores.
+TEST(LostMembers, a_second_site_survives_a_restart_of_the_first) {
+    for (const std::string zone : {"near", ""}) {
+        Scene scene("vvvr");
+        scene.db(1).report.zone = zone;
+        scene.db(4).report = {};
+        scene.lose(4);
+        scene.pass(2 * timeout);
+        EXPECT_EQ(scene.status.members.size(), zone.empty() ? 3U : 4U);
+    }
 }
 
 TEST(LostMembers, the_second_of_two_servers_needs_a_replacement) {
