@@ -70,7 +70,9 @@ void Conninfo::set_default(const std::string &keyword, const std::string &value)
 }
 
 void Conninfo::set_server(const std::string &host, const std::string &port) {
-    std::erase_if(options_, [](const auto &o) { return o.first == "hostaddr" || o.first == "target_session_attrs"; });
+    // libpq would take a missing keyword from the environment or a service file.
+    set("hostaddr", "");
+    set("target_session_attrs", "any");
     set("host", host);
     set("port", port);
 }

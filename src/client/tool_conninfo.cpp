@@ -26,6 +26,8 @@ std::string for_command_line(const std::string &conninfo) {
             continue;
         if (std::string_view(option->keyword) == "password")
             ::setenv("PGPASSWORD", option->val, 1);
+        else if (std::string_view(option->keyword) == "hostaddr" && option->val[0] == '\0')
+            ::unsetenv("PGHOSTADDR"); // the programs ignore an empty value, so it would not override the variable
         else
             text += (text.empty() ? "" : " ") + std::string(option->keyword) + "=" + quote_conninfo(option->val);
     }

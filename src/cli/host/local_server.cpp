@@ -3,6 +3,8 @@
 
 #include "account.hpp"
 #include "client/failure.hpp"
+#include "driver/repository_file.hpp"
+#include "driver/state_file.hpp"
 #include "libraries.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
@@ -26,7 +28,7 @@ constexpr const char *restart_drop_in = "[Unit]\nStartLimitIntervalSec=0\n\n[Ser
 constexpr const char *debian_tools = "/usr/bin/pg_createcluster";
 
 void must(const std::vector<std::string> &command, const std::string &what) {
-    const os::Ran ran = os::run(command, os::Echo::off);
+    const os::Ran ran = os::run(without_client_variables(command), os::Echo::off);
     if (ran.status != 0)
         throw Failure(what + ": " + os::last_lines(ran.output));
 }
@@ -102,16 +104,31 @@ bool is_active(const std::string &service) {
     return os::run({"/usr/bin/systemctl", "is-active", service}, os::Echo::off).status == 0;
 }
 
+// Where the cluster has this member.
+std::optional<std::string> recorded_port(const LocalServer &server) {
+    const StateView view = read_state(server.state_directory());
+    const Member *self = view.condition == StateCondition::valid ? view.state.configuration.find(view.state.self) : nullptr;
+    return self ? std::optional(std::to_string(self->postgres.port)) : std::nullopt;
+}
+
 std::vector<std::string> control_command(const LocalServer &server, const std::string &step) {
     const std::size_t slash = server.debian.find('/');
     if (!server.debian.empty())
         return {"/usr/bin/pg_ctlcluster", server.debian.substr(0, slash), server.debian.substr(slash + 1), step};
-    std::vector<std::string> command = {"/usr/bin/env"};
-    // These are meant for pg_hactl's sessions.  The server would take them for its defaults and its own connections.
-    for (const char *name : {"PGCLIENTENCODING", "PGDATESTYLE", "PGOPTIONS", "PGPASSWORD", "PGSERVICE", "PGTARGETSESSIONATTRS", "PGTZ", "PGUSER"})
-        command.insert(command.end(), {"-u", name});
+    std::vector<std::string> command;
+    // They would override pg_ha's repository.  A site's own archive_command may need them.
+    for (char **variable = environ; *variable != nullptr; variable++)
+        if (const std::string text = *variable; step == "start" && text.starts_with("PGBACKREST_") && !server.setting(repository_setting).value_or("").empty())
+            command.insert(command.end(), {"-u", text.substr(0, text.find('='))});
     command.insert(command.end(), {program_directory() + "/pg_ctl", "-D", server.directory, "-l", server.log_file(), "-w", "-t", "3600", "-m", "fast", step});
     return command;
+}
+
+// Release 1.1 left a port that came from PGPORT out of the files.
+void keep_port_from_environment(const LocalServer &server) {
+    const std::string file = server.directory + "/postgresql.auto.conf";
+    if (const auto port = port_from_environment(server); port && recorded_port(server) == port)
+        os::write_file(file, os::read_for_edit(file) + "\nport = '" + *port + "'\n");
 }
 
 std::string drop_in_directory(const LocalServer &server) { return "/etc/systemd/system/" + server.unit() + ".service.d"; }
@@ -195,6 +212,16 @@ void work_as_local_user() {
         work_as(user_of(chosen));
 }
 
+std::optional<std::string> port_from_environment(const LocalServer &server) {
+    const char *variable = std::getenv("PGPORT"); // Debian's wrapper sets it, and Debian's files always have a port
+    const std::string port = variable ? variable : "";
+    if (!server.debian.empty() || port.empty() || port == "5432" || port.find_first_not_of("0123456789") != std::string::npos ||
+        (server.exists() && sets_port(server.config_file)))
+        return std::nullopt;
+    const std::string present = is_running(server) ? server.conninfo().get("port") : recorded_port(server).value_or(port);
+    return present == port ? std::optional(port) : std::nullopt;
+}
+
 void check_may_control(const LocalServer &server) {
     if (!server.unit().empty() && !os::is_root())
         throw Failure("systemd starts PostgreSQL on this host, which requires root", "Run the same command with sudo.");
@@ -267,10 +294,12 @@ std::string end_of_log(const LocalServer &server) {
 
 void control(const LocalServer &server, const std::string &action) {
     const std::string log = server.log_file();
+    if (action != "stop")
+        keep_port_from_environment(server);
     // Debian's "restart" would only start systemd's unit, beside a server that was started in another way.
     for (const std::string &step : action == "restart" ? std::vector<std::string>{"stop", "start"} : std::vector{action}) {
         const AsRoot root;
-        const os::Ran ran = os::run(control_command(server, step), os::Echo::off);
+        const os::Ran ran = os::run(without_client_variables(control_command(server, step)), os::Echo::off);
         if (ran.status == 0)
             continue;
         const std::string end = end_of_log(server);

@@ -38,6 +38,10 @@ LocalServer find_local_server(const std::string &directory);
 // For commands that only ask: root on a host with a cluster of Debian's is let in as its user.
 void work_as_local_user();
 
+// PGPORT, if the server's files name no port and the server is not known at another one.  A server that pg_hactl starts
+// does not get that variable, so the port has to be written to its files.
+std::optional<std::string> port_from_environment(const LocalServer &server);
+
 void check_may_control(const LocalServer &server); // throws Failure if another user has to start it, or another program does
 // password_file: with the password of the superuser; empty: none, only the user of the same name is let in.
 void make_server(const LocalServer &server, const std::string &password_file = "");

@@ -5,6 +5,7 @@
 #include "os/files.hpp"
 #include "os/process.hpp"
 
+#include <array>
 #include <regex>
 #include <sys/wait.h>
 
@@ -12,11 +13,16 @@ namespace pg_ha::cli {
 
 namespace {
 
-os::Ran show_setting(const std::string &config_file, const std::string &name, const std::string &log_level) {
+constexpr std::array client_variables = {
+    "PGAPPNAME", "PGCLIENTENCODING", "PGDATABASE", "PGDATESTYLE", "PGGEQO", "PGHOST", "PGHOSTADDR",
+    "PGOPTIONS", "PGPASSWORD",       "PGPORT",     "PGSERVICE",   "PGTZ",   "PGUSER", "PGTARGETSESSIONATTRS"};
+
+os::Ran show_setting(const std::string &config_file, const std::string &name, const std::string &log_level,
+                     std::vector<std::string> variables = {}) {
     const std::string directory = config_file.substr(0, config_file.rfind('/'));
-    return os::run({program_directory() + "/postgres", "-C", name, "-D", directory, "-c", "config_file=" + config_file,
-                    "-c", "log_min_messages=" + log_level},
-                   os::Echo::off);
+    variables.insert(variables.end(), {program_directory() + "/postgres", "-C", name, "-D", directory, "-c",
+                                       "config_file=" + config_file, "-c", "log_min_messages=" + log_level});
+    return os::run(without_client_variables(variables), os::Echo::off);
 }
 
 std::string shell_word(const std::string &text) {
@@ -28,6 +34,14 @@ std::string shell_word(const std::string &text) {
 std::string program_directory() {
     const std::string self = os::link_target("/proc/self/exe");
     return self.substr(0, self.rfind('/'));
+}
+
+std::vector<std::string> without_client_variables(const std::vector<std::string> &command) {
+    std::vector<std::string> words = {"/usr/bin/env"};
+    for (const char *name : client_variables)
+        words.insert(words.end(), {"-u", name});
+    words.insert(words.end(), command.begin(), command.end());
+    return words;
 }
 
 int local_version() {
@@ -79,6 +93,10 @@ std::optional<std::string> read_setting(const std::string &config_file, const st
     const bool has_mark = (os::read_text(config_file) + output).find(byte_order_mark) != std::string::npos;
     throw Failure("could not read configuration file \"" + config_file + "\": " + os::last_lines(output),
                   has_mark ? "The file has an invisible byte order mark. Save it as UTF-8 without one." : "");
+}
+
+bool sets_port(const std::string &config_file) {
+    return show_setting(config_file, "port", "fatal", {"PGPORT=1"}).output != "1\n";
 }
 
 } // namespace pg_ha::cli

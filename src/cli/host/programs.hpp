@@ -5,10 +5,16 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 namespace pg_ha::cli {
 
 std::string program_directory();
+
+// The command without the variables by which the caller has chosen a server, a role or session settings for clients.
+// For every command that runs a PostgreSQL server, which would take those for its own defaults and connections.
+// Variables for TLS and for credential files stay. The command may begin with options and assignments for env(1).
+std::vector<std::string> without_client_variables(const std::vector<std::string> &command);
 
 // The version of these programs, such as 150020. Throws Failure if they are missing.
 int local_version();
@@ -25,5 +31,8 @@ std::string start_command(const std::string &data_directory, const std::string &
 // The value of a setting according to a configuration file, or nothing for a custom setting that is not in it.
 // Throws Failure, with the file and line of the error, if PostgreSQL cannot read the configuration.
 std::optional<std::string> read_setting(const std::string &config_file, const std::string &name);
+
+// Whether the configuration names a port, which then overrides PGPORT.
+bool sets_port(const std::string &config_file);
 
 } // namespace pg_ha::cli

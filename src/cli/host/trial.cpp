@@ -70,7 +70,7 @@ void run_trial(const Trial &trial, const TrialDirectory &directory, std::vector<
              "config_file=" + config, "data_directory=" + directory.path(), "lc_messages=C",
              "log_line_prefix=", "log_destination=stderr", "log_min_messages=warning", "log_error_verbosity=default"})
         command.insert(command.end(), {"-c", setting});
-    os::Ran ran = os::run(command, os::Echo::off);
+    os::Ran ran = os::run(without_client_variables(command), os::Echo::off);
     if (ran.status == 0)
         return;
     for (std::size_t at = 0; (at = ran.output.find(directory.path(), at)) != std::string::npos; at++)
@@ -94,8 +94,8 @@ void try_all_settings(const Trial &trial, const std::string &libraries) {
     const TrialDirectory directory(trial.data_directory);
     make_control_file(directory);
     run_trial(trial, directory,
-              {"/usr/bin/env", "PG_HA_TRIAL_FOR=" + trial.data_directory, program_directory() + "/postgres", "-C",
-               "shared_memory_size", "-c", "shared_preload_libraries=" + with_library("", module)});
+              {"PG_HA_TRIAL_FOR=" + trial.data_directory, program_directory() + "/postgres", "-C", "shared_memory_size",
+               "-c", "shared_preload_libraries=" + with_library("", module)});
 }
 
 } // namespace pg_ha::cli

@@ -311,7 +311,7 @@ int run_container(const ContainerOptions &asked) {
         login->second = login_of_first_member(login->second, password_file(server, options.settings)).text();
     check_settings(server, options.settings, member);
     take_over_lock_file(asked.directory);
-    for (const char *name : {"PGPASSWORD", "PGUSER", "PGSERVICE", "PGTARGETSESSIONATTRS"})
+    for (const char *name : {"PGHOSTADDR", "PGPASSWORD", "PGUSER", "PGSERVICE", "PGTARGETSESSIONATTRS"})
         ::unsetenv(name); // meant for psql in this container; the server's own connections would take them, too
     if (!member)
         become_member(options, server);

@@ -294,8 +294,10 @@ bool create_cluster(const CreateOptions &options, const LocalServer &server) {
     return waits;
 }
 
-int run_create(const CreateOptions &options) {
+int run_create(CreateOptions options) {
     const LocalServer server = find_local_server(options.directory);
+    if (const auto port = port_from_environment(server))
+        options.settings.emplace("port", *port);
     const bool waits = create_cluster(options, server);
     set_up_router(Steps(options.dry_run), server, options);
     if (options.dry_run)

@@ -14,6 +14,6 @@ struct CreateOptions : SetupOptions {
     std::string cluster_name; // empty: as it is
 };
 bool create_cluster(const CreateOptions &options, const LocalServer &server); // true: new settings wait for a restart; throws Failure
-int run_create(const CreateOptions &options);                                 // throws Failure
+int run_create(CreateOptions options);                                        // throws Failure
 
 } // namespace pg_ha::cli

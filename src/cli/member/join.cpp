@@ -501,9 +501,11 @@ void join_unattended(const LocalServer &server, const JoinOptions &options) {
 
 } // namespace
 
-int run_join(const JoinOptions &options) {
+int run_join(JoinOptions options) {
     const LocalServer server = find_local_server(options.directory);
     check_may_control(server);
+    if (const auto port = is_plain_standby(server) ? port_from_environment(server) : std::nullopt) // a copy brings the source's port
+        options.settings.emplace("port", *port);
     if (options.unattended)
         join_unattended(server, options);
     else if (done_before(server))

@@ -27,7 +27,7 @@ struct JoinOptions : SetupOptions, CopyOptions {
     bool unattended = false;
     unsigned timeout = 3600; // seconds for which an unattended join tries again; 0: no limit
 };
-int run_join(const JoinOptions &options); // throws Failure
+int run_join(JoinOptions options); // throws Failure
 
 JoinOptions parse_join(CommandLine &line);
 

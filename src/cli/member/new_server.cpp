@@ -63,6 +63,13 @@ void take_cluster_name(NewServer &server) {
         server.to_write["pg_ha.tags"] = with_cluster_name(own, name);
 }
 
+// No file of the copy has a port that the source has from PGPORT.
+void take_port_of_environment(NewServer &server) {
+    const Answer port = server.source.session->ask("SELECT setting FROM pg_catalog.pg_settings WHERE name = 'port' AND source = 'environment variable'");
+    if (port.rows() == 1)
+        server.to_write.emplace("port", port.text(0, "setting"));
+}
+
 // Writes the cluster-wide values that the first start needs where the config worker will replace them.  The server's own values
 // of those settings would override them, so they move as the worker moves them.  Returns `auto_conf` without these.
 std::string write_cluster_wide(const NewSettings &settings, const std::string &auto_conf) {
@@ -122,6 +129,8 @@ void check_new_server(NewServer &server) {
         for (const auto &[name, usual] : of_one_server)
             if (!server.options.settings.contains(name) && server.settings.get(name).value_or(usual) != usual)
                 server.to_write[name] = usual;
+    if (server.settings.from_source())
+        take_port_of_environment(server);
     take_cluster_name(server);
     if (!server.options.settings.contains("pg_ha.peers"))
         if (const auto peers = peers_to_write(server.settings.get("pg_ha.peers").value_or(""), node, server.source.members))

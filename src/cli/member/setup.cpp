@@ -80,10 +80,12 @@ void ask_for_restart(const LocalServer &server, const std::string &reason, bool 
 
 void check_command_line(const LocalServer &server, const Settings &asked) {
     const Answer given = superuser_session(server).ask(
-        "SELECT name, reset_val FROM pg_catalog.pg_settings WHERE source = 'command line' AND pg_catalog.strpos(name, '.') = 0");
+        "SELECT name, reset_val, source FROM pg_catalog.pg_settings WHERE source = 'command line' AND pg_catalog.strpos(name, '.') = 0"
+        " OR source = 'environment variable' AND name = 'port'");
     for (std::size_t row = 0; row < given.rows(); row++)
         if (const std::string name = given.text(row, "name"); !asked.contains(name) && server.setting(name) != given.text(row, "reset_val"))
-            throw Failure(server.name() + " was started with " + name + " on its command line, which a restart by pg_hactl would lose",
+            throw Failure(server.name() + " was started with " + name + (given.text(row, "source") == "command line" ? " on its command line" : " in its environment") +
+                              ", which a restart by pg_hactl would lose",
                           "Put that setting into its configuration, or give it to pg_hactl with -c. Nothing has been changed.");
 }
 
