@@ -29,6 +29,11 @@ $cluster->must_run(qw(pg_hactl backup setup --repository), $cluster->repository)
 $cluster->must_run(qw(pg_hactl backup now));
 $cluster->must_run('sh', '-c', $_) for $section =~ /^ *(pg_hactl config .*)$/mg;
 psql(5432, 'CREATE TABLE later AS SELECT 42 AS answer');
+
+# A new host lacks the directory of a tablespace. The first server does not miss it, since it stores nothing there.
+$cluster->must_run('mkdir', '-p', "$dir/disk/space");
+psql(5432, "CREATE TABLESPACE space LOCATION '$dir/disk/space'");
+$cluster->must_run('rm', '-r', "$dir/disk");
 for (1 .. 4) {
     psql(5432, $_) for q{SELECT pg_logical_emit_message(false, 'test', '')}, 'SELECT pg_switch_wal()', 'CHECKPOINT';
 }
@@ -45,6 +50,8 @@ local $ENV{PGCLUSTER} = "$major/two";
 like($cluster->must_run('sh', '-c', "exec 2>&1\n$script"), qr/^restoring backup(?!.*no backup is used)/ms,
     'the first boot restores the backup');
 is(psql(5433, 'SELECT answer FROM later'), 42, 'the new member has what came after the backup');
+is(psql(5433, q{SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE spcname = 'space'}), "$dir/disk/space",
+    'including a tablespace');
 $cluster->until_true(60, 'it has the configuration of the cluster',
     sub { psql(5433, 'SHOW pg_ha.removal_timeout') eq '10min' });
 is(psql(5433, q{SELECT sourcefile FROM pg_settings WHERE name = 'restore_command'}),

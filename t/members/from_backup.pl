@@ -32,6 +32,10 @@ $cluster->until_true(120, 'the primary has removed that WAL', sub {
     return $cluster->sql('db2', "SELECT count(*) FROM pg_ls_waldir() WHERE name = '$fork'") == 0;
 });
 
+# The archive's highest timeline is an abandoned one, which began before the backup.
+my ($history) = glob $cluster->repository . '/archive/main/*/00000002.history';
+PgHaCluster::write_file($history =~ s/2(?=[.]history)/9/r, "1\t0/1000000\tno recovery target specified\n");
+
 # Returns the output of join, and whether the primary has sent a base backup.
 sub join_new_host {
     my (@options) = @_;
@@ -50,6 +54,14 @@ sub falls_back {
     return ok($has_copied, 'and copies the primary');
 }
 
+subtest 'only a copy can have another source' => sub {
+    my $ctl = PgHaCtl->new($cluster);
+    $ctl->says(0, qr/^would copy the data from \S+, or from a backup$/m, 'the default is the backup',
+        join_arguments($cluster, 'db4', options => ['--dry-run']));
+    $ctl->says(0, qr/^would copy the data from \S+$/m, '--source copies a member',
+        join_arguments($cluster, 'db4', options => [qw(--dry-run --source db3)]));
+};
+
 subtest 'an interrupted restore is repeated' => sub {
     my $data = $cluster->data('db4');
     my @options = ('--waldir', "$dir/wal");
@@ -63,8 +75,8 @@ subtest 'an interrupted restore is repeated' => sub {
     ok(!$has_copied, 'the primary has sent no copy') or diag($output);
     is(readlink "$data/pg_wal", "$dir/wal", 'the WAL is in --waldir');
     like(PgHaCluster::read_file("$data/pg_hba.conf"), qr/newer than the backup/, 'pg_hba.conf is the present one');
-    unlike(PgHaCluster::read_file("$data/postgresql.auto.conf"), qr/restore_command/,
-        'nothing overrides the restore_command of the cluster');
+    unlike(PgHaCluster::read_file("$data/postgresql.auto.conf"), qr/restore_command|recovery_target/,
+        'nothing overrides the recovery settings of the cluster');
 };
 
 subtest 'a missing or damaged WAL segment in the archive' => sub {

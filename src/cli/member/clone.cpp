@@ -102,7 +102,7 @@ os::Amount copy(const CloneSource &source, const CloneOptions &options, CloneTar
 bool try_backup(NewServer &server, CloneTarget &target) {
     try {
         return restore_backup(server, target.copy());
-    } catch (const std::runtime_error &error) {
+    } catch (const std::exception &error) {
         std::cerr << "WARNING:  no backup is used: " << error.what() << "\n";
         target.discard_copy();
         return false;

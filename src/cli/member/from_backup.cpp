@@ -3,57 +3,39 @@
 
 #include "cli/backup/info.hpp"
 #include "cli/backup/pgbackrest.hpp"
+#include "cli/backup/wal_archive.hpp"
 #include "cli/output/table.hpp"
 #include "client/failure.hpp"
-#include "driver/timeline_history.hpp"
 #include "os/files.hpp"
-#include "rejoin/wal_files.hpp"
-#include "restored.hpp"
 
 #include <algorithm>
+#include <filesystem>
 #include <iostream>
-#include <sstream>
 
 namespace pg_ha::cli {
 
 namespace {
-
-constexpr std::size_t segment_name_length = 24;
 
 // So much WAL is replayed quickly, however small the database is.
 constexpr std::uint64_t little_wal_bytes = std::uint64_t{1} << 30U;
 
 // The cluster's WAL as the source knows it.
 struct SourceWal {
-    Timeline timeline = Timeline::none;
-    Lsn end = Lsn::none;
-    std::string history{};
-    std::uint64_t segment_bytes = 0;
+    Lineage lineage;
+    std::uint64_t end = 0;
     std::string oldest_segment{}; // in its pg_wal, without the timeline
 };
-
-Lsn lsn_from(const std::string &text) { return rejoin::parse_lsn(text).value_or(Lsn::none); }
 
 SourceWal read_source_wal(Session &source) {
     Session replication(source.conninfo(), Session::Kind::replication);
     const Answer system = replication.ask("IDENTIFY_SYSTEM");
-    SourceWal wal{static_cast<Timeline>(number(system.text(0, "timeline"))), lsn_from(system.text(0, "xlogpos"))};
-    if (raw(wal.timeline) > 1)
-        wal.history = replication.ask("TIMELINE_HISTORY " + std::to_string(raw(wal.timeline))).text(0, "content");
-    wal.segment_bytes =
-        number(source.value("SELECT setting FROM pg_catalog.pg_settings WHERE name = 'wal_segment_size'"));
+    const std::string timeline = system.text(0, "timeline");
+    SourceWal wal{{static_cast<std::uint32_t>(number(timeline))}, lsn_value(system.text(0, "xlogpos"))};
+    if (wal.lineage.timeline > 1)
+        wal.lineage.forks = parse_history(replication.ask("TIMELINE_HISTORY " + timeline).text(0, "content"));
     wal.oldest_segment =
         source.value("SELECT min(substr(name, 9)) FROM pg_catalog.pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'");
     return wal;
-}
-
-// Recovery reads a segment in which a timeline ends from the next timeline.
-std::string needed_segment(const SourceWal &wal, std::uint64_t segment) {
-    std::istringstream lines(wal.history);
-    for (std::string line; std::getline(lines, line);)
-        if (const auto entry = parse_history_line(line.c_str()); entry && segment < raw(entry->end) / wal.segment_bytes)
-            return rejoin::segment_name({entry->timeline, segment}, wal.segment_bytes);
-    return rejoin::segment_name({wal.timeline, segment}, wal.segment_bytes);
 }
 
 Repository get_repository(NewServer &server, const std::string &id) {
@@ -71,8 +53,8 @@ Repository get_repository(NewServer &server, const std::string &id) {
 
 const Backup &choose_backup(const RepositoryInfo &info, const CloneSource &source, const SourceWal &wal) {
     const auto is_usable = [&wal](const Backup &backup) {
-        const Position end{static_cast<Timeline>(backup.timeline), lsn_from(backup.stop_lsn)};
-        return !backup.has_page_errors && end.lsn <= wal.end && history_contains(wal.history, wal.timeline, end);
+        const std::uint64_t end = lsn_value(backup.stop_lsn);
+        return !backup.has_page_errors && end <= wal.end && wal.lineage.contains(backup.timeline, end);
     };
     const auto newest = std::find_if(info.backups.rbegin(), info.backups.rend(), is_usable);
     if (newest == info.backups.rend() || std::to_string(info.system_identifier) != source.system_identifier)
@@ -82,21 +64,14 @@ const Backup &choose_backup(const RepositoryInfo &info, const CloneSource &sourc
 
 // The segments that the backup needs and that the source has removed. Throws Failure if the archive lacks one, since a
 // standby with a restore_command would wait for it without end.
-std::vector<std::string> segments_from_archive(const Repository &repository, const RepositoryInfo &info,
-                                               const Backup &backup, const SourceWal &wal) {
-    const std::string directory = "archive/" + repository.stanza() + "/" + info.archive_id;
-    std::istringstream paths(run_pgbackrest(repository, {.command = "repo-ls", .arguments = {"--recurse", directory}}));
-    std::set<std::string> archived;
-    for (std::string path; std::getline(paths, path);) // 0000000100000000/000000010000000000000003-CHECKSUM.gz
-        if (const std::string name = path.substr(path.rfind('/') + 1); name.find('-') == segment_name_length)
-            archived.insert(name.substr(0, segment_name_length));
-
+std::vector<std::string> segments_from_archive(const WalArchive &archive, const Backup &backup, const SourceWal &wal) {
     std::vector<std::string> needed;
-    for (std::uint64_t segment = raw(lsn_from(backup.start_lsn)) / wal.segment_bytes;; segment++) {
-        const std::string name = needed_segment(wal, segment);
+    for (std::uint64_t segment = lsn_value(backup.start_lsn) / archive.segment_bytes;; segment++) {
+        const std::uint32_t timeline = wal.lineage.timeline_of(segment, archive.segment_bytes);
+        const std::string name = archive.segment_name(timeline, segment);
         if (name.substr(8) >= wal.oldest_segment)
             return needed;
-        if (!archived.contains(name))
+        if (!archive.time_of(timeline, segment))
             throw Failure("the archive lacks WAL segment " + name + ", which backup " + backup.label + " needs");
         needed.push_back(name);
     }
@@ -122,6 +97,16 @@ void copy_configuration_files(Session &source, const std::string &copy) {
         os::write_file(copy + "/" + files.text(row, "name"), from_hexadecimal(files.text(row, "digits")));
 }
 
+// Replay ends the server if the directory of a tablespace that is newer than the backup is missing.
+void make_tablespace_directories(const CloneSource &source) {
+    for (const Tablespace &tablespace : source.tablespaces) {
+        std::filesystem::path path;
+        for (const std::filesystem::path &part : std::filesystem::path(tablespace.location))
+            if (path /= part; !os::exists(path))
+                os::make_directory(path, 0700);
+    }
+}
+
 // pgBackRest restores pg_wal as a directory.
 void link_wal_directory(const std::string &wal_directory, const std::string &copy) {
     os::make_directory(wal_directory, 0700);
@@ -140,19 +125,23 @@ bool restore_backup(NewServer &server, const std::string &copy) {
     const RepositoryInfo info = read_info(repository);
     const SourceWal wal = read_source_wal(source);
     const Backup &backup = choose_backup(info, server.source, wal);
-    const std::uint64_t to_replay = raw(wal.end) - raw(lsn_from(backup.start_lsn));
+    const std::uint64_t to_replay = wal.end - lsn_value(backup.start_lsn);
     if (to_replay > std::max(server.source.bytes, little_wal_bytes))
         throw Failure("backup " + backup.label + " needs " + format_bytes(to_replay) +
                       " of WAL, which is more than the size of the databases");
-    const std::vector<std::string> segments = segments_from_archive(repository, info, backup, wal);
+    const std::vector<std::string> segments = segments_from_archive(read_archive(repository, info), backup, wal);
 
     std::cerr << "restoring backup " << backup.label << ", " << format_bytes(backup.database_bytes) << "\n";
     os::make_directory(copy, 0700);
-    run_pgbackrest(repository, {.command = "restore",
-                                .arguments = {"--pg1-path=" + copy, "--set=" + backup.label, "--type=standby"},
-                                .progress = "restoring"});
+    // By default, pgBackRest 2.55 demands a backup that leads to the archive's highest timeline, even an abandoned one.
+    run_pgbackrest(repository,
+                   {.command = "restore",
+                    .arguments = {"--pg1-path=" + copy, "--set=" + backup.label, "--type=standby",
+                                  "--target-timeline=current", "--reset-link-map", "--reset-tablespace-map"},
+                    .progress = "restoring"});
     test_segments(repository, segments, copy);
     copy_configuration_files(source, copy);
+    make_tablespace_directories(server.source);
     if (!server.options.wal_directory.empty())
         link_wal_directory(server.options.wal_directory, copy);
     return true;
