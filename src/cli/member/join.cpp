@@ -12,6 +12,7 @@
 #include "invitation.hpp"
 #include "member_router.hpp"
 #include "net/addresses.hpp"
+#include "net/member_request.hpp"
 #include "net/secret.hpp"
 #include "new_server.hpp"
 #include "cli/host/reach.hpp"
@@ -161,6 +162,21 @@ void check_ports(const std::vector<MemberInfo> &members) {
                           "into DNS or /etc/hosts on every host.");
 }
 
+// Otherwise the server would be refused only after the copy, and keep that secret.  A certificate may count instead.
+void check_secret(const Join &join, NewServer &server) {
+    const Credentials credentials{secret_from_text(join.invitation.secret), nullptr};
+    if (credentials.secret.keys.empty() || !server.settings.get("pg_ha.ssl_cert_file").value_or("").empty())
+        return;
+    for (const MemberInfo &member : server.source.members) {
+        if (!member.primary || member.gone)
+            continue;
+        const MemberReply reply = send_request(credentials, member.peer, {RequestKind::check_secret, member.name, ""});
+        if (reply.status == ReplyStatus::not_authenticated)
+            throw Failure("member \"" + member.name + "\" does not accept the secret of the invitation: " + reply.text,
+                          "A rotation or a restore of the cluster ends an invitation. \"pg_hactl invite\" on a member prints a new one.");
+    }
+}
+
 // To the member that was named, with all the TLS options of the members' own connections.
 Conninfo invited_login(const Join &join, Conninfo login) {
     login.set_server(join.options.host, join.options.port);
@@ -240,6 +256,7 @@ void check(Join &join) {
     NewServer server(join.clone, open_source(join.clone, local_version()));
     Session &source = *server.source.session;
     check_ports(server.source.members);
+    check_secret(join, server);
     complete_settings(join, server);
     check_data(join, server);
     if (join.aside)
@@ -361,8 +378,6 @@ bool has_joined_beside_lost_member(const Answer &members) {
 
 // A member, or a clone that nobody has started yet.
 bool done_before(const LocalServer &server) {
-    if (was_cloned(server))
-        return false;
     if (!is_running(server))
         return os::exists(server.directory + "/PG_VERSION") && os::exists(server.directory + "/standby.signal") &&
                os::exists(server.secret_file());
@@ -421,6 +436,8 @@ void start_member(const LocalServer &server, const JoinOptions &options) {
     const Steps steps(options.dry_run);
     std::cout << server.name() << " is a member of a cluster already\n";
     check_router(server, options, settings_of(server));
+    if (was_cloned(server) && !options.dry_run) // the copy is complete, since it has PG_VERSION
+        CloneTarget(server.directory).finish();
     see_to_unit(steps, server);
     if (!options.dry_run)
         start_and_wait(server);
@@ -461,17 +478,23 @@ JoinOptions with_reachable_seed(const JoinOptions &options) {
     return found == options.seeds.end() ? options : with_host(options, *found);
 }
 
-// It needs no connection to the server, which may be starting, and no standby.signal, which a crashed primary lacks.
-// A member may have deleted its invitation.
-bool is_member_at_boot(const LocalServer &server, const JoinOptions &options) {
-    if (was_cloned(server) || !os::exists(server.directory + "/PG_VERSION") || !os::exists(server.secret_file()))
+// A member needs no invitation, so the file may be deleted, or a failed download may have emptied it.
+bool invites_to_other_cluster(const LocalServer &server, const JoinOptions &options) {
+    try {
+        return secret_from_text(invitation_for(options).secret).cluster != read_secret(server.secret_file()).cluster;
+    } catch (const Failure &) {
         return false;
-    if (const AsRoot root; !os::exists(options.invitation))
-        return true;
-    if (read_secret(server.secret_file()).cluster != secret_from_text(invitation_for(options).secret).cluster)
+    }
+}
+
+// It needs no connection to the server, which may be starting, and no standby.signal, which a crashed primary lacks.
+bool is_member_at_boot(const LocalServer &server, const JoinOptions &options) {
+    if (!os::exists(server.directory + "/PG_VERSION") || !os::exists(server.secret_file()))
+        return false;
+    if (invites_to_other_cluster(server, options))
         throw Failure(server.name() + " belongs to another cluster than the invitation",
-                      "If this server is not needed, stop it, move \"" + server.directory + "\" and \"" + server.state_directory() +
-                          "\" away, and run the same command again.");
+                      "After a restore of the cluster, store the new output of \"pg_hactl invite\". If this server is not needed, stop it, move \"" +
+                          server.directory + "\" and \"" + server.state_directory() + "\" away, and run the same command again.");
     return os::exists(server.directory + "/standby.signal") || os::exists(server.directory + "/pg_ha.echo");
 }
 
