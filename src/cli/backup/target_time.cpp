@@ -70,12 +70,22 @@ template <std::size_t N> std::optional<int> index_of(const std::array<std::strin
 
 WallTime fraction_of(const std::string &digits) { return to_int((digits + "000000").substr(0, 6)); }
 
+// Chat programs and word processors replace blanks, quotation marks and hyphens, and add invisible marks.
+std::string with_ascii_punctuation(std::string text) {
+    const auto replace = [&text](std::initializer_list<std::string_view> signs, const char *plain) {
+        for (const std::string_view sign : signs)
+            for (std::size_t at = 0; (at = text.find(sign)) != std::string::npos;)
+                text.replace(at, sign.size(), plain);
+    };
+    replace({"\t", "\u00A0", "\u2009", "\u202F", "\u2018", "\u2019", "\u201C", "\u201D", "`"}, " ");
+    replace({"\u2010", "\u2011", "\u2013", "\u2212"}, "-");
+    replace({"\u200B", "\u200E", "\uFEFF"}, "");
+    return text;
+}
+
 // Lower case, with one blank between words. Of a line from PostgreSQL's log, only the time stamp remains.
 std::string normalized(const std::string &typed) {
-    std::string text(os::trim_blanks(typed));
-    for (const std::string_view blank : {"\t", "\xC2\xA0", "\xE2\x80\xAF"})
-        for (std::size_t at = 0; (at = text.find(blank)) != std::string::npos;)
-            text.replace(at, blank.size(), " ");
+    std::string text(os::trim_blanks(with_ascii_punctuation(typed)));
     text.erase(std::min(text.size(), text.find(" [")));
     for (std::size_t i = 0; i < text.size(); i++) {
         char &c = text[i];

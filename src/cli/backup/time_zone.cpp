@@ -88,9 +88,19 @@ std::string find_zone_file(const std::string &name) {
     return std::filesystem::is_regular_file(path, ignored) && os::read_text(path).starts_with("TZif") ? path : "";
 }
 
-// For each offset that the abbreviation has in summer or winter, a zone that uses it.
-std::map<std::int64_t, std::string> meanings_of(const std::string &abbreviation, std::int64_t now) {
-    std::map<std::int64_t, std::string> meanings;
+// The offset that the abbreviation has in the zone, in the summer or winter before `now`.
+std::optional<std::int64_t> meaning_in(const std::string &zone, const std::string &abbreviation, std::int64_t now) {
+    for (const std::int64_t time : {now, now - half_year / 2, now - half_year, now - half_year * 3 / 2})
+        if (const Rule rule = rule_at(zone, time); is_same_name(rule.abbreviation, abbreviation))
+            return rule.offset;
+    return std::nullopt;
+}
+
+// For each offset that the abbreviation has, the zones that use it. This host's zone takes precedence over all others.
+std::map<std::int64_t, std::vector<std::string>> meanings_of(const std::string &abbreviation, std::int64_t now) {
+    if (const std::optional<std::int64_t> own = meaning_in("", abbreviation, now))
+        return {{*own, {""}}};
+    std::map<std::int64_t, std::vector<std::string>> meanings;
     std::istringstream lines(os::read_text(database_directory() + "/zone1970.tab"));
     for (std::string line; std::getline(lines, line);) {
         std::string countries;
@@ -98,22 +108,19 @@ std::map<std::int64_t, std::string> meanings_of(const std::string &abbreviation,
         std::string zone;
         if (line.starts_with('#') || !(std::istringstream(line) >> countries >> coordinates >> zone))
             continue;
-        for (const std::int64_t time : {now, now - half_year / 2, now - half_year, now - half_year * 3 / 2})
-            if (const Rule rule = rule_at(zone, time); is_same_name(rule.abbreviation, abbreviation))
-                meanings.emplace(rule.offset, zone);
+        if (const std::optional<std::int64_t> offset = meaning_in(zone, abbreviation, now))
+            meanings[*offset].push_back(zone);
     }
     return meanings;
 }
 
 // People write "CET" all year for the time on their clocks.
-void check_season(const std::string &abbreviation, std::int64_t offset, std::int64_t utc) {
-    const Rule own = rule_at("", utc);
-    if (own.abbreviation == abbreviation)
-        return;
-    for (const std::int64_t time : {utc - half_year / 2, utc - half_year, utc - half_year * 3 / 2})
-        if (rule_at("", time).abbreviation == abbreviation)
-            throw Failure(abbreviation + " is ambiguous, because this host's clocks showed " + own.abbreviation,
-                          "Replace it with " + format_offset(offset) + " or " + format_offset(own.offset) + ".");
+void check_season(const std::string &abbreviation, const std::string &zone, std::int64_t offset, std::int64_t utc) {
+    if (const Rule shown = rule_at(zone, utc); shown.offset != offset)
+        throw Failure(abbreviation + " is ambiguous, because " +
+                          (zone.empty() ? "this host's clocks" : "the clocks in " + zone) + " showed " +
+                          shown.abbreviation,
+                      "Replace it with " + format_offset(offset) + " or " + format_offset(shown.offset) + ".");
 }
 
 std::string upper_case(std::string text) {
@@ -131,16 +138,17 @@ TimeZone TimeZone::named(const std::string &name, std::int64_t now) {
     zone.file_ = name.find('/') != std::string::npos ? find_zone_file(name) : "";
     if (zone.offset_ || !zone.file_.empty())
         return zone;
-    const std::map<std::int64_t, std::string> meanings = meanings_of(name, now);
+    const auto meanings = meanings_of(name, now);
     if (meanings.empty())
         throw Failure("\"" + name + "\" is not a date, a time or a time zone");
     zone.abbreviation_ = upper_case(name);
     zone.offset_ = meanings.begin()->first;
+    zone.users_ = meanings.begin()->second;
     if (meanings.size() == 1)
         return zone;
     std::string choices;
-    for (const auto &[seconds, example] : meanings)
-        choices += (choices.empty() ? "" : " or ") + format_offset(seconds) + " (as in " + example + ")";
+    for (const auto &[seconds, users] : meanings)
+        choices += (choices.empty() ? "" : " or ") + format_offset(seconds) + " (as in " + users.front() + ")";
     throw Failure("the time zone " + zone.abbreviation_ + " is ambiguous", "Replace it with " + choices + ".");
 }
 
@@ -161,8 +169,8 @@ std::int64_t TimeZone::to_utc(std::int64_t wall) const {
                       "Add the offset " + format_offset(offsets[1]) + " for the first time, or " +
                           format_offset(offsets[0]) + " for the second.");
     const std::int64_t utc = wall - offsets[0];
-    if (!abbreviation_.empty())
-        check_season(abbreviation_, offsets[0], utc);
+    for (const std::string &user : users_)
+        check_season(abbreviation_, user, offsets[0], utc);
     return utc;
 }
 

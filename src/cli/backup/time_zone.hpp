@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 namespace pg_ha::cli {
 
@@ -14,8 +15,8 @@ class TimeZone {
 public:
     TimeZone() = default; // this host's
 
-    // In lower case: "z", "+01:00", "utc+1", "europe/paris", or an abbreviation that has one meaning around `now`.
-    // Throws Failure.
+    // In lower case: "z", "+01:00", "utc+1", "europe/paris", or an abbreviation that has one meaning around `now`,
+    // or that this host's zone uses. Throws Failure.
     static TimeZone named(const std::string &name, std::int64_t now);
 
     [[nodiscard]] std::int64_t offset_at(std::int64_t utc) const;
@@ -27,6 +28,7 @@ private:
     std::string file_;
     std::optional<std::int64_t> offset_;
     std::string abbreviation_;
+    std::vector<std::string> users_; // the zones that have this abbreviation
 };
 
 std::string format_offset(std::int64_t offset); // "+01", "-03:30"

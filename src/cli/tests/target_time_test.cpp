@@ -68,6 +68,8 @@ TEST_F(TargetTimeTest, HasManySpellings) {
                              "1 hour and 55 min ago",
                              "@1798376700",
                              " '2026-12-27\u00A014:05' ",
+                             "\u201C2026\u201112\u201127 08:05\u221205\u201D",
+                             "\u200E12/27/\u200E2026 2:05 PM",
                              "2:05\xE2\x80\xAFPM",
                              "2026-12-27 13:05:00.000 UTC [4711] alice@shop LOG:  statement: DROP TABLE t"})
         EXPECT_EQ(read_time(text), "2026-12-27 14:05:00+01") << text;
@@ -94,6 +96,19 @@ TEST_F(TargetTimeTest, ReadsItsOwnOutputExactly) {
         EXPECT_EQ(read_time(text), text);
     EXPECT_EQ(describe_instant(sunday_afternoon - 7800 * one_second, sunday_afternoon),
               "2026-12-27 13:50:00+01 (2026-12-27 12:50:00 UTC, 2 h 10 min ago)");
+}
+
+TEST_F(TargetTimeTest, ReadsAnAbbreviationAsThisHostUsesIt) {
+    EXPECT_EQ(read_time("Sun Dec 27 05:05:00 PST 2026", "America/Los_Angeles"), "2026-12-27 05:05:00-08");
+    EXPECT_EQ(read_time("2026-12-27 14:05:00.1 IST [4711] LOG:", "Asia/Kolkata"), "2026-12-27 14:05:00.1+05:30");
+    EXPECT_EQ(read_time("2026-07-01 14:05 EST", "America/Panama"), "2026-07-01 14:05:00-05");
+    EXPECT_EQ(read_time("2026-10-25 02:30 CEST"), "2026-10-25 02:30:00+02");
+}
+
+TEST_F(TargetTimeTest, RefusesAnAbbreviationOfTheOtherSeasonOnAnyHost) {
+    EXPECT_EQ(read_time("2026-07-01 14:05 CEST", "UTC"), "2026-07-01 12:05:00+00");
+    EXPECT_TRUE(read_time("2026-07-01 14:05 CET", "UTC").ends_with("showed CEST / Replace it with +01 or +02."));
+    EXPECT_TRUE(read_time("2026-07-01 14:05 EST", "UTC").ends_with("showed EDT / Replace it with -05 or -04."));
 }
 
 TEST_F(TargetTimeTest, RefusalsNameTheProblem) {
