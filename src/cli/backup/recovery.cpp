@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "recovery.hpp"
 
+#include "cli/host/programs.hpp"
 #include "cli/output/progress_line.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "pgbackrest.hpp"
+#include "rejoin/clone_places.hpp"
 #include "rejoin/wal_files.hpp"
 #include "wal_segment.hpp"
 
@@ -13,6 +15,7 @@
 #include <climits>
 #include <cstdlib>
 #include <fcntl.h>
+#include <iostream>
 #include <poll.h>
 #include <sstream>
 #include <sys/mman.h>
@@ -38,15 +41,17 @@ int open_new_pipe(const std::string &path) {
     return pipe;
 }
 
-std::uint64_t scan_file(const std::string &path, bool disables_tablespaces) {
+void prepare_segment(const std::string &path, bool is_copy, TargetSearch &search) {
     const std::size_t size = os::size_of(path);
     const Fd file(::open(path.c_str(), O_RDWR | O_CLOEXEC));
     void *bytes = ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_SHARED, file.get(), 0);
     if (bytes == MAP_FAILED)
         fail("read", path);
-    const std::uint64_t last = scan_segment({static_cast<unsigned char *>(bytes), size}, disables_tablespaces);
+    const std::span segment(static_cast<unsigned char *>(bytes), size);
+    if (is_copy)
+        disable_tablespace_records(segment);
+    search.read(segment);
     ::munmap(bytes, size);
-    return last;
 }
 
 // Runs the server's recovery, and answers its restore_command. What was served shows why a recovery has failed.
@@ -54,7 +59,8 @@ class Replay {
 public:
     Replay(const Repository &repository, RestorePlan plan, PrivateServer &server, const RecoveryOptions &options)
         : repository_(repository), plan_(std::move(plan)), server_(server), options_(options),
-          progress_("replaying WAL", options.shows_progress) {}
+          progress_("replaying WAL", options.shows_progress),
+          search_(lsn_value(plan_.backup.start_lsn), plan_.time.value_or(end_of_time)) {}
 
     // Returns true if recovery had to end with the archive.
     bool run() {
@@ -63,21 +69,35 @@ public:
             return false;
         }
         const ServerSettings time = {{"recovery_target_time", format_instant(*plan_.time)}};
-        if (reach(time) || (has_served_all() && extend() && reach(time)))
+        if (reach(time) || (lacks_later_commit() && extend() && reach(time)))
             return false;
         // PostgreSQL stops only at a commit after the time. Without one, all of the archive is before the time.
-        if (!has_served_all())
+        if (!lacks_later_commit())
             throw failure();
-        std::ostringstream lsn;
-        lsn << std::hex << (last_record_ >> 32U) << "/" << (last_record_ & 0xFFFFFFFFU);
-        reach_or_fail({{"recovery_target_lsn", lsn.str()}});
+        reach_or_fail({{"recovery_target_lsn", to_string(static_cast<Lsn>(search_.last_record()))}});
         return true;
+    }
+
+    // Where the recovery has to stop instead, if run() has replayed a DROP DATABASE that commits after the target.
+    [[nodiscard]] std::optional<std::uint64_t> earlier_stop() const {
+        const std::optional<std::uint64_t> end = plan_.time ? search_.end_before_dropped_database() : std::nullopt;
+        return end ? std::optional(std::max(*end + 1, lsn_value(plan_.backup.stop_lsn))) : std::nullopt;
+    }
+
+    // On data that has been restored again.
+    void run_until(std::uint64_t lsn) {
+        newest_ = plan_.first_segment;
+        reach_or_fail(
+            {{"recovery_target_lsn", to_string(static_cast<Lsn>(lsn))}, {"recovery_target_inclusive", "off"}});
     }
 
     [[nodiscard]] std::uint64_t wal_bytes() const { return (newest_ - plan_.first_segment + 1) * plan_.segment_bytes; }
 
 private:
-    [[nodiscard]] bool has_served_all() const { return newest_ >= plan_.last_segment && !problem_; }
+    // Recovery can also fail for another reason, and must not go past the time then.
+    [[nodiscard]] bool lacks_later_commit() const {
+        return newest_ >= plan_.last_segment && !problem_ && !search_.is_found();
+    }
 
     [[nodiscard]] Failure failure() const {
         if (problem_)
@@ -94,7 +114,7 @@ private:
     bool extend() {
         progress_.end();
         const std::optional<RestorePlan> longer = options_.extend ? options_.extend() : std::nullopt;
-        if (!longer || !longer->lineage.contains(plan_.lineage.timeline, last_record_))
+        if (!longer || !longer->lineage.contains(plan_.lineage.timeline, search_.last_record()))
             return false;
         plan_.lineage = longer->lineage;
         plan_.last_segment = longer->last_segment;
@@ -114,8 +134,11 @@ private:
         settings.insert(options_.settings.begin(), options_.settings.end());
         for (bool may_succeed = true; may_succeed; may_succeed = server_.raise_limits()) {
             server_.configure(settings);
-            if (serve_until_ready())
+            if (serve_until_ready()) {
+                progress_.show(100);
+                progress_.end();
                 return true;
+            }
         }
         return false;
     }
@@ -168,6 +191,9 @@ private:
         // In place of a missing file, PostgreSQL would take the parent timeline's, with WAL that the cluster abandoned.
         if (name != name_of(segment->number))
             return false;
+        // A busy cluster may archive faster than this server replays.
+        if (plan_.time == end_of_time && segment->number > plan_.last_segment)
+            return false;
         if (os::free_bytes(server_.data_directory()) < reserved_bytes(plan_))
             throw NoDiskSpace("the disk of \"" + server_.data_directory() + "\" has become too full during the replay");
         // Recovery reads ahead, so it may reach its target without this file.
@@ -182,7 +208,7 @@ private:
             problem_ = Failure("could not read WAL file " + name + " from the archive: " + error.what());
             return false;
         }
-        last_record_ = std::max(last_record_, scan_file(path, options_.is_copy));
+        prepare_segment(path, options_.is_copy, search_);
         newest_ = std::max(newest_, segment->number);
         const std::uint64_t count = std::max(newest_, plan_.target_segment) - plan_.first_segment + 1;
         progress_.show((newest_ - plan_.first_segment + 1) * 100 / count);
@@ -194,19 +220,32 @@ private:
     PrivateServer &server_;
     const RecoveryOptions &options_;
     ProgressLine progress_;
+    TargetSearch search_;
     std::uint64_t newest_ = plan_.first_segment; // the last segment that was served
-    std::uint64_t last_record_ = 0;
     std::optional<Failure> problem_;
 };
 
+// pgBackRest has written it, and a standby with that setting would not follow a failover.
+void remove_target_timeline(const std::string &file) {
+    std::istringstream lines(os::read_for_edit(file));
+    std::string text;
+    for (std::string line; std::getline(lines, line);)
+        if (!line.starts_with("recovery_target_timeline"))
+            text.append(line).append("\n");
+    os::write_file(file, text);
+}
+
 void restore_files(const Repository &repository, const RestorePlan &plan, const PrivateServer &server,
                    const RecoveryOptions &options) {
-    PgBackRestCall call{"restore", options.restore_arguments};
-    call.arguments.insert(call.arguments.end(),
-                          {"--pg1-path=" + server.data_directory(), "--set=" + plan.backup.label, "--type=none"});
+    // Unless told otherwise, newer versions of pgBackRest refuse a backup that does not lead to the highest timeline.
+    PgBackRestCall call{
+        "restore",
+        {"--pg1-path=" + server.data_directory(), "--set=" + plan.backup.label, "--target-timeline=current"}};
+    // The repository's options must not place a file outside the copy.
     if (options.is_copy)
-        call.arguments.insert(call.arguments.end(),
-                              {"--no-link-all", "--tablespace-map-all=" + server.directory() + "/tablespaces"});
+        call.arguments.insert(call.arguments.end(), {"--reset-link-map", "--reset-tablespace-map", "--no-link-all",
+                                                     "--tablespace-map-all=" + server.directory() + "/tablespaces"});
+    call.arguments.emplace_back(os::entries(server.data_directory()).empty() ? "--no-delta" : "--delta");
     if (options.shows_progress)
         call.progress = "restoring backup " + plan.backup.label;
     try {
@@ -214,6 +253,25 @@ void restore_files(const Repository &repository, const RestorePlan &plan, const 
     } catch (const PgBackRestError &error) {
         throw Failure("could not restore backup " + plan.backup.label + ": " + error.what(), error.hint());
     }
+    os::remove_tree(server.data_directory() + "/standby.signal");
+    remove_target_timeline(server.data_directory() + "/postgresql.auto.conf");
+}
+
+// pgBackRest would leave the files of a tablespace that the replay has created outside the data directory.
+void empty_tablespaces(const std::string &data_directory) {
+    for (const auto &[oid, directory] : rejoin::tablespaces_here(data_directory))
+        for (const std::string &name : os::entries(directory))
+            if (name.starts_with("PG_" + std::to_string(local_version() / 10000) + "_"))
+                os::remove_tree(std::string(directory).append("/").append(name));
+}
+
+void mark_new_timeline(const std::string &data_directory) {
+    std::string newest;
+    for (const std::string &name : os::entries(data_directory + "/pg_wal"))
+        if (rejoin::is_history_file(name))
+            newest = name;
+    const std::string file = data_directory + "/pg_wal/" + newest;
+    os::write_file(file, os::read_whole_file(file) + restore_mark + "\n");
 }
 
 } // namespace
@@ -227,13 +285,20 @@ Recovered recover(const Repository &repository, const RestorePlan &plan, Private
     restore_files(repository, plan, server, options);
     recovered.restore_seconds = seconds_since(start);
 
-    os::remove_tree(server.data_directory() + "/standby.signal");
-    os::write_file(server.data_directory() + "/recovery.signal", "");
     Replay replay(repository, plan, server, options);
     recovered.reached_end_of_archive = replay.run();
+    if (const std::optional<std::uint64_t> stop = replay.earlier_stop()) {
+        std::cerr << "restoring again, to stop before a DROP DATABASE that follows the target time\n";
+        server.stop();
+        if (!options.is_copy)
+            empty_tablespaces(server.data_directory());
+        restore_files(repository, plan, server, options);
+        replay.run_until(*stop);
+    }
     recovered.replay_seconds = seconds_since(start) - recovered.restore_seconds;
     recovered.wal_bytes = replay.wal_bytes();
     server.stop();
+    mark_new_timeline(server.data_directory());
     server.configure(options.settings);
     return recovered;
 }

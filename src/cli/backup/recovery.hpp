@@ -19,8 +19,6 @@ struct RecoveryOptions {
     // tablespaces that the WAL creates. False: tablespaces go to their original paths.
     bool is_copy = true;
 
-    std::vector<std::string> restore_arguments{}; // for "pgbackrest restore", such as --link-all
-
     ServerSettings settings{};        // they override those of the PrivateServer
     std::uint32_t timeline_floor = 0; // the new timeline is above this one, too
     bool shows_progress = true;

@@ -5,6 +5,7 @@
 #include "os/files.hpp"
 
 #include <algorithm>
+#include <iostream>
 #include <limits>
 
 namespace pg_ha::cli {
@@ -27,23 +28,42 @@ std::uint32_t last_active_timeline(const WalArchive &archive, std::uint32_t limi
     return last.second;
 }
 
-// The first timeline of the lineage that a restore has begun after `time`, or 0.
-std::uint32_t restored_after(const Lineage &lineage, const WalArchive &archive, WallTime time) {
+// Of the forks that have happened after `time`, the first one that `is_wanted`. Returns its child timeline, or 0.
+template <class Predicate> std::uint32_t forked_after(const Lineage &lineage, const RepositoryInfo &info,
+                                                      const WalArchive &archive, WallTime time,
+                                                      const Predicate &is_wanted) {
     for (std::size_t i = 0; i < lineage.forks.size(); i++) {
         const std::uint32_t child = i + 1 < lineage.forks.size() ? lineage.forks[i + 1].parent : lineage.timeline;
         const auto files = archive.timelines.find(child);
-        if (lineage.forks[i].is_restore && files != archive.timelines.end() &&
-            files->second.history_time * one_second > time)
+        // In a repository that was copied, the files have the time of the copy. The backups keep their times.
+        const auto proves_earlier = [&](const Backup &backup) {
+            return backup.timeline >= child && first_time(backup) <= time &&
+                   lineage.contains(backup.timeline, lsn_value(backup.stop_lsn));
+        };
+        if (is_wanted(lineage.forks[i]) && files != archive.timelines.end() &&
+            files->second.history_time * one_second > time && std::ranges::none_of(info.backups, proves_earlier))
             return child;
     }
     return 0;
 }
 
 // Failovers form one chain, so the newest timeline leads through all earlier times. Only a restore abandons WAL.
-Lineage lineage_at(Lineage lineage, const WalArchive &archive, WallTime time, const LineageReader &lineage_of) {
-    while (const std::uint32_t before = last_active_timeline(archive, restored_after(lineage, archive, time)))
+Lineage lineage_at(Lineage lineage, const RepositoryInfo &info, const WalArchive &archive, WallTime time,
+                   const LineageReader &lineage_of) {
+    const auto is_restore = [](const TimelineFork &fork) { return fork.is_restore; };
+    while (const auto before = last_active_timeline(archive, forked_after(lineage, info, archive, time, is_restore)))
         lineage = lineage_of(before);
     return lineage;
+}
+
+// A parent has archived WAL beyond its fork after a restore with another tool, but also as a deposed primary.
+std::uint32_t rival_at(const Lineage &lineage, const RepositoryInfo &info, const WalArchive &archive, WallTime time) {
+    const auto has_continued = [&](const TimelineFork &fork) {
+        const std::uint64_t segment = fork.lsn / archive.segment_bytes;
+        return archive.time_of(fork.parent, segment) &&
+               archive.time_of(fork.parent, segment - 1).value_or(0) * one_second <= time;
+    };
+    return last_active_timeline(archive, forked_after(lineage, info, archive, time, has_continued));
 }
 
 Lineage current_lineage(const RestoreGoal &goal, const WalArchive &archive, const LineageReader &lineage_of) {
@@ -123,12 +143,13 @@ RestorePlan choose_plan(const RestoreGoal &goal, const RepositoryInfo &info, con
     RestorePlan plan;
     const Lineage current = current_lineage(goal, archive, lineage_of);
     const bool follows_time = goal.time && !goal.time->is_latest && goal.chosen_timeline == 0;
-    plan.lineage = follows_time ? lineage_at(current, archive, goal.time->instant, lineage_of) : current;
+    plan.lineage = follows_time ? lineage_at(current, info, archive, goal.time->instant, lineage_of) : current;
+    plan.rival_timeline = follows_time ? rival_at(plan.lineage, info, archive, goal.time->instant) : 0;
     plan.segment_bytes = archive.segment_bytes;
     const std::vector<Backup> backups = backups_of(plan.lineage, info);
     plan.backup = choose_backup(goal, backups);
     if (goal.time)
-        plan.time = goal.time->instant;
+        plan.time = goal.time->is_latest ? end_of_time : goal.time->instant;
     else if (goal.point)
         plan.restore_point = goal.point->name;
 
@@ -156,6 +177,13 @@ RestorePlan plan_restore(const Repository &repository, const RestoreGoal &goal) 
     const WalArchive archive = read_archive(repository, info);
     return choose_plan(goal, info, archive,
                        [&](std::uint32_t timeline) { return read_lineage(repository, archive, timeline); });
+}
+
+void warn_of_rival_timeline(const RestorePlan &plan) {
+    if (plan.rival_timeline != 0)
+        std::cerr << "WARNING:  timeline " << plan.rival_timeline << " may have commits before that time that timeline "
+                  << plan.lineage.timeline << " lacks\nHINT:  If a manual restore or a forced failover has abandoned "
+                  << "commits that you need, add --timeline " << plan.rival_timeline << ".\n";
 }
 
 std::uint64_t reserved_bytes(const RestorePlan &plan) { return reserved_segments * plan.segment_bytes; }

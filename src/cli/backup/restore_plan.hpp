@@ -31,6 +31,9 @@ struct RestoreGoal {
     std::uint32_t chosen_timeline = 0;  // by the user; 0: the one that the cluster was on at that time
 };
 
+// The time of "latest", in the year 9999. The primary's clock may have been ahead of this host's.
+inline constexpr WallTime end_of_time = 253'370'764'800 * one_second;
+
 struct RestorePlan {
     Backup backup;
     Lineage lineage;
@@ -44,6 +47,9 @@ struct RestorePlan {
 
     // A missing WAL file that only older backups need; empty if there is none.
     std::string older_gap;
+
+    // Another timeline that may have been in use at that time, but that pg_hactl did not abandon; 0 if there is none.
+    std::uint32_t rival_timeline = 0;
 };
 
 // The time is later than the end of the archive.
@@ -63,6 +69,9 @@ using LineageReader = std::function<Lineage(std::uint32_t timeline)>;
 RestorePlan choose_plan(const RestoreGoal &goal, const RepositoryInfo &info, const WalArchive &archive,
                         const LineageReader &lineage_of);
 RestorePlan plan_restore(const Repository &repository, const RestoreGoal &goal);
+
+// Prints a warning if the plan has a rival timeline.
+void warn_of_rival_timeline(const RestorePlan &plan);
 
 // Throws NoDiskSpace unless the file system of `directory`, which may be missing, has space for the restored data.
 void check_disk_space(const RestorePlan &plan, const std::string &directory, const std::string &hint,

@@ -26,15 +26,8 @@ std::vector<std::string> list_names(const Repository &repository, const std::str
     return names;
 }
 
-// The archive has a directory "MAJOR-N" for each database system of the stanza. The current one has the highest N.
 std::string archive_path(const Repository &repository, const RepositoryInfo &info) {
-    const std::string parent = "archive/" + repository.stanza();
-    const std::string prefix = std::to_string(info.postgres_major) + "-";
-    std::uint64_t newest = 1;
-    for (const std::string &name : list_names(repository, parent))
-        if (name.starts_with(prefix))
-            newest = std::max(newest, number(name.substr(prefix.size())));
-    return parent + "/" + prefix + std::to_string(newest);
+    return "archive/" + repository.stanza() + "/" + info.archive_id;
 }
 
 // pgBackRest does not report the size, but each backup has an LSN together with the name of its segment.
@@ -85,18 +78,18 @@ std::uint64_t lsn_value(const std::string &text) {
     return raw(*lsn);
 }
 
-// PostgreSQL records a recovery target in the third column, which it does not translate.
 std::vector<TimelineFork> parse_history(const std::string &text) {
     std::vector<TimelineFork> forks;
     std::istringstream lines(text);
     for (std::string line; std::getline(lines, line);) {
-        const std::optional<HistoryLine> parsed = parse_history_line(line.c_str());
-        if (!parsed)
-            continue;
-        const std::string_view target = parsed->reason;
-        forks.push_back({raw(parsed->timeline), raw(parsed->end),
-                         target.starts_with("before ") || target.starts_with("after ") || target.starts_with("at ")});
+        if (const std::optional<HistoryLine> parsed = parse_history_line(line.c_str()))
+            forks.push_back({raw(parsed->timeline), raw(parsed->end)});
+        else if (line == restore_mark && !forks.empty())
+            forks.back().is_restore = true;
     }
+    // PostgreSQL names the recovery's target timeline as the parent, even if it has stopped on an earlier one.
+    for (std::size_t i = forks.size(); i > 1; i--)
+        forks[i - 2].lsn = std::min(forks[i - 2].lsn, forks[i - 1].lsn);
     return forks;
 }
 

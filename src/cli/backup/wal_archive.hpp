@@ -14,11 +14,14 @@
 
 namespace pg_ha::cli {
 
+// recover() puts this comment after the line of its own fork. PostgreSQL copies it into all later history files.
+inline constexpr const char *restore_mark = "# pg_ha:restore";
+
 // One line of a history file.
 struct TimelineFork {
     std::uint32_t parent = 0;
     std::uint64_t lsn = 0;
-    bool is_restore = false; // a recovery target has ended the parent, not a failover
+    bool is_restore = false; // it has the mark. Otherwise it is a failover, or a restore with another tool.
 };
 
 // Times are those at which the repository received the file, in seconds since 1970.

@@ -7,6 +7,8 @@
 
 #include <algorithm>
 #include <cstring>
+#include <limits>
+#include <utility>
 
 namespace pg_ha::cli {
 
@@ -25,6 +27,8 @@ constexpr std::uint16_t continues_record = 1;
 
 // A record header ends with one aligned word, which no page boundary splits: info, resource manager, padding, CRC.
 constexpr std::size_t word_bytes = 8;
+constexpr std::size_t transaction_at = 4;
+constexpr std::size_t previous_at = 8;
 constexpr std::size_t kind_at = 16;
 constexpr std::size_t kind_bytes = 4;
 constexpr unsigned char operation_mask = 0xF0;
@@ -32,10 +36,23 @@ constexpr unsigned char xlog_manager = 0;
 constexpr unsigned char xlog_noop = 0x20;
 constexpr unsigned char tablespace_manager = 5;
 constexpr unsigned char tablespace_create = 0;
+constexpr unsigned char database_manager = 4;
+constexpr unsigned char database_drop = 0x20;
+constexpr unsigned char transaction_manager = 1;
+constexpr unsigned char transaction_mask = 0x70;
+constexpr unsigned char transaction_prepare = 0x10;
+constexpr unsigned char transaction_last_end = 0x40; // the operations up to this one commit, prepare or abort
+
+// The tags that may follow the header of a record without blocks
 constexpr unsigned char short_data = 255;
 constexpr unsigned char long_data = 254;
+constexpr unsigned char origin_tag = 253;
+constexpr unsigned char top_transaction_tag = 252;
 
-template <class Value> Value read(Bytes bytes, std::size_t at) {
+constexpr std::size_t head_bytes = 48;                        // they include the time of a commit
+constexpr WallTime postgres_epoch = 946'684'800 * one_second; // the year 2000
+
+template <class Value> Value value_at(Bytes bytes, std::size_t at) {
     Value value{};
     std::memcpy(&value, &bytes[at], sizeof value);
     return value;
@@ -47,7 +64,7 @@ std::size_t aligned(std::size_t size) { return (size + word_bytes - 1) / word_by
 void disable_if_tablespace(Bytes word) {
     if (word[1] != tablespace_manager || (word[0] & operation_mask) != tablespace_create)
         return;
-    std::uint32_t crc = read<std::uint32_t>(word, kind_bytes) ^ crc32c(0, word.data(), kind_bytes);
+    std::uint32_t crc = value_at<std::uint32_t>(word, kind_bytes) ^ crc32c(0, word.data(), kind_bytes);
     word[0] = xlog_noop;
     word[1] = xlog_manager;
     crc ^= crc32c(0, word.data(), kind_bytes);
@@ -60,73 +77,127 @@ std::size_t bytes_before(Bytes rest, std::size_t remaining) {
     for (const std::size_t word : {std::size_t{0}, word_bytes}) {
         const std::size_t data = word + word_bytes;
         const bool is_short = rest[data] == short_data && data + 2 + rest[data + 1] == remaining;
-        const bool is_long = rest[data] == long_data && data + 5 + read<std::uint32_t>(rest, data + 1) == remaining;
-        if ((is_short || is_long) && read<std::uint16_t>(rest, word + 2) == 0)
+        const bool is_long = rest[data] == long_data && data + 5 + value_at<std::uint32_t>(rest, data + 1) == remaining;
+        if ((is_short || is_long) && value_at<std::uint16_t>(rest, word + 2) == 0)
             return kind_at - word;
     }
     return kind_at + word_bytes;
 }
 
-class Scanner {
-public:
-    explicit Scanner(bool disables_tablespaces) : disables_tablespaces_(disables_tablespaces) {}
-
-    [[nodiscard]] std::uint64_t last_record() const { return last_record_; }
-
-    // Returns false at the end of the WAL.
-    bool scan_page(Bytes page, std::uint64_t address, bool is_first) {
-        if (read<std::uint64_t>(page, page_address_at) != address)
-            return false;
-        std::size_t at = is_first ? long_header_bytes : short_header_bytes;
-        // Otherwise a crash has cut off the previous record, if it is incomplete.
-        if ((read<std::uint16_t>(page, page_flags_at) & continues_record) != 0) {
-            const std::size_t remaining = read<std::uint32_t>(page, page_remaining_at);
-            if (is_first)
-                seen_ = bytes_before(page.subspan(at), remaining);
-            at += scan_part(page.subspan(at), remaining);
-        }
-        while (at < page.size()) {
-            const std::size_t length = read<std::uint32_t>(page, at);
-            if (length < kind_at + word_bytes)
-                return false;
-            record_ = address + at;
-            seen_ = 0;
-            at += scan_part(page.subspan(at), length);
-        }
-        return true;
-    }
-
-private:
-    // Returns how much of `rest`, the rest of a page, the current record takes.
-    std::size_t scan_part(Bytes rest, std::size_t remaining) {
-        const std::size_t here = std::min(remaining, rest.size());
-        if (disables_tablespaces_ && seen_ <= kind_at && seen_ + here >= kind_at + word_bytes)
-            disable_if_tablespace(rest.subspan(kind_at - seen_, word_bytes));
-        seen_ += here;
-        if (here == remaining)
-            last_record_ = record_;
-        return aligned(here);
-    }
-
-    bool disables_tablespaces_;
-    std::uint64_t record_ = 0;
-    std::size_t seen_ = 0; // bytes of the current record
-    std::uint64_t last_record_ = 0;
+// The bytes that one record has on one page.
+struct RecordPart {
+    Bytes bytes;
+    std::size_t remaining = 0; // of the record, including these
+    std::uint64_t lsn = 0;     // 0 unless the record begins here
+    Bytes rest_of_page;
 };
+
+// Returns false at the end of the WAL.
+template <class Visitor> bool visit_page(Bytes page, std::uint64_t address, bool is_first, const Visitor &visit) {
+    if (value_at<std::uint64_t>(page, page_address_at) != address)
+        return false;
+    std::size_t at = is_first ? long_header_bytes : short_header_bytes;
+    const auto visit_part = [&](std::size_t remaining, std::uint64_t lsn) {
+        const std::size_t here = std::min(remaining, page.size() - at);
+        visit(RecordPart{page.subspan(at, here), remaining, lsn, page.subspan(at)});
+        at += aligned(here);
+    };
+    // Otherwise a crash has cut off the previous record, if it is incomplete.
+    if ((value_at<std::uint16_t>(page, page_flags_at) & continues_record) != 0)
+        visit_part(value_at<std::uint32_t>(page, page_remaining_at), 0);
+    while (at < page.size()) {
+        const std::size_t length = value_at<std::uint32_t>(page, at);
+        if (length < kind_at + word_bytes)
+            return false;
+        visit_part(length, address + at);
+    }
+    return true;
+}
+
+// 0 for a file that PostgreSQL rejects.
+std::size_t page_bytes_of(Bytes segment) {
+    constexpr std::size_t page_bytes_min = 1024;
+    const std::size_t bytes = segment.size() < page_bytes_min ? 0 : value_at<std::uint32_t>(segment, page_size_at);
+    return bytes < page_bytes_min || segment.size() % bytes != 0 ? 0 : bytes;
+}
+
+template <class Visitor> void visit_segment(Bytes segment, const Visitor &visit) {
+    const std::size_t page_bytes = page_bytes_of(segment);
+    for (std::size_t at = 0; page_bytes != 0 && at < segment.size(); at += page_bytes)
+        if (!visit_page(segment.subspan(at, page_bytes), value_at<std::uint64_t>(segment, page_address_at) + at,
+                        at == 0, visit))
+            return;
+}
+
+// The time is the first field of a commit or abort.
+WallTime transaction_time(Bytes head) {
+    std::size_t at = kind_at + word_bytes;
+    at += head[at] == origin_tag ? 3 : 0;
+    at += head[at] == top_transaction_tag ? 5 : 0;
+    at += head[at] == short_data ? 2 : 5;
+    return value_at<WallTime>(head, at);
+}
 
 } // namespace
 
-std::uint64_t scan_segment(Bytes segment, bool disables_tablespaces) {
-    constexpr std::size_t page_bytes_min = 1024;
-    const std::size_t page_bytes = segment.size() < page_bytes_min ? 0 : read<std::uint32_t>(segment, page_size_at);
-    if (page_bytes < page_bytes_min || segment.size() % page_bytes != 0)
-        return 0; // PostgreSQL rejects such a file
-    const auto start = read<std::uint64_t>(segment, page_address_at);
-    Scanner scanner(disables_tablespaces);
-    std::size_t at = 0;
-    while (at < segment.size() && scanner.scan_page(segment.subspan(at, page_bytes), start + at, at == 0))
-        at += page_bytes;
-    return scanner.last_record();
+void disable_tablespace_records(Bytes segment) {
+    std::optional<std::size_t> seen; // bytes of the current record
+    visit_segment(segment, [&seen](const RecordPart &part) {
+        const std::size_t before = part.lsn != 0 ? 0 : seen ? *seen : bytes_before(part.rest_of_page, part.remaining);
+        if (before <= kind_at && before + part.bytes.size() >= kind_at + word_bytes)
+            disable_if_tablespace(part.bytes.subspan(kind_at - before, word_bytes));
+        seen = before + part.bytes.size();
+    });
+}
+
+std::uint64_t last_record_in(Bytes segment) {
+    if (page_bytes_of(segment) == 0)
+        return 0;
+    TargetSearch search(value_at<std::uint64_t>(segment, page_address_at), std::numeric_limits<WallTime>::max());
+    search.read(segment);
+    return search.last_record();
+}
+
+void TargetSearch::read(Bytes segment) {
+    if (page_bytes_of(segment) == 0 ||
+        value_at<std::uint64_t>(segment, page_address_at) / segment.size() != start_ / segment.size() + segments_read_)
+        return;
+    segments_read_++;
+    visit_segment(segment, [this](const RecordPart &part) {
+        if (part.lsn != 0) {
+            record_ = part.lsn;
+            head_.clear();
+        }
+        const Bytes wanted = part.bytes.first(std::min(part.bytes.size(), head_bytes - head_.size()));
+        head_.insert(head_.end(), wanted.begin(), wanted.end());
+        if (part.bytes.size() == part.remaining && record_ >= start_ && !is_found_)
+            take_record();
+    });
+}
+
+void TargetSearch::take_record() {
+    head_.resize(head_bytes);
+    // In a segment from a standby's pg_wal, the bytes of a recycled file may follow the last record.
+    const std::uint64_t previous = std::exchange(previous_, record_);
+    if (previous != 0 && value_at<std::uint64_t>(head_, previous_at) != previous)
+        return;
+    last_record_ = record_;
+    const unsigned char info = head_[kind_at];
+    const unsigned char manager = head_[kind_at + 1];
+    // ALTER DATABASE SET TABLESPACE drops the old directory after its commit, without a transaction ID.
+    if (manager == database_manager && (info & operation_mask) == database_drop)
+        has_open_drop_ = has_open_drop_ || value_at<std::uint32_t>(head_, transaction_at) != 0;
+    if (manager != transaction_manager || (info & transaction_mask) > transaction_last_end)
+        return;
+    is_found_ = (info & transaction_mask) != transaction_prepare && transaction_time(head_) > target_ - postgres_epoch;
+    if (!is_found_) {
+        last_transaction_end_ = record_;
+        has_open_drop_ = false;
+    }
+}
+
+std::optional<std::uint64_t> TargetSearch::end_before_dropped_database() const {
+    return has_open_drop_ ? std::optional(last_transaction_end_) : std::nullopt;
 }
 
 } // namespace pg_ha::cli

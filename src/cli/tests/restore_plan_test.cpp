@@ -93,11 +93,42 @@ TEST_F(RestorePlanTest, IgnoresTheTimelineOfATestCopy) {
 TEST_F(RestorePlanTest, FindsATimeThatARestoreHasAbandoned) {
     add_timeline(2, 910, "1\t0/A000100\tno recovery target specified\n");
     add_segments(2, 10, 11, 1000);
-    add_timeline(3, 1500, "1\t0/3800000\tbefore 2026-12-27 14:05:00+00\n\n");
+    add_timeline(3, 1500, "1\t0/3800000\tany text\n\n# pg_ha:restore\n");
     add_segments(3, 3, 4, 1600);
     EXPECT_EQ(choice(1050), "second 2");
     EXPECT_EQ(choice(1400), "second 2");
     EXPECT_EQ(choice(1550), "first 3");
+}
+
+TEST_F(RestorePlanTest, TrustsTheTimesOfBackupsInACopiedRepository) {
+    add_timeline(2, 9000, "1\t0/3800000\tbefore 2026-12-27 14:05:00+00\n\n# pg_ha:restore\n");
+    add_segments(2, 3, 6, 9000);
+    add_backup("third", 2, 5, 1700);
+    EXPECT_EQ(choice(800), "second 1");
+    EXPECT_EQ(choice(1800), "third 2");
+}
+
+TEST_F(RestorePlanTest, NamesATimelineThatAnotherToolHasAbandoned) {
+    const auto rival = [&](std::int64_t time) { return plan({.time = TargetTime{time * one_second}}).rival_timeline; };
+    add_timeline(2, 1500, "1\t0/3800000\tbefore 2026-12-27 14:05:00+00\n\n");
+    add_segments(2, 3, 4, 1600);
+    EXPECT_EQ(choice(800), "first 2");
+    EXPECT_EQ(rival(800), 1U);
+    EXPECT_EQ(rival(160), 0U);
+    EXPECT_EQ(rival(1550), 0U);
+    std::erase_if(archive.timelines[1].segments, [](const auto &segment) { return segment.first >= 3; });
+    EXPECT_EQ(rival(800), 0U) << "a failover that has abandoned no archived WAL";
+}
+
+TEST_F(RestorePlanTest, LeavesAnAncestorWhereARecoveryHasStopped) {
+    const Lineage lineage{3, parse_history("1\t0/8000100\tfailover\n2\t0/3800000\trestore\n")};
+    EXPECT_EQ(lineage.timeline_of(2, archive.segment_bytes), 1U);
+    EXPECT_EQ(lineage.timeline_of(5, archive.segment_bytes), 3U);
+    EXPECT_FALSE(lineage.contains(1, 0x6000100));
+}
+
+TEST_F(RestorePlanTest, LatestDoesNotDependOnThisHostsClock) {
+    EXPECT_GT(plan({.time = TargetTime{600 * one_second, true}}).time, 900 * one_second);
 }
 
 TEST_F(RestorePlanTest, RefusesOnlyAGapThatIsInTheWay) {
