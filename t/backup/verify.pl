@@ -14,6 +14,7 @@ use Test::More;
 my $cluster = PgHaBackup->new(nodes => ['london'], limit => 900, settings => "autovacuum = off\narchive_mode = on\n");
 my ($dir, $data, $repository) = ($cluster->dir, $cluster->data('london'), $cluster->repository);
 my $copy = "$data.verify";
+my $odd = q{-d it's host=odd};
 
 sub sql { my (@statements) = @_; return (map { $cluster->sql('london', $_) } @statements)[-1]; }
 sub shell { my ($script) = @_; return $cluster->must_run('sh', '-ec', $script); }
@@ -43,13 +44,16 @@ sub with_pgbackrest {
 }
 
 $cluster->start_first;
-$cluster->must_run($cluster->hactl_command('london', qw(backup setup --repository), $repository));
+$cluster->must_run($cluster->hactl_command('london', qw(backup setup --repository), $repository,
+    "--option=tablespace-map=old_space=$dir/traps"));
 verify_says(1, qr/the repository has no backup/, 'a repository without a backup fails the test');
 
 # -- a backup full of traps
 mkdir "$dir/$_" for qw(old_space new_space traps);
 sql("CREATE TABLESPACE old_space LOCATION '$dir/old_space'", 'CREATE ROLE app LOGIN',
-    'CREATE TABLE old_rows TABLESPACE old_space AS SELECT 1 AS n',
+    'CREATE TABLE old_rows TABLESPACE old_space AS SELECT 1 AS n', q{CREATE EXTENSION amcheck VERSION '1.2'},
+    qq{CREATE DATABASE "$odd" TEMPLATE template0 ENCODING LATIN1 TABLESPACE old_space},
+    q{ALTER SYSTEM SET lc_monetary = 'C.utf8'},
     "CREATE FUNCTION job() RETURNS event_trigger LANGUAGE plpgsql "
         . "AS \$\$BEGIN COPY (SELECT) TO '$dir/traps/job'; END\$\$",
     'CREATE EVENT TRIGGER job ON ddl_command_start EXECUTE FUNCTION job(); ALTER EVENT TRIGGER job ENABLE ALWAYS',
@@ -72,12 +76,13 @@ like(shell("ls $dir/traps"), qr/job\s+pid\s+postgresql/, 'control: the traps cat
 isnt((PgHaCluster::run_command(60, "$cluster->{bindir}/psql", '-h', $dir, '-p', $cluster->node('london')->{port},
     '-c', '', 'template1'))[0], 0, 'control: template1 loads its library');
 shell("rm $dir/traps/*");
-my $outside = "find $dir/old_space $dir/new_space -type f -printf '%p %T@\\n' -exec cksum {} +; ls $dir/traps";
+sql('ALTER DATABASE template1 ALLOW_CONNECTIONS false');
+my $outside = "find $dir/old_space $dir/new_space -type f ! -name pg_internal.init -printf '%p %T@\\n' -exec cksum {} +; ls $dir/traps";
 my $untouched = shell($outside);
 
 my $result = decode_json($cluster->hactl_says('london', 0, qr/replaying WAL: 100 %.*indexes: 100 %/s,
     'the restore test passes, and shows its progress', qw(backup verify --json)));
-is("@$result{qw(outcome backup databases)}", "ok $label 2", 'it names the backup, and has checked both databases');
+is("@$result{qw(outcome backup databases)}", "ok $label 3", 'it has checked all databases, also a closed one');
 is(recorded(), 'ok', 'the result is recorded');
 ok(!-e $copy, 'the copy is removed');
 
@@ -85,14 +90,32 @@ my $scratch = decode_json($cluster->hactl_says('london', 0, qr/target time: /, '
     qw(restore --json --to), $earlier));
 my $psql = "$cluster->{bindir}/psql -XAt -h $scratch->{host} -p $scratch->{port} -U $scratch->{user}";
 is(shell("$psql -c 'SELECT o.n + n.n FROM old_rows o, new_rows n' postgres") + 0, 2, 'it has both tablespaces');
-like(shell(qq{$psql -c "SELECT string_agg(current_setting(s), ',') FROM unnest('{archive_mode, listen_addresses,
-    shared_preload_libraries, max_worker_processes, primary_conninfo, transaction_read_only}'::text[]) s" template1}),
-    qr/^off,,,0,,on$/, 'it cannot archive, listen, load a library, start a worker or stream');
+my $settings = qq{$psql -c "SELECT string_agg(current_setting(s), ',') FROM unnest('{archive_mode, listen_addresses,
+    shared_preload_libraries, max_worker_processes, primary_conninfo, transaction_read_only}'::text[]) s" template1};
+like(shell($settings), qr/^off,,,0,,on$/, 'it cannot archive, listen, load a library, start a worker or stream');
+like(shell("$psql -c 'SHOW lc_monetary' postgres"), qr/^C.utf8$/, 'it writes money as the member reads it');
+like(shell("$cluster->{bindir}/postgres -D $scratch->{directory}/data -C archive_mode"), qr/^off$/,
+    'a manual start would be isolated, too');
 is((stat $scratch->{directory})[2] % 512, oct 700, 'other users cannot reach it');
 $cluster->hactl_says('london', 0, qr/^Removed/, 'it can be removed', qw(restore --remove));
 is(shell($outside), $untouched, 'neither copy has touched a tablespace or a trap');
 is(shell("find $repository/archive -name '*.history*'"), '', 'neither copy has archived its timeline');
 sql(q{ROLLBACK PREPARED 'forgotten'});
+
+# -- DROP DATABASE removes the files before its commit
+my $before_drop = sql('CREATE TABLE last_commit ()', 'SELECT now()');
+sql(qq{DROP DATABASE "$odd"});
+$cluster->hactl_says('london', 0, qr/as of/, 'a time before DROP DATABASE is restored', qw(restore --to), $before_drop);
+my $quoted = $odd =~ s/'/\\'/r;
+is((PgHaCluster::run_command(60, split(' ', $psql), '-c', 'SHOW server_encoding', "dbname='$quoted'"))[1], "LATIN1\n",
+    'the database is back');
+is(shell("$psql -c 'SELECT count(*) FROM last_commit' postgres"), "0\n", 'so is the last commit before it');
+
+# -- the primary's newest WAL cannot be had
+$cluster->archive_all('london');
+with_pgbackrest(q{case "$*" in *repo-ls*/0000000*) exit 99;; esac},
+    sub { $cluster->hactl_says('london', 0, qr/as of.*WARNING/s, 'the rest is restored', qw(restore --to latest)) });
+$cluster->must_run($cluster->hactl_command('london', qw(restore --remove)));
 
 # -- damage
 my ($bundle) = glob "$repository/backup/main/$label/bundle/1*";
@@ -106,14 +129,27 @@ with_pgbackrest(q{case "$*" in *' info'*) pgbackrest "$@" | sed 's/"size":/&9999
     sub { verify_says(1, qr/not enough disk space.*--directory/s, 'a backup that does not fit is refused') });
 is(recorded(), 'no_space', 'the refusal is recorded');
 
+# -- a damaged page that pg_amcheck does not read
+sql('CREATE INDEX hashed ON old_rows USING hash (n)', 'CHECKPOINT');
+with_damage("$data/" . sql(q{SELECT pg_relation_filepath('hashed')}), 9000,
+    sub { $cluster->backup_now('london', qw(--type full)) });
+verify_says(1, qr/damaged pages/, 'a wrong page checksum is reported');
+sql('DROP INDEX hashed');
+
 # -- a killed test
 with_pgbackrest(
     qq{case "\$*" in *archive-get*) p=\$(head -1 $copy/data/postmaster.pid); kill -STOP \$p}
         . q{ && kill -KILL $(ps -o ppid= -p $p);; esac},
     sub { verify_says(128 + 9, qr/restoring/, 'a test is killed while its server hangs') });
 ok(-e "$copy/data" && copy_runs(), 'control: it has left the copy and the server');
-like(join(' ', $cluster->run_section('london', 'Restore tests')), qr/^0 .*has passed/s,
-    'the next test, by the command of the manual, passes without the damage');
+
+# Newer versions of pgBackRest check a backup against the highest timeline.
+PgHaCluster::write_file($segment =~ s{\w+/[^/]+$}{00000009.history}r, "1\t0/100000\tabandoned\n");
+with_damage($segment, undef, sub {
+    like(join(' ', $cluster->run_section('london', 'Restore tests')), qr/^0 .*has passed.*WARNING:  WAL file $name/s,
+        'the next test, by the command of the manual, passes, and warns of a file that only the older backup needs');
+});
+like(sql('SELECT detail FROM ha_backup_history ORDER BY finished_at DESC LIMIT 1'), qr/$name/, 'it records that');
 ok(!-e $copy && !copy_runs(), 'it has removed both');
 
 shell("mkdir -p $dir/disk/london.verify; touch $dir/disk/london.verify/mine");

@@ -206,6 +206,8 @@ void PrivateServer::launch(bool is_detached) {
 void PrivateServer::start() { launch(false); }
 
 void PrivateServer::start_detached() {
+    // After a reboot, a user may start it with pg_ctl.
+    os::write_file(data_directory_ + "/postgresql.conf", "include " + literal(config_file()) + "\n");
     launch(true);
     wait_until_ready();
     child_ = 0;

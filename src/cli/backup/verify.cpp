@@ -41,6 +41,10 @@ struct TestResult {
     double seconds = 0;
 
     [[nodiscard]] double restore_time() const { return recovered.restore_seconds + recovered.replay_seconds; }
+
+    [[nodiscard]] std::string warning() const {
+        return plan && !plan->older_gap.empty() ? "WAL file " + plan->older_gap + " is missing from the archive" : "";
+    }
 };
 
 // The restored catalogs must neither run code in pg_amcheck's sessions, nor make them fail or wait.
@@ -48,12 +52,24 @@ std::size_t prepare_for_check(PrivateServer &server) {
     const std::string prepared = server.data_directory() + "/pg_twophase/";
     for (const std::string &transaction : os::entries(prepared))
         os::remove_tree(prepared + transaction);
-    server.run_single_user("DELETE FROM pg_db_role_setting");
+    server.run_single_user("DELETE FROM pg_db_role_setting\n"
+                           "UPDATE pg_database SET datallowconn = true WHERE datname <> 'template0'");
     const std::vector<std::string> databases =
         server.query_names("SELECT datname AS name FROM pg_database WHERE datallowconn AND datconnlimit <> -2");
+    // pg_amcheck installs the current amcheck, but does not update an older one.
     for (const std::string &database : databases)
-        server.run_single_user("UPDATE pg_event_trigger SET evtenabled = 'D'", database);
+        server.run_single_user("UPDATE pg_event_trigger SET evtenabled = 'D'\nDROP EXTENSION IF EXISTS amcheck CASCADE",
+                               database);
     return databases.size();
+}
+
+// pg_amcheck reads only tables and B-trees. The replay may have replaced the pages that pgBackRest has found damaged.
+void check_page_checksums(const PrivateServer &server) {
+    const os::Ran ran =
+        os::run({program_directory() + "/pg_checksums", "--check", "-D", server.data_directory()}, os::Echo::off);
+    if (ran.status != 0)
+        throw Failure("the restored copy has damaged pages:\n" + ran.output.substr(0, report_bytes_max),
+                      "Repair them on the member that the backup was taken from. Then make a full backup.");
 }
 
 void run_amcheck(PrivateServer &server, bool shows_progress) {
@@ -136,6 +152,10 @@ private:
             "Free some space, or name another file system with --directory or pg_ha.backup_verify_directory.");
         result_.recovered = recover(repository_, plan, server, {.shows_progress = shows_progress});
         const WallTime start = current_instant();
+        if (plan.backup.has_page_errors)
+            check_page_checksums(server);
+        // The check sets hint bits, for which the server would otherwise write each page to WAL.
+        server.configure({{"full_page_writes", "off"}, {"fsync", "off"}});
         result_.databases = prepare_for_check(server);
         run_amcheck(server, shows_progress);
         result_.check_seconds = seconds_since(start);
@@ -146,7 +166,7 @@ private:
             return is_set ? std::optional(text) : std::nullopt;
         };
         // The error may quote names in any encoding.
-        std::string detail = json_from_server(json_line(result_.failure ? result_.failure->what() : ""));
+        std::string detail = json_from_server(json_line(result_.failure ? result_.failure->what() : result_.warning()));
         std::ranges::replace(detail, '\n', ' ');
         try {
             Connection primary = cluster_.primary();
@@ -199,9 +219,9 @@ int run_verify(const VerifyOptions &options) {
         return exit_done;
     }
     const RestorePlan plan = result.plan.value_or(RestorePlan{});
-    if (!plan.older_gap.empty())
-        std::cerr << "WARNING:  WAL file " << plan.older_gap << " is missing from the archive\n"
-                  << "HINT:  Times between that file and the next backup cannot be restored.\n";
+    if (!result.warning().empty())
+        std::cerr << "WARNING:  " << result.warning()
+                  << "\nHINT:  Times between that file and the next backup cannot be restored.\n";
     if (options.json)
         std::cout << json_line(as_json(result));
     if (result.failure)

@@ -49,6 +49,17 @@ public:
         return goal_.point ? std::optional(plan_restore(repository_, goal_)) : std::nullopt;
     }
 
+    // The restored data is of use even if the primary cannot archive.
+    std::optional<RestorePlan> extend_if_possible(std::uint32_t timeline) {
+        try {
+            return extend(timeline);
+        } catch (const Failure &failure) {
+            std::cerr << "WARNING:  " << failure.what() << "\n";
+            goal_.point.reset();
+            return std::nullopt;
+        }
+    }
+
     [[nodiscard]] bool has_all_wal() const { return goal_.point.has_value(); }
 
 private:
@@ -75,6 +86,10 @@ int open_scratch_server(const ScratchRestoreOptions &options) {
         std::cerr << "target time: " << describe_instant(options.time.instant, current_instant()) << "\n";
     const LocalServer host = find_local_server(options.data_directory);
     const Repository repository = host_repository(host);
+    // pg_dump writes values of the type money as lc_monetary has them, and the primary must read them alike.
+    const ServerSettings settings = {{"default_transaction_read_only", "on"},
+                                     {"timezone", host.setting("timezone").value_or("UTC")},
+                                     {"lc_monetary", host.setting("lc_monetary").value_or("C")}};
     Scratch scratch(scratch_path(host, options.parent, scratch_suffix));
     PrivateServer &server = scratch.server();
 
@@ -82,6 +97,7 @@ int open_scratch_server(const ScratchRestoreOptions &options) {
     scratch.keep(scratch.has_copy());
     Planner planner(host, repository, options);
     const RestorePlan plan = planner.plan();
+    warn_of_rival_timeline(plan);
     check_disk_space(plan, server.directory(), "Free some space, or name another file system with --directory.",
                      os::tree_bytes(server.directory()));
     if (scratch.has_copy())
@@ -89,11 +105,11 @@ int open_scratch_server(const ScratchRestoreOptions &options) {
     scratch.keep(false);
     scratch.clear();
 
-    const Recovered recovered =
-        recover(repository, plan, server, {.extend = [&] { return planner.extend(plan.lineage.timeline); }});
+    const Recovered recovered = recover(repository, plan, server,
+                                        {.extend = [&] { return planner.extend_if_possible(plan.lineage.timeline); }});
     server.run_single_user(forget_preloaded_libraries);
     const Conninfo login = server.conninfo(server.superuser(), "postgres");
-    server.configure({{"default_transaction_read_only", "on"}, {"timezone", host.setting("timezone").value_or("UTC")}});
+    server.configure(settings);
     server.start_detached();
     scratch.keep(true);
 
