@@ -311,6 +311,41 @@ sub relay {
     undef $holder;
     check('broken link', @waiting, @answered, @open);
 }
+
+# -- an acknowledged commit is lost. Its session ends, and one whose commit has survived continues.
+sub lose_commit {
+    my ($event, $hold_back, $fault) = @_;
+    $round++;
+    my ($kept, $lost) = open_sessions([ 'replicated commit', [$insert], '', undef, 1 ],
+        [ 'lost commit', [], '', undef, 0, answer => 'FATAL HA011; closed' ]);
+    my $end = $cluster->sql($primary, 'SELECT pg_current_wal_flush_lsn()');
+    $cluster->poll($primary, "SELECT count(*) FROM pg_stat_replication WHERE flush_lsn >= '$end'", 2,
+        'the standbys have the first commit');
+    $hold_back->();
+    $lost->{session}->must($insert);
+    $fault->();
+    $lost->{session}->put(simple('SELECT 1'));
+    check($event, $kept, $lost);
+    return;
+}
+$router->stop;
+$router = PgHaRouter->new($cluster, options => [qw(--wait-timeout 60)]);
+$cluster->sql($primary, q{SELECT ha_set('min_sync_standbys', '0'), ha_set('synchronous', 'off')});
+$cluster->poll($primary, 'SHOW synchronous_standby_names', '', 'replication is asynchronous');
+lose_commit('asynchronous replication', sub { signal_senders('STOP') },
+    sub { $cluster->start(fail_over('kill_everything')) });
+wait_for_standbys();
+
+$cluster->sql($primary, q{SELECT ha_set('synchronous', 'on')});
+$cluster->poll($primary, q{SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'}, 2,
+    'replication is synchronous');
+my ($survivor, $other) = grep { $_ ne $primary } $cluster->names;
+lose_commit('forced failover', sub { $cluster->hold_stream($primary, $survivor) }, sub {
+    $cluster->kill_everything($_) for $primary, $other;
+    $cluster->until_true(60, "$survivor is promoted",
+        sub { ($cluster->try_sql($survivor, 'SELECT ha_failover(accept_data_loss => true)'))[0] == 0 });
+    $primary = $survivor;
+});
 $cluster->end;
 
 SKIP: {
