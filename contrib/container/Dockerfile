@@ -12,7 +12,7 @@ COPY --from=build /build/postgresql-17-pg-ha_*.deb /build/pg-ha-router_*.deb /tm
 # The same numbers in every image, since volumes keep them.  No server is made here, but by the first start on an empty volume.
 RUN groupadd -r -g 999 postgres && useradd -r -u 999 -g postgres -d /var/lib/postgresql -s /bin/bash postgres \
  && mkdir -p /etc/postgresql-common && echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.conf \
- && apt-get update && apt-get install -y --no-install-recommends ca-certificates /tmp/*.deb \
+ && apt-get update && apt-get install -y --no-install-recommends ca-certificates pgbackrest /tmp/*.deb \
  && rm -rf /var/lib/apt/lists/* /tmp/*.deb && install -d -o postgres -g postgres /var/lib/postgresql/data /etc/pg_ha
 # pg_ha keeps the server's vote beside the data directory, so that is a directory in the volume.  Who mounts the parent has all in
 # that: a volume declared here for "data" would hide it there.
