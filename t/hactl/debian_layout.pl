@@ -33,6 +33,15 @@ $ctl->says(0, qr{primary db1}, 'create makes a cluster of Debian\'s', 'create', 
     '--network', '10.77.0.0/24', '--advertise-address', '10.77.0.1', '-c', 'pg_ha.http_address=127.0.0.1');
 is(psql('port=5432', 'SHOW server_encoding'), 'UTF8', 'its texts have an encoding');
 
+# The packages run pg_hactl through pg_wrapper, which has an option --cluster of its own.
+for my $arguments ('restore --cluster --to latest', 'restore --to latest --cluster',
+    "restore --cluster --to latest --cluster $major/one", "--cluster $major/one restore --cluster --to latest") {
+    local $ENV{PGCLUSTER} = $arguments =~ m{/} ? "$major/missing" : "$major/one";
+    my @wrapper = ('perl', "$ENV{PG_HA_TREE}/debian/pg_hactl");
+    my (undef, undef, $err) = PgHaCluster::run_command(60, @wrapper, split(/ /, $arguments), '--dry-run');
+    like($err, qr/^pg_hactl: error: .*^HINT: .*backup setup/ms, "the packages' pg_hactl understands: $arguments");
+}
+
 # The cluster-wide configuration has settings that a standby needs at its first start.
 psql('port=5432', q{SELECT ha_config_set('max_connections', '120', 'shared_preload_libraries', 'pg_ha, auto_explain')});
 $cluster->until_true(60, 'the primary has loaded it',

@@ -21,7 +21,8 @@ Action restore_command(CommandLine &line) {
     line.option("pgdata,D", "DIRECTORY", options.data_directory, local_directory_help);
     line.option("directory", "PARENT", options.parent, "make the copy in PARENT (default: beside the data directory)");
     line.flag("json", options.json, "print the scratch server's address as one JSON object");
-    line.flag("cluster", is_cluster, "restore all members, and keep their old data");
+    // debian/pg_hactl needs the second name.
+    line.flag("cluster,all-members", is_cluster, "restore all members, and keep their old data");
     cluster.declare(line);
     line.parse({
         .description = "pg_hactl restore opens a scratch server on this host, with the data as it was at TIME. It\n"
