@@ -63,7 +63,10 @@ $cluster->until_true(180, 'a scheduled test has ended', sub { $cluster->sql($thi
 is($cluster->sql($third, $outcome), "ok $standby", 'the standby tests a restore right after a failover');
 wait_until_older($third, $cluster->sql($third, 'SELECT now()'));
 my $archive = archive();
-is(rows_at($standby, $before_failovers), '1 2', 'a time before both failovers');
+{
+    local $ENV{PGCLIENTENCODING} = 'auto';    # valid for clients, but not for a server
+    is(rows_at($standby, $before_failovers), '1 2', 'a time before both failovers');
+}
 is(rows_at($standby, $between_failovers), '1 2 3 4', 'a time between them, in place of the first scratch server');
 is(archive(), $archive, 'the repository is unchanged');
 

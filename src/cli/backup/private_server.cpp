@@ -199,7 +199,7 @@ void PrivateServer::launch(bool is_detached) {
     if (child < 0)
         fail("start", command.front());
     if (child == 0)
-        become_server(command, log.get(), self, is_detached);
+        become_server(without_client_variables(command), log.get(), self, is_detached);
     child_ = child;
 }
 
@@ -249,7 +249,7 @@ void PrivateServer::run_single_user(const std::string &statements, const std::st
                    {"/bin/sh", "-c", R"(exec "$@" <"$0")", script, program_directory() + "/postgres", "--single"});
     command.insert(command.end(), {"-c", "exit_on_error=on", "-c", "search_path=pg_catalog", "-c",
                                    "default_transaction_read_only=off", "-c", "log_checkpoints=off", "--", database});
-    const os::Ran ran = os::run(command, os::Echo::off);
+    const os::Ran ran = os::run(without_client_variables(command), os::Echo::off);
     if (ran.status != 0)
         throw Failure("could not open the restored database \"" + database + "\": " + os::last_lines(ran.output));
 }
