@@ -77,7 +77,8 @@ isnt((PgHaCluster::run_command(60, "$cluster->{bindir}/psql", '-h', $dir, '-p', 
     '-c', '', 'template1'))[0], 0, 'control: template1 loads its library');
 shell("rm $dir/traps/*");
 sql('ALTER DATABASE template1 ALLOW_CONNECTIONS false');
-my $outside = "find $dir/old_space $dir/new_space -type f ! -name pg_internal.init -printf '%p %T@\\n' -exec cksum {} +; ls $dir/traps";
+my $outside = "find $dir/old_space $dir/new_space -type f ! -name pg_internal.init"    # the member's own cache
+    . " -printf '%p %T@\\n' -exec cksum {} +; ls $dir/traps";
 my $untouched = shell($outside);
 
 my $result = decode_json($cluster->hactl_says('london', 0, qr/replaying WAL: 100 %.*indexes: 100 %/s,
