@@ -97,7 +97,7 @@ void copy_configuration_files(Session &source, const std::string &copy) {
         os::write_file(copy + "/" + files.text(row, "name"), from_hexadecimal(files.text(row, "digits")));
 }
 
-// Replay ends the server if the directory of a tablespace that is newer than the backup is missing.
+// Replay would wait for an operator to create the directory of a tablespace that is newer than the backup.
 void make_tablespace_directories(const CloneSource &source) {
     for (const Tablespace &tablespace : source.tablespaces) {
         std::filesystem::path path;
