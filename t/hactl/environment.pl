@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The variables that a shell has for psql neither mislead pg_hactl create and join, nor reach the server that they start.
+# The variables that a shell has for psql neither mislead pg_hactl create and join, nor reach the started server.
 use strict;
 use warnings;
 use FindBin;

@@ -34,7 +34,7 @@ $cluster->until_true(120, 'the primary has removed that WAL', sub {
 
 # The archive's highest timeline is an abandoned one, which began before the backup.
 my ($history) = glob $cluster->repository . '/archive/main/*/00000002.history';
-PgHaCluster::write_file($history =~ s/2(?=[.]history)/9/r, "1\t0/1000000\tno recovery target specified\n");
+PgHaCluster::write_file($history =~ s/2(?=[.]history)/9/r, "1\t0/1\tno recovery target specified\n");
 
 # Returns the output of join, and whether the primary has sent a base backup.
 sub join_new_host {
