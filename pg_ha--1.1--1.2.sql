@@ -199,7 +199,7 @@ COMMENT ON COLUMN ha_backups.configured IS 'False until pg_hactl backup setup ha
 COMMENT ON COLUMN ha_backups.last_verify_at IS 'The end of the last restore test that succeeded';
 COMMENT ON COLUMN ha_backups.restore_time IS 'How long that test took to restore the backup and replay the WAL';
 COMMENT ON COLUMN ha_backups.restorable_to IS 'All commits before this time are archived; later ones may be, too';
-COMMENT ON COLUMN ha_backups.running IS 'What the schedule runs on this member now: backup, verify or null';
+COMMENT ON COLUMN ha_backups.running IS 'What the schedule runs on this member now: backup, verify, check or null';
 COMMENT ON COLUMN ha_backups.last_failure IS 'The newest failure, even if a later run has succeeded';
 COMMENT ON COLUMN ha_backups.problem IS 'What needs attention now, as in ha_health; null: nothing';
 

@@ -196,7 +196,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The last backup of {{ $labels.scope }} has failed, or is overdue"
+          summary: "The last backup of {{ $labels.scope }} has failed, is overdue, or needs attention"
           description: "ha_backups has the reason."
 
       - alert: PgHaRestoreNotProven
@@ -214,3 +214,11 @@ groups:
         annotations:
           summary: "The newest commits of {{ $labels.scope }} are not reaching the backup repository"
           description: "Archiving fails, hangs or is off. ha_backups shows up to when the cluster can be restored."
+
+      # Replace the four hours by your recovery time objective.
+      - alert: PgHaRestoreSlow
+        expr: max by (scope) (pg_ha_backup_restore_seconds * on (scope, name) group_left patroni_primary) > 4 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "Restoring {{ $labels.scope }} took {{ $value | humanizeDuration }} in the last test"
+          description: "More frequent backups shorten the replay, and pgBackRest's process-max shortens the copy."

@@ -221,6 +221,8 @@ tests:
       - {series: 'pg_ha_backup_problem{scope="bad",name="b",check="restore_test_age_seconds"}', values: '1x40'}
       - {series: 'pg_ha_backup_problem{scope="bad",name="a",check="restorable_lag_seconds"}', values: '1x40'}
       - {series: 'pg_ha_backup_problem{scope="bad",name="b",check="restorable_lag_seconds"}', values: '1x40'}
+      - {series: 'pg_ha_backup_restore_seconds{scope="bad",name="b"}', values: '15000x40'}
+      - {series: 'pg_ha_backup_restore_seconds{scope="ok",name="a"}', values: '14000x40'}
       # A retry succeeds in time, and a standby that does not stream has old results.
       - {series: 'patroni_primary{scope="ok",name="a"}', values: '1x40'}
       - {series: 'patroni_primary{scope="ok",name="b"}', values: '0x40'}
@@ -232,4 +234,5 @@ tests:
         exp_samples:
           - {labels: '{alertname="PgHaBackupMissing",scope="bad"}', value: 1}
           - {labels: '{alertname="PgHaRestoreNotProven",scope="bad"}', value: 1}
+          - {labels: '{alertname="PgHaRestoreSlow",scope="bad"}', value: 1}
           - {labels: '{alertname="PgHaRestorableSpanStale",scope="bad"}', value: 1}

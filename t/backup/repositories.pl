@@ -45,7 +45,7 @@ sub start_s3 {
     return;
 }
 
-# One sshd stands for the repository host and for the members' hosts.
+# One sshd stands for the repository host and for the members' hosts. Their default configuration file cannot be read.
 sub start_ssh {
     $cluster->must_run(qw(ssh-keygen -q -t ed25519 -N), '', '-f', "$dir/$_") for qw(host_key user_key);
     PgHaCluster::write_file("$dir/sshd_config", <<"END");
@@ -55,7 +55,7 @@ AuthorizedKeysFile $dir/user_key.pub
 AuthenticationMethods publickey
 StrictModes no
 PidFile none
-SetEnv PGBACKREST_LOCK_PATH=$dir/host_lock
+SetEnv PGBACKREST_LOCK_PATH=$dir/host_lock PGBACKREST_CONFIG=$dir/unreadable
 END
     $cluster->start_program('sshd', $ENV{PG_HA_SSHD}, qw(-D -e -f), "$dir/sshd_config");
     PgHaCluster::write_file("$dir/known_hosts", "[127.0.0.1]:$ssh_port " . PgHaCluster::read_file("$dir/host_key.pub"));

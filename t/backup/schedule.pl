@@ -23,11 +23,12 @@ END
 $cluster->hold_pg_rewind;    # for a private copy of the programs
 unlink "$dir/hold", "$cluster->{bindir}/pg_hactl" or die "unlink: $!\n";
 
-# The file MEMBER.now or MEMBER.verify says what a run does: hang, crash, failed or no_space. Without it, it succeeds.
+# The file MEMBER.now or MEMBER.verify says what a run does: hang, slow, crash, failed or no_space. Without it, it
+# succeeds. With MEMBER.check, the next check finds the backups lost.
 my $ports = join ',', map { $cluster->node($_)->{port} } $cluster->names;
 PgHaCluster::write_file("$cluster->{bindir}/pg_hactl", <<"END" . <<'END');
 #!/bin/sh
-dir=$dir id=$id psql=$cluster->{bindir}/psql
+dir=$dir id=$id hactl=$hactl psql=$cluster->{bindir}/psql
 primary='host=127.0.0.1,127.0.0.1,127.0.0.1 port=$ports target_session_attrs=read-write'
 END
 member=${4##*/} job=$2 kind=${7:-verify}
@@ -35,8 +36,11 @@ behavior() { cat "$dir/$member.$job" 2>/dev/null || echo ok; }
 record() {
     "$psql" -XAtq "$primary" -c "SELECT ha_backup_record('$id', '$kind', '$1', '$member', 'L', 0.5, 0.25, 17e8, $2)"
 }
+[ "$job" != record ] || exec "$hactl" "$@"
+[ "$job" != check ] || { kind=check; ! rm "$dir/$member.check" 2>/dev/null || record failed "'lost'"; exit; }
 echo "$member $kind $$" >>"$dir/started"
 [ "$job" = now ] || record running NULL
+[ "$(behavior)" != slow ] || (while [ "$(behavior)" = slow ]; do head -c 20M /dev/zero >/dev/null; sleep 0.2; done)
 [ "$(behavior)" != hang ] || exec "$psql" -XAtq -o /dev/null <<SQL
 \\! touch $dir/$member.hangs
 SELECT \\watch 0.1
@@ -145,6 +149,24 @@ behave('london.now');
 $cluster->poll('london', q{SELECT count(*) FROM ha_events WHERE code = 'problem_over' AND reason ~ 'backup_age'},
     qr/^[1-9]/, 'a later retry ends the problem');
 
+# -- a backup that works may take any time, and one that hangs may not
+behave('london.now', 'slow');
+configure('london', 'pg_ha.backup_stall_timeout', '2s');
+my $stalled = q{SELECT count(*) FROM ha_backup_history WHERE detail ~ 'no progress for 2 s'};
+$cluster->poll('london', q{SELECT running, last_backup_age > '9s' FROM ha_backups}, 'backup|t', 'a slow backup runs on');
+is($cluster->sql('london', $stalled), 0, 'beyond the timeout');
+behave('london.now', 'hang');
+has_ended(hanging('london'), 'a backup that hangs is ended');
+$cluster->poll('rome', $stalled, qr/^[1-9]/, 'which all members show');
+behave('london.now');
+$cluster->poll('rome', 'SELECT problem FROM ha_backups', '', 'a retry succeeds');
+configure('london', 'pg_ha.backup_stall_timeout', '1h');
+unlink "$dir/london.hangs";
+
+behave('london.check', 'lost');
+$cluster->poll('london', $history, qr/check failed, london full ok.* verify ok/,
+    'a full backup and a test follow a check that finds the backups lost');
+
 # -- a backup ends with its primary's role, and the successor makes it
 behave("$_.now", 'hang') for $cluster->names;
 my $run = hanging('london');
@@ -176,14 +198,17 @@ $cluster->poll($primary, q{SELECT last_backup_age < '4s' FROM ha_backups}, 't', 
 
 # -- another standby takes over a test
 my ($first, $second) = grep { $_ ne $primary } $cluster->names;
+my $count_tests = sub { scalar grep { $_->[0] eq $second && $_->[1] eq 'verify' } started() };
+my $earlier_tests = $count_tests->();
 configure($primary, 'pg_ha.backup_interval', '1d', 'pg_ha.backup_verify_interval', '1s');
 $run = hanging($first);
 behave("$second.verify");
-my $tests = grep { $_->[0] eq $second && $_->[1] eq 'verify' } started();
-is($tests, 1, 'only one standby runs the test');    # the one is from the first round
+is($count_tests->(), $earlier_tests, 'only one standby runs the test');
 kill 'KILL', $cluster->process($first, 'pg_ha config');
 has_ended($run, 'a run ends with a worker that is killed');
 $cluster->kill_everything($first);
 $cluster->poll($primary, $history, qr/$second verify ok$/, "$second tests while $first is down");
+$cluster->sql($second, 'SELECT pg_wal_replay_pause()');
+$cluster->poll($primary, 'SELECT problem FROM ha_backups', qr/no standby can run it/, 'the lack of a tester is shown');
 
 done_testing();

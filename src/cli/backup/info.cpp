@@ -83,8 +83,13 @@ RepositoryInfo parse_info(const std::string &json) {
 }
 
 RepositoryInfo read_info(const Repository &repository) {
-    return parse_info(
-        run_pgbackrest(repository, {.command = "info", .arguments = {"--output=json"}, .timeout = info_timeout}));
+    const std::string json =
+        run_pgbackrest(repository, {.command = "info", .arguments = {"--output=json"}, .timeout = info_timeout});
+    try {
+        return parse_info(json);
+    } catch (const Failure &failure) {
+        throw Failure(without_credentials(failure.what(), repository), failure.hint());
+    }
 }
 
 } // namespace pg_ha::cli

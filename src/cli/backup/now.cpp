@@ -5,18 +5,14 @@
 // A primary that has been replaced may finish a backup with WAL that the cluster has abandoned. So a backup is neither
 // reported as done nor allowed to expire others before a later commit on the same server has been confirmed.
 #include "backup_json.hpp"
-#include "cli/cluster/cluster.hpp"
 #include "cli/command/command_line.hpp"
 #include "cli/output/table.hpp"
-#include "driver/repository_file.hpp"
-#include "os/descriptor.hpp"
-#include "os/files.hpp"
-#include "os/process.hpp"
 #include "pgbackrest.hpp"
+#include "primary_host.hpp"
+#include "record.hpp"
+#include "span.hpp"
 
-#include <fcntl.h>
 #include <iostream>
-#include <sys/file.h>
 
 namespace pg_ha::cli {
 
@@ -28,30 +24,6 @@ struct BackupNow {
     bool json = false;
     bool scheduled = false;
 };
-
-// The name of this member. Throws Failure unless it is the primary.
-std::string require_primary_here(Cluster &cluster, Connection &local) {
-    const Answer known = local.session.ask("SELECT " + local.schema + "ha_is_primary() AS here, name, host FROM " +
-                                           local.schema + "ha_primary()");
-    if (known.is_true(0, "here"))
-        return known.text(0, "name");
-    const std::string primary = known.get(0, "host") ? known.text(0, "name") : cluster.primary().name;
-    throw Failure("backups are taken on the primary, which is " + primary,
-                  "Run the same command on " + (known.get(0, "host") ? known.text(0, "host") : primary) + ".");
-}
-
-// False if a scheduled backup finds another one running. A user's waits for it.
-bool lock_backups(const Fd &lock, bool scheduled) {
-    for (bool reported = false; ::flock(lock.get(), LOCK_EX | LOCK_NB) != 0; os::wait_a_second()) {
-        if (errno != EWOULDBLOCK)
-            fail("lock", "backup.lock");
-        if (scheduled)
-            return false;
-        if (!std::exchange(reported, true))
-            std::cerr << "waiting for the backup that is running\n";
-    }
-    return true;
-}
 
 // How pgBackRest finds this server, from here or from the repository host.
 std::vector<std::string> server_arguments(const Repository &repository, Connection &local) {
@@ -66,117 +38,114 @@ std::vector<std::string> server_arguments(const Repository &repository, Connecti
         arguments.push_back("--pg1-socket-path=" + host);
     else
         ::setenv("PGHOST", host.c_str(), 1);
-    if (!repository.option("repo1-host").empty())
-        arguments.push_back("--pg1-host=" + server.text(0, "postgres_host"));
-    if (!repository.option("repo1-host").empty() && repository.option("pg1-host-user").empty())
+    if (repository.option("repo1-host").empty())
+        return arguments;
+    arguments.push_back("--pg1-host=" + server.text(0, "postgres_host"));
+    if (repository.option("pg1-host-config").empty())
+        arguments.push_back(std::string("--pg1-host-config=") + no_config_file);
+    if (repository.option("pg1-host-user").empty())
         arguments.push_back("--pg1-host-user=" + system_user_name());
     return arguments;
 }
 
+// A timeout of the site must not end pgBackRest's session, which is idle during the copy.
+void lift_session_timeouts() {
+    const char *options = std::getenv("PGOPTIONS");
+    const std::string lifted = " -c statement_timeout=0 -c idle_session_timeout=0";
+    ::setenv("PGOPTIONS", ((options != nullptr ? options : "") + lifted).c_str(), 1);
+}
+
 class BackupRun {
 public:
-    BackupRun(const BackupNow &options, Cluster &cluster, Connection &local, Repository repository, std::string member)
-        : options_(options), cluster_(cluster), local_(local), repository_(std::move(repository)),
-          member_(std::move(member)) {}
+    BackupRun(const BackupNow &options, PrimaryHost &host)
+        : options_(options), host_(host),
+          repository_(host.repository()), run_{repository_.id, options.type, "failed", host.member()} {}
 
     Backup take() {
         try {
-            Backup backup = copy();
+            copy();
             confirm();
-            record(backup.type, "ok", backup.label, std::to_string(expire(backup).stop + 1), std::nullopt);
-            return backup;
+            expire();
+            return finish();
         } catch (const Failure &failure) {
-            if (!is_still_primary())
-                throw Failure("the backup was abandoned, because " + member_ + " is no longer the primary",
+            if (!host_.is_still_primary())
+                throw Failure("the backup was abandoned, because " + host_.member() + " is no longer the primary",
                               "Run the command again on the new primary.");
-            std::string detail = failure.what();
-            std::erase(detail, '\n');
-            record(options_.type, "failed", std::nullopt, std::nullopt, detail);
+            run_.detail = failure.what();
+            record();
             throw;
         }
     }
 
 private:
-    using Text = std::optional<std::string>;
-
-    Backup copy() {
-        std::vector<std::string> arguments = server_arguments(repository_, local_);
+    void copy() {
+        std::vector<std::string> arguments = server_arguments(repository_, host_.local());
         arguments.push_back("--type=" + options_.type);
+        lift_session_timeouts();
+        start_lsn_ = lsn_value(host_.local().session.value("SELECT pg_catalog.pg_current_wal_lsn()"));
         run_pgbackrest(repository_, {"backup", arguments, options_.scheduled ? "" : "backing up"});
-        const RepositoryInfo info = read_info(repository_);
-        if (info.backups.empty())
-            throw Failure("the repository does not list the new backup");
-        return info.backups.back();
     }
 
     // This session is older than the backup, and its commit follows the backup's WAL.
     void confirm() {
-        local_.session.ask("SET synchronous_commit = on");
-        local_.session.ask("SELECT pg_catalog.pg_logical_emit_message(true, 'pg_ha', 'backup'::pg_catalog.text)");
+        Session &session = host_.local().session;
+        session.ask("SET synchronous_commit = on");
+        session.ask("SELECT pg_catalog.pg_logical_emit_message(true, 'pg_ha', 'backup'::pg_catalog.text)");
     }
 
-    // Returns the oldest backup that remains. The new backup is good even if the expiry fails.
-    Backup expire(const Backup &newest) {
+    // The new backup is good even if the expiry fails.
+    void expire() {
+        PgBackRestCall call{"expire"};
+        const std::uint64_t wanted = number(repository_.option("repo1-retention-full"));
+        if (wanted > 0 && repository_.option("repo1-retention-full-type") != "time")
+            call.arguments = {"--repo1-retention-full=" +
+                              std::to_string(full_backups_to_keep(read_info(repository_), host_.lineage(), wanted))};
         try {
-            run_pgbackrest(repository_, {"expire"});
+            run_pgbackrest(repository_, call);
         } catch (const PgBackRestError &error) {
-            std::cerr << "WARNING:  " << error.what() << "\n";
-        }
-        const RepositoryInfo info = read_info(repository_);
-        return info.backups.empty() ? newest : info.backups.front();
-    }
-
-    bool is_still_primary() {
-        try {
-            return local_.session.value("SELECT " + local_.schema + "ha_is_primary()") == "t";
-        } catch (const Failure &) {
-            os::leave_if_stopped();
-            return false;
+            warn(error.what());
         }
     }
 
-    void record(const std::string &kind, const char *outcome, const Text &label, const Text &restorable_from,
-                const Text &detail) {
-        const std::chrono::duration<double> seconds = std::chrono::steady_clock::now() - begin_;
-        try {
-            Connection primary = cluster_.primary();
-            cluster_.call(primary, "backup_record",
-                          {repository_.id, kind, outcome, member_, label, std::to_string(seconds.count()), std::nullopt,
-                           restorable_from, detail});
-        } catch (const Failure &failure) {
-            std::cerr << "WARNING:  could not record the result: " << failure.what() << "\n";
-        }
+    Backup finish() {
+        const std::vector<Backup> backups = host_.restorable_backups();
+        if (backups.empty() || lsn_value(backups.back().stop_lsn) <= start_lsn_)
+            throw Failure("the new backup or WAL after it is missing from the repository");
+        const Backup &backup = backups.back();
+        if (backup.has_page_errors)
+            warn("the database on " + host_.member() + " has pages with wrong checksums");
+        run_.kind = backup.type;
+        run_.outcome = "ok";
+        run_.label = backup.label;
+        run_.restorable_from = backups.front().stop + 1;
+        record();
+        return backup;
+    }
+
+    // ha_health reports it until the next backup.
+    void warn(const std::string &text) {
+        std::cerr << "WARNING:  " << text << "\n";
+        run_.detail += (run_.detail.empty() ? "" : "; ") + text;
+    }
+
+    void record() {
+        run_.seconds = std::chrono::duration<double>(std::chrono::steady_clock::now() - begin_).count();
+        record_run(host_.cluster(), run_);
     }
 
     const BackupNow &options_;
-    Cluster &cluster_;
-    Connection &local_;
-    Repository repository_;
-    std::string member_;
+    PrimaryHost &host_;
+    const Repository &repository_;
+    RunRecord run_;
+    std::uint64_t start_lsn_ = 0;
     std::chrono::steady_clock::time_point begin_ = std::chrono::steady_clock::now();
 };
 
 int run_backup_now(const BackupNow &options) {
-    const LocalServer server = find_local_server(options.directory);
-    Cluster cluster(server.conninfo());
-    Connection local = cluster.connect();
-    const std::string id = repository_id_of(local.session);
-    if (id.empty())
-        throw Failure("backups are not set up", "Run \"pg_hactl backup setup\".");
-    const std::string member = require_primary_here(cluster, local);
-    if (local.session.value("SHOW archive_mode") == "off")
-        throw Failure("archive_mode is still off", "Run \"pg_hactl restart --rolling\".");
-    const Repository repository = require_repository(server.state_directory(), id);
-    const std::string lock_path = backup_directory(repository.state_directory) + "/backup.lock";
-    const Fd lock(::open(lock_path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
-    if (lock.get() < 0)
-        fail("open", lock_path);
-    if (!lock_backups(lock, options.scheduled))
+    PrimaryHost host(options.directory);
+    if (!host.lock(options.scheduled))
         return exit_done;
-    const Backup backup = BackupRun(options, cluster, local, repository, member).take();
-    if (backup.has_page_errors)
-        std::cerr << "WARNING:  the backup contains pages with wrong checksums; the database on " << member
-                  << " is damaged\n";
+    const Backup backup = BackupRun(options, host).take();
     if (options.json)
         std::cout << json_line(backup_json(backup));
     else

@@ -20,6 +20,7 @@ namespace pg_ha::cli {
 namespace {
 
 constexpr std::chrono::seconds ssh_test_timeout{60};
+constexpr std::string_view redacted = "<redacted>";
 constexpr const char *host_options_variable = "PG_HA_PGBACKREST_OPTIONS";
 
 std::string find_program(const std::string &name) {
@@ -144,6 +145,16 @@ std::string pgbackrest_message(const std::string &output) {
     return message;
 }
 
+// An S3 server quotes the access key when it refuses a request. With the ID, a witness could fetch the credentials.
+std::string without_credentials(std::string text, const Repository &repository) {
+    for (const std::string &secret : {repository.option("repo1-s3-key-secret"), repository.option("repo1-cipher-pass"),
+                                      repository.option("repo1-s3-key"), repository.id})
+        for (std::size_t at = 0; !secret.empty() && (at = text.find(secret, at)) != std::string::npos;
+             at += redacted.size())
+            text.replace(at, secret.size(), redacted);
+    return text;
+}
+
 std::string run_pgbackrest(const Repository &repository, const PgBackRestCall &call) {
     unset_pgbackrest_variables();
     CopyProgress progress(call.progress);
@@ -154,8 +165,9 @@ std::string run_pgbackrest(const Repository &repository, const PgBackRestCall &c
     ::unsetenv(host_options_variable);
     progress.end();
     if (ran.status != 0)
-        throw PgBackRestError("pgbackrest " + call.command + " failed: " + pgbackrest_message(ran.output), "",
-                              WIFEXITED(ran.status) ? WEXITSTATUS(ran.status) : -1);
+        throw PgBackRestError("pgbackrest " + call.command +
+                                  " failed: " + pgbackrest_message(without_credentials(ran.output, repository)),
+                              "", WIFEXITED(ran.status) ? WEXITSTATUS(ran.status) : -1);
     return ran.output;
 }
 

@@ -42,6 +42,9 @@ std::string run_pgbackrest(const Repository &repository, const PgBackRestCall &c
 // pgBackRest's error output without its margins, and shortened.
 std::string pgbackrest_message(const std::string &output);
 
+// For an error that may be recorded, and is then shown to pg_monitor and over HTTP.
+std::string without_credentials(std::string text, const Repository &repository);
+
 // The output of "pgbackrest version" on this host. Throws Failure if it is not installed.
 std::string pgbackrest_version();
 

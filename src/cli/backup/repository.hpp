@@ -19,6 +19,9 @@ namespace pg_ha::cli {
 // pgBackRest's options by their long names, such as "repo1-path".
 using RepositoryOptions = std::map<std::string, std::string>;
 
+// For the other side of an SSH connection. The site's /etc/pgbackrest.conf may be unreadable, or for another cluster.
+inline constexpr const char *no_config_file = "/dev/null";
+
 struct Repository {
     std::string state_directory;
     std::string id; // the value of pg_ha.backup_repository
@@ -58,5 +61,6 @@ Repository host_repository(const LocalServer &server);
 
 // pg_ha.backup_repository on a running member; empty if backups are not set up. It needs pg_monitor.
 std::string repository_id_of(Session &member);
+std::string require_repository_id(Session &member); // throws Failure instead
 
 } // namespace pg_ha::cli

@@ -111,7 +111,8 @@ std::string new_repository_id(const std::string &stanza, const std::optional<Rep
     return id;
 }
 
-// It keeps its ID if nothing changes, and is staged otherwise.
+// The results of backups count for one ID. So a setup keeps the ID only if nothing changes, the cluster is still
+// archiving with it, and the storage still has the stanza. A repository with a new ID is staged.
 Repository wanted_repository(const BackupSetup &setup, const LocalServer &server, const std::string &current_id) {
     const std::string directory = server.state_directory();
     const std::optional<Repository> newest = newest_repository(directory);
@@ -121,7 +122,8 @@ Repository wanted_repository(const BackupSetup &setup, const LocalServer &server
     const std::optional<Repository> &present = current ? current : newest;
     const RepositoryOptions options = changed_options(present ? present->options : RepositoryOptions{}, setup.changes);
     const std::string stanza = !setup.stanza.empty() ? setup.stanza : present ? present->stanza() : "main";
-    if (newest && newest->options == options && newest->stanza() == stanza)
+    if (newest && newest->options == options && newest->stanza() == stanza &&
+        (setup.attach || (newest->id == current_id && read_info(*newest).has_stanza)))
         return *newest;
     Repository repository = {directory, new_repository_id(stanza, newest), options, true};
     if ((repository.location() + "/").starts_with(server.directory + "/"))

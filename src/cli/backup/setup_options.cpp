@@ -83,6 +83,7 @@ void set_repository_host(RepositoryOptions &options, const std::string &authorit
     const HostAndPort host = split_host(authority.substr(at + 1), "the repository host");
     options["repo1-host"] = host.host;
     options["repo1-host-user"] = user;
+    options.try_emplace("repo1-host-config", no_config_file);
     options.erase("repo1-host-port");
     if (!host.port.empty())
         options["repo1-host-port"] = host.port;
@@ -145,7 +146,7 @@ void set_other_option(RepositoryOptions &options, const std::string &assignment)
     if (equals == std::string::npos || !has_only(name, "-"))
         refuse_argument("--option needs NAME=VALUE, such as process-max=4");
     if (!secret_option(name).empty() || name.ends_with("-token") || name.ends_with("-passphrase") ||
-        name.ends_with("azure-key"))
+        name.ends_with("azure-key") || name.ends_with("customer-key"))
         refuse_argument(name + " is a credential, which other users could see on a command line; see --secrets");
     const bool is_other_server = name.starts_with("pg") && !name.starts_with("pg1-host-");
     const bool is_other_repository = name.starts_with("repo") && !name.starts_with("repo1-");
@@ -154,6 +155,8 @@ void set_other_option(RepositoryOptions &options, const std::string &assignment)
                           "repo1-type", "log-level-file"};
     if (is_other_server || is_other_repository || std::ranges::count(managed, name) > 0)
         refuse_argument("pg_ha manages the option " + name + ", or does not support it");
+    if (name == "archive-check" || (name.starts_with("archive-") && name.ends_with("-queue-max")))
+        refuse_argument("with the option " + name + ", a backup could lack its WAL without an error");
     if (const std::string_view value = os::trim_blanks(std::string_view(assignment).substr(equals + 1)); !value.empty())
         options[name] = value;
     else

@@ -2,6 +2,7 @@
 #include "cli/backup/info.hpp"
 #include "cli/backup/pgbackrest.hpp"
 #include "cli/backup/setup_options.hpp"
+#include "cli/backup/span.hpp"
 #include "driver/repository_file.hpp"
 
 #include <gtest/gtest.h>
@@ -21,6 +22,24 @@ std::string backup_refusal(const std::function<void()> &action) {
     }
     return "";
 }
+
+// Each backup lies within one segment, and is given as its timeline and that segment.
+RepositoryInfo with_full_backups(const std::vector<std::pair<std::uint32_t, int>> &places) {
+    RepositoryInfo info;
+    for (const auto &[timeline, segment] : places)
+        info.backups.push_back({.label = std::to_string(segment),
+                                .type = "full",
+                                .prior = "",
+                                .timeline = timeline,
+                                .start_wal = "",
+                                .stop_wal = "",
+                                .start_lsn = "0/" + std::to_string(segment) + "000028",
+                                .stop_lsn = "0/" + std::to_string(segment) + "000100"});
+    return info;
+}
+
+// Timeline 2 leaves timeline 1 in segment 5.
+Lineage forked_lineage() { return {2, {{1, 0x5000000 + 64}}}; }
 
 } // namespace
 
@@ -62,7 +81,8 @@ TEST(BackupSetup, AChangeKeepsTheOtherOptions) {
 
 TEST(BackupSetup, CredentialsAndManagedOptionsAreNoArguments) {
     for (const char *option : {"repo1-cipher-pass=hush", "repo1-s3-key-secret=hush", "repo1-s3-token=hush", "hush",
-                               "pg1-path=/a", "repo2-path=/a", "resume=y", "archive-async=y"}) {
+                               "pg1-path=/a", "repo2-path=/a", "resume=y", "archive-async=y",
+                               "archive-push-queue-max=1GiB", "archive-check=n", "repo1-s3-sse-customer-key=hush"}) {
         const std::string refusal =
             backup_refusal([&] { changed_options({}, {.location = "/a", .options = {option}}); });
         EXPECT_NE(refusal, "") << option;
@@ -101,6 +121,35 @@ TEST(BackupSetup, AnIdIsSafeInAPathAndInACommand) {
     EXPECT_EQ(stanza_in("my-shop" + suffix), "my-shop");
     for (const char *stanza : {"", "../x", "a b", "$(x)", "-x"})
         EXPECT_FALSE(is_repository_id(stanza + suffix)) << stanza;
+}
+
+TEST(BackupInfo, AnErrorDoesNotQuoteCredentials) {
+    const Repository repository = {"", "main-1-a", {{"repo1-s3-key", "AKIA"}, {"repo1-cipher-pass", "red"}}};
+    EXPECT_EQ(without_credentials("red main-1-a.conf red", repository), "<redacted> <redacted>.conf <redacted>");
+    EXPECT_EQ(without_credentials("<Id>AKIA</Id>", repository), "<Id><redacted></Id>");
+}
+
+TEST(BackupSpan, AnAbandonedBackupDoesNotCountTowardTheRetention) {
+    EXPECT_EQ(full_backups_to_keep(with_full_backups({{1, 2}, {1, 3}, {2, 7}}), forked_lineage(), 2), 2U);
+    EXPECT_EQ(full_backups_to_keep(with_full_backups({{1, 2}, {1, 5}, {1, 6}, {2, 7}}), forked_lineage(), 2), 4U);
+    EXPECT_EQ(full_backups_to_keep(with_full_backups({{1, 2}, {1, 6}, {2, 7}, {2, 8}}), forked_lineage(), 2), 2U);
+}
+
+TEST(BackupSpan, ItBeginsAfterTheLastGapAndSkipsAbandonedBackups) {
+    WalArchive archive = {"", 1U << 24U, {}};
+    archive.timelines[1].segments = {{2, 0}, {3, 0}, {4, 0}, {5, 0}, {6, 0}};
+    archive.timelines[2].segments = {{5, 0}, {6, 0}, {7, 0}};
+    const auto labels_until = [&archive](std::uint64_t end) {
+        std::string labels;
+        for (const Backup &backup :
+             restorable_backups(with_full_backups({{1, 2}, {1, 6}, {2, 7}}), archive, forked_lineage(), end))
+            labels += backup.label;
+        return labels;
+    };
+    EXPECT_EQ(labels_until(8), "27");
+    EXPECT_EQ(labels_until(9), "");
+    archive.timelines[2].segments.erase(5);
+    EXPECT_EQ(labels_until(8), "7");
 }
 
 TEST(BackupInfo, AnUnreadableRepositoryIsNotAnEmptyOne) {

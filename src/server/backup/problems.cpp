@@ -29,9 +29,13 @@ Problem backup_problem(const Runs &runs, const Policy &policy, double now, doubl
     const char *hint = "Check the primary's log, or run \"pg_hactl backup now\" there to see the error.";
     if (const Run *failure = open_failure(runs, Job::backup))
         return {describe(*failure), hint};
+    const Run *last = newest_success(runs, Job::backup);
+    if (const Run *failure = open_failure(runs, Job::check); failure != nullptr && failure->number >= number_of(last))
+        return {describe(*failure), "Run \"pg_hactl backup check\" on the primary to see the error."};
+    if (last != nullptr && !last->detail.empty())
+        return {describe(*last), "Fix that, and run \"pg_hactl backup now\" on the primary."};
     if (policy.interval == 0)
         return {};
-    const Run *last = newest_success(runs, Job::backup);
     if (last == nullptr && now - watched_since > std::min(policy.interval, hour_s))
         return {"no backup has been completed yet", hint};
     const double longest = policy.window.is_whole_day() ? policy.interval : std::max(policy.interval, day_s);
@@ -40,7 +44,7 @@ Problem backup_problem(const Runs &runs, const Policy &policy, double now, doubl
     return {};
 }
 
-Problem test_problem(const Runs &runs, const Policy &policy, double now) {
+Problem test_problem(const Runs &runs, const Policy &policy, double now, double seconds_without_tester) {
     if (const Run *failure = open_failure(runs, Job::test))
         return {describe(*failure), failure->outcome == Outcome::no_space
                                         ? "Free disk space on a standby's host, for one more copy of the data."
@@ -49,6 +53,8 @@ Problem test_problem(const Runs &runs, const Policy &policy, double now) {
     if (policy.test_interval == 0)
         return {};
     const char *hint = "A scheduled test needs a standby that keeps up. Run \"pg_hactl backup verify\" on any member.";
+    if (seconds_without_tester >= turn_seconds(policy) && is_time_for_test(runs, policy, now))
+        return {"a restore test is due, but no standby can run it", hint};
     const Run *last = newest_success(runs, Job::test);
     if (last != nullptr && is_overdue(*last, policy.test_interval, now))
         return {"the last successful restore test is " + rough_duration(now - last->finished) + " old", hint};
@@ -73,17 +79,22 @@ Problem archive_problem(const Archiving &archiving) {
     return {};
 }
 
+const char *noun_for(Job job) {
+    return job == Job::test ? "restore test" : job == Job::check ? "repository check" : "backup";
+}
+
 std::string describe(const Run &run) {
-    std::string text =
-        run.job() == Job::test ? "the restore test" : "the " + std::string(name_of(run.kind)) + " backup";
-    text += " on " + run.member;
+    std::string text = run.job() == Job::backup ? "the " + std::string(name_of(run.kind)) + " " : "the ";
+    text.append(noun_for(run.job())).append(" on ").append(run.member);
     if (run.has_failed())
         return text + (run.outcome == Outcome::no_space ? " found too little disk space" : " failed") +
                (run.detail.empty() ? "" : ": " + run.detail);
     text += " succeeded";
     if (!std::isnan(run.seconds))
         text += " in " + rough_duration(run.seconds);
-    return run.label.empty() ? text : text + " (" + run.label + ")";
+    if (!run.label.empty())
+        text += " (" + run.label + ")";
+    return run.detail.empty() ? text : text + ", but " + run.detail;
 }
 
 } // namespace pg_ha::backup

@@ -14,7 +14,9 @@ struct Problem {
 
 // `watched_since` is when this member began to use the repository.
 Problem backup_problem(const Runs &runs, const Policy &policy, double now, double watched_since);
-Problem test_problem(const Runs &runs, const Policy &policy, double now);
+
+// `seconds_without_tester` is how long no standby has been able to run a test.
+Problem test_problem(const Runs &runs, const Policy &policy, double now, double seconds_without_tester);
 
 // Of the primary. NAN: not known.
 struct Archiving {
@@ -23,6 +25,8 @@ struct Archiving {
     double backlog_seconds = NAN;
 };
 Problem archive_problem(const Archiving &archiving);
+
+const char *noun_for(Job job);
 
 // Such as "the full backup on db1 failed: the disk is full".
 std::string describe(const Run &run);

@@ -22,15 +22,13 @@ namespace pg_ha::backup {
 namespace {
 
 constexpr uint64 cleanup_timeout_ns = 60 * config::second_ns;
+constexpr double measuring_interval_max_s = 60;
 constexpr int cannot_execute = 127;
 
 // pg_hactl is installed beside postgres.
-std::vector<std::string> command_for(Kind kind) {
+std::string program_path() {
     const std::string postgres = my_exec_path;
-    const std::string program = postgres.substr(0, postgres.rfind('/') + 1) + "pg_hactl";
-    if (kind == Kind::verify)
-        return {program, "backup", "verify", "-D", DataDir, "--scheduled"};
-    return {program, "backup", "now", "-D", DataDir, "--scheduled", "--type", name_of(kind)};
+    return postgres.substr(0, postgres.rfind('/') + 1) + "pg_hactl";
 }
 
 // Empty if the server has no Unix socket.
@@ -89,22 +87,48 @@ std::vector<char *> pointers_to(std::vector<std::string> &texts) {
     _exit(cannot_execute);
 }
 
-} // namespace
-
-Program::Program(Kind kind) {
-    std::vector<std::string> command = command_for(kind), variables = child_environment();
+pid_t start_program(const Arguments &words) {
+    std::vector<std::string> command = {program_path(), "backup"}, variables = child_environment();
+    command.insert(command.end(), words.begin(), words.end());
     const std::vector<char *> arguments = pointers_to(command), environment = pointers_to(variables);
     const pid_t worker = getpid();
     sigset_t all, before;
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, &before);
-    pid_ = fork();
-    if (pid_ == 0)
+    const pid_t child = fork();
+    if (child == 0)
         become_program(arguments.data(), environment.data(), worker);
     const int error = errno;
     sigprocmask(SIG_SETMASK, &before, nullptr);
-    if (pid_ < 0)
+    if (child < 0)
         throw std::system_error(error, std::generic_category(), "could not start pg_hactl");
+    return child;
+}
+
+double seconds_after(std::uint64_t time_ns) { return static_cast<double>(boot_now_ns() - time_ns) / 1e9; }
+
+} // namespace
+
+Arguments arguments_to_run(Kind kind) {
+    if (kind == Kind::verify || kind == Kind::check)
+        return {name_of(kind), "-D", DataDir, "--scheduled"};
+    return {"now", "-D", DataDir, "--scheduled", "--type", name_of(kind)};
+}
+
+Arguments arguments_to_record(const Run &failure) {
+    return {"record", "-D", DataDir, "--reason", failure.detail, "--type", name_of(failure.kind)};
+}
+
+Program::Program(const Arguments &words)
+    : pid_(start_program(words)), meter_(pid_, DataDir), measured_ns_(boot_now_ns()), progressed_ns_(measured_ns_) {}
+
+bool Program::hangs(double timeout_s) {
+    if (timeout_s == 0 || seconds_after(measured_ns_) < std::min(timeout_s / 4, measuring_interval_max_s))
+        return false;
+    measured_ns_ = boot_now_ns();
+    if (meter_.has_progressed())
+        progressed_ns_ = measured_ns_;
+    return seconds_after(progressed_ns_) >= timeout_s;
 }
 
 void Program::stop() {
@@ -116,15 +140,15 @@ void Program::stop() {
     }
 }
 
-std::optional<std::string> Program::result() const {
+std::optional<Ending> Program::result() const {
     int status = 0;
     if (waitpid(pid_, &status, WNOHANG) == 0)
         return std::nullopt;
     if (WIFSIGNALED(status))
-        return "pg_hactl was terminated by signal " + std::to_string(WTERMSIG(status));
+        return Ending{"pg_hactl was terminated by signal " + std::to_string(WTERMSIG(status)), true};
     if (WEXITSTATUS(status) == cannot_execute)
-        return "could not execute " + command_for(Kind::verify).front();
-    return WEXITSTATUS(status) == 0 ? "" : "pg_hactl exited with status " + std::to_string(WEXITSTATUS(status));
+        return Ending{"could not execute " + program_path()};
+    return Ending{WEXITSTATUS(status) == 0 ? "" : "pg_hactl exited with status " + std::to_string(WEXITSTATUS(status))};
 }
 
 } // namespace pg_ha::backup

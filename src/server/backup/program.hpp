@@ -7,25 +7,41 @@
 #pragma once
 
 #include "runs.hpp"
+#include "work_meter.hpp"
 
 #include <sys/types.h>
 
 namespace pg_ha::backup {
 
+// The words after "pg_hactl backup".
+using Arguments = std::vector<std::string>;
+Arguments arguments_to_run(Kind kind);
+Arguments arguments_to_record(const Run &failure);
+
+struct Ending {
+    std::string failure; // empty: it has succeeded
+    bool by_signal = false;
+};
+
 class Program {
 public:
     // Throws std::system_error.
-    explicit Program(Kind kind);
+    explicit Program(const Arguments &words);
+
+    // True if it has made no progress for that long. It has to be called regularly.
+    bool hangs(double timeout_s);
 
     // Sends SIGTERM once, and SIGKILL if it is called again much later.
     void stop();
     bool was_stopped() const { return kill_at_ns_ != 0; }
 
-    // Nothing while the child runs. Then an empty text for success, or else how it ended.
-    std::optional<std::string> result() const;
+    // Nothing while the child runs.
+    std::optional<Ending> result() const;
 
 private:
-    pid_t pid_ = 0;
+    pid_t pid_;
+    WorkMeter meter_;
+    std::uint64_t measured_ns_, progressed_ns_;
     std::uint64_t kill_at_ns_ = 0;
 };
 

@@ -29,8 +29,9 @@ void copy_runs(BackupStatus &status, const Runs &runs, double archived_until) {
     if (const Run *backup = newest_success(runs, Job::backup)) {
         status.last_backup_at = backup->finished;
         copy_text(status.last_backup_label, backup->label);
-        status.restorable_from = backup->restorable_from;
-        status.restorable_to = std::fmax(std::fmax(backup->restorable_from, backup->started()), archived_until);
+        const Run *check = newest_success(runs, Job::check);
+        status.restorable_from = (number_of(check) > backup->number ? check : backup)->restorable_from;
+        status.restorable_to = std::fmax(std::fmax(status.restorable_from, backup->started()), archived_until);
     }
     if (const Run *full = newest_full_backup(runs))
         status.last_full_backup_at = full->finished;
@@ -58,10 +59,10 @@ void Publisher::note_new_runs(const Runs &stored) {
     for (const Run &run : stored) {
         if (!noted_number_ || run.number <= *noted_number_ || run.outcome == Outcome::running)
             continue;
-        if (run.job() == Job::backup)
-            add_event(run.has_failed() ? "backup_failed" : "backup_done", describe(run));
-        else
+        if (run.job() == Job::test)
             add_event(run.has_failed() ? "restore_test_failed" : "restore_test_done", describe(run));
+        else if (run.job() == Job::backup || run.has_failed())
+            add_event(run.has_failed() ? "backup_failed" : "backup_done", describe(run));
     }
     noted_number_ = stored.empty() ? 0 : stored.back().number;
 }
@@ -72,7 +73,8 @@ void Publisher::publish(const Runs &runs, const Policy &policy, const pg_ha::Sna
     BackupStatus status = empty_backup_status(true);
     copy_problem(status.checks[restorable_lag_check], archive_problem(observe_primary(cluster, now)));
     copy_problem(status.checks[backup_age_check], backup_problem(runs, policy, replayed, watched_since_));
-    copy_problem(status.checks[restore_test_age_check], test_problem(runs, policy, replayed));
+    copy_problem(status.checks[restore_test_age_check],
+                 test_problem(runs, policy, replayed, own.seconds_without_tester));
     copy_runs(status, runs, archive_.archived_until());
     if (!own.fetch_error.empty())
         copy_problem(status.checks[backup_age_check],

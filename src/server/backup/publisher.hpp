@@ -16,6 +16,7 @@ namespace pg_ha::backup {
 struct OwnState {
     std::string running;     // as in BackupStatus
     std::string fetch_error; // why it lacks the repository's configuration file; empty: it has it
+    double seconds_without_tester = 0;
 };
 
 class Publisher {

@@ -9,12 +9,16 @@ namespace pg_ha::backup {
 namespace {
 
 constexpr std::int64_t runs_kept = 200;
-constexpr std::array kind_names = {"full", "diff", "incr", "verify"};
+constexpr std::array kind_names = {"full", "diff", "incr", "verify", "check"};
 constexpr std::array outcome_names = {"ok", "failed", "running", "no_space"};
 
 template <class Value, class Names> std::optional<Value> value_named(const Names &names, std::string_view name) {
     const auto found = std::ranges::find(names, name);
     return found == names.end() ? std::nullopt : std::optional(static_cast<Value>(found - names.begin()));
+}
+
+const Run *newest_failed_check(const Runs &runs) {
+    return newest(runs, [](const Run &run) { return run.kind == Kind::check && run.has_failed(); });
 }
 
 } // namespace
@@ -38,13 +42,19 @@ const Run *open_failure(const Runs &runs, Job job) {
     return last != nullptr && last->has_failed() ? last : nullptr;
 }
 
+Runs valid_runs(Runs runs) {
+    std::erase_if(runs, [first = number_of(newest_failed_check(runs))](const Run &run) { return run.number < first; });
+    return runs;
+}
+
 // No series of failures may push out the successes that the schedule counts from.
 std::vector<std::int64_t> obsolete_runs(const Runs &runs, const Run &added) {
     Runs current = runs;
     std::erase_if(current, [&added](const Run &run) { return run.repository != added.repository; });
-    const std::array needed = {number_of(newest_success(current, Job::backup)), number_of(newest_full_backup(current)),
-                               number_of(newest_success(current, Job::test)),
-                               number_of(open_failure(current, Job::test))};
+    const std::array needed = {
+        number_of(newest_success(current, Job::backup)), number_of(newest_full_backup(current)),
+        number_of(newest_success(current, Job::test)),   number_of(open_failure(current, Job::test)),
+        number_of(newest_success(current, Job::check)),  number_of(newest_failed_check(current))};
     std::vector<std::int64_t> obsolete;
     for (const Run &run : runs) {
         const bool has_ended =

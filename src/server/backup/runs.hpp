@@ -13,7 +13,9 @@
 
 namespace pg_ha::backup {
 
-enum class Kind : std::uint8_t { full, diff, incr, verify };
+// A check of the repository is recorded only if it corrects the other runs: as failed if the last backup cannot be
+// restored up to the present, and as ok if only restorable_from has changed.
+enum class Kind : std::uint8_t { full, diff, incr, verify, check };
 
 enum class Outcome : std::uint8_t {
     ok,
@@ -22,7 +24,7 @@ enum class Outcome : std::uint8_t {
     no_space, // the host has too little disk space for a restore test
 };
 
-enum class Job : std::uint8_t { backup, test };
+enum class Job : std::uint8_t { backup, test, check };
 
 // The names are stored, and pg_hactl passes them.
 const char *name_of(Kind kind);
@@ -41,7 +43,7 @@ struct Run {
     double restorable_from = NAN;
     std::string repository{}, label{}, detail{};
 
-    Job job() const { return kind == Kind::verify ? Job::test : Job::backup; }
+    Job job() const { return kind == Kind::verify ? Job::test : kind == Kind::check ? Job::check : Job::backup; }
     bool has_failed() const { return outcome == Outcome::failed || outcome == Outcome::no_space; }
     double started() const { return std::isnan(seconds) ? finished : finished - seconds; }
 };
@@ -61,6 +63,9 @@ const Run *newest_full_backup(const Runs &runs);
 
 // The newest failure that no success of the same job has followed.
 const Run *open_failure(const Runs &runs, Job job);
+
+// Without those before a failed check, which no longer say anything about the repository.
+Runs valid_runs(Runs runs);
 
 inline std::int64_t number_of(const Run *run) { return run != nullptr ? run->number : 0; }
 

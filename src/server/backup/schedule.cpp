@@ -43,21 +43,6 @@ bool needs_full_backup(const Runs &runs, const Policy &policy, double now) {
     return std::fabs(now - full->started()) >= policy.full_interval - policy.interval / 2; // the nearest backup
 }
 
-bool is_time_for_test(const Runs &runs, const Policy &policy, double now) {
-    const Run *backup = newest_success(runs, Job::backup), *passed = newest_success(runs, Job::test);
-    if (backup == nullptr || policy.test_interval == 0)
-        return false;
-    const auto has_failed_since = [passed](const Run &run) {
-        return run.job() == Job::test && run.outcome == Outcome::failed && run.number > number_of(passed);
-    };
-    const Run *failed = newest(runs, has_failed_since);
-    if (failed == nullptr)
-        return passed == nullptr || has_passed(policy.test_interval, passed->started(), now);
-    const auto failures = static_cast<int>(std::ranges::count_if(runs, has_failed_since));
-    return backup->number > failed->number ||
-           has_passed(retry_delay(Job::test, policy, failures), failed->finished, now);
-}
-
 } // namespace
 
 std::optional<Window> parse_window(std::string_view text) {
@@ -78,6 +63,23 @@ std::optional<Kind> backup_due(const Runs &runs, const Policy &policy, double no
     if (policy.interval == 0 || (last != nullptr && !is_time_for_backup(*last, policy, now, utc_offset)))
         return std::nullopt;
     return needs_full_backup(runs, policy, now) ? Kind::full : Kind::diff;
+}
+
+double check_interval(const Policy &policy) { return std::min(15 * minute_s, policy.interval / 2); }
+
+bool is_time_for_test(const Runs &runs, const Policy &policy, double now) {
+    const Run *backup = newest_success(runs, Job::backup), *passed = newest_success(runs, Job::test);
+    if (backup == nullptr || policy.test_interval == 0)
+        return false;
+    const auto has_failed_since = [passed](const Run &run) {
+        return run.job() == Job::test && run.outcome == Outcome::failed && run.number > number_of(passed);
+    };
+    const Run *failed = newest(runs, has_failed_since);
+    if (failed == nullptr)
+        return passed == nullptr || has_passed(policy.test_interval, passed->started(), now);
+    const auto failures = static_cast<int>(std::ranges::count_if(runs, has_failed_since));
+    return backup->number > failed->number ||
+           has_passed(retry_delay(Job::test, policy, failures), failed->finished, now);
 }
 
 // A standby that has failed goes to the end of the line, because the cause may be its host. Among the others, the one

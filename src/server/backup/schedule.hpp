@@ -26,11 +26,17 @@ struct Policy {
     double interval = 0;      // 0: no scheduled backups
     double full_interval = 0; // 0: every backup is a full one
     double test_interval = 0; // 0: no scheduled restore tests
+    double stall_timeout = 0; // 0: a run may hang forever
     Window window{};
 };
 
 // The kind of the backup that is due, if any. `utc_offset` is that of the window's time zone.
 std::optional<Kind> backup_due(const Runs &runs, const Policy &policy, double now, double utc_offset);
+
+// The time between two checks of the repository, which the primary runs if backups are scheduled.
+double check_interval(const Policy &policy);
+
+bool is_time_for_test(const Runs &runs, const Policy &policy, double now);
 
 // A standby that is able to run a restore test.
 struct Tester {
@@ -46,7 +52,7 @@ std::vector<std::string> testers_in_line(const Runs &runs, const Policy &policy,
 // How long a standby waits for each one before it in the line, whose pg_hactl may be unable to record anything.
 double turn_seconds(const Policy &policy);
 
-// The pause after a number of attempts in a row that have not succeeded.
+// The pause after a number of attempts in a row at a backup or a test that have not succeeded.
 double retry_delay(Job job, const Policy &policy, int failures);
 
 } // namespace pg_ha::backup

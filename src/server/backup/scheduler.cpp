@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Starts the backup or restore test that is due on this member, and stops it when the member's role changes. It runs
-// in the config worker, which a cluster with backups has anyway, so it needs no slot of max_worker_processes.
+// Starts the backup, restore test or repository check that is due on this member, and stops it when it hangs or the
+// member's role changes. It runs in the config worker, which a cluster with backups has anyway, so it needs no slot of
+// max_worker_processes.
 //
 // It must never wait for its child, and a backup must never continue without the lease: the next primary writes to
 // the same repository, and pgBackRest's lock covers one host only.
@@ -20,6 +21,7 @@
 extern "C" {
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "miscadmin.h"
 #include "pgtime.h"
 #include "postmaster/interrupt.h"
 #include "storage/ipc.h"
@@ -76,13 +78,12 @@ const char *reason_to_stop(Job job) {
     return is_draining() ? "a switchover has begun" : nullptr;
 }
 
-const char *noun_for(Job job) { return job == Job::test ? "restore test" : "backup"; }
-
 // This member's attempts at one job since its last recorded success. pg_hactl may be unable to record them.
 struct Attempts {
     std::int64_t success = 0; // the number of that run
     int count = 0;
-    double last_end = 0; // steady_clock()
+    double last_end = 0;          // steady_clock()
+    std::optional<Run> failure{}; // of the last one, with the number of the newest run before it
 };
 
 class Scheduler {
@@ -91,18 +92,19 @@ public:
 
     void step() {
         supervise();
-        if (steady_clock() >= next_check_ && is_current()) {
-            next_check_ = steady_clock() + 1;
-            check();
+        supervise_recorder();
+        if (steady_clock() >= next_update_ && is_current()) {
+            next_update_ = steady_clock() + 1;
+            update();
         }
         publisher_.send_event();
     }
 
     bool is_current() const { return repository_ == guc_backup_repository; }
-    bool is_busy() const { return program_.has_value(); }
+    bool is_busy() const { return program_ || recorder_; }
 
 private:
-    void check() {
+    void update() {
         read_runs();
         const auto cluster = config::cluster_snapshot();
         const Policy policy = current_policy();
@@ -110,8 +112,11 @@ private:
         if (!program_ && cluster->member_count > 0 && has_repository_file())
             if (const std::optional<Kind> kind = due_here(*cluster, policy, now))
                 start(*kind, *cluster);
-        const char *running = !program_ ? "" : started_.job() == Job::test ? "verify" : "backup";
-        publisher_.publish(runs_with_own_failure(), policy, *cluster, {running, fetch_error_}, now);
+        if (!testers_of(*cluster).empty())
+            tester_seen_ = steady_clock();
+        const char *running = !program_ ? "" : started_.job() == Job::backup ? "backup" : name_of(started_.kind);
+        const OwnState own = {running, fetch_error_, steady_clock() - tester_seen_};
+        publisher_.publish(runs_with_own_failures(), policy, *cluster, own, now);
     }
 
     void read_runs() {
@@ -123,6 +128,7 @@ private:
         guarded([] { CommitTransactionCommand(); });
         std::erase_if(runs_, [this](const Run &run) { return run.repository != repository_; });
         publisher_.note_new_runs(runs_);
+        runs_ = valid_runs(std::move(runs_));
     }
 
     // A member that has joined, or was down during the setup, gets the file from the others.
@@ -151,7 +157,22 @@ private:
             return has_turn(cluster, policy, now) && !must_pause ? std::optional(Kind::verify) : std::nullopt;
         const bool is_ready =
             XLogArchivingActive() && !cluster.handing_over && pg_atomic_read_u32(&shared->settled) != 0;
-        return is_ready && !must_pause ? backup_due(runs_, policy, now, utc_offset_at(now)) : std::nullopt;
+        if (!is_ready)
+            return std::nullopt;
+        if (const std::optional<Kind> kind = backup_due(runs_, policy, now, utc_offset_at(now)); kind && !must_pause)
+            return kind;
+        return is_time_for_check(policy) ? std::optional(Kind::check) : std::nullopt;
+    }
+
+    // The first check comes early, because a failover may have left a gap in the archive.
+    bool is_time_for_check(const Policy &policy) {
+        if (!primary_since_)
+            primary_since_ = steady_clock();
+        if (policy.interval == 0 || newest_success(runs_, Job::backup) == nullptr)
+            return false;
+        const double last = attempts_at(Job::check).last_end;
+        return steady_clock() >= (last > 0 ? last + check_interval(policy)
+                                           : *primary_since_ + std::min(minute_s, check_interval(policy)));
     }
 
     bool has_turn(const pg_ha::Snapshot &cluster, const Policy &policy, double now) {
@@ -167,20 +188,27 @@ private:
         started_ = {.number = runs_.empty() ? 0 : runs_.back().number, .kind = kind, .member = cluster.node_name};
         if (reason_to_stop(started_.job()) != nullptr)
             return;
-        program_.emplace(kind);
-        config::emit(LOG, std::string("pg_ha: starting a scheduled ") + noun_for(started_.job()));
+        program_.emplace(arguments_to_run(kind));
+        if (kind != Kind::check)
+            config::emit(LOG, std::string("pg_ha: starting a scheduled ") + noun_for(started_.job()));
     }
 
     void supervise() {
         if (!program_)
             return;
         const Job job = started_.job();
-        if (const std::optional<std::string> result = program_->result()) {
-            if (!program_->was_stopped())
-                note_end(*result);
+        if (const std::optional<Ending> ending = program_->result()) {
+            const bool was_stopped = program_->was_stopped();
             program_.reset();
-            next_check_ = std::min(next_check_, steady_clock() + 0.1);
+            next_update_ = std::min(next_update_, steady_clock() + 0.1);
+            if (!was_stopped)
+                note_end(*ending);
             return;
+        }
+        if (const double timeout = current_policy().stall_timeout;
+            !program_->was_stopped() && program_->hangs(timeout)) {
+            program_->stop();
+            note_end({"it made no progress for " + std::to_string(std::llround(timeout)) + " s, and was ended", true});
         }
         const char *reason = is_current() ? reason_to_stop(job) : "pg_ha.backup_repository has changed";
         if (reason != nullptr && !program_->was_stopped())
@@ -189,43 +217,58 @@ private:
             program_->stop();
     }
 
-    void note_end(const std::string &failure) {
+    // After a signal, pg_hactl has recorded nothing. The other members would wait for its test, and raise no alert.
+    // A recorded failure of a check would mean that the backups are lost.
+    void note_end(const Ending &ending) {
         Attempts &attempts = attempts_at(started_.job());
         attempts.count++;
         attempts.last_end = steady_clock();
-        if (failure.empty())
+        attempts.failure.reset();
+        if (ending.failure.empty())
             return;
-        own_failure_ = started_;
-        own_failure_->outcome = Outcome::failed;
-        own_failure_->finished = wall_clock();
-        own_failure_->detail = failure;
-        config::emit(LOG, "pg_ha: " + describe(*own_failure_));
+        Run &failure = attempts.failure.emplace(started_);
+        failure.outcome = Outcome::failed;
+        failure.finished = wall_clock();
+        failure.detail = ending.failure;
+        config::emit(LOG, "pg_ha: " + describe(failure));
+        if (ending.by_signal && failure.job() != Job::check && !recorder_)
+            recorder_.emplace(arguments_to_record(failure));
+    }
+
+    void supervise_recorder() {
+        if (recorder_ && recorder_->result())
+            recorder_.reset();
+        if (recorder_ && (recorder_->was_stopped() || !is_current() || recorder_->hangs(minute_s)))
+            recorder_->stop();
     }
 
     // A failure that pg_hactl could not record is shown on this member, until the job has a newer result.
-    Runs runs_with_own_failure() const {
+    Runs runs_with_own_failures() const {
         Runs runs = runs_;
-        const auto replaces_it = [this](const Run &run) {
-            return run.job() == own_failure_->job() && run.outcome != Outcome::running &&
-                   run.number > own_failure_->number;
-        };
-        if (own_failure_ && std::ranges::none_of(runs_, replaces_it))
-            runs.push_back(*own_failure_);
+        for (const Attempts &attempts : attempts_) {
+            const std::optional<Run> &failure = attempts.failure;
+            const auto replaces_it = [&failure](const Run &run) {
+                return run.job() == failure->job() && run.outcome != Outcome::running && run.number > failure->number;
+            };
+            if (failure && std::ranges::none_of(runs_, replaces_it))
+                runs.push_back(*failure);
+        }
         return runs;
     }
 
-    Attempts &attempts_at(Job job) { return job == Job::test ? test_attempts_ : backup_attempts_; }
+    Attempts &attempts_at(Job job) { return attempts_.at(static_cast<std::size_t>(job)); }
 
     std::string repository_;
     Publisher publisher_;
     Runs runs_;
-    double next_check_ = 0, next_fetch_ = 0;
+    double next_update_ = 0, next_fetch_ = 0;
     std::string fetch_error_;
 
-    std::optional<Program> program_;
+    std::optional<Program> program_, recorder_;
     Run started_; // of program_, with the number of the newest run before it
-    std::optional<Run> own_failure_;
-    Attempts backup_attempts_, test_attempts_;
+    std::array<Attempts, 3> attempts_;
+    std::optional<double> primary_since_;
+    double tester_seen_ = steady_clock();
 
     std::vector<std::string> line_;
     double line_since_ = 0;

@@ -13,7 +13,7 @@ namespace pg_ha::backup {
 
 namespace {
 
-int interval_setting = 0, full_interval_setting = 0, test_interval_setting = 0;
+int interval_setting = 0, full_interval_setting = 0, test_interval_setting = 0, stall_timeout_setting = 0;
 char *window_setting = nullptr;
 char *test_directory_setting = nullptr; // pg_hactl reads it
 
@@ -49,6 +49,9 @@ void define_settings() {
                     7 * day_s);
     define_interval("pg_ha.backup_verify_interval", "Sets the time between restore tests.",
                     "0 disables scheduled restore tests.", &test_interval_setting, 7 * day_s);
+    define_interval("pg_ha.backup_stall_timeout",
+                    "Sets the time after which a scheduled backup or restore test that makes no progress is ended.",
+                    "0 disables the timeout.", &stall_timeout_setting, hour_s);
     DefineCustomStringVariable("pg_ha.backup_verify_directory", "Sets the directory for the copy of a restore test.",
                                "Empty means the parent of the data directory.", &test_directory_setting, "", PGC_SIGHUP,
                                GUC_SUPERUSER_ONLY, check_test_directory, nullptr, nullptr);
@@ -61,6 +64,7 @@ Policy current_policy() {
     return {.interval = static_cast<double>(interval_setting),
             .full_interval = static_cast<double>(full_interval_setting),
             .test_interval = static_cast<double>(test_interval_setting),
+            .stall_timeout = static_cast<double>(stall_timeout_setting),
             .window = parse_window(window_setting).value_or(Window{})};
 }
 

@@ -66,7 +66,7 @@ Run run_from_arguments(FunctionCallInfo fcinfo) {
     const std::optional<Kind> kind = kind_named(line_argument(fcinfo, 1));
     const std::optional<Outcome> outcome = outcome_named(line_argument(fcinfo, 2));
     if (!kind)
-        throw config::Refusal("invalid kind of run", "", "Use full, diff, incr or verify.");
+        throw config::Refusal("invalid kind of run", "", "Use full, diff, incr, verify or check.");
     if (!outcome || (*kind != Kind::verify && *outcome != Outcome::ok && *outcome != Outcome::failed))
         throw config::Refusal("invalid outcome", "", "Use ok or failed, or for a restore test running or no_space.");
     Run run{.kind = *kind,
@@ -81,8 +81,8 @@ Run run_from_arguments(FunctionCallInfo fcinfo) {
             .detail = line_argument(fcinfo, 8)};
     if (run.repository.empty() || run.member.empty())
         throw config::Refusal("a run needs a repository and a member", "", "");
-    if (run.job() == Job::backup && run.outcome == Outcome::ok && std::isnan(run.restorable_from))
-        throw config::Refusal("a successful backup needs restorable_from", "", "");
+    if (run.job() != Job::test && run.outcome == Outcome::ok && std::isnan(run.restorable_from))
+        throw config::Refusal("a successful backup or check needs restorable_from", "", "");
     return run;
 }
 

@@ -22,7 +22,7 @@ struct BackupStatus {
     char last_backup_label[ha_name_bytes];
     Text last_failure;
 
-    // What the schedule runs on this member now: "backup", "verify", or nothing.
+    // What the schedule runs on this member now: "backup", "verify", "check", or nothing.
     char running[16];
 
     HealthRow checks[backup_checks];

@@ -3,10 +3,14 @@
 // What is due, where it runs, and what is reported.
 #include "backup/archive_clock.hpp"
 #include "backup/problems.hpp"
+#include "backup/work_meter.hpp"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <csignal>
+#include <sys/wait.h>
+#include <unistd.h>
 
 namespace pg_ha::backup {
 namespace {
@@ -185,13 +189,59 @@ TEST(BackupProblems, a_missing_an_old_and_a_failed_backup_are_reported) {
 
 TEST(BackupProblems, a_missing_an_old_and_a_failed_restore_test_are_reported) {
     History history = with_backup();
-    EXPECT_EQ(test_problem(history.runs, daily, midnight + day_s).text, "");
-    EXPECT_EQ(test_problem(history.runs, daily, midnight + 2 * day_s).text, "no restore test has been completed yet");
+    EXPECT_EQ(test_problem(history.runs, daily, midnight + day_s, 0).text, "");
+    EXPECT_EQ(test_problem(history.runs, daily, midnight + 2 * day_s, 0).text,
+              "no restore test has been completed yet");
     history.add(Kind::verify, Outcome::ok, midnight);
-    EXPECT_EQ(test_problem(history.runs, daily, midnight + 10 * day_s).text, "");
-    EXPECT_NE(test_problem(history.runs, daily, midnight + 11 * day_s).text, "");
+    EXPECT_EQ(test_problem(history.runs, daily, midnight + 10 * day_s, 0).text, "");
+    EXPECT_NE(test_problem(history.runs, daily, midnight + 11 * day_s, 0).text, "");
     history.add(Kind::verify, Outcome::failed, midnight, "db2").add(Kind::verify, Outcome::running, midnight, "db3");
-    EXPECT_EQ(test_problem(history.runs, daily, midnight + 100).text, "the restore test on db2 failed");
+    EXPECT_EQ(test_problem(history.runs, daily, midnight + 100, 0).text, "the restore test on db2 failed");
+}
+
+TEST(BackupProblems, a_test_that_no_standby_can_run_is_reported_when_it_is_due) {
+    History history = with_backup();
+    EXPECT_EQ(test_problem(history.runs, daily, midnight + hour_s, minute_s).text, "");
+    EXPECT_EQ(test_problem(history.runs, daily, midnight + hour_s, hour_s).text,
+              "a restore test is due, but no standby can run it");
+    history.add(Kind::verify, Outcome::ok, midnight + hour_s);
+    EXPECT_EQ(test_problem(history.runs, daily, midnight + 7 * day_s, 7 * day_s).text, "");
+    EXPECT_NE(test_problem(history.runs, daily, midnight + 8 * day_s, 8 * day_s).text, "");
+}
+
+TEST(BackupProblems, a_failed_check_cancels_the_earlier_runs_until_the_next_backup) {
+    History history =
+        with_backup().add(Kind::verify, Outcome::ok, midnight).add(Kind::check, Outcome::failed, midnight);
+    EXPECT_EQ(backup_problem(valid_runs(history.runs), daily, midnight, 0).text, "the repository check on db1 failed");
+    for (int i = 0; i < 300; i++)
+        history.add(Kind::full, Outcome::failed, midnight);
+    EXPECT_EQ(newest_success(valid_runs(history.runs), Job::test), nullptr);
+    EXPECT_EQ(backup_due(valid_runs(history.runs), with_window("02:00-05:00"), midnight, 0), Kind::full);
+    history.add(Kind::full, Outcome::ok, midnight);
+    EXPECT_EQ(backup_problem(valid_runs(history.runs), daily, midnight + 60, 0).text, "");
+}
+
+TEST(WorkMeter, counts_the_work_of_a_grandchild_until_it_is_frozen) {
+    const pid_t program = fork();
+    if (program == 0) {
+        setpgid(0, 0);
+        execl("/bin/sh", "sh", "-c", "(timeout --foreground 60 cat /dev/zero >/dev/null; :); :", nullptr);
+        _exit(1);
+    }
+    setpgid(program, program);
+    WorkMeter meter(program, "/data");
+    const auto comes_to = [&meter](bool wanted) {
+        for (int polls = 0; polls < 3000; polls++, usleep(10000))
+            if (meter.has_progressed() == wanted)
+                return true;
+        return false;
+    };
+    EXPECT_TRUE(comes_to(true));
+    EXPECT_TRUE(comes_to(true));
+    kill(-program, SIGSTOP);
+    EXPECT_TRUE(comes_to(false));
+    kill(-program, SIGKILL);
+    waitpid(program, nullptr, 0);
 }
 
 TEST(BackupProblems, archiving_that_is_off_fails_or_hangs_is_reported) {

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// pg_hactl backup check compares ha_backups with the repository's list of files, and corrects ha_backups. A recorded
+// failure starts a full backup, so a repository that merely cannot be read must never be recorded as one.
+#include "cli/command/command_line.hpp"
+#include "cli/output/table.hpp"
+#include "primary_host.hpp"
+#include "record.hpp"
+
+#include <algorithm>
+#include <iostream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+// ha_backups follows the history up to a second later, and a backup may just have expired its predecessor.
+Answer read_reported(Connection &local) {
+    return local.session.ask("SELECT pg_catalog.date_part('epoch', restorable_from)::pg_catalog.int8 AS since,"
+                             " (SELECT label FROM " +
+                             local.schema +
+                             "ha_backup_runs() WITH ORDINALITY WHERE outcome = 'ok'"
+                             " AND kind IN ('full', 'diff', 'incr') ORDER BY ordinality DESC LIMIT 1) FROM " +
+                             local.schema + "ha_backups");
+}
+
+int check_repository(const std::string &directory, bool is_scheduled) {
+    PrimaryHost host(directory);
+    if (!host.lock(is_scheduled))
+        return exit_done;
+    const Answer reported = read_reported(host.local());
+    const std::vector<Backup> backups = host.restorable_backups();
+    RunRecord run = {host.repository().id, "check", "ok", host.member()};
+    if (reported.get(0, "since") && std::ranges::count(backups, reported.text(0, "label"), &Backup::label) == 0) {
+        run.outcome = "failed";
+        run.detail = "backup " + reported.text(0, "label") + " or WAL after it is missing from the repository";
+        record_run(host.cluster(), run);
+        throw Failure(run.detail, "Check the storage and archive_command. Then run \"pg_hactl backup now\".");
+    }
+    if (backups.empty())
+        throw Failure("no backup can be restored up to the present", "Run \"pg_hactl backup now\".");
+    const std::int64_t since = backups.front().stop + 1;
+    run.restorable_from = since;
+    if (reported.get(0, "since") && reported.text(0, "since") != std::to_string(since))
+        record_run(host.cluster(), run);
+    if (!is_scheduled)
+        std::cout << "The repository has backups and all archived WAL since " << time_text(since) << ".\n";
+    return exit_done;
+}
+
+} // namespace
+
+Action backup_check_command(CommandLine &line) {
+    std::string directory;
+    bool is_scheduled = false;
+    line.option("pgdata,D", "DIRECTORY", directory, local_directory_help);
+    line.flag("scheduled", is_scheduled, "print only errors, and do nothing if a backup is running");
+    line.parse({
+        .description = "pg_hactl backup check confirms that the repository still lists the last backup and all WAL\n"
+                       "after it, and corrects the restorable time span. Run it on the primary's host.",
+        .usage = {"[-D DIRECTORY]"},
+        .exit_status = "0 success, 1 something is missing or unreadable, 2 no primary,\n"
+                       "3 the server is unreachable, 4 invalid command line.",
+    });
+    return
+        [directory = absolute_if_given(directory), is_scheduled] { return check_repository(directory, is_scheduled); };
+}
+
+} // namespace pg_ha::cli
