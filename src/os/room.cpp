@@ -4,6 +4,7 @@
 #include "files.hpp"
 
 #include <cerrno>
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <system_error>
 
@@ -23,6 +24,14 @@ void RoomNeeded::add(const std::string &place, std::uint64_t bytes) {
 bool on_one_disk(const std::string &one, const std::string &other) {
     struct stat a, b;
     return ::stat(one.c_str(), &a) == 0 && ::stat(other.c_str(), &b) == 0 && a.st_dev == b.st_dev;
+}
+
+// Linux reports the attribute from version 5.8.
+bool is_mount_point(const std::string &path) {
+    struct statx info = {};
+    if (::statx(AT_FDCWD, path.c_str(), 0, STATX_TYPE, &info) != 0)
+        return false;
+    return (info.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0 || (S_ISDIR(info.stx_mode) && !on_one_disk(path, path + "/.."));
 }
 
 std::optional<Shortage> RoomNeeded::shortage(unsigned spare_percent) const {

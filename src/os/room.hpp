@@ -25,6 +25,9 @@ struct NoRoom : std::runtime_error {
 
 bool on_one_disk(const std::string &one, const std::string &other);
 
+// Also a bind mount or a subvolume. No rename moves it, and none crosses its border.
+bool is_mount_point(const std::string &path);
+
 class RoomNeeded {
 public:
     // The place, or parents of it, may not be there yet.

@@ -5,9 +5,9 @@
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
+#include "os/room.hpp"
 
 #include <filesystem>
-#include <sys/stat.h>
 #include <unistd.h>
 
 namespace pg_ha::cli {
@@ -33,16 +33,9 @@ std::string behind_link(const std::string &path) {
     return os::link_target(path).empty() ? path : std::filesystem::weakly_canonical(path).string();
 }
 
-bool is_mount_point(const std::string &directory) {
-    struct stat own = {};
-    struct stat parent = {};
-    return ::stat(directory.c_str(), &own) == 0 && ::stat((directory + "/..").c_str(), &parent) == 0 &&
-           own.st_dev != parent.st_dev;
-}
-
 void check_can_rename(const std::string &directory, const std::string &hint) {
     const std::string consequence = ", so the empty server in it cannot be set aside";
-    if (is_mount_point(directory))
+    if (os::is_mount_point(directory))
         throw Failure("\"" + directory + "\" is a file system of its own" + consequence, hint);
     if (::access(parent_of(directory).c_str(), W_OK | X_OK) != 0)
         throw Failure("\"" + directory + "\" is in a directory that the server's user cannot write" + consequence,
@@ -62,7 +55,7 @@ SetAside::SetAside(const std::string &directory, const std::string &wal_director
     : directory_(behind_link(directory)), place_(next_aside(directory_)), is_linked_(directory_ != directory),
       wal_link_(os::link_target(directory + "/pg_wal")) {
     const std::string wal = behind_link(directory + "/pg_wal");
-    const bool is_outside = !wal_link_.empty() || is_mount_point(wal);
+    const bool is_outside = !wal_link_.empty() || os::is_mount_point(wal);
     const std::string hint = "Stop that server, remove what is in the directory, and run the same command again";
     check_can_rename(directory_, hint + (is_outside ? " with --waldir." : "."));
     if (!is_outside || (!wal_directory.empty() && std::filesystem::weakly_canonical(wal_directory) != wal))

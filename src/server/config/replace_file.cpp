@@ -3,6 +3,7 @@
 
 #include "content.hpp"
 #include "os/descriptor.hpp"
+#include "os/room.hpp"
 
 #include <cerrno>
 #include <climits>
@@ -22,19 +23,13 @@ namespace {
                   "The server's user must own the file and be able to create files in its directory.");
 }
 
-// A container may have the file as a mount of its own, which no rename can replace.
-bool is_mount_point(const std::string &path) {
-    struct statx info = {};
-    return statx(AT_FDCWD, path.c_str(), 0, 0, &info) == 0 && (info.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
-}
-
 } // namespace
 
 Replacement::Replacement(const std::string &path, const std::string &text, mode_t mode) {
     char resolved[PATH_MAX];
     target_ = realpath(path.c_str(), resolved) != nullptr ? resolved : path;
     temporary_ = target_ + ".pg_ha_new";
-    if (is_mount_point(target_))
+    if (os::is_mount_point(target_)) // as a container may have it
         refuse_replacement(target_, EBUSY);
     struct stat old = {};
     const bool exists = stat(target_.c_str(), &old) == 0;
