@@ -155,7 +155,8 @@ bool preloads_pg_ha(const LocalServer &server) {
 bool has_postmaster(const LocalServer &server) { return rejoin::member_runs(server.directory) || is_running(server); }
 
 void refuse_to_stop_container(const LocalServer &server, const std::string &hint) {
-    if (os::exists(server.directory + ".lock") && has_postmaster(server))
+    const bool is_first_process = os::read_text(server.directory + "/postmaster.pid").starts_with("1\n");
+    if ((is_first_process || os::exists(server.directory + ".lock")) && has_postmaster(server))
         throw Failure("this command would stop the server, and with it the container", hint);
 }
 
