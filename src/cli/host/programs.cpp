@@ -29,6 +29,18 @@ std::string shell_word(const std::string &text) {
     return "'" + std::regex_replace(text, std::regex("'"), "'\\''") + "'";
 }
 
+int read_local_version() {
+    const std::string program = program_directory() + "/postgres";
+    if (os::exists(program)) {
+        const os::Ran ran = os::run({program, "--version"}, os::Echo::off);
+        std::smatch parts;
+        if (std::regex_search(ran.output, parts, std::regex(R"(\(PostgreSQL\) (\d+)(\.(\d+))?)")))
+            return std::stoi(parts[1]) * 10000 + (parts[3].matched ? std::stoi(parts[3]) : 0);
+    }
+    throw Failure("PostgreSQL's programs are not in \"" + program_directory() + "\"",
+                  "pg_hactl uses the programs in its own directory. Install PostgreSQL and pg_ha on this host.");
+}
+
 } // namespace
 
 std::string program_directory() {
@@ -45,15 +57,8 @@ std::vector<std::string> without_client_variables(const std::vector<std::string>
 }
 
 int local_version() {
-    const std::string program = program_directory() + "/postgres";
-    if (os::exists(program)) {
-        const os::Ran ran = os::run({program, "--version"}, os::Echo::off);
-        std::smatch parts;
-        if (std::regex_search(ran.output, parts, std::regex(R"(\(PostgreSQL\) (\d+)(\.(\d+))?)")))
-            return std::stoi(parts[1]) * 10000 + (parts[3].matched ? std::stoi(parts[3]) : 0);
-    }
-    throw Failure("PostgreSQL's programs are not in \"" + program_directory() + "\"",
-                  "pg_hactl uses the programs in its own directory. Install PostgreSQL and pg_ha on this host.");
+    static const int version = read_local_version();
+    return version;
 }
 
 std::string debian_config_file(const std::string &data_directory) {
