@@ -35,13 +35,6 @@ sub join_member {
     return;
 }
 
-sub restore {
-    my ($name, $what, @arguments) = @_;
-    my ($status, $out, $err) = $cluster->hactl($name, $cluster->restore_arguments(@arguments));
-    is($status, 0, $what) or $cluster->give_up("$out$err");
-    return $out;
-}
-
 # Only the test's own sessions are let in without a password.
 set_up('london', 'create');
 PgHaCluster::write_file("$dir/london/pg_hba.conf",
@@ -56,6 +49,19 @@ $cluster->take_backup('london');
 mkdir "$dir/london_late" or die "mkdir: $!\n";
 $cluster->sql('london', "CREATE TABLESPACE late LOCATION '$dir/london_late'");
 $cluster->sql('london', 'CREATE TABLE late TABLESPACE late AS SELECT 7 AS id');
+
+# -- a sole member, whose old data has CREATE TABLESPACE after its last checkpoint
+my $spare_port = $cluster->node('rome')->{port};
+$cluster->power_off('london');
+$cluster->must_restore('london', 'a restore of a sole member', 'latest');
+$cluster->adopt('london');
+like($cluster->ask_old_data('london', $spare_port,
+        q{SELECT pg_tablespace_location(oid), (TABLE late) FROM pg_tablespace WHERE spcname = 'late'}),
+    qr{before_restore_\w+[|]7\z}, "a server on the old data does not use the member's tablespace");
+$cluster->age_journal('london');
+$cluster->hactl_says('london', 0, qr{This restores}, 'on the next day, "latest" is a new restore',
+    $cluster->restore_arguments('latest', '--dry-run'));
+
 join_member('paris', 'london', map { "--tablespace-mapping=$dir/london_$_=$dir/paris_$_" } qw(space late));
 add_witness($cluster, 'athens');
 start_witness($cluster, 'athens');
@@ -68,7 +74,8 @@ $cluster->write_rows('london', 2);
 must('london', 'rotate');
 $cluster->hactl_says('paris', 1, qr{majority}, 'a member and a witness cannot both stay with the old cluster',
     $cluster->restore_arguments($time, qw(--without london)));
-like(restore('paris', 'a restore after a rotation', $time), qr{witness athens has no vote}, 'it names the witness');
+like($cluster->must_restore('paris', 'a restore after a rotation', $time), qr{witness athens has no vote},
+    'it names the witness');
 for my $name (qw(london paris)) {
     $cluster->adopt($name);
     is($cluster->rows($name), '1', "$name is restored");
@@ -82,16 +89,16 @@ copy($cluster->secret('paris'), "$dir/athens/secret") or die "copy: $!\n";
 start_witness($cluster, 'athens');
 wait_voters($cluster, 'paris', 3);
 
-my ($old) = glob "$dir/london.before_restore_*";
-my $port = $cluster->node('rome')->{port};
-$cluster->must_run("$cluster->{bindir}/pg_ctl", '-D', $old, '-l', "$dir/old.log", '-o', "-p $port", 'start');
-is($cluster->must_run("$cluster->{bindir}/psql", qw(-XAt -d postgres -h), $dir, '-p', $port, '-c',
-    'SELECT count(*), pg_is_in_recovery() FROM ledger'), "2|t\n", 'the old data opens read-only');
-$cluster->hactl_says('paris', 1, qr{a server runs in}, 'and is not removed meanwhile', qw(restore cleanup --yes),
-    $cluster->member_command);
-$cluster->must_run("$cluster->{bindir}/pg_ctl", '-D', $old, 'stop');
+is_deeply([ grep { !m{/PG_[^/]*\z} } glob "$dir/*_{space,late}/*" ], [],
+    'the old tablespaces are out of the reach of pg_rewind');
+my $tries_cleanup = sub {
+    $cluster->hactl_says('paris', 1, qr{a server runs in}, 'old data is not removed while a server runs on it',
+        qw(restore cleanup --yes), $cluster->member_command);
+};
+is($cluster->ask_old_data('london', $spare_port, 'SELECT count(*), pg_is_in_recovery() FROM ledger', $tries_cleanup),
+    '2|t', 'the old data opens read-only');
 must('paris', qw(restore cleanup --yes), $cluster->member_command);
-is_deeply([ glob "$dir/*_space/pg_ha*" ], [], 'the cleanup includes the tablespaces');
+is_deeply([ glob "$dir/*before_restore*" ], [], 'the cleanup includes the tablespaces');
 
 # -- the cluster is down, with commits that are not archived, and one host is lost
 stop_witness($cluster, 'athens');
@@ -101,8 +108,9 @@ $cluster->until_true(60, 'the witness is removed', sub {
 join_member('rome', 'paris', map { "--tablespace-mapping=$dir/paris_$_=$dir/rome_$_" } qw(space late));
 $cluster->write_rows($cluster->wait_whole, 3);
 $cluster->power_off;
-like(restore('london', 'a restore of a cluster that is down', 'latest', qw(--without paris)), qr{paris is locked out},
-    'it names the lost member');
+unlink map { "$dir/$_/pg_wal/pg_ha.watermark" } qw(london rome);    # that file is never flushed
+like($cluster->must_restore('london', 'a restore of a cluster that is down', 'latest', qw(--without paris)),
+    qr{paris is locked out}, 'it names the lost member');
 $cluster->adopt($_) for qw(london rome);
 is($cluster->rows($_), '1 3', "$_ has the commit that the archive lacked") for qw(london rome);
 
@@ -116,28 +124,25 @@ $cluster->archive_all('london');
 
 # -- all hosts are lost
 $cluster->power_off;
-$cluster->must_run('rm', '-rf', map { glob "$dir/$_ $dir/$_.pg_ha $dir/$_.restore $dir/${_}_*" } $cluster->names);
+$cluster->must_run('rm', '-rf', map { glob "$dir/$_ $dir/$_.pg_ha $dir/$_.restore $dir/$_.tablespaces $dir/${_}_*" }
+        $cluster->names);
 mkdir "$dir/london_late" or die "mkdir: $!\n";
-my %here = (
-    '/var/lib/postgresql/15/main' => "$dir/london",
-    '/mnt/backups' => $cluster->repository,
-    'psql' => "psql -X -h $dir -p " . $cluster->node('london')->{port},
-    'pg_ctlcluster 15 main start' => "pg_ctl -D $dir/london -l $dir/london.log start",
-);
+$cluster->initdb("$dir/london");
 for my $command ($cluster->documented_commands('After the loss of all hosts')) {
-    my $line = $command =~ s/^sudo (-u postgres )?//r;
-    next if $line =~ /^(pg_ctlcluster 15 main stop|mv )/;    # this host has no server yet
-    $line =~ s/\Q$_\E/$here{$_}/g for sort keys %here;
-    $line =~ s{^(pg_hactl (?:backup )?\w+)}{$1 -D $dir/london};
-    die "this command does not name the test's server: $line\n" if index($line, $dir) < 0;
-    $cluster->poll('london', 'SELECT pg_is_in_recovery()', 'f', 'the recovery ends', 120) if $line =~ /psql/;
-    my ($status, $out, $err) = PgHaCluster::run_command(240, 'env', "PATH=$cluster->{bindir}:$ENV{PATH}", 'sh',
-        '-c', $line);
+    my @words = map { $_ eq '/mnt/backups' ? $cluster->repository : $_ } split ' ', $command =~ s/^sudo pg_hactl //r;
+    my @confirmation = $words[0] eq 'restore' ? qw(--confirm main) : ();
+    my ($status, $out, $err) = $cluster->hactl('london', @words, @confirmation);
     is($status, 0, $command) or $cluster->give_up("$out$err");
+    $cluster->hactl_says('london', 1, qr{holds data.*pg_hactl create}s, 'a repetition changes nothing', @words,
+        @confirmation)
+        if @confirmation;
 }
 $cluster->adopt('london');
 is($cluster->sql('london', 'SELECT ha_is_primary()'), 't', 'a new host is the primary');
 is($cluster->rows('london'), '1 3 4', 'with all archived rows');
-$cluster->archive_all('london');
+is($cluster->sql('london', q{SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE spcname = 'space'}),
+    "$dir/london_space", 'and the tablespaces at their paths');
+$cluster->take_backup('london');
+must('london', qw(backup verify));
 
 done_testing();

@@ -59,8 +59,7 @@ sub journals {
 
 sub files {
     return join ' ', grep { !/[.]partial$|postmaster/ } glob join ' ',
-        map { "$dir/$_/*" } $cluster->names, '*.before_restore_*', 'rome_wal/pg_ha.before_restore_*',
-            'rome.restore/clone/pg_wal';
+        map { "$dir/$_/*" } $cluster->names, '*.before_restore_*', 'rome.restore/clone/pg_wal';
 }
 
 # "old" and "restored", as far as such servers run after an attempt to start all.
@@ -106,6 +105,6 @@ $primary = $cluster->fail_over($cluster->wait_whole);
 $cluster->write_rows($primary, 12);
 $cluster->archive_all($primary);
 $cluster->hactl_says('london', 0, qr{removed}, 'cleanup', qw(restore cleanup --yes), $cluster->member_command);
-is_deeply([ glob "$dir/rome_wal/*before_restore*" ], [], 'it includes the old WAL');
+is_deeply([ glob "$dir/rome_wal.before_restore*" ], [], 'it includes the old WAL');
 
 done_testing();

@@ -9,11 +9,23 @@ use warnings;
 use parent 'PgHaBackup';
 use Test::More;
 
-# `$wrapper` is a program that gets the member's name and the command, as ssh would.
+my %step_number = (check => 1, retire => 2, archive => 3, follow => 4);
+
 sub member_command {
-    my ($self, $wrapper) = @_;
-    my $prefix = $wrapper ? "$wrapper {name} " : '';
+    my ($self) = @_;
+    my $prefix = $self->{wrapper} ? "sh $self->{wrapper} {name} " : '';
     return ('--command', "$prefix$self->{bindir}/pg_hactl {arguments} -D $self->{dir}/{name}");
+}
+
+# While the code runs, the shell script takes the place of that step on that member. Its arguments are the step's
+# command. $RESTORE is the process ID of the restore, if run_documented has started it.
+sub with_step_replaced {
+    my ($self, $name, $step, $script, $code) = @_;
+    local $self->{wrapper} = "$self->{dir}/wrapper";
+    my $request = unpack 'H*', 'kind' . chr $step_number{$step};    # in CBOR
+    PgHaCluster::write_file($self->{wrapper},
+        qq{case "\$*" in "$name "*$request*) shift; $script; exit;; esac\nshift\nexec "\$@"\n});
+    return $code->();
 }
 
 sub restore_arguments {
@@ -70,13 +82,47 @@ sub write_through_two_failovers {
     return $time;
 }
 
+# The members whose rows are not exactly these, each with its rows.
+sub members_with_other_rows {
+    my ($self, $expected) = @_;
+    my %rows = map { $_ => $self->rows($_) } $self->names;
+    return { map { $_ => $rows{$_} } grep { $rows{$_} ne $expected } keys %rows };
+}
+
 sub all_have_rows {
     my ($self, $expected, $what) = @_;
-    for my $name ($self->names) {
-        $self->adopt($name);
-        is($self->rows($name), $expected, "$name $what");
-    }
-    return;
+    $self->adopt($_) for $self->names;
+    return is_deeply($self->members_with_other_rows($expected), {}, "each member $what");
+}
+
+# Ends the test if the restore fails. Returns its output.
+sub must_restore {
+    my ($self, $name, $what, @arguments) = @_;
+    my ($status, $out, $err) = $self->hactl($name, $self->restore_arguments(@arguments));
+    is($status, 0, $what) or $self->give_up("$out$err");
+    return "$out$err";
+}
+
+# As if the last restore on that member had run yesterday.
+sub age_journal {
+    my ($self, $name) = @_;
+    my $yesterday = time - 24 * 60 * 60;
+    return utime($yesterday, $yesterday, $self->data($name) . '.restore/journal') || die "utime: $!\n";
+}
+
+# Starts a server on the newest old data of that member, with the documented command. Returns the query's answer.
+sub ask_old_data {
+    my ($self, $name, $port, $query, $meanwhile) = @_;
+    my $old = (glob $self->data($name) . '.before_restore_2*')[-1];
+    my ($line) = grep { /pg_ctl/ } $self->documented_commands('Going back');
+    my ($options) = $line =~ /-o '(.*)' start/;
+    my @pg_ctl = ("$self->{bindir}/pg_ctl", '-D', $old, '-l', "$self->{dir}/old.log");
+    $self->must_run(@pg_ctl, '-o', $options =~ s/\d+/$port/r, 'start');
+    my $answer = $self->must_run("$self->{bindir}/psql", qw(-XAt -d postgres -h), $self->{dir}, '-p', $port, '-c',
+        $query);
+    $meanwhile->() if $meanwhile;
+    $self->must_run(@pg_ctl, 'stop');
+    return $answer =~ s/\n\z//r;
 }
 
 sub postmasters {
@@ -86,7 +132,7 @@ sub postmasters {
 
 sub old_directories {
     my ($self) = @_;
-    return glob "$self->{dir}/*.before_restore_*";
+    return map { glob $self->data($_) . '.before_restore_*' } $self->names;
 }
 
 # The lines of the shell blocks in that section of docs/restore.md. A comment would hide the -D that a test appends.
@@ -107,8 +153,9 @@ sub run_documented {
     $line .= " $option '$command'" if $line =~ /--cluster|cleanup/;
     $line .= ' --confirm main' if $line =~ /--cluster/;
     $line .= ' --yes' if $line =~ /cleanup/;
+    $line = "export RESTORE=\$\$; exec $line -D " . $self->data($name);
     my ($status, $out, $err) = PgHaCluster::run_command(240, 'env', "PATH=$self->{bindir}:$ENV{PATH}",
-        "PGHOST=$self->{dir}", 'PGPORT=' . $self->node($name)->{port}, 'sh', '-c', "$line -D " . $self->data($name));
+        "PGHOST=$self->{dir}", 'PGPORT=' . $self->node($name)->{port}, 'sh', '-c', $line);
     return ($status, "$out$err");
 }
 

@@ -255,9 +255,10 @@ void PrivateServer::run_single_user(const std::string &statements, const std::st
 }
 
 // Names in shared catalogs may have any encoding, so they pass as bytes.
-std::vector<std::string> PrivateServer::query_names(const std::string &query) {
+std::vector<std::string> PrivateServer::query_names(const std::string &query, const std::string &database) {
     const std::string file = directory_ + "/names";
-    run_single_user("COPY (SELECT encode(namesend(name), 'hex') FROM (" + query + ") q) TO E" + literal(file));
+    run_single_user("COPY (SELECT encode(namesend(name), 'hex') FROM (" + query + ") q) TO E" + literal(file),
+                    database);
     std::vector<std::string> names;
     for (const std::string &line : lines_of(os::read_whole_file(file))) {
         std::string &name = names.emplace_back();

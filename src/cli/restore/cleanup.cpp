@@ -6,6 +6,7 @@
 #include "cli/member/consent.hpp"
 #include "cli/member/host_member.hpp"
 #include "client/failure.hpp"
+#include "former_settings.hpp"
 #include "remote_steps.hpp"
 
 #include <algorithm>
@@ -26,7 +27,7 @@ int run_cleanup(const CleanupOptions &options) {
     const LocalServer server = find_local_server(options.directory);
     const HostMember own = restorable_member(server);
     const MemberHosts hosts(server, own.name(), options.command, options.directory);
-    std::vector<RestoreMember> members = restore_members(own.state.configuration);
+    std::vector<RestoreMember> members = former_cluster(own).members;
     std::erase_if(members, [&options](const RestoreMember &member) {
         return member.is_witness || std::ranges::count(options.without, member.name) > 0;
     });

@@ -5,6 +5,7 @@
 #include "cli/host/programs.hpp"
 #include "cli/member/server_settings.hpp"
 #include "client/failure.hpp"
+#include "core/recovery_parameters.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
@@ -13,16 +14,19 @@
 #include "rejoin/running.hpp"
 #include "rejoin/wal_files.hpp"
 
-#include <array>
 #include <algorithm>
+#include <array>
+#include <cctype>
 #include <filesystem>
 #include <thread>
+#include <unistd.h>
 
 namespace pg_ha::cli {
 
 namespace {
 
 constexpr const char *old_data_infix = ".before_restore_";
+constexpr std::string_view restore_id_shape = "00000000T000000000";
 
 constexpr std::chrono::seconds postmaster_exit_timeout{30};
 
@@ -77,10 +81,17 @@ void move_across_disks(const std::string &name, const std::string &from, const s
     os::remove_tree(source);
 }
 
+// An earlier run may have chosen already.
+std::string outer_aside(const std::string &directory, const std::string &restore_id) {
+    const std::string beside = old_data_directory(directory, restore_id);
+    const std::string inside = directory + "/pg_ha" + old_data_infix + restore_id;
+    return os::exists(inside) || (!os::exists(beside) && keeps_old_data_inside(directory)) ? inside : beside;
+}
+
 void set_outer_directory_aside(const std::string &name, const std::string &directory, const std::string &old,
                                const std::string &restore_id) {
     const bool is_wal = name == "pg_wal";
-    const std::string aside = directory + "/pg_ha" + old_data_infix + restore_id;
+    const std::string aside = outer_aside(directory, restore_id);
     os::make_directory(aside, 0700);
     for (const std::string &entry : os::entries(directory))
         if (is_wal ? is_wal_entry(entry) : is_tablespace_version(entry))
@@ -99,35 +110,23 @@ bool keeps_running(const std::string &data) {
     return false;
 }
 
-void copy_configuration(const std::string &data, const std::string &old) {
-    for (const std::string &name : os::entries(data))
-        if (name == "PG_VERSION" || (name.ends_with(".conf") && std::filesystem::is_regular_file(path_in(data, name))))
-            os::write_file(path_in(old, name), os::read_text(path_in(data, name)));
+// The member's own files may be elsewhere, and may name its data directory.
+void configure_old_data(const LocalServer &server, const std::string &old) {
+    Settings settings = {{"listen_addresses", ""}, {"allow_in_place_tablespaces", "on"}};
+    for (const char *name : recovery_parameter_names)
+        settings[name] = server.setting(name).value_or("");
+    settings["unix_socket_directories"] = server.setting("unix_socket_directories").value_or("");
     os::write_file(old + "/standby.signal", "");
-    const Settings isolated = {{"shared_preload_libraries", ""}, {"archive_mode", "off"},  {"primary_conninfo", ""},
-                               {"restore_command", ""},          {"listen_addresses", ""}, {"ssl", "off"}};
-    const std::string file = old + "/postgresql.auto.conf";
-    os::write_file(file, edit_settings(os::read_for_edit(file), isolated));
+    os::write_file(old + "/postgresql.conf", edit_settings("", settings));
+    os::write_file(old + "/pg_hba.conf", "local all all peer\n");
+    os::write_file(old + "/pg_ident.conf", "");
+    os::write_file(old + "/PG_VERSION", os::read_whole_file(server.directory + "/PG_VERSION"));
 }
 
-// A tablespace that the replay has created is a directory in pg_tblspc, which a standby refuses. No rename replaces a
-// directory by a link, so the new link waits under another name.
-void install_tablespaces(const std::string &links, const std::string &data, const OuterDirectories &outer) {
-    for (const std::string &name : os::entries(links)) {
-        const std::string oid = name.substr(0, name.find('.'));
-        const std::string link = path_in(links, oid);
-        const std::string directory = tablespace_directory(data, outer, oid);
-        if (os::link_target(link) == directory)
-            continue;
-        os::make_directory(parent_of(directory), 0700);
-        os::make_directory(directory, 0700);
-        if (os::exists(link))
-            for (const std::string &version : os::entries(link))
-                move_across_disks(version, link, directory);
-        os::make_link(directory, link + ".new");
-        os::remove_tree(link);
-        os::move(link + ".new", link);
-    }
+bool is_restore_id(const std::string &text) {
+    return std::ranges::equal(text, restore_id_shape, [](unsigned char character, char shape) {
+        return shape == '0' ? std::isdigit(character) != 0 : character == shape;
+    });
 }
 
 } // namespace
@@ -145,17 +144,38 @@ std::string tablespace_directory(const std::string &data, const OuterDirectories
 
 void check_can_swap(const std::string &data) {
     const std::string real = os::real_path(data);
-    const std::string manually = "Follow docs/manual-restore.md instead.";
-    if (!os::on_one_disk(real, parent_of(real)))
-        throw Failure("\"" + real + "\" is a mount point, so the old data cannot be kept beside it", manually);
-    if (const std::string wal = real + "/pg_wal";
-        os::exists(wal) && os::link_target(wal).empty() && !os::on_one_disk(wal, real))
-        throw Failure("\"" + wal + "\" is a mount point, so it cannot be renamed", manually);
+    std::vector<std::string> paths = {real, real + "/pg_wal"};
+    for (const std::string &name : postgres_entries())
+        paths.push_back(path_in(real, name));
+    for (const auto &[oid, directory] : rejoin::tablespaces_here(real))
+        for (const std::string &name : os::entries(directory))
+            if (is_tablespace_version(name))
+                paths.push_back(path_in(directory, name));
+    for (const std::string &path : paths)
+        if (os::link_target(path).empty() && os::is_mount_point(path))
+            throw Failure("\"" + path + "\" is a mount point, so its old data cannot be set aside",
+                          "Follow docs/manual-restore.md instead.");
     check_can_write(parent_of(real), "The old data is kept there. Make that user the owner of the directory.");
 }
 
+void check_has_no_stale_tablespace(const std::string &data) {
+    const std::string parent = parent_of(tablespace_directory(data, {}, "0"));
+    if (!os::exists(parent))
+        return;
+    const OuterDirectories used = rejoin::tablespaces_here(data);
+    for (const std::string &oid : os::entries(parent))
+        if (const std::string directory = path_in(parent, oid);
+            !(used.contains(oid) && used.at(oid) == directory) && std::filesystem::is_directory(directory) &&
+            std::ranges::any_of(os::entries(directory), is_tablespace_version))
+            throw Failure("\"" + directory + "\" has a tablespace that the server does not use", "Move it away.");
+}
+
+bool keeps_old_data_inside(const std::string &directory) {
+    return os::is_mount_point(directory) || ::access(parent_of(os::real_path(directory)).c_str(), W_OK) != 0;
+}
+
 std::uint64_t data_bytes(const std::string &data) {
-    std::uint64_t bytes = os::tree_bytes(data + "/base");
+    std::uint64_t bytes = os::tree_bytes(data + "/base") + os::tree_bytes(data + "/pg_tblspc");
     for (const auto &[oid, directory] : rejoin::tablespaces_here(data))
         bytes += os::tree_bytes(directory);
     return bytes;
@@ -163,11 +183,23 @@ std::uint64_t data_bytes(const std::string &data) {
 
 void sync_file_system(const std::string &path) { run_file_tool({"sync", "-f", path}); }
 
+std::string new_restore_id() {
+    const auto now = std::chrono::system_clock::now();
+    const std::time_t seconds = std::chrono::system_clock::to_time_t(now);
+    std::tm parts = {};
+    ::gmtime_r(&seconds, &parts);
+    std::string text(32, '\0');
+    text.resize(std::strftime(text.data(), text.size(), "%Y%m%dT%H%M%S", &parts));
+    const auto fraction = std::chrono::duration_cast<std::chrono::milliseconds>(now.time_since_epoch()).count() % 1000;
+    return text + std::to_string(1000 + fraction).substr(1);
+}
+
 std::string old_data_directory(const std::string &data, const std::string &restore_id) {
     return os::real_path(data) + old_data_infix + restore_id;
 }
 
-void set_old_data_aside(const std::string &data, const OuterDirectories &outer, const std::string &restore_id) {
+void set_old_data_aside(const LocalServer &server, const OuterDirectories &outer, const std::string &restore_id) {
+    const std::string &data = server.directory;
     const std::string old = old_data_directory(data, restore_id);
     os::make_directory(old, 0700);
     move_if_present("pg_wal", data, old);
@@ -181,7 +213,34 @@ void set_old_data_aside(const std::string &data, const OuterDirectories &outer, 
         move_if_present(name, data, old);
     for (const auto &[name, directory] : outer)
         set_outer_directory_aside(name, directory, old, restore_id);
-    copy_configuration(data, old);
+    configure_old_data(server, old);
+}
+
+void check_is_vacant(const std::string &data, const std::string &copy) {
+    if (os::exists(data + "/global") && os::exists(copy + "/global"))
+        throw Failure(
+            "\"" + data + "\" has been filled again since its data was set aside",
+            "Stop that server, and move the directories \"global\", \"base\" and \"pg_*\" out of it. Or leave "
+            "the member out with --without.");
+}
+
+// No rename replaces a directory by a link, so the new link waits under another name.
+void install_tablespaces(const std::string &links, const std::string &data, const OuterDirectories &outer) {
+    for (const std::string &name : os::entries(links)) {
+        const std::string oid = name.substr(0, name.find('.'));
+        const std::string link = path_in(links, oid);
+        const std::string directory = tablespace_directory(data, outer, oid);
+        if (os::link_target(link) == directory)
+            continue;
+        os::make_directory(parent_of(directory), 0700);
+        os::make_directory(directory, 0700);
+        if (os::exists(link))
+            for (const std::string &version : os::entries(link))
+                move_across_disks(version, link, directory);
+        os::make_link(directory, link + ".new");
+        os::remove_tree(link);
+        os::move(link + ".new", link);
+    }
 }
 
 void install_data(const std::string &copy, const std::string &data, const OuterDirectories &outer) {
@@ -204,18 +263,20 @@ std::vector<std::string> old_data_directories(const std::string &data) {
     const std::string real = os::real_path(data);
     std::vector<std::string> found;
     for (const std::string &name : os::entries(parent_of(real)))
-        if (const std::string path = path_in(parent_of(real), name); path.starts_with(real + old_data_infix))
+        if (const std::string path = path_in(parent_of(real), name);
+            path.starts_with(real + old_data_infix) && is_restore_id(path.substr((real + old_data_infix).size())) &&
+            os::link_target(path).empty())
             found.push_back(path);
     return found;
 }
 
 // An interrupted set_old_data_aside() may have left a link to a directory that the member uses.
 void remove_old_data(const std::string &old_directory) {
-    const std::string own_name = "/pg_ha" + old_directory.substr(old_directory.rfind(old_data_infix));
+    const std::string suffix = old_directory.substr(old_directory.rfind(old_data_infix));
     OuterDirectories outer = rejoin::tablespaces_here(old_directory);
     outer["pg_wal"] = os::link_target(old_directory + "/pg_wal");
     for (const auto &[name, directory] : outer)
-        if (directory.ends_with(own_name))
+        if (directory.ends_with(suffix))
             os::remove_tree(directory);
     os::remove_tree(old_directory);
 }

@@ -7,6 +7,7 @@
 // repeated. Only remove_old_data() may remove old data.
 #pragma once
 
+#include "cli/host/local_server.hpp"
 #include "rejoin/clone_places.hpp"
 
 #include <string>
@@ -25,15 +26,31 @@ std::string tablespace_directory(const std::string &data, const OuterDirectories
 // Throws Failure if the data could not be set aside by renaming.
 void check_can_swap(const std::string &data);
 
+// A restore would take it for the tablespace of the same OID. Throws Failure.
+void check_has_no_stale_tablespace(const std::string &data);
+
+// Whether the old content of an outer directory has to stay inside it. pg_rewind overwrites it there.
+bool keeps_old_data_inside(const std::string &directory);
+
 // With its tablespaces.
 std::uint64_t data_bytes(const std::string &data);
 
 void sync_file_system(const std::string &path);
 
+// The time in UTC, with milliseconds: "20261227T084500123".
+std::string new_restore_id();
+
 std::string old_data_directory(const std::string &data, const std::string &restore_id);
 
 // The result is a complete data directory, which starts read-only and without pg_ha.
-void set_old_data_aside(const std::string &data, const OuterDirectories &outer, const std::string &restore_id);
+void set_old_data_aside(const LocalServer &server, const OuterDirectories &outer, const std::string &restore_id);
+
+// Throws Failure if another program has filled the data directory since, before `copy` was installed.
+void check_is_vacant(const std::string &data, const std::string &copy);
+
+// Moves each tablespace of a copy's pg_tblspc to its tablespace_directory(). One that the replay has created is a
+// directory in pg_tblspc, which standbys and pgBackRest refuse.
+void install_tablespaces(const std::string &links, const std::string &data, const OuterDirectories &outer);
 
 void install_data(const std::string &copy, const std::string &data, const OuterDirectories &outer);
 

@@ -6,6 +6,7 @@
 #include "os/process.hpp"
 
 #include <fcntl.h>
+#include <filesystem>
 #include <iostream>
 #include <sys/file.h>
 
@@ -44,11 +45,7 @@ int open_lock_file(const LocalServer &server, const char *name) {
 } // namespace
 
 std::string restore_directory(const LocalServer &server) {
-    if (!os::exists(server.directory + "/PG_VERSION"))
-        throw Failure("there is no data directory in \"" + server.directory + "\"",
-                      "The member's settings are lost with it. Restore on another member with --without, and run "
-                      "\"pg_hactl join\" here afterwards.");
-    return os::real_path(server.directory) + ".restore";
+    return std::filesystem::weakly_canonical(server.directory).string() + ".restore";
 }
 
 MemberJournal read_member_journal(const LocalServer &server) {
@@ -57,6 +54,11 @@ MemberJournal read_member_journal(const LocalServer &server) {
 
 RestoreJournal read_restore_journal(const LocalServer &server) {
     return read_journal_file<RestoreJournal>(restore_directory(server) + "/journal");
+}
+
+std::chrono::seconds age_of_restore_journal(const LocalServer &server) {
+    const auto written = std::filesystem::last_write_time(restore_directory(server) + "/journal");
+    return std::chrono::duration_cast<std::chrono::seconds>(std::filesystem::file_time_type::clock::now() - written);
 }
 
 void write_journal(const LocalServer &server, const MemberJournal &journal) {

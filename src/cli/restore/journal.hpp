@@ -9,6 +9,7 @@
 #include "data_swap.hpp"
 #include "os/descriptor.hpp"
 
+#include <chrono>
 #include <cstdint>
 
 namespace pg_ha::cli {
@@ -26,12 +27,13 @@ enum class MemberStage : std::uint8_t {
 struct MemberJournal {
     std::string restore_id;
     std::string leader; // the member on whose host the command runs
+    std::string old_cluster;
     MemberStage stage = MemberStage::none;
     OuterDirectories outer;
 
     [[nodiscard]] bool is_unfinished() const { return stage != MemberStage::none && stage != MemberStage::installed; }
 };
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(MemberJournal, restore_id, leader, stage, outer)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(MemberJournal, restore_id, leader, old_cluster, stage, outer)
 
 enum class RestoreStage : std::uint8_t {
     none = 0,
@@ -53,15 +55,23 @@ struct RestoreMember {
 };
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(RestoreMember, name, host, port, peer, is_witness, is_voter)
 
-// What the restored database lacks, or has in an older version.
-struct FormerSettings {
-    std::string settings, hba, ident; // the cluster-wide configuration
+// The cluster-wide configuration, of which the restored database has an older version.
+struct FormerConfig {
+    std::uint64_t version = 0;
+    std::string settings, hba, ident;
+};
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(FormerConfig, version, settings, hba, ident)
+
+// What the members' state files have, and the new cluster would lack.
+struct FormerCluster {
+    std::pair<std::uint32_t, std::uint64_t> version;
+    std::vector<RestoreMember> members; // sorted by name
     std::map<std::string, std::string> of_ha_set;
     std::map<std::string, std::string> fences;
     bool paused = false;
     std::int64_t lease_ms = 0;
 };
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(FormerSettings, settings, hba, ident, of_ha_set, fences, paused, lease_ms)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(FormerCluster, version, members, of_ha_set, fences, paused, lease_ms)
 
 // The progress of the whole restore, on the leader's host.
 struct RestoreJournal {
@@ -73,14 +83,13 @@ struct RestoreJournal {
     std::string leader;
     std::string old_cluster;
     std::string repository_id;
-    std::vector<RestoreMember> members;
-    FormerSettings former;
-    std::uint32_t chosen_timeline = 0; // that the replay follows; 0: not chosen yet
+    FormerCluster former;
+    FormerConfig config;
     std::uint32_t newest_timeline = 0; // that the old cluster or the archive has used
     std::uint32_t copy_timeline = 0;   // 0: the copy is incomplete
     std::uint32_t last_timeline = 0;   // of the old cluster, once it has stopped
 
-    // The timeline and segment with which the archive ended at the replay.
+    // The timeline and segment with which the archive ended, if the replay needs whatever WAL follows. Otherwise zeros.
     std::pair<std::uint32_t, std::uint64_t> replayed_archive;
 
     [[nodiscard]] bool must_be_finished() const {
@@ -88,15 +97,18 @@ struct RestoreJournal {
     }
 };
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(RestoreJournal, id, stage, typed_time, time, leader, old_cluster, repository_id,
-                                   members, former, chosen_timeline, newest_timeline, copy_timeline, last_timeline,
-                                   replayed_archive, typed_timeline)
+                                   former, config, newest_timeline, copy_timeline, last_timeline, replayed_archive,
+                                   typed_timeline)
 
-// Creates nothing. Throws Failure if the data directory is missing.
+// Creates nothing.
 std::string restore_directory(const LocalServer &server);
 
 // A missing journal has the stage none. Both throw Failure for a damaged one.
 MemberJournal read_member_journal(const LocalServer &server);
 RestoreJournal read_restore_journal(const LocalServer &server);
+
+// The time since the leader's journal was written, which must exist.
+std::chrono::seconds age_of_restore_journal(const LocalServer &server);
 
 void write_journal(const LocalServer &server, const MemberJournal &journal);
 void write_journal(const LocalServer &server, const RestoreJournal &journal);

@@ -3,8 +3,10 @@
 
 #include "cli/backup/pgbackrest.hpp"
 #include "cli/backup/restore_plan.hpp"
-#include "cli/member/host_member.hpp"
+#include "cli/backup/wal_segment.hpp"
+#include "cli/host/programs.hpp"
 #include "os/files.hpp"
+#include "rejoin/control_data.hpp"
 #include "rejoin/wal_files.hpp"
 
 #include <algorithm>
@@ -26,21 +28,40 @@ bool has_own_wal(const std::string &path, std::uint64_t address) {
     return file && found == address;
 }
 
+// Sorted by timeline and number. A member in the middle of a rejoin may have no pg_wal.
+std::vector<std::pair<rejoin::Segment, rejoin::WalFile>> written_segments(const std::string &wal) {
+    std::vector<std::pair<rejoin::Segment, rejoin::WalFile>> found;
+    if (!os::exists(wal))
+        return found;
+    for (const rejoin::WalFile &file : rejoin::wal_files_in(wal))
+        if (const auto segment = rejoin::parse_segment(file.name, file.bytes);
+            segment && has_own_wal(wal + file.name, segment->number * file.bytes))
+            found.emplace_back(*segment, file);
+    return found;
+}
+
+std::span<unsigned char> as_segment(std::string &bytes) {
+    return {reinterpret_cast<unsigned char *>(bytes.data()), bytes.size()};
+}
+
+Lineage lineage_in(const std::string &wal, std::uint32_t timeline) {
+    return {timeline, parse_history(os::read_text(wal + history_file_name(timeline)))};
+}
+
 void push_wal_file(const Repository &repository, const std::string &wal, const std::string &name) {
     std::cout << "archiving " << name << std::endl;
     run_pgbackrest(repository, {"archive-push", {wal + name}});
 }
 
-// Downwards, so that a restore finds all new timelines or none. Returns the lineage of `last`.
-Lineage push_histories(const Repository &repository, const WalArchive &archive, const std::string &wal,
-                       std::uint32_t last) {
+// Downwards, so that a restore finds all new timelines or none.
+void push_histories(const Repository &repository, const WalArchive &archive, const std::string &wal,
+                    std::uint32_t last) {
     for (std::uint32_t timeline = last; timeline > 1; timeline--) {
         const auto known = archive.timelines.find(timeline);
         const std::string name = history_file_name(timeline);
         if ((known == archive.timelines.end() || known->second.history_time == 0) && !os::read_text(wal + name).empty())
             push_wal_file(repository, wal, name);
     }
-    return {last, parse_history(os::read_text(wal + history_file_name(last)))};
 }
 
 } // namespace
@@ -52,8 +73,17 @@ std::string history_file_name(std::uint32_t timeline) {
 }
 
 Position end_of_wal(const std::string &data_directory) {
-    const WatermarkBlock mark = read_watermark(data_directory);
-    return {static_cast<Timeline>(mark.reported_timeline), static_cast<Lsn>(mark.reported_lsn)};
+    const std::string wal = data_directory + "/pg_wal/";
+    for (auto segments = written_segments(wal); !segments.empty(); segments.pop_back()) {
+        const auto &[segment, file] = segments.back();
+        std::string bytes = os::read_whole_file(wal + file.name);
+        const std::uint64_t last = std::max(last_record_in(as_segment(bytes)), segment.number * file.bytes);
+        // A standby receives a timeline's first segment from its start, so it may have more on the parent timeline.
+        if (const Lineage lineage = lineage_in(wal, raw(segment.timeline));
+            lineage.forks.empty() || last >= lineage.forks.back().lsn)
+            return {segment.timeline, static_cast<Lsn>(last)};
+    }
+    return {};
 }
 
 std::uint32_t archive_last_wal(const Repository &repository, const std::string &data_directory) {
@@ -62,20 +92,36 @@ std::uint32_t archive_last_wal(const Repository &repository, const std::string &
     const std::uint32_t newest = archive.timelines.empty() ? 1 : archive.timelines.rbegin()->first;
     const std::uint32_t last = raw(end_of_wal(data_directory).timeline);
     if (last == 0) {
-        std::cout << "WARNING:  no member knows the end of its WAL, so the archive may lack the last commits\n";
+        std::cout << "WARNING:  no member has WAL, so the archive may lack the last commits\n";
         return newest;
     }
     const std::string wal = data_directory + "/pg_wal/";
-    const Lineage lineage = push_histories(repository, archive, wal, last);
-    for (const rejoin::WalFile &file : rejoin::wal_files_in(wal)) {
-        const std::optional<rejoin::Segment> segment = rejoin::parse_segment(file.name, file.bytes);
-        if (!segment || file.name < info.oldest_wal || archive.time_of(raw(segment->timeline), segment->number))
-            continue;
-        if (lineage.timeline_of(segment->number, file.bytes) == raw(segment->timeline) &&
-            has_own_wal(wal + file.name, segment->number * file.bytes))
+    push_histories(repository, archive, wal, last);
+    const Lineage lineage = lineage_in(wal, last);
+    for (const auto &[segment, file] : written_segments(wal))
+        if (file.name >= info.oldest_wal && !archive.time_of(raw(segment.timeline), segment.number) &&
+            lineage.timeline_of(segment.number, file.bytes) == raw(segment.timeline))
             push_wal_file(repository, wal, file.name);
-    }
     return std::max(newest, last);
+}
+
+void detach_from_tablespaces(const std::string &data_directory) {
+    Lsn redo = Lsn::none;
+    try {
+        redo = rejoin::read_control_data(program_directory(), data_directory).redo.lsn;
+    } catch (const std::runtime_error &) {
+        return; // no server can start on it
+    }
+    const std::string wal = data_directory + "/pg_wal/";
+    for (const auto &[segment, file] : written_segments(wal)) {
+        if (segment.number < raw(redo) / file.bytes)
+            continue;
+        const std::string original = os::read_whole_file(wal + file.name);
+        std::string bytes = original;
+        disable_tablespace_records(as_segment(bytes));
+        if (bytes != original)
+            os::write_file(wal + file.name, bytes);
+    }
 }
 
 } // namespace pg_ha::cli

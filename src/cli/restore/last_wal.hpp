@@ -12,10 +12,14 @@ namespace pg_ha::cli {
 
 std::string history_file_name(std::uint32_t timeline);
 
-// The end of the WAL that the member has reported or acknowledged. All zeros if that is unknown.
+// The last record in its pg_wal, or all zeros. The watermark would be too low after a power loss.
 Position end_of_wal(const std::string &data_directory);
 
 // Returns the highest timeline that the archive has afterwards.
 std::uint32_t archive_last_wal(const Repository &repository, const std::string &data_directory);
+
+// A server that replayed CREATE TABLESPACE on the old data would write into the member's tablespace. Call this only
+// after the WAL has been archived.
+void detach_from_tablespaces(const std::string &data_directory);
 
 } // namespace pg_ha::cli

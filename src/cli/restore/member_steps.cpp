@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "member_steps.hpp"
 
-#include "cli/backup/private_server.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/member/host_member.hpp"
 #include "cli/member/server_settings.hpp"
@@ -11,9 +10,11 @@
 #include "client/failure.hpp"
 #include "client/member_password.hpp"
 #include "client/tool_conninfo.hpp"
+#include "former_settings.hpp"
 #include "last_wal.hpp"
 #include "os/files.hpp"
 #include "os/room.hpp"
+#include "restored_copy.hpp"
 
 #include <algorithm>
 #include <array>
@@ -38,19 +39,41 @@ HostMember requested_member(const LocalServer &server, const StepRequest &reques
     return member;
 }
 
-// Tablespaces are taken to be as large in the backup as they are now.
-void check_space_for_copy(const LocalServer &server, std::uint64_t bytes) {
+Repository member_repository(const LocalServer &server, const std::string &state_directory, const std::string &id) {
+    const std::optional<Repository> repository = read_repository(state_directory, id);
+    return repository ? *repository : host_repository(server);
+}
+
+// Tablespaces are taken to be as large in the backup as they are now. The leader restores them beside its data
+// directory, and moves them afterwards. A copy that an earlier run has left is used or replaced.
+void check_space_for_copy(const LocalServer &server, const StepRequest &request) {
     os::RoomNeeded room;
-    for (const auto &[oid, directory] : rejoin::tablespaces_here(server.directory)) {
-        const std::uint64_t share = std::min(bytes, os::tree_bytes(directory));
+    std::uint64_t bytes = request.bytes;
+    for (const auto &[name, directory] : outer_directories(server.directory)) {
+        if (os::on_one_disk(directory, server.directory))
+            continue;
+        const bool is_wal = name == "pg_wal";
+        const std::uint64_t share = is_wal ? restore_wal_allowance : std::min(bytes, os::tree_bytes(directory));
         room.add(directory, share);
-        bytes -= share;
+        if (!is_wal && request.member != request.leader.name)
+            bytes -= share;
     }
+    if (const std::string copies = restore_directory(server); os::exists(copies))
+        bytes -= std::min(bytes, os::tree_bytes(copies));
     room.add(server.directory, bytes + restore_wal_allowance);
     if (const auto shortage = room.shortage(5))
         throw Failure("not enough space in \"" + shortage->place + "\": " + format_bytes(shortage->needed) +
                           " needed, " + format_bytes(shortage->free) + " free",
                       "Each member keeps its old data beside the restored data. Free disk space there.");
+}
+
+// It gets a new cluster ID.
+void check_can_replace_secret(const std::string &file) {
+    read_secret(file);
+    if (os::is_mount_point(file))
+        throw Failure("the secret file \"" + file + "\" is a mount point", "Follow docs/manual-restore.md instead.");
+    for (const std::string &path : {file, os::real_path(file)})
+        check_can_write(parent_of(path), "The secret file gets a new cluster ID. Make it writable.");
 }
 
 StepReply check_member(const LocalServer &server, const StepRequest &request) {
@@ -61,14 +84,16 @@ StepReply check_member(const LocalServer &server, const StepRequest &request) {
         throw Failure("the configuration files of " + server.name() + " lack the member's settings",
                       "Repair them, or leave the member out with --without.");
     check_can_swap(server.directory);
-    const std::string secret_file = server.secret_file();
-    read_secret(secret_file);
-    check_can_write(parent_of(secret_file), "The secret file gets a new cluster ID. Make it writable.");
-    check_space_for_copy(server, request.bytes);
-    const Version version = member.state.configuration.version;
-    StepReply reply = {.version = {raw(version.term), version.index}};
-    for (const Member &other : member.members())
-        reply.members.push_back(other.name);
+    check_has_no_stale_tablespace(server.directory);
+    check_can_replace_secret(server.secret_file());
+    check_space_for_copy(server, request);
+    // Any member may have to archive the last WAL.
+    read_restorable_info(member_repository(server, member.state_directory, request.repository_id));
+    StepReply reply = {.cluster = former_cluster(member), .config = former_config(server)};
+    for (const auto &[name, directory] : outer_directories(server.directory))
+        if (keeps_old_data_inside(directory))
+            reply.warnings.push_back("the old content of \"" + directory +
+                                     "\" has to stay inside it, where a rewind after a later failover destroys it");
     return reply;
 }
 
@@ -77,7 +102,7 @@ MemberJournal claim_member(const LocalServer &server, const StepRequest &request
     if (MemberJournal journal = read_member_journal(server); journal.restore_id == request.restore_id)
         return journal;
     requested_member(server, request);
-    MemberJournal journal = {request.restore_id, request.leader.name, MemberStage::retiring,
+    MemberJournal journal = {request.restore_id, request.leader.name, request.cluster, MemberStage::retiring,
                              outer_directories(server.directory)};
     if (read_restore_journal(server).id != request.restore_id)
         os::remove_tree(restore_directory(server) + "/journal");
@@ -89,7 +114,7 @@ StepReply retire_member(const LocalServer &server, const StepRequest &request) {
     MemberJournal journal = claim_member(server, request);
     if (journal.stage == MemberStage::retiring) {
         stop_host_server(server);
-        set_old_data_aside(server.directory, journal.outer, journal.restore_id);
+        set_old_data_aside(server, journal.outer, journal.restore_id);
         const std::string state_directory = server.state_directory() + "/";
         for (const char *name : state_of_old_data)
             os::remove_tree(state_directory + name);
@@ -112,8 +137,8 @@ MemberJournal retired_member(const LocalServer &server, const StepRequest &reque
 
 StepReply archive_member_wal(const LocalServer &server, const StepRequest &request) {
     const std::string old = old_data_directory(server.directory, retired_member(server, request).restore_id);
-    const std::optional<Repository> repository = read_repository(server.state_directory(), request.repository_id);
-    return {.newest_timeline = archive_last_wal(repository ? *repository : host_repository(server), old)};
+    const Repository repository = member_repository(server, server.state_directory(), request.repository_id);
+    return {.newest_timeline = archive_last_wal(repository, old)};
 }
 
 std::string cloned_copy_directory(const LocalServer &server) { return restore_directory(server) + "/clone"; }
@@ -121,12 +146,20 @@ std::string cloned_copy_directory(const LocalServer &server) { return restore_di
 // On the tablespace's own disk.
 std::string tablespace_copy_in(const std::string &directory) { return directory + "/pg_ha.restoring"; }
 
+std::string escaped_for_mapping(const std::string &path) {
+    std::string escaped;
+    for (const char character : path)
+        escaped += character == '=' ? "\\=" : std::string(1, character);
+    return escaped;
+}
+
 void copy_from_leader(const LocalServer &server, const MemberJournal &journal, const RestoreMember &leader) {
     const std::string copy = cloned_copy_directory(server);
     os::remove_tree(copy);
-    Conninfo login = HostMember{server, server.state_directory(), {}}.login();
+    const HostMember member = {server, server.state_directory(), {}};
+    Conninfo login = member.login();
     login.set_server(leader.host, std::to_string(leader.port));
-    use_accepted_password(server.state_directory(), login);
+    use_accepted_password(member.state_directory, login);
     Session source(login);
     const Answer tablespaces = source.ask_verbatim(
         "SELECT oid, location FROM pg_catalog.pg_tablespace, pg_catalog.pg_tablespace_location(oid) AS location "
@@ -141,7 +174,8 @@ void copy_from_leader(const LocalServer &server, const MemberJournal &journal, c
         const std::string place =
             tablespace_copy_in(tablespace_directory(server.directory, journal.outer, tablespaces.text(row, "oid")));
         os::remove_tree(place);
-        command.push_back("--tablespace-mapping=" + tablespaces.text(row, "location") + "=" + place);
+        command.push_back("--tablespace-mapping=" + escaped_for_mapping(tablespaces.text(row, "location")) + "=" +
+                          escaped_for_mapping(place));
     }
     command.push_back("--dbname=" + for_command_line(login.text()));
     ProgressDisplay display(false);
@@ -173,12 +207,19 @@ void add_peers(const LocalServer &server, const StepRequest &request) {
 
 void follow_leader(const LocalServer &server, const StepRequest &request) {
     MemberJournal journal = retired_member(server, request);
+    // A reboot may have started the server, or "pg_hactl join" may have filled the data directory.
+    if (const std::optional<HostMember> member = find_host_member(server);
+        member && to_string(member->state.configuration.cluster) == request.cluster && journal.is_unfinished()) {
+        install_member_data(server, cloned_copy_directory(server));
+        journal.stage = MemberStage::installed;
+    }
     if (journal.stage == MemberStage::retired) {
         copy_from_leader(server, journal, request.leader);
         journal.stage = MemberStage::copied;
         write_journal(server, journal);
     }
     if (journal.stage == MemberStage::copied) {
+        check_is_vacant(server.directory, cloned_copy_directory(server));
         adopt_cluster_id(server, request.cluster);
         add_peers(server, request);
         os::write_file(server.directory + "/standby.signal", "");
@@ -213,15 +254,25 @@ void remove_member_old_data(const LocalServer &server, const StepRequest &reques
 
 } // namespace
 
+void check_has_data_directory(const LocalServer &server) {
+    if (!os::exists(server.directory + "/PG_VERSION"))
+        throw Failure("there is no data directory in \"" + server.directory + "\"",
+                      "The member's settings are lost with it. Restore on another member with --without, and run "
+                      "\"pg_hactl join\" here afterwards. If no member is left, see --all-hosts-lost.");
+}
+
+// A member that was left out halfway keeps its journal when it joins the restored cluster.
 HostMember restorable_member(const LocalServer &server) {
-    if (const MemberJournal journal = read_member_journal(server); journal.is_unfinished())
-        throw Failure("a restore that was started on " + journal.leader + " is unfinished",
-                      "Run that command again there.");
+    check_has_data_directory(server);
     const std::optional<HostMember> member = find_host_member(server);
+    if (const MemberJournal journal = read_member_journal(server);
+        journal.is_unfinished() && (!member || to_string(member->state.configuration.cluster) == journal.old_cluster))
+        throw Failure("a restore that was started on " + journal.leader + " is unfinished",
+                      "Run that command again there. If that host is lost, see docs/restore.md.");
     if (!member)
         throw Failure("there is no member's state in \"" + server.state_directory() + "\"",
                       "Check the data directory, or run the command on another member and leave this one out with "
-                      "--without.");
+                      "--without. If no member is left, see --all-hosts-lost.");
     return *member;
 }
 
@@ -230,6 +281,7 @@ StepReply take_member_step(const LocalServer &server, const StepRequest &request
         return check_member(server, request);
     if (request.kind == MemberStep::list_old_data)
         return list_member_old_data(server, request);
+    check_has_data_directory(server);
     const Fd lock = lock_member_step(server);
     switch (request.kind) {
     case MemberStep::retire:
@@ -249,6 +301,8 @@ StepReply take_member_step(const LocalServer &server, const StepRequest &request
 
 void install_member_data(const LocalServer &server, const std::string &copy) {
     MemberJournal journal = read_member_journal(server);
+    if (journal.outer.size() > journal.outer.count("pg_wal"))
+        detach_from_tablespaces(old_data_directory(server.directory, journal.restore_id));
     install_data(copy, server.directory, journal.outer);
     os::remove_tree(cloned_copy_directory(server));
     remove_restored_copy(server);
@@ -256,17 +310,6 @@ void install_member_data(const LocalServer &server, const std::string &copy) {
         os::remove_tree(tablespace_copy_in(directory));
     journal.stage = MemberStage::installed;
     write_journal(server, journal);
-}
-
-std::string restored_copy_directory(const LocalServer &server) { return restore_directory(server) + "/copy"; }
-
-std::string recovery_directory(const LocalServer &server) { return restore_directory(server) + "/recovery"; }
-
-void remove_restored_copy(const LocalServer &server) {
-    if (os::exists(recovery_directory(server)))
-        PrivateServer(recovery_directory(server), restored_copy_directory(server)).discard();
-    os::remove_tree(restored_copy_directory(server));
-    os::remove_tree(recovery_directory(server));
 }
 
 } // namespace pg_ha::cli

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The steps of a restore on one member. The leader takes its own directly, and those of other members through
-// "pg_hactl restore step". Each step can be repeated. No request or reply contains a secret or a password.
+// "pg_hactl restore step". Each step can be repeated. No request contains a secret or a password.
 #pragma once
 
 #include "cli/member/host_member.hpp"
@@ -32,9 +32,10 @@ struct StepRequest {
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(StepRequest, kind, member, restore_id, cluster, repository_id, leader, peers, bytes)
 
 struct StepReply {
-    // Of check: the member's cluster configuration.
-    std::pair<std::uint32_t, std::uint64_t> version{};
-    std::vector<std::string> members{};
+    // Of check.
+    FormerCluster cluster{};
+    FormerConfig config{};
+    std::vector<std::string> warnings{};
 
     // Of retire: the end of its WAL, as timeline and LSN.
     std::pair<std::uint32_t, std::uint64_t> end_of_wal{};
@@ -44,7 +45,10 @@ struct StepReply {
 
     std::vector<std::string> old_data{};
 };
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(StepReply, version, members, end_of_wal, newest_timeline, old_data)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(StepReply, cluster, config, warnings, end_of_wal, newest_timeline, old_data)
+
+// Throws Failure if it is missing.
+void check_has_data_directory(const LocalServer &server);
 
 // Throws Failure if the server is no member, or is in the middle of a restore.
 HostMember restorable_member(const LocalServer &server);
@@ -53,12 +57,5 @@ StepReply take_member_step(const LocalServer &server, const StepRequest &request
 
 // The last step of the leader's and of follow. `copy` is removed afterwards.
 void install_member_data(const LocalServer &server, const std::string &copy);
-
-// Where the leader restores the backup, and where the server that replays it has its other files.
-std::string restored_copy_directory(const LocalServer &server);
-std::string recovery_directory(const LocalServer &server);
-
-// Also ends a server that a killed command has left in it.
-void remove_restored_copy(const LocalServer &server);
 
 } // namespace pg_ha::cli

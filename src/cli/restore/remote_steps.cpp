@@ -3,10 +3,8 @@
 
 #include "cli/cluster/rolling.hpp"
 #include "cli/host/account.hpp"
-#include "cli/member/host_member.hpp"
 #include "client/failure.hpp"
 
-#include <algorithm>
 #include <charconv>
 #include <csignal>
 #include <iostream>
@@ -48,6 +46,9 @@ std::string quoted_for_shell(const std::string &word) {
     return result + "'";
 }
 
+// ssh starts a second shell.
+std::string quoted_for_ssh(const std::string &word) { return quoted_for_shell(quoted_for_shell(word)); }
+
 // The step continues if the connection to the leader breaks.
 int serve_step(const std::string &directory, const StepRequest &request) {
     (void)std::signal(SIGPIPE, [](int) {});
@@ -76,23 +77,14 @@ void check_member_command(const CommandLine &line, const std::string &command) {
         line.misuse("--command needs {arguments}, as in 'ssh {host} sudo pg_hactl {arguments}'");
 }
 
-std::vector<RestoreMember> restore_members(const Configuration &configuration) {
-    std::vector<RestoreMember> members;
-    for (const Member &member : configuration.members)
-        members.push_back({member.name, member.peer.host, member.postgres.port, address_text(member.peer),
-                           member.kind == MemberKind::witness, member.voter});
-    std::ranges::sort(members, {}, &RestoreMember::name);
-    return members;
-}
-
 MemberHosts::MemberHosts(LocalServer server, std::string own_name, const std::string &command,
                          const std::string &directory)
     : server_(std::move(server)), own_name_(std::move(own_name)),
       command_(command.empty() ? default_member_command : command) {
     if (command.empty() && !directory.empty())
-        command_ += " -D " + quoted_for_shell(quoted_for_shell(directory)); // ssh starts a second shell
+        command_ += " -D " + quoted_for_ssh(directory);
     else if (command.empty())
-        command_.insert(command_.find("pg_hactl"), "env PGCLUSTER=" + quoted_for_shell(server_.debian) + " ");
+        command_.insert(command_.find("pg_hactl"), "env PGCLUSTER=" + quoted_for_ssh(server_.debian) + " ");
 }
 
 StepReply MemberHosts::take(const RestoreMember &member, StepRequest request) const {
@@ -101,6 +93,8 @@ StepReply MemberHosts::take(const RestoreMember &member, StepRequest request) co
         return member.name == own_name_ ? take_member_step(server_, request) : take_remotely(member, request);
     } catch (const Failure &failure) {
         throw Failure(member.name + ": " + failure.what(), failure.hint(), failure.status());
+    } catch (const std::runtime_error &error) {
+        throw Failure(member.name + ": " + error.what());
     }
 }
 

@@ -5,16 +5,12 @@
 #pragma once
 
 #include "cli/command/command_line.hpp"
-#include "core/configuration.hpp"
 #include "member_steps.hpp"
 
 namespace pg_ha::cli {
 
 void declare_member_command(CommandLine &line, std::string &command);
 void check_member_command(const CommandLine &line, const std::string &command);
-
-// Sorted by name.
-std::vector<RestoreMember> restore_members(const Configuration &configuration);
 
 class MemberHosts {
 public:

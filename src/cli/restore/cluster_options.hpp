@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The options of pg_hactl restore --cluster.
+#pragma once
+
+#include "cli/command/command_line.hpp"
+
+namespace pg_ha::cli {
+
+struct ClusterRestoreOptions {
+    std::string directory; // of this host's member; empty for Debian's cluster
+    std::string time;      // as the user has typed it
+    unsigned timeline = 0; // 0: the one that the cluster was on at that time
+    std::string command;
+    std::string confirmation;
+    std::vector<std::string> without;
+    bool dry_run = false;
+    bool all_hosts_lost = false;
+
+    // The options from `command` on.
+    void declare(CommandLine &line);
+
+    // After parsing. Refuses those options unless --cluster was given.
+    void check(const CommandLine &line, bool is_cluster) const;
+};
+
+} // namespace pg_ha::cli

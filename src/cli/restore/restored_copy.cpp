@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "restored_copy.hpp"
+
+#include "cli/backup/recovery.hpp"
+#include "cli/host/programs.hpp"
+#include "journal.hpp"
+#include "last_wal.hpp"
+#include "os/files.hpp"
+#include "rejoin/control_data.hpp"
+#include "rejoin/wal_files.hpp"
+
+#include <algorithm>
+#include <iostream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+// Failovers that the old cluster may have between the replay and its stop, without making a second replay necessary.
+constexpr std::uint32_t spare_timelines = 8;
+
+// The other files of the server that replays.
+std::string recovery_directory(const LocalServer &server) { return restore_directory(server) + "/recovery"; }
+
+// A stanza can have backups from before the cluster was created.
+void check_can_be_member(PrivateServer &copy, const std::string &role) {
+    const char *hint = "Restore a later time, or follow docs/manual-restore.md.";
+    if (copy.query_names("SELECT extname AS name FROM pg_extension WHERE extname = 'pg_ha'", "postgres").empty())
+        throw Failure("the database \"postgres\" had no extension pg_ha at that time", hint);
+    if (!role.empty() &&
+        std::ranges::count(copy.query_names("SELECT rolname AS name FROM pg_authid WHERE rolcanlogin"), role) == 0)
+        throw Failure("the members' role \"" + role + "\" could not log in at that time", hint);
+}
+
+// PostgreSQL names the recovery's target timeline as the parent, even if the replay has stopped on an earlier one. The
+// history then lists abandoned WAL, and its LSNs are out of order.
+std::string without_unreached_timelines(const std::string &history) {
+    const std::vector<TimelineFork> forks = parse_history(history);
+    auto parent = forks.end() - 1;
+    while (parent != forks.begin() && (parent - 1)->lsn >= forks.back().lsn)
+        --parent;
+    const auto line_of = [&history](const TimelineFork &fork) {
+        return ("\n" + history).find("\n" + std::to_string(fork.parent) + "\t");
+    };
+    return history.substr(0, history.find('\t', line_of(*parent))) +
+           history.substr(history.find('\t', line_of(forks.back())));
+}
+
+// The copy was promoted without an archiver. Returns its timeline.
+std::uint32_t prepare_for_archiving(const std::string &copy) {
+    const Position end = rejoin::read_control_data(program_directory(), copy).redo;
+    const std::string wal = copy + "/pg_wal";
+    const auto mark_ready = [&wal](const std::string &name) {
+        os::write_file(wal + "/archive_status/" + name + ".ready", "");
+    };
+    const std::string history = history_file_name(raw(end.timeline));
+    os::write_file(wal + "/" + history, without_unreached_timelines(os::read_whole_file(wal + "/" + history)));
+    mark_ready(history);
+    for (const rejoin::WalFile &file : rejoin::wal_files_in(wal))
+        if (const auto segment = rejoin::parse_segment(file.name, file.bytes);
+            segment && segment->timeline == end.timeline && segment->number < raw(end.lsn) / file.bytes)
+            mark_ready(file.name);
+    return raw(end.timeline);
+}
+
+} // namespace
+
+std::string restored_copy_directory(const LocalServer &server) { return restore_directory(server) + "/copy"; }
+
+RestoredCopy make_restored_copy(const LocalServer &server, const Repository &repository, const RestorePlan &plan,
+                                const RestoredCopyOptions &options) {
+    remove_restored_copy(server);
+    const std::string copy = restored_copy_directory(server);
+    std::cout << "restore backup " << plan.backup.label << " into " << copy << ", and replay the WAL" << std::endl;
+    PrivateServer recovery(recovery_directory(server), copy);
+    const Recovered recovered = recover(repository, plan, recovery,
+                                        {.is_copy = options.is_beside_member,
+                                         .settings = {{"wal_keep_size", "64MB"}},
+                                         .timeline_floor = options.newest_timeline + spare_timelines});
+    if (options.is_beside_member)
+        check_can_be_member(recovery, options.role);
+    recovery.discard();
+    recovery.restore_auto_conf();
+    sync_file_system(copy);
+    return {prepare_for_archiving(copy), recovered.reached_end_of_archive};
+}
+
+void remove_restored_copy(const LocalServer &server) {
+    if (os::exists(recovery_directory(server)))
+        PrivateServer(recovery_directory(server), restored_copy_directory(server)).discard();
+    os::remove_tree(restored_copy_directory(server));
+    os::remove_tree(recovery_directory(server));
+}
+
+std::uint32_t newest_archived_timeline(const Repository &repository) {
+    const WalArchive archive = read_archive(repository, read_restorable_info(repository));
+    return archive.timelines.empty() ? 1 : archive.timelines.rbegin()->first;
+}
+
+} // namespace pg_ha::cli

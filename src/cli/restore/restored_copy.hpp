@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The copy of the database that a restore of the cluster makes beside the data directory. It never archives there.
+#pragma once
+
+#include "cli/backup/repository.hpp"
+#include "cli/backup/restore_plan.hpp"
+
+namespace pg_ha::cli {
+
+struct RestoredCopyOptions {
+    std::uint32_t newest_timeline = 0; // that the old cluster or the archive has used
+
+    // False: no member uses the paths of the tablespaces, so they are restored there.
+    bool is_beside_member = true;
+
+    // The role with which the members log in.
+    std::string role{};
+};
+
+struct RestoredCopy {
+    std::uint32_t timeline = 0;
+    bool has_reached_end_of_archive = false;
+};
+
+std::string restored_copy_directory(const LocalServer &server);
+
+// Replaces an earlier copy. The result is shut down and durable. Throws Failure, also if a copy beside a member lacks
+// the extension or the role.
+RestoredCopy make_restored_copy(const LocalServer &server, const Repository &repository, const RestorePlan &plan,
+                                const RestoredCopyOptions &options);
+
+// Also ends a server that a killed command has left in it.
+void remove_restored_copy(const LocalServer &server);
+
+std::uint32_t newest_archived_timeline(const Repository &repository);
+
+} // namespace pg_ha::cli
