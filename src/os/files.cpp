@@ -207,7 +207,7 @@ std::string read_for_edit(const std::string &path) { return exists(path) ? read_
 
 void move_loosely(const std::string &from, const std::string &to) {
     if (::rename(from.c_str(), to.c_str()) != 0)
-        fail("rename to \"" + to + "\"", from);
+        fail("rename \"" + from + "\" to", to);
 }
 
 void move(const std::string &from, const std::string &to) {

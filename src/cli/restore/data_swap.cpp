@@ -3,6 +3,7 @@
 
 #include "cli/host/member_settings.hpp"
 #include "cli/host/programs.hpp"
+#include "cli/host/volumes.hpp"
 #include "cli/member/server_settings.hpp"
 #include "client/failure.hpp"
 #include "core/recovery_parameters.hpp"
@@ -81,6 +82,14 @@ void move_across_disks(const std::string &name, const std::string &from, const s
     os::remove_tree(source);
 }
 
+// An overlay file system cannot rename a directory of its lower layers.
+void move_old_entry(const std::string &name, const std::string &from, const std::string &to) {
+    if (is_on_overlay(from) && os::exists(path_in(from, name)))
+        move_across_disks(name, from, to);
+    else
+        move_if_present(name, from, to);
+}
+
 // An earlier run may have chosen already.
 std::string outer_aside(const std::string &directory, const std::string &restore_id) {
     const std::string beside = old_data_directory(directory, restore_id);
@@ -95,7 +104,7 @@ void set_outer_directory_aside(const std::string &name, const std::string &direc
     os::make_directory(aside, 0700);
     for (const std::string &entry : os::entries(directory))
         if (is_wal ? is_wal_entry(entry) : is_tablespace_version(entry))
-            move_if_present(entry, directory, aside);
+            move_old_entry(entry, directory, aside);
     const std::string links = is_wal ? old : old + "/pg_tblspc";
     os::make_directory(links, 0700);
     os::make_link(aside, path_in(links, name));
@@ -202,18 +211,23 @@ void set_old_data_aside(const LocalServer &server, const OuterDirectories &outer
     const std::string &data = server.directory;
     const std::string old = old_data_directory(data, restore_id);
     os::make_directory(old, 0700);
-    move_if_present("pg_wal", data, old);
+    move_old_entry("pg_wal", data, old);
     if (keeps_running(data)) {
         move_if_present("pg_wal", old, data);
         throw Failure("the server in \"" + data + "\" was started again", "Stop whatever starts it.");
     }
     for (const std::string &name : postgres_entries())
-        move_if_present(name, data, old);
+        move_old_entry(name, data, old);
     for (const char *name : files_of_old_data)
-        move_if_present(name, data, old);
+        move_old_entry(name, data, old);
     for (const auto &[name, directory] : outer)
         set_outer_directory_aside(name, directory, old, restore_id);
     configure_old_data(server, old);
+}
+
+// mv copies what an overlay file system cannot rename.
+void set_new_server_aside(const std::string &data) {
+    run_file_tool({"mv", "-T", data, old_data_directory(data, new_restore_id())});
 }
 
 void check_is_vacant(const std::string &data, const std::string &copy) {

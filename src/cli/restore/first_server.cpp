@@ -65,7 +65,7 @@ int restore_first_server(const ClusterRestoreOptions &options, const LocalServer
     check_is_new_host(server);
     const std::string data = os::real_path(server.directory);
     if (!os::entries(data).empty())
-        os::move(data, old_data_directory(data, new_restore_id()));
+        set_new_server_aside(data);
     os::move(copy, data);
     os::remove_tree(restore_directory(server));
     std::cout << "\nThe data is restored, and the server is stopped. Next:\n"

@@ -2,6 +2,7 @@
 #include "member_steps.hpp"
 
 #include "cli/host/programs.hpp"
+#include "cli/host/volumes.hpp"
 #include "cli/member/host_member.hpp"
 #include "cli/member/server_settings.hpp"
 #include "cli/member/setup.hpp"
@@ -60,6 +61,8 @@ void check_space_for_copy(const LocalServer &server, const StepRequest &request)
     }
     if (const std::string copies = restore_directory(server); os::exists(copies))
         bytes -= std::min(bytes, os::tree_bytes(copies));
+    if (is_on_overlay(server.directory)) // the old data may have to be copied
+        bytes += os::tree_bytes(server.directory);
     room.add(server.directory, bytes + restore_wal_allowance);
     if (const auto shortage = room.shortage(5))
         throw Failure("not enough space in \"" + shortage->place + "\": " + format_bytes(shortage->needed) +
