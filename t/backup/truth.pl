@@ -9,7 +9,8 @@ use lib "$FindBin::Bin/../lib";
 use PgHaBackup;
 use Test::More;
 
-my $cluster = PgHaBackup->new(limit => 900);
+# Standbys that get no WAL stay in the sync set, so one of them can take over.
+my $cluster = PgHaBackup->new(limit => 900, settings => "pg_ha.min_sync_standbys = 1\n");
 my ($dir, $repository) = ($cluster->dir, $cluster->repository);
 
 # The servers and pg_hactl find this program first. It runs the file "before", if there is one.
@@ -98,7 +99,8 @@ before_pgbackrest();
 
 # -- the same setup again, after a pause or on empty storage
 $cluster->start('london');
-$cluster->poll('london', 'SELECT pg_is_in_recovery()', 't', 'london has rejoined');
+$cluster->sql($primary, 'CREATE TABLE rejoined ()');
+$cluster->poll('london', 'SELECT count(*) FROM rejoined', 0, 'london has been rewound');
 says(0, qr/are off/, 'backups are turned off', qw(backup setup --off));
 $cluster->archive_all($primary);
 says(0, qr/are set up/, 'and on again', qw(backup setup));
