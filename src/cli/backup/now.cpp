@@ -65,6 +65,7 @@ public:
         try {
             copy();
             confirm();
+            host_.archive_missing_history();
             expire();
             return finish();
         } catch (const Failure &failure) {

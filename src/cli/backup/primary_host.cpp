@@ -4,6 +4,7 @@
 #include "driver/repository_file.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
+#include "pgbackrest.hpp"
 #include "rejoin/wal_files.hpp"
 #include "span.hpp"
 
@@ -65,10 +66,25 @@ bool PrimaryHost::lock(bool is_scheduled) {
     return true;
 }
 
+std::string PrimaryHost::timeline_name() {
+    return local_.session.value(
+        "SELECT pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8)");
+}
+
+// Recovery refuses a target timeline that has no history file.
+void PrimaryHost::archive_missing_history() {
+    const std::string name = timeline_name() + ".history";
+    const std::string file = server_.directory + "/pg_wal/" + name;
+    if (!os::exists(file))
+        return;
+    const std::string archive = "archive/" + repository_.stanza() + "/" + read_info(repository_).archive_id;
+    if (run_pgbackrest(repository_, {"repo-ls", {archive}}).find(name) == std::string::npos)
+        run_pgbackrest(repository_, {"archive-push", {"--pg1-path=" + server_.directory, file}});
+}
+
 // The archive may not have the history of a new timeline yet.
 Lineage PrimaryHost::lineage() {
-    const std::string name =
-        local_.session.value("SELECT pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8)");
+    const std::string name = timeline_name();
     return {static_cast<std::uint32_t>(std::stoul(name, nullptr, 16)),
             parse_history(os::read_for_edit(server_.directory + "/pg_wal/" + name + ".history"))};
 }

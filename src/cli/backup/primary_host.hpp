@@ -21,6 +21,9 @@ public:
 
     Lineage lineage();
 
+    // PostgreSQL archives a history file only once, so a stanza that is younger than the timeline lacks it.
+    void archive_missing_history();
+
     // The backups that can be restored up to the last WAL file that the server regards as archived, oldest first.
     std::vector<Backup> restorable_backups();
 
@@ -32,6 +35,7 @@ public:
     [[nodiscard]] const std::string &member() const { return member_; }
 
 private:
+    std::string timeline_name();
     std::uint64_t first_unarchived_segment();
 
     LocalServer server_;
