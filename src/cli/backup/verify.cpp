@@ -2,6 +2,7 @@
 //
 // pg_hactl backup verify: the restore test. It must never report success for a copy that it has not checked, and must
 // never leave the copy behind.
+#include "record.hpp"
 #include "recovery.hpp"
 #include "restore_point.hpp"
 #include "scratch.hpp"
@@ -14,7 +15,6 @@
 #include "os/files.hpp"
 #include "os/process.hpp"
 
-#include <algorithm>
 #include <cmath>
 #include <iostream>
 
@@ -162,23 +162,15 @@ private:
     }
 
     void record() {
-        const auto if_set = [](bool is_set, const std::string &text) {
-            return is_set ? std::optional(text) : std::nullopt;
-        };
-        // The error may quote names in any encoding.
-        std::string detail = json_from_server(json_line(result_.failure ? result_.failure->what() : result_.warning()));
-        std::ranges::replace(detail, '\n', ' ');
-        try {
-            Connection primary = cluster_.primary();
-            cluster_.call(primary, "backup_record",
-                          {repository_.id, "verify", result_.outcome, member_,
-                           result_.plan ? std::optional(result_.plan->backup.label) : std::nullopt,
-                           if_set(result_.outcome != "running", std::to_string(result_.seconds)),
-                           if_set(result_.outcome == "ok", std::to_string(result_.restore_time())), std::nullopt,
-                           if_set(!detail.empty(), detail)});
-        } catch (const Failure &failure) {
-            std::cerr << "WARNING:  could not record the restore test: " << failure.what() << "\n";
-        }
+        RunRecord run = {repository_.id, "verify", result_.outcome, member_};
+        if (result_.plan)
+            run.label = result_.plan->backup.label;
+        if (result_.outcome != "running")
+            run.seconds = result_.seconds;
+        if (result_.outcome == "ok")
+            run.restore_seconds = result_.restore_time();
+        run.detail = result_.failure ? result_.failure->what() : result_.warning();
+        record_run(cluster_, run);
     }
 
     const VerifyOptions &options_;

@@ -124,7 +124,7 @@ WalArchive read_archive(const Repository &repository, const RepositoryInfo &info
 
 Lineage read_lineage(const Repository &repository, const WalArchive &archive, std::uint32_t timeline) {
     const auto found = archive.timelines.find(timeline);
-    // A stanza that was created on a later timeline lacks the history, and recovery then needs none.
+    // A stanza that was created on a later timeline lacks the history until its first backup.
     if (found == archive.timelines.end() || found->second.history_time == 0)
         return {timeline};
     const std::string file = archive.path + "/" + archive.segment_name(timeline, 0).substr(0, 8) + ".history";
