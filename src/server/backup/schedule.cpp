@@ -35,10 +35,19 @@ bool is_time_for_backup(const Run &last, const Policy &policy, double now, doubl
     return open_for < policy.window.length && (is_old || cannot_wait);
 }
 
-// A differential backup would inherit the damage that a restore test has found in its full backup.
+// Selects the restore tests that have failed since the last one passed.
+auto has_failed_since(const Run *passed) {
+    return [passed](const Run &run) {
+        return run.job() == Job::test && run.outcome == Outcome::failed && run.number > number_of(passed);
+    };
+}
+
+// A differential backup would inherit the damage that a restore test has found in its full backup. Only the first
+// failure of a series counts: further full backups would expire those from before a corruption of the database.
 bool needs_full_backup(const Runs &runs, const Policy &policy, double now) {
-    const Run *full = newest_full_backup(runs), *failure = open_failure(runs, Job::test);
-    if (full == nullptr || (number_of(failure) > full->number && failure->outcome == Outcome::failed))
+    const Run *full = newest_full_backup(runs);
+    const auto failure = std::ranges::find_if(runs, has_failed_since(newest_success(runs, Job::test)));
+    if (full == nullptr || (failure != runs.end() && failure->number > full->number))
         return true;
     return std::fabs(now - full->started()) >= policy.full_interval - policy.interval / 2; // the nearest backup
 }
@@ -71,13 +80,10 @@ bool is_time_for_test(const Runs &runs, const Policy &policy, double now) {
     const Run *backup = newest_success(runs, Job::backup), *passed = newest_success(runs, Job::test);
     if (backup == nullptr || policy.test_interval == 0)
         return false;
-    const auto has_failed_since = [passed](const Run &run) {
-        return run.job() == Job::test && run.outcome == Outcome::failed && run.number > number_of(passed);
-    };
-    const Run *failed = newest(runs, has_failed_since);
+    const Run *failed = newest(runs, has_failed_since(passed));
     if (failed == nullptr)
         return passed == nullptr || has_passed(policy.test_interval, passed->started(), now);
-    const auto failures = static_cast<int>(std::ranges::count_if(runs, has_failed_since));
+    const auto failures = static_cast<int>(std::ranges::count_if(runs, has_failed_since(passed)));
     return backup->number > failed->number ||
            has_passed(retry_delay(Job::test, policy, failures), failed->finished, now);
 }

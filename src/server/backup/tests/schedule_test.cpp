@@ -118,6 +118,17 @@ TEST(BackupSchedule, the_backup_after_a_failed_restore_test_is_full) {
     EXPECT_EQ(backup_due(history.runs, daily, midnight + day_s, 0), Kind::full);
 }
 
+// Each full backup expires an older one, which may be the last from before a corruption.
+TEST(BackupSchedule, a_series_of_failed_restore_tests_causes_only_one_full_backup) {
+    History history = with_backup().add(Kind::verify, Outcome::failed, midnight + hour_s);
+    history.add(Kind::full, Outcome::ok, midnight + day_s).add(Kind::verify, Outcome::failed, midnight + 25 * hour_s);
+    EXPECT_EQ(backup_due(history.runs, daily, midnight + 2 * day_s, 0), Kind::diff);
+    history.add(Kind::verify, Outcome::ok, midnight + 26 * hour_s);
+    EXPECT_EQ(backup_due(history.runs, daily, midnight + 2 * day_s, 0), Kind::diff);
+    history.add(Kind::verify, Outcome::failed, midnight + 27 * hour_s);
+    EXPECT_EQ(backup_due(history.runs, daily, midnight + 2 * day_s, 0), Kind::full);
+}
+
 TEST(BackupSchedule, retries_slow_down_up_to_a_limit) {
     EXPECT_EQ(retry_delay(Job::backup, daily, 1), minute_s);
     EXPECT_EQ(retry_delay(Job::backup, daily, 3), 4 * minute_s);
