@@ -83,19 +83,26 @@ ok(unlink(glob "$repository/archive/main/*/*/$segment-*"), 'the older backup los
 says(0, qr/all archived WAL since/, 'the check passes', qw(backup check));
 span_begins_with($third, 'but shortens the span');
 lose_segment();
+my $stray = $cluster->data($primary) . '/pg_wal/' . $segment =~ s/^.{8}/00000001/r;
+PgHaCluster::write_file($stray, '');    # of the abandoned timeline, so it is never archived
 says(1, qr/backup $third or WAL after it is missing/, 'it fails if the last backup is affected', qw(backup check));
+unlink $stray;
 shows(q{restorable_from, last_backup_at, problem ~ 'repository check'}, '||t', 'nothing is shown as restorable');
 my $label = $cluster->backup_now($primary);
 span_begins_with($label, 'the next backup begins a new span');
 shows('problem', '', 'and ends the problem');
 before_pgbackrest(q{*' info '*}, 'exit 1');
 says(1, qr/info failed/, 'a repository that cannot be read fails the check', qw(backup check));
+before_pgbackrest(q{*' info '*}, qq{pgbackrest --repo1-path=$dir/bin "\$@"; exit});
+says(1, qr/has no stanza.*mounted/s, 'so does one that is not mounted', qw(backup check));
 is($cluster->sql($primary, q{SELECT count(*) FROM ha_backup_history WHERE kind = 'check' AND outcome = 'failed'}), 1,
-    'but does not count as lost');
+    'but neither counts as lost');
 before_pgbackrest(q{*' expire '*}, 'echo read-only; exit 1');
-$cluster->backup_now($primary, qw(--type diff));
+my $diff = $cluster->backup_now($primary, qw(--type diff));
 shows('problem', qr/succeeded.*but .*expire failed: read-only/, 'a failed expiry is a problem');
 before_pgbackrest();
+$cluster->must_run('rm', '-r', "$repository/backup/main/$label");
+says(1, qr/backup $diff or WAL after it is missing/, 'a backup is lost with its full backup', qw(backup check));
 
 # -- the same setup again, after a pause or on empty storage
 $cluster->start('london');

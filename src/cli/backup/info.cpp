@@ -92,4 +92,12 @@ RepositoryInfo read_info(const Repository &repository) {
     }
 }
 
+RepositoryInfo read_stanza(const Repository &repository) {
+    RepositoryInfo info = read_info(repository);
+    if (!info.has_stanza)
+        throw Failure(repository.location() + " has no stanza \"" + repository.stanza() + "\"",
+                      "Check that the storage is mounted. If it is lost, run \"pg_hactl backup setup\" again.");
+    return info;
+}
+
 } // namespace pg_ha::cli

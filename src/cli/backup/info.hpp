@@ -45,4 +45,7 @@ struct RepositoryInfo {
 RepositoryInfo parse_info(const std::string &json);
 RepositoryInfo read_info(const Repository &repository);
 
+// Also throws Failure if the stanza is missing, as on storage that is not mounted.
+RepositoryInfo read_stanza(const Repository &repository);
+
 } // namespace pg_ha::cli

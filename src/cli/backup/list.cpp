@@ -44,10 +44,7 @@ void print_backups_as_json(const Repository &repository, const RepositoryInfo &i
 
 int list_backups(const std::string &directory, bool json) {
     const Repository repository = host_repository(find_local_server(directory));
-    const RepositoryInfo info = read_info(repository);
-    if (!info.has_stanza)
-        throw Failure(repository.location() + " has no stanza \"" + repository.stanza() + "\"",
-                      "Check that the storage is mounted. If it is lost, run \"pg_hactl backup setup\" again.");
+    const RepositoryInfo info = read_stanza(repository);
     if (json)
         print_backups_as_json(repository, info);
     else

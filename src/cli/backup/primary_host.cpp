@@ -6,6 +6,7 @@
 #include "os/process.hpp"
 #include "pgbackrest.hpp"
 #include "rejoin/wal_files.hpp"
+#include "restore_point.hpp"
 #include "span.hpp"
 
 #include <fcntl.h>
@@ -66,32 +67,26 @@ bool PrimaryHost::lock(bool is_scheduled) {
     return true;
 }
 
-std::string PrimaryHost::timeline_name() {
-    return local_.session.value(
-        "SELECT pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8)");
+std::string PrimaryHost::history_file(std::uint32_t timeline) const {
+    return server_.directory + "/pg_wal/" + history_file_name(timeline);
 }
 
 // Recovery refuses a target timeline that has no history file.
 void PrimaryHost::archive_missing_history() {
-    const std::string name = timeline_name() + ".history";
-    const std::string file = server_.directory + "/pg_wal/" + name;
-    if (!os::exists(file))
-        return;
-    const std::string archive = "archive/" + repository_.stanza() + "/" + read_info(repository_).archive_id;
-    if (run_pgbackrest(repository_, {"repo-ls", {archive}}).find(name) == std::string::npos)
-        run_pgbackrest(repository_, {"archive-push", {"--pg1-path=" + server_.directory, file}});
+    const std::uint32_t timeline = insertion_timeline(local_.session);
+    if (os::exists(history_file(timeline)) && !has_history_file(repository_, read_stanza(repository_), timeline))
+        run_pgbackrest(repository_, {"archive-push", {"--pg1-path=" + server_.directory, history_file(timeline)}});
 }
 
 // The archive may not have the history of a new timeline yet.
 Lineage PrimaryHost::lineage() {
-    const std::string name = timeline_name();
-    return {static_cast<std::uint32_t>(std::stoul(name, nullptr, 16)),
-            parse_history(os::read_for_edit(server_.directory + "/pg_wal/" + name + ".history"))};
+    const std::uint32_t timeline = insertion_timeline(local_.session);
+    return {timeline, parse_history(os::read_for_edit(history_file(timeline)))};
 }
 
 // Until a new primary has marked the WAL that its predecessor has not archived, the slot pg_ha_archive holds that WAL.
-// The slot is therefore read first. The segment that is being written has no mark.
-std::uint64_t PrimaryHost::first_unarchived_segment() {
+// The slot is therefore read first. The segment that is being written has no mark, nor has an abandoned one.
+std::uint64_t PrimaryHost::first_unarchived_segment(const Lineage &history) {
     Session &session = local_.session;
     const std::uint64_t segment_bytes =
         number(session.value("SELECT setting FROM pg_catalog.pg_settings WHERE name = 'wal_segment_size'"));
@@ -103,18 +98,21 @@ std::uint64_t PrimaryHost::first_unarchived_segment() {
     const std::string marks = directory + "/archive_status/";
     for (const std::string &name : os::entries(directory))
         if (const auto segment = rejoin::parse_segment(name, segment_bytes);
-            segment && !os::exists(marks + name + ".done"))
+            segment && raw(segment->timeline) == history.timeline_of(segment->number, segment_bytes) &&
+            !os::exists(marks + name + ".done"))
             first = std::min(first, segment->number);
     return first;
 }
 
 // The server's position is read before the repository, which grows meanwhile.
 std::vector<Backup> PrimaryHost::restorable_backups() {
-    const std::uint64_t end = first_unarchived_segment();
-    const RepositoryInfo info = read_info(repository_);
+    const Lineage history = lineage();
+    const std::uint64_t end = first_unarchived_segment(history);
+    RepositoryInfo info = read_stanza(repository_);
+    erase_deleted_backups(repository_, info);
     if (info.backups.empty())
         return {};
-    return cli::restorable_backups(info, read_archive(repository_, info), lineage(), end);
+    return cli::restorable_backups(info, read_archive(repository_, info), history, end);
 }
 
 bool PrimaryHost::is_still_primary() {

@@ -35,8 +35,8 @@ public:
     [[nodiscard]] const std::string &member() const { return member_; }
 
 private:
-    std::string timeline_name();
-    std::uint64_t first_unarchived_segment();
+    [[nodiscard]] std::string history_file(std::uint32_t timeline) const;
+    std::uint64_t first_unarchived_segment(const Lineage &history);
 
     LocalServer server_;
     Cluster cluster_;

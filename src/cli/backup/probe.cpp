@@ -117,10 +117,16 @@ void prove_shared_repository(Cluster &cluster, const std::vector<Address> &membe
                              const std::string &data_directory) {
     const Markers markers(repository, data_directory);
     std::string problems;
+    bool has_written = false;
     try {
         markers.create_own();
+        has_written = true;
         problems = exchange_markers(cluster, members, repository, markers);
     } catch (const PgBackRestError &error) {
+        if (has_written) {
+            markers.remove_all();
+            throw;
+        }
         throw Failure("this host cannot write to " + repository.location() + ": " + error.what(),
                       "Check the location and the credentials, and that the user " + system_user_name() +
                           " may write there.");

@@ -37,8 +37,7 @@ template <class Predicate> std::uint32_t forked_after(const Lineage &lineage, co
         const auto files = archive.timelines.find(child);
         // In a repository that was copied, the files have the time of the copy. The backups keep their times.
         const auto proves_earlier = [&](const Backup &backup) {
-            return backup.timeline >= child && first_time(backup) <= time &&
-                   lineage.contains(backup.timeline, lsn_value(backup.stop_lsn));
+            return backup.timeline >= child && first_time(backup) <= time && lineage.contains(backup);
         };
         if (is_wanted(lineage.forks[i]) && files != archive.timelines.end() &&
             files->second.history_time * one_second > time && std::ranges::none_of(info.backups, proves_earlier))
@@ -99,7 +98,7 @@ std::optional<std::uint64_t> first_gap(const Segments &segments, std::uint64_t f
 std::vector<Backup> backups_of(const Lineage &lineage, const RepositoryInfo &info) {
     std::vector<Backup> backups;
     for (const Backup &backup : info.backups)
-        if (lineage.contains(backup.timeline, lsn_value(backup.stop_lsn)))
+        if (lineage.contains(backup))
             backups.push_back(backup);
     if (backups.empty())
         throw Failure("no backup leads to timeline " + std::to_string(lineage.timeline),

@@ -19,10 +19,6 @@ constexpr std::chrono::seconds answer_timeout{30};
 // The archiver retries a failed file after a minute.
 constexpr std::chrono::seconds archiver_timeout{90};
 
-constexpr const char *timeline_query =
-    "SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN '0'"
-    " ELSE pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()), 8) END";
-
 std::uint32_t timeline_in(const std::string &wal_name) { return std::stoul(wal_name.substr(0, 8), nullptr, 16); }
 
 bool has_no_primary(const Failure &failure) {
@@ -36,7 +32,7 @@ bool wait_until_archived(Session &primary, const Repository &repository, const R
     Clock::time_point deadline;
     for (std::chrono::milliseconds pause{50}; !is_archived(repository, info, segment);
          pause = std::min(2 * pause, std::chrono::milliseconds(1000))) {
-        if (timeline_in(primary.value(timeline_query)) != timeline_in(segment))
+        if (insertion_timeline(primary) != timeline_in(segment))
             return false;
         const std::string count = primary.value("SELECT archived_count FROM pg_catalog.pg_stat_archiver");
         if (std::exchange(archived_count, count) != count)
@@ -80,9 +76,15 @@ Connection next_primary(Cluster &cluster) {
 
 } // namespace
 
+std::uint32_t insertion_timeline(Session &session) {
+    return timeline_in(session.value("SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN '0'"
+                                     " ELSE pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_lsn()) END"));
+}
+
 std::uint32_t cluster_timeline(Cluster &cluster) {
     try {
-        return timeline_in(cluster.primary().session.value(timeline_query));
+        Connection primary = cluster.primary();
+        return insertion_timeline(primary.session);
     } catch (const Failure &failure) {
         if (!has_no_primary(failure))
             throw;

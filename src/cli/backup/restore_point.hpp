@@ -9,6 +9,9 @@
 
 namespace pg_ha::cli {
 
+// The timeline on which this server writes WAL, or 0 during recovery.
+std::uint32_t insertion_timeline(Session &session);
+
 // The primary's timeline, or 0 if there is no primary.
 std::uint32_t cluster_timeline(Cluster &cluster);
 

@@ -3,14 +3,6 @@
 
 namespace pg_ha::cli {
 
-namespace {
-
-bool is_on(const Lineage &lineage, const Backup &backup) {
-    return lineage.contains(backup.timeline, lsn_value(backup.stop_lsn));
-}
-
-} // namespace
-
 std::vector<Backup> restorable_backups(const RepositoryInfo &info, const WalArchive &archive, const Lineage &lineage,
                                        std::uint64_t end) {
     std::uint64_t first = end;
@@ -18,7 +10,7 @@ std::vector<Backup> restorable_backups(const RepositoryInfo &info, const WalArch
         first--;
     std::vector<Backup> backups;
     for (const Backup &backup : info.backups)
-        if (is_on(lineage, backup) && lsn_value(backup.start_lsn) / archive.segment_bytes >= first)
+        if (lineage.contains(backup) && lsn_value(backup.start_lsn) / archive.segment_bytes >= first)
             backups.push_back(backup);
     return backups;
 }
@@ -29,7 +21,7 @@ std::uint64_t full_backups_to_keep(const RepositoryInfo &info, const Lineage &li
         if (backup->type != "full")
             continue;
         passed++;
-        if (!is_on(lineage, *backup))
+        if (!lineage.contains(*backup))
             keep++;
     }
     return keep;

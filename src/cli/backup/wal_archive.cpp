@@ -8,6 +8,7 @@
 #include "rejoin/wal_files.hpp"
 
 #include <algorithm>
+#include <iomanip>
 #include <sstream>
 
 namespace pg_ha::cli {
@@ -71,11 +72,19 @@ bool Lineage::contains(std::uint32_t other, std::uint64_t lsn) const {
            std::ranges::any_of(forks, [&](const auto &fork) { return fork.parent == other && lsn <= fork.lsn; });
 }
 
+bool Lineage::contains(const Backup &backup) const { return contains(backup.timeline, lsn_value(backup.stop_lsn)); }
+
 std::uint64_t lsn_value(const std::string &text) {
     const std::optional<Lsn> lsn = rejoin::parse_lsn(text);
     if (!lsn)
         throw Failure("\"" + text + "\" is not a WAL location");
     return raw(*lsn);
+}
+
+std::string history_file_name(std::uint32_t timeline) {
+    std::ostringstream name;
+    name << std::hex << std::uppercase << std::setfill('0') << std::setw(8) << timeline << ".history";
+    return name.str();
 }
 
 std::vector<TimelineFork> parse_history(const std::string &text) {
@@ -94,7 +103,8 @@ std::vector<TimelineFork> parse_history(const std::string &text) {
 }
 
 RepositoryInfo read_restorable_info(const Repository &repository) {
-    RepositoryInfo info = read_info(repository);
+    RepositoryInfo info = read_stanza(repository);
+    erase_deleted_backups(repository, info);
     if (info.backups.empty())
         throw Failure("the repository has no backup", "\"pg_hactl backup now\" makes one.");
     if (info.postgres_major != local_version() / 10000)
@@ -102,6 +112,20 @@ RepositoryInfo read_restorable_info(const Repository &repository) {
                           ", but this pg_hactl belongs to PostgreSQL " + std::to_string(local_version() / 10000),
                       "Run the pg_hactl of that version.");
     return info;
+}
+
+void erase_deleted_backups(const Repository &repository, RepositoryInfo &info) {
+    const std::vector<std::string> labels = list_names(repository, "backup/" + repository.stanza());
+    std::vector<Backup> present;
+    for (const Backup &backup : info.backups)
+        if (std::ranges::count(labels, backup.label) > 0 &&
+            (backup.prior.empty() || std::ranges::count(present, backup.prior, &Backup::label) > 0))
+            present.push_back(backup);
+    info.backups = std::move(present);
+}
+
+bool has_history_file(const Repository &repository, const RepositoryInfo &info, std::uint32_t timeline) {
+    return std::ranges::count(list_names(repository, archive_path(repository, info)), history_file_name(timeline)) > 0;
 }
 
 WalArchive read_archive(const Repository &repository, const RepositoryInfo &info) {
@@ -127,7 +151,7 @@ Lineage read_lineage(const Repository &repository, const WalArchive &archive, st
     // A stanza that was created on a later timeline lacks the history until its first backup.
     if (found == archive.timelines.end() || found->second.history_time == 0)
         return {timeline};
-    const std::string file = archive.path + "/" + archive.segment_name(timeline, 0).substr(0, 8) + ".history";
+    const std::string file = archive.path + "/" + history_file_name(timeline);
     return {timeline, parse_history(run_pgbackrest(repository, {.command = "repo-get", .arguments = {file}}))};
 }
 

@@ -47,13 +47,20 @@ struct Lineage {
     // The timeline whose file has this segment. The segment of a fork belongs to the child.
     [[nodiscard]] std::uint32_t timeline_of(std::uint64_t segment, std::uint64_t segment_bytes) const;
     [[nodiscard]] bool contains(std::uint32_t other, std::uint64_t lsn) const;
+    [[nodiscard]] bool contains(const Backup &backup) const;
 };
 
 std::uint64_t lsn_value(const std::string &text); // "0/3000028"; throws Failure
+std::string history_file_name(std::uint32_t timeline);
 std::vector<TimelineFork> parse_history(const std::string &text);
 
 // Throws Failure if the repository has no backup, or one of another major version than this host's programs.
 RepositoryInfo read_restorable_info(const Repository &repository);
+
+// "pgbackrest info" lists a backup even if its files, or those that it is based on, have been deleted.
+void erase_deleted_backups(const Repository &repository, RepositoryInfo &info);
+
+bool has_history_file(const Repository &repository, const RepositoryInfo &info, std::uint32_t timeline);
 
 // All three throw Failure. `info` must have a backup.
 WalArchive read_archive(const Repository &repository, const RepositoryInfo &info);

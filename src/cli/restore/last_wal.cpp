@@ -11,9 +11,7 @@
 
 #include <algorithm>
 #include <fstream>
-#include <iomanip>
 #include <iostream>
-#include <sstream>
 
 namespace pg_ha::cli {
 
@@ -65,12 +63,6 @@ void push_histories(const Repository &repository, const WalArchive &archive, con
 }
 
 } // namespace
-
-std::string history_file_name(std::uint32_t timeline) {
-    std::ostringstream name;
-    name << std::hex << std::uppercase << std::setfill('0') << std::setw(8) << timeline << ".history";
-    return name.str();
-}
 
 Position end_of_wal(const std::string &data_directory) {
     const std::string wal = data_directory + "/pg_wal/";

@@ -10,8 +10,6 @@
 
 namespace pg_ha::cli {
 
-std::string history_file_name(std::uint32_t timeline);
-
 // The last record in its pg_wal, or all zeros. The watermark would be too low after a power loss.
 Position end_of_wal(const std::string &data_directory);
 

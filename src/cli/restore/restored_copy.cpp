@@ -4,7 +4,6 @@
 #include "cli/backup/recovery.hpp"
 #include "cli/host/programs.hpp"
 #include "journal.hpp"
-#include "last_wal.hpp"
 #include "os/files.hpp"
 #include "rejoin/control_data.hpp"
 #include "rejoin/wal_files.hpp"
