@@ -90,7 +90,7 @@ with_check_of_rome(qq{kill -STOP $rome; sed -i 1s/.*/1/ $lock_file; "\$@"; sed -
 my ($repository_file) = glob "$dir/rome.pg_ha/backup/*.conf";
 with_check_of_rome(qq{sed -i.good 's,^repo1-path=.*,&_unmounted,' $repository_file; "\$@";}
         . " mv $repository_file.good $repository_file",
-    1, qr{rome: the repository has no backup}, 'refused: a member that does not reach the repository');
+    1, qr{rome: .* has no stanza}, 'refused: a member that does not reach the repository');
 
 $cluster->sql('london', q{SELECT ha_fence('paris', 'bad disk')});
 dry_run_says(1, qr{it is fenced}, 'refused: a fenced member as the primary');

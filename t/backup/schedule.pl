@@ -153,7 +153,8 @@ $cluster->poll('london', q{SELECT count(*) FROM ha_events WHERE code = 'problem_
 behave('london.now', 'slow');
 configure('london', 'pg_ha.backup_stall_timeout', '2s');
 my $stalled = q{SELECT count(*) FROM ha_backup_history WHERE detail ~ 'no progress for 2 s'};
-$cluster->poll('london', q{SELECT running, last_backup_age > '9s' FROM ha_backups}, 'backup|t', 'a slow backup runs on');
+$cluster->poll('london', q{SELECT running, last_backup_age > '9s' FROM ha_backups}, 'backup|t',
+    'a slow backup runs on');
 is($cluster->sql('london', $stalled), 0, 'beyond the timeout');
 behave('london.now', 'hang');
 has_ended(hanging('london'), 'a backup that hangs is ended');

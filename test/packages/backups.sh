@@ -53,7 +53,7 @@ restore_cluster() {
 
     secret_of db1 | on witness sh -c 'cat >/var/lib/pg_ha_witness/secret && systemctl restart pg_ha_witness'
     wait_for 30 "the restored cluster admits the witness" has_member db1 witness
-    do_on "$(primary)" "a new backup and the cleanup" <<<"pg_hactl backup now --type full; pg_hactl restore cleanup --yes"
+    do_on "$(primary)" "a new backup and the cleanup" <<<"pg_hactl backup now; pg_hactl restore cleanup --yes"
     for host in "${servers[@]}"; do
         [ -z "$(on "$host" find /var/lib/postgresql -name '*before_restore*')" ] || bad "$host has kept its old data"
     done

@@ -133,7 +133,7 @@ void configure_old_data(const LocalServer &server, const std::string &old) {
 }
 
 bool is_restore_id(const std::string &text) {
-    return std::ranges::equal(text, restore_id_shape, [](unsigned char character, char shape) {
+    return std::ranges::equal(text, restore_id_shape, [](unsigned char character, unsigned char shape) {
         return shape == '0' ? std::isdigit(character) != 0 : character == shape;
     });
 }
