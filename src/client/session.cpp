@@ -125,15 +125,27 @@ Session::Session(Conninfo conninfo, Kind kind, std::chrono::seconds answer_timeo
             throw Failure("root does not use a key in an OpenSSL engine: sslkey=" + conninfo_.get("sslkey"),
                           "Run pg_hactl as the server's user: sudo -u postgres pg_hactl ...");
     }
-    connect();
-    // A server that becomes a standby ends sessions with a WARNING of a crash; what concerns us comes as an error.
-    ::PQsetNoticeReceiver(connection_.get(), ignore_notice, nullptr);
-    conninfo_.set_server(::PQhost(connection_.get()), ::PQport(connection_.get()));
-    if (kind == Kind::replication || kind == Kind::probe)
-        return;
-    if (kind == Kind::brief)
-        answer_timeout_ = std::chrono::seconds(connect_timeout_of(connection_.get()));
-    override_defaults();
+    // With exit_on_error, a default statement_timeout that cancels the first command also ends the session.
+    const Conninfo wanted = conninfo_;
+    for (int attempts_left = 4;; attempts_left--) {
+        conninfo_ = wanted; // it may ask for the primary, which may have changed
+        connect();
+        // A server that becomes a standby ends sessions with a WARNING of a crash; what concerns us comes as an error.
+        ::PQsetNoticeReceiver(connection_.get(), ignore_notice, nullptr);
+        conninfo_.set_server(::PQhost(connection_.get()), ::PQport(connection_.get()));
+        if (kind == Kind::replication || kind == Kind::probe)
+            return;
+        if (kind == Kind::brief)
+            answer_timeout_ = std::chrono::seconds(connect_timeout_of(connection_.get()));
+        try {
+            override_defaults();
+        } catch (const Failure &) {
+            if (::PQstatus(connection_.get()) == CONNECTION_OK || attempts_left == 0)
+                throw;
+        }
+        if (::PQstatus(connection_.get()) == CONNECTION_OK || attempts_left == 0)
+            return;
+    }
 }
 
 void Session::override_defaults() {
