@@ -119,6 +119,10 @@ like((hactl('rome', 'status'))[1], qr/last backup: \d+ s ago; restorable from 20
 is(decode_json((hactl('rome', qw(status --json)))[1])->{backups}{last_backup_label}, 'L', 'also in JSON');
 $cluster->until_true(30, 'the metrics have the restore time',
     sub { (PgHaHttp::ask($cluster, 'paris', '/metrics'))[1] =~ /^pg_ha_backup_restore_seconds\{.*\} 0[.]25$/m });
+my $queries = join '', map { PgHaCluster::from_tree("contrib/prometheus/pg_ha.$_") } qw(rules.yml dashboard.json);
+my $metrics = (PgHaHttp::ask($cluster, 'paris', '/metrics'))[1];
+is(join(' ', grep { $metrics !~ /^# TYPE $_ /m } $queries =~ /\b(pg_ha_(?:backup|restore_test)_\w+)/g), '',
+    'and all others about backups that the alerts and the dashboard use');
 is(PgHaHttp::document($cluster, 'paris', '/pg_ha')->{backups}{restorable_from}, 17e8, 'and the page has the span');
 is(scalar started(), 3, 'nothing else has been started');
 

@@ -79,9 +79,10 @@ is(join(' ', map { "$_->{name}:$_->{role}:$_->{port}" } @$members),
     join(' ', map { "$_:" . ($_ eq 'london' ? 'leader' : 'quorum_standby') . ':' . $cluster->node($_)->{port} } qw(london paris rome)),
     'rome tells who is in the cluster');
 
-# -- what contrib/prometheus asks for is there
+# -- what contrib/prometheus asks for is there; t/backup/schedule.pl checks the metrics that exist only with backups
 my %metrics = map { $_ => 1 } (PgHaHttp::ask($cluster, 'london', '/metrics'))[1] =~ /^# TYPE (\w+)/mg;
-is(join(' ', grep { !$metrics{$_} } "$rules$dashboard" =~ /\b((?:pg_ha|patroni)_\w+)/g), '', 'alerts and dashboard know the names of all metrics that they use');
+is(join(' ', grep { !$metrics{$_} && !/^pg_ha_(?:backup|restore_test)_/ } "$rules$dashboard" =~ /\b((?:pg_ha|patroni)_\w+)/g), '',
+    'alerts and dashboard know the names of all metrics that they use');
 SKIP: {
     skip 'there is no promtool', 4 unless -x '/usr/bin/promtool';
     my @panels = @{ decode_json($dashboard)->{panels} };
