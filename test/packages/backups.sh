@@ -9,6 +9,11 @@ primary_sql() { sql "$(primary)" "$1"; }
 has_run() { primary_sql "SELECT 1 FROM ha_backup_history WHERE kind = '$1' AND outcome = 'ok'" | grep .; }
 ledger_is() { [ "$(sql "$1" "SELECT string_agg(id::text, ' ' ORDER BY id) FROM ledger")" = "$2" ]; }
 
+switch_over() {
+    do_on db1 "a switchover" <<<"pg_hactl switchover $*"
+    wait_for 60 "the cluster is healthy after a switchover" has_voters db1 3
+}
+
 # give_ssh_key HOST USER: all hosts have the same key for root.
 give_ssh_key() { do_on "$1" "a key for $2" <<<"cp -r /root/.ssh ~$2/ && chown -R $2: ~$2/.ssh"; }
 
@@ -30,10 +35,10 @@ END
 restore_cluster() {
     local host target restore
     primary_sql 'CREATE TABLE ledger AS SELECT 1 AS id'
-    job "switchover" switchover
+    switch_over
     primary_sql 'INSERT INTO ledger VALUES (2)'
     target=$(primary_sql 'SELECT now()')
-    job "switchover" switchover
+    switch_over
     primary_sql 'INSERT INTO ledger VALUES (3); DROP TABLE failover'
 
     host=$(standby)
@@ -66,7 +71,7 @@ has_stopped_member() { main_processes | grep -w 0; }
 replace_host() {
     local lost=db2
     do_on db1 "automatic removal" <<<"pg_hactl config set pg_ha.removal_timeout=10s"
-    [ "$(primary)" = $lost ] || job "switchover" "switchover --to $lost"
+    [ "$(primary)" = $lost ] || switch_over --to $lost
     on db1 pg_hactl invite >"$dir/invitation"
     kill -KILL "${booted[$lost]}"
     hosts+=(db4)
