@@ -171,6 +171,10 @@ std::string run_pgbackrest(const Repository &repository, const PgBackRestCall &c
     return ran.output;
 }
 
+bool pgbackrest_has_option(const std::string &command, const std::string &option) {
+    return os::run({find_program("pgbackrest"), "--no-config", "help", command, option}, os::Echo::off).status == 0;
+}
+
 std::string pgbackrest_version() { return os::run({find_program("pgbackrest"), "version"}, os::Echo::off).output; }
 
 std::string system_user_name() {

@@ -45,6 +45,8 @@ std::string pgbackrest_message(const std::string &output);
 // For an error that may be recorded, and is then shown to pg_monitor and over HTTP.
 std::string without_credentials(std::string text, const Repository &repository);
 
+bool pgbackrest_has_option(const std::string &command, const std::string &option);
+
 // The output of "pgbackrest version" on this host. Throws Failure if it is not installed.
 std::string pgbackrest_version();
 

@@ -245,6 +245,11 @@ void restore_files(const Repository &repository, const RestorePlan &plan, const 
     if (options.is_copy)
         call.arguments.insert(call.arguments.end(), {"--reset-link-map", "--reset-tablespace-map", "--no-link-all",
                                                      "--tablespace-map-all=" + server.directory() + "/tablespaces"});
+    // Newer versions would refuse the whole backup for one damaged page, which may only be that of an index.
+    if (pgbackrest_has_option("restore", "checksum-page-error"))
+        call.arguments.emplace_back("--no-checksum-page-error");
+    if (plan.backup.has_page_errors)
+        std::cerr << "WARNING:  backup " << plan.backup.label << " has pages with wrong checksums\n";
     call.arguments.emplace_back(os::entries(server.data_directory()).empty() ? "--no-delta" : "--delta");
     if (options.shows_progress)
         call.progress = "restoring backup " + plan.backup.label;
