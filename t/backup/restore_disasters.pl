@@ -45,7 +45,7 @@ $cluster->poll('london', 'SELECT 1', '1', 'the test can log in');
 $cluster->sql('london', "CREATE TABLESPACE space LOCATION '$dir/london_space'");
 $cluster->sql('london', 'CREATE TABLE ledger (id bigint, port int) TABLESPACE space');
 must('london', qw(backup setup --repository), $cluster->repository);
-$cluster->take_backup('london');
+$cluster->backup_now('london');
 mkdir "$dir/london_late" or die "mkdir: $!\n";
 $cluster->sql('london', "CREATE TABLESPACE late LOCATION '$dir/london_late'");
 $cluster->sql('london', 'CREATE TABLE late TABLESPACE late AS SELECT 7 AS id');
@@ -142,7 +142,7 @@ is($cluster->sql('london', 'SELECT ha_is_primary()'), 't', 'a new host is the pr
 is($cluster->rows('london'), '1 3 4', 'with all archived rows');
 is($cluster->sql('london', q{SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE spcname = 'space'}),
     "$dir/london_space", 'and the tablespaces at their paths');
-$cluster->take_backup('london');
+$cluster->backup_now('london');
 must('london', qw(backup verify));
 
 done_testing();

@@ -14,7 +14,7 @@ my $dir = $cluster->dir;
 my @cleanup = (qw(restore cleanup --yes), $cluster->member_command);
 $cluster->start_with_backups;
 $cluster->write_rows('london', 1);
-$cluster->take_backup('london');
+$cluster->backup_now('london');
 $cluster->write_rows('london', 2);
 my $time = $cluster->now('london');
 $cluster->write_rows('london', 3);

@@ -11,7 +11,7 @@ use Test::More;
 my $cluster = PgHaRestore->new(limit => 900);
 my $dir = $cluster->dir;
 $cluster->start_with_backups;
-$cluster->take_backup('london');
+$cluster->backup_now('london');
 $cluster->sql('london', q{UPDATE pg_extension SET extname = 'not_yet' WHERE extname = 'pg_ha'});
 my $before_extension = $cluster->now('london');
 $cluster->sql('london', q{UPDATE pg_extension SET extname = 'pg_ha' WHERE extname = 'not_yet'});

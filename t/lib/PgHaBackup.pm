@@ -82,10 +82,12 @@ sub run_section {
     return ($status, "$out$err");
 }
 
-# Returns the label.
+# Returns the label, once the present can be restored from that backup.
 sub backup_now {
     my ($self, $name, @arguments) = @_;
-    return decode_json($self->must_run($self->hactl_command($name, qw(backup now --json), @arguments)))->{label};
+    my $backup = decode_json($self->must_run($self->hactl_command($name, qw(backup now --json), @arguments)));
+    $self->until_true(10, 'the backup is in the past', sub { time >= $backup->{stop} + 1 });
+    return $backup->{label};
 }
 
 sub backups {

@@ -49,15 +49,6 @@ sub now {
     return $self->sql($name, 'SELECT clock_timestamp()');
 }
 
-# A time may be restored only from the second after a backup's end.
-sub take_backup {
-    my ($self, $primary) = @_;
-    $self->backup_now($primary, qw(--type full));
-    my $restorable = time + 2;
-    $self->until_true(10, 'the backup is in the past', sub { time >= $restorable });
-    return;
-}
-
 # Kills the primary, and returns its successor when all members are back.
 sub fail_over {
     my ($self, $primary) = @_;
@@ -72,7 +63,7 @@ sub fail_over {
 sub write_through_two_failovers {
     my ($self, $primary) = @_;
     $self->write_rows($primary, 1);
-    $self->take_backup($primary);
+    $self->backup_now($primary);
     $self->write_rows($primary, 2, 3);
     $primary = $self->fail_over($primary);
     $self->write_rows($primary, 4, 5);

@@ -335,7 +335,7 @@ TEST(Runtime, WatchesAndTheTimerWorkWithoutANetwork) {
     bool expired = false;
     n1.runtime.arm(begin + 10ms, [&] { early = true; });
     n1.runtime.arm(begin + 40ms, [&] { expired = true; }); // replaces
-    while (!expired)
+    while (!expired || ready < 3)
         n1.runtime.run_one();
     EXPECT_GE(n1.runtime.now() - begin, Duration(40ms));
     EXPECT_FALSE(early);
