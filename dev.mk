@@ -150,12 +150,13 @@ bench-scale: ## the same with 3 to 31 servers, with 100 GB and with 2,000 sessio
 	BUILD=$(abspath $(BUILD)) scripts/bench-failover --scale
 
 # Libraries for tests and measurements of the fence; never installed.
+MAGIC_FLAGS = -Wno-missing-field-initializers # for PG_MODULE_MAGIC of PostgreSQL 18, without shared/compat.hpp
 FENCE_MODULE = $(BUILD)/fence_module.so
 FENCE_OBJECTS = $(filter-out src/server/init.o, $(OBJS))
 .PHONY: fence-module bench-fence
 fence-module: $(FENCE_MODULE) $(BUILD)/late_write_module.so $(BUILD)/stubborn_module.so
 $(BUILD)/late_write_module.so $(BUILD)/stubborn_module.so: $(BUILD)/%.so: test/%.cpp
-	$(CXX) $(CXXFLAGS) $(CPPFLAGS) $(PG_CPPFLAGS) $(PG_CXXFLAGS) -fPIC -shared -o $@ $<
+	$(CXX) $(CXXFLAGS) $(CPPFLAGS) $(PG_CPPFLAGS) $(PG_CXXFLAGS) $(MAGIC_FLAGS) -fPIC -shared -o $@ $<
 $(FENCE_MODULE): test/fence_module.cpp $(FENCE_OBJECTS) $(ARCHIVES)
 	$(CXX) $(CXXFLAGS) $(CPPFLAGS) $(PG_CPPFLAGS) $(PG_CXXFLAGS) -MF $(BUILD)/fence_module.d -fPIC -shared \
 		-o $@ test/fence_module.cpp $(FENCE_OBJECTS) $(filter-out -Wl%,$(SHLIB_LINK))
@@ -164,13 +165,13 @@ $(FENCE_MODULE): test/fence_module.cpp $(FENCE_OBJECTS) $(ARCHIVES)
 .PHONY: older-server
 older-server: $(BUILD)/older_server.so
 $(BUILD)/older_server.so: test/older_server.cpp
-	$(CXX) $(CXXFLAGS) $(CPPFLAGS) $(PG_CXXFLAGS) -MF $(BUILD)/older_server.d -Isrc/server -fPIC -shared -o $@ $<
+	$(CXX) $(CXXFLAGS) $(CPPFLAGS) $(PG_CXXFLAGS) -MF $(BUILD)/older_server.d -Isrc/server $(MAGIC_FLAGS) -fPIC -shared -o $@ $<
 
 # A library with a resource manager of its own, for tests of the rejoin; never installed.
 .PHONY: rmgr-module
 rmgr-module: $(BUILD)/rmgr_module.so
 $(BUILD)/rmgr_module.so: test/rmgr_module.cpp
-	$(CXX) $(CXXFLAGS) $(CPPFLAGS) $(PG_CXXFLAGS) -MF $(BUILD)/rmgr_module.d -fPIC -shared -o $@ $<
+	$(CXX) $(CXXFLAGS) $(CPPFLAGS) $(PG_CXXFLAGS) -MF $(BUILD)/rmgr_module.d $(MAGIC_FLAGS) -fPIC -shared -o $@ $<
 
 bench-fence: ## nanoseconds that the fence costs one transaction, in a scratch server
 	scripts/bench-fence
