@@ -158,7 +158,7 @@ fence-module: $(FENCE_MODULE) $(BUILD)/late_write_module.so $(BUILD)/stubborn_mo
 $(BUILD)/late_write_module.so $(BUILD)/stubborn_module.so: $(BUILD)/%.so: test/%.cpp
 	$(CXX) $(CXXFLAGS) $(CPPFLAGS) $(PG_CPPFLAGS) $(PG_CXXFLAGS) $(MAGIC_FLAGS) -fPIC -shared -o $@ $<
 $(FENCE_MODULE): test/fence_module.cpp $(FENCE_OBJECTS) $(ARCHIVES)
-	$(CXX) $(CXXFLAGS) $(CPPFLAGS) $(PG_CPPFLAGS) $(PG_CXXFLAGS) -MF $(BUILD)/fence_module.d -fPIC -shared \
+	$(CXX) $(CXXFLAGS) $(CPPFLAGS) $(PG_CPPFLAGS) $(PG_CXXFLAGS) -MF $(BUILD)/fence_module.d $(MAGIC_FLAGS) -fPIC -shared \
 		-o $@ test/fence_module.cpp $(FENCE_OBJECTS) $(filter-out -Wl%,$(SHLIB_LINK))
 
 # A library for t/members/bootstrap.pl; never installed.
