@@ -54,11 +54,15 @@ public:
 
     [[nodiscard]] std::string of_member(std::size_t member) const { return own_ + "-" + std::to_string(member); }
 
-    // pgBackRest only warns of an option that it does not know.
-    void create_own() const {
-        const std::string warnings = run("stanza-create", {"--no-online", data_argument_}, own_, true);
-        if (!warnings.empty())
-            throw Failure("pgBackRest does not accept the options: " + pgbackrest_message(warnings));
+    // Returns pgBackRest's warnings.
+    [[nodiscard]] std::string create_own() const {
+        try {
+            return run("stanza-create", {"--no-online", data_argument_}, own_, true);
+        } catch (const PgBackRestError &error) {
+            throw Failure("this host cannot write to " + repository_.location() + ": " + error.what(),
+                          "Check the location and the credentials, and that the user " + system_user_name() +
+                              " may write there.");
+        }
     }
 
     [[nodiscard]] bool exists(const std::string &marker) const {
@@ -116,20 +120,12 @@ std::string exchange_markers(Cluster &cluster, const std::vector<Address> &membe
 void prove_shared_repository(Cluster &cluster, const std::vector<Address> &members, const Repository &repository,
                              const std::string &data_directory) {
     const Markers markers(repository, data_directory);
+    const std::string warnings = markers.create_own();
     std::string problems;
-    bool has_written = false;
     try {
-        markers.create_own();
-        has_written = true;
+        if (!warnings.empty()) // pgBackRest only warns of an option that it does not know
+            throw Failure("pgBackRest does not accept the options: " + pgbackrest_message(warnings));
         problems = exchange_markers(cluster, members, repository, markers);
-    } catch (const PgBackRestError &error) {
-        if (has_written) {
-            markers.remove_all();
-            throw;
-        }
-        throw Failure("this host cannot write to " + repository.location() + ": " + error.what(),
-                      "Check the location and the credentials, and that the user " + system_user_name() +
-                          " may write there.");
     } catch (const Failure &) {
         markers.remove_all();
         throw;
