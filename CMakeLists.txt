@@ -14,6 +14,12 @@ endif()
 set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1") # enough for a backtrace; all of -g takes the compiler a quarter longer
 add_compile_options(-Wall -Wextra -Werror=return-type -Werror=switch)
 
+# With ccache, a second clone or build directory reuses the objects of the first.
+find_program(ccache ccache)
+if(ccache AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${ccache})
+endif()
+
 # Several files of a folder are compiled as one: their headers cost more than they do.  So a name has one meaning in its folder.
 option(CMAKE_UNITY_BUILD "Compile several files as one; scripts/compile-commands turns it off" ON)
 

@@ -35,6 +35,9 @@ include $(PGXS)
 # Options of the compiler that built PostgreSQL, which an older one does not know.
 override CXXFLAGS := $(filter-out -fexcess-precision=standard,$(CXXFLAGS))
 override CFLAGS := $(filter-out -Wmissing-variable-declarations,$(CFLAGS))
+# As in CMakeLists.txt.
+CCACHE     := $(if $(shell command -v ccache),CCACHE_BASEDIR=$(CURDIR) CCACHE_NOHASHDIR=1 ccache)
+COMPILE.cc  = $(CCACHE) $(CXX) $(CXXFLAGS) $(CPPFLAGS) -c
 
 pg_ha--1.0.sql: test/1.0/interface.sql
 	cp $< $@
