@@ -5,7 +5,7 @@ BUILD      ?= build
 # One name for each file, or what depends on it is not seen.
 override BUILD := $(subst ^,,$(subst ^$(CURDIR)/,,^$(BUILD)))
 EXTENSION   = pg_ha
-DATA        = pg_ha--1.1.sql pg_ha--1.1--1.2.sql
+DATA        = pg_ha--1.1.sql pg_ha--1.1--1.2.sql pg_ha--1.2--1.3.sql
 DATA_built  = pg_ha--1.0.sql pg_ha--1.0--1.1.sql pg_ha--1.0--1.2.sql pg_ha--1.2.sql
 MODULE_big  = pg_ha
 SCRIPTS_built = $(BUILD)/pg_ha_rejoin $(BUILD)/pg_ha_webhook $(BUILD)/pg_hactl
@@ -45,7 +45,7 @@ pg_ha--1.0.sql: test/1.0/interface.sql
 pg_ha--1.0--1.1.sql: %: %.in pg_ha--1.1.sql
 	sed -E -e 's/^CREATE (FUNCTION|VIEW)/CREATE OR REPLACE \1/' -e '/^.echo/d' pg_ha--1.1.sql | sed -e '/^INTERFACE$$/{r /dev/stdin' -e 'd}' $< >$@
 
-# The SQL of 1.0 and 1.1 is frozen.  What 1.2 adds is written once, in pg_ha--1.1--1.2.sql.
+# The SQL up to 1.2 is frozen.  Later versions have only an update script, which PostgreSQL runs after pg_ha--1.2.sql.
 pg_ha--1.2.sql: pg_ha--1.1.sql pg_ha--1.1--1.2.sql
 	{ cat $<; echo; sed '/^.echo/d' pg_ha--1.1--1.2.sql; } >$@
 

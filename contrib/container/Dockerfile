@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# PostgreSQL 17 of Debian 13 with pg_ha.  In the root of the tree:  docker build -t pg_ha:1.2 -f contrib/container/Dockerfile .
+# PostgreSQL 17 of Debian 13 with pg_ha.  In the root of the tree:  docker build -t pg_ha:1.3 -f contrib/container/Dockerfile .
 # What to do with it: compose.yaml and kubernetes.yaml beside this file, and docs/deployment.md, "Containers".
 FROM debian:trixie-slim AS build
 WORKDIR /build/pg_ha

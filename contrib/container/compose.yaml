@@ -5,7 +5,7 @@
 # Writes:  psql postgresql://postgres@localhost:6432/postgres
 # Reads:   psql postgresql://postgres@localhost:6433/postgres
 x-image: &image
-  image: pg_ha:1.2
+  image: pg_ha:1.3
   build: {context: ../.., dockerfile: contrib/container/Dockerfile}
 
 x-server: &server
