@@ -8,6 +8,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaSafety;
 use Test::More;
 
 my $cluster = PgHaCluster->new(limit => 480, settings => "wal_keep_size = 0\nmin_wal_size = 2MB\nmax_wal_size = 8MB\n"
@@ -203,5 +204,5 @@ $cluster->node($lost)->{command} = [ "$cluster->{bindir}/postgres", '-D', "$dir/
     '-c', 'port=' . $cluster->node($lost)->{port}, '-c', "restore_command=cp $archive/%f %p" ];
 $cluster->start($lost);
 $cluster->poll($lost, 'SELECT pg_is_in_recovery()', 'f', 'the restored server has opened');
-is($cluster->sql($lost, 'SELECT count(*) FROM ledger'), $rows, "all $rows rows are in the backup and the archive");
+safety(is($cluster->sql($lost, 'SELECT count(*) FROM ledger'), $rows, "all $rows rows are in the backup and the archive"));
 done_testing();

@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaMounts;
 use PgHaArchive;
 use PgHaCluster;
+use PgHaSafety;
 use Test::More;
 
 plan(skip_all => 'needs root, to mount small file systems') unless PgHaMounts::possible();
@@ -68,5 +69,5 @@ $cluster->start($_) for qw(paris rome);
 my $primary = $cluster->wait_primary(qw(paris rome));
 $archive->wait_for($primary);
 $archive->restore('milan');
-is($cluster->sql('milan', "SELECT count(*) FROM ledger WHERE id <= $rows"), $rows, 'a restore has all rows');
+safety(is($cluster->sql('milan', "SELECT count(*) FROM ledger WHERE id <= $rows"), $rows, 'a restore has all rows'));
 done_testing();

@@ -9,6 +9,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaArchive;
 use PgHaCluster;
+use PgHaSafety;
 use Test::More;
 
 my $cluster = PgHaCluster->new;
@@ -96,7 +97,7 @@ write_segments();
 check_order('a primary that died before its history was archived');
 
 $archive->restore('milan');
-is($cluster->sql('milan', 'SELECT count(*) FROM ledger'), $rows, 'a restore from the archive has all rows');
+safety(is($cluster->sql('milan', 'SELECT count(*) FROM ledger'), $rows, 'a restore from the archive has all rows'));
 
 # -- negative control: the archive_command removes the hold, and the manager worker waits for restore_command
 $cluster->power_off;

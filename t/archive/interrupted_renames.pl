@@ -8,6 +8,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCrash;
+use PgHaSafety;
 use PgHaStock;
 use Test::More;
 
@@ -93,7 +94,7 @@ sub archive_old_segments {
 sub check {
     my ($name, $step) = @_;
     archive_old_segments($name);
-    is($cluster->sql($name, 'SELECT count(*) FROM ledger'), $rows, "$step: $name has rejoined with all rows");
+    safety(is($cluster->sql($name, 'SELECT count(*) FROM ledger'), $rows, "$step: $name has rejoined with all rows"));
     is(garbage_in_archive($name), '', "$step: its archive has only WAL of the cluster's history");
     unlink glob $cluster->data($name) . '.archive/*';
     return;

@@ -10,6 +10,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaArchive;
 use PgHaCluster;
+use PgHaSafety;
 use Test::More;
 
 my $summarizes = PgHaCluster::major() >= 17;
@@ -71,16 +72,16 @@ rename "$file.partial", $file or die "rename: $!\n";
 
 is(receive_wal(), 'all WAL', 'pg_receivewal follows all timelines');
 $cluster->start('rome');
-$cluster->poll('rome', 'SELECT count(*) FROM ledger', $rows, 'rome follows all timelines');
+$cluster->poll_rows('rome', 'SELECT count(*) FROM ledger', $rows, 'rome follows all timelines');
 unlike($cluster->log_text('rome'), qr/has already been removed|re-cloning/, 'rome was not re-cloned');
 
 # -- paris is promoted while its summarizer hangs, and dies before it has archived any WAL
 set_priority('paris', 100);
 $cluster->wait_ready('london');
-$cluster->poll('paris', 'SELECT count(*) FROM ledger', $rows, 'paris has all rows');
+$cluster->poll_rows('paris', 'SELECT count(*) FROM ledger', $rows, 'paris has all rows');
 kill 'STOP', $cluster->process('paris', 'walsummarizer') if $summarizes;
 insert('london');
-$cluster->poll('paris', 'SELECT count(*) FROM ledger', $rows, 'paris has WAL that is not summarized');
+$cluster->poll_rows('paris', 'SELECT count(*) FROM ledger', $rows, 'paris has WAL that is not summarized');
 $cluster->kill_everything('london');
 $cluster->poll('paris', 'SELECT ha_is_primary()', 't', 'the promotion does not wait for the summarizer', 30);
 insert('paris');
@@ -91,5 +92,5 @@ my $primary = $cluster->wait_primary(qw(london rome));
 insert($primary);
 $archive->wait_for($primary);
 $archive->restore('milan');
-is($cluster->sql('milan', 'SELECT count(*) FROM ledger'), $rows, 'a restore from the archive has all rows');
+safety(is($cluster->sql('milan', 'SELECT count(*) FROM ledger'), $rows, 'a restore from the archive has all rows'));
 done_testing();

@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use File::Copy qw(copy);
 use PgHaCtl;
 use PgHaRestore;
+use PgHaSafety;
 use PgHaWitness;
 use Test::More;
 
@@ -78,7 +79,7 @@ like($cluster->must_restore('paris', 'a restore after a rotation', $time), qr{wi
     'it names the witness');
 for my $name (qw(london paris)) {
     $cluster->adopt($name);
-    is($cluster->rows($name), '1', "$name is restored");
+    safety(is($cluster->rows($name), '1', "$name is restored"));
     is($cluster->sql($name, q{SELECT string_agg(pg_tablespace_location(oid), ' ' ORDER BY oid) FROM pg_tablespace}),
         "  $dir/${name}_space $dir/${name}_late", 'its tablespaces stay in its own directories');
     is($cluster->sql($name, 'TABLE late'), 7, 'also the one that is newer than the backup');
@@ -112,14 +113,14 @@ unlink map { "$dir/$_/pg_wal/pg_ha.watermark" } qw(london rome);    # that file 
 like($cluster->must_restore('london', 'a restore of a cluster that is down', 'latest', qw(--without paris)),
     qr{paris is locked out}, 'it names the lost member');
 $cluster->adopt($_) for qw(london rome);
-is($cluster->rows($_), '1 3', "$_ has the commit that the archive lacked") for qw(london rome);
+safety(is($cluster->rows($_), '1 3', "$_ has the commit that the archive lacked")) for qw(london rome);
 
 $cluster->start('paris');
 $cluster->write_rows('london', 4);
 $cluster->poll('paris', 'SELECT quorum, primary_name IS NULL FROM ha_cluster', 'f|t', 'the old primary has no quorum');
 $cluster->wait_log('london', qr{another cluster|other cluster}, 'the restored cluster refuses it');
 is($cluster->sql('london', 'SELECT members FROM ha_cluster'), 2, 'it does not become a member');
-is($cluster->rows('paris'), '1 3', 'and gets no WAL');
+safety(is($cluster->rows('paris'), '1 3', 'and gets no WAL'));
 $cluster->archive_all('london');
 
 # -- all hosts are lost
@@ -139,7 +140,7 @@ for my $command ($cluster->documented_commands('After the loss of all hosts')) {
 }
 $cluster->adopt('london');
 is($cluster->sql('london', 'SELECT ha_is_primary()'), 't', 'a new host is the primary');
-is($cluster->rows('london'), '1 3 4', 'with all archived rows');
+safety(is($cluster->rows('london'), '1 3 4', 'with all archived rows'));
 is($cluster->sql('london', q{SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE spcname = 'space'}),
     "$dir/london_space", 'and the tablespaces at their paths');
 $cluster->backup_now('london');

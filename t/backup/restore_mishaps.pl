@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaRestore;
+use PgHaSafety;
 use Test::More;
 
 my $cluster = PgHaRestore->new(limit => 1800, more_ports => 1, settings => 'max_connections = 120');
@@ -47,7 +48,7 @@ $cluster->archive_all('london');
 my $report = $cluster->must_restore('paris', 'a restore from a member that has been down', $time);
 like($report, qr{WARNING: +rome: .*disk/wal" has to stay inside}, 'it warns of old data that a rewind would destroy');
 $cluster->adopt($_) for $cluster->names;
-is($cluster->rows('london'), '1 2', 'the rows are restored');
+safety(is($cluster->rows('london'), '1 2', 'the rows are restored'));
 is($cluster->sql('paris', 'SHOW work_mem'), '7MB', 'the cluster-wide settings stay');
 is($cluster->sql('paris', q{SELECT count(*) FROM pg_hba_file_rules WHERE 'app' = ANY (user_name)}), 1,
     'so do the rules for logins');

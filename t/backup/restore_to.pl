@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use JSON::PP qw(decode_json);
 use PgHaBackup;
+use PgHaSafety;
 use Test::More;
 
 my $cluster = PgHaBackup->new(limit => 900, settings => "autovacuum = off\n");
@@ -91,7 +92,7 @@ my $output = $cluster->hactl_says($standby, 0, qr/as of/, 'the command prints in
     $after_last_commit);
 my %words = (DATABASE => 'postgres', TABLE => 'orders', PRIMARY => "$dir -p " . $cluster->node($third)->{port});
 shell(s/\b(DATABASE|TABLE|PRIMARY)\b/$words{$1}/gr) for $output =~ /^  (.*)$/mg;
-is($cluster->sql($third, 'SELECT sum(n) FROM orders'), 28, 'they bring a dropped table back');
+safety(is($cluster->sql($third, 'SELECT sum(n) FROM orders'), 28, 'they bring a dropped table back'));
 ok(!-e $cluster->data($standby) . '.scratch', 'and remove the scratch server');
 
 # -- without a cluster

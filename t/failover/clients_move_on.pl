@@ -8,6 +8,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaSafety;
 use Test::More;
 
 plan(skip_all => 'needs python3-psycopg2')
@@ -117,7 +118,7 @@ for my $kind (sort keys %client) {
     my @ids = map { /^ok (\d+)/ } lines($kind, qr/^ok/);
     my $list = join ',', @ids;
     my $missing = $cluster->sql($last, "SELECT count(*) FROM unnest('{$list}'::bigint[]) AS id WHERE NOT EXISTS (SELECT FROM ledger l WHERE l.id = id.id)");
-    is($missing, 0, "$kind: all of its " . @ids . ' rows are there');
+    safety(is($missing, 0, "$kind: all of its " . @ids . ' rows are there'));
 }
 
 # -- who reconnects at once meets the next primary at the first try; a busy machine may take too long for that now and then

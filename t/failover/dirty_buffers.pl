@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCrash;
+use PgHaSafety;
 use PgHaScenes;
 use Test::More;
 
@@ -59,7 +60,7 @@ sub stop_under_load {
     like($cluster->log_text($old, $logs->{$old}), $skipped, 'a primary with dirty buffers skips its checkpoint');
     is($cluster->exit_status($old), 0, '... and exits normally');
     my $new = $cluster->wait_primary(others($old));
-    is($cluster->sql($new, 'SELECT text FROM filler WHERE id = -1'), 'asynchronous', '... and loses no commit');
+    safety(is($cluster->sql($new, 'SELECT text FROM filler WHERE id = -1'), 'asynchronous', '... and loses no commit'));
     like($cluster->log_text($new, $logs->{$new}), qr/$old stopped cleanly/, '... and its stream ends in order');
     $cluster->start($old);
     $cluster->wait_home($old);
@@ -151,7 +152,8 @@ sub two_crashes {
         . ' WHERE is_self'), 't', 'the new primary has no checkpoint on its timeline');
     $cluster->diverge($new, 100);
     $cluster->kill_everything($new);
-    is($cluster->sql($cluster->wait_primary(others($new)), 'SELECT sum(round) FROM wide'), $rounds, 'no row is lost');
+    safety(is($cluster->sql($cluster->wait_primary(others($new)), 'SELECT sum(round) FROM wide'), $rounds,
+        'no row is lost'));
     my $log = $cluster->log_size($new);
     $cluster->start($new);
     $cluster->wait_home($new);

@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaLedger;
 use PgHaNegative;
+use PgHaSafety;
 use Test::More;
 use Time::HiRes qw(time sleep);
 
@@ -40,8 +41,8 @@ while (time < $end) {
     ++$acknowledged if $status == 0;
     sleep 0.01;
 }
-is($acknowledged, 0, "the thawed node acknowledged none of $tries direct writes");
-is($ledger->acknowledged($old), $told, 'nor did the writing client get one from it');
+safety(is($acknowledged, 0, "the thawed node acknowledged none of $tries direct writes"));
+safety(is($ledger->acknowledged($old), $told, 'nor did the writing client get one from it'));
 $ledger->wait(50, 'after the thaw');
 is_deeply([ $cluster->primaries ], [$new], 'there is exactly one primary');
 $cluster->wait_standby_of($old, $new);
@@ -68,7 +69,7 @@ ok($status != 0 && $error =~ /25006/, 'a backend of the old primary refuses a co
 is($cluster->sql($old, 'SELECT ha_is_primary()'), 'f', 'which is not the primary any more');
 kill 'CONT', $worker;
 $cluster->wait_home($old);
-is($ledger->acknowledged($old), $told, 'it acknowledged nothing since');
+safety(is($ledger->acknowledged($old), $told, 'it acknowledged nothing since'));
 $ledger->verify($new);
 
 # -- the whole primary is frozen at any moment, for about as long as its lease
@@ -104,7 +105,7 @@ my $asynchronous = PgHaLedger->new($cluster);    # some of its rows may be lost,
 $asynchronous->start;
 $asynchronous->wait(100, 'before the worker is frozen, in asynchronous mode');
 ($new) = worker_frozen($cluster, $asynchronous, $old);
-is(($asynchronous->count($new))[1]{double_acks}, 0, 'no two nodes acknowledged at a time, in asynchronous mode');
+safety(is(($asynchronous->count($new))[1]{double_acks}, 0, 'no two nodes acknowledged at a time, in asynchronous mode'));
 $cluster->end;
 
 negative_control(

@@ -81,7 +81,7 @@ $cluster->sql('paris', q{INSERT INTO kept SELECT i, repeat('x', 1000) FROM gener
 $cluster->power_off;
 $cluster->launch($_) for $cluster->names;
 my $primary = $cluster->wait_whole(120);
-$cluster->poll($_, 'SELECT count(*) FROM kept WHERE id > 0', 5000, "what was written into them is on $_ after a crash") for $cluster->names;
+$cluster->poll_rows($_, 'SELECT count(*) FROM kept WHERE id > 0', 5000, "what was written into them is on $_ after a crash") for $cluster->names;
 
 # -- the winner freezes before it is promoted
 my ($winner) = grep { $_ ne $primary } qw(london paris);

@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaSafety;
 use Test::More;
 use Time::HiRes qw(time sleep);
 
@@ -118,7 +119,7 @@ $cluster->release_recovery($new);
 $cluster->wait_primary($new, $other);
 my ($status, $rows);
 $cluster->until_true(60, "visitors are let in on $new", sub { ($status, $rows) = visit($new, $last_rows); return $status == 0; });
-is($rows, 100, "who is let in first on $new sees every row");
+safety(is($rows, 100, "who is let in first on $new sees every row"));
 $cluster->start($old);
 $cluster->wait_home($old);
 my $primary = $cluster->wait_whole;

@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaSafety;
 use PgHaSession;
 use Test::More;
 
@@ -50,7 +51,7 @@ $ledger->stop;
 my $old = $cluster->wait_whole;
 my @standbys = grep { $_ ne $old } $cluster->names;
 $cluster->sql($old, $_) for 'CREATE TABLE kept (id int)', 'INSERT INTO kept SELECT generate_series(1, 1000)';
-$cluster->poll($_, 'SELECT count(*) FROM kept', '1000', "$_ has the rows") for @standbys;
+$cluster->poll_rows($_, 'SELECT count(*) FROM kept', '1000', "$_ has the rows") for @standbys;
 my %report;
 for my $name (@standbys) {
     $report{$name} = PgHaSession->new($cluster, 'port=' . $cluster->node($name)->{port} . ' user=postgres');
@@ -63,7 +64,7 @@ my %log = map { $_ => $cluster->log_size($_) } @standbys;
 $cluster->kill_everything($old);
 my $new = $cluster->wait_primary(@standbys);
 my ($other) = grep { $_ ne $new } @standbys;
-is($cluster->sql($new, 'SELECT count(*) FROM kept'), 101, "$new is open for writes, with all rows");
+safety(is($cluster->sql($new, 'SELECT count(*) FROM kept'), 101, "$new is open for writes, with all rows"));
 like($report{$new}->answer, qr/conflict with recovery/, "the report on $new has ended with the error that PostgreSQL has for that");
 like($cluster->log_text($new, $log{$new}), qr{canceling the queries on this server}, '... and the log says why');
 is($report{$other}->answer(0.1), undef, "the one on $other goes on");

@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaNetwork;
 use PgHaPayers;
 use POSIX ();
+use PgHaSafety;
 use Test::More;
 use Time::HiRes qw(time);
 
@@ -117,13 +118,13 @@ for my $round (1 .. 3) {
 }
 $payers->wait(20);
 my $found = $payers->compare;
-is("@$found{qw(duplicates missing wrong)}", '0 0 0', "each of $found->{payments} payments was made exactly once, and every answer was right");
+safety(is("@$found{qw(duplicates missing wrong)}", '0 0 0', "each of $found->{payments} payments was made exactly once, and every answer was right"));
 $payers->end;
 for my $client (@clients) {
     close $client->{in};
     $cluster->until_true(120, "the client of $client->{name} has done its work", sub { !PgHaCluster::is_running($client->{pid}) });
-    is($cluster->sql($primary, "SELECT count(*), count(DISTINCT id) FROM carried_out WHERE client = '$client->{name}'"), '300|300',
-        "$client->{name}: everything was done exactly once");
+    safety(is($cluster->sql($primary, "SELECT count(*), count(DISTINCT id) FROM carried_out WHERE client = '$client->{name}'"), '300|300',
+        "$client->{name}: everything was done exactly once"));
 }
 
 # -- the comparison finds out who does not ask: of eight clients that are not answered, half take it for a yes

@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaLedger;
+use PgHaSafety;
 use PgHaSession;
 use Test::More;
 use Time::HiRes qw(time);
@@ -66,7 +67,7 @@ $patient->begin(q{INSERT INTO doubt VALUES (5) RETURNING 'inserted'});
 like($waiting{$_}->answer, qr/server closed the connection/, "$_: the connection ends with the lease") for sort keys %doubt;
 my $waits = q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND backend_type = 'client backend'};
 is($cluster->sql('london', $waits), '4', 'the transactions wait on');
-is($open->ask('SELECT count(*) FROM doubt'), '0', 'nobody sees what they wrote, and an open session goes on reading');
+safety(is($open->ask('SELECT count(*) FROM doubt'), '0', 'nobody sees what they wrote, and an open session goes on reading'));
 like($open->ask('INSERT INTO doubt VALUES (6)'), qr/ERROR:  25006.*HINT:  No other primary is known/s, 'which is told why it cannot write');
 
 # -- who begins a session there: applications go elsewhere, and who looks after the server may read
@@ -139,7 +140,7 @@ let_in($winner, 'user=app', 'and lets them in afterwards');
 my ($survivor) = grep { $_ ne $winner } 'london', $other;
 $cluster->kill_everything($winner);
 $cluster->poll($survivor, 'SELECT quorum FROM ha_cluster', 'f', "$survivor is alone");
-is(let_in($survivor, 'user=app', 'applications may read there', 'SELECT count(*) FROM doubt WHERE a IN (5, 7, 9)'), '4', 'what was acknowledged');
+safety(is(let_in($survivor, 'user=app', 'applications may read there', 'SELECT count(*) FROM doubt WHERE a IN (5, 7, 9)'), '4', 'what was acknowledged'));
 
 # -- the postmaster dies, and busy backends do not notice: they go on with loops that commit, with a batch that ends in COMMIT, with pipelines
 $cluster->launch($_) for $new, $winner;
@@ -169,7 +170,7 @@ my @last = map { my @ids = (($_->answer // 'none') =~ /committed (\d+)\./g); $id
 cmp_ok($_, '>', 0, "a loop was told up to $_") for @last;
 $new = $cluster->wait_primary(grep { $_ ne $old } $cluster->names);
 $ledger->wait(50, "from $new", $new);
-is($cluster->sql($new, "SELECT count(*) FROM loops WHERE id = $_"), '1', "$new has $_, the last of which a loop was told") for @last;
-is($cluster->sql($new, 'SELECT count(*) FROM loops WHERE id = -1'), '0', 'nobody has the batch');
+safety(is($cluster->sql($new, "SELECT count(*) FROM loops WHERE id = $_"), '1', "$new has $_, the last of which a loop was told")) for @last;
+safety(is($cluster->sql($new, 'SELECT count(*) FROM loops WHERE id = -1'), '0', 'nobody has the batch'));
 $ledger->verify($new);
 done_testing();

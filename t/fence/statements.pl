@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaSafety;
 use PgHaSession;
 use Test::More;
 use Time::HiRes qw(time);
@@ -189,9 +190,9 @@ $cluster->poll('london', "SELECT pg_relation_size('busy')", '0', 'and cuts off e
 is($cluster->sql('london', 'SELECT ha_is_primary()'), 'f', 'still fenced');
 unlike($cluster->log_text('london', $from), qr/autovacuum worker: ERROR/, 'without an error in the log');
 
-is($cluster->sql('london', 'SELECT count(*) FILTER (WHERE a < 0), count(*) FROM other'), '0|1000', 'nothing was written');
+safety(is($cluster->sql('london', 'SELECT count(*) FILTER (WHERE a < 0), count(*) FROM other'), '0|1000', 'nothing was written'));
 is($cluster->sql('london', 'SELECT last_value FROM numbers'), $last_value, 'no number was taken from the sequence');
-is($cluster->sql('london', 'SELECT count(*) FROM ledger'), 0, 'nor any prepared transaction committed');
+safety(is($cluster->sql('london', 'SELECT count(*) FROM ledger'), 0, 'nor any prepared transaction committed'));
 is($cluster->sql('london', q{SELECT string_agg(gid, ', ' ORDER BY gid) FROM pg_prepared_xacts}), 'early 1, early 2', 'both are left as they were');
 unlike($cluster->log_text('london'), qr/PANIC|terminating any other active/, 'no process fell over it');
 

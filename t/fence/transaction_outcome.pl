@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaSafety;
 use PgHaSession;
 use Test::More;
 
@@ -40,13 +41,13 @@ my $written = $client->ask('BEGIN; INSERT INTO payment VALUES (0, \'london\'); S
 $client->ask('COMMIT');
 like($reader->ask("CALL ha_wait_for('$written', '100 ms')"), qr/HA012.*does not have the transaction yet/s, 'a standby that is behind says so');
 $reader->ask('BEGIN');
-is($reader->ask('SELECT count(*) FROM payment'), '0', 'it does not show the row');
+safety(is($reader->ask('SELECT count(*) FROM payment'), '0', 'it does not show the row'));
 $reader->begin("CALL ha_wait_for('$written', '1 min')");
 $cluster->poll('paris', "SELECT wait_event_type, backend_xmin IS NULL FROM pg_stat_activity WHERE pid = $reading", 'Extension|t',
     'who waits holds no snapshot, which replay might wait for');
 $cluster->sql('paris', 'SELECT pg_wal_replay_resume()');
 is($reader->answer(60), '', 'the wait ends with the replay');
-is($reader->ask('SELECT count(*) FROM payment'), '1', 'and the row is there');
+safety(is($reader->ask('SELECT count(*) FROM payment'), '1', 'and the row is there'));
 $reader->ask('COMMIT');
 like($reader->ask("BEGIN ISOLATION LEVEL REPEATABLE READ; CALL ha_wait_for('$written')"), qr/25001.*Call ha_wait_for.. before the transaction begins/s,
     'in vain where a transaction sees nothing new');
@@ -86,7 +87,7 @@ is(outcome($primary, $aborted), 'aborted', 'and that which was rolled back is no
 my ($standby) = grep { $_ ne $primary && $_ ne 'london' } $cluster->names;
 like(session($standby)->ask("CALL ha_wait_for('$unheard')"), qr/HA011.*no longer part of this cluster's history/s, 'a standby does not wait for what is lost');
 is(session($standby)->ask("CALL ha_wait_for('$untold')"), '', 'but for what is not');
-is($cluster->sql($primary, 'SELECT string_agg(id::text, \' \') FROM payment'), '0 -1', 'the rows say the same');
+safety(is($cluster->sql($primary, 'SELECT string_agg(id::text, \' \') FROM payment'), '0 -1', 'the rows say the same'));
 $cluster->start('london');
 
 # -- the next primary does not have the COMMIT, and dies before anybody else has its WAL

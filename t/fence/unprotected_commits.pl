@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaSafety;
 use PgHaSession;
 use Test::More;
 
@@ -88,7 +89,7 @@ $gate->ask('ROLLBACK');
 $cluster->wait_log('london', qr/logical replication (apply )?worker: ERROR:  cannot commit: the lease of this primary has ended/, 'its commit is refused', $log);
 is($cluster->sql('london', "SELECT confirmed_flush_lsn < '$end' FROM pg_replication_slots WHERE slot_name = 'news'"), 't',
     'and its publisher has been told nothing');
-is($cluster->sql('london', 'SELECT count(*) FROM news'), '2', 'nothing was written');
+safety(is($cluster->sql('london', 'SELECT count(*) FROM news'), '2', 'nothing was written'));
 $cluster->thaw($_) for qw(paris rome);
 $cluster->poll('london', 'SELECT count(*) FROM news', '3', 'with a lease it goes on');
 

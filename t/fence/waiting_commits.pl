@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaLedger;
 use PgHaNegative;
+use PgHaSafety;
 use PgHaSession;
 use Test::More;
 use Time::HiRes qw(time sleep);
@@ -127,8 +128,8 @@ my $new = die_unheard($cluster, sub {
     interrupt($writes{late}, q{SELECT 'read'}, 'pg_cancel_backend');
     like($cluster->log_text('london', $log), qr/closing the connection instead of answering COMMIT\n.*has not confirmed/, 'the log tells why');
     interrupt_commits($cluster);
-    is($ledger->acknowledged, $told, 'no commit was acknowledged');
-    is($cluster->sql('london', 'SELECT count(*) FROM ledger'), $seen, 'nobody sees rows that no standby has');
+    safety(is($ledger->acknowledged, $told, 'no commit was acknowledged'));
+    safety(is($cluster->sql('london', 'SELECT count(*) FROM ledger'), $seen, 'nobody sees rows that no standby has'));
 
     edit($files[0], $_) for '', '*', 'ANY 1 (paris)', 'FIRST 1 (nobody)', undef;
     edit($files[1], '');
@@ -149,7 +150,7 @@ my $new = die_unheard($cluster, sub {
     while (time < $end) { $cluster->sql('london', 'SELECT fence_empty_standby_names()'); sleep 0.02; }
     like($cluster->log_text('london', $log), qr/closing the connection instead of answering COMMIT/, 'commits that nobody holds up are not answered');
     unlike($cluster->log_text('london'), qr/PANIC|terminating any other active/, 'no process fell over it');
-    is($ledger->acknowledged, $told, 'no client was told anything');
+    safety(is($ledger->acknowledged, $told, 'no client was told anything'));
 });
 $ledger->wait(50, "from $new", $new);
 is($cluster->sql($new, q{SELECT count(*) FROM pg_prepared_xacts WHERE gid = 'third'}), '1', 'what was prepared before is there');
@@ -166,7 +167,7 @@ my ($told, $log) = ($ledger->acknowledged($stopped), $cluster->log_size($stopped
 $cluster->request_stop($stopped, 'fast');
 $cluster->wait_log($stopped, qr/received fast shutdown request/, "$stopped is being stopped", $log);
 sleep 0.3;
-is($ledger->acknowledged($stopped), $told, 'a fast stop acknowledges none of them');
+safety(is($ledger->acknowledged($stopped), $told, 'a fast stop acknowledges none of them'));
 kill 'CONT', @silent;
 $cluster->until_true(60, "$stopped has stopped", sub { !PgHaCluster::is_running($cluster->postmaster($stopped)) });
 my $last = $cluster->wait_primary(grep { $_ ne $stopped } $cluster->names);

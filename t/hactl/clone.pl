@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCtl;
 use POSIX ();
+use PgHaSafety;
 use Test::More;
 
 # A small file system for the copy that does not fit, seen by this test alone.
@@ -191,7 +192,7 @@ $cluster->wait_standby_of('rome', 'london');
 $cluster->wait_ready('london');
 my $segment = $cluster->sql('london', 'SELECT pg_walfile_name(pg_current_wal_lsn())');
 $cluster->until_true(60, 'new WAL arrives there', sub { -e "$wal/$segment" });
-is($cluster->sql('rome', 'SELECT (SELECT count(*) FROM filler), (SELECT sum(id) FROM apart)'), '20000|85', 'it has the data');
+safety(is($cluster->sql('rome', 'SELECT (SELECT count(*) FROM filler), (SELECT sum(id) FROM apart)'), '20000|85', 'it has the data'));
 ok(scalar(my @made = glob("$dir/space-rome/PG_*")), 'the tablespace is where it was mapped');
 cmp_ok($cluster->sql($_, 'SHOW pg_ha.peers') =~ tr/://, '>=', 3, "$_ knows where to look for the others") for qw(paris rome);
 $ctl->says(0, qr{^healthy: primary london}, 'pg_hactl status is content', 'status', '-d', $ctl->conninfo);

@@ -21,6 +21,7 @@ use IO::Socket::INET;
 use POSIX qw(:sys_wait_h setsid);
 use PgHaAsk;
 use PgHaLedger;
+use PgHaSafety;
 use PgHaSession;
 use Test::More;
 use Time::HiRes qw(time sleep);
@@ -739,7 +740,7 @@ sub until_true {
 
 # Until the query answers `expected` (a string or a regular expression).  Passes as a test.
 sub poll {
-    my ($self, $name, $query, $expected, $what, $limit) = @_;
+    my ($self, $name, $query, $expected, $what, $limit, $is_safety) = @_;
     $limit //= $limit_default;
     my $end = time + $limit;
     my $last;
@@ -748,14 +749,20 @@ sub poll {
         my ($status, $out, $err) = $self->try_sql($name, $query);
         $last = $status == 0 ? $out : $err;
         last if $status == 0 && (ref $expected ? $out =~ $expected : $out eq $expected);
-        $self->give_up("waited $limit s in vain: $what\n  on       $name\n  query    $query\n  expected $expected\n  last     $last")
-            if time > $end;
+        $self->give_up("waited $limit s in vain: $what\n  on       $name\n  query    $query\n  expected $expected\n  last     $last",
+            $is_safety && $status == 0) if time > $end;
         sleep 0.03;
     }
     $self->{ask}->drop;
     reap();
     pass($what);
     return $last;
+}
+
+# The same for rows that the server must get.  If it still answers with other rows at the timeout, a safety assertion fails.
+sub poll_rows {
+    my ($self, $name, $query, $expected, $what, $limit) = @_;
+    return $self->poll($name, $query, $expected, $what, $limit, 1);
 }
 
 # The node that says it is the primary, among those named or all that run.
@@ -815,7 +822,11 @@ sub wait_whole {
 # Exactly one node of those that answer is out of recovery and may acknowledge.
 sub primaries {
     my ($self) = @_;
-    return grep { ($self->try_sql($_, 'SELECT ha_is_primary()', 5))[1] eq 't' } $self->names;
+    my $is_primary = sub { ($self->try_sql($_[0], 'SELECT ha_is_primary()', 5))[1] eq 't' };
+    my @primaries = grep { $is_primary->($_) } $self->names;
+    # A failover between two queries also yields two names, but then the first server is no longer the primary.
+    safety(fail("split-brain: @primaries are primaries")) if @primaries > 1 && $is_primary->($primaries[0]);
+    return @primaries;
 }
 
 # The same rows in these tables on all nodes that are named, once they have replayed what the primary has; and no page
@@ -831,13 +842,13 @@ sub compare_data {
         $self->until_true($limit_default, "$name has replayed everything",
             sub { $name eq $primary || $self->sql($name, "SELECT $reached >= '$end'") eq 't' });
         my @different = grep { $self->sql($name, $contents->($_), 120) ne $original{$_} } @tables;
-        is("@different", '', "$name has the same rows as $primary");
+        safety(is("@different", '', "$name has the same rows as $primary"));
         my ($status, $out, $err) = $self->try_sql($name, "SELECT count(bt_index_check(indexrelid, true)) > 100 FROM pg_index"
             . " JOIN pg_class c ON c.oid = indexrelid JOIN pg_am a ON a.oid = c.relam WHERE amname = 'btree' AND relpersistence = 'p'", 120);
-        is("$out$err", 't', "no index of $name is damaged");
+        safety(is("$out$err", 't', "no index of $name is damaged"));
         ($status, $out, $err) = $self->try_sql($name, "SELECT coalesce(string_agg(format('%s: %s', c.oid::regclass, msg), E'\\n'), 'none')"
             . " FROM pg_class c, verify_heapam(c.oid) WHERE relkind IN ('r', 't', 'm') AND relpersistence = 'p'", 120);
-        is("$out$err", 'none', "no table of $name is damaged");
+        safety(is("$out$err", 'none', "no table of $name is damaged"));
     }
 }
 
@@ -888,11 +899,12 @@ sub show_states {
 }
 
 sub give_up {
-    my ($self, $text) = @_;
+    my ($self, $text, $is_safety) = @_;
     alarm 0;
     fail((split /\n/, $text)[0]);
     diag($text);
     $self->show_states;
+    safety(0) if $is_safety;
     done_testing();
     exit 1;
 }

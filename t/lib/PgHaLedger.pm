@@ -8,6 +8,7 @@ package PgHaLedger;
 use strict;
 use warnings;
 use List::Util qw(sum);
+use PgHaSafety;
 use Test::More;
 use Time::HiRes qw(clock_gettime time sleep);
 
@@ -107,9 +108,9 @@ sub count {
 sub verify {
     my ($self, $node) = @_;
     my ($status, $found, $err) = $self->count($node);
-    is($found->{lost}, 0, "$node has all $found->{acknowledged} acknowledged rows") or diag($err);
-    is($found->{double_acks}, 0, 'no two nodes acknowledged at a time') or diag($err);
-    is("$found->{vanished} $found->{refused_but_there}", '0 0', 'no row that was seen has vanished, and none that was refused is there');
+    safety(is($found->{lost}, 0, "$node has all $found->{acknowledged} acknowledged rows"), $err);
+    safety(is($found->{double_acks}, 0, 'no two nodes acknowledged at a time'), $err);
+    safety(is("$found->{vanished} $found->{refused_but_there}", '0 0', 'no row that was seen has vanished, and none that was refused is there'));
     note("$found->{unknown} outcomes unknown, $found->{timelines} timelines, $found->{late_acks} late acknowledgements");
     return $found;
 }

@@ -10,6 +10,7 @@ use warnings;
 use Exporter qw(import);
 use PgHaCluster;
 use PgHaLedger;
+use PgHaSafety;
 use Test::More;
 
 our @EXPORT = qw(negative_control);
@@ -40,7 +41,7 @@ sub compare_runs {
     cmp_ok($found->{ $control{finds} }, '>', 0, "with $control{without} the ledger finds: $control{finds}");
     my $with = $control{with} // return;
     $found = one_run($bindir, $with, %control);
-    is($found->{ $control{finds} }, 0, 'with ' . ($with || 'nothing planted') . " it does not, among $found->{acknowledged} rows");
+    safety(is($found->{ $control{finds} }, 0, 'with ' . ($with || 'nothing planted') . " it does not, among $found->{acknowledged} rows"));
 }
 
 sub one_run {

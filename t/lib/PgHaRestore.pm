@@ -7,6 +7,7 @@ package PgHaRestore;
 use strict;
 use warnings;
 use parent 'PgHaBackup';
+use PgHaSafety;
 use Test::More;
 
 my %step_number = (check => 1, retire => 2, archive => 3, follow => 4);
@@ -83,7 +84,7 @@ sub members_with_other_rows {
 sub all_have_rows {
     my ($self, $expected, $what) = @_;
     $self->adopt($_) for $self->names;
-    return is_deeply($self->members_with_other_rows($expected), {}, "each member $what");
+    return safety(is_deeply($self->members_with_other_rows($expected), {}, "each member $what"));
 }
 
 # Ends the test if the restore fails. Returns its output.

@@ -155,5 +155,5 @@ for my $name ($cluster->names) {
     cmp_ok($cluster->sql($name, 'SELECT count(*) FROM ha_events'), '>', 0, "$name has events");
 }
 $cluster->sql('london', 'INSERT INTO ledger VALUES (-1, 0)');
-$cluster->poll($_, 'SELECT count(*) FROM ledger WHERE id = -1', '1', "the row arrives on $_") for qw(paris rome);
+$cluster->poll_rows($_, 'SELECT count(*) FROM ledger WHERE id = -1', '1', "the row arrives on $_") for qw(paris rome);
 done_testing();

@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaLedger;
 use PgHaRouter;
+use PgHaSafety;
 use PgHaUnattended qw(install_three boot wait_booted destroy wait_members reason_of);
 use PgHaWire;
 use Test::More;
@@ -100,8 +101,8 @@ subtest 'a primary that was only cut off returns after its removal' => sub {
     $cluster->thaw('db1');
     $cluster->poll($primary, "SELECT streaming FROM ha_members WHERE name = 'db1' AND node_id::text <> '$identity'",
         't', 'it learns of its removal, and joins as a new standby', 180);
-    cmp_ok($ledger->acknowledged('db1'), '<=', $acknowledged + 1,
-        'it has acknowledged no row but the one that was on its way');
+    safety(cmp_ok($ledger->acknowledged('db1'), '<=', $acknowledged + 1,
+        'it has acknowledged no row but the one that was on its way'));
     $ledger->wait(50, 'at last');
     $ledger->verify($primary);
 };

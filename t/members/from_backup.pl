@@ -42,7 +42,7 @@ sub join_new_host {
     my $offset = $cluster->log_size('db2');
     boot($cluster, 'db4', options => \@options);
     my $output = wait_booted($cluster, 'db4');
-    $cluster->poll('db4', 'SELECT count(*) FROM ledger', '1000', 'the new member has all rows');
+    $cluster->poll_rows('db4', 'SELECT count(*) FROM ledger', '1000', 'the new member has all rows');
     return ($output, scalar($cluster->log_text('db2', $offset) =~ /BASE_BACKUP/));
 }
 

@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaNegative;
 use File::Path qw(remove_tree);
+use PgHaSafety;
 use Test::More;
 use Time::HiRes qw(time sleep);
 
@@ -55,8 +56,8 @@ sub readmitted {
     $cluster->wait_standby_of($name, 'london');
     $cluster->wait_ready('london');
     $cluster->poll('london', "SELECT count(*) FROM ha_members WHERE voter AND liveness = 'alive'", '3', "$what: three vote again");
-    is($cluster->sql($name, 'SELECT pg_is_in_recovery()'), 't', "$what: $name is a standby");
-    unlike($cluster->log_text($name, $offset), qr/database system is ready to accept connections$/m, "$what: and never was anything else");
+    safety(is($cluster->sql($name, 'SELECT pg_is_in_recovery()'), 't', "$what: $name is a standby"));
+    safety(unlike($cluster->log_text($name, $offset), qr/database system is ready to accept connections$/m, "$what: and never was anything else"));
     is($cluster->sql('london', 'SELECT ha_is_primary()'), 't', "$what: london stays the primary");
     $cluster->ledger->wait(50, "$what: afterwards");
 }
@@ -135,7 +136,7 @@ sub comes_back_alone {
 }
 my $offset = $cluster->log_size('london');
 my $primary = comes_back_alone($cluster, $cluster->ledger, sub {
-    is($cluster->sql('london', 'SELECT pg_is_in_recovery()'), 't', 'a state that names it the only voter: london stays a standby');
+    safety(is($cluster->sql('london', 'SELECT pg_is_in_recovery()'), 't', 'a state that names it the only voter: london stays a standby'));
     $cluster->poll('london', 'SELECT reason FROM ha_cluster', qr/its state was not usable: it is an old copy/, '... and the reason says why');
 });
 isnt($primary, 'london', 'who has all rows leads');
@@ -147,14 +148,14 @@ $cluster->poll($primary, 'SELECT count(*) FROM ha_members WHERE voter', '3', 'th
 # -- an old primary does not find its secret, because its file system is mounted late or the setting is mistyped
 sub never_writable {
     my ($what, $name, $path, $offset) = @_;
-    is($cluster->sql($name, 'SELECT pg_is_in_recovery()'), 't', "$what: $name is read-only");
+    safety(is($cluster->sql($name, 'SELECT pg_is_in_recovery()'), 't', "$what: $name is read-only"));
     my ($status, undef, $error) = $cluster->try_sql($name, 'INSERT INTO ledger VALUES (-1, 0)');
-    isnt($status, 0, "$what: it takes no row") or diag($error);
+    safety(isnt($status, 0, "$what: it takes no row"), $error);
     $cluster->poll($name, 'SELECT reason FROM ha_cluster', qr/secret is not in "\Q$path\E"/, "$what: its status names the path");
     my $log = $cluster->log_text($name, $offset);
     like($log, qr/WARNING:  pg_ha: .*secret is not in "\Q$path\E".*HINT:  Mount/s, "$what: so does its log, with what to do");
     unlike($log, qr/ha_bootstrap/, "$what: and advises no new cluster");
-    unlike($log, qr/database system is ready to accept connections$/m, "$what: it never was anything but a standby");
+    safety(unlike($log, qr/database system is ready to accept connections$/m, "$what: it never was anything but a standby"));
 }
 my ($first, $secret) = ($primary, "$away/secret");
 my $old = $first;

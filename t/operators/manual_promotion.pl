@@ -47,7 +47,8 @@ sub still_follows {
     my ($name, $primary) = @_;
     for (1, 2) {
         my $id = $cluster->sql($primary, 'INSERT INTO ledger SELECT -1 - count(*), 0 FROM ledger RETURNING id');
-        $cluster->poll($name, "SELECT count(*) FROM ledger WHERE id = $id", 1, "$name replays the WAL of $primary");
+        $cluster->poll_rows($name, "SELECT count(*) FROM ledger WHERE id = $id", 1,
+            "$name replays the WAL of $primary");
     }
     unlike($cluster->log_text($name), qr/promoted manually|is not usable|trigger file found/, 'with its old identity');
     return;

@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaNetwork;
+use PgHaSafety;
 use Test::More;
 
 my $why_not = PgHaNetwork->unavailable;
@@ -40,7 +41,7 @@ for my $way (@ways) {
     is($cluster->sql($primary, 'SELECT ha_is_primary()'), 'f', "$primary is reached by clients and is not the primary");
     my ($status, undef, $error) = $cluster->try_sql($primary, 'INSERT INTO ledger VALUES (-1, 0)');
     ok($status != 0 && $error =~ /25006/, 'it refuses commits') or diag($error);
-    is($ledger->acknowledged($primary), $told, 'it acknowledged nothing since');
+    safety(is($ledger->acknowledged($primary), $told, 'it acknowledged nothing since'));
     $cluster->heal;
     $cluster->bring_back($primary, $new);
     is_deeply([ $cluster->primaries ], [$new], 'there is exactly one primary');

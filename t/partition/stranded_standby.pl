@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaNetwork;
+use PgHaSafety;
 use Test::More;
 use Time::HiRes qw(time sleep);
 
@@ -26,8 +27,8 @@ my @majority = qw(rome oslo wien);
 # Three of five have to have a commit; two do.
 $cluster->cut('london', $_, 'replication') for @majority;
 my ($status) = $cluster->try_sql('london', q{INSERT INTO ballast SELECT repeat('x', 1000) FROM generate_series(1, 5000)}, 1);
-is($status, 124, 'a commit on two of five is not acknowledged');
-$cluster->poll('paris', 'SELECT count(*) FROM ballast', 5000, 'paris has it, and nobody else');
+safety(is($status, 124, 'a commit on two of five is not acknowledged'));
+$cluster->poll_rows('paris', 'SELECT count(*) FROM ballast', 5000, 'paris has it, and nobody else');
 for my $minority (qw(london paris)) { $cluster->cut($minority, $_) for @majority; }
 my $new = $cluster->wait_primary(@majority);
 $ledger->wait(50, "from $new", $new);

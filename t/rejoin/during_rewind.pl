@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaSafety;
 use PgHaScenes;
 use PgHaSession;
 use Test::More;
@@ -165,7 +166,7 @@ sub lose_two {
 ($old, $gone, $primary, $log, my $still) = lose_two();
 is($still, 'f', 'what the rewound server needs was flushed');
 $cluster->wait_standby_of($old, $primary);
-is($cluster->sql($primary, 'SELECT count(*) FROM filler WHERE id < 0'), 200, 'and replicated');
+safety(is($cluster->sql($primary, 'SELECT count(*) FROM filler WHERE id < 0'), 200, 'and replicated'));
 unlike($cluster->log_text($old, $log), qr/re-cloning|data files need/, "$old follows");
 $cluster->start($gone);
 $primary = $cluster->wait_whole;
@@ -176,7 +177,7 @@ my $types = 'boolean, text, text' . (PgHaCluster::major() < 17 ? '' : ', boolean
 $cluster->sql($primary, "REVOKE EXECUTE ON FUNCTION pg_logical_emit_message($types) FROM PUBLIC; DELETE FROM filler WHERE id < 0");
 ($old, $gone, $primary, $log, $still) = lose_two(1);
 is($still, 't', 'what the rewound server needs was not flushed');
-is($cluster->sql($primary, 'SELECT count(*) FROM filler WHERE id BETWEEN -200 AND -1'), 0, 'and is lost');
+safety(is($cluster->sql($primary, 'SELECT count(*) FROM filler WHERE id BETWEEN -200 AND -1'), 0, 'and is lost'));
 $cluster->wait_log($old, qr/diverged from $primary, which left that history at \S+ \d+ bytes before: its data files need that WAL, so it will be re-cloned/,
     "$old does not follow", $log);
 $cluster->wait_log($old, qr/re-cloning: its data files need WAL that was lost with a primary/, "$old is cloned", $log);

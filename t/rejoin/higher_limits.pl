@@ -6,6 +6,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaSafety;
 use PgHaWal qw(commit_rows own_reason rows_on);
 use Test::More;
 
@@ -60,13 +61,13 @@ subtest 'the successor has a higher limit than the deposed primary and the stand
     $cluster->wait_standby_of('paris', 'london');
     $cluster->wait_ready('london');
     commit_rows($cluster, 'london', 5);
-    $cluster->poll('paris', 'SELECT count(*) FROM acked', 5, 'paris has all rows');
+    $cluster->poll_rows('paris', 'SELECT count(*) FROM acked', 5, 'paris has all rows');
     $cluster->freeze('london');
     $cluster->wait_primary('paris');
     $cluster->thaw('london');
     has_limit($_, 110) for qw(london rome);
     commit_rows($cluster, 'paris', 5);
-    $cluster->poll($_, 'SELECT count(*) FROM acked', 10, "$_ replays new commits") for qw(london rome);
+    $cluster->poll_rows($_, 'SELECT count(*) FROM acked', 10, "$_ replays new commits") for qw(london rome);
     my @loggers = grep { PgHaCluster::read_file("/proc/$_/cmdline") =~ /^postgres: logger/ }
         PgHaCluster::family($cluster->postmaster('rome'));
     is(scalar @loggers, 1, 'rome has one logging collector');
@@ -106,7 +107,8 @@ subtest 'the primary dies while both standbys need its limits' => sub {
                 eq 'promoting' } qw(london rome);
     });
     set_restart_after_crash('on', qw(london rome));
-    is(rows_on($cluster, $cluster->wait_primary(qw(london rome))), 15, 'the next primary has every acknowledged row');
+    safety(is(rows_on($cluster, $cluster->wait_primary(qw(london rome))), 15,
+        'the next primary has every acknowledged row'));
     has_limit($_, 140) for qw(london rome);
 };
 done_testing();

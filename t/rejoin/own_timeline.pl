@@ -18,7 +18,7 @@ local $ENV{PG_HA_PLANTED_BUG} = 'manual_promotion';
 my $cluster = PgHaCluster->new(bindir => $planted, settings => "archive_mode = on\narchive_command = 'true'\n");
 $cluster->start_all;
 $cluster->sql('london', $_) for 'SELECT pg_switch_wal()', 'CHECKPOINT', 'INSERT INTO ledger VALUES (-1, 0)';
-$cluster->poll('paris', 'SELECT count(*) FROM ledger', 1, 'paris has all WAL');
+$cluster->poll_rows('paris', 'SELECT count(*) FROM ledger', 1, 'paris has all WAL');
 my $log = $cluster->log_size('paris');
 
 # Its postmaster learns late of that promotion.  If it met the end of the worker first, it would never restart.

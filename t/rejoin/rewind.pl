@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaSafety;
 use PgHaScenes;
 use PgHaUntouched;
 use Test::More;
@@ -150,7 +151,7 @@ $cluster->wait_log($old, qr{it continues at the next start|database system is sh
 $cluster->start($old);
 $cluster->wait_standby_of($old, $new);
 $cluster->until_true(20, 'the reader is let in again', sub { (read_as_reader($old))[0] == 0 });
-is((read_as_reader($old))[1], $rows, 'and sees nothing of what was never committed elsewhere');
+safety(is((read_as_reader($old))[1], $rows, 'and sees nothing of what was never committed elsewhere'));
 ok(!-e $cluster->state_directory($old) . '/unverified', 'no marker is left');
 $cluster->compare_data($cluster->wait_whole, [ $cluster->names ], qw(ledger filler));
 

@@ -10,6 +10,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaMounts;
 use PgHaNetwork;
 use PgHaCtl;
+use PgHaSafety;
 use Test::More;
 
 package Places {
@@ -99,7 +100,7 @@ sub refused {
     my ($name, $pattern, $what) = @_;
     $cluster->wait_log($name, qr{not rewound, data unchanged: [^\n]*$pattern}, $what, $log, 120);
     $cluster->poll($name, 'SELECT pg_is_in_recovery()', 't', 'it is a standby that can be looked at');
-    is($cluster->sql($name, 'SELECT count(*) FROM in_common'), 15000, '... its tablespaces too');
+    safety(is($cluster->sql($name, 'SELECT count(*) FROM in_common'), 15000, '... its tablespaces too'));
     $log = $cluster->log_size($name);
 }
 

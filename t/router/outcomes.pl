@@ -11,6 +11,7 @@ use IO::Select;
 use IO::Socket::INET;
 use PgHaCluster;
 use PgHaRouter;
+use PgHaSafety;
 use PgHaWire qw(message simple parse run_prepared extended sync);
 use Test::More;
 
@@ -185,7 +186,7 @@ sub check {
         is($session->query('SELECT 1'), '1; SELECT 1; ready I', "$name: the session continues")
             if ($case->{answer} // '') !~ /closed\z/;
         $cluster->sql($primary, $case->{finish}) if $case->{finish};
-        is(rows_of($case), $case->{rows}, "$name: rows");
+        safety(is(rows_of($case), $case->{rows}, "$name: rows"));
     }
     return;
 }

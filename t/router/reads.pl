@@ -7,6 +7,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaRouter;
+use PgHaSafety;
 use PgHaWire qw(simple);
 use Test::More;
 
@@ -129,7 +130,7 @@ $cluster->stop('rome');
 is($busy->answer, 'SELECT 0; ready I', 'a query is repeated when its standby stops');
 sessions_go_to(\@sessions, 'london', 'without a fit standby, the primary gets the sessions');
 refuses_writes($sessions[0], 'the primary');
-is($cluster->sql('london', 'SELECT count(*) FROM t WHERE v = 0'), 0, 'no write has committed');
+safety(is($cluster->sql('london', 'SELECT count(*) FROM t WHERE v = 0'), 0, 'no write has committed'));
 
 resume_replay('paris');
 sessions_go_to(\@sessions, 'paris', 'sessions return to a standby that has caught up');

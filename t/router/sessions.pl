@@ -7,6 +7,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaRouter;
+use PgHaSafety;
 use PgHaWire qw(message simple parse run_prepared extended sync);
 use Test::More;
 
@@ -199,7 +200,7 @@ is($held->answer, 'BEGIN; ready T', 'a new transaction waits, and gets no error'
 $primary = $cluster->wait_primary(others());
 is($held->member, $primary, 'it runs on the new primary');
 $held->must('COMMIT');
-is(rows('drained'), 2, 'which has the drained rows');
+safety(is(rows('drained'), 2, 'which has the drained rows'));
 state_has_moved('a switchover');
 pinned_sessions_have_ended(1);
 like($replication->answer, qr/closed$/, 'a replication connection ends');
@@ -245,7 +246,7 @@ $primary = $cluster->wait_primary(others());
 state_has_moved('a freeze');
 $cluster->thaw($old);
 wait_for_standbys();
-is(rows('frozen'), 1, 'the request has run once');
+safety(is(rows('frozen'), 1, 'the request has run once'));
 
 # -- a fast stop drains
 my $bystander = direct();
@@ -255,7 +256,8 @@ is($bystander->answer, 'FATAL 57P01; closed', 'a fast stop ends a direct session
 is($open->query(q{INSERT INTO t VALUES ('stopped')}), 'INSERT 0 1; ready T', 'a routed transaction continues');
 is($open->query('COMMIT'), 'COMMIT; ready I', 'and commits');
 $primary = $cluster->wait_primary(others());
-is($open->value(q{SELECT count(*) FROM t WHERE v = 'stopped'}), 2, 'its session reads the rows on the new primary');
+safety(is($open->value(q{SELECT count(*) FROM t WHERE v = 'stopped'}), 2,
+    'its session reads the rows on the new primary'));
 $cluster->start($old);
 
 # -- control: no drain
@@ -266,7 +268,7 @@ $open->must('BEGIN', q{INSERT INTO t VALUES ('undrained')});
 $cluster->switch_over($primary);
 is($open->query('COMMIT'), 'ERROR 40001; ready I', 'control: without the drain, an open transaction fails');
 $primary = $cluster->wait_primary(others());
-is(rows('undrained'), 0, 'and leaves no row');
+safety(is(rows('undrained'), 0, 'and leaves no row'));
 
 # -- no primary
 wait_for_standbys();
@@ -284,7 +286,7 @@ is($plain->answer, 'ERROR 57014; ready I', 'a request that waits in the router c
 $open->put(simple(q{INSERT INTO t VALUES ('waited')}));
 $cluster->launch($_) for $cluster->names;
 is($open->answer, 'INSERT 0 1; ready I', 'a request waits for the restart of the whole cluster');
-is($plain->value(q{SELECT count(*) FROM t WHERE v = 'canceled'}), 0, 'the canceled request has not run');
+safety(is($plain->value(q{SELECT count(*) FROM t WHERE v = 'canceled'}), 0, 'the canceled request has not run'));
 is($router->stop, 0, 'SIGTERM ends the router with status 0');
 $cluster->end;
 

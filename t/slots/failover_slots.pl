@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaSafety;
 use Test::More;
 use Time::HiRes qw(sleep time);
 
@@ -176,7 +177,7 @@ cmp_ok(time - $begin, '<', 5, '... nor for a segment to fill');
 $cluster->hold_stream($last, $there);
 $cluster->sql($last, 'SET synchronous_commit = local; INSERT INTO ledger VALUES (2000000002, 0)');
 sleep 2;
-is($cluster->sql('outside', 'SELECT count(*) FROM ledger WHERE id = 2000000002'), '0', 'a row that no standby has is not shown');
+safety(is($cluster->sql('outside', 'SELECT count(*) FROM ledger WHERE id = 2000000002'), '0', 'a row that no standby has is not shown'));
 $cluster->kill_everything($last);
 $cluster->start($away);
 $next = $cluster->wait_primary($away, $there);
@@ -191,6 +192,6 @@ my (%seen, @order);
 open my $in, '<', $feed or die "$feed: $!";
 while (<$in>) { push @order, $1 if /INSERT: id\[bigint\]:(\d+)/ && !$seen{$1}++; }    # after a break it may get some again
 my $rows = q{SELECT string_agg(id::text, ' ' ORDER BY %s) FROM ledger WHERE id > 1};    # the first was there before the slot
-is(join(' ', sort { $a <=> $b } @order), $cluster->sql($next, sprintf $rows, 'id'), 'so has pg_recvlogical');
-is(join(' ', @order), $cluster->sql($next, sprintf $rows, 'xmin::text::bigint'), '... in order');
+safety(is(join(' ', sort { $a <=> $b } @order), $cluster->sql($next, sprintf $rows, 'id'), 'so has pg_recvlogical'));
+safety(is(join(' ', @order), $cluster->sql($next, sprintf $rows, 'xmin::text::bigint'), '... in order'));
 done_testing();

@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaArchive;
 use PgHaCluster;
+use PgHaSafety;
 use PgHaWal qw(commit_rows flip_byte own_reason rows_on segment_at wait_flushed);
 use Test::More;
 
@@ -60,7 +61,7 @@ subtest 'an archived segment is all zeros after a power cut' => sub {
     my ($place, $old, @standbys) = commit_and_power_off($cluster, $archive);
     fill_with_zeros($archive->dir . "/$place->{file}", 0);
     $cluster->launch($_) for @standbys;
-    is(rows_on($cluster, $cluster->wait_primary(@standbys)), $rows += 20, 'the standbys have every row');
+    safety(is(rows_on($cluster, $cluster->wait_primary(@standbys)), $rows += 20, 'the standbys have every row'));
     $cluster->start($old);
 };
 
@@ -75,7 +76,7 @@ subtest 'restore_command hangs' => sub {
     is(scalar(grep { (readlink($_) // '') eq $data } glob '/proc/[0-9]*/cwd'), 0, 'the command ends with the server');
     $cluster->launch($_) for $cluster->names;
     $cluster->switch_over($cluster->wait_whole(30));
-    is(rows_on($cluster, $cluster->wait_whole(30)), $rows, 'elections and switchovers go on');
+    safety(is(rows_on($cluster, $cluster->wait_whole(30)), $rows, 'elections and switchovers go on'));
     $archive->answer_after(0);
 };
 
@@ -83,7 +84,7 @@ subtest 'a sound archive repairs a standby that has no primary' => sub {
     my ($place, $old, $standby, $other) = commit_and_power_off($cluster, $archive);
     flip_byte($cluster, $_, $place) for $standby, $other;
     $cluster->launch($_) for $standby, $other;
-    is(rows_on($cluster, $cluster->wait_primary($standby, $other)), $rows += 20, 'both standbys had lost rows');
+    safety(is(rows_on($cluster, $cluster->wait_primary($standby, $other)), $rows += 20, 'both standbys had lost rows'));
     $cluster->start($old);
 };
 

@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaSafety;
 use PgHaWal qw(block_replay commit_rows flip_byte prefer rows_on wait_flushed);
 use Test::More;
 
@@ -40,10 +41,10 @@ sub fail_over {
     my $log = $cluster->log_size($victim);
     $cluster->kill_everything($primary);
     my $new = $cluster->wait_primary($victim, $sound);
-    is(rows_on($cluster, $new), $rows, 'the new primary has every acknowledged row');
+    safety(is(rows_on($cluster, $new), $rows, 'the new primary has every acknowledged row'));
     is($new, $sound, 'it is the standby with sound WAL');
     $cluster->wait_log($victim, qr/promotion failed: replay ends before/, "$victim was elected, and resigned", $log);
-    $cluster->poll($victim, 'SELECT count(*) FROM acked', $rows, "$victim has fetched its WAL again");
+    $cluster->poll_rows($victim, 'SELECT count(*) FROM acked', $rows, "$victim has fetched its WAL again");
     $cluster->start($primary);
     return $cluster->log_text($victim, $log);
 }
@@ -72,7 +73,7 @@ subtest 'one bad byte, and the primary lives' => sub {
     my $known = $cluster->sql($victim, 'SELECT now()');
     my $log = $cluster->log_size($victim);
     $query->end;
-    $cluster->poll($victim, 'SELECT count(*) FROM acked', $rows, "$victim replays all rows");
+    $cluster->poll_rows($victim, 'SELECT count(*) FROM acked', $rows, "$victim replays all rows");
     my $codes = q{SELECT string_agg(code, ' ' ORDER BY at) FROM ha_events WHERE code LIKE 'wal\_%'};
     $cluster->poll($victim, "$codes AND at > '$known'", 'wal_damaged wal_repaired', 'and reports both steps');
     unlike($cluster->log_text($victim, $log), qr/restarting in place/, 'without a restart');

@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaNegative;
+use PgHaSafety;
 use PgHaScenes;
 use PgHaWal qw(commit_rows flip_byte own_reason rows_on segment_at wait_flushed);
 use Test::More;
@@ -40,8 +41,8 @@ subtest 'the only standby with a commit loses it, and the primary is down' => su
         sub { ($cluster->try_sql('paris', 'SELECT ha_failover()'))[2] =~ /without risking data loss/ });
     is(promoted_within($cluster, 3, qw(paris rome)), undef, 'no standby is elected');
     $cluster->start('london');
-    is(rows_on($cluster, $cluster->wait_whole(120)), 20, 'the old primary brings every row back');
-    $cluster->poll('rome', 'SELECT count(*) FROM acked', 20, 'and rome has them again');
+    safety(is(rows_on($cluster, $cluster->wait_whole(120)), 20, 'the old primary brings every row back'));
+    $cluster->poll_rows('rome', 'SELECT count(*) FROM acked', 20, 'and rome has them again');
 };
 
 subtest 'the primary crashes, and its WAL is damaged' => sub {
@@ -54,7 +55,7 @@ subtest 'the primary crashes, and its WAL is damaged' => sub {
     $cluster->launch($old);
     $cluster->wait_log($old, qr/pg_ha_rejoin: done: re-cloned/,
         'it is re-cloned, since its data files may be newer than its WAL', $log, 120);
-    $cluster->poll($old, 'SELECT count(*) FROM acked', 30, 'and has every row');
+    $cluster->poll_rows($old, 'SELECT count(*) FROM acked', 30, 'and has every row');
 };
 
 subtest 'a segment of a standby is truncated' => sub {
@@ -67,7 +68,7 @@ subtest 'a segment of a standby is truncated' => sub {
     my $size = -s $path;
     truncate $path, $place->{offset} or die "$path: $!\n";
     $cluster->launch($standby);
-    $cluster->poll($standby, 'SELECT count(*) FROM acked', 40, 'it streams and replays the rest');
+    $cluster->poll_rows($standby, 'SELECT count(*) FROM acked', 40, 'it streams and replays the rest');
     is(-s $path, $size, 'and the segment has its size again');
 };
 
@@ -83,7 +84,8 @@ subtest 'the first segment of a timeline is damaged before the fork' => sub {
     $cluster->kill_everything($standby);
     flip_byte($cluster, $standby, { %$place, file => $after->{file} });
     $cluster->launch($standby);
-    $cluster->poll($standby, 'SELECT count(*) FROM acked', 60, 'the standby starts, and streams that segment again');
+    $cluster->poll_rows($standby, 'SELECT count(*) FROM acked', 60,
+        'the standby starts, and streams that segment again');
     ok(-e $cluster->data($standby) . "/pg_wal/$after->{file}.damaged", 'the damaged file is kept');
 };
 
@@ -92,13 +94,13 @@ subtest 'a standby cannot read its checkpoint' => sub {
     my ($standby) = grep { $_ ne $primary } $cluster->names;
     $cluster->sql($primary, 'CHECKPOINT');
     commit_rows($cluster, $primary, 10);
-    $cluster->poll($standby, 'SELECT count(*) FROM acked', 70, "$standby has replayed the checkpoint");
+    $cluster->poll_rows($standby, 'SELECT count(*) FROM acked', 70, "$standby has replayed the checkpoint");
     $cluster->sql($standby, 'CHECKPOINT');
     my $checkpoint = $cluster->sql($standby, 'SELECT checkpoint_lsn FROM pg_control_checkpoint()');
     $cluster->stop($standby);
     flip_byte($cluster, $standby, segment_at($cluster, $primary, $checkpoint));
     $cluster->launch($standby);
-    $cluster->poll($standby, 'SELECT count(*) FROM acked', 70, 'it streams the checkpoint, and opens');
+    $cluster->poll_rows($standby, 'SELECT count(*) FROM acked', 70, 'it streams the checkpoint, and opens');
 };
 $cluster->end;
 
@@ -124,7 +126,7 @@ subtest 'the primary of two servers' => sub {
     $cluster->poll('london', own_reason(), qr/damaged WAL on london/, 'and names the cause');
     $cluster->until_true(60, 'paris is forced',
         sub { ($cluster->try_sql('paris', 'SELECT ha_failover(accept_data_loss => true)', 90))[0] == 0 });
-    is(rows_on($cluster, 'paris'), 20, 'the standby has every row');
+    safety(is(rows_on($cluster, 'paris'), 20, 'the standby has every row'));
     $cluster->end;
 };
 

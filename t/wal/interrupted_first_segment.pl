@@ -8,6 +8,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCrash;
+use PgHaSafety;
 use PgHaWal qw(commit_rows prefer rows_on wait_flushed);
 use Test::More;
 
@@ -46,7 +47,7 @@ for my $step (
     my $primary = $cluster->wait_whole(120);
     prefer($cluster, $primary, $follower);
     $cluster->switch_over($primary, $follower) if $primary ne $follower;
-    is(rows_on($cluster, $cluster->wait_primary($follower)), $rows, "killed $what: it has every row");
+    safety(is(rows_on($cluster, $cluster->wait_primary($follower)), $rows, "killed $what: it has every row"));
     unlike($cluster->log_text($follower), qr/PANIC|damaged or missing|re-cloning/, 'and needed no repair');
 }
 done_testing();

@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCtl;
+use PgHaSafety;
 use PgHaWal qw(block_replay commit_rows flip_byte own_reason prefer rows_on wait_flushed);
 use Test::More;
 
@@ -51,7 +52,7 @@ for my $first_has_higher_term (1, 0) {
         $cluster->until_true(120, 'they have met',
             sub { grep { $cluster->log_text($_, $log{$_}) =~ /keeps its data|pg_ha_rejoin: done/ } keys %term });
         is($cluster->find_primary, $working, 'the working primary stays the primary');
-        $cluster->poll($working, 'SELECT count(*) FROM acked', 65, 'with all its rows', 10);
+        $cluster->poll_rows($working, 'SELECT count(*) FROM acked', 65, 'with all its rows', 10);
         ok(keeps_data($cluster, $stale, $log{$stale}), 'the other one keeps its data') or return $cluster->end;
 
         my @reinit = ('reinit', '--yes', '-D', $cluster->data($stale));
@@ -62,7 +63,7 @@ for my $first_has_higher_term (1, 0) {
         $cluster->start($stale);
         $cluster->poll($stale, own_reason(), qr/^keeps its data: $working lacks commits of another forced.*ha_rejoin/,
             'also after a restart, and its status says what to do');
-        is(rows_on($cluster, $stale), 15, 'a superuser can read its rows');
+        safety(is(rows_on($cluster, $stale), 15, 'a superuser can read its rows'));
         like(($cluster->try_sql($stale, 'SELECT ha_rejoin()'))[2], qr/cannot rejoin without data loss.*HINT/s,
             'ha_rejoin() needs accept_data_loss');
         like(($cluster->try_sql($stale, 'SELECT ha_reinit()'))[2], qr/cannot be re-cloned in place/,
@@ -70,7 +71,7 @@ for my $first_has_higher_term (1, 0) {
         like(($cluster->try_sql($working, 'SELECT ha_rejoin(true)'))[2], qr/cannot force a rejoin.*HINT/s,
             'and is refused on any other member');
         $cluster->sql($stale, 'SELECT ha_rejoin(accept_data_loss => true)');
-        $cluster->poll($stale, 'SELECT count(*) FROM acked', 65, 'with it the member follows the primary', 120);
+        $cluster->poll_rows($stale, 'SELECT count(*) FROM acked', 65, 'with it the member follows the primary', 120);
         $cluster->end;
     };
 }
@@ -105,9 +106,9 @@ subtest 'a winner opens behind the position that won the votes' => sub {
 
     $cluster->stop('paris');
     force($cluster, 'rome');
-    is(rows_on($cluster, 'rome'), 20, 'a forced failover brings the rows back');
+    safety(is(rows_on($cluster, 'rome'), 20, 'a forced failover brings the rows back'));
     $cluster->launch('paris');
-    $cluster->poll($_, 'SELECT count(*) FROM acked', 20, "and $_ follows", 120) for qw(london paris);
+    $cluster->poll_rows($_, 'SELECT count(*) FROM acked', 20, "and $_ follows", 120) for qw(london paris);
     $cluster->end;
 
     ($cluster, $kept) = open_too_early('replay_not_awaited,evidence_ignored');

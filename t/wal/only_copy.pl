@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaNegative;
+use PgHaSafety;
 use PgHaScenes;
 use PgHaSession;
 use Test::More;
@@ -38,7 +39,7 @@ sub give_paris_a_row {
     $cluster->poll('london', 'SELECT count(*) FROM ha_members WHERE priority = 0', scalar @others, 'only paris would stand');
     $cluster->hold_stream('london', $_) for @others;
     $cluster->sql('london', 'SET synchronous_commit = local; INSERT INTO ledger VALUES (-1, 0)');    # no commit that a client was told of
-    $cluster->poll('paris', 'SELECT count(*) FROM ledger WHERE id = -1', 1, 'paris alone has the row');
+    $cluster->poll_rows('paris', 'SELECT count(*) FROM ledger WHERE id = -1', 1, 'paris alone has the row');
 }
 
 # The others vote for paris, but get no WAL from it, as their startup processes stand still.  Answers those.
@@ -60,18 +61,18 @@ is(promoted_within($cluster, 6, die_ahead($cluster, 'london', 5000)), undef, 'tw
 $cluster->start('london');
 # London, or one that has got from it what it lacked.
 my $old = $cluster->wait_whole(120);
-$cluster->poll($_, 'SELECT count(*) FROM ballast', 5000, "$_ has everything") for $cluster->names;
+$cluster->poll_rows($_, 'SELECT count(*) FROM ballast', 5000, "$_ has everything") for $cluster->names;
 
 # -- they lack less: what is lost is kept with its range on the old primary
 my $new = $cluster->wait_primary(die_ahead($cluster, $old, 200));
-$cluster->poll($new, 'SELECT count(*) FROM ballast', 5000, 'one that lacks 200 kB is elected, and these are lost');
+$cluster->poll_rows($new, 'SELECT count(*) FROM ballast', 5000, 'one that lacks 200 kB is elected, and these are lost');
 my ($at_risk) = $cluster->sql($new, 'SELECT at_risk FROM ha_failovers ORDER BY at DESC LIMIT 1') =~ /^up to (\d+) bytes of WAL that only $old had, and what/;
 cmp_ok($at_risk // 0, '>', 200_000, 'which ha_failovers says');
 $cluster->start($old);
 ok($cluster->bring_back($old, $new), 'the old primary is rewound');
 $cluster->poll($old, q{SELECT reason FROM ha_events WHERE reason LIKE 'rewound to%' ORDER BY at DESC LIMIT 1}, qr{own WAL up to \S+ \(\d+ bytes\) is kept},
     'and says which WAL was lost');
-is($cluster->sql($old, 'SELECT count(*) FROM ballast'), 5000, 'it has what the primary has');
+safety(is($cluster->sql($old, 'SELECT count(*) FROM ballast'), 5000, 'it has what the primary has'));
 
 # -- synchronous: sessions of a new primary see and write nothing until a standby has what it has
 $cluster->sql($cluster->wait_whole, q{SELECT ha_set('synchronous', 'on'), ha_set('min_sync_standbys', '1')});

@@ -10,6 +10,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaSafety;
 use PgHaScenes;
 use Test::More;
 use Time::HiRes qw(sleep);
@@ -31,7 +32,7 @@ sub promote_and_elect {
     $cluster->poll('london', 'SELECT voters, members FROM ha_cluster', '3|4', 'three of four vote');
     $cluster->sql('london', 'SELECT pg_switch_wal()');
     $cluster->sql('london', 'INSERT INTO ledger SELECT -g, 0 FROM generate_series(1, 100) g');
-    $cluster->poll('paris', 'SELECT count(*) FROM ledger', 100, 'paris has everything');
+    $cluster->poll_rows('paris', 'SELECT count(*) FROM ledger', 100, 'paris has everything');
 
     # What it may do as long as nobody rewinds it.
     $obstacle = "$cluster->{dir}/paris.pg_ha/rejoin.new";
@@ -45,7 +46,7 @@ sub promote_and_elect {
         ++$acknowledged if $done == 0;
         return $cluster->log_text('paris') =~ /restarting as a standby/;
     });
-    is($acknowledged, 0, 'it acknowledged nothing');
+    safety(is($acknowledged, 0, 'it acknowledged nothing'));
     $cluster->wait_log('paris', qr/promoted manually: it restarts as standby|is not usable: it knows terms up to 1, but the server is on timeline 2/,
         'it comes back without a vote');
     is($cluster->sql('london', 'SELECT ha_is_primary()'), 't', 'the primary goes on');
@@ -109,6 +110,6 @@ $cluster->ledger->wait(50, 'with paris at home');
 $cluster->ledger->verify($primary);
 $cluster->sql($primary, 'CREATE EXTENSION amcheck');
 $cluster->compare_data($primary, [qw(london paris rome)], 'ledger');
-is($cluster->sql('paris', 'SELECT count(*) FROM ledger WHERE id < -1000'), 0, 'nothing of what it wrote by hand');
+safety(is($cluster->sql('paris', 'SELECT count(*) FROM ledger WHERE id < -1000'), 0, 'nothing of what it wrote by hand'));
 like(join('', glob($cluster->data('paris') . '.pg_ha/diverged/*/00000002*')), qr/00000002/, 'which is kept aside');
 done_testing();

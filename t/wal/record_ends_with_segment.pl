@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaSafety;
 use PgHaSession;
 use PgHaStock qw(add_spare_segments);
 use PgHaWal qw(commit_rows rows_on);
@@ -75,7 +76,8 @@ subtest 'the new primary dies too' => sub {
     commit_rows($cluster, $new, 20);
     $cluster->kill_everything($new);
     $cluster->launch($old);
-    is(rows_on($cluster, $cluster->wait_primary($old, $standby)), 25, 'the next primary has every acknowledged row');
+    safety(is(rows_on($cluster, $cluster->wait_primary($old, $standby)), 25,
+        'the next primary has every acknowledged row'));
     $cluster->start($new);
 };
 
@@ -85,7 +87,8 @@ subtest 'the new primary lives, and writes little' => sub {
     commit_rows($cluster, $new, 20);
     my $ahead = "SELECT lsn > pg_current_wal_flush_lsn() FROM ha_members WHERE name = '$standby'";
     is($cluster->sql($new, $ahead), 'f', "$standby reports no WAL that it lacks");
-    $cluster->poll($standby, 'SELECT count(*) FROM acked', rows_on($cluster, $new), 'it replays the new commits', 30);
+    $cluster->poll_rows($standby, 'SELECT count(*) FROM acked', rows_on($cluster, $new),
+        'it replays the new commits', 30);
     like($cluster->log_text($standby), qr/for the rest of a record of the old timeline/, 'after a restart in place');
 };
 

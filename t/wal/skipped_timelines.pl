@@ -33,7 +33,7 @@ $cluster->start('rome');
 $cluster->until_true(60, 'rome has chosen a target', sub { $cluster->log_text('rome') =~ /new target timeline is/ });
 $cluster->release_recovery('paris');
 is_deeply([ $cluster->log_text('rome') =~ /new target timeline is (\d+)/g ], [$timeline], 'it is the real timeline');
-$cluster->poll('rome', 'SELECT count(*) FROM acked', 20, 'rome follows the new primary', 20);
+$cluster->poll_rows('rome', 'SELECT count(*) FROM acked', 20, 'rome follows the new primary', 20);
 is(scalar(grep { -e $cluster->data('rome') . '/pg_wal/' . history($_) } 2 .. $timeline), $timeline - 1,
     'and has a file for each timeline ID');
 done_testing();

@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaSafety;
 use PgHaWitness;
 use Test::More;
 use Time::HiRes qw(time sleep);
@@ -79,7 +80,7 @@ $cluster->poll('london', 'SELECT pg_is_in_recovery(), role FROM ha_cluster', 't|
 $cluster->poll('london', 'SELECT term FROM ha_cluster', $term, 'of the new term');
 $cluster->ledger->wait(50, 'the forced primary goes on');
 $cluster->ledger->stop;
-is($cluster->ledger->acknowledged('london'), 0, 'london has acknowledged nothing beside it');
+safety(is($cluster->ledger->acknowledged('london'), 0, 'london has acknowledged nothing beside it'));
 is_deeply([ $cluster->primaries ], ['paris'], 'one primary');
 $cluster->poll('paris', "SELECT voter FROM ha_members WHERE name = 'london'", 'f', 'london is a learner');
 $cluster->ledger->verify('paris');
