@@ -226,7 +226,7 @@ target_include_directories(lease_cost PRIVATE ${CMAKE_BINARY_DIR}/include/sim)
 target_link_libraries(lease_cost pg_ha_core)
 add_test(NAME lease_cost COMMAND lease_cost)
 
-foreach(folder core os driver net witness sim)
+foreach(folder core os driver net routing witness sim)
   pg_ha_tests(${folder})
 endforeach()
 # Those of net mostly wait, so they run in four parts at a time.  The longest begin first.
