@@ -311,23 +311,23 @@ if(libpq_include AND libpq_library)
   add_executable(ask test/ask.cpp) # of the TAP tests
   target_include_directories(ask SYSTEM PRIVATE ${libpq_include})
   target_link_libraries(ask ${libpq_library})
-  add_executable(crowd EXCLUDE_FROM_ALL test/crowd.cpp) # of scripts/bench-failover
+  add_executable(crowd EXCLUDE_FROM_ALL test/crowd.cpp) # of scripts/bench failover
   target_include_directories(crowd SYSTEM PRIVATE ${libpq_include})
   target_link_libraries(crowd ${libpq_library})
-  foreach(client pause_client pool_client) # of scripts/bench-router
+  foreach(client pause_client pool_client) # of scripts/bench router
     add_executable(${client} EXCLUDE_FROM_ALL test/router/${client}.cpp)
     target_include_directories(${client} SYSTEM PRIVATE ${libpq_include})
     target_link_libraries(${client} ${libpq_library})
   endforeach()
 endif()
 
-# Preloaded into servers by files of t/ and by scripts/chaos.
+# Preloaded into servers by files of t/ and by scripts/soak chaos.
 add_library(slow_flush MODULE test/slow_flush.cpp)
 add_library(wrong_clock MODULE test/wrong_clock.cpp)
 add_library(broken_host MODULE test/broken_host.cpp)
 add_library(crash_point MODULE test/crash_point.cpp)
 set_target_properties(slow_flush wrong_clock broken_host crash_point PROPERTIES PREFIX "")
-add_executable(slow_link EXCLUDE_FROM_ALL test/slow_link.cpp) # of scripts/chaos and scripts/soak-calm
+add_executable(slow_link EXCLUDE_FROM_ALL test/slow_link.cpp) # of scripts/soak chaos and scripts/soak calm
 
 # Only so that scripts/compile-commands knows the server's sources; never built here.
 execute_process(COMMAND pg_config --includedir-server OUTPUT_VARIABLE pg_include OUTPUT_STRIP_TRAILING_WHITESPACE)

@@ -126,34 +126,13 @@ lint: $(BUILD)/build.ninja ## layout, dependency rule, exported symbols
 
 help:
 	@grep -hE '^[a-z_.-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z_.-]+):.*## /\1\t/' | expand -t 12
-
-.PHONY: bench-net
-bench-net: $(BUILD)/build.ninja ## CPU of an idle node among 32 members; needs an idle machine
-	cmake --build $(BUILD) --target bench_net
-	$(BUILD)/bench_net
-
-.PHONY: bench-http
-bench-http: $(BUILD)/build.ninja ## CPU that 1,000 health checks a second cost, beside the kernel's part; needs an idle machine
-	cmake --build $(BUILD) --target bench_http
-	$(BUILD)/bench_http
-
-.PHONY: bench-failover
-bench-failover: ## how long nobody can write when the primary is lost, and what is lost: ROUNDS=n
-	BUILD=$(abspath $(BUILD)) scripts/bench-failover
-
-.PHONY: bench-busy
-bench-busy: ## kill, clean stop and switchover under full load, for pg_ha, PostgreSQL alone and Patroni; needs an idle machine
-	BUILD=$(abspath $(BUILD)) scripts/bench-busy
-
-.PHONY: bench-scale
-bench-scale: ## the same with 3 to 31 servers, with 100 GB and with 2,000 sessions; where the time goes: ROUNDS=n
-	BUILD=$(abspath $(BUILD)) scripts/bench-failover --scale
+	@echo 'scripts/bench and scripts/soak run the benchmarks and the long tests.'
 
 # Libraries for tests and measurements of the fence; never installed.
 MAGIC_FLAGS = -Wno-missing-field-initializers # for PG_MODULE_MAGIC of PostgreSQL 18, without shared/compat.hpp
 FENCE_MODULE = $(BUILD)/fence_module.so
 FENCE_OBJECTS = $(filter-out src/server/init.o, $(OBJS))
-.PHONY: fence-module bench-fence
+.PHONY: fence-module
 fence-module: $(FENCE_MODULE) $(BUILD)/late_write_module.so $(BUILD)/stubborn_module.so
 $(BUILD)/late_write_module.so $(BUILD)/stubborn_module.so: $(BUILD)/%.so: test/%.cpp
 	$(CXX) $(CXXFLAGS) $(CPPFLAGS) $(PG_CPPFLAGS) $(PG_CXXFLAGS) $(MAGIC_FLAGS) -fPIC -shared -o $@ $<
@@ -173,9 +152,6 @@ rmgr-module: $(BUILD)/rmgr_module.so
 $(BUILD)/rmgr_module.so: test/rmgr_module.cpp
 	$(CXX) $(CXXFLAGS) $(CPPFLAGS) $(PG_CXXFLAGS) -MF $(BUILD)/rmgr_module.d $(MAGIC_FLAGS) -fPIC -shared -o $@ $<
 
-bench-fence: ## nanoseconds that the fence costs one transaction, in a scratch server
-	scripts/bench-fence
-
 .PHONY: rejoin-sweep
 rejoin-sweep: ## kills the server at 40 points of a rewind, kills and stops it at 20 of a clone; about 15 min
 	PG_HA_KILL_POINTS=40 PG_HA_CLONE_POINTS=20 scripts/test --only build --tap rejoin/interrupted.pl
@@ -185,44 +161,16 @@ rejoin-loops: ## 30 primaries in a row lose their term and come home; about 10 m
 	PG_HA_REJOIN_LOOPS=30 scripts/test --only build --tap failover/demote_loops.pl
 	@grep '^# loops ' $(BUILD)/log/test-tap.log
 
-.PHONY: bench-rejoin
-bench-rejoin: ## how long an old primary needs until it streams again; what a witness costs: ROUNDS=n MB=n
-	BUILD=$(abspath $(BUILD)) scripts/bench-rejoin
-
-.PHONY: bench-overhead
-bench-overhead: ## what pg_ha costs while nothing fails: the fence, transactions per second, time of a commit; needs an idle machine
-	BUILD=$(abspath $(BUILD)) scripts/bench-overhead
-
 .PHONY: mixed-versions
 mixed-versions: ## a rolling update from the last release, and the way back, on real servers; about 5 min
 	BUILD=$(abspath $(BUILD)) scripts/mixed-versions
 
-.PHONY: postgres-suite
-postgres-suite: ## PostgreSQL's own tests with and without pg_ha; SOURCE= its source tree; about 10 min
-	BUILD=$(abspath $(BUILD)) scripts/postgres-suite --source "$(SOURCE)"
-
-.PHONY: soak-router regress-router bench-router
-soak-router: ## 50 switchovers and a rolling restart under six kinds of client of the router: ROUNDS=n
-	BUILD=$(abspath $(BUILD)) scripts/soak-router $(if $(ROUNDS),--rounds $(ROUNDS))
-
-regress-router: ## PostgreSQL's regression and isolation suites through the router; SOURCE= their source tree
-	BUILD=$(abspath $(BUILD)) scripts/regress-router $(if $(SOURCE),--source "$(SOURCE)")
-
-bench-router: ## the router's cost, its pause in a failover, and its reads on standbys; needs an idle machine
-	BUILD=$(abspath $(BUILD)) scripts/bench-router
-
-# pg_ha.so with a switch for the commit marks, for scripts/bench-router; never installed.
+# pg_ha.so with a switch for the commit marks, for scripts/bench router; never installed.
 .PHONY: guarantee-module
 guarantee-module: $(BUILD)/guarantee/pg_ha.so
 $(BUILD)/guarantee/pg_ha.so: test/guarantee_module.cpp $(OBJS) $(ARCHIVES)
 	@mkdir -p $(@D)
 	$(CXX) $(CXXFLAGS) $(CPPFLAGS) -MF $(@D)/switch.d -fPIC -shared -o $@ $< $(OBJS) $(LDFLAGS) $(SHLIB_LINK)
-
-.PHONY: chaos
-chaos: ## random faults on real servers: MINUTES=3 SEED=n RUNS=n NODES=3|5|2 (2: and a witness) SYNC=on|off MIXED=yes POSTGRES=n
-	BUILD=$(abspath $(BUILD)) $(if $(MINUTES),MINUTES=$(MINUTES)) $(if $(SEED),SEED=$(SEED)) $(if $(RUNS),RUNS=$(RUNS)) \
-		$(if $(NODES),NODES=$(NODES)) $(if $(SYNC),SYNC=$(SYNC)) $(if $(MIXED),MIXED=$(MIXED)) \
-		$(if $(POSTGRES),POSTGRES=$(POSTGRES)) scripts/chaos
 
 # What was compiled with the headers of another PostgreSQL is compiled anew; their dates need not tell.
 HEADERS = $(BUILD)/headers-of-$(VERSION)

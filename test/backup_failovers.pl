@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# For scripts/backup-failovers. A backup is due one interval after the start of the previous one. It is missed if the
+# For scripts/soak backups. A backup is due one interval after the start of the previous one. It is missed if the
 # repository has no newer complete backup by the time that the following one is due. All times are pgBackRest's own, so
 # the verdict does not depend on what pg_ha has recorded.
 use strict;

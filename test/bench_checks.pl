@@ -4,7 +4,7 @@
 # With and without them, by turns: CPU time of pg_ha's HTTP process and of HAProxy, and what `ha_links` says of the primary's
 # heartbeats.
 #
-# Started by scripts/bench-overhead.  Prints a JSON line after each pair, about all until then; progress goes to stderr.
+# Started by scripts/bench overhead.  Prints a JSON line after each pair, about all until then; progress goes to stderr.
 use strict;
 use warnings;
 use FindBin;

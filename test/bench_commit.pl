@@ -4,7 +4,7 @@
 # clients, and for servers that stand side by side, or so far apart that a packet takes 1 or 20 ms there and back.
 # All six servers are up, and are measured by turns.
 #
-# Started by scripts/bench-overhead.  Prints a JSON line for each distance and number of clients; progress goes to stderr.
+# Started by scripts/bench overhead.  Prints a JSON line for each distance and number of clients; progress goes to stderr.
 use strict;
 use warnings;
 use FindBin;

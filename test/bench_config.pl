@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# For scripts/bench-config: the time of a change of the cluster's configuration, and from its commit until a new
+# For scripts/bench config: the time of a change of the cluster's configuration, and from its commit until a new
 # session on each of three members has the value.
 use strict;
 use warnings;

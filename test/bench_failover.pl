@@ -4,7 +4,7 @@
 # told is missing afterwards.  Rounds of one fault on three servers or more under the independent ledger; after
 # each the old primary comes back and the next round begins with a whole cluster.
 #
-# Started by scripts/bench-failover.  Prints a JSON line after each round, about all rounds until then, so that the last line
+# Started by scripts/bench failover.  Prints a JSON line after each round, about all rounds until then, so that the last line
 # tells what there is even if a round fails; progress goes to stderr.  The figure of a round is the time from the last
 # acknowledgement of the old primary to the first of the new one.  What the servers say of that time gives the steps in between.
 use strict;

@@ -4,7 +4,7 @@
 # Data is what they have allocated, each page counted once; shared memory is what is reserved for pg_ha; code is what of
 # pg_ha.so and protobuf is in memory, once for each host.
 #
-# Started by scripts/bench-overhead.  Prints a JSON line for the primary and one for a standby; the table goes to stderr.
+# Started by scripts/bench overhead.  Prints a JSON line for the primary and one for a standby; the table goes to stderr.
 use strict;
 use warnings;
 use FindBin;

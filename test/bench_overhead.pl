@@ -11,7 +11,7 @@
 #
 # Both ratios leave out pg_ha's workers, which take as much without any transaction.  Their share of a core is told beside it.
 #
-# Started by scripts/bench-overhead.  Prints a JSON line after each round, about all until then; progress goes to stderr.
+# Started by scripts/bench overhead.  Prints a JSON line after each round, about all until then; progress goes to stderr.
 use strict;
 use warnings;
 use FindBin;

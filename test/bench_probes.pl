@@ -4,7 +4,7 @@
 # process "pg_ha probes" with its children, and all that the postmaster and its exited children have used. That includes
 # each backend that a probe of any member has caused. The node worker's main thread, which copies results, is left out.
 #
-# Started by scripts/bench-overhead with the number of seconds. Prints a JSON line for each member, a table to stderr.
+# Started by scripts/bench overhead with the number of seconds. Prints a JSON line for each member, a table to stderr.
 use strict;
 use warnings;
 use FindBin;

@@ -3,7 +3,7 @@
 # Nobody dies here: every tenth packet between the servers is lost, all cores are busy, and now and then a server stands still for up
 # to a second.  A failover is worth it only if clients could write again before the old primary would have gone on.
 #
-# Started by scripts/soak-calm.  Prints a line each minute; the last one is the result.
+# Started by scripts/soak calm.  Prints a line each minute; the last one is the result.
 use strict;
 use warnings;
 use FindBin;

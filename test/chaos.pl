@@ -4,7 +4,7 @@
 # twenty seconds; after each everything is mended, and the cluster has to come home by itself: one primary, everybody
 # streams, all vote, everything acknowledged is there, no process is left over.
 #
-# Started by scripts/chaos.  The seed gives the schedule; what the servers make of it is theirs.  Prints a line per
+# Started by scripts/soak chaos.  The seed gives the schedule; what the servers make of it is theirs.  Prints a line per
 # fault, what it found, and after each phase the result so far as a JSON line, also to the end of a file: so a run that is cut
 # off has a result, too.  With PG_HA_OLD_BINDIR some servers run those programs, the last release's.
 use strict;
@@ -26,7 +26,7 @@ use Test::More;
 use Time::HiRes qw(time sleep);
 
 my ($seed, $minutes, $servers, $witness, $synchronous, $only, $history) = (int(time) % 1_000_000, 3, 3, 0, 'on', '', '');
-my ($commit, $options, $results) = ('', '', '/dev/null');    # of the tree, and of scripts/chaos: to repeat this run
+my ($commit, $options, $results) = ('', '', '/dev/null');    # of the tree, and of scripts/soak chaos: to repeat this run
 my ($learned, $router_count, $split);
 GetOptions('routers=i' => \$router_count, 'split' => \$split,
     'learned' => \$learned, 'seed=i' => \$seed, 'minutes=f' => \$minutes, 'nodes=i' => \$servers, 'witness' => \$witness, 'sync=s' => \$synchronous,

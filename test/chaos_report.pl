@@ -23,7 +23,7 @@ sub kinds {
 for my $runs (sort { $a->[0]{began} cmp $b->[0]{began} } values %row) {
     my $total = sub { my ($key) = @_; thousands(sum0 map { $_->{$key} // 0 } @$runs) };
     my $cut_off = grep { !$_->{complete} } @$runs;
-    print '| ', join(' | ', substr($runs->[0]{began}, 0, 10), "`scripts/chaos $runs->[0]{options}`, seeds " . join(', ', map { $_->{seed} } @$runs),
+    print '| ', join(' | ', substr($runs->[0]{began}, 0, 10), "`scripts/soak chaos $runs->[0]{options}`, seeds " . join(', ', map { $_->{seed} } @$runs),
         "$runs->[0]{commit}, PostgreSQL $runs->[0]{postgres}", sprintf('%.0f min', sum0 map { $_->{minutes} } @$runs) . ($cut_off ? ", $cut_off cut off" : ''),
         $total->('acknowledged'), $total->('faults') . ': ' . kinds(@$runs), $total->('findings')), " |\n";
 }

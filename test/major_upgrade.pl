@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # A cluster of three goes to another major version by pg_upgrade, step by step as docs/upgrades.md says: nothing is lost,
-# and afterwards a failover works.  Started by scripts/major-upgrade, which has pg_ha built for both versions.
+# and afterwards a failover works.  Started by scripts/soak major-upgrade, which has pg_ha built for both versions.
 use strict;
 use warnings;
 use FindBin;
@@ -11,7 +11,7 @@ use Test::More;
 use Time::HiRes qw(time);
 
 my %bindir = (old => $ENV{PG_HA_OLD_BINDIR}, new => $ENV{PG_HA_BINDIR});
-die "start scripts/major-upgrade\n" if grep { !$_ } values %bindir;
+die "start scripts/soak major-upgrade\n" if grep { !$_ } values %bindir;
 
 my $cluster = PgHaCluster->new(limit => 600, bindir => $bindir{old});
 $cluster->start_all;

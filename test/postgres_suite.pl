@@ -5,7 +5,7 @@
 # version say something else here and there.  Afterwards the standbys, and whoever is elected when the primary dies,
 # must hold the same data.
 #
-# Started by scripts/postgres-suite, which builds regress.so.  Exits with 1 if something fails only with pg_ha.
+# Started by scripts/soak postgres-suite, which builds regress.so.  Exits with 1 if something fails only with pg_ha.
 use strict;
 use warnings;
 use FindBin;

@@ -3,7 +3,7 @@
 # One primary after the other is lost, as soon as the cluster could bear it, under clients that do everything exactly once by
 # what ha_transaction_outcome() says.  Every so often, and at the end, what they know is compared with the rows.
 #
-# Started by scripts/soak-outcomes.  Prints a line now and then; the last one is the result.
+# Started by scripts/soak outcomes.  Prints a line now and then; the last one is the result.
 use strict;
 use warnings;
 use FindBin;

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # When and where the server starts backups and restore tests, how it stops them, and how it shows their results. A
-# script stands in for "pg_hactl backup", so that a run can hang or fail at will. scripts/backup-failovers uses the
+# script stands in for "pg_hactl backup", so that a run can hang or fail at will. scripts/soak backups uses the
 # real program.
 use strict;
 use warnings;

@@ -73,7 +73,7 @@ safety(is($ledger->acknowledged($old), $told, 'it acknowledged nothing since'));
 $ledger->verify($new);
 
 # -- the whole primary is frozen at any moment, for about as long as its lease
-# `scripts/bench-failover --fault sweep` does it 200 times, and with sweep_async in asynchronous mode.
+# `scripts/bench failover --fault sweep` does it 200 times, and with sweep_async in asynchronous mode.
 $cluster->wait_whole;
 my $busy = PgHaLedger->new($cluster, sessions => 3, pause_us => 2000);    # some commits are always under way
 $busy->start;

@@ -107,7 +107,7 @@ start_client($_) for grep { can_be_made($_) } (
         '[' . join(',', map { qq({"host":"$_->{host}","port":$_->{port},"user":"postgres","database":"postgres"}) } @nodes) . ']' ] },
 );
 
-# A thousand times, by all kinds of faults: scripts/soak-outcomes.
+# A thousand times, by all kinds of faults: scripts/soak outcomes.
 my $payers = PgHaPayers->new($cluster, 4);
 for my $round (1 .. 3) {
     for my $client (@clients) { print { $client->{in} } map { "INSERT INTO carried_out VALUES ('$client->{name}', ${\($_ + 100 * $round)})\n" } 1 .. 100; }

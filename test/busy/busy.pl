@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # The same faults for each tool, on a server with much data and clients at full speed.  One cluster runs at a time, and
-# serves all rounds of its tool.  Started by scripts/bench-busy; prints a JSON line per round, and progress on stderr.
+# serves all rounds of its tool.  Started by scripts/bench busy; prints a JSON line per round, and progress on stderr.
 # Exits with status 1 if a round has failed or lost a row.  The logs stay in DIR/logs.
 use strict;
 use warnings;

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # The same faults for each tool, under the same client.  Each round makes a new cluster of each tool in turn, so that a noisy
-# hour of the machine meets all of them.  Started by scripts/compare; a JSON line per fault, progress on stderr.
+# hour of the machine meets all of them.  Started by scripts/bench compare; a JSON line per fault, progress on stderr.
 use strict;
 use warnings;
 use FindBin;

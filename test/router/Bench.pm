@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# What the parts of scripts/bench-router share. Each prints Markdown tables, and test results only if it fails.
+# What the parts of scripts/bench router share. Each prints Markdown tables, and test results only if it fails.
 package Bench;
 
 use strict;

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # What commit marks and the tracking of sessions cost a server. All sessions use one router and one cluster, and
-# test/guarantee_module.cpp takes the guarantee from some. Started by scripts/bench-router.
+# test/guarantee_module.cpp takes the guarantee from some. Started by scripts/bench router.
 use strict;
 use warnings;
 use FindBin;

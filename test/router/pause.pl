@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # How long 100 sessions pause after kill -9 of the primary's processes: through a router, and when they reconnect by
-# themselves. Started by scripts/bench-router.
+# themselves. Started by scripts/bench router.
 use strict;
 use warnings;
 use FindBin;

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # What the router costs: CPU time, latency and throughput beside other proxies, and memory for idle clients.
-# Started by scripts/bench-router. Prints Markdown tables.
+# Started by scripts/bench router. Prints Markdown tables.
 use strict;
 use warnings;
 use FindBin;

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # Reads on the read port that follow writes on other connections, while a standby lags. Started by
-# scripts/bench-router. Exits with 1 unless only the control without --read-your-writes has stale reads.
+# scripts/bench router. Exits with 1 unless only the control without --read-your-writes has stale reads.
 use strict;
 use warnings;
 use FindBin;

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # PostgreSQL's regression and isolation suites through a router, each time on a new cluster of three servers.
-# Started by scripts/regress-router. Exits with 1 if a test fails, unless the control has the same output.
+# Started by scripts/soak regress-router. Exits with 1 if a test fails, unless the control has the same output.
 use strict;
 use warnings;
 use FindBin;

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # Changes the primary again and again under the clients of SoakClients.pm, which know only the port of a proxy.
-# Started by scripts/soak-router. Prints a table, and exits with 1 unless the run shows what it must.
+# Started by scripts/soak router. Prints a table, and exits with 1 unless the run shows what it must.
 use strict;
 use warnings;
 use FindBin;

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # Read/write splitting by the router and by Pgpool-II, under the read-heavy mix of pool_client.cpp. Started by
-# scripts/bench-router. Exits with 1 if a read through the router is stale.
+# scripts/bench router. Exits with 1 if a read through the router is stale.
 use strict;
 use warnings;
 use FindBin;

@@ -3,45 +3,14 @@
 #
 # Millions of simulated clusters take longer than anybody wants to wait at a time.  So they run in blocks, each block leaves a line in
 # a log, and the next call goes on from there, on whatever machine.  Must never count a seed twice, nor hide on which code it ran.
+# Started by scripts/soak sim, with the number of seeds, the number of threads and the log.
 
-source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
-
-usage() {
-    cat <<END
-Usage: scripts/soak-sim [--seeds N] [--threads N] [--log FILE] [--count]
-
-Simulates clusters until the log has so many seeds, and says how many of them ran on the code of this tree.  For a count of
-your own, name a new log.  Interrupt it whenever you like: at most one block of $block seeds is lost.  A seed takes 5 to 10 ms of
-one core.  Ends with status 1 if a seed has broken a promise on this code, or on other code and has not become a test since.
-
-  --seeds N    (default: 5000000)
-  --threads N  (default: the number of processors)
-  --log FILE   (default: test/seeds.txt)
-  --count      only say what the log has
-END
-}
+source "$(dirname "${BASH_SOURCE[0]}")/../scripts/lib.sh"
 
 block=10000
-wanted=5000000
-threads=$(nproc)
-log=$root/test/seeds.txt
-while [ $# -gt 0 ]; do
-    case $1 in
-        --seeds | --threads | --log)
-            [ $# -gt 1 ] || die 2 "$1 needs a value"
-            [[ $1 = --log || $2 =~ ^[1-9][0-9]{0,11}$ ]] || die 2 "$1 needs a number above 0, not $2"
-            case $1 in
-                --seeds) wanted=$2 ;;
-                --threads) threads=$2 ;;
-                --log) log=$2 ;;
-            esac
-            shift ;;
-        --count) wanted=0 ;;
-        -h | --help) usage; exit 0 ;;
-        *) usage >&2; exit 2 ;;
-    esac
-    shift
-done
+wanted=$1
+threads=$2
+log=$3
 
 # A seed means the same only for the same source.
 code=$(cd "$root/src" && LC_ALL=C && cat {core,driver,sim}/*pp driver/wire.proto | sha256sum | cut -c 1-10)

@@ -1,0 +1,32 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# The nanoseconds that the fence costs one transaction. test/fence_module.cpp calls the shipped objects in a backend, as
+# PostgreSQL calls them at the end of each transaction. A round has a million transactions.
+#
+# Started by scripts/bench overhead with the number of rounds. Prints a JSON line for each measure, a table to stderr.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../t/lib";
+use PgHaCluster;
+use Test::More;
+
+Test::More->builder->output('/dev/null');
+my $rounds = shift // die "usage: bench_fence.pl ROUNDS\n";
+
+my $cluster = PgHaCluster->new(nodes => ['london'], files => ['fence_module.so'], limit => 60 + 10 * $rounds,
+    settings => "shared_preload_libraries = ''\n");
+$cluster->init('london');
+$cluster->start('london');
+$cluster->sql('london', 'CREATE FUNCTION fence_bench(bigint, text) RETURNS float8'
+    . " AS '$cluster->{dir}/fence_module.so' LANGUAGE C STRICT");
+
+my %label = (read => 'transaction without xid', clock => 'one reading of the lease', write => 'transaction with xid');
+printf STDERR "%-26s %7s %7s %7s\n", qw(nanoseconds min median max);
+for my $what (qw(read clock write)) {
+    my @ns = sort { $a <=> $b } map { $cluster->sql('london', "SELECT fence_bench(1000000, '$what')") } 1 .. $rounds;
+    my @figures = ($ns[0], ($ns[ $#ns / 2 ] + $ns[ @ns / 2 ]) / 2, $ns[-1]);
+    printf STDERR "%-26s %7.1f %7.1f %7.1f\n", $label{$what}, @figures;
+    printf qq({"measure": "fence_$what", "n": $rounds, "min_ns": %.1f, "median_ns": %.1f, "max_ns": %.1f}\n), @figures;
+}
+done_testing();
