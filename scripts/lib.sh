@@ -279,11 +279,46 @@ build_targets() {
         run_logged module make_module
 }
 
+# ---- outcomes of tests ----------------------------------------------------------------------------
+
+# The file of outcomes.  Runs that share one, through --results, are counted and judged as one run.
+results=
+start_results() {
+    if [ -z "$results" ]; then
+        results=$logs/results.tsv
+        rm -f "$results"
+    fi
+    touch "$results"
+}
+
+# record passed|flaky|failed|skipped NAME [REASON]
+record() { printf '%s\t%s\t%s\n' "$1" "$2" "${3:-}" >>"$results"; }
+
+# record_skips LOG: a check that cannot run prints "NAME skipped: REASON".
+record_skips() { sed -nE 's/^(.+) skipped: (.+)/skipped\t\1\t\2/p' "$1" >>"$results"; }
+
+# run_tap NAME ARGUMENT...: scripts/run-tap, with its logs in the directory tap-NAME.
+run_tap() { "$root/scripts/run-tap" --logs "$logs/tap-$1" --results "$results" --label "on PostgreSQL $pg_version" "${@:2}"; }
+
+# Prints the skips by reason, each flaky or failed test, and the counts.  A flaky test counts as passed.  Fails if a test has.
+report_results() {
+    awk -F '\t' '
+        { count[$1]++ }
+        $1 == "skipped" { if (!($3 in skips)) reasons[++n] = $3; skips[$3] = skips[$3] "\n    " $2 }
+        $1 == "flaky" || $1 == "failed" { trouble = trouble toupper($1) " " $2 ": " $3 "\n" }
+        END {
+            for (i = 1; i <= n; i++) print "Skipped (" reasons[i] "):" skips[reasons[i]]
+            printf "%s%d passed, %d failed, %d skipped\n", trouble, count["passed"] + count["flaky"], count["failed"], count["skipped"]
+            exit count["failed"] > 0
+        }' "$results"
+}
+
 # ---- the last release ----------------------------------------------------------------------------
 
-last_release=a8de541
+last_release=50a6f2d0
 
-# stage_release COMMIT DIR: builds a release once, below build/old, and stages it as this tree is staged.
+# stage_release COMMIT DIR: builds a release once, below build/old, and stages it as this tree is staged.  Only the release's
+# behavior matters, so it is compiled without optimization, which is faster.
 stage_release() {
     local commit tree
     commit=$(git -C "$root" rev-parse --short --verify "$1^{commit}") || die 2 "this clone does not have commit $1"
@@ -295,7 +330,10 @@ stage_release() {
     fi
     (
         root=$tree build=$tree/build
-        build_targets rejoin cli || die 1 "the build of $commit failed"
+        local targets=(rejoin cli)
+        [ ! -d "$root/src/router" ] || targets+=(router)
+        export PATH=/usr/lib/ccache:$PATH CCACHE_BASEDIR=$root CMAKE_BUILD_TYPE=None MAKEFLAGS='COPT=-O0\ -g0'
+        build_targets "${targets[@]}" || die 1 "the build of $commit failed"
         stage_postgres "$2"
     )
 }
