@@ -22,6 +22,7 @@ endif()
 
 # Several files of a folder are compiled as one: their headers cost more than they do.  So a name has one meaning in its folder.
 option(CMAKE_UNITY_BUILD "Compile several files as one; scripts/compile-commands turns it off" ON)
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 0 CACHE STRING "Files in one unit; 0 means a whole folder")
 
 find_package(Threads REQUIRED)
 find_package(OpenSSL 3 REQUIRED)
@@ -109,7 +110,6 @@ target_link_libraries(pg_ha_routing PUBLIC pg_ha_os OpenSSL::SSL OpenSSL::Crypto
 find_library(libidn_library idn)
 if(libidn_library)
   pg_ha_folder(router)
-  set_target_properties(pg_ha_router PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
   target_link_libraries(pg_ha_router PUBLIC pg_ha_routing pg_ha_net ${libidn_library} ${program_options_library})
   target_compile_options(pg_ha_router PRIVATE -Wno-subobject-linkage)
   add_executable(router src/router/main.cpp)
@@ -134,9 +134,12 @@ target_link_libraries(sim pg_ha_sim)
 # `make planted` and for the server module of `make planted-module`, which nothing installs.
 foreach(folder core driver)
   file(GLOB folder_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/${folder}/*.cpp)
+  set_source_files_properties(${folder_sources} PROPERTIES UNITY_GROUP ${folder})
   list(APPEND planted_sources ${folder_sources})
 endforeach()
 add_library(pg_ha_planted STATIC EXCLUDE_FROM_ALL ${planted_sources} ${generated}/wire.pb.cc)
+set_source_files_properties(${generated}/wire.pb.cc PROPERTIES UNITY_GROUP driver)
+set_target_properties(pg_ha_planted PROPERTIES UNITY_BUILD_MODE GROUP)
 target_compile_definitions(pg_ha_planted PUBLIC PG_HA_PLANTED)
 foreach(folder core driver)
   target_include_directories(pg_ha_planted PUBLIC ${CMAKE_BINARY_DIR}/include/${folder})
@@ -186,10 +189,6 @@ if(libpq_include AND libpq_library AND json_include)
   target_link_libraries(cli pg_ha_cli)
   target_link_options(cli PRIVATE -Wl,--as-needed)
   pg_ha_tests(cli)
-  option(OPTIMIZE_CLI "Continuous integration turns it off: pg_hactl mostly waits, and compiles faster without" ON)
-  if(NOT OPTIMIZE_CLI)
-    target_compile_options(pg_ha_cli PRIVATE -O0)
-  endif()
 endif()
 
 # The helper that sends webhooks, so that the server need not load libcurl.
@@ -251,7 +250,6 @@ foreach(part connection_probes listen_overflows postmaster_watch process_state r
   list(APPEND probes_tests_sources src/server/probes/${part}.cpp)
 endforeach()
 add_executable(probes_tests ${probes_tests_sources})
-set_target_properties(probes_tests PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
 target_include_directories(probes_tests PRIVATE src/server)
 target_link_libraries(probes_tests pg_ha_driver GTest::gtest GTest::gtest_main Threads::Threads)
 target_compile_options(probes_tests PRIVATE -O0 -Wno-subobject-linkage)
@@ -339,6 +337,16 @@ if(server_sources AND pg_include AND json_include)
   target_include_directories(server_for_tools SYSTEM PRIVATE ${pg_include} ${libpq_include})
   target_compile_options(server_for_tools PRIVATE "SHELL:-include libintl.h" -Wno-register -Wno-unused-parameter) # as in the Makefile
   target_link_libraries(server_for_tools pg_ha_net pg_ha_routing pg_ha_http)
+endif()
+
+# These mostly wait for servers and other programs.  With -Og they compile in half the time that -O2 takes.
+string(TOUPPER "${CMAKE_BUILD_TYPE}" build_type)
+if("${CMAKE_CXX_FLAGS} ${CMAKE_CXX_FLAGS_${build_type}}" MATCHES "-O[23]")
+  foreach(target pg_ha_cli cli pg_ha_client pg_ha_rejoin rejoin pg_ha_webhook webhook pg_ha_witness witness)
+    if(TARGET ${target})
+      target_compile_options(${target} PRIVATE -Og)
+    endif()
+  endforeach()
 endif()
 
 # scripts/test builds the default targets in two parts: unit_tests with the sanitizers, and programs without them.

@@ -37,8 +37,6 @@ one_of() {
     [[ " $* " = *" $word "* ]] || die 2 "there is no \"$word\"; there are: $*"
 }
 
-need_number() { [[ $2 =~ ^[1-9][0-9]{0,5}$ ]] || die 2 "$1 needs a number from 1 to 999999"; }
-
 # ---- users ----------------------------------------------------------------------------------------
 
 # PostgreSQL refuses to run as root; root therefore runs servers as the user of the Debian package.
@@ -256,6 +254,12 @@ run_logged() {
     return "$status"
 }
 
+# Warnings are errors with the compilers of Debian 12, and always in continuous integration.  Newer compilers find new things.
+warnings_are_errors() { [ -n "${CI:-}" ] || [ "$(g++ -dumpversion)" = 12 ]; }
+
+# configure DIRECTORY [OPTION]...
+configure() { cmake -S "$root" -B "$@" -G Ninja -DCMAKE_COMPILE_WARNING_AS_ERROR="$(warnings_are_errors && echo ON || echo OFF)"; }
+
 # make_module [TARGET]...: the server module.  A PostgreSQL that was built elsewhere may name a compiler that is not here.
 # Objects made for another major version go first.
 make_module() {
@@ -274,7 +278,7 @@ make_module() {
 
 # build_targets TARGET...: CMake targets, then the server module.
 build_targets() {
-    run_logged cmake cmake -S "$root" -B "$build" -G Ninja &&
+    run_logged cmake configure "$build" &&
         run_logged build cmake --build "$build" -j "$(jobs_for_build)" --target "$@" &&
         run_logged module make_module
 }
@@ -282,23 +286,23 @@ build_targets() {
 # ---- outcomes of tests ----------------------------------------------------------------------------
 
 # The file of outcomes.  Runs that share one, through --results, are counted and judged as one run.
-results=
+outcomes=
 start_results() {
-    if [ -z "$results" ]; then
-        results=$logs/results.tsv
-        rm -f "$results"
+    if [ -z "$outcomes" ]; then
+        outcomes=$logs/results.tsv
+        rm -f "$outcomes"
     fi
-    touch "$results"
+    touch "$outcomes"
 }
 
 # record passed|flaky|failed|skipped NAME [REASON]
-record() { printf '%s\t%s\t%s\n' "$1" "$2" "${3:-}" >>"$results"; }
+record() { printf '%s\t%s\t%s\n' "$1" "$2" "${3:-}" >>"$outcomes"; }
 
 # record_skips LOG: a check that cannot run prints "NAME skipped: REASON".
-record_skips() { sed -nE 's/^(.+) skipped: (.+)/skipped\t\1\t\2/p' "$1" >>"$results"; }
+record_skips() { sed -nE 's/^(.+) skipped: (.+)/skipped\t\1\t\2/p' "$1" >>"$outcomes"; }
 
 # run_tap NAME ARGUMENT...: scripts/run-tap, with its logs in the directory tap-NAME.
-run_tap() { "$root/scripts/run-tap" --logs "$logs/tap-$1" --results "$results" --label "on PostgreSQL $pg_version" "${@:2}"; }
+run_tap() { "$root/scripts/run-tap" --logs "$logs/tap-$1" --results "$outcomes" --label "on PostgreSQL $pg_version" "${@:2}"; }
 
 # Prints the skips by reason, each flaky or failed test, and the counts.  A flaky test counts as passed.  Fails if a test has.
 report_results() {
@@ -310,7 +314,7 @@ report_results() {
             for (i = 1; i <= n; i++) print "Skipped (" reasons[i] "):" skips[reasons[i]]
             printf "%s%d passed, %d failed, %d skipped\n", trouble, count["passed"] + count["flaky"], count["failed"], count["skipped"]
             exit count["failed"] > 0
-        }' "$results"
+        }' "$outcomes"
 }
 
 # ---- the last release ----------------------------------------------------------------------------
@@ -333,6 +337,7 @@ stage_release() {
         local targets=(rejoin cli)
         [ ! -d "$root/src/router" ] || targets+=(router)
         export PATH=/usr/lib/ccache:$PATH CCACHE_BASEDIR=$root CMAKE_BUILD_TYPE=None MAKEFLAGS='COPT=-O0\ -g0'
+        warnings_are_errors() { false; }
         build_targets "${targets[@]}" || die 1 "the build of $commit failed"
         stage_postgres "$2"
     )
@@ -402,13 +407,6 @@ work_directory() {
     # Data directories are made by the server's user inside.
     [ "$(id -u)" != 0 ] || chown root:postgres "$dir"
     chmod 1775 "$dir"
-}
-
-# run_on_stage DIR PORT FILE ARGUMENT...: a Perl program that makes clusters in DIR/run, with the tree in DIR/stage.
-run_on_stage() {
-    rm -rf "$1/run"
-    install -d -o "$(server_user)" "$1/run"
-    PG_HA_BINDIR=$1/stage$pg_bindir PG_HA_TMP=$1/run PG_HA_PORT=$2 perl "$root/$3" "${@:4}"
 }
 
 # ---- servers --------------------------------------------------------------------------------------

@@ -52,7 +52,7 @@ sub run {
     my ($self, @arguments) = @_;
     my $script = <<'END';
 source "$0/scripts/lib.sh"
-logs=$1 results=$1/results pg_version=15 status=0
+logs=$1 outcomes=$1/results pg_version=15 status=0
 start_results
 run_tap 15 "${@:2}" >&2 || status=$?
 echo "$status"
