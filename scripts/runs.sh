@@ -7,7 +7,7 @@
 
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
-results=$build/bench
+figures=$build/bench
 declare -A opt=()   # the value of each option: "yes" for a flag, and words for an option that is repeated
 declare -A given=() # the options that the command line has
 declare -A placeholder=() description=()
@@ -140,7 +140,7 @@ prepare() {
     [ -n "$keep" ] || rm -rf "$dir/run"
     rm -rf "$dir"/{tree,out,driver.log}
     install -d -o "$(server_user)" "$dir"/{run,out}
-    mkdir -p "$results" "$dir/tree"
+    mkdir -p "$figures" "$dir/tree"
     cp -r "$root"/{contrib,docs,test} "$dir/tree" # the servers' user may be unable to read this clone
     chmod -R a+rX "$dir/tree"
     export PG_HA_BINDIR=$dir/stage$pg_bindir PG_HA_TMP=$dir/run PG_HA_TREE=$dir/tree PG_HA_PORT=${opt[port]}
