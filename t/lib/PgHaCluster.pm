@@ -82,32 +82,57 @@ sub reap {
     while ((my $pid = waitpid(-1, WNOHANG)) > 0) { $exited{$pid} = $?; }
 }
 
+# (state, parent, number of threads)
 sub process_state {
     my ($pid) = @_;
     open my $in, '<', "/proc/$pid/stat" or return;
     my $line = <$in> // return;
-    return $line =~ m{^\d+ \(.*\) (\S) (\d+)}s ? ($1, $2) : ();
+    return $line =~ m{^\d+ \(.*\) (\S) (\d+)(?: \S+){15} (\d+)}s ? ($1, $2, $3) : ();
 }
 
+# A process is shown as a zombie once its first thread has ended. Its other threads still hold its memory, ports and locks.
 sub is_running {
     my ($pid) = @_;
     reap();
-    my ($state) = process_state($pid);
-    return defined $state && $state ne 'Z';
+    my ($state, undef, $threads) = process_state($pid);
+    return defined $state && ($state ne 'Z' || $threads > 1);
 }
 
-# The process and everything below it.
+# The processes and everything below them.
 sub family {
-    my ($pid) = @_;
+    my @all = @_;
     my %children;
     for my $path (glob '/proc/[0-9]*') {
         my ($child) = $path =~ m{(\d+)$};
         my (undef, $parent) = process_state($child) or next;
         push @{ $children{$parent} }, $child if defined $parent;
     }
-    my @all = ($pid);
     for (my $i = 0; $i < @all; ++$i) { push @all, @{ $children{ $all[$i] } // [] }; }
     return @all;
+}
+
+# Those of these processes that run, and descend from this test.  The kernel reuses a process ID within minutes on a busy
+# machine, so one that was noted earlier may by now belong to a server of another test.
+sub own_processes {
+    my @running = grep { is_running($_) } @_ or return;
+    my %own = map { $_ => 1 } family($$);
+    return grep { $own{$_} && $_ != $$ } @running;
+}
+
+# The processes that work in this directory and have lost their parent, with everything below them.
+sub orphans_in {
+    my ($directory) = @_;
+    my @inside = grep { index((readlink("/proc/$_/cwd") // '') . '/', "$directory/") == 0 } map { m{(\d+)$} } glob '/proc/[0-9]*';
+    my @orphans = grep { ((process_state($_))[1] // 0) == $$ } @inside;
+    return @orphans ? family(@orphans) : ();
+}
+
+# True while a System V segment that one of these processes has created is attached. PostgreSQL refuses to start until then
+# ("pre-existing shared memory block"). That can outlast all processes of the server: whoever reads /proc/PID/stat just as
+# the process ends takes over the release of its memory.
+sub shared_memory_in_use {
+    my %creator = map { $_ => 1 } @_;
+    return grep { my ($pid, $attached) = (split)[ 4, 6 ]; $creator{$pid} && $attached > 0 } split /\n/, read_file('/proc/sysvipc/shm');
 }
 
 # Run a command to its end; (status, stdout, stderr).  Status 124: it took longer than the limit.
@@ -165,7 +190,7 @@ sub new {
     my $base = $ENV{PG_HA_TMP} // $ENV{TMPDIR} // '/tmp';
     my $self = bless {
         bindir => $bindir,
-        dir => tempdir('pg_ha-t-XXXXXX', DIR => $base),
+        dir => abs_path(tempdir('pg_ha-t-XXXXXX', DIR => $base)),    # as /proc shows it
         nodes => {},
         order => $options{nodes} // [qw(london paris rome)],
         settings => $options{settings} // '',
@@ -432,11 +457,20 @@ sub spawn {
     exec { $command[0] } @command or POSIX::_exit(127);
 }
 
+# Waits until nothing of a server that has ended is in the way of the next start.
+sub wait_gone {
+    my ($self, $name) = @_;
+    my @family = @{ $self->node($name)->{family} };
+    $self->until_true(20, "the old processes of $name are gone", sub { !own_processes(@family) });
+    @family = grep { !is_running($_) } @family;
+    $self->until_true(20, "the old shared memory of $name is released", sub { !shared_memory_in_use(@family) });
+}
+
 # Without waiting for connections.
 sub launch {
     my ($self, $name) = @_;
     my $node = $self->node($name);
-    $self->until_true(20, "the old processes of $name are gone", sub { !grep { is_running($_) } @{ $node->{family} } });
+    $self->wait_gone($name);
     $self->forget_kept_standbys($name);
     my $pid = $self->spawn($node);
     $node->{pid} = $pid;
@@ -512,27 +546,31 @@ sub kill_postmaster {
     $self->until_true(10, "the postmaster of $name is dead", sub { !is_running($pid) });
 }
 
+# SIGKILL to all processes of these servers, each { pid, data }.  A list of processes is out of date as soon as it is made, because
+# workers and pg_ha_rejoin start processes too.  So those that were missed are looked for afterwards, as orphans.
+sub kill_servers {
+    my ($self, @servers) = @_;
+    my @postmasters = own_processes(map { $_->{pid} } @servers);
+    kill 'STOP', @postmasters;    # or one restarts the workers that are killed before it
+    my @all = family(@postmasters);
+    kill 'STOP', @all;            # or one that is still alive votes for another because a third is dead
+    do {
+        kill 'KILL', @all;
+        $self->until_true(10, "the killed processes are dead (@all)", sub { !grep { is_running($_) } @all });
+    } while (@all = map { orphans_in($_->{data}) } @servers);
+    $self->until_true(20, 'their shared memory is released', sub { !shared_memory_in_use(@postmasters) });
+}
+
 # SIGKILL to everything at once: nobody is left to say goodbye.
 sub kill_everything {
     my ($self, $name) = @_;
-    kill 'STOP', $self->postmaster($name);    # or it starts one more, which stays and is in the way of the next start
-    my @all = family($self->postmaster($name));
-    $self->node($name)->{family} = [@all];
-    kill 'KILL', @all;
-    $self->until_true(10, "all processes of $name are dead", sub { !grep { is_running($_) } @all });
+    $self->kill_servers($self->node($name));
 }
 
-# SIGKILL to everything on all nodes that run, or on these, in one call: the power is gone.
+# The same on all nodes, or on these, in one call: the power is gone.
 sub power_off {
     my ($self, @names) = @_;
-    my @all;
-    for my $node (map { $self->node($_) } grep { is_running($self->postmaster($_)) } @names ? @names : $self->names) {
-        $node->{family} = [ family($node->{pid}) ];
-        push @all, @{ $node->{family} };
-    }
-    kill 'STOP', @all;    # or one that is still alive votes for another because a third is dead
-    kill 'KILL', @all;
-    $self->until_true(10, 'all processes of all nodes are dead', sub { !grep { is_running($_) } @all });
+    $self->kill_servers(grep { $_->{pid} } map { $self->node($_) } @names ? @names : $self->names);
 }
 
 # What a server without pg_ha makes of a copy of the data directory of a node that is down: refused, standby or writable.
@@ -551,13 +589,12 @@ sub opens_without_pg_ha {
     my $end = time + 20;
     while (time < $end && is_running($pid)) {
         my ($status, $answer) = $self->try_sql($name, 'SELECT pg_is_in_recovery()', 5);
-        next if $status != 0;
+        if ($status != 0) { sleep 0.03; next; }
         $found = $answer eq 't' ? 'standby' : 'writable';
         last;
     }
-    my @all = family($pid);
-    kill 'KILL', @all;
-    $self->until_true(10, 'the server on the copy is gone', sub { !grep { is_running($_) } @all });
+    $self->kill_servers({ pid => $pid, data => $copy });
+    remove_shared_memory($copy);
     return $found;
 }
 
@@ -658,11 +695,17 @@ sub release_recovery {
     unlink "$self->{dir}/hold-$name" or die "unlink: $!";
 }
 
+# A process completes a fork() that it has begun before it stops, so the list is made again until it stays the same.
 sub freeze {
     my ($self, $name) = @_;
-    my @all = family($self->postmaster($name));
-    $self->node($name)->{frozen} = [@all];
-    kill 'STOP', @all;
+    my $frozen = $self->node($name)->{frozen} = [];
+    my %known;
+    while (my @new = grep { !$known{$_}++ } family($self->postmaster($name))) {
+        push @$frozen, @new;
+        kill 'STOP', @new;
+        my $end = time + 10;
+        sleep 0.002 while time < $end && grep { ((process_state($_))[0] // '') eq 'R' } @new;
+    }
 }
 
 sub thaw {
@@ -913,7 +956,7 @@ sub kill_all_nodes {
     my ($self) = @_;
     my @all = map { my $pid = $_->{pid}; ($pid ? family($pid) : (), @{ $_->{family} }) } values %{ $self->{nodes} };
     push @all, grep { defined } map { $_->pid } @{ $self->{helpers} };
-    @all = grep { is_running($_) } @all;
+    @all = own_processes(@all);
     kill 'KILL', @all if @all;
     my $end = time + 10;
     sleep 0.02 while time < $end && grep { is_running($_) } @all;

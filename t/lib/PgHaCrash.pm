@@ -43,7 +43,6 @@ sub crash {
     my $rule = $self->data($name) . '.crash';
     my $point = PgHaCluster::read_file($rule) =~ s/\n//r;
     $self->until_true(60, "$name reaches the crash point \"$point\"", sub { $self->crash_point_reached($name) });
-    kill 'STOP', map { $self->postmaster($_) } $name, @others;    # a postmaster must not start another process
     $self->power_off($name, @others);
     unlink $rule, "$rule.count", "$rule.reached";
     return;

@@ -144,11 +144,18 @@ sub kill_postmaster {
     return ("kill -9 of the postmaster of $name", $self->start_later($name, 5 * $draw->()));
 }
 
+# Signals all processes of these nodes, also those that are forked meanwhile, and returns them.  One that survived a kill could
+# wait for ever for a lock of a dead process, and keep the shared memory.
+sub signal_all {
+    my ($self, $signal, @names) = @_;
+    my %known;
+    while (my @new = grep { !$known{$_}++ } map { $self->processes($_) } @names) { kill $signal, @new; }
+    return keys %known;
+}
+
 sub kill_everything {
     my ($self, $name, $draw) = @_;
-    my @all = $self->processes($name) or return;
-    kill 'KILL', @all;
-    kill 'KILL', $self->processes($name);    # forked meanwhile, it may wait for ever for a lock of a dead process
+    $self->signal_all('KILL', $name) or return;
     return ("kill -9 of everything of $name", $self->start_later($name, 8 * $draw->()));
 }
 
@@ -180,10 +187,9 @@ sub stop_processes {
 
 sub freeze_node {
     my ($self, $name, $draw) = @_;
-    my @all = $self->processes($name) or return;
+    my @all = $self->signal_all('STOP', $name) or return;
     my $seconds = $self->freeze_time($draw);
-    kill 'STOP', @all;    # and then what they had just started
-    return $self->stop_processes($seconds, sprintf('freeze %s for %.2f s', $name, $seconds), $self->processes($name));
+    return $self->stop_processes($seconds, sprintf('freeze %s for %.2f s', $name, $seconds), @all);
 }
 
 # Mostly around the lease, sometimes well past it.
@@ -226,7 +232,7 @@ sub everybody {
     my ($self, undef, $draw) = @_;
     my $how = pick($draw->(), qw(power fast immediate));
     my @order = sort { $a->[0] <=> $b->[0] } map { [ 6 * $draw->(), $_ ] } @{ $self->{members} };
-    kill 'KILL', map { $self->processes($_) } @{ $self->{members} } for $how eq 'power' ? (1, 2) : ();    # twice, as in kill_everything
+    $self->signal_all('KILL', @{ $self->{members} }) if $how eq 'power';
     $self->halt($_, $how) for grep { $how ne 'power' && $self->is_up($_) } @{ $self->{members} };
     return ($how eq 'power' ? 'power off everywhere' : "stop everybody, $how", map { $self->start_later($_->[1], $_->[0]) } @order);
 }

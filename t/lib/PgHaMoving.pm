@@ -233,11 +233,12 @@ sub run_over {
     note('write downtime: ' . $ledger->gap($began) . ' ms');
     is(scalar(grep { -e $cluster->data($_) . '/is_here' } $cluster->names), 3, 'no data was copied');
     $began = $ledger->now;
-    kill 'KILL', $cluster->postmaster($primary);
+    $cluster->kill_postmaster($primary);
     my $new = $cluster->wait_primary(grep { $_ ne $primary } $cluster->names);
     $ledger->wait(50, 'after a failover', $new);
     note('outage of the failover: ' . $ledger->gap($began) . ' ms');
     $ledger->verify($new);
+    $cluster->wait_gone($primary);
     $cluster->must_run("$cluster->{bindir}/pg_ctl", '-D', $cluster->data($primary), '-l', $cluster->node($primary)->{log}, 'start');
     $self->find_servers;
     $cluster->wait_home($primary);

@@ -77,7 +77,7 @@ sub find_server {
 }
 END {    # before that of PgHaCluster
     local $?;
-    kill 'KILL', grep { PgHaCluster::is_running($_) } values %patroni;
+    kill 'KILL', PgHaCluster::own_processes(values %patroni);
     find_server($_) for $cluster ? $cluster->names : ();
 }
 sub writable {
