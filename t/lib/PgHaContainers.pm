@@ -8,15 +8,12 @@ use warnings;
 use parent -norequire, 'PgHaCluster';
 use PgHaCluster;
 use PgHaMachine;
+use PgHaNamespaces;
 use PgHaRoot;
 
-my @container = qw(unshare --mount --pid --ipc --uts --fork --kill-child --mount-proc);
+my @namespaces = qw(--mount --pid --ipc --uts --fork --kill-child --mount-proc);
 
-sub unavailable {
-    return 'containers need root' if $> != 0;
-    my ($status, undef, $err) = PgHaCluster::run_command(10, @container, 'true');
-    return $status == 0 ? undef : "namespaces do not work here: $err";
-}
+sub unavailable { return PgHaNamespaces::unavailable(@namespaces, 'true'); }
 
 sub before_root_is_dropped {
     my ($self) = @_;
@@ -27,7 +24,7 @@ sub before_root_is_dropped {
 
 sub container {
     my ($self, @command) = @_;
-    return (@container, 'sh', "$self->{dir}/run", qw(setpriv --reuid=postgres --regid=postgres --init-groups --), @command);
+    return ('unshare', @namespaces, 'sh', "$self->{dir}/run", qw(setpriv --reuid=postgres --regid=postgres --init-groups --), @command);
 }
 
 sub spawn {

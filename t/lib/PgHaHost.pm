@@ -11,9 +11,10 @@ use File::Basename qw(dirname);
 use File::Find qw(find);
 use File::Path qw(remove_tree);
 use File::Temp qw(tempdir);
+use PgHaNamespaces;
 use Test::More;
 
-my @unshare = qw(unshare --net --uts --mount --propagation private);
+my @namespaces = qw(--net --uts --mount --propagation private);
 
 # As in Debian, the host's own name resolves to a loopback address.
 my $prepare = <<'END';
@@ -50,13 +51,13 @@ sub import {
     return if $ENV{PG_HA_OWN_HOST};
     my $base = tempdir('pg_ha-h-XXXXXX', DIR => $ENV{PG_HA_TMP} // $ENV{TMPDIR} // '/tmp');
     local @ENV{qw(PG_HA_OWN_HOST PG_HA_TMP)} = (1, $base);
-    if ($> != 0 || system(@unshare, 'sh', '-ec', $prepare, 'sh', 'true') != 0) {
+    if (my $reason = PgHaNamespaces::unavailable(@namespaces, 'sh', '-ec', $prepare, 'sh', 'true')) {
         remove_tree($base);
-        plan skip_all => 'a host of its own needs root and namespaces';
+        plan skip_all => $reason;
     }
     chown +(getpwnam 'postgres')[ 2, 3 ], $base;
     chmod 0755, $base;
-    my $status = system @unshare, 'sh', '-ec', $prepare, 'sh', $^X, $0, @ARGV;
+    my $status = system 'unshare', @namespaces, 'sh', '-ec', $prepare, 'sh', $^X, $0, @ARGV;
     remove_tree($base) if $status == 0;
     exit($status >> 8 || $status & 127);
 }

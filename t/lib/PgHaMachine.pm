@@ -10,6 +10,7 @@ use parent -norequire, 'PgHaCluster';
 use Cwd qw(abs_path);
 use File::Basename qw(dirname);
 use PgHaCluster;
+use PgHaNamespaces;
 use PgHaRoot;
 
 my $systemd = '/lib/systemd/systemd';
@@ -17,11 +18,8 @@ my $boot = dirname(abs_path(__FILE__)) . '/boot_machine';
 
 # Why there can be no such machine here; undef: there can.
 sub unavailable {
-    return 'a machine with systemd needs root' if $> != 0;
     return "there is no $systemd" unless -x $systemd && -x '/bin/systemctl';
-    my ($status, undef, $err) = PgHaCluster::run_command(10, qw(unshare --mount --pid --uts --ipc --cgroup --fork --mount-proc
-        sh -c), 'mount -t cgroup2 none /sys/fs/cgroup');
-    return $status == 0 ? undef : "namespaces and control groups (v2) do not work here: $err";
+    return PgHaNamespaces::unavailable(qw(--mount --pid --uts --ipc --cgroup --fork --mount-proc mount -t cgroup2 none /sys/fs/cgroup));
 }
 
 # Option of new(): prepare, shell commands of root's in the machine before systemd.
@@ -95,10 +93,11 @@ sub outer_pid {
     return $pid;
 }
 
-# A command of root's in the machine: (status, stdout, stderr).
+# A command of root's in the machine: (status, stdout, stderr).  Without --root, nsenter would leave a chroot, and run the
+# programs of the system around it.
 sub there {
     my ($self, $limit, @command) = @_;
-    return $self->{root}->run($limit, qw(nsenter -m -p -u -i -C -t), $self->{systemd}, '--', @command);
+    return $self->{root}->run($limit, qw(nsenter -m -p -u -i -C --root --wd -t), $self->{systemd}, '--', @command);
 }
 
 sub systemctl {

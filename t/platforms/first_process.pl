@@ -108,7 +108,7 @@ $session->leave;
 # -- what PostgreSQL itself makes of an orphan that fails, and the log warns of
 like($cluster->log_text($old), qr{WARNING:  pg_ha: this server is the first process of its container}, 'the log warns of orphans');
 my $before = crashes($old);
-my ($status, undef, $err) = $cluster->{root}->run(20, qw(nsenter -p -m -t), $cluster->postmaster($old), qw(-- sh -c),
+my ($status, undef, $err) = $cluster->{root}->run(20, qw(nsenter -p -m --root --wd -t), $cluster->postmaster($old), qw(-- sh -c),
     '(sleep 0.2; exit 2) > /dev/null 2>&1 < /dev/null &');
 is("$status $err", '0 ', 'a health check is cut off');
 $cluster->until_true(30, 'an orphan that fails restarts the server', sub { crashes($old) > $before });

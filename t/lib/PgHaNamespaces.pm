@@ -1,0 +1,32 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# Finds out whether a test can make namespaces here. It loads no other module of the tests, because some tests enter
+# their namespaces before they load PgHaCluster.
+package PgHaNamespaces;
+
+use strict;
+use warnings;
+use IPC::Open3 qw(open3);
+
+# Tries unshare(1) with these arguments. Returns the reason for a skip in one line, or nothing if the command works.
+sub unavailable {
+    my (@arguments) = @_;
+    return 'namespaces need root' if $> != 0;
+    my $pid = open3(my $in, my $out, undef, qw(timeout 60 unshare), @arguments);
+    close $in;
+    my $output = join ' ', split ' ', join '', <$out>;
+    waitpid $pid, 0;
+    return if $? == 0;
+    return 'mount namespaces need a root directory that is a mount point, unlike that of a plain chroot'
+        if !root_is_mount_point();
+    return "namespaces do not work here: $output";
+}
+
+sub root_is_mount_point {
+    open my $mounts, '<', '/proc/self/mountinfo' or die "/proc/self/mountinfo: $!\n";
+    my @lines = <$mounts>;
+    close $mounts;
+    return scalar grep { (split ' ')[4] eq '/' } @lines;
+}
+
+1;
