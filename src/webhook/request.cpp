@@ -209,6 +209,13 @@ std::string Request::describe(CURLcode code) const {
     }
 }
 
+// A receiver that has sent a 2xx status has the event, even if the rest of its answer breaks off.  Many receivers end
+// an answer by closing the connection without TLS's close_notify, which newer versions of libcurl report as an error.
+bool Request::was_accepted() const {
+    long status = 0;
+    return curl_easy_getinfo(handle_.get(), CURLINFO_RESPONSE_CODE, &status) == CURLE_OK && status / 100 == 2;
+}
+
 void Request::post(const std::string &url, const std::string &json) {
     if (!has_ca_setting_)
         use_ca_of_environment();
@@ -222,7 +229,7 @@ void Request::post(const std::string &url, const std::string &json) {
     set(CURLOPT_FAILONERROR, 1L);
     set(CURLOPT_TIMEOUT, timeout_s);
     set(CURLOPT_WRITEFUNCTION, discard);
-    if (const CURLcode code = curl_easy_perform(handle_.get()); code != CURLE_OK)
+    if (const CURLcode code = curl_easy_perform(handle_.get()); code != CURLE_OK && !was_accepted())
         throw RequestError(code, describe(code));
 }
 

@@ -27,7 +27,7 @@ public:
     // Returns false for an option that is not supported.
     bool apply(const CurlrcOption &option);
 
-    // Succeeds if the receiver answers with a status below 400.
+    // Succeeds if the receiver answers with a status below 400.  After a 2xx status, no later error counts.
     void post(const std::string &url, const std::string &json);
 
 private:
@@ -37,6 +37,7 @@ private:
     void set_client_certificate(CURLoption file, CURLoption password, const std::string &value);
     void use_ca_of_environment();
     void restrict_protocols(const std::string &url);
+    bool was_accepted() const;
     std::string describe(CURLcode code) const;
 
     char error_[CURL_ERROR_SIZE] = "";

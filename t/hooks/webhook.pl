@@ -20,6 +20,8 @@ local $ENV{CURL_HOME} = $dir;
 PgHaCluster::write_file("$dir/.curlrc", '');
 
 # Both ports log each request.  /status/N/URL answers with that status and location, and /hold never answers.
+# As in many small receivers, an answer has no length, and ends by a close without TLS's close_notify.  /short announces
+# a longer body than it sends, and /hang-up sends no answer.  So does a tunnel, after the proxy has accepted it.
 my $ca = "$dir/certificate.pem";
 $cluster->must_run(qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=receiver),
     qw(-addext subjectAltName=IP:127.0.0.1 -keyout), "$dir/key.pem", '-out', $ca);
@@ -31,11 +33,19 @@ class Receiver(http.server.BaseHTTPRequestHandler):
         print('got ' + json.dumps({'path': self.path, 'body': body, **self.headers}) + '\\n', end='')
         if self.path.startswith('/hold'):
             threading.Event().wait()
+        if self.path == '/hang-up':
+            return
         parts = self.path.split('/', 3)
         self.send_response(int(parts[2]) if parts[1] == 'status' else 200)
         self.send_header('Location', parts[-1])
+        if self.path == '/short':
+            self.send_header('Content-Length', '100')
         self.end_headers()
-        self.wfile.write(b'an answer')
+        if self.path != '/empty':
+            self.wfile.write(b'an answer')
+    def do_CONNECT(self) -> None:
+        self.send_response(200)
+        self.end_headers()
 plain, secure = (http.server.ThreadingHTTPServer(('127.0.0.1', port), Receiver) for port in ($plain, $secure))
 context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 context.load_cert_chain('$ca', '$dir/key.pem')
@@ -121,6 +131,14 @@ like(post("$https/"), qr/^60 .*certificate/, 'an unknown CA is refused');
 is(post("$https/", variable => "$_=$ca"), '0 ', "$_ names the CA") for qw(CURL_CA_BUNDLE SSL_CERT_FILE);
 is(post("$https/", curlrc => "cacert = $ca", variable => "CURL_CA_BUNDLE=$dir/none"), '0 ', '.curlrc overrides it');
 is(post("$https/", curlrc => '-k'), '0 ', '.curlrc can turn the verification off');
+
+# The status alone decides.  The server would send an event again that counts as failed.
+is(post("$https/$_", curlrc => '-k'), '0 ', "the answer of /$_ is a success") for qw(empty short);
+is(post("$https/status/307/$https/moved", curlrc => '-k') . last_request()->{path}, '0 /moved', 'so is a redirect');
+like(post("$https/status/503/", curlrc => '-k'), qr/^22 /, 'a refusal is not');
+like(post("$https/$_", curlrc => '-k'), qr/^5[26] /, "nor is no answer: /$_")
+    for 'hang-up', "status/307/$https/hang-up";
+like(post("$https/", curlrc => "-k\nproxy = $http"), qr/^(35|56) /, "nor the proxy's status 200 for a tunnel");
 
 # The plain port is the proxy, too.  It sees a whole URL then.
 my $behind_proxy = "http://127.0.0.1:$closed/behind";
