@@ -14,8 +14,8 @@ use Test::More;
 Test::More->builder->output('/dev/null');
 my $rounds = shift // die "usage: bench_fence.pl ROUNDS\n";
 
-my $cluster = PgHaCluster->new(nodes => ['london'], files => ['fence_module.so'], limit => 60 + 10 * $rounds,
-    settings => "shared_preload_libraries = ''\n");
+# The server preloads pg_ha for the watermark's lock, but joins no cluster.
+my $cluster = PgHaCluster->new(nodes => ['london'], files => ['fence_module.so'], limit => 300 + 10 * $rounds);
 $cluster->init('london');
 $cluster->start('london');
 $cluster->sql('london', 'CREATE FUNCTION fence_bench(bigint, text) RETURNS float8'
@@ -25,6 +25,7 @@ my %label = (read => 'transaction without xid', clock => 'one reading of the lea
 printf STDERR "%-26s %7s %7s %7s\n", qw(nanoseconds min median max);
 for my $what (qw(read clock write)) {
     my @ns = sort { $a <=> $b } map { $cluster->sql('london', "SELECT fence_bench(1000000, '$what')") } 1 .. $rounds;
+    cmp_ok($ns[0], '>', 0, "$what takes time");
     my @figures = ($ns[0], ($ns[ $#ns / 2 ] + $ns[ @ns / 2 ]) / 2, $ns[-1]);
     printf STDERR "%-26s %7.1f %7.1f %7.1f\n", $label{$what}, @figures;
     printf qq({"measure": "fence_$what", "n": $rounds, "min_ns": %.1f, "median_ns": %.1f, "max_ns": %.1f}\n), @figures;
