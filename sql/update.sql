@@ -1,4 +1,4 @@
--- The interface of 1.0, served by the present library; then ALTER EXTENSION UPDATE from 1.0 and from 1.1, which has to
+-- The interface of 1.0, served by the present library; then ALTER EXTENSION UPDATE from each release, which has to
 -- keep users' grants and views, and leave the same objects as a new installation.
 CREATE EXTENSION pg_ha VERSION '1.0';
 SELECT count(ha_cluster::text) FROM ha_cluster;
@@ -89,7 +89,25 @@ DROP TABLE before;
 DROP VIEW on_view, on_functions, on_row;
 DROP MATERIALIZED VIEW stored;
 DROP EXTENSION pg_ha;
+
+-- From 1.2, with a user's grants and views on the objects that it added.
+CREATE EXTENSION pg_ha VERSION '1.2';
+GRANT SELECT ON ha_cluster, ha_fitness, ha_routed_sessions TO regress_ha_reader;
+GRANT EXECUTE ON FUNCTION ha_cluster_status(), ha_rejoin(boolean) TO regress_ha_reader WITH GRANT OPTION;
+REVOKE SELECT ON ha_fitness FROM pg_monitor;
+CREATE VIEW on_view AS SELECT node_name, (SELECT count(f) FROM ha_fitness f) AS verdicts FROM ha_cluster;
+CREATE TABLE before AS SELECT object, privileges, initial_privileges FROM objects;
+ALTER EXTENSION pg_ha UPDATE;
+TABLE is_newest;
+TABLE before EXCEPT SELECT object, privileges, initial_privileges FROM objects;
+SELECT node_name FROM on_view;
+DROP TABLE before;
+DROP VIEW on_view;
+DROP EXTENSION pg_ha;
 DROP ROLE regress_ha_reader;
+
+-- An update from 1.0 to a later version avoids 1.1, whose script drops functions.
+SELECT source, target, path FROM pg_extension_update_paths('pg_ha') WHERE path IS NOT NULL ORDER BY 1, 2;
 
 -- Each way to the newest version leaves the same objects.
 CREATE EXTENSION pg_ha;
@@ -105,6 +123,14 @@ TABLE differences;
 DROP EXTENSION pg_ha;
 CREATE EXTENSION pg_ha VERSION '1.0';
 ALTER EXTENSION pg_ha UPDATE TO '1.1';
+ALTER EXTENSION pg_ha UPDATE;
+TABLE differences;
+DROP EXTENSION pg_ha;
+CREATE EXTENSION pg_ha VERSION '1.1';
+ALTER EXTENSION pg_ha UPDATE;
+TABLE differences;
+DROP EXTENSION pg_ha;
+CREATE EXTENSION pg_ha VERSION '1.2';
 ALTER EXTENSION pg_ha UPDATE;
 TABLE differences;
 DROP VIEW differences, objects, is_newest;

@@ -9,9 +9,12 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use Digest::SHA qw(sha256_hex);
 use JSON::PP;
+use List::Util qw(pairs);
 use PgHaCluster;
 use PgHaCtl;
 use PgHaHttp;
+use PgHaRouter;
+use PgHaWire qw(message);
 use Test::More;
 
 # Each is an upgrade step in docs/upgrades.md.
@@ -26,13 +29,28 @@ my %changed_since = (
         'setting pg_ha.lease_duration unit ms',
     ],
     '1.1' => ['setting pg_ha.wal_stall_timeout default 30'],
+    '1.2' => [],
 );
 my %released = map { $_ => [ split /\n/, PgHaCluster::from_tree("test/$_/interface.txt") ] } keys %changed_since;
 
 my $cluster = PgHaCluster->new(http => 1);
 my $ctl = PgHaCtl->new($cluster);
 $cluster->start_all;
-$cluster->switch_over('london');    # so that the documents describe a change of the primary
+$cluster->sql('london', q{SELECT ha_config_set('work_mem', '8MB')});    # so that the configuration has a history
+
+# The documents describe a change of the primary only after one, and the router's counters show their labels only after
+# they have counted something.
+my $router = PgHaRouter->new($cluster, split => 1, options => [qw(--wait-timeout 60)]);
+{
+    PgHaWire->new($router->split_port)->must('SELECT 1');
+    PgHaWire->dial($router->port)->request(message('', 'nonsense'));
+    my $pinned = PgHaWire->new($router->port)->must('CREATE TEMPORARY TABLE t ()');
+    my $interrupted = PgHaWire->new($router->port)->must('BEGIN');
+    $interrupted->put(message('Q', "SELECT pg_sleep(600)\0"));
+    $cluster->switch_over($cluster->wait_whole);
+    $interrupted->answer;
+    $pinned->query('SELECT 1');
+}
 my $primary = $cluster->wait_whole;
 
 sub sql_facts {
@@ -49,13 +67,13 @@ SELECT format('function %s parameter %s %s %s %s%s', oid::regprocedure, n, coale
 FROM routine, unnest(proargnames) WITH ORDINALITY a (name, n)
 UNION ALL
 SELECT format('function %s granted to %s', oid::regprocedure, who)
-FROM routine, unnest('{public,pg_monitor}'::text[]) who WHERE has_function_privilege(who, oid, 'EXECUTE')
+FROM routine, unnest('{public,pg_monitor,ha_operator}'::text[]) who WHERE has_function_privilege(who, oid, 'EXECUTE')
 UNION ALL
 SELECT format('view %s column %s %s %s', relname, attnum, attname, atttypid::regtype)
 FROM relation JOIN pg_attribute ON attrelid = relation.oid
 UNION ALL
-SELECT format('view %s granted to pg_monitor', relname) FROM relation
-WHERE has_table_privilege('pg_monitor', oid, 'SELECT')
+SELECT format('view %s granted to %s', relname, who)
+FROM relation, unnest('{pg_monitor,ha_operator}'::text[]) who WHERE has_table_privilege(who, oid, 'SELECT')
 UNION ALL
 SELECT format('setting %s %s %s', name, property, value)
 FROM pg_settings, LATERAL (VALUES ('type', vartype), ('context', context), ('unit', unit), ('min', min_val),
@@ -68,15 +86,19 @@ END
 # The scripts that CREATE EXTENSION and ALTER EXTENSION read.
 sub script_facts {
     my $share = $cluster->sql($primary, q{SELECT setting FROM pg_config WHERE name = 'SHAREDIR'});
-    my @scripts = grep { !/--1\.0\.sql$/ } glob "$share/extension/pg_ha--*.sql";    # 1.1 changed its layout
+    my @scripts = glob "$share/extension/pg_ha--*.sql";
     return map { 'script ' . s{.*/}{}r . ' sha256 ' . sha256_hex(PgHaCluster::read_file($_)) } @scripts;
 }
 
 sub key_paths {
     my ($path, $value) = @_;
     return map { key_paths("$path\[]", $_) } @$value if ref $value eq 'ARRAY';
-    return map { ("$path.$_", key_paths("$path.$_", $value->{$_})) } keys %$value if ref $value eq 'HASH';
-    return;
+    return if ref $value ne 'HASH';
+    my %is_member = map { $_ => 1 } $cluster->names;
+    return map {
+        my $step = $is_member{$_} ? "$path.MEMBER" : "$path.$_";
+        ($step, key_paths($step, $value->{$_}));
+    } keys %$value;
 }
 
 # The text has any number of JSON documents.
@@ -85,19 +107,28 @@ sub json_facts {
     return map { key_paths("json $source ", $_) } JSON::PP->new->incr_parse($text);
 }
 
+sub option_facts {
+    my ($command, $help) = @_;
+    return map { "$command $_" } map { /(--?[a-zA-Z][\w-]*)/g } $help =~ /^  (-\w \[ \S+|-\S+)/mg;
+}
+
+# Of each subcommand, such as "backup now", and of its group.
 sub command_facts {
-    my %commands = map { $_ => 1 } ($ctl->run('--help'))[1] =~ /^  pg_hactl ([a-z]+)/mg;
+    my @names = ($ctl->run('--help'))[1] =~ /^  pg_hactl ([a-z]+(?: [a-z]+)*)/mg;
+    my %commands = map { ($_ => 1, s/ .*//r => 1) } @names;
     my @facts;
     for my $command (sort keys %commands) {
-        my ($status, $help) = $ctl->run($command, '--help');
+        my ($status, $help) = $ctl->run(split(/ /, $command), '--help');
         push @facts, "pg_hactl $command" if $status == 0;
-        push @facts, map { "pg_hactl $command $_" } map { /(--?[a-zA-Z][\w-]*)/g } $help =~ /^  (-\w \[ \S+|-\S+)/mg;
+        push @facts, option_facts("pg_hactl $command", $help);
     }
     my @members = ('-d', $ctl->conninfo);
     my %arguments = (status => \@members, events => \@members, uri => \@members,
-        doctor => [ '-D', $cluster->data($primary) ]);
+        doctor => [ '-D', $cluster->data($primary) ], switchover => [ @members, '--dry-run' ],
+        watch => [ @members, qw(--count 1) ], 'config show' => \@members, 'config history' => \@members);
     for my $command (grep { $commands{$_} } sort keys %arguments) {
-        push @facts, json_facts("pg_hactl $command", ($ctl->run($command, '--json', @{ $arguments{$command} }))[1]);
+        my (undef, $json) = $ctl->run(split(/ /, $command), '--json', @{ $arguments{$command} });
+        push @facts, json_facts("pg_hactl $command", $json);
     }
     return @facts;
 }
@@ -107,6 +138,7 @@ sub metric_facts {
     my @facts = map { "metric $_" } $text =~ /^# TYPE (\w+ \w+)$/mg;
     while ($text =~ /^(\w+)\{(.*)\} /mg) {
         my ($name, $labels) = ($1, $2);
+        next if $name =~ /^pg_ha_member_(?:\w+_pressure_ratio|starved|disk_\w+)$/;    # not every host has samples
         push @facts, map { "metric $name label $_" } $labels =~ /(\w+)="/g;
     }
     return @facts;
@@ -129,30 +161,48 @@ sub http_facts {
     return @facts;
 }
 
+sub router_facts {
+    my $help = $cluster->must_run("$cluster->{bindir}/pg_ha_router", '--help');
+    my @routes = grep { $router->http_get($_) =~ m{\AHTTP/1.1 200 } } qw(/health /metrics);
+    return (option_facts('pg_ha_router', $help), (map { "pg_ha_router route $_" } @routes),
+        (map { "pg_ha_router $_->[0] default $_->[1]" } pairs($help =~ /^  (--\S+) \S+ \(=([^)]+)\)/mg)),
+        metric_facts($router->metrics));
+}
+
 my %present;
-sub collect { $present{$_} = 1 for sql_facts(), script_facts(), command_facts(), http_facts(); return; }
+
+sub collect {
+    $present{$_} = 1 for sql_facts(), script_facts(), command_facts(), http_facts(), router_facts();
+    return;
+}
 
 sub missing {
     my ($version) = @_;
     return grep { !$present{$_} } @{ $released{$version} };
 }
 
+# Some keys and metrics appear only after a worker has taken its first measurement.
+my $deadline = time + ($ENV{PG_HA_RECORD} ? 20 : 60);
 collect();
 if ($ENV{PG_HA_RECORD}) {
+    collect() while time < $deadline;
     PgHaCluster::write_file($ENV{PG_HA_RECORD}, join '', map { "$_\n" } sort keys %present);
     done_testing();
     exit 0;
 }
 
-# Some keys and metrics appear only after a worker has taken its first measurement.
-my $deadline = time + 20;
-collect() while missing('1.1') && time < $deadline;
+collect() while time < $deadline && grep { missing($_) > @{ $changed_since{$_} } } keys %released;
 
 for my $version (sort keys %released) {
     cmp_ok(scalar @{ $released{$version} }, '>', 100, "the interface of $version is recorded");
     is_deeply([ missing($version) ], $changed_since{$version}, "all of $version is there, except documented changes")
         or diag(join "\n", 'missing:', missing($version));
 }
+
+# A released script has no documented changes. Databases of one version must be the same, whichever release made them.
+my %scripts = map { $_ => 1 } grep { /^script / } map { @$_ } values %released;
+is(scalar keys %scripts, 6, 'the released SQL scripts are recorded, each with one checksum');
+is_deeply([ grep { !$present{$_} } sort keys %scripts ], [], 'no released SQL script has changed');
 
 # -- negative control
 $cluster->sql($primary, 'ALTER VIEW ha_links RENAME COLUMN rtt TO round_trip');
