@@ -5,6 +5,10 @@
 # rewind.  No row is lost, every server keeps its identity and its vote, and nothing crashes.  What release 1.0 would
 # forget of the record is not set beside it; and a record that has it does no harm when the old release comes back.
 #
+# If the last release has a router, clients also write through the routers of both releases all the time.  The primary's role
+# passes from either release to the other, by a switchover and by a crash with commits in flight.  No row is lost or doubled,
+# and no session ends.
+#
 # Started by scripts/mixed-versions, which has both versions built.
 use strict;
 use warnings;
@@ -12,6 +16,7 @@ use FindBin;
 use lib "$FindBin::Bin/../t/lib";
 use PgHaCluster;
 use PgHaCtl;
+use PgHaRoutedClients;
 use PgHaScenes;
 use Test::More;
 
@@ -20,8 +25,10 @@ die "start scripts/mixed-versions\n" if grep { !$_ } values %bindir;
 
 my ($old_release) = `$bindir{old}/pg_hactl --version` =~ /(\d+\.\d+)$/ or die "the old pg_hactl reports no version\n";
 
-my $cluster = PgHaCluster->new(limit => 900);
-my %runs;
+# A router uses only members of a release that has one.  A learned lease would shrink until a busy machine elects by itself.
+my $has_routers = $old_release !~ /^1\.[01]$/;
+my $cluster = PgHaCluster->new(limit => 900, settings => $has_routers ? "pg_ha.lease_duration = '3s'" : '');
+my (%runs, @clients);
 
 sub set_version {
     my ($name, $version) = @_;
@@ -40,6 +47,7 @@ sub change {
     my $primary = $cluster->wait_home($name);
     $cluster->wait_whole;
     $cluster->ledger->wait(200, "$name runs the $version version, $primary leads");
+    $_->wait_for_rows("$name runs the $version version") for @clients;
 }
 
 my $members = q{SELECT string_agg(name || node_id || voter, ' ' ORDER BY name) FROM ha_members};
@@ -63,24 +71,50 @@ sub pg_hactl_understands {
     }
 }
 
-# The primary dies with WAL that nobody else has, and its version's helper rewinds it.
+# The primary dies with WAL that nobody else has, and its version's helper rewinds it.  Each router has requests in flight whose
+# commits the standbys have, and others whose commits they lack.
 sub die_and_come_home {
     my ($old) = @_;
-    my $log = $cluster->log_size($old);
-    $cluster->ledger->stop;
-    my $new = die_diverged($cluster, $old, 500);
-    pass("$new ($runs{$new}) was elected after $old ($runs{$old})");
+    $cluster->keep_standbys($old);
+    if (@clients) {
+        $cluster->ledger->stop;
+        PgHaRoutedClients::commit_without_answer($old, @clients);
+        $cluster->ledger->start;
+    }
+    $cluster->ledger->wait(100, "on $old");
+    $_->wait_for_rows("on $old") for @clients;
+    $cluster->diverge($old, 500);
+    $_->commit_without_standbys($old) for @clients;
+    $cluster->kill_everything($old);
+    my $new = $cluster->wait_primary(grep { $_ ne $old } $cluster->names);
+    my $what = "$new ($runs{$new}) was elected after $old ($runs{$old})";
+    $_->check_outcomes($what) for @clients;
+    $cluster->ledger->wait(100, $what);
+    $cluster->sql($new, q{UPDATE filler SET text = repeat('y', 100) WHERE id % 3 = 0});    # pages that only a rewind brings together
     $cluster->start($old);
     $cluster->wait_home($old);
     is($cluster->rejoin_phase($old), 'done', "$old was rewound");
     $cluster->wait_whole;
 }
 
-sub hand_over {
-    my ($from) = @_;
-    return if $cluster->wait_whole ne $from;
-    $cluster->until_true(60, "$from hands over", sub { ($cluster->try_sql($from, 'SELECT ha_switchover()', 70))[0] == 0 });
+sub hand_over_to {
+    my ($target) = @_;
+    my $from = $cluster->wait_whole;
+    return if $from eq $target;
+    $cluster->until_true(60, "$from hands over to $target", sub {
+        my $primary = $cluster->find_primary // return 0;
+        $cluster->try_sql($primary, "SELECT ha_switchover('$target')", 70) if $primary ne $target;
+        return $primary eq $target;
+    });
     $cluster->wait_home($from);
+    $_->wait_for_rows("$from ($runs{$from}) has handed over to $target ($runs{$target})") for @clients;
+}
+
+# The primary, once both standbys stream.  A failover is possible before that.
+sub primary_of_all {
+    my $primary = $cluster->wait_whole;
+    $cluster->wait_standby_of($_, $primary) for grep { $_ ne $primary } $cluster->names;
+    return $primary;
 }
 
 # The function of the new library, whatever interface the database has.
@@ -99,19 +133,21 @@ sub refuses_what_would_be_forgotten {
     like(set_for_cluster($primary, 'lease_duration', '3s'), qr/lease_duration = 3s in the whole cluster/, 'but a lease');
 }
 
-# Standbys first; when one of them runs the version, the primary dies.
+# Standbys first.  When one of them runs the version, the primary dies, and members of both versions elect.  When two run it, the
+# third takes the primary's role from them, gives it back, takes it again and dies, so that its successor has the other version.
 sub change_all {
     my ($version) = @_;
     my $first = $cluster->wait_whole;
     my @standbys = grep { $_ ne $first } $cluster->names;
     change($standbys[0], $version);
     pg_hactl_understands('mixed');
-    die_and_come_home($cluster->wait_whole);
-    for my $name (grep { $runs{$_} ne $version } $cluster->names) {
-        hand_over($name);
-        refuses_what_would_be_forgotten($name);
-        change($name, $version);
-    }
+    die_and_come_home(primary_of_all());
+    hand_over_to($first);
+    change($standbys[1], $version);
+    hand_over_to($_) for $standbys[0], $first;
+    die_and_come_home(primary_of_all());
+    refuses_what_would_be_forgotten($first);
+    change($first, $version);
     pg_hactl_understands('after the change');
 }
 
@@ -121,6 +157,7 @@ $cluster->start_all;
 make_filler($cluster, 100);
 $cluster->ledger->start;
 $cluster->ledger->wait(200, 'all run the old version');
+@clients = map { PgHaRoutedClients->new($cluster, $_, $bindir{$_}) } $has_routers ? qw(old new) : ();
 my $before = $cluster->sql('london', $members);
 
 change_all('new');
@@ -136,7 +173,8 @@ change_all('old');
 same_members($before, 'taken back');
 $primary = $cluster->wait_whole;
 $cluster->ledger->verify($primary);
-$cluster->compare_data($primary, [ $cluster->names ], qw(ledger filler));
+$_->verify($primary) for @clients;
+$cluster->compare_data($primary, [ $cluster->names ], qw(ledger filler), map { $_->table } @clients);
 for my $name ($cluster->names) {
     unlike($cluster->log_text($name), qr/terminated by signal (?!9)|PANIC|is not usable|joins anew|joins as a new member/, "$name never crashed nor lost its state");
 }
