@@ -3,13 +3,15 @@
 
 namespace pg_ha {
 
-// The target belongs to the request as long as that stands there: whoever has given up has taken it away first.
-Asked look_at_request() {
+// The command belongs to the request as long as that stands there: whoever has given up has taken it away first.
+std::optional<Asked> look_at_request() {
     const uint32 request = pg_atomic_read_u32(&shared->desk.request);
-    Asked asked = {static_cast<Ask>(request % ask_unit), request, {}};
+    if (request == 0)
+        return std::nullopt;
     pg_read_barrier();
-    strlcpy(asked.target, shared->desk.target, sizeof(asked.target));
-    return asked;
+    const Asked asked = {request, shared->desk.command};
+    pg_read_barrier();
+    return pg_atomic_read_u32(&shared->desk.request) == request ? std::optional(asked) : std::nullopt;
 }
 
 bool take_request(uint32 request) { return pg_atomic_compare_exchange_u32(&shared->desk.request, &request, 0); }

@@ -5,14 +5,15 @@
 
 #include "shared/shmem.hpp"
 
+#include <optional>
+
 namespace pg_ha {
 
 struct Asked {
-    Ask what;
     uint32 request;
-    char target[ha_text_bytes];
+    Ask command;
 };
-Asked look_at_request();
+std::optional<Asked> look_at_request();
 bool take_request(uint32 request); // false: the session has taken it back
 void answer_request(uint32 request, Said said, const char *detail, const char *text);
 

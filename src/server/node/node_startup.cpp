@@ -90,8 +90,9 @@ std::string NodeWorker::why_passive() const {
 
 void NodeWorker::try_to_start() {
     const Instant now = runtime_.now();
-    const Asked asked = look_at_request();
-    bootstrap_ = asked.what == Ask::bootstrap && pg_atomic_read_u32(&shared->armed) == 0 ? asked.request : 0;
+    const std::optional<Asked> asked = look_at_request();
+    const bool bootstraps = asked && std::holds_alternative<mailbox::Bootstrap>(asked->command);
+    bootstrap_ = bootstraps && pg_atomic_read_u32(&shared->armed) == 0 ? asked->request : 0;
     if (now < retry_due_ && !woken_ && !bootstrap_)
         return;
     woken_ = false;
@@ -166,7 +167,7 @@ void NodeWorker::start_membership() {
 void NodeWorker::finish_bootstrap() {
     const Status status = driver()->status();
     const bool leads = status.role == Role::primary && boot_now_ns() < pg_atomic_read_u64(&shared->lease_until_ns);
-    if (look_at_request().request != bootstrap_ || (leads && !take_request(bootstrap_)))
+    if (pg_atomic_read_u32(&shared->desk.request) != bootstrap_ || (leads && !take_request(bootstrap_)))
         return stay_passive("the call of ha_bootstrap() was cancelled");
     if (!leads) {
         if (runtime_.now() >= bootstrap_deadline_)

@@ -79,9 +79,11 @@ private:
     void look_for_missing_wal();                                     // missing_wal.cpp
     // operator.cpp
     void answer_operator();
-    void answer(const Asked &asked, const Command &command);
-    void answer_successor(const Asked &asked, NodeId target);
-    void answer_failover(const Asked &asked);
+    void answer(uint32 request, const Command &command);
+    void answer_successor(uint32 request, NodeId target);
+    void answer_failover(uint32 request, bool accepted);
+    void answer_rejoin(uint32 request, bool accepted);
+    void answer_reinit(uint32 request);
 
     // node_startup.cpp
     std::string why_passive() const;

@@ -9,30 +9,13 @@ namespace pg_ha {
 
 namespace {
 
-std::optional<Command> command_of(Ask what, NodeId target) {
-    switch (what) {
-    case Ask::switchover:
-        return Switchover{target};
-    case Ask::pause:
-        return SetPaused{true};
-    case Ask::resume:
-        return SetPaused{false};
-    case Ask::removal:
-        return RemoveMember{target};
-    case Ask::stand:
-        return StandByOrder{};
-    case Ask::accept_rejoin:
-        return AcceptRejoin{};
-    default:
-        return std::nullopt;
-    }
-}
+template <class... Handlers> struct OneOf : Handlers... {
+    using Handlers::operator()...;
+};
+template <class... Handlers> OneOf(Handlers...) -> OneOf<Handlers...>;
 
-SettingsWanted settings_wanted(const char *order) {
+SettingsWanted settings_wanted(ClusterSetting setting, int32 value) {
     SettingsWanted wanted;
-    int setting = 0, value = 0;
-    if (sscanf(order, "%d %d", &setting, &value) != 2)
-        return wanted;
     switch (setting) {
     case setting_lease_duration:
         wanted.lease_learned = value == lease_auto;
@@ -53,66 +36,72 @@ SettingsWanted settings_wanted(const char *order) {
     case setting_retention_time:
         wanted.retention_s = value;
         break;
+    case cluster_settings:
+        break;
     }
     return wanted;
 }
 
-FenceWanted fence_wanted(const Asked &asked) {
-    if (asked.what == Ask::unfence)
-        return {asked.target, std::nullopt};
-    const char *blank = strchr(asked.target, ' ');
-    return blank ? FenceWanted{std::string(asked.target, blank), blank + 1} : FenceWanted{asked.target, ""};
-}
-
 } // namespace
 
+// A command without a handler does not compile.
 void NodeWorker::answer_operator() {
-    const Asked asked = look_at_request();
-    if (asked.what == Ask::nothing || asked.what == Ask::bootstrap || !take_request(asked.request))
+    const std::optional<Asked> asked = look_at_request();
+    if (!asked || std::holds_alternative<mailbox::Bootstrap>(asked->command) || !take_request(asked->request))
         return;
-    if (asked.what == Ask::price || asked.what == Ask::forced_failover)
-        return answer_failover(asked);
-    if (asked.what == Ask::fence || asked.what == Ask::unfence)
-        return answer(asked, fence_wanted(asked));
-    if (asked.what == Ask::rejoin_check) {
-        const std::string obstacle = driver()->obstacle(AcceptRejoin{});
-        return answer_request(asked.request, obstacle.empty() ? Said::priced : Said::refused, "", obstacle.c_str());
-    }
-    if (asked.what == Ask::reinit) {
-        const std::string refusal = request_reinit();
-        return answer_request(asked.request, refusal.empty() ? Said::begun : Said::refused, "", refusal.c_str());
-    }
-    if (asked.what == Ask::setting)
-        return answer(asked, settings_wanted(asked.target));
-    const bool names_member = asked.target[0] != '\0';
-    const Member *target = names_member ? driver()->durable().configuration.find(std::string(asked.target)) : nullptr;
-    if (names_member && !target)
-        return answer_request(asked.request, Said::refused, "", "it is no longer a member");
-    const NodeId id = target ? target->id : NodeId::none;
-    if (asked.what == Ask::successor)
-        return answer_successor(asked, id);
-    if (const std::optional<Command> command = command_of(asked.what, id))
-        answer(asked, *command);
+    const uint32 request = asked->request;
+    const auto with_member = [&](const MemberName &name, auto act) {
+        if (name.bytes[0] == '\0')
+            act(NodeId::none);
+        else if (const Member *member = driver()->durable().configuration.find(std::string(name.bytes)))
+            act(member->id);
+        else
+            answer_request(request, Said::refused, "", "it is no longer a member");
+    };
+    std::visit(OneOf{[](const mailbox::Bootstrap &) {},
+                     [&](const mailbox::Failover &failover) { answer_failover(request, failover.accepts_loss); },
+                     [&](const mailbox::Stand &) { answer(request, StandByOrder{}); },
+                     [&](const mailbox::Switchover &to) { with_member(to.target, [&](NodeId id) { answer(request, Switchover{id}); }); },
+                     [&](const mailbox::Successor &to) { with_member(to.target, [&](NodeId id) { answer_successor(request, id); }); },
+                     [&](const mailbox::Pause &pause) { answer(request, SetPaused{pause.paused}); },
+                     [&](const mailbox::Removal &of) { with_member(of.member, [&](NodeId id) { answer(request, RemoveMember{id}); }); },
+                     [&](const mailbox::Setting &change) { answer(request, settings_wanted(change.setting, change.value)); },
+                     [&](const mailbox::Fence &fence) { answer(request, FenceWanted{fence.member.bytes, fence.reason.bytes}); },
+                     [&](const mailbox::Unfence &fence) { answer(request, FenceWanted{fence.member.bytes, std::nullopt}); },
+                     [&](const mailbox::Rejoin &rejoin) { answer_rejoin(request, rejoin.accepts_loss); },
+                     [&](const mailbox::Reinit &) { answer_reinit(request); }},
+               asked->command);
 }
 
-void NodeWorker::answer(const Asked &asked, const Command &command) {
+void NodeWorker::answer_rejoin(uint32 request, bool accepted) {
+    if (accepted)
+        return answer(request, AcceptRejoin{});
+    const std::string obstacle = driver()->obstacle(AcceptRejoin{});
+    answer_request(request, obstacle.empty() ? Said::priced : Said::refused, "", obstacle.c_str());
+}
+
+void NodeWorker::answer_reinit(uint32 request) {
+    const std::string refusal = request_reinit();
+    answer_request(request, refusal.empty() ? Said::begun : Said::refused, "", refusal.c_str());
+}
+
+void NodeWorker::answer(uint32 request, const Command &command) {
     const std::string obstacle = driver()->obey(command);
     if (obstacle.empty() && std::holds_alternative<AcceptRejoin>(command)) // the restart would end the session before it answers
         rejoin_due_ = runtime_.now() + retry_every;
     if (obstacle.empty())
         write_status(); // who waits looks at it as soon as it has the answer
-    answer_request(asked.request, obstacle.empty() ? Said::begun : Said::refused, "", obstacle.c_str());
+    answer_request(request, obstacle.empty() ? Said::begun : Said::refused, "", obstacle.c_str());
 }
 
 // What a switchover would meet now.
-void NodeWorker::answer_successor(const Asked &asked, NodeId target) {
+void NodeWorker::answer_successor(uint32 request, NodeId target) {
     const std::string obstacle = driver()->obstacle(Switchover{target});
     const Member *successor = driver()->durable().configuration.find(target != NodeId::none ? target : driver()->successor());
-    answer_request(asked.request, Said::priced, successor ? successor->name.c_str() : "", obstacle.c_str());
+    answer_request(request, Said::priced, successor ? successor->name.c_str() : "", obstacle.c_str());
 }
 
-void NodeWorker::answer_failover(const Asked &asked) {
-    const bool accepted = asked.what == Ask::forced_failover;
+void NodeWorker::answer_failover(uint32 request, bool accepted) {
     ForcedFailover forced = driver()->forced_failover();
     Said answer = forced.obstacle.empty() ? Said::priced : Said::refused;
     if (forced.obstacle.empty() && accepted) {
@@ -129,7 +118,7 @@ void NodeWorker::answer_failover(const Asked &asked) {
         else
             forced.obstacle = status.reason;
     }
-    answer_request(asked.request, answer, forced.missing.c_str(),
+    answer_request(request, answer, forced.missing.c_str(),
                    answer == Said::refused ? forced.obstacle.c_str() : forced.price.c_str());
 }
 

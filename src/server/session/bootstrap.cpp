@@ -57,7 +57,7 @@ PGDLLEXPORT Datum ha_bootstrap(PG_FUNCTION_ARGS);
 Datum ha_bootstrap(PG_FUNCTION_ARGS) {
     using namespace pg_ha;
     check_preconditions();
-    const Reply reply = ask_node_worker(Ask::bootstrap, nullptr);
+    const Reply reply = ask_node_worker(mailbox::Bootstrap{});
     if (reply.said == Said::refused)
         ereport(ERROR, (errcode(errcode_bootstrap_refused), errmsg("the node worker could not start the cluster"), errdetail("%s", reply.text),
                         errhint("Nothing has been changed. The server log has the details.")));

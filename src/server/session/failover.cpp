@@ -96,7 +96,7 @@ const Snapshot *wait_until_primary(const Reply &reply, bool ordered) {
 
 // In a paused cluster without a primary nothing is lost: whoever is told to stand is elected like any other.
 Reply elect_by_order() {
-    const Reply reply = ask_node_worker(Ask::stand, nullptr);
+    const Reply reply = ask_node_worker(mailbox::Stand{});
     if (reply.said != Said::begun)
         ereport(ERROR, (errcode(errcode_failover_refused), errmsg("cannot elect this server: %s", reply.text),
                         errdetail("Elections are paused in this cluster."),
@@ -121,7 +121,7 @@ Datum ha_failover(PG_FUNCTION_ARGS) {
     const bool accept = !PG_ARGISNULL(1) && PG_GETARG_BOOL(1);
     require_standby(target);
     const bool ordered = !accept && look_at_snapshot()->paused;
-    const Reply reply = ordered ? elect_by_order() : ask_node_worker(accept ? Ask::forced_failover : Ask::price, nullptr);
+    const Reply reply = ordered ? elect_by_order() : ask_node_worker(mailbox::Failover{accept});
     if (reply.said != Said::begun)
         refuse(reply.said, reply.detail, reply.text);
     const pg_ha::Snapshot *snapshot = wait_until_primary(reply, ordered);
@@ -135,7 +135,7 @@ Datum ha_failover(PG_FUNCTION_ARGS) {
 Datum ha_failover_check(PG_FUNCTION_ARGS) {
     using namespace pg_ha;
     (void)require_membership();
-    const Reply reply = ask_node_worker(Ask::price, nullptr);
+    const Reply reply = ask_node_worker(mailbox::Failover{false});
     TupleDesc description;
     if (get_call_result_type(fcinfo, nullptr, &description) != TYPEFUNC_COMPOSITE)
         elog(ERROR, "return type must be a row type");

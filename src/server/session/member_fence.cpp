@@ -17,6 +17,8 @@ namespace pg_ha {
 
 namespace {
 
+static_assert(fence_reason_max < sizeof(mailbox::Fence::reason));
+
 const char *checked_reason(const char *reason) {
     bool good = strlen(reason) <= fence_reason_max;
     for (const char *at = reason; *at != '\0'; at++)
@@ -65,7 +67,7 @@ Datum ha_fence(PG_FUNCTION_ARGS) {
     require_member(before, name);
     require_primary(before);
     refuse_for_primary(member_called(before, name));
-    const Reply reply = ask_node_worker(Ask::fence, psprintf("%s %s", name, reason));
+    const Reply reply = ask_node_worker(mailbox::Fence{name, reason});
     refuse_if_told(reply, "cannot fence the member");
     const Wanted wanted = {name, true};
     const pg_ha::Snapshot *after = wait_until(reply, "the fence", is_done, &wanted);
@@ -81,7 +83,7 @@ Datum ha_unfence(PG_FUNCTION_ARGS) {
     const pg_ha::Snapshot *before = require_membership();
     require_member(before, name);
     require_primary(before);
-    const Reply reply = ask_node_worker(Ask::unfence, name);
+    const Reply reply = ask_node_worker(mailbox::Unfence{name});
     refuse_if_told(reply, "cannot unfence the member");
     const Wanted wanted = {name, false};
     wait_until(reply, "the end of the fence", is_done, &wanted);

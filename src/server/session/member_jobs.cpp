@@ -23,7 +23,7 @@ PGDLLEXPORT Datum ha_set_replication_password(PG_FUNCTION_ARGS);
 Datum ha_reinit(PG_FUNCTION_ARGS) {
     using namespace pg_ha;
     (void)require_membership();
-    refuse_if_told(ask_node_worker(Ask::reinit, nullptr), "this server cannot be re-cloned in place");
+    refuse_if_told(ask_node_worker(mailbox::Reinit{}), "this server cannot be re-cloned in place");
     PG_RETURN_TEXT_P(cstring_to_text("this server restarts to be re-cloned"));
 }
 

@@ -33,7 +33,7 @@ void end_wal_on_a_record() { XLogFlush(log_empty_message("pg_ha")); }
 // Returns the snapshot after the switchover, or after it was given up.
 const pg_ha::Snapshot *hand_over(const char *target) {
     end_wal_on_a_record();
-    const Reply reply = ask_node_worker(Ask::switchover, target);
+    const Reply reply = ask_node_worker(mailbox::Switchover{target});
     refuse_if_told(reply, "cannot switch over");
     return wait_until(reply, "the switchover", [](const pg_ha::Snapshot *s, const void *) {
         return strcmp(s->role, "primary") != 0 || !s->handing_over;
@@ -44,7 +44,7 @@ void end_drain_on_error(int, Datum) { end_drain(); }
 
 // A switchover that would be refused holds no transaction up.
 const pg_ha::Snapshot *drain_and_hand_over(const char *target) {
-    if (ask_node_worker(Ask::successor, target).text[0] != '\0' || !begin_drain())
+    if (ask_node_worker(mailbox::Successor{target}).text[0] != '\0' || !begin_drain())
         return hand_over(target);
     const pg_ha::Snapshot *volatile after = nullptr;
     PG_ENSURE_ERROR_CLEANUP(end_drain_on_error, 0);
@@ -62,7 +62,7 @@ Datum said(const char *text) { return PointerGetDatum(cstring_to_text(text)); }
 
 Datum set_paused(bool paused) {
     require_primary(require_membership());
-    const Reply reply = ask_node_worker(paused ? Ask::pause : Ask::resume, nullptr);
+    const Reply reply = ask_node_worker(mailbox::Pause{paused});
     refuse_if_told(reply, paused ? "cannot pause elections" : "cannot resume elections");
     wait_until(
         reply, paused ? "the pause" : "the end of the pause",
@@ -109,7 +109,7 @@ Datum ha_switchover_check(PG_FUNCTION_ARGS) {
     if (target)
         require_member(now, target);
     require_primary(now);
-    const Reply reply = ask_node_worker(Ask::successor, target);
+    const Reply reply = ask_node_worker(mailbox::Successor{target});
     TupleDesc description;
     if (get_call_result_type(fcinfo, nullptr, &description) != TYPEFUNC_COMPOSITE)
         elog(ERROR, "return type must be a row type");
@@ -128,7 +128,7 @@ Datum ha_remove_member(PG_FUNCTION_ARGS) {
     require_primary(before);
     require_member(before, name);
     const MemberRow *gone = member_called(before, name); // another server of that name may be waiting to take its place
-    const Reply reply = ask_node_worker(Ask::removal, name);
+    const Reply reply = ask_node_worker(mailbox::Removal{name});
     refuse_if_told(reply, "cannot remove the member");
     wait_until(
         reply, "the removal", [](const pg_ha::Snapshot *s, const void *wanted) {

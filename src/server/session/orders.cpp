@@ -22,6 +22,9 @@ constexpr uint64 answer_within_ns = UINT64CONST(10000000000);
 constexpr long poll_ms = 10;
 constexpr uint64 done_within_ns = UINT64CONST(10000000000);
 
+// Never 0, which means that there is no request.
+uint32 next_request() { return pg_atomic_fetch_add_u32(&shared->desk.numbers, 1) % PG_INT32_MAX + 1; }
+
 bool is_taken(uint32 request) { return pg_atomic_read_u32(&shared->desk.request) != request; }
 bool is_answered(uint32 request) { return pg_atomic_read_u32(&shared->desk.answered) == request; }
 
@@ -50,8 +53,8 @@ bool take_back(uint32 request) { return pg_atomic_compare_exchange_u32(&shared->
 // The session is cancelled, or ends.
 void give_up(int, Datum given) {
     const uint32 request = DatumGetUInt32(given);
-    const bool made = !take_back(request) && request % ask_unit == static_cast<uint32>(Ask::bootstrap) && wait_for(is_answered, request, false) &&
-                      shared->desk.said == Said::begun;
+    const bool made = !take_back(request) && std::holds_alternative<mailbox::Bootstrap>(shared->desk.command) &&
+                      wait_for(is_answered, request, false) && shared->desk.said == Said::begun;
     pg_atomic_write_u32(&shared->desk.busy, 0);
     if (made) // after the desk is free: a second interrupt may end this function here
         ereport(WARNING, (errmsg("the cluster was created despite the interruption"), errhint("SELECT * FROM ha_cluster shows it.")));
@@ -109,17 +112,18 @@ const Snapshot *require_membership() {
     return snapshot;
 }
 
-Reply ask_node_worker(Ask what, const char *target) {
+Reply ask_node_worker(const Ask &command) {
     uint32 free = 0;
     if (!pg_atomic_compare_exchange_u32(&shared->desk.busy, &free, 1))
-        ereport(ERROR, (errcode(ERRCODE_OBJECT_IN_USE), errmsg(what == Ask::bootstrap ? "another session is calling ha_bootstrap()"
-                                                                                      : "another session is running a pg_ha command")));
-    const uint32 request = pg_atomic_add_fetch_u32(&shared->desk.numbers, 1) * ask_unit + static_cast<uint32>(what);
+        ereport(ERROR, (errcode(ERRCODE_OBJECT_IN_USE),
+                        errmsg(std::holds_alternative<mailbox::Bootstrap>(command) ? "another session is calling ha_bootstrap()"
+                                                                                   : "another session is running a pg_ha command")));
+    const uint32 request = next_request();
     volatile bool taken = false;
     Reply reply = {Said::pending, nullptr, nullptr, boot_now_ns()};
     PG_ENSURE_ERROR_CLEANUP(give_up, UInt32GetDatum(request));
     {
-        strlcpy(shared->desk.target, target ? target : "", sizeof(shared->desk.target));
+        shared->desk.command = command;
         pg_write_barrier();
         pg_atomic_write_u32(&shared->desk.request, request);
         taken = wait_for(is_taken, request) || !take_back(request);

@@ -17,7 +17,7 @@ struct Reply {
 };
 
 // A session that is cancelled before the node worker has taken its request has done nothing.
-Reply ask_node_worker(Ask what, const char *target);
+Reply ask_node_worker(const Ask &command);
 void pause_briefly(); // 10 ms, or until the latch; interruptible
 // A copy of the snapshot, palloc'ed; not valid if there is none.
 Snapshot *look_at_snapshot();

@@ -17,7 +17,7 @@ Datum ha_rejoin(PG_FUNCTION_ARGS) {
     using namespace pg_ha;
     const bool accept = !PG_ARGISNULL(0) && PG_GETARG_BOOL(0);
     (void)require_membership();
-    const Reply reply = ask_node_worker(accept ? Ask::accept_rejoin : Ask::rejoin_check, nullptr);
+    const Reply reply = ask_node_worker(mailbox::Rejoin{accept});
     if (reply.said == Said::refused)
         ereport(ERROR, (errcode(errcode_order_refused), errmsg("cannot force a rejoin: %s", reply.text),
                         errhint("Call it on a member whose reason in ha_members begins with \"keeps its data\".")));

@@ -120,7 +120,7 @@ Datum ha_set(PG_FUNCTION_ARGS) {
     const int setting = setting_called(text_to_cstring(PG_GETARG_TEXT_PP(0)));
     const Change change = {setting, parsed(setting, text_to_cstring(PG_GETARG_TEXT_PP(1)))};
     require_primary(before);
-    const Reply reply = ask_node_worker(Ask::setting, psprintf("%d %d", change.setting, change.value));
+    const Reply reply = ask_node_worker(mailbox::Setting{static_cast<ClusterSetting>(setting), change.value});
     refuse_if_told(reply, psprintf("cannot change %s", known_settings[setting].name));
     wait_until(reply, "the change", in_force, &change);
     PG_RETURN_TEXT_P(cstring_to_text(psprintf("%s = %s in the whole cluster", known_settings[setting].name, shown(setting, change.value))));

@@ -20,6 +20,7 @@ extern "C" {
 #include "wal_state.hpp"
 
 #include <array>
+#include <variant>
 
 namespace pg_ha {
 
@@ -234,36 +235,64 @@ inline uint64 database_bit(Oid database) { return UINT64CONST(1) << (database % 
 
 // ---- what operators ask -------------------------------------------------------------------------
 
-// With it comes `target`: the name of a member, unless something else stands here.
-enum class Ask : uint32 { nothing = 0,
-                          price = 1,
-                          forced_failover = 2,
-                          switchover = 3,
-                          pause = 4,
-                          resume = 5,
-                          removal = 6,
-                          stand = 7,
-                          setting = 8, // a ClusterSetting, a blank and its value
-                          fence = 9,   // the member, a blank and the reason
-                          unfence = 10,
-                          successor = 11,
-                          bootstrap = 12,
-                          rejoin_check = 13,
-                          accept_rejoin = 14,
-                          reinit = 15 };
+// A text in a command, always terminated.
+template <std::size_t size> struct CommandText {
+    CommandText(const char *text) { strlcpy(bytes, text ? text : "", size); }
+    char bytes[size];
+};
+using MemberName = CommandText<ha_name_bytes>;
+
+namespace mailbox {
+struct Bootstrap {};
+struct Failover {
+    bool accepts_loss; // false: only report the possible data loss
+};
+struct Stand {};
+struct Switchover {
+    MemberName target; // empty: the primary chooses
+};
+struct Successor { // reports what a Switchover would do
+    MemberName target;
+};
+struct Pause {
+    bool paused;
+};
+struct Removal {
+    MemberName member;
+};
+struct Setting {
+    ClusterSetting setting;
+    int32 value;
+};
+struct Fence {
+    MemberName member;
+    CommandText<ha_text_bytes> reason;
+};
+struct Unfence {
+    MemberName member;
+};
+struct Rejoin {
+    bool accepts_loss; // false: only report whether it would be refused
+};
+struct Reinit {};
+} // namespace mailbox
+
+using Ask = std::variant<mailbox::Bootstrap, mailbox::Failover, mailbox::Stand, mailbox::Switchover, mailbox::Successor, mailbox::Pause, mailbox::Removal,
+                         mailbox::Setting, mailbox::Fence, mailbox::Unfence, mailbox::Rejoin, mailbox::Reinit>;
+static_assert(std::is_trivially_copyable_v<Ask>, "it is copied between processes, and ereport() may jump over it");
+
 enum class Said : uint32 { pending = 0,
                            begun = 1, // of ha_bootstrap(): done
                            refused = 2,
                            priced = 3 };
-inline constexpr uint32 ask_unit = 16; // a request: 16 * a number of its own + Ask
 
 // One session at a time has a request here.  As long as it stands there, the session may take it back, and nothing has
 // happened then.  Once the node worker has taken it, the answer follows at once.
 struct OperatorDesk {
     pg_atomic_uint32 busy, numbers; // Writer: sessions
-    pg_atomic_uint32 request;       // Writer: the session, after the target; 0: whoever takes it, in one exchange
+    pg_atomic_uint32 request;       // its sequence number.  Writer: the session, after the command; 0: whoever takes it, in one exchange
     pg_atomic_uint32 answered;      // the request that was answered last.  Writer: node worker, after the answer
-    char target[ha_text_bytes];
+    Ask command;                    // Writer: the session, only while `request` is 0
     Said said;
     char detail[ha_text_bytes];
     char text[1024];
