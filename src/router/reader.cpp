@@ -28,6 +28,8 @@ Reader::Reader(Authentication authentication, Channel channel, const Statements 
 
 Reader::Event Reader::from_server(const Piece &piece, const Conversation &conversation) {
     const State state = state_;
+    if (state != State::greeting && is_unreadable_report(piece))
+        return Event::unusable;
     if (!is_logged_in() && !log_in(piece))
         return Event::unusable;
     if (state == State::preparing && !prepare(piece))

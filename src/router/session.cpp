@@ -92,6 +92,8 @@ void Session::from_server(std::string_view bytes) {
         const std::optional<Piece> piece = server_frames_.next(bytes);
         if (!piece)
             break;
+        if (phase_ != Phase::greeting && is_unreadable_report(*piece))
+            has_unreadable_report_ = true;
         if (phase_ == Phase::attached)
             attached_piece(*piece);
         else if (phase_ == Phase::behind)
@@ -203,6 +205,12 @@ void Session::stop_waiting_for_replay() {
 }
 
 // ---- other events ----
+
+routing::Pin Session::pin() const {
+    if (replication_)
+        return routing::Pin::replication;
+    return has_unreadable_report_ ? routing::Pin::unreadable_message : conversation_.pin();
+}
 
 void Session::leave_server() {
     wants_to_leave_ = connected_;

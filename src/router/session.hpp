@@ -104,7 +104,7 @@ private:
     };
 
     // session.cpp
-    routing::Pin pin() const { return replication_ ? routing::Pin::replication : conversation_.pin(); }
+    routing::Pin pin() const;
     bool needs_backend() const {
         return unresolved_ || (route_ == Route::primary && conversation_.is_busy() && !conversation_.is_skipping());
     }
@@ -183,6 +183,7 @@ private:
     routing::ConnectionId previous_;
     std::optional<Unresolved> unresolved_;
     bool external_effects_ = false;
+    bool has_unreadable_report_ = false; // the backend may have state or commits that the router does not know of
 
     // Of the first unanswered request.
     struct Attempts {

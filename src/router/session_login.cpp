@@ -23,7 +23,7 @@ void Session::server_connected(const Channel &channel) {
     server_frames_ = {};
     login_messages_.clear();
     ready_count_ = 0;
-    has_outcome_ = wants_to_leave_ = probing_ = end_was_announced_ = false;
+    has_outcome_ = wants_to_leave_ = probing_ = end_was_announced_ = has_unreadable_report_ = false;
     authentication_.begin_attempt(channel);
     output.to_server = greeting(parameters_, login_request(channel), channel_);
 }

@@ -101,9 +101,9 @@ std::string greeting(std::string_view parameters, const routing::Request &reques
     routing::encode(out, protocol_3_0);
     out += options;
     std::string encoded;
-    routing::encode(encoded, request);
+    routing::encode_fields(encoded, request);
     const std::string proof = channel.key ? routing::router_proof(*channel.key, channel.binding, encoded) : "";
-    put_routing(out, routing::Hello{encoded, proof});
+    put_routing(out, routing::Hello{encoded, proof, routing::own_capabilities});
     return out;
 }
 
@@ -116,6 +116,9 @@ Welcomed read_welcome(const Piece &piece, const Channel &channel) {
                                "It needs pg_ha 1.2 or later, with pg_ha.routers = on."}};
     if (channel.key && !routing::same_secret(welcome.proof, routing::server_proof(*channel.key, channel.binding)))
         return {.error = Error{"08001", "the server could not prove that it has the router key"}};
+    if ((welcome.capabilities & ~routing::own_capabilities) != 0)
+        return {.error = Error{"08001", "the server uses a capability that pg_ha_router has not announced", "",
+                               "Install the server's release of pg_ha_router."}};
     if (!channel.cluster.empty() && welcome.cluster != channel.cluster)
         return {.error = Error{"08001", "the server belongs to another cluster"}};
     return {std::string(welcome.cluster)};

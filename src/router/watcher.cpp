@@ -90,6 +90,10 @@ void Watcher::receive(std::string_view bytes) {
                                 (error->hint.empty() ? "" : "\nHINT: " + error->hint),
                             Contact::none);
             cluster_ = welcomed.cluster;
+        } else if (is_unreadable_report(*piece)) {
+            return fail("it has sent a message that this release cannot read\n"
+                        "HINT: Install the server's release of pg_ha_router.",
+                        Contact::none);
         } else if (piece->type == routing::message_type && routing::decode_message(piece->body(), status)) {
             topology_.take_status(*server_, cluster_, status);
             if (statuses_ = std::min(statuses_ + 1, 2); statuses_ > 1) {

@@ -73,6 +73,10 @@ bool Framer::fill(std::string_view &input, std::size_t size) {
     return buffer_.size() >= size;
 }
 
+bool is_unreadable_report(const Piece &piece) {
+    return piece.type == routing::message_type && !(piece.whole() && routing::is_readable_report(piece.body()));
+}
+
 std::optional<Piece> Framer::next(std::string_view &input, std::size_t whole_bytes_max) {
     if (buffer_was_returned_)
         release(buffer_);

@@ -48,6 +48,9 @@ struct Piece {
     std::string_view body() const { return bytes.substr(header_bytes); } // of the first piece
 };
 
+// True for a message of pg_ha's that follows Welcome, and that this release cannot read. It may have said anything.
+bool is_unreadable_report(const Piece &piece);
+
 // Cuts a stream into messages. It buffers at most one message of up to `whole_bytes_max`, and passes a larger one on in
 // pieces, so no length that a peer claims costs more memory.
 class Framer {

@@ -1,7 +1,14 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The encoding of the records in messages.hpp: their fields in order, integers in network byte order, and texts after
-// their length. A reader ignores bytes after the last field that it knows, so a later release can append fields.
+// their length. A record declares:
+//
+//   fields()         what its first release wrote. A record that lacks one of them is unreadable.
+//   appended()       optional: what later releases have added. A field that is missing keeps its default, and a reader
+//                    ignores the bytes after the last field that it knows.
+//   is_understood()  optional: false if a field has a value on which this release must not act.
+//   is_frozen        optional: release 1.2 nests the record without a length, so it can never grow. Every other record
+//                    has a length where it is a field or a list item.
 //
 // Nothing here allocates or has a destructor, so a backend can use it where ereport() may jump.
 #pragma once
@@ -19,10 +26,63 @@ concept Record = requires(Type record) {
     Type::fields(record);
 };
 
+template <class Type>
+concept Grown = requires(Type record) {
+    Type::appended(record);
+};
+
+template <class Type>
+concept Frozen = Type::is_frozen;
+
 // `Sink` has append(const char *, std::size_t), as std::string does.
+template <class Sink, class Value> void encode(Sink &sink, const Value &value);
+
+// Removes the value from the start of `input`, to which its texts then refer. False if it is unreadable.
+template <class Value> bool decode(std::string_view &input, Value &value);
+
+// For a record whose end the reader knows: a message, a commit mark, or the content of a text.
+template <class Sink, Record Value> void encode_fields(Sink &sink, const Value &record) {
+    const auto encode_each = [&sink](const auto &...field) { (encode(sink, field), ...); };
+    std::apply(encode_each, Value::fields(record));
+    if constexpr (Grown<Value>)
+        std::apply(encode_each, Value::appended(record));
+}
+
+template <Record Value> bool decode_first_fields(std::string_view &input, Value &record) {
+    return std::apply([&input](auto &...field) { return (decode(input, field) && ...); }, Value::fields(record));
+}
+
+template <Record Value> bool decode_fields(std::string_view input, Value &record) {
+    record = {};
+    if (!decode_first_fields(input, record))
+        return false;
+    if constexpr (Grown<Value>) {
+        const auto decode_present = [&input](auto &...field) {
+            return ((input.empty() || decode(input, field)) && ...);
+        };
+        if (!std::apply(decode_present, Value::appended(record)))
+            return false;
+    }
+    if constexpr (requires { record.is_understood(); })
+        return record.is_understood();
+    return true;
+}
+
+// A sink that only counts.
+struct EncodedSize {
+    std::uint32_t bytes = 0;
+    void append(const char * /*data*/, std::size_t size) { bytes += static_cast<std::uint32_t>(size); }
+};
+
 template <class Sink, class Value> void encode(Sink &sink, const Value &value) {
-    if constexpr (Record<Value>) {
-        std::apply([&sink](const auto &...field) { (encode(sink, field), ...); }, Value::fields(value));
+    if constexpr (Frozen<Value>) {
+        static_assert(!Grown<Value>, "a frozen record cannot grow: append the field to the message instead");
+        encode_fields(sink, value);
+    } else if constexpr (Record<Value>) {
+        EncodedSize size;
+        encode_fields(size, value);
+        encode(sink, size.bytes);
+        encode_fields(sink, value);
     } else if constexpr (std::same_as<Value, std::string_view>) {
         encode(sink, static_cast<std::uint32_t>(value.size()));
         if (!value.empty())
@@ -35,10 +95,12 @@ template <class Sink, class Value> void encode(Sink &sink, const Value &value) {
     }
 }
 
-// Removes the value from the start of `input`, to which its texts then refer. False if the input is too short.
 template <class Value> bool decode(std::string_view &input, Value &value) {
-    if constexpr (Record<Value>) {
-        return std::apply([&input](auto &...field) { return (decode(input, field) && ...); }, Value::fields(value));
+    if constexpr (Frozen<Value>) {
+        return decode_first_fields(input, value);
+    } else if constexpr (Record<Value>) {
+        std::string_view content;
+        return decode(input, content) && decode_fields(content, value);
     } else if constexpr (std::same_as<Value, std::string_view>) {
         std::uint32_t size = 0;
         if (!decode(input, size) || input.size() < size)
@@ -57,20 +119,28 @@ template <class Value> bool decode(std::string_view &input, Value &value) {
         else
             value = static_cast<Value>(number);
         input.remove_prefix(sizeof(Value));
-        return true;
+        return !std::same_as<Value, bool> || number <= 1;
     }
+}
+
+// True if the text consists of readable items, and of nothing else.
+template <Record Item> bool is_list_of(std::string_view list) {
+    for (Item item; !list.empty();)
+        if (!decode(list, item))
+            return false;
+    return true;
 }
 
 // The body of a message is its kind, then its fields.
 template <class Sink, class Message> void encode_message(Sink &sink, const Message &message) {
     encode(sink, Message::kind);
-    encode(sink, message);
+    encode_fields(sink, message);
 }
 
-// False if the body is of another kind, or too short.
+// False if the body is of another kind, or unreadable.
 template <class Message> bool decode_message(std::string_view body, Message &message) {
     char kind = 0;
-    return decode(body, kind) && kind == Message::kind && decode(body, message);
+    return decode(body, kind) && kind == Message::kind && decode_fields(body, message);
 }
 
 } // namespace pg_ha::routing

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // What pg_ha_router and a server send each other inside PostgreSQL's protocol. docs/protocol-router.md gives the order.
-// No client ever receives one of these messages. A release may append fields and add kinds, and must change none.
+// No client ever receives one of these messages.
+//
+// No fields() of a released record may change; test/1.2 has their bytes. A release may add a field to appended() if a
+// peer can safely ignore it. It sends a new kind or enum value only to a peer that has announced a capability for it.
 #pragma once
 
 #include "encoding.hpp"
@@ -15,8 +18,17 @@ inline constexpr std::string_view startup_option = "_pq_.pg_ha_router";
 inline constexpr std::size_t message_bytes_max = std::size_t{256} * 1024;
 inline constexpr std::size_t hello_bytes_max = std::size_t{32} * 1024;
 
+// A set of bits. Release 1.2 has none. A bit is never reused.
+using Capabilities = std::uint64_t;
+
+// The peer does not act on a message that it cannot read. Release 1.2 skips some, so it must never get a new kind.
+inline constexpr Capabilities refuses_unreadable = 1;
+
+inline constexpr Capabilities own_capabilities = refuses_unreadable;
+
 // Random, for each connection from a router to a server. Zero means none.
 struct ConnectionId {
+    static constexpr bool is_frozen = true;
     std::uint64_t high = 0;
     std::uint64_t low = 0;
     bool operator==(const ConnectionId &) const = default;
@@ -24,6 +36,7 @@ struct ConnectionId {
 };
 
 struct Position {
+    static constexpr bool is_frozen = true;
     std::uint32_t timeline = 0;       // 0: no position
     std::uint64_t timeline_start = 0; // forced failovers can use a timeline's number twice
     std::uint64_t lsn = 0;
@@ -69,14 +82,24 @@ struct Request {
                         self.keeps_passwords, self.splitting, self.client_address, self.client_port,
                         self.client_uses_tls, self.certificate);
     }
+    [[nodiscard]] bool is_understood() const { return purpose <= Purpose::cancel && splitting <= Splitting::standby; }
 };
 
 // Follows the startup packet.
 struct Hello {
     static constexpr char kind = 'H';
-    std::string_view request{}; // an encoded Request
+    std::string_view request{}; // the fields of a Request
     std::string_view proof{};   // empty: the router has no key
+    Capabilities capabilities = 0;
     static auto fields(auto &self) { return std::tie(self.request, self.proof); }
+    static auto appended(auto &self) { return std::tie(self.capabilities); }
+};
+
+struct NamedValue {
+    static constexpr bool is_frozen = true;
+    std::string_view name{};
+    std::string_view value{};
+    static auto fields(auto &self) { return std::tie(self.name, self.value); }
 };
 
 // The state of a session that can move. The server that restores it trusts none of it.
@@ -89,12 +112,7 @@ struct Settings {
     static auto fields(auto &self) {
         return std::tie(self.database, self.session_user, self.current_user, self.values);
     }
-};
-
-struct NamedValue {
-    std::string_view name{};
-    std::string_view value{};
-    static auto fields(auto &self) { return std::tie(self.name, self.value); }
+    [[nodiscard]] bool is_understood() const { return is_list_of<NamedValue>(values); }
 };
 
 struct Resume {
@@ -121,10 +139,13 @@ struct Welcome {
     static constexpr char kind = 'W';
     std::string_view cluster{};
     std::string_view proof{};
+    Capabilities capabilities = 0; // those of Hello that the server has too
     static auto fields(auto &self) { return std::tie(self.cluster, self.proof); }
+    static auto appended(auto &self) { return std::tie(self.capabilities); }
 };
 
 struct ListedMember {
+    static constexpr bool is_frozen = true;
     std::string_view name{};
     std::string_view host{};
     std::uint16_t port = 0;
@@ -148,6 +169,9 @@ struct Status {
     static auto fields(auto &self) {
         return std::tie(self.name, self.term, self.takes_writes, self.takes_reads, self.timeline, self.flushed_lsn,
                         self.zone, self.tags, self.members);
+    }
+    [[nodiscard]] bool is_understood() const {
+        return is_list_of<NamedValue>(tags) && is_list_of<ListedMember>(members);
     }
 };
 
@@ -204,8 +228,9 @@ enum class Pin : std::uint8_t {
     chained_transaction,
     password,
     replication,
-    prepared_statements, // this one and the next are known to the router only
+    prepared_statements, // this one and the next two are known to the router only
     protocol,
+    unreadable_message,
 };
 
 struct PinText {
@@ -226,6 +251,7 @@ inline constexpr PinText pin_texts[] = {
     {"replication", "It is a replication connection."},
     {"prepared_statements", "It has prepared statements that the router could not keep."},
     {"protocol", "The router could not match its requests with their answers."},
+    {"unreadable_message", "Its server has sent a message that this release of pg_ha_router cannot read."},
 };
 
 inline const PinText &text_of(Pin pin) {
@@ -270,6 +296,7 @@ struct Unavailable {
 
 // What a backend had yet to send when it committed.
 struct AnswerEnd {
+    static constexpr bool is_frozen = true;
     std::uint32_t after_messages = 0; // of this answer, without notices and notifications
     std::string_view messages{};
     bool ends_query = false; // the last of them is the tag of a simple query's last statement
@@ -279,6 +306,7 @@ struct AnswerEnd {
     }
 };
 
+// A router takes any other value for `unknown`.
 enum class Verdict : std::uint8_t { not_committed, committed, unknown };
 
 // The answer to Resume. It is final, and describes the last commit of the unanswered requests.
@@ -290,5 +318,16 @@ struct Outcome {
     AnswerEnd answer{};
     static auto fields(auto &self) { return std::tie(self.verdict, self.external_effects, self.request, self.answer); }
 };
+
+template <class... Messages> bool is_message_of(std::string_view body) {
+    const auto reads = [body](auto message) { return decode_message(body, message); };
+    return (reads(Messages{}) || ...);
+}
+
+// True if the body is a message that a server sends after Welcome, and that this release can read.
+inline bool is_readable_report(std::string_view body) {
+    return is_message_of<Reached, Seen, Settings, Status, ScramSecret, Started, Declined, ReadTransaction, Mobility,
+                         Prepared, Deallocated, ExternalEffects, Unavailable, Outcome>(body);
+}
 
 } // namespace pg_ha::routing

@@ -28,6 +28,24 @@ TEST(Startup, AnOversizedPacketIsRefusedByItsLength) {
     EXPECT_EQ(parse_startup(login_packet(std::string(startup_bytes_max, 'x')).substr(0, 4)).kind, Kind::invalid);
 }
 
+TEST(Capabilities, TheRouterAnnouncesItsOwn) {
+    const std::string sent = greeting("", {}, {});
+    routing::Hello hello;
+    ASSERT_TRUE(routing::decode_message(std::string_view(sent).substr(parse_startup(sent).size + header_bytes), hello));
+    EXPECT_EQ(hello.capabilities, routing::own_capabilities);
+}
+
+TEST(Capabilities, AServerMayUseOnlyThoseThatWereAnnounced) {
+    const auto is_accepted = [](routing::Capabilities capabilities) {
+        std::string bytes;
+        put_routing(bytes, routing::Welcome{"cluster", "", capabilities});
+        return !read_welcome({routing::message_type, true, true, bytes}, {}).error;
+    };
+    EXPECT_TRUE(is_accepted(0));
+    EXPECT_TRUE(is_accepted(routing::own_capabilities));
+    EXPECT_FALSE(is_accepted(routing::Capabilities{1} << 63));
+}
+
 TEST(RouterKey, AServerMustProveTheKeyForThisConnection) {
     const Channel channel{.binding = "this connection", .key = routing::Key{1}};
     const auto is_accepted = [&channel](const std::string &proof) {

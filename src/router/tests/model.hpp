@@ -155,7 +155,7 @@ private:
 
     void greet(std::string_view encoded) {
         routing::Request request;
-        routing::decode(encoded, request);
+        routing::decode_fields(encoded, request);
         connection = request.connection;
         report(routing::Welcome{"cluster"});
         send('R', std::string(4, '\0'));

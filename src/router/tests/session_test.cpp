@@ -108,6 +108,48 @@ TEST_F(SessionScene, APinnedSessionStaysAndEndsWithItsServer) {
     EXPECT_EQ(counters.sessions_ended["advisory_locks"], 1U);
 }
 
+TEST_F(SessionScene, AReportOfAnUnknownKindPinsTheSession) {
+    session.from_server(message(routing::message_type, "?"));
+    EXPECT_EQ(ask(query("WRITE 1")), "CZ");
+    crash(false);
+    EXPECT_EQ(settle(), "E(57P01)");
+    EXPECT_EQ(counters.sessions_ended["unreadable_message"], 1U);
+}
+
+// The report may have forbidden it.
+TEST_F(SessionScene, ARequestIsNotRepeatedAfterAnUnreadableReport) {
+    session.from_client(query("WRITE 1"));
+    session.from_server(message(routing::message_type, {&routing::Mobility::kind, 1}));
+    crash(false);
+    EXPECT_EQ(settle(), "");
+    EXPECT_TRUE(session.has_ended());
+    EXPECT_EQ(database.copies_of("WRITE 1"), 0U);
+}
+
+TEST_F(SessionScene, AnUnknownVerdictEndsTheSessionWithoutAnError) {
+    lose_answer_of(query("WRITE 1"), false);
+    step(0);
+    report(routing::Welcome{"cluster"});
+    session.from_server(message('R', std::string(4, '\0')));
+    report(routing::Outcome{routing::Verdict{3}});
+    EXPECT_EQ(settle(), "");
+    EXPECT_EQ(counters.sessions_ended["outcome_unknown"], 1U);
+}
+
+TEST(SplitSession, AReaderIsDroppedAfterAnUnreadableReport) {
+    Bench bench({.splits = true});
+    ASSERT_EQ(bench.settle(), "RKZ");
+    bench.session.from_client(query("SELECT 1"));
+    ASSERT_TRUE(bench.session.wants_reader());
+    bench.session.reader_connected({});
+    Backend standby(bench.database);
+    standby.receive(bench.session.to_reader);
+    bench.session.from_reader(standby.output);
+    ASSERT_TRUE(bench.session.has_reader());
+    bench.session.from_reader(message(routing::message_type, {&routing::ReadTransaction::kind, 1}));
+    EXPECT_FALSE(bench.session.has_reader());
+}
+
 TEST_F(SessionScene, ASyncDuringCopyHasNoAnswer) {
     session.from_client(parse("", "COPY") + run("") + message('S'));
     session.from_server(message('1') + message('2') + message('G'));

@@ -2,6 +2,7 @@
 #include "commit_marks.hpp"
 
 #include "routed.hpp"
+#include "routing/commit_mark.hpp"
 #include "session/outcome.hpp"
 #include "session_state.hpp"
 
@@ -18,6 +19,8 @@ extern "C" {
 namespace pg_ha {
 
 namespace {
+
+using routing::CommitMark;
 
 // The last messages of an answer, if they have no data.
 struct AnswerTail {
@@ -55,7 +58,7 @@ void insert_mark(CommitMark mark) {
     mark.connection = routed.request.connection;
     mark.request = routed.ready_count;
     Buffer payload = new_buffer();
-    routing::encode(payload, mark);
+    routing::encode_fields(payload, mark);
     const XLogRecPtr own_wal_end = XactLastRecEnd;
     XLogBeginInsert();
     XLogRegisterData(payload.bytes.data, payload.bytes.len);

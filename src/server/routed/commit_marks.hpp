@@ -2,7 +2,7 @@
 //
 // Before a routed transaction commits, its backend writes a mark to the WAL: which request this is, and the rest of its
 // answer. The mark precedes the commit record, so a server that has the commit has the mark. It needs no flush of its
-// own. It never contains a result row.
+// own. It never contains a result row. routing/commit_mark.hpp has its format.
 #pragma once
 
 #include "routing/messages.hpp"
@@ -13,22 +13,6 @@ extern "C" {
 }
 
 namespace pg_ha {
-
-// The payload of an XLOG_NOOP record. Standbys of every release ignore it.
-struct CommitMark {
-    enum class Kind : std::uint8_t { commit, two_phase, external_effects };
-    static constexpr std::uint32_t format = 0x68614d31; // "haM1"
-
-    std::uint32_t magic = format;
-    routing::ConnectionId connection{};
-    std::uint64_t request = 0;
-    Kind kind = Kind::commit;
-    std::uint64_t xid = 0;
-    routing::AnswerEnd answer{};
-    static auto fields(auto &self) {
-        return std::tie(self.magic, self.connection, self.request, self.kind, self.xid, self.answer);
-    }
-};
 
 void begin_answer();
 void note_message_sent(char type, std::string_view body);

@@ -151,7 +151,7 @@ bool accept_router(std::string_view negotiation) {
     if (!routing::decode_message(receive_from_router(routing::hello_bytes_max), hello))
         reject_router_message();
     routing::Request &request = routed.request;
-    if (std::string_view encoded = hello.request; !routing::decode(encoded, request))
+    if (!routing::decode_fields(hello.request, request))
         reject_router_message();
     routed.proven = !hello.proof.empty();
     if (!routed.proven && !(request.client_address.empty() && request.certificate.empty()))
@@ -163,14 +163,12 @@ bool accept_router(std::string_view negotiation) {
     }
     // Routers retry these two refusals many times a second.
     const int log_level = std::exchange(log_min_messages, PANIC);
-    send_to_router(routing::Welcome{cluster_of_this_server(), proof});
+    send_to_router(routing::Welcome{cluster_of_this_server(), proof, hello.capabilities & routing::own_capabilities});
     if (request.purpose == routing::Purpose::session)
         refuse_unless_serving();
     log_min_messages = log_level;
     if (request.purpose == routing::Purpose::status)
         stream_status();
-    if (request.purpose != routing::Purpose::session)
-        reject_router_message();
     routed.active = true;
     routed.router_address = MyProcPort->remote_host;
     if (routed.proven) {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "outcome_search.hpp"
 
-#include "commit_marks.hpp"
 #include "positions.hpp"
 #include "routed.hpp"
+#include "routing/commit_mark.hpp"
 #include "session/outcome.hpp"
 
 extern "C" {
@@ -20,6 +20,9 @@ namespace pg_ha {
 
 namespace {
 
+using routing::CommitMark;
+using routing::MarkReading;
+
 // Where this server's history leaves the timeline. See place_of() for why later timelines count.
 XLogRecPtr end_of_timeline(const routing::Position &start, const routing::Position &now) {
     XLogRecPtr end = now.lsn;
@@ -34,11 +37,17 @@ XLogRecPtr end_of_timeline(const routing::Position &start, const routing::Positi
     return is_ancestor ? end : InvalidXLogRecPtr;
 }
 
-bool read_mark(XLogReaderState *reader, CommitMark *mark) {
+MarkReading read_mark(XLogReaderState *reader, CommitMark *mark) {
     if (XLogRecGetRmid(reader) != RM_XLOG_ID || (XLogRecGetInfo(reader) & ~XLR_INFO_MASK) != XLOG_NOOP)
-        return false;
-    std::string_view payload(XLogRecGetData(reader), XLogRecGetDataLen(reader));
-    return routing::decode(payload, *mark) && mark->magic == CommitMark::format;
+        return MarkReading::no_mark;
+    return routing::read_commit_mark({XLogRecGetData(reader), XLogRecGetDataLen(reader)}, *mark);
+}
+
+void log_unreadable_mark(XLogRecPtr lsn) {
+    ereport(LOG, (errmsg("pg_ha: could not read the commit mark at %X/%X", static_cast<uint32>(lsn >> 32),
+                         static_cast<uint32>(lsn)),
+                  errdetail("The outcome of a request is unknown, so pg_ha_router closes its client's connection."),
+                  errhint("If the former primary runs a later release of pg_ha, install that release here too.")));
 }
 
 void apply_mark(const CommitMark &mark, routing::Outcome *outcome) {
@@ -100,7 +109,14 @@ routing::Outcome search_outcome(const routing::ConnectionId &connection, std::ui
                 break;
             report_unreadable_wal(reason);
         }
-        if (CommitMark mark; read_mark(reader, &mark) && mark.connection == connection && mark.request >= first_request)
+        CommitMark mark;
+        const MarkReading reading = read_mark(reader, &mark);
+        if (reading == MarkReading::unreadable) {
+            log_unreadable_mark(reader->ReadRecPtr);
+            outcome.verdict = routing::Verdict::unknown;
+            break;
+        }
+        if (reading == MarkReading::read && mark.connection == connection && mark.request >= first_request)
             apply_mark(mark, &outcome);
     }
     XLogReaderFree(reader);

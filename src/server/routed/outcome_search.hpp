@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Finds what became of a connection's unanswered requests, from the marks of commit_marks.hpp. It must never report
-// "not committed" unless it has read all WAL in which a mark could be.
+// "not committed" unless it has read all WAL in which a mark could be, and has understood every mark in it.
 #pragma once
 
 #include "routing/messages.hpp"

@@ -166,7 +166,8 @@ std::string_view receive_from_router(std::size_t bytes_max) {
 }
 
 void reject_router_message() {
-    ereport(FATAL, (errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("invalid message from pg_ha_router")));
+    ereport(FATAL, (errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("invalid message from pg_ha_router"),
+                    errhint("If the router is of a later release, install that release on this server too.")));
 }
 
 char *c_string(std::string_view text) { return text.empty() ? pstrdup("") : pnstrdup(text.data(), text.size()); }

@@ -1,0 +1,124 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# A server meets the formats of other releases: the Hello of an older and of a later router, and commit marks that it
+# cannot read. The table has no key, so it shows a request that has run twice.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use PgHaCluster;
+use PgHaRouter;
+use PgHaSafety;
+use PgHaWire qw(message simple startup_packet);
+use Test::More;
+
+my %of_1_2 = map { /^(\S+) (\S+)/ ? ($1 => pack 'H*', $2) : () } split /\n/,
+    PgHaCluster::from_tree('test/1.2/router_messages');
+my $cluster = PgHaCluster->new(settings => "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\n");
+my $primary;
+
+sub wait_for_standbys {
+    $primary = $cluster->wait_whole;
+    $cluster->wait_standby_of($_, $primary) for grep { $_ ne $primary } $cluster->names;
+    return;
+}
+
+$cluster->start_all;
+wait_for_standbys();
+
+# -- the handshake
+sub greet {
+    my ($request, $appended) = @_;
+    return PgHaWire->dial($cluster->node($primary)->{port})->put(startup_packet('_pq_.pg_ha_router' => ''),
+        message('h', 'H' . pack('N/a* N/a*', $request, '') . $appended));
+}
+
+sub capabilities_after {
+    my ($type, $body) = greet(@_)->next_message;
+    return $type eq 'h' ? (unpack 'a N/a* N/a* Q>', $body)[3] : "message $type";
+}
+
+my $status = $of_1_2{'Request.status'};
+is(capabilities_after($status, ''), 0, 'a router of release 1.2 is welcome, without capabilities');
+is(capabilities_after("${status}more", pack('Q>', 1 << 63 | 1) . 'more'), 1,
+    'a later router with more fields gets the capabilities that both sides have');
+my %offsets = (purpose => 0, splitting => 28);
+for my $field (sort keys %offsets) {
+    my $request = "\0" x length $status;
+    substr $request, $offsets{$field}, 1, "\3";
+    my $connection = greet($request, '');
+    is($connection->answer, 'FATAL 08P01; closed', "an unknown $field is refused");
+    like($connection->error('H'), qr/later release/, 'with a hint');
+}
+
+# -- commit marks
+my $record_header_bytes = 24;
+my $mark_offset = $record_header_bytes + 2;    # after the ID and the length of a short main data
+
+sub crc32c {
+    my $crc = 0xffffffff;
+    for my $byte (unpack 'C*', $_[0]) {
+        $crc ^= $byte;
+        $crc = $crc >> 1 ^ ($crc & 1 ? 0x82f63b78 : 0) for 1 .. 8;
+    }
+    return $crc ^ 0xffffffff;
+}
+
+# Replaces bytes of the segment's last mark, and keeps its WAL record valid.
+sub change_last_mark {
+    my ($file, $offset, $bytes) = @_;
+    my $wal = PgHaCluster::read_file($file);
+    my $start = rindex($wal, 'haM1') - $mark_offset;
+    die "$file has no mark on its first page\n" if $start < 0 || $start > 8000;
+    my $record = substr $wal, $start, unpack 'L', substr $wal, $start, 4;
+    substr $record, $mark_offset + $offset, length $bytes, $bytes;
+    substr $record, 20, 4, pack 'L', crc32c(substr($record, $record_header_bytes) . substr $record, 0, 20);
+    open my $out, '+<:raw', $file or die "$file: $!\n";
+    seek $out, $start, 0;
+    print {$out} $record;
+    close $out or die "$file: $!\n";
+    return;
+}
+
+$cluster->sql($primary, q{CREATE TABLE t (v text DEFAULT current_setting('application_name'))});
+my $router = PgHaRouter->new($cluster, options => [qw(--wait-timeout 60)]);
+
+# Each session commits, in this order, and loses its answer with the primary. The standbys have another last mark.
+sub fail_over_with_mark {
+    my ($offset, $bytes, @names) = @_;
+    my @sessions = map { PgHaWire->new($router->port, application_name => $_) } @names;
+    my @senders = split /\n/, $cluster->sql($primary, 'SELECT pid FROM pg_stat_replication');
+    my $waiting = q{FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query LIKE 'INSERT INTO t %'};
+    $cluster->sql($primary, 'SELECT pg_switch_wal()');
+    kill 'STOP', @senders;
+    for my $count (1 .. @sessions) {
+        $sessions[ $count - 1 ]->put(simple('INSERT INTO t DEFAULT VALUES'));
+        $cluster->until_true(60, 'the commit waits',
+            sub { $cluster->sql($primary, "SELECT count(*) $waiting") == $count });
+    }
+    kill 'STOP', split /\n/, $cluster->sql($primary, "SELECT pid $waiting");
+    kill 'CONT', @senders;
+    my ($segment, $end) = split /\|/, $cluster->sql($primary, 'SELECT pg_walfile_name(l), l FROM pg_switch_wal() l');
+    $cluster->poll($primary, "SELECT count(*) FROM pg_stat_replication WHERE replay_lsn >= '$end'", 2,
+        'the standbys have the commits');
+    my ($old, @standbys) = ($primary, grep { $_ ne $primary } $cluster->names);
+    change_last_mark($cluster->data($_) . "/pg_wal/$segment", $offset, $bytes) for @standbys;
+    $cluster->kill_everything($old);
+    $primary = $cluster->wait_primary(@standbys);
+    my @answers = map { $_->answer } @sessions;
+    safety(is($cluster->sql($primary, "SELECT count(*) FROM t WHERE v = '$_'"), 1, "$_: the row exists once"))
+        for @names;
+    $cluster->start($old);
+    wait_for_standbys();
+    return \@answers;
+}
+
+is_deeply(fail_over_with_mark(28, "\x09", 'readable mark', 'unknown kind'), [ 'INSERT 0 1; ready I', 'closed' ],
+    'a mark of an unknown kind makes the outcome of its own request unknown');
+is_deeply(fail_over_with_mark(0, 'haM2', 'later format'), ['closed'], 'so does a mark of a later format');
+is_deeply(fail_over_with_mark(41, pack('N', 1000), 'cut mark'), ['closed'], 'and one that ends too early');
+like(join('', map { $cluster->log_text($_) } $cluster->names), qr/could not read the commit mark at/,
+    'the new primary logs the reason');
+is($router->metric('pg_ha_router_sessions_ended_total{reason="outcome_unknown"}'), 3, 'the router counts each session');
+
+done_testing();
