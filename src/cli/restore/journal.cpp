@@ -14,12 +14,15 @@ namespace pg_ha::cli {
 
 namespace {
 
-// CBOR, because a path or a setting need not be valid UTF-8.
 template <class Journal> Journal read_journal_file(const std::string &path) {
     if (!os::exists(path))
         return {};
     try {
-        return nlohmann::json::from_cbor(os::read_whole_file(path)).get<Journal>();
+        return read_record<Journal>(nlohmann::json::from_cbor(os::read_whole_file(path)));
+    } catch (const FromLaterRelease &unknown) {
+        throw Failure("the journal \"" + path + "\" has " + unknown.what() + ", which this release cannot read",
+                      "With the release of pg_ha that wrote it, finish the restore and run \"pg_hactl restore "
+                      "cleanup\".");
     } catch (const nlohmann::json::exception &) {
         throw Failure("the journal \"" + path + "\" is damaged",
                       "If no restore is unfinished, remove it. Otherwise follow docs/manual-restore.md.");
@@ -62,11 +65,11 @@ std::chrono::seconds age_of_restore_journal(const LocalServer &server) {
 }
 
 void write_journal(const LocalServer &server, const MemberJournal &journal) {
-    write_journal_file(server, "/member", journal);
+    write_journal_file(server, "/member", write_record(journal));
 }
 
 void write_journal(const LocalServer &server, const RestoreJournal &journal) {
-    write_journal_file(server, "/journal", journal);
+    write_journal_file(server, "/journal", write_record(journal));
 }
 
 Fd lock_restore(const LocalServer &server) {

@@ -5,9 +5,9 @@
 #pragma once
 
 #include "cli/host/local_server.hpp"
-#include "cli/output/json.hpp"
 #include "data_swap.hpp"
 #include "os/descriptor.hpp"
+#include "stored_record.hpp"
 
 #include <chrono>
 #include <cstdint>
@@ -22,6 +22,7 @@ enum class MemberStage : std::uint8_t {
     copied = 3,    // its new data is complete
     installed = 4, // its new data is in the data directory
 };
+constexpr MemberStage last_value(MemberStage /*any*/) { return MemberStage::installed; }
 
 // Each member's own progress.
 struct MemberJournal {
@@ -32,8 +33,15 @@ struct MemberJournal {
     OuterDirectories outer;
 
     [[nodiscard]] bool is_unfinished() const { return stage != MemberStage::none && stage != MemberStage::installed; }
+
+    static void keys(auto &self, auto &key) {
+        key.required("restore_id", self.restore_id);
+        key.required("leader", self.leader);
+        key.required("old_cluster", self.old_cluster);
+        key.required("stage", self.stage);
+        key.required("outer", self.outer);
+    }
 };
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(MemberJournal, restore_id, leader, old_cluster, stage, outer)
 
 enum class RestoreStage : std::uint8_t {
     none = 0,
@@ -45,6 +53,7 @@ enum class RestoreStage : std::uint8_t {
     configured = 6, // it is the primary of the new cluster, with the former configuration
     done = 7,
 };
+constexpr RestoreStage last_value(RestoreStage /*any*/) { return RestoreStage::done; }
 
 struct RestoreMember {
     std::string name, host;
@@ -52,15 +61,29 @@ struct RestoreMember {
     std::string peer; // "db1:7432"
     bool is_witness = false;
     bool is_voter = false;
+
+    static void keys(auto &self, auto &key) {
+        key.required("name", self.name);
+        key.required("host", self.host);
+        key.required("port", self.port);
+        key.required("peer", self.peer);
+        key.required("is_witness", self.is_witness);
+        key.required("is_voter", self.is_voter);
+    }
 };
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(RestoreMember, name, host, port, peer, is_witness, is_voter)
 
 // The cluster-wide configuration, of which the restored database has an older version.
 struct FormerConfig {
     std::uint64_t version = 0;
     std::string settings, hba, ident;
+
+    static void keys(auto &self, auto &key) {
+        key.required("version", self.version);
+        key.required("settings", self.settings);
+        key.required("hba", self.hba);
+        key.required("ident", self.ident);
+    }
 };
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(FormerConfig, version, settings, hba, ident)
 
 // What the members' state files have, and the new cluster would lack.
 struct FormerCluster {
@@ -70,8 +93,16 @@ struct FormerCluster {
     std::map<std::string, std::string> fences;
     bool paused = false;
     std::int64_t lease_ms = 0;
+
+    static void keys(auto &self, auto &key) {
+        key.required("version", self.version);
+        key.required("members", self.members);
+        key.required("of_ha_set", self.of_ha_set);
+        key.required("fences", self.fences);
+        key.required("paused", self.paused);
+        key.required("lease_ms", self.lease_ms);
+    }
 };
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(FormerCluster, version, members, of_ha_set, fences, paused, lease_ms)
 
 // The progress of the whole restore, on the leader's host.
 struct RestoreJournal {
@@ -95,15 +126,29 @@ struct RestoreJournal {
     [[nodiscard]] bool must_be_finished() const {
         return stage >= RestoreStage::stopping && stage != RestoreStage::done;
     }
+
+    static void keys(auto &self, auto &key) {
+        key.required("id", self.id);
+        key.required("stage", self.stage);
+        key.required("typed_time", self.typed_time);
+        key.required("time", self.time);
+        key.required("leader", self.leader);
+        key.required("old_cluster", self.old_cluster);
+        key.required("repository_id", self.repository_id);
+        key.required("former", self.former);
+        key.required("config", self.config);
+        key.required("newest_timeline", self.newest_timeline);
+        key.required("copy_timeline", self.copy_timeline);
+        key.required("last_timeline", self.last_timeline);
+        key.required("replayed_archive", self.replayed_archive);
+        key.required("typed_timeline", self.typed_timeline);
+    }
 };
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(RestoreJournal, id, stage, typed_time, time, leader, old_cluster, repository_id,
-                                   former, config, newest_timeline, copy_timeline, last_timeline, replayed_archive,
-                                   typed_timeline)
 
 // Creates nothing.
 std::string restore_directory(const LocalServer &server);
 
-// A missing journal has the stage none. Both throw Failure for a damaged one.
+// A missing journal has the stage none. Both throw Failure for a damaged one, and for one of a later format.
 MemberJournal read_member_journal(const LocalServer &server);
 RestoreJournal read_restore_journal(const LocalServer &server);
 

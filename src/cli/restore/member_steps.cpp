@@ -86,6 +86,7 @@ StepReply check_member(const LocalServer &server, const StepRequest &request) {
     if (!preloads_pg_ha(server) || server.setting("pg_ha.node_name") != member.name())
         throw Failure("the configuration files of " + server.name() + " lack the member's settings",
                       "Repair them, or leave the member out with --without.");
+    (void)read_restore_journal(server); // claim_member() reads it when other members may have been stopped
     check_can_swap(server.directory);
     check_has_no_stale_tablespace(server.directory);
     check_can_replace_secret(server.secret_file());

@@ -18,6 +18,7 @@ enum class MemberStep : std::uint8_t {
     list_old_data = 5, // changes nothing
     remove_old_data = 6,
 };
+constexpr MemberStep last_value(MemberStep /*any*/) { return MemberStep::remove_old_data; }
 
 struct StepRequest {
     MemberStep kind = MemberStep::check;
@@ -28,8 +29,18 @@ struct StepRequest {
     RestoreMember leader{};
     std::string peers{};     // for pg_ha.peers
     std::uint64_t bytes = 0; // of the copy that the member must have space for
+
+    static void keys(auto &self, auto &key) {
+        key.required("kind", self.kind);
+        key.required("member", self.member);
+        key.required("restore_id", self.restore_id);
+        key.required("cluster", self.cluster);
+        key.required("repository_id", self.repository_id);
+        key.required("leader", self.leader);
+        key.required("peers", self.peers);
+        key.required("bytes", self.bytes);
+    }
 };
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(StepRequest, kind, member, restore_id, cluster, repository_id, leader, peers, bytes)
 
 struct StepReply {
     // Of check.
@@ -44,8 +55,16 @@ struct StepReply {
     std::uint32_t newest_timeline = 0;
 
     std::vector<std::string> old_data{};
+
+    static void keys(auto &self, auto &key) {
+        key.required("cluster", self.cluster);
+        key.required("config", self.config);
+        key.required("warnings", self.warnings);
+        key.required("end_of_wal", self.end_of_wal);
+        key.required("newest_timeline", self.newest_timeline);
+        key.required("old_data", self.old_data);
+    }
 };
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(StepReply, cluster, config, warnings, end_of_wal, newest_timeline, old_data)
 
 // Throws Failure if it is missing.
 void check_has_data_directory(const LocalServer &server);

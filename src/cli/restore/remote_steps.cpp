@@ -17,6 +17,8 @@ constexpr std::string_view arguments_placeholder = "{arguments}";
 constexpr std::string_view reply_prefix = "pg_hactl-reply:";
 constexpr const char *default_member_command = "ssh -o ServerAliveInterval=10 {host} pg_hactl {arguments}";
 
+constexpr const char *same_release_hint = "Install the same release on all members.";
+
 constexpr std::chrono::seconds check_timeout = std::chrono::minutes(5);
 constexpr std::chrono::seconds no_step_timeout = std::chrono::hours(24 * 365);
 
@@ -49,19 +51,26 @@ std::string quoted_for_shell(const std::string &word) {
 // ssh starts a second shell.
 std::string quoted_for_ssh(const std::string &word) { return quoted_for_shell(quoted_for_shell(word)); }
 
+int send_reply(const nlohmann::json &reply) {
+    std::cout << reply_prefix << encode_message(reply) << std::endl;
+    return reply.contains("error") ? exit_failed : exit_done;
+}
+
+// Every release reads these two keys, whatever its format.
+int send_error(const std::string &error, const std::string &hint) {
+    return send_reply({{"error", error}, {"hint", hint}});
+}
+
 // The step continues if the connection to the leader breaks.
 int serve_step(const std::string &directory, const StepRequest &request) {
     (void)std::signal(SIGPIPE, [](int) {});
-    nlohmann::json reply;
     try {
-        reply["result"] = take_member_step(find_local_server(directory), request);
+        return send_reply({{"result", write_record(take_member_step(find_local_server(directory), request))}});
     } catch (const Failure &failure) {
-        reply = {{"error", failure.what()}, {"hint", failure.hint()}};
+        return send_error(failure.what(), failure.hint());
     } catch (const std::runtime_error &error) {
-        reply = {{"error", error.what()}, {"hint", ""}};
+        return send_error(error.what(), "");
     }
-    std::cout << reply_prefix << encode_message(reply) << std::endl;
-    return reply.contains("error") ? exit_failed : exit_done;
 }
 
 } // namespace
@@ -101,7 +110,7 @@ StepReply MemberHosts::take(const RestoreMember &member, StepRequest request) co
 StepReply MemberHosts::take_remotely(const RestoreMember &member, const StepRequest &request) const {
     std::string command = fill_in(command_, member.name, member.host, std::to_string(member.port));
     command.replace(command.find(arguments_placeholder), arguments_placeholder.size(),
-                    "restore step " + encode_message(request));
+                    "restore step " + encode_message(write_record(request)));
     const bool only_checks = request.kind == MemberStep::check || request.kind == MemberStep::list_old_data;
     std::string encoded;
     const auto hear = [&](const std::string &line) {
@@ -116,7 +125,10 @@ StepReply MemberHosts::take_remotely(const RestoreMember &member, const StepRequ
         const nlohmann::json reply = decode_message(encoded);
         if (reply.contains("error"))
             throw Failure(reply.at("error").get<std::string>(), reply.at("hint").get<std::string>());
-        return reply.at("result").get<StepReply>();
+        return read_record<StepReply>(reply.at("result"));
+    } catch (const FromLaterRelease &unknown) {
+        throw Failure(std::string("its reply has ") + unknown.what() + ", which this release cannot read",
+                      same_release_hint);
     } catch (const nlohmann::json::exception &) {
         throw Failure("could not run pg_hactl there: " +
                           (ran.output.empty() ? "the command printed nothing" : os::last_lines(ran.output)),
@@ -140,8 +152,12 @@ Action restore_step_command(CommandLine &line) {
         .exit_status = "0 success, 1 refused or failed, 4 invalid command line.",
     });
     try {
-        return [directory = absolute_if_given(directory), request = decode_message(encoded).get<StepRequest>()] {
-            return serve_step(directory, request);
+        const auto request = read_record<StepRequest>(decode_message(encoded));
+        return [directory = absolute_if_given(directory), request] { return serve_step(directory, request); };
+    } catch (const FromLaterRelease &unknown) {
+        return [what = std::string(unknown.what())] {
+            return send_error("the request has " + what + ", which this member's release cannot read",
+                              same_release_hint);
         };
     } catch (const nlohmann::json::exception &) {
         line.misuse("the request is not valid, or comes from another release");
