@@ -8,6 +8,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <string_view>
 
 namespace pg_ha {
 
@@ -16,7 +17,8 @@ inline constexpr const char *watermark_path = "pg_wal/pg_ha.watermark";
 inline constexpr std::uint32_t watermark_magic = 0x57684770; // "pGhW"
 inline constexpr std::uint32_t watermark_format = 1;
 
-// Smaller than a sector and written in place, so a crash leaves the old block or the new one.
+// Smaller than a sector and written in place, so a crash leaves the old block or the new one. A later release may
+// append to the file. Older ones ignore those bytes, and leave them as they are when they write the block.
 struct WatermarkBlock {
     std::uint32_t magic;
     std::uint32_t format;
@@ -35,8 +37,23 @@ inline std::uint32_t checksum_of(const WatermarkBlock &block) {
     return crc32c(0, &block, offsetof(WatermarkBlock, checksum));
 }
 
-inline bool is_intact(const WatermarkBlock &block) {
-    return block.magic == watermark_magic && block.format == watermark_format && block.checksum == checksum_of(block);
+enum class WatermarkCondition : std::uint8_t {
+    intact,
+    damaged,
+    later_format, // it may prove commits, so no reader may continue as if there were no file
+};
+
+// Fills `block` from the start of the file's content.
+inline WatermarkCondition parse_watermark(std::string_view bytes, WatermarkBlock &block) {
+    block = {};
+    bytes.copy(reinterpret_cast<char *>(&block), sizeof(block));
+    if (block.magic != watermark_magic)
+        return WatermarkCondition::damaged;
+    WatermarkBlock of_own_format = block;
+    of_own_format.format = watermark_format;
+    if (bytes.size() >= sizeof(block) && block.checksum == checksum_of(of_own_format))
+        return block.format == watermark_format ? WatermarkCondition::intact : WatermarkCondition::damaged;
+    return block.format > watermark_format ? WatermarkCondition::later_format : WatermarkCondition::damaged;
 }
 
 } // namespace pg_ha

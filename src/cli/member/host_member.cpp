@@ -137,11 +137,15 @@ void check_configuration_found(const LocalServer &server, const std::string &alt
 }
 
 WatermarkBlock read_watermark(const std::string &data_directory) {
-    const std::string bytes = os::read_text(data_directory + "/" + watermark_path);
-    WatermarkBlock block = {};
-    if (bytes.size() == sizeof block)
-        std::memcpy(&block, bytes.data(), sizeof block);
-    return is_intact(block) ? block : WatermarkBlock{};
+    const std::string path = data_directory + "/" + watermark_path;
+    WatermarkBlock block;
+    const WatermarkCondition condition = parse_watermark(os::read_text(path), block);
+    if (condition == WatermarkCondition::later_format)
+        throw Failure("\"" + path + "\" has format " + std::to_string(block.format) +
+                          ", which this release of pg_ha cannot read",
+                      "It records which commits this server has acknowledged. Install the release that wrote it. If "
+                      "the primary has all commits of this server, you can remove the file instead.");
+    return condition == WatermarkCondition::intact ? block : WatermarkBlock{};
 }
 
 std::string address_text(const Endpoint &endpoint) {

@@ -50,7 +50,7 @@ void check_majority_without(const std::string &name, const Answer &members);
 // then appear to be unset. `alternative` is the hint for a server that is not one of Debian's clusters.
 void check_configuration_found(const LocalServer &server, const std::string &alternative);
 
-// All zeros if the file is missing or damaged.
+// All zeros if the file is missing or damaged. Throws Failure if it has a later format.
 WatermarkBlock read_watermark(const std::string &data_directory);
 
 std::string address_text(const Endpoint &endpoint); // "db1:7432"

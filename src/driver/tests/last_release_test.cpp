@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Members of the last release and of this one live in one cluster while it is updated, and again if the update is taken
-// back.  test/1.0 and test/1.1 hold what those releases have written.  New fields may come, but what one says and stores has to
+// back.  test/1.0, test/1.1 and test/1.2 hold what those releases have written.  New fields may come, but what one says and stores has to
 // be read and written here as it does it: then it can do the same with ours, which it reads as far as it knows.
 #include "driver/codec.hpp"
 #include "driver/rejoin_journal.hpp"
 #include "driver/state_file.hpp"
+#include "driver/watermark_block.hpp"
 #include "wire.pb.h"
 
 #include <google/protobuf/io/coded_stream.h>
@@ -24,6 +25,7 @@ namespace fs = std::filesystem;
 
 const std::string last_release = PG_HA_SOURCE_DIR "/test/1.0";
 const std::string release_1_1 = PG_HA_SOURCE_DIR "/test/1.1";
+const std::string release_1_2 = PG_HA_SOURCE_DIR "/test/1.2";
 
 std::string content_of(const std::string &path) {
     std::ifstream in(path, std::ios::binary);
@@ -93,17 +95,19 @@ TEST_F(LastRelease, TheJournalOfARewindIsRead) {
     EXPECT_EQ("rewound to timeline 7 of paris", read_rejoin_journal(last_release).text);
 }
 
-TEST_F(LastRelease, EachMessageOf1_1IsDecodedAndEncodedToTheSameBytes) {
-    std::ifstream frames(release_1_1 + "/frames");
-    std::set<std::size_t> kinds;
-    for (std::string line; std::getline(frames, line);) {
-        const std::string bytes = from_hex(line);
-        const std::optional<Message> message = decode_message(bytes);
-        ASSERT_TRUE(message) << line;
-        kinds.insert(message->body.index());
-        EXPECT_EQ(bytes, encode(*message)) << line;
+TEST_F(LastRelease, EachMessageOf1_1And1_2IsDecodedAndEncodedToTheSameBytes) {
+    for (const auto &[release, count] : {std::pair(release_1_1, 10u), std::pair(release_1_2, 12u)}) {
+        std::ifstream frames(release + "/frames");
+        std::set<std::size_t> kinds;
+        for (std::string line; std::getline(frames, line);) {
+            const std::string bytes = from_hex(line);
+            const std::optional<Message> message = decode_message(bytes);
+            ASSERT_TRUE(message) << line;
+            kinds.insert(message->body.index());
+            EXPECT_EQ(bytes, encode(*message)) << line;
+        }
+        EXPECT_EQ(count, kinds.size()) << release;
     }
-    EXPECT_EQ(10u, kinds.size());
 }
 
 // The files are those of a real server that was rewound after a failover.
@@ -130,6 +134,60 @@ TEST_F(LastRelease, StateAndEchoOf1_1AreReadCompletely) {
 TEST_F(LastRelease, TheJournalOf1_1IsRead) {
     EXPECT_EQ(RejoinPhase::done, read_rejoin_journal(release_1_1).phase);
     EXPECT_TRUE(read_rejoin_journal(release_1_1).text.starts_with("rewound to rome's history"));
+}
+
+// As for 1.1, the files are those of a real server that was rewound after a failover.
+TEST_F(LastRelease, StateEchoAndJournalOf1_2AreReadCompletely) {
+    const StateView view = read_state(release_1_2, release_1_2 + "/pg_ha.echo");
+    ASSERT_EQ(StateCondition::valid, view.condition);
+    const Configuration &configuration = view.state.configuration;
+    EXPECT_EQ("london", view.state.node_name);
+    EXPECT_EQ(3u, configuration.members.size());
+    EXPECT_EQ(20 * 1024, configuration.retention_mb);
+    EXPECT_EQ((std::map<std::string, std::string>{{"rome", "bad disk"}}), configuration.fences);
+    EXPECT_NE(std::string::npos, content_of(release_1_2 + "/state").find(encode(view.state))) << "a field was lost or added";
+
+    const std::optional<Echo> echo = read_echo(release_1_2 + "/pg_ha.echo");
+    ASSERT_TRUE(echo);
+    ASSERT_TRUE(write_echo(directory_ + "/pg_ha.echo", *echo));
+    EXPECT_EQ(content_of(release_1_2 + "/pg_ha.echo"), content_of(directory_ + "/pg_ha.echo"));
+
+    const RejoinJournal journal = read_rejoin_journal(release_1_2);
+    EXPECT_EQ(RejoinPhase::done, journal.phase);
+    write_rejoin_journal(directory_, journal);
+    EXPECT_EQ(content_of(release_1_2 + "/rejoin"), content_of(directory_ + "/rejoin"));
+}
+
+TEST_F(LastRelease, TheWatermarkOf1_2IsReadWithOrWithoutMoreFields) {
+    const std::string theirs = content_of(release_1_2 + "/pg_ha.watermark");
+    for (const std::string &bytes : {theirs, theirs + "more"}) {
+        WatermarkBlock block;
+        ASSERT_EQ(WatermarkCondition::intact, parse_watermark(bytes, block));
+        EXPECT_EQ(0xd3df10u, block.reported_lsn);
+        EXPECT_EQ(0xd3cc08u, block.acknowledged_lsn);
+        EXPECT_EQ(2u, block.reported_timeline);
+        EXPECT_EQ(2u, block.acknowledged_timeline);
+        EXPECT_EQ(0x4ed129ffu, block.boot);
+        EXPECT_EQ(theirs, std::string(reinterpret_cast<const char *>(&block), sizeof(block)));
+    }
+}
+
+// A damaged watermark counts as none, and a later format stops the server.
+TEST_F(LastRelease, ALaterWatermarkIsToldFromADamagedOne) {
+    const std::string theirs = content_of(release_1_2 + "/pg_ha.watermark");
+    WatermarkBlock block;
+    for (std::size_t i = 0; i < theirs.size(); ++i) {
+        std::string flipped = theirs;
+        flipped[i] ^= 2;
+        EXPECT_EQ(WatermarkCondition::damaged, parse_watermark(flipped, block)) << i;
+        EXPECT_EQ(WatermarkCondition::damaged, parse_watermark(theirs.substr(0, i), block)) << i;
+    }
+    parse_watermark(theirs, block);
+    block.format = 2;
+    block.checksum = checksum_of(block);
+    const std::string later(reinterpret_cast<const char *>(&block), sizeof(block));
+    EXPECT_EQ(WatermarkCondition::later_format, parse_watermark(later, block));
+    EXPECT_EQ(WatermarkCondition::later_format, parse_watermark(later.substr(0, 8) + "another layout", block));
 }
 
 // Our successors will record more than we know.  Two members that pass it on must not have two records of one version.

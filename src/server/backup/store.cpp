@@ -83,17 +83,22 @@ void insert_run(Oid store, const Run &run) {
 
 } // namespace
 
+// A run whose kind or outcome comes from a later release counts neither as a backup nor as a failure.
 Runs stored_runs() {
     Runs runs;
     const Oid store = runs_relation();
     if (!OidIsValid(store))
         return runs;
     scan_runs(store, [&runs](Relation, HeapTuple, const Datum *values) {
+        const std::optional<Kind> kind = kind_named(TextDatumGetCString(values[kind_column]));
+        const std::optional<Outcome> outcome = outcome_named(TextDatumGetCString(values[outcome_column]));
+        if (!kind || !outcome)
+            return;
         Run &run = runs.emplace_back();
         run.number = DatumGetInt64(values[number_column]);
         run.repository = TextDatumGetCString(values[repository_column]);
-        run.kind = kind_named(TextDatumGetCString(values[kind_column])).value_or(Kind::incr);
-        run.outcome = outcome_named(TextDatumGetCString(values[outcome_column])).value_or(Outcome::failed);
+        run.kind = *kind;
+        run.outcome = *outcome;
         run.member = TextDatumGetCString(values[member_column]);
         run.label = TextDatumGetCString(values[label_column]);
         run.finished = DatumGetFloat8(values[finished_column]);
@@ -113,9 +118,11 @@ void store_run(Run run) {
                               "Add it again with ALTER EXTENSION, or create the extension again.",
                               ERRCODE_UNDEFINED_TABLE);
     guarded([store] { LockRelationOid(store, ExclusiveLock); });
-    const Runs runs = stored_runs();
-    run.number = runs.empty() ? 1 : runs.back().number + 1;
-    const std::vector<std::int64_t> obsolete = obsolete_runs(runs, run);
+    run.number = 1;
+    scan_runs(store, [&run](Relation, HeapTuple, const Datum *values) {
+        run.number = std::max<std::int64_t>(run.number, DatumGetInt64(values[number_column]) + 1);
+    });
+    const std::vector<std::int64_t> obsolete = obsolete_runs(stored_runs(), run);
     scan_runs(store, [&obsolete](Relation relation, HeapTuple tuple, const Datum *values) {
         if (std::ranges::count(obsolete, DatumGetInt64(values[number_column])) > 0)
             simple_heap_delete(relation, &tuple->t_self);

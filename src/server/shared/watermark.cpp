@@ -104,11 +104,20 @@ void watermark_load() {
     this_boot = read_boot();
     if (access(BACKUP_LABEL_FILE, F_OK) == 0 && unlink(watermark_path) != 0 && errno != ENOENT)
         ereport(FATAL, (errcode_for_file_access(), errmsg("could not remove file \"%s\": %m", watermark_path)));
-    WatermarkBlock block = {};
-    const ssize_t got = read_start_of(watermark_path, &block, sizeof(block));
+    char bytes[sizeof(WatermarkBlock)];
+    const ssize_t got = read_start_of(watermark_path, bytes, sizeof(bytes));
     if (got < 0 && errno == ENOENT)
         return;
-    if (got != sizeof(block) || !is_intact(block)) {
+    WatermarkBlock block;
+    const WatermarkCondition condition = parse_watermark({bytes, static_cast<size_t>(Max(got, 0))}, block);
+    if (condition == WatermarkCondition::later_format)
+        ereport(FATAL, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+                        errmsg("file \"%s\" has format %u, which this release of pg_ha cannot read", watermark_path,
+                               block.format),
+                        errdetail("It records which commits this server has acknowledged."),
+                        errhint("Install the release that wrote it. If the primary has all commits of this server, "
+                                "you can remove the file instead.")));
+    if (condition == WatermarkCondition::damaged) {
         ereport(LOG, (errmsg("pg_ha: ignoring unreadable file \"%s\"", watermark_path),
                       errdetail("This server cannot check whether it still has all WAL that it has acknowledged.")));
         return;
