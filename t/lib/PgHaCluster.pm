@@ -932,12 +932,34 @@ sub show_logs {
     }
 }
 
-# What each server that answers thinks of the cluster.
+# The last changes of role and sync set on all nodes, by time.  They show an election that the test did not expect, and why.
+sub show_history {
+    my ($self) = @_;
+    my @changes = sort map {
+        my $name = $_;
+        map { s{ \[\d+\].*? pg_ha:}{ $name:}r } $self->log_text($name) =~ m{^(.* pg_ha: \w+ to \w+ in term .*)}mg;
+    } $self->names;
+    splice @changes, 0, -60 if @changes > 60;
+    diag('----- history; the load is ' . read_file('/proc/loadavg'), map { "$_\n" } @changes);
+}
+
+# Which servers have ended and how, which processes stand still, and what each server that answers thinks of the cluster.
 sub show_states {
     my ($self) = @_;
+    for my $name (grep { $self->postmaster($_) && !is_running($self->postmaster($_)) } $self->names) {
+        my $status = $self->exit_status($name);
+        diag("----- $name has ended" . (!defined $status ? '' : $status & 127 ? ' by signal ' . ($status & 127) : ' with status ' . ($status >> 8)));
+    }
+    for my $pid (family($$)) {
+        my ($state) = process_state($pid);
+        diag("----- process $pid is in state $state, in " . (readlink("/proc/$pid/cwd") // 'no directory') . ': ' . read_file("/proc/$pid/comm"))
+            if ($state // '') =~ /[TtD]/;
+    }
     for my $name (grep { my $node = $self->node($_); $node->{pid} && is_running($node->{pid}) && !$node->{frozen} } $self->names) {
         my (undef, $rows, $error) = $self->try_sql($name, 'SELECT name, role, liveness, term, timeline, lsn, streaming, reason FROM ha_members ORDER BY name', 5);
-        diag("----- $name says:\n$rows$error");
+        my (undef, $verdict) = $self->try_sql($name, q{SELECT format('sync set %s, write quorum %s; failover: %s', sync_set, write_quorum,}
+            . q{ CASE WHEN failover_possible THEN 'possible' ELSE failover_reason END) FROM ha_cluster}, 5);
+        diag("----- $name says: $verdict\n$rows$error");
     }
 }
 
@@ -997,6 +1019,7 @@ END {
         if ($status == 0 && Test::More->builder->is_passing) { remove_tree($self->{dir}, { error => \my $still_mounted }); }
         else {
             $self->show_logs;
+            $self->show_history;
             diag("everything was kept in $self->{dir}");
         }
     }
