@@ -10,7 +10,8 @@ use Exporter qw(import);
 use PgHaCluster;
 use PgHaSession;
 
-our @EXPORT_OK = qw(block_replay commit_rows flip_byte own_reason prefer rows_on segment_at wait_flushed wal_end);
+our @EXPORT_OK = qw(block_replay commit_rows flip_byte kill_primary_for own_reason prefer rows_on segment_at
+    wait_flushed wal_end);
 
 sub wal_end {
     my ($cluster, $primary) = @_;
@@ -72,7 +73,7 @@ sub block_replay {
     return $session;
 }
 
-# The first standby is elected if it can be. The other one is elected only in its place.
+# Gives one standby a head start in elections. That is only 15 ms, so see kill_primary_for() if it has to win.
 sub prefer {
     my ($cluster, $primary, $preferred, %settings) = @_;
     for my $name ($cluster->names) {
@@ -82,6 +83,21 @@ sub prefer {
     }
     my $first = q{SELECT string_agg(name, ',') FROM ha_members WHERE priority = 200};
     $cluster->poll($_, $first, $preferred, "$_ knows that $preferred is preferred") for $cluster->names;
+    return;
+}
+
+# Kills the primary so that $winner is elected, however busy the machine is. Both standbys must have all WAL.
+# $follower keeps priority 0 until its settings are written again.
+sub kill_primary_for {
+    my ($cluster, $primary, $winner, $follower) = @_;
+    $cluster->write_node_settings($follower, 'pg_ha.failover_priority' => 0);
+    kill 'HUP', $cluster->postmaster($follower);
+    $cluster->poll($_, "SELECT priority FROM ha_members WHERE name = '$follower'", 0, "$_ knows that $follower follows")
+        for $winner, $follower;
+    # A member with priority 0 does start an election if the last heartbeat of the other standby reported less WAL.
+    $cluster->poll($follower, "SELECT count(DISTINCT lsn) FROM ha_members WHERE name <> '$primary'", 1,
+        "$follower knows that $winner has the same WAL");
+    $cluster->kill_everything($primary);
     return;
 }
 

@@ -9,10 +9,11 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCrash;
 use PgHaSafety;
-use PgHaWal qw(commit_rows prefer rows_on wait_flushed);
+use PgHaWal qw(commit_rows kill_primary_for prefer rows_on wait_flushed);
 use Test::More;
 
-my $cluster = PgHaCrash->new(limit => 600, settings => "fsync = on\npg_ha.lease_duration = '1s'\n");
+# No step waits for the lease to expire, and a stall of the machine must not replace the primary within one.
+my $cluster = PgHaCrash->new(limit => 600, settings => "fsync = on\npg_ha.lease_duration = '5s'\n");
 $cluster->start_all;
 my $rows = 0;
 my $copy = '*/pg_wal/xlogtemp.pg_ha';
@@ -30,18 +31,13 @@ for my $step (
     my ($what, @point) = @{$step};
     my $old = $cluster->wait_whole(120);
     my ($winner, $follower) = grep { $_ ne $old } $cluster->names;
-    # A higher priority is only a head start, which a busy host can lose.
-    $cluster->write_node_settings($follower, 'pg_ha.failover_priority' => 0);
-    kill 'HUP', $cluster->postmaster($follower);
-    $cluster->poll($_, 'SELECT name FROM ha_members WHERE priority = 0', $follower, "$_ knows that $follower follows")
-        for $winner, $follower;
     $cluster->sql($old, 'CHECKPOINT');    # so that no further WAL comes while the crash is armed
     $cluster->sql($old, q{SELECT pg_switch_wal(), pg_logical_emit_message(true, 'filler', repeat('x', 100000))});
     commit_rows($cluster, $old, 5);
     $rows += 5;
     wait_flushed($cluster, $old, $winner, $follower);
     $cluster->arm_crash($follower, process => 'walreceiver', @point);
-    $cluster->kill_everything($old);
+    kill_primary_for($cluster, $old, $winner, $follower);
     $cluster->crash($follower);
     $cluster->start($_) for $follower, $old;
     my $primary = $cluster->wait_whole(120);
