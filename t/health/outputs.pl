@@ -80,9 +80,17 @@ $ctl->comes_to_say(1, qr/^  ! paris has paused replay \(replay_paused\)\n.*^pari
     'status names the member and the reason, and shows both lags', status_of('london'));
 is(PgHaHttp::status($cluster, 'paris', '/replica?lag=0.05+MB'), 503, 'a lag limit with a fraction applies to replay');
 is(PgHaHttp::status($cluster, 'paris', '/replica?lag=1.5MB'), 200, '... and passes if it is high enough');
-$ctl->says(1, qr/waiting: paris has paused replay.*not ready within 1 s: paris has paused replay/s,
-    'a rolling restart says which defect it waits for',
-    qw(restart --rolling --all --patience 1 --command false -d), $ctl->conninfo('london'));
+# A command whose first check takes longer than its timeout never waits, so each message needs its own run.
+my @restart = (qw(restart --rolling --all --command false -d), $ctl->conninfo('london'));
+my $restart_log = $cluster->dir . '/restart.log';
+my $restart = $ctl->start($restart_log, @restart);
+$cluster->until_true(60, 'the restart waits', sub { PgHaCluster::read_file($restart_log) =~ /waiting: .*\n/ });
+like(PgHaCluster::read_file($restart_log), qr/waiting: paris has paused replay/,
+    'a rolling restart says which defect it waits for');
+kill 'TERM', $restart;
+$cluster->until_true(20, 'the restart ends', sub { !PgHaCluster::is_running($restart) });
+$ctl->says(1, qr/not ready within 1 s: paris has paused replay/, '... also when it gives up',
+    @restart, qw(--patience 1));
 $cluster->sql('paris', 'SELECT pg_wal_replay_resume()');
 wait_healthy('healthy again after replay is resumed');
 

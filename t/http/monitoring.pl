@@ -18,7 +18,9 @@ my ($check_postgres, $prometheus) = qw(/usr/bin/check_postgres /usr/bin/promethe
 local $ENV{PYTHONPATH} = '/opt/pg_ha-tools/usr/lib/python3/dist-packages' if $check_patroni =~ /^\/opt/;
 my $rules = PgHaCluster::from_tree('contrib/prometheus/pg_ha.rules.yml');
 
-my $cluster = PgHaCluster->new(http => 1, more_ports => 1, settings => "pg_ha.lease_duration = '1s'\n");
+# The checks name the primary, so a stall of the machine must not replace it.  Each of some 35 checks starts an interpreter for
+# about 0.3 s of CPU time, which takes 6 s or more while the whole suite runs.
+my $cluster = PgHaCluster->new(http => 1, more_ports => 1, limit => 900, settings => "pg_ha.lease_duration = '5s'\n");
 my $dir = $cluster->dir;
 $cluster->start_all;
 $cluster->poll($_, 'SELECT count(*) FROM ha_members WHERE in_sync_set', 3, "$_ knows all") for $cluster->names;
@@ -139,13 +141,14 @@ patroni('CRITICAL', ['paris'], 'node_is_pending_restart');
 $cluster->sql('london', 'SELECT ha_pause()');
 patroni('CRITICAL', \@all, 'cluster_is_in_maintenance');
 $cluster->sql('london', 'SELECT ha_resume()');
-$cluster->sql('london', q{SELECT ha_set('lease_duration', '2s')});
+$cluster->sql('london', q{SELECT ha_set('lease_duration', '6s')});
 patroni('CRITICAL', ['paris'], @configuration);
 
 # -- a commit that waits for standbys is counted, with its time
 sub number { return (PgHaHttp::ask($cluster, $_[0], '/metrics'))[1] =~ /^$_[1]\{.*\} (\S+)$/m ? $1 : 0; }
 my ($commits, $seconds) = map { number('london', "pg_ha_confirmed_${_}_total") } qw(commits commit_seconds);
 my $writer = PgHaSession->new($cluster, 'port=' . $cluster->node('london')->{port} . ' user=postgres');
+$cluster->keep_standbys('london');    # or the commit waits for 2 s only
 my @senders = split /\n/, $cluster->sql('london', 'SELECT pid FROM pg_stat_replication');
 kill 'STOP', @senders;
 $writer->begin('CREATE TABLE late ()');
@@ -156,6 +159,8 @@ $writer->answer(10);
 $cluster->until_true(10, 'it is counted', sub { number('london', 'pg_ha_confirmed_commits_total') > $commits });
 cmp_ok(number('london', 'pg_ha_confirmed_commit_seconds_total') - $seconds, '>', 0.4, 'a commit that waits for standbys is counted with its time');
 $writer->leave;
+$cluster->forget_kept_standbys('london');
+$cluster->sql('london', 'SELECT pg_reload_conf()');
 
 # -- a server whose node worker hangs does not know the cluster any more, says so, and lets the next address answer.  What the events worker
 # measures goes on

@@ -158,6 +158,7 @@ sub observe {
         PgHaCluster::write_file($self->{tool}->node($name)->{dir} . '/node.conf', <<"END");
 port = @{[ $cluster->node($name)->{port} ]}
 pg_ha.mode = observe
+pg_ha.lease_duration = '5s'    # the page names the primary, so a stall of the machine must not replace it
 pg_ha.peers = '$peers'
 pg_ha.listen_addresses = '127.0.0.1'
 pg_ha.node_name = $name
