@@ -81,7 +81,10 @@ $ctl->says(4, qr/--unattended needs --invitation/, 'no prompt for an invitation'
 $ctl->says(4, qr/--timeout needs --unattended/, '--timeout alone is refused', @join, qw(--timeout 1));
 $ctl->says(1, qr/could not read the invitation/, 'a missing invitation fails at once',
     @join, '--unattended', '--invitation', $cluster->dir . '/missing');
-$ctl->says(3, qr/waiting: no primary was found.*error: no primary was found/s, 'it gives up after --timeout',
+# A first attempt that takes longer than the timeout is not followed by "waiting:". changing_hosts.pl checks that line.
+my $asked_at = time();
+$ctl->says(3, qr/error: no primary was found/, 'it gives up',
     join_arguments($cluster, $old, seeds => [$old], options => [qw(--timeout 1)]));
+cmp_ok(time() - $asked_at, '>=', 1, '... after --timeout');
 
 done_testing();

@@ -9,7 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCtl;
 use PgHaSafety;
-use PgHaWal qw(block_replay commit_rows flip_byte own_reason prefer rows_on wait_flushed);
+use PgHaWal qw(block_replay commit_rows flip_byte kill_primary_for own_reason rows_on wait_flushed);
 use Test::More;
 
 my $settings = "pg_ha.lease_duration = '1s'\nmax_standby_streaming_delay = -1\n";
@@ -82,14 +82,15 @@ sub open_too_early {
     local $ENV{PG_HA_PLANTED_BUG} = $bugs;
     my $cluster = PgHaCluster->new(bindir => $ENV{PG_HA_PLANTED_BINDIR}, settings => $settings);
     $cluster->start_all;
-    prefer($cluster, 'london', 'paris');
     commit_rows($cluster, 'london', 10);
     my $query = block_replay($cluster, 'london', 'paris');
     my $place = commit_rows($cluster, 'london', 10);
     wait_flushed($cluster, 'london', qw(paris rome));
     flip_byte($cluster, 'paris', $place);
-    $cluster->kill_everything('london');
+    kill_primary_for($cluster, qw(london paris rome));
     is(rows_on($cluster, $cluster->wait_primary('paris')), 10, 'the injected bug opens paris without 10 rows');
+    $cluster->write_node_settings('rome');
+    kill 'HUP', $cluster->postmaster('rome');
     $query->end;
     return ($cluster, keeps_data($cluster, 'rome', 0));
 }
