@@ -12,8 +12,8 @@ use POSIX ();
 use Test::More;
 use Time::HiRes qw(sleep);
 
-# A process of the servers' user that does not descend from this test, like a server of another test. It is started before
-# this test adopts orphans, and ends when the pipe is closed.
+# A process of the servers' user that does not descend from this test, like a server of another test. It is started
+# before this test adopts orphans, and ends when the pipe is closed.
 my @as_server = $> == 0 ? qw(setpriv --reuid postgres) : ();
 pipe(my $stranger_input, my $keeps_stranger) or die "pipe: $!\n";
 open STDIN, '<&', $stranger_input or die "dup: $!\n";
