@@ -19,13 +19,12 @@ my $sync_set = q{SELECT string_agg(name, ',' ORDER BY name) FROM ha_members WHER
 my $identity_query = q{SELECT node_id FROM ha_members WHERE name = 'rome'};
 my $identity = $cluster->sql('london', $identity_query);
 
-# Makes london remove all WAL that it has now.
+# Makes london remove all WAL that it has now. A switch of segments and a checkpoint need no lease.
 sub outrun {
-    my $next = q{SET synchronous_commit = local; SELECT pg_logical_emit_message(false, 'filler', '')};
     my $segment = $cluster->sql('london', 'SELECT pg_walfile_name(pg_current_wal_insert_lsn() + 1048576)');
     my $oldest = q{SELECT min(substr(name, 9)) FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'};
     $cluster->until_true(60, "$segment is removed", sub {
-        $cluster->sql('london', $_) for $next, 'SELECT pg_switch_wal()', 'CHECKPOINT';
+        $cluster->sql('london', $_) for 'SELECT pg_switch_wal()', 'CHECKPOINT';
         return $cluster->sql('london', $oldest) gt substr $segment, 8;
     });
     return;
@@ -39,9 +38,10 @@ $cluster->ledger->start('london');
 $cluster->ledger->wait(50, 'that paris lacks');
 $cluster->ledger->stop;
 $cluster->stop('rome');
+$cluster->poll('london', 'SELECT ha_is_primary()', 'f', 'london has lost its majority');
 outrun();
 PgHaCluster::write_file("$dir/$_", '') for qw(hold_copy hold_copied);
-$cluster->start('rome');
+$cluster->launch('rome');
 $cluster->until_true(60, 'rome re-clones itself', sub { $cluster->program('rome', qr/pg_basebackup\0/) });
 
 # -- control: rome's vote makes a majority for paris, but does not vouch for those commits
