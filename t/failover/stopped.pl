@@ -30,6 +30,7 @@ sub has_stopped {
 }
 
 # -- a server is stopped right after its switchover, while it restarts in place and has not begun to replay
+Test::More->builder->skip('needs slow_flush.so, as scripts/test has it') unless $slow_flush;
 for my $mode ($slow_flush ? qw(fast smart) : ()) {
     my $old = $cluster->wait_whole;
     $cluster->write_node_settings($old, fsync => 'on');

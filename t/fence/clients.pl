@@ -47,8 +47,10 @@ sub start_client {
 sub can_be_made {
     my ($client) = @_;
     my ($status, undef, $error) = PgHaCluster::run_command(120, 'sh', '-c', $client->{make});
-    diag("left out, as it cannot be made here: $client->{name}\n$error") if $status != 0;
-    return $status == 0;
+    return 1 if $status == 0;
+    diag($error);
+    Test::More->builder->skip("the client $client->{name} cannot be built here");
+    return 0;
 }
 my $driver = '/usr/share/java/postgresql.jar';
 

@@ -92,7 +92,8 @@ follows($third, 'after all');
 
 # -- keepalived, as the documentation has it
 
-if (-x '/usr/sbin/keepalived') {
+SKIP: {
+    skip('there is no keepalived', 1) unless -x '/usr/sbin/keepalived';
     $address = '192.0.2.101';
     my ($documented) = PgHaCluster::from_tree('docs/clients.md') =~ /^(global_defs \{.*?)^```/ms;
     for my $name ($cluster->names) {
