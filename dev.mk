@@ -161,10 +161,6 @@ rejoin-loops: ## 30 primaries in a row lose their term and come home; about 10 m
 	PG_HA_REJOIN_LOOPS=30 scripts/test --only build --tap failover/demote_loops.pl
 	@grep '^# loops ' $(BUILD)/log/test-tap.log
 
-.PHONY: mixed-versions
-mixed-versions: ## a rolling update from the last release, and the way back, on real servers; about 5 min
-	BUILD=$(abspath $(BUILD)) scripts/mixed-versions
-
 # pg_ha.so with a switch for the commit marks, for scripts/bench router; never installed.
 .PHONY: guarantee-module
 guarantee-module: $(BUILD)/guarantee/pg_ha.so
