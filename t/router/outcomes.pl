@@ -342,7 +342,8 @@ $cluster->poll($primary, q{SELECT count(*) FROM pg_stat_replication WHERE sync_s
     'replication is synchronous');
 my ($survivor, $other) = grep { $_ ne $primary } $cluster->names;
 lose_commit('forced failover', sub { $cluster->hold_stream($primary, $survivor) }, sub {
-    $cluster->kill_everything($_) for $primary, $other;
+    # If the primary died first, the other standby could be elected, and pass the commit on.
+    $cluster->kill_everything($_) for $other, $primary;
     $cluster->until_true(60, "$survivor is promoted",
         sub { ($cluster->try_sql($survivor, 'SELECT ha_failover(accept_data_loss => true)'))[0] == 0 });
     $primary = $survivor;
