@@ -102,9 +102,9 @@ is(ask('rome', 'SELECT id FROM precious'), 42, 'it has the data');
 my @secrets = $invitation =~ /(?:secret|password)=([0-9a-f]{64})/g;
 my @seen = grep { my $text = PgHaCluster::read_file($_); grep { index($text, $_) >= 0 } @secrets } map { $cluster->data($_) . '.log' } qw(london paris rome);
 is_deeply(\@seen, [], 'no log has a secret');
-kill 'KILL', $cluster->postmaster('london');
+$cluster->kill_postmaster('london');
 $cluster->until_true(30, 'another server is elected', sub { ask('paris', 'SELECT ha_is_primary()') eq 't' || ask('rome', 'SELECT ha_is_primary()') eq 't' });
-$cluster->until_true(20, 'the old primary is gone', sub { !PgHaCluster::is_running($cluster->postmaster('london')) });
+$cluster->wait_gone('london');
 $ctl->says(0, qr{primary (paris|rome)}, 'create on a member that is down starts it, and it comes back as a standby', 'create', options_for('london'), @own);
 note_process('london');
 
