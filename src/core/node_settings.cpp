@@ -5,6 +5,8 @@
 // change at any moment: node_primary.cpp counts each answer for no more than its voter has promised.
 #include "node_impl.hpp"
 
+#include "kept_settings.hpp"
+
 #include <algorithm>
 
 namespace pg_ha {
@@ -91,18 +93,19 @@ void Node::Impl::consider_own_settings(const Settings &old) {
         wanted.min_sync_standbys = static_cast<std::uint16_t>(settings.min_sync_standbys);
 }
 
+std::string kept_settings_text(const Configuration &own, const Configuration &cluster) {
+    return "the cluster keeps " + settings_changed(own, cluster) + ", regardless of this server's configuration: see ha_settings";
+}
+
+// The lease is left out. The server decides whether the cluster follows its setting, and reports that itself.
 void Node::Impl::note_own_settings() {
     Configuration own = configuration();
-    if (!settings.lease_learned) { // whoever has said nothing of it wants nothing
-        own.lease = settings.lease_duration;
-        own.lease_learned = false;
-    }
     own.synchronous = settings.synchronous;
     if (own.min_sync_standbys)
         own.min_sync_standbys = static_cast<std::uint16_t>(settings.min_sync_standbys);
     if (own == configuration())
         return;
-    note("setting", "the cluster keeps " + settings_changed(own, configuration()) + ", regardless of this server's configuration: see ha_settings");
+    note("setting", kept_settings_text(own, configuration()));
 }
 
 } // namespace pg_ha

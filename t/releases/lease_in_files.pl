@@ -30,8 +30,11 @@ sub keeps {
     return;
 }
 
+my $kept = qr/the cluster keeps lease_duration/;
+
 restart_all_with('3s');
 $cluster->poll($_, $lease, '3s', "$_ uses the lease of the files", 20) for $cluster->names;
+unlike($cluster->log_text($_), $kept, "$_ has not denied that change") for $cluster->names;
 
 my $primary = restart_all_with(undef);
 $cluster->poll($_, $lease, 'auto', "$_ uses the default again", 20) for $cluster->names;
@@ -52,4 +55,6 @@ $cluster->sql($cluster->wait_whole, q{SELECT ha_set('lease_duration', '2500ms')}
 $cluster->poll($_, $lease, '2500ms', "$_ uses the value of ha_set()") for $cluster->names;
 restart_all_with('3s');
 keeps('2500ms', 'the files do not override it');
+$cluster->poll($cluster->wait_whole, q{SELECT reason FROM ha_events WHERE code = 'setting'},
+    qr/$kept = 2500 ms, regardless of this server's configuration/, 'the primary reports that');
 done_testing();

@@ -171,7 +171,7 @@ TEST_F(ClusterSettings, AWinnerKeepsWhatTheRecordSays) {
     EXPECT_EQ(record().heartbeat_interval, milliseconds(50));
     bool told = false;
     for (const Note &note : all<Note>())
-        told |= note.reason == "the cluster keeps lease_duration = 2000 ms, min_sync_standbys = 1, regardless of this server's configuration: see ha_settings";
+        told |= note.reason == "the cluster keeps min_sync_standbys = 1, regardless of this server's configuration: see ha_settings";
     EXPECT_TRUE(told);
 }
 

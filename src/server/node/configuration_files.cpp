@@ -3,6 +3,7 @@
 // The cluster's lease follows a change of pg_ha.lease_duration, unless ha_set() has given it another value.  The
 // configuration does not record who set the lease.  So each server stores its setting and the cluster's lease while
 // the two match.  If it later finds a new setting and the same lease, the setting was changed and takes effect.
+#include "core/kept_settings.hpp"
 #include "os/descriptor.hpp"
 
 #include "configuration_files.hpp"
@@ -48,15 +49,15 @@ void CachedFile::store(const std::string &text, Instant now) {
 ConfigurationFiles::ConfigurationFiles()
     : members_(members_file_name), lease_(std::string(state_directory()) + "/lease_setting") {}
 
-void ConfigurationFiles::update(Driver &driver, const Settings &settings, Instant now) {
+std::string ConfigurationFiles::update(Driver &driver, const Settings &settings, Instant now) {
     const Configuration &configuration = driver.durable().configuration;
     if (configuration.members.empty()) // not admitted yet
-        return;
+        return "";
     members_.store(members_file_text(configuration), now);
-    follow_lease_setting(driver, settings, now);
+    return follow_lease_setting(driver, settings, now);
 }
 
-void ConfigurationFiles::follow_lease_setting(Driver &driver, const Settings &settings, Instant now) {
+std::string ConfigurationFiles::follow_lease_setting(Driver &driver, const Settings &settings, Instant now) {
     const Configuration &configuration = driver.durable().configuration;
     const std::string own = lease_text(settings.lease_duration, settings.lease_learned);
     const std::string cluster = lease_text(configuration.lease, configuration.lease_learned);
@@ -70,18 +71,24 @@ void ConfigurationFiles::follow_lease_setting(Driver &driver, const Settings &se
         const bool matches =
             own == cluster || (settings.lease_learned && settings.lease_duration == configuration.lease);
         lease_.store(matches ? both_lines : "", now);
-        return;
     }
     if (now < lease_retry_due_)
-        return;
+        return "";
     lease_retry_due_ = now + lease_retry_interval;
     if (driver.status().role != Role::primary)
-        return;
+        return "";
+    const bool is_new_primary = std::exchange(primary_term_, driver.durable().term) != driver.durable().term;
     const SettingsWanted wanted{.lease = settings.lease_duration, .lease_learned = settings.lease_learned};
+    if (!setting_changed) {
+        // The default, auto, expresses no wish.
+        const bool is_overruled = own != cluster && !settings.lease_learned;
+        return is_new_primary && is_overruled ? kept_settings_text(with(configuration, wanted), configuration) : "";
+    }
     const std::string refusal = driver.obey(wanted);
     if (!refusal.empty() && !std::exchange(refusal_logged_, true))
         ereport(LOG, (errmsg("pg_ha: the cluster cannot use pg_ha.lease_duration = %s yet: %s", own.c_str(),
                              refusal.c_str())));
+    return "";
 }
 
 } // namespace pg_ha

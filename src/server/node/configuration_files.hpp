@@ -27,15 +27,17 @@ private:
 class ConfigurationFiles {
 public:
     ConfigurationFiles();
-    // Called at each tick.  On a primary it may change the cluster's lease.
-    void update(Driver &driver, const Settings &settings, Instant now);
+    // Called at each tick.  On a primary it may change the cluster's lease.  Returns the text of an event if this
+    // server has become the primary, and the cluster keeps another lease than its setting.  Otherwise it is empty.
+    [[nodiscard]] std::string update(Driver &driver, const Settings &settings, Instant now);
 
 private:
-    void follow_lease_setting(Driver &driver, const Settings &settings, Instant now);
+    std::string follow_lease_setting(Driver &driver, const Settings &settings, Instant now);
 
     CachedFile members_;
     CachedFile lease_;
     Instant lease_retry_due_{};
+    Term primary_term_{}; // the last term in which this server was seen as the primary
     bool refusal_logged_ = false;
 };
 

@@ -212,8 +212,8 @@ void NodeWorker::work() {
         node.tick(); // samples as well
         hand_over_if_useless();
         look_for_missing_wal();
-        if (!bootstrap_)
-            membership_->files.update(node, membership_->settings, now);
+        if (const std::string kept = bootstrap_ ? "" : membership_->files.update(node, membership_->settings, now); !kept.empty())
+            membership_->control.note(note_now("setting", kept));
         manager_seen_ = manager_seen_ || shared->manager_latch;
         if (manager_seen_ && !shared->manager_latch)
             remind_postmaster();
