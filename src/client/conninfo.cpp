@@ -111,9 +111,5 @@ bool libpq_knows(const std::string &keyword) {
     return false;
 }
 
-std::string host_and_port(const std::string &host, const std::string &port) {
-    return (host.find(':') == std::string::npos ? host : "[" + host + "]") + ":" + port;
-}
-
 } // namespace client
 } // namespace pg_ha

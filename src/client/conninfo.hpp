@@ -30,8 +30,7 @@ private:
     std::vector<std::pair<std::string, std::string>> options_;
 };
 
-bool libpq_knows(const std::string &keyword);                                // the one of this host
-std::string host_and_port(const std::string &host, const std::string &port); // "db1:5432", "[2001:db8::2]:5432"
+bool libpq_knows(const std::string &keyword); // the one of this host
 
 } // namespace client
 } // namespace pg_ha

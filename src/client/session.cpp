@@ -2,6 +2,7 @@
 #include "session.hpp"
 
 #include "failure.hpp"
+#include "core/address_text.hpp"
 #include "os/process.hpp"
 #include "session_defaults.hpp"
 
@@ -323,7 +324,7 @@ bool Session::is_primary() const {
 
 bool Session::is_superuser() const { return reported("is_superuser") == "on"; }
 
-std::string Session::server() const { return conninfo_.get("host") + ":" + conninfo_.get("port"); }
+std::string Session::server() const { return host_and_port(conninfo_.get("host"), conninfo_.get("port")); }
 
 std::optional<std::string> Session::schema() {
     const Answer answer = ask("SELECT pg_catalog.quote_ident(n.nspname) || '.' AS schema FROM pg_catalog.pg_extension e "

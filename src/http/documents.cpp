@@ -3,6 +3,7 @@
 // A member that has no value is left out, as there; what Patroni does not know is in an object "pg_ha".
 #include "documents.hpp"
 
+#include "core/address_text.hpp"
 #include "core/types.hpp"
 #include "core/version.hpp"
 #include "health.hpp"
@@ -135,14 +136,10 @@ void add_lag(Json &json, const char *name, std::uint64_t position, std::uint64_t
         json[lag] = of_primary > position ? of_primary - position : 0;
 }
 
-std::string host_in_url(const std::string &host) {
-    return host.find(':') == std::string::npos ? host : "[" + host + "]";
-}
-
 Json member_json(const HttpView &view, const HttpMember &member) {
     Json json = {{"name", member.name}, {"role", role_text(view, member)}, {"state", member_state(member)}};
     if (member.http_port != 0)
-        json["api_url"] = (view.https ? "https://" : "http://") + host_in_url(member.host) + ":" + std::to_string(member.http_port) + "/patroni";
+        json["api_url"] = (view.https ? "https://" : "http://") + host_and_port(member.host, std::to_string(member.http_port)) + "/patroni";
     json["host"] = member.host;
     json["port"] = member.port;
     json["timeline"] = member.timeline;

@@ -3,6 +3,8 @@
 // Dialling, the greeting from the dialler's side, and what a loss means; see link.hpp.
 #include "link.hpp"
 
+#include "core/address_text.hpp"
+
 #include "network.hpp"
 
 #include <algorithm>
@@ -333,10 +335,7 @@ Duration Link::pace_refused() {
     return grown / 2 + grown / 2 * (network_.random() % 1000) / 1000;
 }
 
-std::string Link::address() const {
-    const bool colons = endpoint_.host.find(':') != std::string::npos;
-    return (colons ? "[" + endpoint_.host + "]" : endpoint_.host) + ":" + std::to_string(endpoint_.port);
-}
+std::string Link::address() const { return address_text(endpoint_); }
 
 std::string Link::describe() const {
     return peer_.id == NodeId::none ? address() : "\"" + peer_.name + "\" at " + address();

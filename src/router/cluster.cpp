@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "cluster.hpp"
 
+#include "core/address_text.hpp"
 #include "os/log.hpp"
 
 namespace pg_ha::router {
@@ -31,7 +32,7 @@ void Cluster::update() {
         watchers_.try_emplace(server, dial_settings_, topology_, server, [this] { schedule_update(); });
         if (server->contact == Contact::answers && server->cluster != topology_.cluster() &&
             foreign_clusters_.size() < servers.size() && foreign_clusters_.insert(server->cluster).second)
-            write_log(LogLevel::warning, to_string(server->address),
+            write_log(LogLevel::warning, address_text(server->address),
                       "this server belongs to another cluster, and is not used\nHINT: Remove it from --hosts.");
     }
     const std::string primary = topology_.primary() ? topology_.primary()->name : "";

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "listener.hpp"
 
+#include "core/address_text.hpp"
 #include "os/log.hpp"
 
 #include <boost/asio/ip/v6_only.hpp>
@@ -12,7 +13,7 @@ Listener::Listener(boost::asio::io_context &io, const std::vector<std::string> &
     : accepted_(std::move(accepted)) {
     for (const std::string &text : addresses) {
         const boost::asio::ip::tcp::endpoint address(boost::asio::ip::make_address(text), port);
-        const std::string name = to_string(Endpoint{text, port});
+        const std::string name = address_text(Endpoint{text, port});
         auto &acceptor = ports_.emplace_back(io).acceptor;
         try {
             acceptor.open(address.protocol());

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "metrics.hpp"
 
+#include "core/address_text.hpp"
+
 namespace pg_ha::router {
 
 namespace {
@@ -32,7 +34,7 @@ std::string metrics_text(const Topology &topology, const Counters &counters, con
     Counters::ByLabel up;
     Counters::ByLabel sessions;
     for (const ServerPointer &server : topology.servers()) {
-        const std::string member = label("member", server->name.empty() ? to_string(server->address) : server->name);
+        const std::string member = label("member", server->name.empty() ? address_text(server->address) : server->name);
         up[member] |= server->contact == Contact::answers && server->cluster == topology.cluster() ? 1 : 0;
         sessions[member + "," + label("port", "write")] += server->write_sessions;
         sessions[member + "," + label("port", "read")] += server->read_sessions;

@@ -161,11 +161,6 @@ Options options_from(const program::variables_map &given) {
 
 } // namespace
 
-std::string to_string(const Endpoint &address) {
-    const bool is_ipv6 = address.host.find(':') != std::string::npos;
-    return (is_ipv6 ? "[" + address.host + "]" : address.host) + ":" + std::to_string(address.port);
-}
-
 std::optional<Options> parse_options(const std::vector<std::string> &arguments, std::string &text) {
     const program::options_description known = known_options();
     const int style = program::command_line_style::default_style & ~program::command_line_style::allow_guessing;

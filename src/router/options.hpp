@@ -42,8 +42,6 @@ struct Options {
     std::size_t connections_max = 0;
 };
 
-std::string to_string(const Endpoint &address);
-
 // what() has a line "HINT: ...".
 class UsageError : public std::runtime_error {
 public:

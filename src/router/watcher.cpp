@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "watcher.hpp"
 
+#include "core/address_text.hpp"
 #include "os/log.hpp"
 
 namespace pg_ha::router {
@@ -100,7 +101,8 @@ void Watcher::receive(std::string_view bytes) {
                 failures_ = 0;
                 untried_.clear();
                 if (!std::exchange(problem_, "").empty())
-                    write_log(LogLevel::info, to_string(server_->address), "member \"" + server_->name + "\" answers");
+                    write_log(LogLevel::info, address_text(server_->address),
+                              "member \"" + server_->name + "\" answers");
             }
             answered_at_ = std::chrono::steady_clock::now();
             expect_answer();
@@ -127,7 +129,7 @@ void Watcher::fail(const std::string &reason, Contact contact) {
         dial(next);
     } else {
         if (std::exchange(problem_, reason) != reason)
-            write_log(LogLevel::warning, to_string(server_->address), "not available: " + reason);
+            write_log(LogLevel::warning, address_text(server_->address), "not available: " + reason);
         failures_ = std::min(failures_ + 1, 1000);
         timer_.start(retry_delay(failures_), [this] { look_up(); });
     }

@@ -17,7 +17,8 @@ my $cluster = PgHaCluster->new(checksums => 0, limit => 600,
 my $ctl = PgHaCtl->new($cluster);
 $ENV{PGUSER} = 'postgres';
 $cluster->start_first;
-$ctl->says(1, qr{MEND +failover +not possible: .*needs three voters.*On another host: pg_hactl join london}, 'a single server', 'doctor', '-D', $cluster->data('london'));
+$ctl->says(1, qr{MEND +failover +not possible: .*needs three voters.*On another host: pg_hactl join 127\.0\.0\.1:\d+;},
+    'a single server', 'doctor', '-D', $cluster->data('london'));
 for my $name (qw(paris rome)) {
     $cluster->clone($name, 'london');
     $cluster->start($name);
@@ -100,9 +101,10 @@ mended('rome', sub { PgHaCluster::write_file($settings, $right) },
 # -- lines without effect, values that differ, and a check that fails
 my $main = $cluster->data('rome') . '/postgresql.conf';
 my $before = PgHaCluster::read_file($main);
+PgHaCluster::write_file($cluster->data('rome') . '/seg.conf', "shared_preload_libraries = '\$libdir/seg'\n");
 mended('rome', sub { PgHaCluster::write_file($main, $before) },
-    [ 'a library in an overridden line', sub { PgHaCluster::write_file($main, "shared_preload_libraries = '\$libdir/seg'\nwork_mem = 1MB\n$before") },
-        qr{^MEND +libraries +rome: \S+postgresql\.conf:1 does not load seg, because \S+:\d+ overrides}m ],
+    [ 'a library in an overridden line', sub { PgHaCluster::write_file($main, "include 'seg.conf'\nwork_mem = 1MB\n$before") },
+        qr{^MEND +libraries +rome: \S+seg\.conf:1 does not load seg, because \S+:\d+ overrides}m ],
     [ 'another overridden line', sub { set('rome', "work_mem = '32MB'") }, qr{^ +work_mem in \S+postgresql\.conf:2, by \S+auto\.conf:\d+$}m ],
     [ 'a value with its unit', sub { }, qr{^ +work_mem is (?:32MB on rome, and 4MB on \w+|4MB on \w+, and 32MB on rome)$}m ]);
 sub rename_view { my ($from, $to) = @_; $cluster->sql($cluster->wait_whole, "ALTER VIEW $from RENAME TO $to"); }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "pgbackrest.hpp"
 
+#include "cli/host/programs.hpp"
 #include "cli/output/progress_line.hpp"
 #include "driver/repository_file.hpp"
 #include "os/process.hpp"
@@ -40,13 +41,6 @@ void unset_pgbackrest_variables() {
             names.emplace_back(text.substr(0, text.find('=')));
     for (const std::string &name : names)
         ::unsetenv(name.c_str());
-}
-
-std::string shell_word(const std::string &word) {
-    std::string quoted = "'";
-    for (const char c : word)
-        quoted += c == '\'' ? "'\\''" : std::string(1, c);
-    return quoted + "'";
 }
 
 std::string shell_words(const std::vector<std::string> &words) {

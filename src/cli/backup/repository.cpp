@@ -2,6 +2,7 @@
 #include "repository.hpp"
 
 #include "client/failure.hpp"
+#include "core/address_text.hpp"
 #include "driver/repository_file.hpp"
 #include "driver/state_file.hpp"
 #include "net/repository_transfer.hpp"
@@ -39,8 +40,7 @@ std::string Repository::location() const {
     const std::string port = option("repo1-host-port");
     if (host.empty())
         return path;
-    return "ssh://" + option("repo1-host-user") + "@" +
-           (host.find(':') == std::string::npos ? host : "[" + host + "]") + (port.empty() ? "" : ":" + port) + path;
+    return "ssh://" + option("repo1-host-user") + "@" + host_and_port(host, port) + path;
 }
 
 // PostgreSQL runs both commands in the data directory.

@@ -4,6 +4,7 @@
 #include "cli/host/account.hpp"
 #include "client/local_socket.hpp"
 #include "client/member_password.hpp"
+#include "core/address_text.hpp"
 #include "driver/operations.hpp"
 #include "os/process.hpp"
 
@@ -141,7 +142,7 @@ Connection Cluster::open_named(const Conninfo &conninfo, Session::Kind kind) {
     if (is_socket(connection.session.conninfo().get("host")) && connection.session.is_superuser()) {
         if (!local_)
             learn_local_member(connection);
-        if (connection.session.server() == local_->conninfo.get("host") + ":" + local_->conninfo.get("port"))
+        if (connection.session.server() == host_and_port(local_->conninfo.get("host"), local_->conninfo.get("port")))
             connection.name = local_->name;
     }
     has_connected_ = true;

@@ -2,6 +2,7 @@
 #include "drill.hpp"
 
 #include "cli/host/account.hpp"
+#include "core/address_text.hpp"
 #include "connection_option.hpp"
 #include "drill_client.hpp"
 #include "client/failure.hpp"

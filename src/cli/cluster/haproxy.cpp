@@ -5,6 +5,7 @@
 #include "haproxy.hpp"
 
 #include "client/failure.hpp"
+#include "core/address_text.hpp"
 #include "connection_option.hpp"
 #include "status.hpp"
 

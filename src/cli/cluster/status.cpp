@@ -3,6 +3,7 @@
 
 #include "reason_codes.hpp"
 #include "cli/output/json.hpp"
+#include "core/address_text.hpp"
 #include "connection_option.hpp"
 #include "os/process.hpp"
 #include "cli/output/table.hpp"
@@ -44,8 +45,8 @@ std::string lag_of(const Answer &members, std::size_t row) {
 
 std::string address_of(const Answer &members, std::size_t row) {
     const bool witness = members.text(row, "kind") == "witness";
-    return members.text(row, witness ? "peer_host" : "postgres_host") + ":" +
-           members.text(row, witness ? "peer_port" : "postgres_port");
+    return host_and_port(members.text(row, witness ? "peer_host" : "postgres_host"),
+                         members.text(row, witness ? "peer_port" : "postgres_port"));
 }
 
 bool is_alive(const Answer &members, std::size_t row) { return members.text(row, "liveness") == "alive"; }

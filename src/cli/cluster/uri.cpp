@@ -7,6 +7,7 @@
 
 #include "cli/output/json.hpp"
 #include "client/failure.hpp"
+#include "core/address_text.hpp"
 #include "connection_option.hpp"
 #include "status.hpp"
 #include "cli/output/table.hpp"

@@ -5,6 +5,7 @@
 #include "change.hpp"
 #include "cli/cluster/connection_option.hpp"
 #include "cli/host/account.hpp"
+#include "cli/host/programs.hpp"
 #include "client/failure.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
@@ -119,7 +120,7 @@ int replace_from_editor(const Conninfo &conninfo, const Part &part) {
         throw Failure(failure.what(),
                       failure.hint() + (failure.hint().empty() ? "" : " ") +
                           "Your text is kept. Correct it, and run: " + "pg_hactl config edit " + part.name +
-                          " --file " + path,
+                          " --file " + shell_argument(path),
                       failure.status());
     }
     {

@@ -2,6 +2,7 @@
 #include "checkup.hpp"
 
 #include "cli/host/libraries.hpp"
+#include "cli/host/programs.hpp"
 #include "cli/output/json.hpp"
 #include "client/failure.hpp"
 #include "os/process.hpp"
@@ -47,12 +48,14 @@ std::string setting_of(const ServerFacts &server, const std::string &name) {
     return found == server.settings.end() ? "" : found->second;
 }
 
-std::string quoted_if_needed(const std::string &word, const std::string &escaped_quote) {
-    if (word.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_,") == std::string::npos)
+std::string sql_value(const std::string &word) {
+    const bool is_number = word.find_first_not_of("0123456789") == std::string::npos;
+    const bool is_name = word.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_") == std::string::npos && word.find_first_of("0123456789") != 0;
+    if (!word.empty() && (is_number || is_name))
         return word;
     std::string quoted = "'";
     for (const char c : word)
-        quoted += c == '\'' ? escaped_quote : std::string(1, c);
+        quoted += c == '\'' ? "''" : std::string(1, c);
     return quoted + "'";
 }
 
@@ -60,13 +63,13 @@ std::string quoted_if_needed(const std::string &word, const std::string &escaped
 std::string set_there(const ServerFacts &server, const std::string &setting, const std::vector<std::string> &values, bool restart) {
     std::string for_shell, for_sql;
     for (const std::string &value : values) {
-        for_shell += (for_shell.empty() ? "" : ",") + value;
-        for_sql += (for_sql.empty() ? "" : ",") + quoted_if_needed(value, "''");
+        for_shell += (for_shell.empty() ? "" : ",") + list_entry(value);
+        for_sql += (for_sql.empty() ? "" : ",") + sql_value(value);
     }
     // ALTER SYSTEM overrides the cluster's value, except for the restart-only settings that create and join write.
     const bool overrides_cluster = server.altered.contains(setting) && (!restart || setting == "archive_mode");
     if (server.has_cluster_config && !overrides_cluster)
-        return "Run: pg_hactl config set " + setting + "=" + quoted_if_needed(for_shell, "'\\''") + (restart ? "; then pg_hactl restart --rolling." : ".");
+        return "Run: pg_hactl config set " + setting + "=" + shell_argument(for_shell) + (restart ? "; then pg_hactl restart --rolling." : ".");
     return "On " + server.name + ": ALTER SYSTEM SET " + setting + " = " + for_sql + "; then " + (restart ? "restart it" : "SELECT pg_reload_conf()") + ".";
 }
 
@@ -74,24 +77,35 @@ std::string set_there(const ServerFacts &server, const std::string &setting, con
     return set_there(server, setting, std::vector{value}, restart);
 }
 
-// A library in an overridden line is a finding, since the manuals of extensions ask for exactly that line.
+void check_overridden_libraries(const ServerFacts &server, const OverriddenLine &line, Report &report) {
+    std::string ignored, absent;
+    std::vector<std::string> all = path_entries(line.later_value);
+    for (const std::string &entry : path_entries(line.value)) {
+        if (lists_library(line.later_value, library_name(entry)))
+            continue;
+        ignored += (ignored.empty() ? "" : ", ") + library_name(entry);
+        all.insert(library_name(entry) == "citus" ? all.begin() : all.end(), entry);
+        if (server.absent_libraries.contains(entry))
+            absent += (absent.empty() ? "" : ", ") + library_name(entry);
+    }
+    if (ignored.empty())
+        return;
+    // A server that preloads a missing library does not start.
+    const std::string otherwise = absent.empty() ? set_there(server, line.name, all, true)
+                                                 : "Otherwise install " + absent + ", which this host lacks, on all members, and run pg_hactl doctor again.";
+    report.find("libraries", server.name, line.place + " does not load " + ignored + ", because " + line.later_place + " overrides that line",
+                "Remove the line if it is obsolete. " + otherwise);
+}
+
+// A library in a line that another file overrides is a finding, since the manuals of extensions ask for exactly that line.
+// Within one file, the user has replaced the line.
 void check_overridden(const ServerFacts &server, Report &report) {
     std::string others;
     for (const OverriddenLine &line : server.overridden) {
-        if (line.name != "shared_preload_libraries") {
-            others += "\n    " + line.name + " in " + line.place + ", by " + line.later_place;
-            continue;
-        }
-        std::string ignored;
-        std::vector<std::string> all = path_entries(line.later_value);
-        for (const std::string &entry : path_entries(line.value))
-            if (!lists_library(line.later_value, library_name(entry))) {
-                ignored += (ignored.empty() ? "" : ", ") + library_name(entry);
-                all.insert(library_name(entry) == "citus" ? all.begin() : all.end(), entry);
-            }
-        if (!ignored.empty())
-            report.find("libraries", server.name, line.place + " does not load " + ignored + ", because " + line.later_place + " overrides that line",
-                        "Remove the line if it is obsolete. " + set_there(server, line.name, all, true));
+        if (line.name == "shared_preload_libraries" && line.next_in_file.empty())
+            check_overridden_libraries(server, line, report);
+        else
+            others += "\n    " + line.name + " in " + line.place + ", by " + (line.next_in_file.empty() ? line.later_place : line.next_in_file);
     }
     if (!others.empty())
         report.note("On " + server.name + ", these lines are overridden:" + others);

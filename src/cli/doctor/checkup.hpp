@@ -45,6 +45,7 @@ struct OverriddenLine {
     std::string name;
     std::string place, value; // FILE:LINE
     std::string later_place, later_value;
+    std::string next_in_file; // the place of the next line for this setting in the same file; empty if there is none
 };
 
 struct CheckProblem {
@@ -76,8 +77,9 @@ struct ServerFacts {
     bool has_cluster_config = false; // it supports pg_hactl config
     std::set<std::string> altered;   // settings whose values come from ALTER SYSTEM
     std::vector<OverriddenLine> overridden;
-    std::vector<CheckProblem> health;    // the problems in ha_health
-    std::vector<CheckProblem> unchecked; // doctor's checks whose queries have failed
+    std::set<std::string> absent_libraries; // entries of those lines that doctor's own host has not installed
+    std::vector<CheckProblem> health;       // the problems in ha_health
+    std::vector<CheckProblem> unchecked;    // doctor's checks whose queries have failed
 
     std::optional<RoutedSessions> routed; // nothing if the server does not show them
 };

@@ -4,8 +4,10 @@
 #include "backup_checks.hpp"
 #include "checkup.hpp"
 #include "cli/command/command_line.hpp"
+#include "cli/host/programs.hpp"
 #include "cli/member/clone_source.hpp"
 #include "client/failure.hpp"
+#include "core/address_text.hpp"
 #include "host_checks.hpp"
 #include "router_checks.hpp"
 #include "server_facts.hpp"
@@ -30,7 +32,7 @@ void visit_members(const Answer &members, const Conninfo &login, std::vector<Ser
     for (const MemberInfo &member : members_of(members)) {
         os::leave_if_stopped();
         if (const std::string why = member.gone ? "" : why_unreachable(member.peer); !why.empty())
-            report.find("ports", member.name, "cannot be reached at " + member.peer.host + ":" + std::to_string(member.peer.port) + " from this host: " + why,
+            report.find("ports", member.name, "cannot be reached at " + address_text(member.peer) + " from this host: " + why,
                         "Open that port in its firewall; pg_ha.listen_addresses there must include this address, and this host must resolve the name.");
         if (!member.data || member.gone || member.name == servers.front().name)
             continue;
@@ -85,13 +87,14 @@ void check_cluster(const View &view, Report &report) {
     if (view.cluster.is_true(0, "failover_possible"))
         return;
     const std::string reason = view.cluster.text(0, "failover_reason"), hint = view.cluster.text(0, "hint");
-    bool has_primary = false; // a server can join only through a primary
+    std::string join; // a server can join only through a primary
     for (std::size_t row = 0; row < view.members.rows(); row++)
-        has_primary = has_primary || view.members.is_true(row, "is_primary");
-    const bool needs_voter = has_primary && number(view.cluster.text(0, "voters")) < 3;
+        if (view.members.is_true(row, "is_primary"))
+            join = join_command_for(view.members.text(row, "postgres_host"), view.members.text(row, "postgres_port"));
+    const bool needs_voter = !join.empty() && number(view.cluster.text(0, "voters")) < 3;
     report.find("failover", "", "not possible: " + reason,
                 !hint.empty()                               ? hint
-                : needs_voter                               ? "On another host: pg_hactl join " + view.asked + "; or run a witness."
+                : needs_voter                               ? "On another host: " + join + "; or run a witness."
                 : !defective_members(view.verdicts).empty() ? "Fix the defects above, and start any member that is down."
                                                             : "Start the missing members; docs/reference/messages.md explains this text.");
 }

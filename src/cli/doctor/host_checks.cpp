@@ -85,7 +85,8 @@ void check_state(const LocalServer &server, Report &report) {
                            "mkdir -m 700, and copy the secret from another member. Never do that on a majority at once, which would lose the quorum.");
     struct stat info;
     if (::stat(directory.c_str(), &info) != 0 || info.st_uid != ::geteuid() || (info.st_mode & 0077) != 0)
-        report.find("state", "", "other users can access the state directory " + directory, "chown it to the server's user, and chmod 700 " + directory + ".");
+        report.find("state", "", "other users can access the state directory " + directory,
+                    "chown it to the server's user, and chmod 700 " + shell_argument(directory) + ".");
     if (is_in_memory(directory))
         report.find("state", "", "the state directory " + directory + " is in memory: a reboot loses the state of this member",
                     "Set pg_ha.state_directory to a place on disk.");
@@ -96,7 +97,8 @@ void check_state(const LocalServer &server, Report &report) {
         read_secret(secret);
     } catch (const std::exception &error) {
         report.find("secret", "", error.what(),
-                    os::exists(secret) ? "chown it to the server's user and chmod 600 " + secret + "; if it is damaged, copy it from another member. Then reload."
+                    os::exists(secret) ? "chown it to the server's user and chmod 600 " + shell_argument(secret) +
+                                             "; if it is damaged, copy it from another member. Then reload."
                                        : "Copy it from the same place of another member, with owner and mode 600, and restart this server.");
     }
     if (secret.starts_with(server.directory + "/"))
@@ -115,7 +117,7 @@ void check_unit(const LocalServer &server, Report &report) {
         report.find("unit", "", "it does not start at boot", "Write auto into " + start + ".");
     if (!comes_back(server))
         report.find("unit", "", "systemd does not start it again after a crash",
-                    "systemctl edit " + server.unit() +
+                    "systemctl edit " + shell_argument(server.unit()) +
                         ", and write there: [Unit], StartLimitIntervalSec=0, [Service], Restart=on-failure, RestartSec=1s, each on its own line.");
 }
 

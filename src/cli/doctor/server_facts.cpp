@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "server_facts.hpp"
 
+#include "cli/host/libraries.hpp"
+#include "cli/member/host_software.hpp"
 #include "cli/member/setup.hpp"
 #include "client/failure.hpp"
 
@@ -25,9 +27,11 @@ constexpr const char *comparable_settings =
 constexpr const char *overridden_lines =
     "SELECT * FROM (SELECT seqno, lower(name) AS name, setting, sourcefile || ':' || sourceline AS place,"
     " first_value(setting) OVER newest AS later_setting,"
-    " first_value(sourcefile || ':' || sourceline) OVER newest AS later_place"
+    " first_value(sourcefile || ':' || sourceline) OVER newest AS later_place,"
+    " lag(sourcefile || ':' || sourceline) OVER in_file AS next_in_file"
     " FROM pg_file_settings WHERE name IS NOT NULL"
-    " WINDOW newest AS (PARTITION BY lower(name) ORDER BY seqno DESC)) lines"
+    " WINDOW newest AS (PARTITION BY lower(name) ORDER BY seqno DESC),"
+    " in_file AS (PARTITION BY lower(name), sourcefile ORDER BY seqno DESC)) lines"
     " WHERE setting <> later_setting ORDER BY seqno";
 
 constexpr const char *slots_and_senders =
@@ -108,14 +112,23 @@ private:
         try {
             const Answer lines = session_.ask_verbatim(overridden_lines);
             for (std::size_t row = 0; row < lines.rows(); row++)
-                facts_.overridden.push_back({lines.text(row, "name"), lines.text(row, "place"),
-                                             lines.text(row, "setting"), lines.text(row, "later_place"),
-                                             lines.text(row, "later_setting")});
+                add_overridden({lines.text(row, "name"), lines.text(row, "place"), lines.text(row, "setting"),
+                                lines.text(row, "later_place"), lines.text(row, "later_setting"),
+                                lines.text(row, "next_in_file")});
         } catch (const Failure &failure) {
             // The members' role need not have this privilege. Doctor on that host is a superuser.
             if (failure.sqlstate() != sqlstate::insufficient_privilege)
                 throw;
         }
+    }
+
+    void add_overridden(OverriddenLine line) {
+        const auto path = facts_.settings.find("dynamic_library_path");
+        if (line.name == "shared_preload_libraries")
+            for (const std::string &entry : path_entries(line.value))
+                if (!is_library_installed(entry, path == facts_.settings.end() ? "$libdir" : path->second))
+                    facts_.absent_libraries.insert(entry);
+        facts_.overridden.push_back(std::move(line));
     }
 
     void read_clock() {

@@ -41,10 +41,14 @@ bool lists_library(const std::string &list, const std::string &name) {
     return std::ranges::count(path_entries(list), name, library_name) > 0;
 }
 
+std::string list_entry(const std::string &entry) {
+    return entry.find(',') == std::string::npos ? entry : '"' + entry + '"';
+}
+
 std::string with_library(const std::string &list, const std::string &entry) {
     if (lists_library(list, library_name(entry)))
         return list;
-    const std::string written = entry.find(',') == std::string::npos ? entry : '"' + entry + '"';
+    const std::string written = list_entry(entry);
     return path_entries(list).empty() ? written : list + ", " + written;
 }
 

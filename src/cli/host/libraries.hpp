@@ -16,6 +16,9 @@ std::string library_name(const std::string &entry);
 
 bool lists_library(const std::string &list, const std::string &name);
 
+// The entry as it is written in a list, in double quotes if it has a comma.
+std::string list_entry(const std::string &entry);
+
 // The list with `entry` at its end, unless it has that library in any spelling.
 std::string with_library(const std::string &list, const std::string &entry);
 

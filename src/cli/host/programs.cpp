@@ -2,6 +2,7 @@
 #include "programs.hpp"
 
 #include "client/failure.hpp"
+#include "core/address_text.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 
@@ -23,10 +24,6 @@ os::Ran show_setting(const std::string &config_file, const std::string &name, co
     variables.insert(variables.end(), {program_directory() + "/postgres", "-C", name, "-D", directory, "-c",
                                        "config_file=" + config_file, "-c", "log_min_messages=" + log_level});
     return os::run(without_client_variables(variables), os::Echo::off);
-}
-
-std::string shell_word(const std::string &text) {
-    return "'" + std::regex_replace(text, std::regex("'"), "'\\''") + "'";
 }
 
 int read_local_version() {
@@ -69,17 +66,28 @@ std::string debian_config_file(const std::string &data_directory) {
     return os::exists(file) ? file : "";
 }
 
+std::string shell_word(const std::string &text) {
+    std::string quoted = "'";
+    for (const char c : text)
+        quoted += c == '\'' ? "'\\''" : std::string(1, c);
+    return quoted + "'";
+}
+
 std::string shell_argument(const std::string &text) {
-    return std::regex_match(text, std::regex("[-+./:_[:alnum:]]+")) ? text : shell_word(text);
+    return std::regex_match(text, std::regex("[-+,./:@_[:alnum:]]+")) ? text : shell_word(text);
+}
+
+std::string join_command_for(const std::string &host, const std::string &port) {
+    return "pg_hactl join " + shell_argument(host_and_port(host, port == "5432" ? "" : port));
 }
 
 std::string start_command(const std::string &data_directory, const std::string &config_file) {
     std::smatch parts;
     if (std::regex_match(config_file, parts, std::regex("/etc/postgresql/([0-9]+)/([^/]+)/postgresql\\.conf")))
-        return "systemctl start postgresql@" + parts[1].str() + "-" + parts[2].str();
+        return "systemctl start " + shell_argument("postgresql@" + parts[1].str() + "-" + parts[2].str());
     // pg_ctl passes its option -o to a shell.
     const std::string option = "-c config_file=" + shell_argument(config_file);
-    return program_directory() + "/pg_ctl -D " + shell_word(data_directory) + " -l " +
+    return shell_argument(program_directory() + "/pg_ctl") + " -D " + shell_word(data_directory) + " -l " +
            shell_word(data_directory + ".log") + (config_file.empty() ? "" : " -o " + shell_word(option)) + " start";
 }
 

@@ -22,8 +22,14 @@ int local_version();
 // Debian's configuration file for a data directory in Debian's layout, or empty for any other.
 std::string debian_config_file(const std::string &data_directory);
 
+// The text as one word for a shell, always in quotes.
+std::string shell_word(const std::string &text);
+
 // The text as one argument of a shell command for the user to copy, in quotes if it needs them.
 std::string shell_argument(const std::string &text);
+
+// The shell command with which a user joins the cluster of the PostgreSQL server at this address.
+std::string join_command_for(const std::string &host, const std::string &port);
 
 // The shell command with which a user starts the server.
 std::string start_command(const std::string &data_directory, const std::string &config_file);

@@ -3,6 +3,7 @@
 
 #include "cli/host/programs.hpp"
 #include "cli/host/trial.hpp"
+#include "core/address_text.hpp"
 #include "create.hpp"
 #include "client/failure.hpp"
 #include "join.hpp"
@@ -35,6 +36,7 @@ namespace {
 constexpr const char *clients_line = "host  all  all  all  scram-sha-256\n";
 
 std::string port_of(const Endpoint &host) { return std::to_string(host.port); }
+// Part of the greeting that hosts of different releases compare, so an IPv6 address must stay without brackets.
 std::string name_of(const Endpoint &host) { return host.host + ":" + port_of(host); }
 
 // The state directory is beside the data, and has to last as long.
@@ -180,7 +182,7 @@ bool try_to_become_member(const ContainerOptions &options, const LocalServer &se
         join(options, *around.member);
         return true;
     }
-    const std::string maker = name_of(options.hosts.front());
+    const std::string maker = address_text(options.hosts.front());
     if (options.self != 0 && holds_data(server))
         throw Failure("no cluster yet: \"" + maker + "\" will create it, and this server holds data, which would be lost",
                       "Name this host first in every PG_HA_HOSTS to keep its data, or empty its volume.");

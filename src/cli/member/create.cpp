@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "create.hpp"
 
+#include "cli/host/programs.hpp"
 #include "cli/host/trial.hpp"
 #include "client/failure.hpp"
 #include "driver/state_file.hpp"
@@ -304,9 +305,8 @@ int run_create(CreateOptions options) {
         return exit_done;
     if (waits)
         std::cout << "\nNew settings wait for a restart: \"pg_hactl restart --rolling\".\n";
-    const std::string port = server.setting("port").value_or("5432");
-    std::cout << "\nNext, on each other host:  pg_hactl join " << server.setting("pg_ha.advertise_address").value_or("HOST")
-              << (port == "5432" ? "" : ":" + port)
+    std::cout << "\nNext, on each other host:  "
+              << join_command_for(server.setting("pg_ha.advertise_address").value_or("HOST"), server.setting("port").value_or("5432"))
               << (options.router_port.value_or(0) == 0 ? "" : " --router-port " + std::to_string(*options.router_port)) << "\n";
     return exit_done;
 }

@@ -148,10 +148,6 @@ WatermarkBlock read_watermark(const std::string &data_directory) {
     return condition == WatermarkCondition::intact ? block : WatermarkBlock{};
 }
 
-std::string address_text(const Endpoint &endpoint) {
-    return host_and_port(endpoint.host, std::to_string(endpoint.port));
-}
-
 bool preloads_pg_ha(const LocalServer &server) {
     return lists_library(server.setting("shared_preload_libraries").value_or(""), "pg_ha");
 }

@@ -6,6 +6,7 @@
 
 #include "cli/host/local_server.hpp"
 #include "client/session.hpp"
+#include "core/address_text.hpp"
 #include "core/event.hpp"
 #include "driver/watermark_block.hpp"
 #include "net/member_request.hpp"
@@ -52,8 +53,6 @@ void check_configuration_found(const LocalServer &server, const std::string &alt
 
 // All zeros if the file is missing or damaged. Throws Failure if it has a later format.
 WatermarkBlock read_watermark(const std::string &data_directory);
-
-std::string address_text(const Endpoint &endpoint); // "db1:7432"
 
 // Whether the configuration files list pg_ha in shared_preload_libraries.
 bool preloads_pg_ha(const LocalServer &server);

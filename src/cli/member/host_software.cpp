@@ -30,25 +30,11 @@ std::string extension_directory() {
                           {"/../share/extension/", "/../share/postgresql/extension/", debian + "/extension/"});
 }
 
-// True also where that is not known.
-bool is_installed(const std::string &entry, bool has_default_path) {
-    constexpr std::string_view libdir = "$libdir/";
-    std::string file = entry;
-    if (!entry.starts_with('/')) {
-        const std::string directory = directory_with("pg_ha.so", {"/../lib/", "/../lib/postgresql/"});
-        const bool in_libdir = entry.starts_with(libdir);
-        if (directory.empty() || (!in_libdir && (!has_default_path || entry.find('/') != std::string::npos)))
-            return true;
-        file = directory + entry.substr(in_libdir ? libdir.size() : 0);
-    }
-    return os::exists(file) || os::exists(file + ".so");
-}
-
 void check_libraries_exist(const ReadSetting &planned) {
-    const bool has_default_path = planned("dynamic_library_path").value_or("$libdir") == "$libdir";
+    const std::string library_path = planned("dynamic_library_path").value_or("$libdir");
     for (const char *setting : {"shared_preload_libraries", "session_preload_libraries"})
         for (const std::string &entry : path_entries(planned(setting).value_or("")))
-            if (!is_installed(entry, has_default_path))
+            if (!is_library_installed(entry, library_path))
                 throw Failure("library \"" + entry + "\" of " + setting + " is not installed on this host",
                               "Install the package that it comes from. The server would not work without it.");
 }
@@ -106,6 +92,19 @@ void compare_extensions(Session &source) {
 }
 
 } // namespace
+
+bool is_library_installed(const std::string &entry, const std::string &library_path) {
+    constexpr std::string_view libdir = "$libdir/";
+    std::string file = entry;
+    if (!entry.starts_with('/')) {
+        const std::string directory = directory_with("pg_ha.so", {"/../lib/", "/../lib/postgresql/"});
+        const bool in_libdir = entry.starts_with(libdir);
+        if (directory.empty() || (!in_libdir && (library_path != "$libdir" || entry.find('/') != std::string::npos)))
+            return true;
+        file = directory + entry.substr(in_libdir ? libdir.size() : 0);
+    }
+    return os::exists(file) || os::exists(file + ".so");
+}
 
 void check_needed_files(const ReadSetting &planned, const std::string &data_directory) {
     check_libraries_exist(planned);

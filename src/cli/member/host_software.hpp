@@ -7,6 +7,9 @@
 
 namespace pg_ha::cli {
 
+// True also where that is not known. `library_path` is the value of dynamic_library_path.
+bool is_library_installed(const std::string &entry, const std::string &library_path);
+
 // Throws Failure if a library or a TLS file is missing, without which the server would not start or take sessions.
 // `data_directory` is empty if files with relative paths will come with a copy.
 void check_needed_files(const ReadSetting &planned, const std::string &data_directory);

@@ -4,6 +4,7 @@
 #include "cli/host/account.hpp"
 #include "cli/host/libraries.hpp"
 #include "cli/host/programs.hpp"
+#include "core/address_text.hpp"
 #include "clone_target.hpp"
 #include "core/recovery_parameters.hpp"
 #include "clone.hpp"
@@ -157,7 +158,7 @@ CloneOptions clone_options(const Join &join) {
 void check_ports(const std::vector<MemberInfo> &members) {
     for (const MemberInfo &member : members)
         if (const std::string why = member.gone ? "" : why_unreachable(member.peer); !why.empty())
-            throw Failure("member \"" + member.name + "\" cannot be reached at " + member.peer.host + ":" + std::to_string(member.peer.port) + ": " + why,
+            throw Failure("member \"" + member.name + "\" cannot be reached at " + address_text(member.peer) + ": " + why,
                           "Members connect to each other on that port. Open it in the firewall, in both directions. If the name is unknown, put it "
                           "into DNS or /etc/hosts on every host.");
 }

@@ -3,8 +3,10 @@
 
 #include "cli/host/account.hpp"
 #include "cli/host/libraries.hpp"
+#include "cli/host/programs.hpp"
 #include "cli/host/reach.hpp"
 #include "client/failure.hpp"
+#include "core/address_text.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
@@ -49,7 +51,8 @@ os::Ran systemctl(std::vector<std::string> arguments) {
 void must_systemctl(const std::vector<std::string> &arguments, const std::string &unit) {
     if (const os::Ran ran = systemctl(arguments); ran.status != 0)
         throw Failure("\"systemctl " + arguments.front() + "\" failed for " + unit + ": " + os::last_lines(ran.output),
-                      "See \"journalctl -u " + unit + "\", fix the cause, and run the same command again.");
+                      "See \"journalctl -u " + shell_argument(unit) +
+                          "\", fix the cause, and run the same command again.");
 }
 
 bool router_is_installed(const std::string &unit) { return systemctl({"cat", unit}).status == 0; }
@@ -107,11 +110,8 @@ std::string router_hosts(const LocalServer &server) {
         session.ask("SELECT postgres_host AS host, postgres_port AS port FROM " + session.required_schema() +
                     "ha_members WHERE kind = 'data' AND postgres_port > 0 ORDER BY name");
     std::string list;
-    for (std::size_t row = 0; row < members.rows(); row++) {
-        const std::string host = members.text(row, "host");
-        list += (list.empty() ? "" : ",") + (host.find(':') == std::string::npos ? host : "[" + host + "]");
-        list += ":" + members.text(row, "port");
-    }
+    for (std::size_t row = 0; row < members.rows(); row++)
+        list += (list.empty() ? "" : ",") + host_and_port(members.text(row, "host"), members.text(row, "port"));
     return unit_word(list, "the list of members", true);
 }
 

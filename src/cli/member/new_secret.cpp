@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "new_secret.hpp"
 
+#include "cli/host/programs.hpp"
 #include "driver/state_file.hpp"
 #include "client/failure.hpp"
 #include "net/secret.hpp"
@@ -39,8 +40,8 @@ ClusterSecret given_secret(const std::string &file, const std::string &text) {
     const std::string host = source.conninfo().get("host"), path = known ? known->text(0, "path") : "STATE_DIRECTORY/secret";
     throw Failure("role \"" + source.conninfo().get("user") + "\" may copy the data of " + source.server() +
                       ", but not read the cluster's secret, which makes a server a member",
-                  "Copy it manually: ssh " + host + " sudo cat " + path + " | pg_hactl clone ... --secret-file=-\n"
-                                                                          "Or name a superuser in --from.");
+                  "Copy it manually: ssh " + shell_argument(host) + " sudo cat " + shell_argument(shell_argument(path)) + // ssh starts a second shell
+                      " | pg_hactl clone ... --secret-file=-\nOr name a superuser in --from.");
 }
 
 bool begin_alike(const std::vector<SecretKey> &a, const std::vector<SecretKey> &b) {

@@ -4,6 +4,7 @@
 #include "cli/host/libraries.hpp"
 #include "cli/host/reach.hpp"
 #include "client/failure.hpp"
+#include "core/address_text.hpp"
 #include "os/descriptor.hpp"
 
 #include <algorithm>
@@ -192,7 +193,7 @@ void connect_to_own_address(const LocalServer &server) {
         const Endpoint endpoint{host.empty() ? advertised_in(setting) : host, port_for(service, setting)};
         if (const std::string why = why_unreachable(endpoint); !why.empty())
             throw Failure("this server is a member, but cannot be reached at its advertised address " +
-                              host_and_port(endpoint.host, std::to_string(endpoint.port)) + ": " + why,
+                              address_text(endpoint) + ": " + why,
                           std::string("Check the firewall, ") + service.addresses_setting +
                               " and pg_ha.advertise_address. A change of these settings needs a restart.");
     }

@@ -244,8 +244,11 @@ void reclone_stopped(const HostMember &running, const Steps &steps) {
 // What the cluster remembers of this member.
 Settings remembered_settings(const HostMember &member, ReachedPrimary &primary) {
     const Member *self = member.state.configuration.find(member.name());
-    if (self == nullptr)
-        throw Failure("the cluster has not admitted this server", "Run \"pg_hactl join " + primary.name + "\".");
+    if (self == nullptr) {
+        const Conninfo &there = primary.session.conninfo();
+        throw Failure("the cluster has not admitted this server",
+                      "Run \"" + join_command_for(there.get("host"), there.get("port")) + "\".");
+    }
     Settings settings = {{"pg_ha.node_name", self->name},
                          {"pg_ha.advertise_address", self->peer.host},
                          {"pg_ha.port", std::to_string(self->peer.port)},

@@ -5,6 +5,7 @@
 #include "cli/host/programs.hpp"
 #include "cli/host/reach.hpp"
 #include "cli/host/trial.hpp"
+#include "core/address_text.hpp"
 #include "core/recovery_parameters.hpp"
 #include "client/failure.hpp"
 #include "net/addresses.hpp"
@@ -42,11 +43,6 @@ std::string quoted(const std::string &value) {
         text += c;
     }
     return text + "'";
-}
-
-std::string to_string(const Endpoint &endpoint) {
-    const bool bare_ipv6 = endpoint.host.find(':') != std::string::npos;
-    return (bare_ipv6 ? "[" + endpoint.host + "]" : endpoint.host) + ":" + std::to_string(endpoint.port);
 }
 
 bool name_fits(const std::string &name) {
@@ -155,20 +151,20 @@ void check_identity(const NewNode &node, const std::vector<MemberInfo> &members)
     for (const MemberInfo &member : members) {
         all_local = all_local && is_loopback(member.peer.host);
         if (member.gone && member.name == node.name && member.peer != node.peer)
-            throw Failure("the cluster has a member \"" + node.name + "\", which is unreachable, at " + to_string(member.peer) +
-                              ", and the new server would be at " + to_string(node.peer),
+            throw Failure("the cluster has a member \"" + node.name + "\", which is unreachable, at " + address_text(member.peer) +
+                              ", and the new server would be at " + address_text(node.peer),
                           "If that member is permanently lost, run \"pg_hactl remove " + node.name + "\" first.");
         if (member.gone)
             continue;
         if (member.name == node.name)
-            throw Failure("the cluster has a member \"" + node.name + "\" already, at " + to_string(member.peer),
+            throw Failure("the cluster has a member \"" + node.name + "\" already, at " + address_text(member.peer),
                           "Choose another --node-name, or stop that server if this one is to replace it.");
         if (member.peer == node.peer)
-            throw Failure("the new server would advertise the address " + to_string(node.peer) +
+            throw Failure("the new server would advertise the address " + address_text(node.peer) +
                               ", where member \"" + member.name + "\" is",
                           "Set --advertise-address to this host, or --peer-port if both servers share a host.");
         if (member.data && member.postgres == node.postgres)
-            throw Failure("the new server would listen at " + to_string(node.postgres) + ", where member \"" +
+            throw Failure("the new server would listen at " + address_text(node.postgres) + ", where member \"" +
                               member.name + "\" is",
                           "Set --advertise-address to this host, or --port if both servers share a host.");
     }
@@ -193,7 +189,7 @@ std::optional<std::string> peers_to_write(const std::string &present, const NewN
         return std::nullopt;
     std::string list;
     for (const Endpoint &endpoint : peers)
-        list += (list.empty() ? "" : ", ") + to_string(endpoint);
+        list += (list.empty() ? "" : ", ") + address_text(endpoint);
     return list;
 }
 

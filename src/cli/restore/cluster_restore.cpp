@@ -5,6 +5,7 @@
 
 #include "cli/backup/restore_point.hpp"
 #include "cli/cluster/status.hpp"
+#include "cli/host/programs.hpp"
 #include "cli/member/setup.hpp"
 #include "confirmation.hpp"
 #include "first_server.hpp"
@@ -302,6 +303,7 @@ void ClusterRestore::finish() {
 }
 
 void ClusterRestore::report() const {
+    const RestoreMember leader = request(MemberStep::follow).leader;
     std::cout << "\nThe cluster is restored to " << journal_.time << ". Next:\n";
     for (const RestoreMember &member : journal_.former.members)
         if (member.is_witness)
@@ -310,7 +312,7 @@ void ClusterRestore::report() const {
                       << "\", and run \"systemctl restart pg_ha_witness\".\n";
         else if (is_left_out(member))
             std::cout << "- " << member.name << " is locked out. If it returns, stop it, move its data and state "
-                      << "directories away,\n  and run \"pg_hactl join " << request(MemberStep::follow).leader.host
+                      << "directories away,\n  and run \"" << join_command_for(leader.host, std::to_string(leader.port))
                       << "\" there.\n";
     std::cout << "- Take a backup of the new timeline: pg_hactl backup now --type full\n"
               << "- To go back: pg_hactl restore --cluster --to latest --timeline " << journal_.last_timeline << "\n"

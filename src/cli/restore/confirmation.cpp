@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "confirmation.hpp"
 
+#include "cli/host/programs.hpp"
 #include "cli/output/prompt.hpp"
 #include "cli/output/table.hpp"
 
@@ -23,7 +24,7 @@ bool is_confirmed(const ClusterRestoreOptions &options, const std::string &clust
     if (answer.empty()) {
         if (::isatty(STDIN_FILENO) == 0)
             throw Failure("this command needs confirmation, and there is no terminal",
-                          "Add the cluster's name: --confirm " + cluster_name + ".");
+                          "Add the cluster's name: --confirm " + shell_argument(cluster_name) + ".");
         std::cout << "To continue, type the cluster's name (" << cluster_name << "): " << std::flush;
         answer = answer_of_user();
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "first_server.hpp"
 
+#include "cli/host/programs.hpp"
 #include "cli/member/host_member.hpp"
 #include "cli/member/server_settings.hpp"
 #include "confirmation.hpp"
@@ -70,7 +71,8 @@ int restore_first_server(const ClusterRestoreOptions &options, const LocalServer
     os::remove_tree(restore_directory(server));
     std::cout << "\nThe data is restored, and the server is stopped. Next:\n"
               << "- Make it the primary of a new cluster: pg_hactl create\n"
-              << "- Resume the backups: pg_hactl backup setup --repository " << repository.location() << "\n";
+              << "- Resume the backups: pg_hactl backup setup --repository " << shell_argument(repository.location())
+              << "\n";
     return exit_done;
 }
 

@@ -3,6 +3,7 @@
 
 #include "cli/cluster/rolling.hpp"
 #include "cli/host/account.hpp"
+#include "cli/host/programs.hpp"
 #include "client/failure.hpp"
 
 #include <charconv>
@@ -41,15 +42,8 @@ nlohmann::json decode_message(std::string_view text) {
     return nlohmann::json::from_cbor(bytes);
 }
 
-std::string quoted_for_shell(const std::string &word) {
-    std::string result = "'";
-    for (const char character : word)
-        result += character == '\'' ? std::string("'\\''") : std::string(1, character);
-    return result + "'";
-}
-
 // ssh starts a second shell.
-std::string quoted_for_ssh(const std::string &word) { return quoted_for_shell(quoted_for_shell(word)); }
+std::string quoted_for_ssh(const std::string &word) { return shell_word(shell_word(word)); }
 
 int send_reply(const nlohmann::json &reply) {
     std::cout << reply_prefix << encode_message(reply) << std::endl;

@@ -102,8 +102,7 @@ const char *why_fenced_member(const Snapshot *seen) {
 int hint_unfence(const Snapshot *seen) {
     if (!seen->valid || seen->primary_name[0] == '\0')
         return errhint("\"pg_hactl unfence %s\" ends the fence.", guc_node_name);
-    return errhint("Connect to %s at %s:%d. \"pg_hactl unfence %s\" ends the fence.", seen->primary_name, seen->primary_host,
-                   seen->primary_port, guc_node_name);
+    return errhint("Connect to %s at %s. \"pg_hactl unfence %s\" ends the fence.", seen->primary_name, primary_address(seen), guc_node_name);
 }
 
 constexpr Reason reasons[] = {

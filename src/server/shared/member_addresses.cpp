@@ -2,6 +2,7 @@
 //
 // A backup has neither the secret nor the state, so it cannot query the cluster.  It knows the members from the file
 // pg_ha.members and from pg_ha.peers, and tests only whether their pg_ha ports accept a TCP connection.
+#include "core/address_text.hpp"
 #include "os/descriptor.hpp"
 #include "net/addresses.hpp"
 
@@ -29,12 +30,6 @@ namespace {
 constexpr int probe_timeout_ms = 2000;
 
 using ResolvedAddresses = std::unique_ptr<addrinfo, decltype(&freeaddrinfo)>;
-
-// As parse_peers() reads it.
-std::string endpoint_text(const Endpoint &endpoint) {
-    const bool ipv6 = endpoint.host.find(':') != std::string::npos;
-    return (ipv6 ? "[" + endpoint.host + "]" : endpoint.host) + ":" + std::to_string(endpoint.port);
-}
 
 // Null if the name does not resolve.
 ResolvedAddresses resolve_endpoint(const Endpoint &endpoint) {
@@ -133,7 +128,7 @@ std::string members_file_text(const Configuration &configuration) {
     std::string text;
     for (const Member &member : configuration.members)
         if (member.kind == MemberKind::data)
-            text += endpoint_text(member.postgres) + ", " + endpoint_text(member.peer) + "\n";
+            text += address_text(member.postgres) + ", " + address_text(member.peer) + "\n";
     return text;
 }
 
@@ -143,7 +138,7 @@ MembersFound probe_other_members() {
         const OtherMembers state = probe_member(peer);
         if (state > found.state) {
             found.state = state;
-            strlcpy(found.address, endpoint_text(peer).c_str(), sizeof(found.address));
+            strlcpy(found.address, address_text(peer).c_str(), sizeof(found.address));
         }
         if (state == OtherMembers::running)
             break;

@@ -5,6 +5,7 @@
 // node worker is dead.  It is used before anything is durable, where an ERROR is harmless.
 #include "refusal.hpp"
 
+#include "core/address_text.hpp"
 #include "guc.hpp"
 
 extern "C" {
@@ -96,9 +97,13 @@ int detail_role(const Snapshot *seen) {
     return errdetail("Node \"%s\" has the role %s in term %u.", seen->node_name, seen->role, seen->term);
 }
 
+const char *primary_address(const Snapshot *seen) {
+    return psprintf(needs_brackets(seen->primary_host) ? "[%s]:%d" : "%s:%d", seen->primary_host, seen->primary_port);
+}
+
 int hint_primary(const Snapshot *seen) {
     if (other_primary_known(seen))
-        return errhint("Connect to %s at %s:%d.", seen->primary_name, seen->primary_host, seen->primary_port);
+        return errhint("Connect to %s at %s.", seen->primary_name, primary_address(seen));
     if (seen->valid && seen->failover_reason[0] != '\0')
         return errhint("No other primary is known: %s.", seen->failover_reason);
     return errhint("No other primary is known. Try again later; SELECT * FROM ha_cluster shows what is missing.");

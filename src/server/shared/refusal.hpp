@@ -24,6 +24,7 @@ void refuse_without_lease(const char *what, int level, int code);
 
 const char *why_fenced(const Snapshot *seen); // "the lease of this primary has ended" or the like
 // For ereport().
+const char *primary_address(const Snapshot *seen); // "db1:5432", in palloc'd memory
 int detail_role(const Snapshot *seen);
 int hint_primary(const Snapshot *seen);
 
