@@ -999,13 +999,16 @@ sub kill_descendants {
     kill 'KILL', @all if @all;
 }
 
-# For tests that need one cluster after the other.
+# For tests that need one cluster after the other.  After a failure its logs are shown, and its files stay.
 sub end {
-    my ($self) = @_;
+    my ($self, $has_died) = @_;
     $self->kill_all_nodes;
     @clusters = grep { $_ != $self } @clusters;
     chdir '/';
-    remove_tree($self->{dir});
+    return remove_tree($self->{dir}, { error => \my $still_mounted }) if !$has_died && Test::More->builder->is_passing;
+    $self->show_logs;
+    $self->show_history;
+    diag("everything was kept in $self->{dir}");
 }
 
 END {
@@ -1013,16 +1016,8 @@ END {
     alarm 0;
     # Not in a child that a signal ends before it has become another program.
     my $is_test = $test == $$;
-    for my $self ($is_test ? @clusters : ()) {
-        $self->kill_all_nodes;
-        chdir '/';
-        if ($status == 0 && Test::More->builder->is_passing) { remove_tree($self->{dir}, { error => \my $still_mounted }); }
-        else {
-            $self->show_logs;
-            $self->show_history;
-            diag("everything was kept in $self->{dir}");
-        }
-    }
+    my @left = $is_test ? @clusters : ();
+    $_->end($status != 0) for @left;
     kill_descendants() if $is_test;
     $? = $status;
 }
