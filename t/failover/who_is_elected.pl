@@ -29,6 +29,7 @@ my ($status, undef, $err) = $cluster->try_sql('london', q{SELECT ha_switchover('
 ok($status != 0 && $err =~ /rome has failover_priority 0/, 'no operator hands over to it') or diag($err);
 $ledger->start;
 $ledger->wait(50, 'with all three');
+$cluster->keep_standbys('london');    # or a stall of rome leaves it without a successor
 $cluster->hold_stream('london', 'paris');
 $ledger->wait(50, 'that paris does not get');
 $cluster->kill_everything('london');
@@ -39,7 +40,8 @@ like($cluster->log_text('rome'), qr/though its failover_priority is 0: will swit
 $cluster->start('london');
 my $new = $cluster->wait_primary('london', 'paris');
 $ledger->wait(50, "on $new");
-like($cluster->log_text('rome'), qr/switching over to $new because its failover_priority is 0/, 'it has handed over');
+# An election follows, which the other standby wins if it has received more of the last WAL.
+like($cluster->log_text('rome'), qr/switching over to (?:london|paris) because its failover_priority is 0/, 'it has handed over');
 $cluster->wait_standby_of($_, $new) for grep { $_ ne $new } $cluster->names;
 $cluster->wait_ready($new);
 $ledger->verify($new);
@@ -59,6 +61,7 @@ sub preferred_lacks_commits {
     my ($whole, $lags) = grep { $_ ne $old } $cluster->names;
     set_priority($cluster, $old, $lags, 200);
     set_priority($cluster, $old, $whole, 0);
+    $cluster->keep_standbys($old);
     kill 'STOP', $cluster->process($lags, 'walreceiver');
     $ledger->wait(50, "that $lags lacks");
     $cluster->power_off;

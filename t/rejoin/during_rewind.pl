@@ -133,12 +133,13 @@ sub lose_two {
     $cluster->kill_everything($old);
     my $new = $cluster->wait_primary(others($old));
     my ($third) = others($old, $new);
+    $cluster->keep_standbys($new);    # or a stall of its only standby leaves it without a successor
+    $cluster->poll($new, "SELECT in_sync_set FROM ha_members WHERE name = '$third'", 't', "commits wait for $third");
     $cluster->poll($new, 'SELECT c.timeline_id = m.timeline FROM pg_control_checkpoint() c, ha_members m WHERE is_self', 't',
         'the checkpoint of the promotion is over');
     $cluster->wait_standby_of($third, $new);
     kill 'STOP', map { $cluster->process($new, $_) } 'walwriter', 'background writer';
     if ($ahead) {
-        $cluster->keep_standbys($new);
         $cluster->hold_stream($new, $third);
         $cluster->sql($new, 'SET synchronous_commit = local; INSERT INTO filler SELECT -n FROM generate_series(1001, 1100) n');
     }

@@ -22,6 +22,7 @@ my $identity = $cluster->sql('london', $identity_query);
 # -- the primary dies during a rewind
 my $source = die_diverged($cluster, 'london', 100);
 my ($third) = grep { $_ ne 'london' && $_ ne $source } $cluster->names;
+$cluster->keep_standbys($source);    # or a stall of its only standby leaves it without a successor
 $cluster->wait_standby_of($third, $source);
 $cluster->poll($source, $sync_set, 'paris,rome', 'commits no longer wait for london');
 PgHaCluster::write_file("$dir/hold_copy", '');
