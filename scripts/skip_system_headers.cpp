@@ -13,7 +13,7 @@ namespace {
 using clang::ast_matchers::MatchFinder;
 
 class SkipSystemHeaders : public clang::tidy::ClangTidyCheck {
-  public:
+public:
     using ClangTidyCheck::ClangTidyCheck;
 
     // The translation unit is matched before any declaration in it.
@@ -31,7 +31,7 @@ class SkipSystemHeaders : public clang::tidy::ClangTidyCheck {
 };
 
 class Module : public clang::tidy::ClangTidyModule {
-  public:
+public:
     void addCheckFactories(clang::tidy::ClangTidyCheckFactories &factories) override {
         factories.registerCheck<SkipSystemHeaders>("pg_ha-skip-system-headers");
     }
