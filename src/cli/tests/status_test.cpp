@@ -100,19 +100,19 @@ TEST(Judge, AWinnerIsNoPrimaryUntilItIsPromoted) {
 TEST(FormatStatus, ShowsReplayLagAndFailoverTime) {
     const std::string text = shown(with_defects("", "t", "t"));
     EXPECT_NE(text.find("\n expected failover time: 2.3 s\n"), std::string::npos) << text;
-    EXPECT_NE(text.find("\ndb1 : primary alive voter\ndb2 : standby alive voter yes 20 kB\n"), std::string::npos) << text;
+    EXPECT_NE(text.find("\ndb1 primary alive voter\ndb2 standby alive voter yes 20 kB\n"), std::string::npos) << text;
 }
 
 TEST(FormatStatus, NeverShowsTwoPrimaries) {
     const std::string text = shown(after_failover("alive"));
-    EXPECT_NE(text.find("\ndb1 : deposed alive"), std::string::npos) << text;
-    EXPECT_NE(text.find("\ndb2 : primary alive"), std::string::npos) << text;
+    EXPECT_NE(text.find("\ndb1 deposed alive"), std::string::npos) << text;
+    EXPECT_NE(text.find("\ndb2 primary alive"), std::string::npos) << text;
     EXPECT_NE(text.find("db1: last known: open for writes on timeline 9\n db2: open for writes"), std::string::npos) << text;
 }
 
 TEST(FormatStatus, AMemberThatIsNotAliveHasNoCurrentRole) {
     View view = after_failover("unreachable");
-    EXPECT_NE(shown(view).find("\ndb1 : unknown unreachable"), std::string::npos) << shown(view);
+    EXPECT_NE(shown(view).find("\ndb1 unknown unreachable"), std::string::npos) << shown(view);
     EXPECT_NE(shown(view).find("db1: last known: open for writes"), std::string::npos) << shown(view);
     view.members = with(view.members, 0, "reason", "is being rewound");
     EXPECT_NE(shown(view).find("db1: is being rewound"), std::string::npos) << shown(view);
