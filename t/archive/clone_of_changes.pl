@@ -50,10 +50,13 @@ sub come_back {
     return $cluster->log_text('rome', $from);
 }
 
-# -- a standby has missed a switchover.  What is written behind the end of a table that was shortened first is lost in the backups of some releases.
+# -- a standby has missed a change of primary.  What is written behind the end of a table that was shortened first is lost in the backups of some releases.
 $cluster->stop('rome');
 $cluster->sql('london', $_) for 'DELETE FROM shorter WHERE id > 10000', 'VACUUM shorter', 'CHECKPOINT';
-$cluster->switch_over('london', 'paris');
+# A switchover is refused once rome counts as unreachable.  After a restart, london votes for paris.
+$cluster->sql('london', 'ALTER SYSTEM SET pg_ha.failover_priority = 0');
+$cluster->stop('london');
+$cluster->start('london');
 my $primary = $cluster->wait_primary('paris');
 $cluster->wait_standby_of('london', $primary);
 leave_behind($primary);

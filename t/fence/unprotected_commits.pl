@@ -101,9 +101,11 @@ $cluster->poll('london', 'SHOW pg_ha.require_synchronous_commit', 'off', 'commit
 $cluster->sql('london', 'ALTER SUBSCRIPTION news SET (synchronous_commit = off)');
 $cluster->wait_ready('london');
 my @senders = split /\n/, $cluster->sql('london', q{SELECT pid FROM pg_stat_replication WHERE application_name IN ('paris', 'rome')});
-kill 'STOP', @senders;
+my $applier = $cluster->poll('london', q{SELECT pid FROM pg_stat_activity WHERE backend_type ~ 'logical replication .*worker'}, qr/^\d+$/, 'its worker runs');
+kill 'STOP', @senders, $applier;    # its commit must come after $end
 $source->ask('SET synchronous_commit = local; INSERT INTO news VALUES (4); RESET synchronous_commit');
 $end = $source->ask('SELECT pg_current_wal_insert_lsn()');
+kill 'CONT', $applier;
 $cluster->poll('london', 'SELECT count(*) FROM news', '4', 'a change is applied that no standby gets');
 $cluster->poll('london', "SELECT pg_current_wal_flush_lsn() > '$end'", 't', 'it is on the disk here');
 $cluster->poll('london', q{SELECT wait_event_type FROM pg_stat_activity WHERE backend_type ~ 'logical replication .*worker'}, 'Extension',
