@@ -17,7 +17,8 @@ add_compile_options(-Wall -Wextra -Werror=return-type -Werror=switch)
 # With ccache, a second clone or build directory reuses the objects of the first.
 find_program(ccache ccache)
 if(ccache AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${ccache})
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1
+    CCACHE_SLOPPINESS=pch_defines,time_macros ${ccache})
 endif()
 
 # Several files of a folder are compiled as one: their headers cost more than they do.  So a name has one meaning in its folder.
@@ -184,6 +185,11 @@ if(libpq_include AND libpq_library AND json_include)
     set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${subfolder})
   endforeach()
   target_link_libraries(pg_ha_cli PUBLIC pg_ha_rejoin pg_ha_net pg_ha_routing ${program_options_library})
+  # Each unit would spend about a third of its time on these.  Only GCC's precompiled headers work with ccache as they are.
+  if(CMAKE_UNITY_BUILD AND CMAKE_CXX_COMPILER_ID STREQUAL GNU)
+    target_precompile_headers(pg_ha_cli PRIVATE <algorithm> <chrono> <filesystem> <fstream> <iostream> <set> <sstream>
+      <variant> <nlohmann/json.hpp>)
+  endif()
   add_executable(cli src/cli/main.cpp)
   set_target_properties(cli PROPERTIES OUTPUT_NAME pg_hactl)
   target_link_libraries(cli pg_ha_cli)
