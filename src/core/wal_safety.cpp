@@ -39,10 +39,11 @@ KeepReason reason_to_keep(const CommitEvidence &evidence, Position own, const Re
     if (planted(Bug::evidence_ignored))
         return KeepReason::none;
     // An operator who forces a failover accepts the loss of the old cluster's commits, but knows of no other
-    // forced primary.
-    if (evidence.forced != Timeline::none && own.timeline >= evidence.forced) {
-        const bool ambiguous = primary.ambiguous_from != Timeline::none && evidence.forced >= primary.ambiguous_from;
-        if (ambiguous || !history_includes(primary.history, evidence.forced))
+    // forced primary. A forced promotion that failed has replaced the evidence of any earlier one, so the
+    // member's own timeline then counts as forced.
+    if (const Timeline forced = std::min(evidence.forced, own.timeline); forced != Timeline::none) {
+        const bool ambiguous = primary.ambiguous_from != Timeline::none && forced >= primary.ambiguous_from;
+        if (ambiguous || !history_includes(primary.history, forced))
             return KeepReason::other_forced_failover;
     }
     const bool loss_accepted = primary.forced > evidence.acknowledged.timeline;

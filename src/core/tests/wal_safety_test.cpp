@@ -162,6 +162,15 @@ TEST(ReasonToKeep, ButNotThoseOfAnotherForcedFailover) {
     EXPECT_EQ(reason_to_keep(evidence, position(20, 1000), {successor, Timeline{52}}), KeepReason::none);
 }
 
+// The member was forced in term 20 and again in term 52, which replaced the evidence. The second promotion failed.
+TEST(ReasonToKeep, AFailedForcedPromotionStillProtectsAnEarlierOne) {
+    const CommitEvidence evidence{{}, Timeline{52}};
+    const History rival{until(1, 500), until(64, 0)};
+    const History successor{until(1, 500), until(20, 700), until(64, 0)};
+    EXPECT_EQ(reason_to_keep(evidence, position(20, 1000), {rival, Timeline{64}}), KeepReason::other_forced_failover);
+    EXPECT_EQ(reason_to_keep(evidence, position(20, 1000), {successor, Timeline{64}}), KeepReason::none);
+}
+
 TEST(EvidenceFollowing, DropsWhatThePrimarysHistoryLacksAndKeepsTheRest) {
     const History history{until(1, 500), until(20, 0)};
     EXPECT_EQ(evidence_following({position(1, 900), Timeline{17}}, {}, history), CommitEvidence{});

@@ -188,6 +188,7 @@ constexpr Regression regressions[] = {
     {"RecordInsertedBeforeItIsFlushed", 6329250},         // Postgres::insert
     {"RecordInsertedBeforeItIsFlushedToo", 6395385},      // likewise
     {"PriorityRaisedWithoutAPrimary", 6411273},           // Node::Impl::stands_in
+    {"SecondForcedPromotionFails", 6600993},              // reason_to_keep
 };
 
 // The seeds below it were found without that fault, and would take another course with it.
