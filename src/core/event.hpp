@@ -83,6 +83,9 @@ struct ShuttingDown {
 
     // A primary restarts at once, and asks the standbys to wait for it.
     bool keeps_role = false;
+
+    // Where a primary's WAL ends, flushed or not, if it will send all of it.
+    Lsn wal_end = Lsn::none;
 };
 // PostgreSQL's synchronous_standby_names now says `rule` in every process that reads it.
 struct SyncInEffect {

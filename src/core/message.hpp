@@ -222,6 +222,7 @@ struct VoteReply {
 struct Resign {
     bool clean = false;
     NodeId successor = NodeId::none;
+    Lsn wal_end = Lsn::none; // of a clean stop: the standbys wait for the WAL up to here
 };
 
 // "Your WAL is ahead of mine: stand yourself, now."

@@ -168,7 +168,7 @@ void Node::Impl::dispatch(const Event &event) {
         void operator()(const StreamEnded &e) { n.stream_end(e.finished); }
         void operator()(const Promoted &e) { n.promoted(e.local, e.history); }
         void operator()(const PromotionFailed &e) { n.promotion_failed(e); }
-        void operator()(const ShuttingDown &e) { n.shutting_down(e.clean, e.keeps_role); }
+        void operator()(const ShuttingDown &e) { n.shutting_down(e); }
         void operator()(const SyncInEffect &e) { n.sync_in_effect_now(e.rule); }
         void operator()(const Bootstrap &e) { n.bootstrap(e); }
         void operator()(const ForceFailover &) { n.force_failover(); }
@@ -269,8 +269,8 @@ void Node::Impl::tick() {
         demotion.asked = true;
         out.push_back(Demote{reason});
     }
-    if (promised.clean_stop_until <= now) {
-        promised.clean_stop_until = never;
+    if (promised.clean_stop.deadline() <= now) {
+        promised.clean_stop = {};
         void_promise({LossCause::resigned, "the primary did not finish its clean stop in time"});
     }
     if (campaign.ballot && now >= campaign.ballot->deadline)
@@ -285,7 +285,7 @@ Instant Node::Impl::next_deadline() const {
     if (role == Role::stopping)
         return never;
     Instant next = role == Role::passive ? never : peers.heartbeat_due;
-    next = std::min({next, election.due, promised.clean_stop_until});
+    next = std::min({next, election.due, promised.clean_stop.deadline()});
     if (saves.again_due <= peers.round_sent)
         next = std::min(next, peers.round_sent + before_save());
     if (campaign.ballot)
@@ -465,15 +465,17 @@ void Node::Impl::sampled(const Sampled &seen) {
             schedule_election();
     }
     stream.silence = seen.silence;
+    promised.clean_stop.observe(local.position, told_state().streaming && !promised.stream_ended, now);
     consider_stream();
     tell_of_refusal(seen.stream_error);
 }
 
-void Node::Impl::shutting_down(bool clean, bool keeps_role) {
+void Node::Impl::shutting_down(const ShuttingDown &event) {
+    const bool clean = event.clean;
     const bool led = acts();
     leave_office();
     if (led)
-        send_members(Resign{clean, keeps_role ? durable.self : NodeId::none});
+        send_members(Resign{clean, event.keeps_role ? durable.self : NodeId::none, event.wal_end});
     if (!clean)
         shut_gate(); // on a clean stop the server itself ends the stream, after the last byte
     following.gate_open = false;

@@ -126,6 +126,8 @@ void Node::Impl::stand() {
         schedule_election();
         return;
     }
+    if (!promised.over && promised.clean_stop.holds_back(local.position))
+        return; // the end of that wait schedules the election
     if (const Instant deferred = defers_until(); now < deferred) {
         election.due = std::min(deferred, now + heartbeat_interval()); // the verdicts may change meanwhile
         return;
@@ -170,6 +172,8 @@ Refusal Node::Impl::refusal_before_gate(NodeId candidate, const VoteRequest &req
         return Refusal::promised;
     const bool gone = promised.over || (!acts() && primary_resigned(request.resigned));
     if (!gone && !planted(Bug::promise_broken) && now < (acts() ? office->lease_until : promised.until))
+        return Refusal::promised;
+    if (!promised.over && promised.clean_stop.holds_back(request.position))
         return Refusal::promised;
     if (!gone && !acts() && just_restarted())
         return Refusal::just_restarted;
@@ -221,7 +225,7 @@ bool Node::Impl::lags(Position position) const {
 
 void Node::Impl::on_vote_request(NodeId candidate, const VoteRequest &request) {
     if (!acts() && primary_resigned(request.resigned))
-        note_resigned(request.resigned, false, {LossCause::resigned, "the primary resigned, according to " + name_of(candidate)});
+        note_resigned(request.resigned, Resign{}, {LossCause::resigned, "the primary resigned, according to " + name_of(candidate)});
     Refusal refusal = refusal_before_gate(candidate, request);
     if (refusal == Refusal::none && behind(candidate, request) && !overlooks_position_of(candidate))
         refusal = Refusal::position_behind;

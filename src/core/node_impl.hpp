@@ -106,7 +106,7 @@ struct Node::Impl : Decisions {
     bool sync_protects() const { return configuration().synchronous && configuration().sync.quorum >= 2; }
     void bootstrap(const Bootstrap &event);
     void sampled(const Sampled &seen);
-    void shutting_down(bool clean, bool keeps_role);
+    void shutting_down(const ShuttingDown &event);
     void persist_failed();
     Role resting_role() const;
 
@@ -130,7 +130,7 @@ struct Node::Impl : Decisions {
     bool data_ahead() const;
     void consider_rejoin();
     void on_resign(const Message &message, const Resign &resign);
-    void note_resigned(const Resignation &which, bool clean, const PrimaryLoss &loss);
+    void note_resigned(const Resignation &which, const Resign &resign, const PrimaryLoss &loss);
     bool primary_resigned(const Resignation &which) const;
     void link_up(NodeId peer);
     void peer_gone(NodeId peer);

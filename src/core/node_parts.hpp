@@ -3,6 +3,7 @@
 // What a Node knows, by subject.
 #pragma once
 
+#include "clean_stop.hpp"
 #include "event.hpp"
 #include "gossip.hpp"
 #include "lease.hpp"
@@ -55,8 +56,8 @@ struct Promise {
     Version record{};                                    // the newest that the primary has named; it may be missing here
     Resignation resigned;                                // the newest known
     Incarnation primary_incarnation = Incarnation::none; // of the newest heartbeat that was followed
-    Instant clean_stop_until = never;                    // a clean stop under way: wait so long for the end of the stream
-    bool primary_gone = false;                           // its kernel says nobody is there
+    CleanStop clean_stop{};
+    bool primary_gone = false; // its kernel says nobody is there
     bool stream_ended = false;
 };
 

@@ -14,8 +14,6 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 namespace {
-// How long a standby waits for the last WAL of a primary that stops cleanly.
-constexpr Duration clean_stop_wait = seconds(2);
 // How long the others wait for the successor that a primary has named.
 constexpr Duration successor_first = milliseconds(500);
 constexpr Duration primary_restart_timeout = std::chrono::seconds(30); // includes its shutdown checkpoint
@@ -161,7 +159,7 @@ void Node::Impl::promise(Duration asked) {
     election.ordered_until = long_ago;
     election.predecessor = NodeId::none;
     election.primary_returns_until = long_ago;
-    promised.clean_stop_until = never;
+    promised.clean_stop = {};
     const bool more_than_least = asked > heartbeats_per_lease * voters_interval();
     if (more_than_least && now - started < settings.learns_for)
         peers.silences.told(asked, lease(), now);
@@ -173,7 +171,7 @@ void Node::Impl::promise(Duration asked) {
 
 // Until the primary of a new term speaks.
 void Node::Impl::follow_nobody() {
-    if (promised.clean_stop_until != never && !promised.over && primary != NodeId::none) // another standby had its last WAL sooner
+    if (promised.clean_stop.is_under_way() && !promised.over && primary != NodeId::none) // another standby had its last WAL sooner
         note_primary_lost({LossCause::resigned, name_of(primary) + " resigned"});
     primary = NodeId::none;
     following.history.clear();
@@ -368,7 +366,7 @@ void Node::Impl::on_resign(const Message &message, const Resign &resign) {
     if (resign.successor != NodeId::none && promised.resigned == Resignation{message.term, message.incarnation})
         note_primary_lost(loss);
     if (message.term == durable.term && (message.from == primary || primary == NodeId::none))
-        note_resigned({message.term, message.incarnation}, resign.clean, loss);
+        note_resigned({message.term, message.incarnation}, resign, loss);
     if (resign.successor == NodeId::none || promised.resigned != Resignation{message.term, message.incarnation})
         return;
     if (resign.successor == durable.self) {
@@ -390,12 +388,12 @@ bool Node::Impl::primary_resigned(const Resignation &which) const {
     return promised.until != long_ago || now >= started + lease();
 }
 
-void Node::Impl::note_resigned(const Resignation &which, bool clean, const PrimaryLoss &loss) {
+void Node::Impl::note_resigned(const Resignation &which, const Resign &resign, const PrimaryLoss &loss) {
     if (which <= promised.resigned || role != Role::standby)
         return;
     promised.resigned = which;
-    if (clean && following.gate_open && local.streaming && !promised.stream_ended) {
-        promised.clean_stop_until = now + clean_stop_wait; // its last WAL is still on the way
+    if (resign.clean && following.gate_open && local.streaming && !promised.stream_ended) {
+        promised.clean_stop = CleanStop({timeline_of(which.term), resign.wal_end}, now); // its last WAL is still on the way
         return;
     }
     void_promise(loss);
@@ -423,8 +421,8 @@ void Node::Impl::stream_end(bool finished) {
     promised.stream_ended = true;
     if (role != Role::standby || primary == NodeId::none)
         return;
-    if (finished && promised.clean_stop_until != never) {
-        promised.clean_stop_until = never;
+    if (finished && promised.clean_stop.is_under_way()) {
+        promised.clean_stop = {};
         void_promise({LossCause::clean_stop, name_of(primary) + " stopped cleanly"});
         return;
     }
@@ -433,7 +431,7 @@ void Node::Impl::stream_end(bool finished) {
 
 // I7: a dead kernel connection counts only where the vote itself, and not time, protects commits.
 void Node::Impl::consider_evidence() {
-    const bool stops = promised.clean_stop_until != never; // then it matters how the stream has ended, which no sample says
+    const bool stops = promised.clean_stop.is_under_way(); // then it matters how the stream has ended, which no sample says
     const bool no_stream = settings.kind == MemberKind::witness || promised.stream_ended || (!local.streaming && !stops);
     const bool votes_protect = sync_protects() || planted(Bug::evidence_in_async);
     if (role == Role::standby && primary != NodeId::none && promised.primary_gone && no_stream && votes_protect && !promised.over)

@@ -270,11 +270,13 @@ bool get(const wire::VoteReply &in, VoteReply &out) {
 void put(wire::Message &message, const Resign &in) {
     message.mutable_resign()->set_clean(in.clean);
     message.mutable_resign()->set_successor(raw(in.successor));
+    message.mutable_resign()->set_wal_end(raw(in.wal_end));
 }
 
 bool get(const wire::Resign &in, Resign &out) {
     out.clean = in.clean();
     out.successor = static_cast<NodeId>(in.successor());
+    out.wal_end = static_cast<Lsn>(in.wal_end());
     return true;
 }
 

@@ -179,7 +179,7 @@ public:
             return out;
         }
         case 4:
-            return Resign{flag(), id<NodeId>()};
+            return Resign{flag(), id<NodeId>(), id<Lsn>()};
         case 5:
             return StandNow{};
         case 6:
@@ -284,6 +284,7 @@ void expect_same(const Message &expected, const Message &actual) {
     }
     if (const auto *resign = std::get_if<Resign>(&expected.body)) {
         EXPECT_EQ(resign->clean, std::get<Resign>(actual.body).clean);
+        EXPECT_EQ(resign->wal_end, std::get<Resign>(actual.body).wal_end);
     }
     if (const auto *request = std::get_if<JoinRequest>(&expected.body)) {
         EXPECT_EQ(request->self, std::get<JoinRequest>(actual.body).self);

@@ -386,7 +386,9 @@ bool NodeWorker::must_skip_shutdown_checkpoint() {
 void NodeWorker::shut_down(bool clean) {
     if (!driver())
         return;
-    driver()->handle(ShuttingDown{clean, clean && is_lowering_limits()});
+    const bool sends_wal = clean && !RecoveryInProgress() && !driver()->node().fitness().has(Defect::disk_hangs);
+    const XLogRecPtr wal_end = sends_wal ? end_of_last_record() : InvalidXLogRecPtr;
+    driver()->handle(ShuttingDown{clean, clean && is_lowering_limits(), static_cast<Lsn>(wal_end)});
     write_status();
     runtime_.flush(last_words);
     if (DurableState last = driver()->durable(); clean)
@@ -394,6 +396,8 @@ void NodeWorker::shut_down(bool clean) {
     const Configuration &last_known = driver()->durable().configuration;
     if (clean && !RecoveryInProgress() && last_known.voter_count() > 1 && !last_known.paused)
         (void)write_standby_signal(); // somebody may start it without pg_ha, when another server leads
+    if (sends_wal)
+        guarded([wal_end] { XLogFlush(wal_end); }); // the standbys wait for it, and the shutdown checkpoint may be far
 }
 
 // A smart stop refuses new clients at once and then waits, for hours perhaps, for those that are there.  So that

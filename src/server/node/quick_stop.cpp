@@ -8,6 +8,7 @@
 #include "quick_stop.hpp"
 
 #include "archiver.hpp"
+#include "core/clean_stop.hpp"
 #include "shared/backend.hpp"
 #include "shared/shmem.hpp"
 #include "shared/wake_sources.hpp"
@@ -25,21 +26,15 @@ extern "C" {
 
 #include <csignal>
 #include <unistd.h>
+#include <utility>
 
 namespace pg_ha {
 
 namespace {
 
-constexpr uint64 receivers_timeout_ns = UINT64CONST(5000000000);
+constexpr uint64 receivers_timeout_ns = std::chrono::nanoseconds(clean_stop_timeout).count(); // without progress
+constexpr uint64 archiver_timeout_ns = UINT64CONST(5000000000);
 constexpr long stop_poll_us = 5000;
-
-// The insert position is where the next record begins, which may be behind a page header.
-XLogRecPtr end_of_last_record() {
-    const XLogRecPtr next = GetXLogInsertRecPtr();
-    if (XLogSegmentOffset(next, wal_segment_size) == SizeOfXLogLongPHD)
-        return next - SizeOfXLogLongPHD;
-    return next % XLOG_BLCKSZ == SizeOfXLogShortPHD ? next - SizeOfXLogShortPHD : next;
-}
 
 // Keeps WALWriteLock, so that no process can write more WAL, or a page that depends on it. No commit is acknowledged
 // any more, so later records may be lost. Returns the end of the last record that counts.
@@ -72,24 +67,53 @@ bool has_finished(WalSnd *sender, XLogRecPtr end) {
 }
 
 bool all_have_finished(XLogRecPtr end) {
-    bool finished = archiver_is_done();
+    bool finished = true;
     for (int i = 0; i < max_wal_senders; i++)
         finished = has_finished(&WalSndCtl->walsnds[i], end) && finished;
     return finished;
+}
+
+// Grows when any receiver makes progress.
+uint64 sum_of_received() {
+    uint64 sum = 0;
+    for (int i = 0; i < max_wal_senders; i++) {
+        WalSnd *sender = &WalSndCtl->walsnds[i];
+        SpinLockAcquire(&sender->mutex);
+        sum += Max(sender->write, sender->flush);
+        SpinLockRelease(&sender->mutex);
+    }
+    return sum;
 }
 
 bool server_still_runs() { return !quit_requested() && PostmasterIsAlive(); }
 
 } // namespace
 
+// The insert position is where the next record begins, which may be behind a page header.
+std::uint64_t end_of_last_record() {
+    const XLogRecPtr next = GetXLogInsertRecPtr();
+    if (XLogSegmentOffset(next, wal_segment_size) == SizeOfXLogLongPHD)
+        return next - SizeOfXLogLongPHD;
+    return next % XLOG_BLCKSZ == SizeOfXLogShortPHD ? next - SizeOfXLogShortPHD : next;
+}
+
 void stop_without_checkpoint() {
     ereport(LOG, (errmsg("pg_ha: skipping the shutdown checkpoint, so that another server can take over at once"),
                   errdetail("The next start replays the WAL since the last checkpoint.")));
     XLogRecPtr end = InvalidXLogRecPtr;
     guarded([&end] { end = end_wal(); });
-    const uint64 deadline = boot_now_ns() + receivers_timeout_ns;
-    while (!all_have_finished(end) && boot_now_ns() < deadline && server_still_runs())
+    const uint64 archiver_deadline = boot_now_ns() + archiver_timeout_ns;
+    uint64 progress_at = boot_now_ns();
+    uint64 received = 0;
+    while (server_still_runs()) {
+        const uint64 now = boot_now_ns();
+        if (const uint64 sum = sum_of_received(); sum != std::exchange(received, sum))
+            progress_at = now;
+        const bool receivers_done = all_have_finished(end) || now - progress_at >= receivers_timeout_ns;
+        if ((archiver_is_done() || now >= archiver_deadline) && receivers_done)
+            break;
         pg_usleep(stop_poll_us);
+    }
     switch_to_immediate_shutdown();
     while (server_still_runs())
         pg_usleep(stop_poll_us);
