@@ -165,8 +165,7 @@ void copy_file(const std::string &from, const std::string &to) {
 
 void link_file(const std::string &from, const std::string &to) {
     if (::link(from.c_str(), to.c_str()) != 0 && errno != EEXIST)
-        return copy_file(from, to);
-    sync_directory(parent_of(to));
+        copy_file(from, to);
 }
 
 void make_link(const std::string &target, const std::string &path) {

@@ -21,7 +21,7 @@ std::uint64_t free_bytes(const std::string &directory);
 
 void make_directory(const std::string &path, unsigned mode);        // it may be there already
 void copy_file(const std::string &from, const std::string &to);     // a real copy, under its name only when complete
-void link_file(const std::string &from, const std::string &to);     // a second name for a file that is only read; a copy across mounts
+void link_file(const std::string &from, const std::string &to);     // for a file that is only read, a copy across mounts; the caller syncs the directory
 void make_link(const std::string &target, const std::string &path); // symbolic, over what is there
 void write_file(const std::string &path, const std::string &text);
 std::string read_text(const std::string &path);            // empty: it cannot be read

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "process.hpp"
 
+#include "interruption.hpp"
+
 #include <cerrno>
 #include <csignal>
 #include <cstdio>
@@ -20,6 +22,8 @@ constexpr int look_every_ms = 20;
 constexpr int leave_after_looks = 100;
 constexpr int look_at_end_us = 2000;
 volatile std::sig_atomic_t stop_asked = 0;
+
+bool must_stop() { return stop_asked || !Interruption::reason().empty(); }
 
 [[noreturn]] void fail(const char *what) { throw std::system_error(errno, std::generic_category(), what); }
 
@@ -91,7 +95,7 @@ private:
 
 End Ear::listen_to(int fd) {
     for (;;) {
-        if (stop_asked)
+        if (must_stop())
             return End::stopped;
         if (Clock::now() > end_)
             return End::late;
@@ -133,7 +137,7 @@ bool Ear::take(const std::string &line) {
 // A program may close its output long before it ends.
 End wait_for_end(pid_t child, int &status, Clock::time_point end) {
     while (::waitpid(child, &status, WNOHANG) == 0) {
-        if (stop_asked)
+        if (must_stop())
             return End::stopped;
         if (Clock::now() > end)
             return End::late;
@@ -160,6 +164,8 @@ void listen_for_stop() {
 void leave_if_stopped() {
     if (stop_asked)
         throw Stopped{};
+    if (const std::string reason = Interruption::reason(); !reason.empty())
+        throw std::runtime_error(reason);
 }
 
 void wait_a_second() {

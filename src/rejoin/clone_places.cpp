@@ -19,15 +19,6 @@ std::string notes(const std::string &data) {
     return data + "/pg_ha.places";
 }
 
-// The directory of a tablespace has one for each major version that was there: "PG_15_202209061".
-std::vector<std::string> versions_in(const std::string &place, const std::string &data) {
-    std::string major;
-    std::ifstream(data + "/PG_VERSION") >> major;
-    std::vector<std::string> names = os::entries(place);
-    std::erase_if(names, [&major](const std::string &name) { return !name.starts_with("PG_" + major + "_"); });
-    return names;
-}
-
 // Links go with what they led to, one by one, so that this can be done again after the copies have begun to come up.
 void remove_old_tablespaces(const std::string &data, const std::string &old) {
     const std::string links = old + "/pg_tblspc";
@@ -68,6 +59,14 @@ std::map<std::string, std::string> tablespaces_here(const std::string &data) {
             if (const std::string place = os::link_target(directory + "/pg_tblspc/" + oid); !place.empty() && os::exists(place))
                 places[oid] = place;
     return places;
+}
+
+std::vector<std::string> versions_in(const std::string &place, const std::string &data) {
+    std::string major;
+    std::ifstream(data + "/PG_VERSION") >> major;
+    std::vector<std::string> names = os::entries(place);
+    std::erase_if(names, [&major](const std::string &name) { return !name.starts_with("PG_" + major + "_"); });
+    return names;
 }
 
 bool is_occupied(const std::string &place, const std::string &data) { return os::exists(place) && !versions_in(place, data).empty(); }

@@ -16,6 +16,8 @@ using ClonePlaces = std::map<std::string, std::string>; // by the tablespace's n
 
 std::map<std::string, std::string> tablespaces_here(const std::string &data_directory); // the same of the old server
 
+// The directory of a tablespace has one for each major version that was there: "PG_15_202209061".  These are of ours.
+std::vector<std::string> versions_in(const std::string &place, const std::string &data);
 // Another cluster of this major version may have its tablespace there, and these are its files.
 bool is_occupied(const std::string &place, const std::string &data);
 // Throws std::runtime_error if the primary has a tablespace for which there is no place here.

@@ -70,7 +70,7 @@ std::string line_of_label(const std::string &directory, const std::string &name)
 // The primary compares only where the old copy begins.
 void require_one_history(const OldCopy &old, const std::string &changes) {
     const auto timeline = static_cast<Timeline>(std::stoul(line_of_label(changes, "START TIMELINE: ")));
-    std::istringstream file(os::read_text(changes + text_of("/pg_wal/%08X.history", static_cast<unsigned>(raw(timeline)))));
+    std::istringstream file(os::read_text(changes + "/pg_wal/" + history_name(timeline)));
     History history;
     for (std::string line; std::getline(file, line);)
         if (const std::optional<HistoryLine> read = parse_history_line(line.c_str()))

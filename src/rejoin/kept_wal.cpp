@@ -2,6 +2,7 @@
 #include "kept_wal.hpp"
 
 #include "driver/timeline_history.hpp"
+#include "file_lengths.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "wal_files.hpp"
@@ -38,9 +39,7 @@ std::string must_read(const std::string &path) {
 Position end_on(const Places &places, Timeline timeline, Position own) {
     if (timeline == own.timeline)
         return own;
-    char name[32];
-    std::snprintf(name, sizeof name, "/%08X.history", raw(own.timeline));
-    std::istringstream lines(must_read(wal(places) + name));
+    std::istringstream lines(must_read(wal(places) + "/" + history_name(own.timeline)));
     for (std::string line; std::getline(lines, line);) {
         if (const auto read = parse_history_line(line.c_str()); read && read->timeline == timeline)
             return {timeline, read->end};
@@ -64,6 +63,7 @@ void copy_segments(const std::vector<std::string> &names, const std::string &fro
     for (const std::string &name : names)
         if (!os::exists(to + "/" + name))
             copy(from + "/" + name, to + "/" + name);
+    os::sync_directory(to);
 }
 
 // pg_waldump is told the segments: left to itself it takes the size of all from whichever it finds first, which may be
@@ -182,6 +182,20 @@ static void require_room(const Places &places, std::uint64_t needed) {
                                  places.state + "\", " + std::to_string(free >> 20) + " MB free");
 }
 
+// Copies may take half of the free space, so that they never prevent a rewind.
+Lsn oldest_wal_to_keep(const Places &places, std::uint64_t segment_bytes, Lsn redo, bool source_omits_wal) {
+    std::multiset<std::uint64_t> present;
+    for (const std::string &name : os::entries(wal(places)))
+        if (const auto segment = parse_segment(name, segment_bytes))
+            present.insert(segment->number);
+    const bool links = source_omits_wal && os::on_one_disk(wal(places), places.state);
+    std::uint64_t files_left = links ? present.size() : os::free_bytes(places.state) / 2 / segment_bytes;
+    std::uint64_t first = raw(redo) / segment_bytes;
+    for (; first > 0 && present.contains(first - 1) && present.count(first - 1) <= files_left; first--)
+        files_left -= present.count(first - 1);
+    return static_cast<Lsn>(first * segment_bytes);
+}
+
 std::string own_segments(const Places &places, std::uint64_t segment_bytes, Lsn from, Lsn fork) {
     const std::uint64_t first = raw(from) / segment_bytes, with_fork = raw(fork) / segment_bytes;
     std::set<std::uint64_t> present;
@@ -192,8 +206,8 @@ std::string own_segments(const Places &places, std::uint64_t segment_bytes, Lsn 
 }
 
 std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal, std::uint64_t segment_bytes,
-                              const Divergence &found, Lsn redo) {
-    const std::uint64_t first = raw(std::min(redo, found.checkpoint.lsn)) / segment_bytes;
+                              const Divergence &found, Lsn oldest) {
+    const std::uint64_t first = raw(std::min(oldest, found.checkpoint.lsn)) / segment_bytes;
     const std::uint64_t fork = raw(found.fork.lsn) / segment_bytes;
     const std::uint64_t end = raw(journal.own.lsn) / segment_bytes + 1;    // recovery's checkpoint may lie behind our end
     const std::uint64_t last = (raw(journal.own.lsn) - 1) / segment_bytes; // what comes after may be empty
@@ -260,11 +274,13 @@ void add_older_wal(const Places &places, Position fork) {
             !os::exists(wal(places) + "/" + name))
             os::link_file(saved(places) + "/" + name, wal(places) + "/" + name);
     }
+    os::sync_directory(wal(places));
 }
 
 void remove_kept(const Places &places) {
     os::remove_tree(tail(places));
     os::remove_tree(saved(places));
+    forget_file_lengths(places);
 }
 
 } // namespace pg_ha::rejoin

@@ -35,17 +35,20 @@ std::optional<Lsn> parse_redo(const std::string &output);
 
 void keep_tail(const Places &places, const ControlData &control, Position own);
 void put_back_tail(const Places &places);
+// Where the WAL begins that survives the rewind. Recovery needs it from `redo` on. Older segments are there because this
+// member retains them for a slot, the archive or another member.
+Lsn oldest_wal_to_keep(const Places &places, std::uint64_t segment_bytes, Lsn redo, bool source_omits_wal);
 // For RejoinJournal::own_segments.  Empty if a segment between the two positions is missing.
 std::string own_segments(const Places &places, std::uint64_t segment_bytes, Lsn from, Lsn fork);
 // Returns the directory under diverged/.  Throws std::runtime_error if there is no room.
 std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal, std::uint64_t segment_bytes,
-                              const Divergence &found, Lsn redo);
+                              const Divergence &found, Lsn oldest);
 // The same for a clone, by what the core has told of the fork; nothing has to be run again then.
 std::string keep_diverged_wal(const Places &places, const RejoinJournal &journal);
 // Those that wait for the WAL to come.  pg_rewind would remove them, but only after it has copied the source's.
 void remove_spare_segments(const Places &places, Position own, std::uint64_t segment_bytes);
 void put_back_saved_wal(const Places &places);
-// What lies between `redo` and the fork is not copied from the source.
+// What lies between `oldest` and the fork is not copied from the source.
 void add_older_wal(const Places &places, Position fork);
 void remove_kept(const Places &places);
 

@@ -5,7 +5,7 @@
 //   hiding      PostgreSQL's directories leave the reach of a start
 //   recovering  single-user crash recovery, unless the server was shut down: pg_rewind wants that
 //   saving      what pg_rewind would do is known, so the diverged WAL is kept and our own WAL is saved
-//   rewinding   pg_rewind; cut off, it is run again on our own WAL put back
+//   rewinding   pg_rewind; cut off, it is run again on our own WAL and file lengths put back
 //   finishing   the directories come back
 // Until `rewinding` the old server can be had back (`returning`): recovery has appended a checkpoint,
 // which must go, or this server would claim a position in elections that no commit has taken it to.
@@ -14,21 +14,23 @@
 // leave the journal at a phase whose files are not durable.
 #include "rewind.hpp"
 
-#include "archive.hpp"
 #include "clone.hpp"
 #include "client/member_password.hpp"
 #include "client/tool_conninfo.hpp"
 #include "control_data.hpp"
 #include "driver/password_file.hpp"
 #include "driver/state_file.hpp"
+#include "file_lengths.hpp"
+#include "fork_wal.hpp"
 #include "os/files.hpp"
 #include "hiding.hpp"
 #include "kept_wal.hpp"
 #include "os/process.hpp"
 #include "os/progress.hpp"
 #include "os/room.hpp"
+#include "pg_rewind.hpp"
 #include "source.hpp"
-#include "wal_files.hpp"
+#include "term_watch.hpp"
 
 #include <ctime>
 #include <functional>
@@ -38,8 +40,8 @@ namespace pg_ha::rejoin {
 namespace {
 
 constexpr unsigned failed_rewinds_max = 2;
+constexpr unsigned failed_attempts_max = 2;
 constexpr int patience_with_source = 60; // seconds
-constexpr std::uint64_t room_to_leave_mb = 64;
 
 class Work {
 public:
@@ -53,9 +55,10 @@ private:
     void enter(RejoinPhase phase);
     void wait_for(const std::string &what);
     bool request(std::string &why);
-    bool recover(std::string &why);
+    bool recover(const ControlData &control, std::string &why);
     bool save(std::string &why);
-    bool rewind();
+    bool rewind(std::string &why);
+    bool read_own_files(const std::function<bool()> &read, std::string &why) const;
     void finish();
     bool must_clone();
     void begin_clone(const std::string &why);
@@ -68,10 +71,6 @@ private:
 
     bool run_pg_rewind();
     void end_on_a_record();
-    std::vector<std::string> pg_rewind() const;
-    os::Ran try_pg_rewind(std::uint64_t segment_bytes) const;
-    Lsn redo_of(const Divergence &found, std::uint64_t segment_bytes) const;
-    void require_room(const std::string &output) const;
     std::string data() const { return journal_.data_directory; }
     std::string hidden() const { return hidden_directory(data()); }
     std::string program(const char *name) const { return journal_.program_directory + "/" + name; }
@@ -117,6 +116,7 @@ void Work::use_password_of_primary() const {
 
 // False: there is a primary, but pg_rewind cannot work with it, and `why` says why not.
 bool Work::request(std::string &why) {
+    const os::Interruption watch = watch_term(state_);
     // A request may wait for a restart. The member may have acknowledged commits of a later primary meanwhile.
     if (const StateView view = read_state(state_); view.state.self == journal_.self && view.state.term > journal_.term)
         throw std::runtime_error("term " + std::to_string(raw(view.state.term)) + " has begun since the request");
@@ -148,14 +148,25 @@ bool Work::request(std::string &why) {
     return false;
 }
 
+// What fails on this member's own files would probably fail at each attempt, so a re-clone follows in the end.
+// Returns false, with the reason, if it does.
+bool Work::read_own_files(const std::function<bool()> &read, std::string &why) const {
+    try {
+        return read();
+    } catch (const std::runtime_error &error) {
+        os::leave_if_stopped();
+        if (journal_.failures < failed_attempts_max)
+            throw;
+        why = error.what();
+        return false;
+    }
+}
+
 // Without any library, archiver and log collector; and no segment may be recycled, pg_rewind reads them.  Of settings
 // from the command line, which are not read here, recovery needs those that a standby needs.  False:
 // there are records that only another library can replay.  What they change besides blocks of relations pg_rewind could
 // not undo either, and in this state of the directory nobody else's library shall run: only a clone is safe.
-bool Work::recover(std::string &why) {
-    const ControlData control = read_control_data(journal_.program_directory, hidden());
-    if (control.system_identifier != journal_.system_identifier)
-        throw std::runtime_error("the data directory belongs to another database system");
+bool Work::recover(const ControlData &control, std::string &why) {
     // Only before a restart in place does the server record the latter, and only if no other library has written WAL.
     if (control.shut_down() || (journal_.postmaster != 0 && control.shut_down_in_recovery_at(journal_.own)))
         return true;
@@ -179,78 +190,14 @@ bool Work::recover(std::string &why) {
     return false;
 }
 
-std::vector<std::string> Work::pg_rewind() const {
-    Conninfo source(journal_.conninfo + " dbname=postgres application_name=" + rejoin_application_name);
-    if (!journal_.own_segments.empty()) {
-        source.set_default("options", pg_rewind_options); // libpq would ignore PGOPTIONS
-        source.set("options", source.get("options") + " -c " + own_segments_setting + "=" + journal_.own_segments);
-    }
-    return {program("pg_rewind"), "-D", hidden(), "--no-ensure-shutdown", "--progress", "--source-server", for_command_line(source.text())};
-}
-
-// Where replay has to begin if it begins with that checkpoint, which may be in an older segment.  The file is named,
-// or pg_waldump looks for the segment size in any file, perhaps in one that waits, empty, for its turn.  Where this server was
-// promoted within that segment, only a later timeline may have it: with an archive the older file is called .partial.
-Lsn Work::redo_of(const Divergence &found, std::uint64_t segment_bytes) const {
-    const Position &at = found.checkpoint;
-    const std::string wal = hidden() + "/pg_wal";
-    std::string why = "no segment has " + to_string(at);
-    for (const WalFile &file : wal_files_in(wal)) {
-        const std::optional<Segment> segment = parse_segment(file.name, segment_bytes);
-        if (!segment || segment->number != raw(at.lsn) / segment_bytes || segment->timeline < at.timeline)
-            continue;
-        const os::Ran ran = os::run({program("pg_waldump"), "-p", wal, "-s", to_string(at.lsn), "-n", "1", file.name}, os::Echo::off);
-        if (const std::optional<Lsn> redo = parse_redo(ran.output); ran.status == 0 && redo)
-            return *redo;
-        why = os::last_lines(ran.output);
-    }
-    throw std::runtime_error("pg_waldump did not report where replay begins: " + why);
-}
-
-// A rewind that runs out of space half-way leaves a server that is down.  Much of what is copied takes the place of older
-// files; how much of it cannot be told before.
-void Work::require_room(const std::string &output) const {
-    const std::optional<std::uint64_t> needed = parse_need_mb(output);
-    const std::uint64_t free = os::free_bytes(hidden()) >> 20;
-    if (needed && free < *needed + room_to_leave_mb)
-        throw std::runtime_error("not enough disk space to rewind: " + std::to_string(*needed) + " MB to be copied into \"" + data() + "\", " +
-                                 std::to_string(free) + " MB free");
-}
-
-// What pg_rewind would do.  It reads WAL from the last common checkpoint on, and what this server has removed of that
-// may be in the archive.
-os::Ran Work::try_pg_rewind(std::uint64_t segment_bytes) const {
-    std::vector<std::string> command = pg_rewind();
-    command.push_back("--dry-run");
-    for (;;) {
-        // It would fetch everything once for nothing; all that can be known before has been said then.
-        os::Ran ran = os::run(command, os::Echo::off, [](const std::string &line) {
-            return line.find("need to copy") == std::string::npos ? os::Heard::a_line : os::Heard::enough;
-        });
-        const std::string missing = parse_missing_segment(ran.output);
-        if (ran.status == 0 || missing.empty() || journal_.restore_command.empty())
-            return ran;
-        try {
-            restore_segment(journal_.restore_command, missing, hidden() + "/pg_wal", segment_bytes,
-                            restore_patience(segment_bytes));
-            os::say("took " + missing + " from the archive");
-        } catch (const std::runtime_error &error) {
-            ran.output += error.what();
-            return ran;
-        }
-    }
-}
-
-// That passes: the primary has too many sessions, or is busy with an election.
-static bool not_let_in(const os::Ran &ran) { return ran.status != 0 && ran.output.find("connection to server") != std::string::npos; }
-
 bool Work::save(std::string &why) {
+    const os::Interruption watch = watch_term(state_);
     check_source(journal_);
     const std::uint64_t segment_bytes = read_control_data(journal_.program_directory, hidden()).segment_bytes;
     const bool omits_wal = source_can_omit_wal(journal_);
     const auto set_own_segments = [&](Lsn from, Lsn fork) { journal_.own_segments = omits_wal ? own_segments(places(), segment_bytes, from, fork) : ""; };
     set_own_segments(journal_.fork.lsn, journal_.fork.lsn); // for the estimate of the disk space
-    const os::Ran ran = try_pg_rewind(segment_bytes);
+    const os::Ran ran = dry_run_pg_rewind(journal_, segment_bytes);
     const std::optional<Divergence> found = parse_divergence(ran.output);
     if (not_let_in(ran))
         throw std::runtime_error(os::last_lines(ran.output));
@@ -260,7 +207,7 @@ bool Work::save(std::string &why) {
         return false;
     }
     remove_spare_segments(places(), journal_.own, segment_bytes);
-    require_room(ran.output);
+    require_space_for_rewind(journal_, ran.output);
     check_files(journal_);
     try {
         make_tablespace_directories(journal_, hidden() + "/pg_tblspc");
@@ -269,25 +216,36 @@ bool Work::save(std::string &why) {
         return false;
     }
     journal_.fork = found->fork;
-    const Lsn redo = redo_of(*found, segment_bytes);
-    set_own_segments(redo, found->fork.lsn);
-    journal_.aside = keep_diverged_wal(places(), journal_, segment_bytes, *found, redo);
+    Lsn redo = Lsn::none;
+    if (!read_own_files([&] { return redo = redo_of(journal_, *found, segment_bytes), true; }, why))
+        return false;
+    const Lsn oldest = oldest_wal_to_keep(places(), segment_bytes, redo, omits_wal);
+    set_own_segments(oldest, found->fork.lsn);
+    journal_.aside = keep_diverged_wal(places(), journal_, segment_bytes, *found, oldest);
     check_source(journal_);
     return true;
 }
 
 // True: the data directory is now the source's as of some moment, plus WAL to replay.
 bool Work::run_pg_rewind() {
-    if (journal_.rewinds > 0)
+    const std::uint64_t segment_bytes = read_control_data(journal_.program_directory, data()).segment_bytes;
+    const std::string fork_segment = find_fork_segment(places(), journal_, segment_bytes);
+    if (journal_.rewinds > 0) {
+        if (!restore_file_lengths(places(), journal_))
+            throw CannotRewind("pg_rewind was interrupted, and it is not known which files it has changed");
         put_back_saved_wal(places());
+    }
+    record_file_lengths(places(), journal_);
     journal_.rewinds++;
     enter(RejoinPhase::rewinding);
     make_tablespace_directories(journal_, hidden() + "/pg_tblspc");
     tell_primary_from_now_on();
     os::Progress progress(tell_);
-    const os::Ran ran = os::run(pg_rewind(), os::Echo::on, [&progress](const std::string &line) { return progress.hear(line); });
-    if (ran.status == 0)
+    const os::Ran ran = os::run(pg_rewind_command(journal_), os::Echo::on, [&progress](const std::string &line) { return progress.hear(line); });
+    if (ran.status == 0) {
+        require_fork_segment(places(), journal_, fork_segment, segment_bytes);
         return true;
+    }
     if (!not_let_in(ran))
         journal_.rewinds_failed++;
     wait_for("pg_rewind failed: " + os::last_lines(ran.output));
@@ -296,6 +254,7 @@ bool Work::run_pg_rewind() {
 
 // What was copied so far belongs to the history of the primary we began with, not to a later one's.
 bool Work::must_clone() {
+    const os::Interruption watch = watch_term(state_);
     try {
         const Timeline timeline = find_clone_source(journal_).timeline;
         if (timeline > journal_.timeline)
@@ -321,23 +280,29 @@ void Work::end_on_a_record() {
     }
 }
 
-// False: it has failed as often as makes sense.
-bool Work::rewind() {
+// False: it has failed as often as makes sense, and `why` has the reason.
+bool Work::rewind(std::string &why) {
     while (journal_.rewinds_failed < failed_rewinds_max) {
         try {
+            const os::Interruption watch = watch_term(state_);
             check_source(journal_);
             if (run_pg_rewind()) {
                 end_on_a_record();
                 return true;
             }
-        } catch (const std::runtime_error &why) {
+        } catch (const CannotRewind &cannot) {
+            why = cannot.what();
+            return false;
+        } catch (const std::runtime_error &error) {
             if (journal_.rewinds == 0)
                 throw;
+            why = error.what();
             if (must_clone())
                 return false;
-            wait_for(why.what());
+            wait_for(why);
         }
     }
+    why = journal_.text;
     return false;
 }
 
@@ -369,6 +334,7 @@ void Work::clone() {
     tell_ = {}; // make_clone() tells what it does
     for (;;) {
         try {
+            const os::Interruption watch = watch_term(state_);
             make_clone(journal_);
             return;
         } catch (const os::NoRoom &shortage) {
@@ -454,12 +420,16 @@ bool Work::step() {
         hide(data());
         enter(RejoinPhase::recovering);
         break;
-    case RejoinPhase::recovering:
-        if (recover(why))
+    case RejoinPhase::recovering: {
+        const ControlData control = read_control_data(journal_.program_directory, hidden());
+        if (control.system_identifier != journal_.system_identifier)
+            throw std::runtime_error("the data directory belongs to another database system");
+        if (read_own_files([&] { return recover(control, why); }, why))
             enter(RejoinPhase::saving);
         else
             begin_clone(why);
         break;
+    }
     case RejoinPhase::saving:
         if (!save(why))
             begin_clone(why);
@@ -467,10 +437,10 @@ bool Work::step() {
             journal_.phase = RejoinPhase::rewinding; // written when it begins
         break;
     case RejoinPhase::rewinding:
-        if (rewind())
+        if (rewind(why))
             enter(RejoinPhase::finishing);
         else
-            begin_clone(journal_.text);
+            begin_clone(why);
         break;
     case RejoinPhase::finishing:
         finish();

@@ -8,6 +8,7 @@
 #include "control_data.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
+#include "wal_files.hpp"
 
 #include <chrono>
 #include <cstdio>
@@ -117,6 +118,19 @@ void check_source(const RejoinJournal &journal) {
 bool source_can_omit_wal(const RejoinJournal &journal) {
     Session source = connect_to(with_limits(journal));
     return source.value(std::string("SELECT pg_catalog.current_setting('") + own_segments_setting + "', true) IS NOT NULL") == "t";
+}
+
+// The file may name a restore point in any encoding, so it is read as bytes.
+std::string source_history(const RejoinJournal &journal) {
+    if (raw(journal.timeline) == 1)
+        return "";
+    Session source = connect_to(with_limits(journal));
+    return source.value("SELECT pg_catalog.encode(pg_catalog.pg_read_binary_file('pg_wal/" + history_name(journal.timeline) + "'), 'escape')");
+}
+
+bool source_has_segment(const RejoinJournal &journal, const std::string &name) {
+    Session source = connect_to(with_limits(journal));
+    return source.value("SELECT (pg_catalog.pg_stat_file('pg_wal/" + name + "', true)).size IS NOT NULL") == "t";
 }
 
 void write_a_record(const RejoinJournal &journal) {

@@ -33,6 +33,9 @@ struct CannotRewind : std::runtime_error {
 // checkpoints), with the rights that pg_rewind needs and parameters that this server can follow.
 void check_source(const RejoinJournal &journal);
 bool source_can_omit_wal(const RejoinJournal &journal); // from what pg_rewind copies
+// The text of the history file of the source's timeline.
+std::string source_history(const RejoinJournal &journal);
+bool source_has_segment(const RejoinJournal &journal, const std::string &name);
 // full: it refuses a session only because it has too many.  That passes, and is no reason to clone everything.
 enum class Door { open,
                   full,

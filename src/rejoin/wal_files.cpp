@@ -24,6 +24,12 @@ std::string segment_name(Segment segment, std::uint64_t segment_bytes) {
     return name;
 }
 
+std::string history_name(Timeline timeline) {
+    char name[32];
+    std::snprintf(name, sizeof name, "%08X.history", raw(timeline));
+    return name;
+}
+
 bool is_history_file(const std::string &file) {
     return file.size() == 16 && file.ends_with(".history") && std::strspn(file.c_str(), "0123456789ABCDEF") == 8;
 }

@@ -18,6 +18,7 @@ struct Segment {
 
 std::optional<Segment> parse_segment(const std::string &file, std::uint64_t segment_bytes);
 std::string segment_name(Segment segment, std::uint64_t segment_bytes);
+std::string history_name(Timeline timeline);
 bool is_history_file(const std::string &file);
 bool is_made_in_pg_wal(const std::string &name); // by PostgreSQL; what else lies there is somebody else's
 

@@ -36,6 +36,14 @@ sub crash_point_reached {
     return -e $self->data($name) . '.crash.reached';
 }
 
+# A process that hangs at the point stays there.
+sub disarm_crash {
+    my ($self, $name) = @_;
+    my $rule = $self->data($name) . '.crash';
+    unlink $rule, "$rule.count", "$rule.reached";
+    return;
+}
+
 # Waits until a process hangs at the armed point, kills the whole server and removes the rule. The servers in @others
 # are killed at the same moment.
 sub crash {
@@ -44,7 +52,7 @@ sub crash {
     my $point = PgHaCluster::read_file($rule) =~ s/\n//r;
     $self->until_true(60, "$name reaches the crash point \"$point\"", sub { $self->crash_point_reached($name) });
     $self->power_off($name, @others);
-    unlink $rule, "$rule.count", "$rule.reached";
+    $self->disarm_crash($name);
     return;
 }
 

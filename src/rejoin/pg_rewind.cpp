@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "pg_rewind.hpp"
+
+#include "archive.hpp"
+#include "client/conninfo.hpp"
+#include "client/tool_conninfo.hpp"
+#include "hiding.hpp"
+#include "os/files.hpp"
+#include "rewind.hpp"
+#include "wal_files.hpp"
+
+namespace pg_ha::rejoin {
+
+std::vector<std::string> pg_rewind_command(const RejoinJournal &journal) {
+    Conninfo source(journal.conninfo + " dbname=postgres application_name=" + rejoin_application_name);
+    if (!journal.own_segments.empty()) {
+        source.set_default("options", pg_rewind_options); // libpq would ignore PGOPTIONS
+        source.set("options", source.get("options") + " -c " + own_segments_setting + "=" + journal.own_segments);
+    }
+    return {journal.program_directory + "/pg_rewind",
+            "-D",
+            hidden_directory(journal.data_directory),
+            "--no-ensure-shutdown",
+            "--progress",
+            "--source-server",
+            for_command_line(source.text())};
+}
+
+os::Ran dry_run_pg_rewind(const RejoinJournal &journal, std::uint64_t segment_bytes) {
+    std::vector<std::string> command = pg_rewind_command(journal);
+    command.emplace_back("--dry-run");
+    for (;;) {
+        // It would fetch everything once for nothing, and has printed all that can be known before.
+        os::Ran ran = os::run(command, os::Echo::off, [](const std::string &line) {
+            return line.find("need to copy") == std::string::npos ? os::Heard::a_line : os::Heard::enough;
+        });
+        const std::string missing = parse_missing_segment(ran.output);
+        if (ran.status == 0 || missing.empty() || journal.restore_command.empty())
+            return ran;
+        try {
+            restore_segment(journal.restore_command, missing, hidden_directory(journal.data_directory) + "/pg_wal",
+                            segment_bytes, restore_patience(segment_bytes));
+            os::say("took " + missing + " from the archive");
+        } catch (const std::runtime_error &error) {
+            ran.output += error.what();
+            return ran;
+        }
+    }
+}
+
+bool not_let_in(const os::Ran &ran) {
+    return ran.status != 0 && ran.output.find("connection to server") != std::string::npos;
+}
+
+// The file is named, or pg_waldump takes the segment size from any file, perhaps an empty one. If this member was
+// promoted within that segment, only a later timeline may have it: with an archive, the older file is called .partial.
+Lsn redo_of(const RejoinJournal &journal, const Divergence &found, std::uint64_t segment_bytes) {
+    const Position &at = found.checkpoint;
+    const std::string directory = hidden_directory(journal.data_directory) + "/pg_wal";
+    const std::string pg_waldump = journal.program_directory + "/pg_waldump";
+    std::string why = "no segment has " + to_string(at);
+    for (const WalFile &file : wal_files_in(directory)) {
+        const std::optional<Segment> segment = parse_segment(file.name, segment_bytes);
+        if (!segment || segment->number != raw(at.lsn) / segment_bytes || segment->timeline < at.timeline)
+            continue;
+        const os::Ran ran =
+            os::run({pg_waldump, "-p", directory, "-s", to_string(at.lsn), "-n", "1", file.name}, os::Echo::off);
+        if (const std::optional<Lsn> redo = parse_redo(ran.output); ran.status == 0 && redo)
+            return *redo;
+        why = os::last_lines(ran.output);
+    }
+    throw std::runtime_error("pg_waldump did not report where replay begins: " + why);
+}
+
+// A rewind that runs out of space leaves a server that is down. Much of what is copied replaces older files, but how
+// much is not known beforehand.
+void require_space_for_rewind(const RejoinJournal &journal, const std::string &output) {
+    constexpr std::uint64_t spare_mb = 64;
+    const std::optional<std::uint64_t> needed = parse_need_mb(output);
+    const std::uint64_t free = os::free_bytes(hidden_directory(journal.data_directory)) >> 20;
+    if (needed && free < *needed + spare_mb)
+        throw std::runtime_error("not enough disk space to rewind: " + std::to_string(*needed) +
+                                 " MB to be copied into \"" + journal.data_directory + "\", " + std::to_string(free) +
+                                 " MB free");
+}
+
+} // namespace pg_ha::rejoin
