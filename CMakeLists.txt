@@ -330,7 +330,8 @@ add_library(slow_flush MODULE test/slow_flush.cpp)
 add_library(wrong_clock MODULE test/wrong_clock.cpp)
 add_library(broken_host MODULE test/broken_host.cpp)
 add_library(crash_point MODULE test/crash_point.cpp)
-set_target_properties(slow_flush wrong_clock broken_host crash_point PROPERTIES PREFIX "")
+add_library(boot_id MODULE test/boot_id.cpp)
+set_target_properties(slow_flush wrong_clock broken_host crash_point boot_id PROPERTIES PREFIX "")
 add_executable(slow_link EXCLUDE_FROM_ALL test/slow_link.cpp) # of scripts/soak chaos and scripts/soak calm
 
 # Only so that scripts/compile-commands knows the server's sources; never built here.

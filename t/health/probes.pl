@@ -154,7 +154,7 @@ for my $name ($cluster->names) {
         "no probe is in the log of $name");
 }
 my ($host, $port) = ($cluster->host_of('london'), $cluster->node('london')->{port});
-$cluster->as_root(qw(ip netns exec), $cluster->namespace('london'), $^X, '-MIO::Socket::INET', '-e',
+$cluster->{root}->must_run(qw(ip netns exec), $cluster->namespace('london'), $^X, '-MIO::Socket::INET', '-e',
     'IO::Socket::INET->new($ARGV[0]) or die', "$host:$port");
 $cluster->wait_log('london', qr/connection received: host=\Q$host\E /, 'a client that imitates the probe is logged');
 done_testing();

@@ -35,13 +35,6 @@ sub unavailable {
 
 # ---- set-up ----
 
-sub as_root {
-    my ($self, @command) = @_;
-    my ($status, $out, $error) = $self->{root}->run(60, @command);
-    die "@command: $error\n" if $status != 0;
-    return $out;
-}
-
 # Where the test sees a server's file system.
 sub disk {
     my ($self, $name, $disk) = @_;
@@ -77,7 +70,7 @@ sub before_root_is_dropped {
     mkdir $self->tablespace_location or die "mkdir: $!\n";
     my %private = $self->private_directories;
     for my $name ($self->names) {
-        $self->as_root(qw(sh -ec), <<'END', $self->disk($name, $_), $disk_mb{$_}) for keys %disk_mb;
+        $self->{root}->must_run(qw(sh -ec), <<'END', $self->disk($name, $_), $disk_mb{$_}) for keys %disk_mb;
 truncate -s "$1M" "$0.img"
 mkfs.ext4 -q -m 0 -b 4096 -O ^has_journal -E nodiscard "$0.img"
 mkdir "$0"
@@ -86,9 +79,9 @@ rmdir "$0/lost+found"
 chown postgres: "$0"
 chmod 700 "$0"
 END
-        $self->as_root(qw(sh -ec), 'mkdir "$1"; cp -al "$0/." "$1" || cp -a --remove-destination "$0/." "$1"',
+        $self->{root}->must_run(qw(sh -ec), 'mkdir "$1"; cp -al "$0/." "$1" || cp -a --remove-destination "$0/." "$1"',
             $private{$_}, $self->private_copy($name, $_)) for qw(extension lib);
-        $self->as_root(qw(sh -ec), 'mkdir "$1"; cp -a "$0/C.utf8" "$1"; cp -a "$0/C.utf8" "$1/$2"',
+        $self->{root}->must_run(qw(sh -ec), 'mkdir "$1"; cp -a "$0/C.utf8" "$1"; cp -a "$0/C.utf8" "$1/$2"',
             $private{locale}, $self->private_copy($name, 'locale'), $locale);
     }
     return;
@@ -137,7 +130,7 @@ sub kill_all_nodes {
 # Leaves $left_kb free, or nothing.
 sub fill_disk {
     my ($self, $name, $disk, $left_kb) = @_;
-    $self->as_root(qw(sh -c), <<'END', $self->disk($name, $disk), $left_kb // 0);
+    $self->{root}->must_run(qw(sh -c), <<'END', $self->disk($name, $disk), $left_kb // 0);
 sync -f "$0"
 free=$(df -k --output=avail "$0" | tail -n 1)
 ballast=$0/pgsql_tmp.ballast
@@ -151,20 +144,20 @@ END
 
 sub free_disk {
     my ($self, $name, $disk) = @_;
-    return $self->as_root('rm', $self->disk($name, $disk) . '/pgsql_tmp.ballast');
+    return $self->{root}->must_run('rm', $self->disk($name, $disk) . '/pgsql_tmp.ballast');
 }
 
 # Every write waits, and its process cannot be killed. Reads continue.
 sub freeze_disk {
     my ($self, $name, $disk) = @_;
     $self->{frozen_disks}{ $self->disk($name, $disk) } = 1;
-    return $self->as_root(qw(fsfreeze --freeze), $self->disk($name, $disk));
+    return $self->{root}->must_run(qw(fsfreeze --freeze), $self->disk($name, $disk));
 }
 
 sub thaw_disk {
     my ($self, $name, $disk) = @_;
     delete $self->{frozen_disks}{ $self->disk($name, $disk) };
-    return $self->as_root(qw(fsfreeze --unfreeze), $self->disk($name, $disk));
+    return $self->{root}->must_run(qw(fsfreeze --unfreeze), $self->disk($name, $disk));
 }
 
 # $mode is 'ro' or 'rw'. Linux refuses 'ro' while a file is open for writing, so this suits an unused tablespace.
@@ -177,7 +170,7 @@ sub remount_disk {
 # What ext4 does after an I/O error: all writes fail, also to open files, for the rest of the test.
 sub abort_disk {
     my ($self, $name, $disk) = @_;
-    return $self->as_root(qw(mount -o), 'remount,abort', $self->disk($name, $disk));
+    return $self->{root}->must_run(qw(mount -o), 'remount,abort', $self->disk($name, $disk));
 }
 
 # ---- installed software ----
@@ -185,7 +178,7 @@ sub abort_disk {
 sub hide_file {
     my ($self, $name, $directory, $file) = @_;
     my $path = $self->private_copy($name, $directory) . "/$file";
-    $self->as_root('mv', $path, "$path-hidden");
+    $self->{root}->must_run('mv', $path, "$path-hidden");
     push @{ $self->{hidden}{$name} }, $path;
     return;
 }
@@ -197,7 +190,7 @@ sub hide_locale { return $_[0]->hide_file($_[1], 'locale', $locale); }
 # Undoes all three for this server.
 sub restore_files {
     my ($self, $name) = @_;
-    $self->as_root('mv', "$_-hidden", $_) for @{ delete $self->{hidden}{$name} // [] };
+    $self->{root}->must_run('mv', "$_-hidden", $_) for @{ delete $self->{hidden}{$name} // [] };
     return;
 }
 
@@ -208,7 +201,7 @@ sub restore_files {
 sub block_port {
     my ($self, $name) = @_;
     my $node = $self->node($name);
-    my $sockets = $self->as_root(qw(ip netns exec), $self->namespace($name), qw(ss -Htn state established),
+    my $sockets = $self->{root}->must_run(qw(ip netns exec), $self->namespace($name), qw(ss -Htn state established),
         "sport = :$node->{port}");
     my @kept = map { /(\S+):(\d+)\s*$/ ? [ 'from', $1, 'sport', $2, qw(lookup main) ] : () } split /\n/, $sockets;
     for my $rule (@kept, ['blackhole']) {

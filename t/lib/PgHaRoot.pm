@@ -93,6 +93,14 @@ sub run {
     return $self->ask('run', $limit, @command);
 }
 
+# Returns the output, or dies.
+sub must_run {
+    my ($self, @command) = @_;
+    my ($status, $out, $error) = $self->run(60, @command);
+    die "@command: $error\n" if $status != 0;
+    return $out;
+}
+
 # Process id.
 sub spawn {
     my ($self, $log, @command) = @_;

@@ -6,7 +6,8 @@
 // before. The watermark can: it is written before each acknowledgement leaves, and never exceeds flushed WAL.
 //
 // The file is not flushed, since that would double the cost of a commit. It is therefore exact after any crash of
-// PostgreSQL, and may be too low after a crash of the operating system, which the boot ID reveals.
+// PostgreSQL, and may be too low after a crash of the operating system, which the boot ID reveals. The exception is a
+// new forced failover: a member that forgot it would let a rewind discard its commits (I13).
 //
 // It lies in pg_wal, because commits wait for that disk anyway, and because it describes that WAL. A base backup
 // or a rewind brings other WAL and a backup_label, and the file is removed then.
@@ -43,7 +44,7 @@ uint32 read_boot() {
     return length > 0 ? crc32c(0, id, static_cast<size_t>(length)) : 0;
 }
 
-bool write_block(const Watermark &mark) {
+bool write_block(const Watermark &mark, bool flushes) {
     static int fd = -1;
     if (fd < 0) {
         fd = open(watermark_path, O_WRONLY | O_CREAT | O_CLOEXEC, pg_file_create_mode);
@@ -65,6 +66,8 @@ bool write_block(const Watermark &mark) {
     errno = ENOSPC; // of a short write
     if (pwrite(fd, &block, sizeof(block), 0) != sizeof(block))
         return false;
+    if (flushes)
+        return pg_fsync(fd) == 0 && fsync_fname_ext(XLOGDIR, true, false, LOG) == 0;
     if (const uint64 now = boot_now_ns(); now - shared->watermark_writeback_ns >= writeback_every_ns) {
         shared->watermark_writeback_ns = now;
         (void)sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WRITE); // starts the write and does not wait for it
@@ -74,8 +77,9 @@ bool write_block(const Watermark &mark) {
 
 // A failure does not stop commits: they are as durable as without the file.
 void write_watermark_file() {
-    const Watermark mark = wal_state().mark;
-    const bool written = write_block(mark);
+    const WalState before = wal_state();
+    const Watermark mark = before.mark;
+    const bool written = write_block(mark, mark.forced != before.stored.forced);
     if (!written && !shared->watermark_write_failed)
         ereport(LOG, (errcode_for_file_access(), errmsg("pg_ha: could not write file \"%s\": %m", watermark_path),
                       errdetail("After a restart, this server may not notice that its WAL is damaged.")));
