@@ -5,3 +5,32 @@
    earlier version: that overrides the user's choice, and pg_dump then omits the user's own grants on that object. */
 
 \echo Use "ALTER EXTENSION pg_ha UPDATE" to load this file. \quit
+
+CREATE FUNCTION ha_request_switchover(target text DEFAULT NULL) RETURNS text
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_request_switchover(text) IS
+    'On any member: asks the primary to switch over, without a login there; needs the right to call ha_switchover()';
+
+CREATE FUNCTION ha_report_damage(detail text) RETURNS void
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_report_damage(text) IS
+    'Gives this member the defect data_damaged, so that it is elected only as a last resort';
+CREATE FUNCTION ha_clear_damage() RETURNS boolean
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_clear_damage() IS 'Clears the defect data_damaged of this member; false if it had none';
+REVOKE ALL ON FUNCTION ha_report_damage(text), ha_clear_damage() FROM PUBLIC;
+
+CREATE FUNCTION ha_data_files(OUT tablespace oid, OUT database oid, OUT filenode oid, OUT blocks bigint)
+    RETURNS SETOF record AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_data_files() IS 'For pg_hactl verify: the files of all logged relations in all databases';
+CREATE FUNCTION ha_page_digests(tablespace oid, database oid, filenode oid, first_block bigint, blocks integer)
+    RETURNS bytea AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_page_digests(oid, oid, oid, bigint, integer) IS
+    'For pg_hactl verify: the LSN and a digest of each of these pages';
+CREATE FUNCTION ha_flush_wal() RETURNS pg_lsn
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_flush_wal() IS 'For pg_hactl verify, on the primary: flushes all WAL, and returns its end';
+
+/* Each of these checks the caller's privileges itself. */
+GRANT EXECUTE ON FUNCTION ha_request_switchover(text), ha_data_files(),
+    ha_page_digests(oid, oid, oid, bigint, integer), ha_flush_wal() TO PUBLIC;

@@ -118,6 +118,7 @@ int rename(const char *from, const char *to) noexcept {
 int unlink(const char *name) noexcept { return intercept<int>("unlink", "unlink", {.name = name}, name); }
 int fsync(int fd) { return intercept<int>("fsync", "fsync", {fd}, fd); }
 int fdatasync(int fd) { return intercept<int>("fdatasync", "fsync", {fd}, fd); }
+int syncfs(int fd) noexcept { return intercept<int>("syncfs", "fsync", {fd}, fd); }
 int posix_fallocate(int fd, off_t offset, off_t length) {
     return intercept<int>("posix_fallocate", "allocate", {fd}, fd, offset, length);
 }

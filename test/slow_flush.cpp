@@ -3,12 +3,18 @@
 // LD_PRELOAD for servers of a test.  While pg_wal, or pg_ha's state directory, has a file "held", the flush of a file there does
 // not end, as on a disk that hangs; while it has a file "asleep", not before somebody wakes the process.  A file "held_new"
 // holds fsync(), by which PostgreSQL flushes a new segment; commits use fdatasync().
+//
+// While the file that PG_HA_FLUSH_DELAY names exists, every flush of any file first waits for the number of milliseconds in it.
 #include <csignal>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <dlfcn.h>
+#include <fcntl.h>
 #include <initializer_list>
+#include <sched.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 static bool has(int fd, const char *file) {
@@ -31,13 +37,41 @@ static bool is_woken() {
     return latch && *latch && **latch != 0;
 }
 
+static int sleep_in_child(void *time) { return static_cast<int>(syscall(SYS_nanosleep, time, nullptr)); }
+
+// The kernel shows a process that waits for its vfork() child as it shows one that waits for a disk.
+static void delay() {
+    static const char *const path = std::getenv("PG_HA_FLUSH_DELAY");
+    const int file = path ? open(path, O_RDONLY) : -1;
+    if (file < 0)
+        return;
+    char text[16] = "";
+    const long ms = read(file, text, sizeof(text) - 1) > 0 ? std::atol(text) : 0;
+    close(file);
+    timespec time = {ms / 1000, ms % 1000 * 1000000};
+    alignas(16) char stack[16384];
+    sigset_t all, before;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    if (const pid_t child = clone(sleep_in_child, stack + sizeof(stack), CLONE_VM | CLONE_VFORK | CLONE_FILES, &time); child > 0)
+        waitpid(child, nullptr, __WCLONE);
+    pthread_sigmask(SIG_SETMASK, &before, nullptr);
+}
+
+extern "C" int syncfs(int fd) noexcept {
+    delay();
+    return static_cast<int>(syscall(SYS_syncfs, fd));
+}
+
 extern "C" int fdatasync(int fd) {
+    delay();
     while (has(fd, "held") || (has(fd, "asleep") && !is_woken()))
         usleep(1000);
     return static_cast<int>(syscall(SYS_fdatasync, fd));
 }
 
 extern "C" int fsync(int fd) {
+    delay();
     while (has(fd, "held_new"))
         usleep(1000);
     static auto *const next = reinterpret_cast<int (*)(int)>(dlsym(RTLD_NEXT, "fsync"));

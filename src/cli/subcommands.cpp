@@ -24,6 +24,7 @@ std::span<const Subcommand> subcommands() {
         {"status", COMMAND(status_command), "Show the health of the cluster and its members"},
         {"watch", COMMAND(watch_command), "Show the status repeatedly"},
         {"doctor", COMMAND(doctor_command), "Check this host and the cluster for problems"},
+        {"verify", COMMAND(verify_command), "Compare the data of each standby with the primary's"},
         {"events", COMMAND(events_command), "Show the event history of the members"},
         {"switchover", COMMAND(switchover_command), "Make a standby the primary, without data loss"},
         {"failover", COMMAND(failover_command), "Force a failover, which can lose data"},

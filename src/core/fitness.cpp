@@ -30,6 +30,8 @@ constexpr std::array rules = {
     Rule{Defect::postmaster_hangs, "postmaster_hangs", false, Candidacy::impossible},
     Rule{Defect::write_failed, "write_failed", false, Candidacy::last_resort},
     Rule{Defect::disk_hangs, "disk_hangs", true, Candidacy::impossible},
+    Rule{Defect::data_damaged, "data_damaged", true, Candidacy::last_resort},
+    Rule{Defect::logins_fail, "logins_fail", false, Candidacy::last_resort},
     Rule{Defect::limits_too_low, "limits_too_low", false, Candidacy::last_resort},
     Rule{Defect::wal_damaged, "wal_damaged", true, Candidacy::impossible},
     Rule{Defect::replay_stalled, "replay_stalled", false, Candidacy::last_resort},

@@ -30,6 +30,8 @@ enum class Defect : std::uint8_t {
     promotion_failed,
     replay_slow,
     replay_paused,
+    data_damaged,
+    logins_fail,
 };
 
 constexpr std::uint32_t bit_of(Defect defect) { return 1U << static_cast<unsigned>(defect); }
@@ -55,7 +57,8 @@ inline constexpr std::size_t connection_probes_max = 8;
 
 // What the server's probes have measured.
 struct Probes {
-    // postmaster_hangs, write_failed, disk_hangs, disk_full, missing_extension and missing_locale.
+    // postmaster_hangs, write_failed, disk_hangs, disk_full, missing_extension, missing_locale, data_damaged and
+    // logins_fail.
     std::vector<Finding> findings{};
 
     // To this member itself and to other data nodes. A member without a result yet is absent.
@@ -63,6 +66,9 @@ struct Probes {
 
     // The postmaster is running but cannot keep up with new connections, so a probe's timeout proves nothing.
     bool overloaded = false;
+
+    // How long the newest finished flush of WAL took, if it has ended lately and was slow enough to be measured.
+    Duration flush_time{0};
 };
 
 // What a standby has measured about its replay.

@@ -133,6 +133,9 @@ struct MemberReport {
     // Its connection probes of other members.
     std::vector<ConnectionProbe> connections{};
 
+    // Its slowest recent flush, if that was slow.
+    Duration flush_time{0};
+
     bool operator==(const MemberReport &) const = default;
 };
 

@@ -90,7 +90,7 @@ Outputs Node::step(const Event &event, Instant now) {
     Impl &n = *impl_;
     const Progress before(n.durable);
     n.now = std::max(now, n.now);
-    n.notice_save();
+    n.saves.notice_end(n.heartbeat_interval(), n.now);
     n.out.clear();
     if (!std::holds_alternative<PersistFailed>(event)) {
         n.know_members(); // of a record that is on disk
@@ -130,6 +130,7 @@ NodeId Node::successor(Instant now) const { return impl_->best_successor(now); }
 Status Node::status(Instant now) const { return impl_->status(now); }
 const DurableState &Node::durable() const { return impl_->durable; }
 Instance Node::instance() const { return impl_->instance; }
+Duration Node::heartbeat_interval() const { return impl_->heartbeat_interval(); }
 const Fitness &Node::fitness() const { return impl_->health.own; }
 std::vector<Doubted> Node::doubts(Instant now) const { return impl_->doubts(now); }
 Liveness Node::liveness(NodeId member, Instant now) const { return impl_->liveness(member, now); }
@@ -359,21 +360,13 @@ void Node::Impl::persist() {
     out.push_back(Persist{durable});
 }
 
-// Nothing reaches this node while it saves, so the next event tells how long that took at most.  Less than a heartbeat is no matter.
-void Node::Impl::notice_save() {
-    if (saves.begun == never)
-        return;
-    saves.took = now - saves.begun > heartbeat_interval() ? now - saves.begun : Duration{0};
-    saves.begun = never;
-}
-
 // So long after a round of heartbeats the regular save may begin.  Where a primary asked for a longer promise with that round, the answers
 // shall be here first: the lease counts from them.
 Duration Node::Impl::before_save() const { return acts() && configuration().lease_learned ? heartbeat_interval() / 2 : round_leaves; }
 
 // Nothing new to store, perhaps for weeks.  But a copy of the data directory is told from the real one only by
 // what was saved since it was made: two saves, as one of difference is what a crash may leave.  A busy disk may take
-// seconds, and nobody hears this node meanwhile.  So one at a time, and right after a round of heartbeats.
+// seconds, and this node decides nothing meanwhile.  So one at a time, and right after a round of heartbeats.
 void Node::Impl::resave() {
     saves.again_due = now + resave_interval;
     persist();
@@ -433,6 +426,9 @@ void Node::Impl::bootstrap(const Bootstrap &event) {
 
 void Node::Impl::sampled(const Sampled &seen) {
     local = seen.local;
+    saves.flush_time.add(seen.probes.flush_time, now);
+    if (campaign.ballot && !campaign.ballot->pre)
+        campaign.ballot->allow_for(slowest_flush(configuration(), peers.table, saves.flush_time.recent(now), now));
     judge_self(seen.probes, seen.replay);
     if (acts() && office->handover && !office->handover->needs)
         office->handover->needs = local.position.lsn; // the lease was over before: whatever was answered ends here

@@ -10,6 +10,7 @@
 #pragma once
 
 #include "event.hpp"
+#include "keepalive.hpp"
 #include "settings.hpp"
 #include "status.hpp"
 
@@ -32,6 +33,8 @@ public:
     Outputs start(Instant now);
     // now never runs backwards between calls.
     Outputs step(const Event &event, Instant now);
+    // For a wait for the disk that begins now.  writes_state: for the Persist of the last step.
+    Keepalive keepalive(bool writes_state, Instant now);
     // When a Tick is wanted; never if there is nothing to wait for.
     Instant next_deadline() const;
     // New settings from a reload.  Name and kind can't change.
@@ -47,6 +50,7 @@ public:
     // Who has won this term and is being promoted, if that is another member; null: nobody.
     const Member *winner() const;
     Instance instance() const;
+    Duration heartbeat_interval() const;
     const Fitness &fitness() const;
     // Of clusters too large for a whole Status of each node.
     std::vector<Doubted> doubts(Instant now) const;

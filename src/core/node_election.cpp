@@ -236,7 +236,7 @@ void Node::Impl::on_vote_request(NodeId candidate, const VoteRequest &request) {
     if (refusal != Refusal::none || request.pre) {
         answer_vote(candidate, request, refusal);
         if (refusal == Refusal::none && election.due != never) // let it try before standing oneself
-            election.due = std::max(election.due, now + 2 * stagger_on_evidence);
+            election.due = std::max(election.due, now + 2 * stagger_on_evidence + flushes_per_save * slowest_flush(configuration(), peers.table, Duration{0}, now));
         return;
     }
     if (acts()) // its lease has run out; nothing it acknowledges may come after the vote
@@ -296,6 +296,7 @@ void Node::Impl::ask_for_votes(Term term, Position at) {
     // Ever longer for voters whose disks are slow: that they are there, the pre-votes have just shown.
     const Duration patience = vote_wait() * (1 << std::min(election.ballots_lost / 2, 3u));
     campaign.ballot = Ballot{false, durable.term, {durable.self}, now + patience + jitter(vote_wait() / 2)};
+    campaign.ballot->began = now;
     trace("starts an election for term " + std::to_string(raw(durable.term)) + " at " + to_string(at));
     VoteRequest request{false, durable.term, at, promised.resigned, configuration().version, local.incomplete_to};
     for (const Member &member : configuration().members)
@@ -364,14 +365,16 @@ void Node::Impl::decide_vote() {
     follow_nobody();
     campaign.ballot.reset();
     campaign.relay.reset(); // WAL that the winner lacks would have to be rewound
-    election.relay_again_at = now + 2 * vote_wait();
+    const Duration flush = slowest_flush(configuration(), peers.table, saves.flush_time.recent(now), now);
+    const Instant winner_due = now + std::max(2 * vote_wait(), flushes_per_save * flush + vote_wait());
+    election.relay_again_at = winner_due;
     if (!planted(Bug::vote_not_stored))
         persist();
     answer_vote(vote.candidate, vote.request, Refusal::none);
-    election.winner_saves_until = saves.took > Duration{0} ? now + 2 * vote_wait() : long_ago;
+    election.winner_saves_until = saves.took > Duration{0} ? winner_due : long_ago;
     demotion.due = std::min(demotion.due, now + after_the_vote);
     // Leave the winner time to be counted and heard before standing oneself.
-    election.due = may_stand() ? now + vote_wait() * 2 + jitter(vote_wait()) : never;
+    election.due = may_stand() ? winner_due + jitter(vote_wait()) : never;
 }
 
 // ---- counting ------------------------------------------------------------------------------------------
@@ -403,7 +406,7 @@ void Node::Impl::on_vote_reply(const Message &message, const VoteReply &reply) {
         return;
     }
     const bool behind = reply.refusal == Refusal::position_behind, ahead = behind && reply.position > local.position;
-    const Member *voter = configuration().find(message.from);
+    const Member *voter = campaign.ballot->is_costly && can_still_win() ? nullptr : configuration().find(message.from); // to give way to
     if (ahead && voter && fetches_wal_of(*voter, reply.position))
         return lose_ballot(name_of(message.from) + " is ahead");
     if (ahead && order_stands(now) && election.ballots_lost > 0) { // at first it may be half a record, which recovery gives up

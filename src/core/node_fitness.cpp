@@ -4,6 +4,7 @@
 // failover, and gives up the primary's role when it serves no clients.
 #include "node_impl.hpp"
 #include "node_rejoin.hpp"
+#include "unusable_primary.hpp"
 
 namespace pg_ha {
 
@@ -154,7 +155,8 @@ Instant Node::Impl::defers_until() const {
 Duration Node::Impl::stall_timeout() const {
     if (votes_alone() || !best_fit_rival() || planted(Bug::verdict_ignored))
         return Promote{}.stall_timeout;
-    return promotion_stall_timeout * (1 << std::min(election.failures, stall_timeout_doublings_max));
+    return promotion_stall_timeout * (1 << std::min(election.failures, stall_timeout_doublings_max)) +
+           flushes_per_segment * saves.flush_time.recent(now);
 }
 
 // The winner still has much to replay, and a member without a backlog has come back, such as the old primary.
@@ -221,8 +223,20 @@ void Node::Impl::consider_stepping_down() {
     if (role != Role::primary || health.own.can_serve || now < office->stand_in.due || planted(Bug::verdict_ignored))
         return;
     const Duration unserved = now - std::max(health.unserved_since, office->since);
-    if (disk_timed_out() || (settings.unfit_timeout > Duration{0} && unserved >= settings.unfit_timeout))
-        hand_over_unasked("because this server " + health.own.detail);
+    if (!disk_timed_out() && (settings.unfit_timeout == Duration{0} || unserved < settings.unfit_timeout))
+        return;
+    hand_over_unasked("because this server " + health.own.detail);
+    if (office->handover || !health.own.has(Defect::logins_fail) || planted(Bug::unusable_primary_stays))
+        return;
+    std::map<NodeId, Fitness> reachable;
+    for (const Member &member : configuration().members)
+        if (member.voter && member.id != durable.self && answers(member.id) &&
+            (member.kind == MemberKind::witness || state_of(member.id).position_known))
+            reachable[member.id] = fitness_of(member.id);
+    if (!others_can_replace(configuration(), reachable))
+        return;
+    send_members(Resign{});
+    step_down("resigned because this server " + health.own.detail);
 }
 
 } // namespace pg_ha

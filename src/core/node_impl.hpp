@@ -72,8 +72,6 @@ struct Node::Impl : Decisions {
     void persist();
     void resave();
     void save_again();
-    // A new record does not have to be tried with each heartbeat on a disk that has just failed: none of them would be answered.
-    bool rests_from_saving() const { return saves.doubtful && now < saves.rests_until; }
     bool cannot_save(const Member &member, Instant at) const;
     void trace(const std::string &line);
     void note(const char *code, const std::string &text);
@@ -323,7 +321,6 @@ struct Node::Impl : Decisions {
     MemberReport own_report(bool with_links);
     void on_heartbeat_reply(const Message &message, const HeartbeatReply &reply);
     Duration before_save() const;
-    void notice_save();
     Term successors_term() const;
     void update_lease();
     void consider_promise();

@@ -5,6 +5,7 @@
 
 #include "clean_stop.hpp"
 #include "event.hpp"
+#include "flush_time.hpp"
 #include "gossip.hpp"
 #include "lease.hpp"
 #include "member_table.hpp"
@@ -111,6 +112,15 @@ struct Ballot {
     std::set<NodeId> blind{}; // who of them says nothing of its WAL
     std::string refusal{};    // the newest, for people
     bool passed_on = false;   // another that is ahead has been told to stand
+    Instant began = long_ago;
+
+    // Disks are slow, so another ballot would take long. This one continues while it can be won.
+    bool is_costly = false;
+
+    void allow_for(Duration flush) {
+        deadline = std::max(deadline, began + flushes_per_ballot * flush);
+        is_costly = is_costly || flush > Duration{0};
+    }
 };
 
 // This node fetches WAL from a voter that is ahead (node_relay.cpp).
@@ -258,6 +268,12 @@ struct Contact {
     std::set<NodeId> unheard; // a forced primary restarted: members that have sent no heartbeat yet
     std::map<NodeId, Member> applicants;
     std::set<NodeId> replaced; // by applicants of the same name
+
+    // Takes the reply of a voter that follows this primary. `asked` is the vote hold-off that the primary asks for.
+    void count(NodeId voter, const HeartbeatReply &reply, Duration asked, Instant last_without_promise, bool for_this_lease, Instant now);
+
+    // True if a majority has answered within a lease, or the election was that recent.
+    bool hears_majority(const Configuration &configuration, NodeId self, Instant round_sent, Instant elected, Duration lease, Instant now) const;
 };
 
 // What the standbys have of the primary's WAL, and whether their answers get through.
@@ -301,6 +317,12 @@ struct Saves {
     bool doubtful = false;     // one failed, and may be on disk all the same
     Instant rests_until = long_ago;
     Duration least_lease = Duration::max(); // of what failed saves may have left on disk: after a restart no promise is kept longer
+    FlushTime flush_time{};                 
+
+    void notice_end(Duration heartbeat_interval, Instant now);
+
+    // A new record does not have to be tried with each heartbeat on a disk that has just failed: none of them would be answered.
+    bool rests(Instant now) const { return doubtful && now < rests_until; }
 };
 
 } // namespace pg_ha

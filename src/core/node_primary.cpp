@@ -38,6 +38,7 @@ MemberReport Node::Impl::own_report(bool with_links) {
     if (settings.kind == MemberKind::data)
         report.fitness = health.own;
     report.connections = health.connections;
+    report.flush_time = saves.flush_time.recent(now);
     if (role == Role::primary)
         report.rejoins = copies.rejoins;
     if (with_links)
@@ -111,13 +112,8 @@ void Node::Impl::on_heartbeat_reply(const Message &message, const HeartbeatReply
         return; // it answers the process before this one, which has lost its lease
     if (office->handover && office->handover->successor == message.from && reply.sent >= office->handover->began)
         office->handover->answered = true;
-    contact.heard.answered(message.from, reply.sent);
-    contact.unasked.erase(message.from);
-    const bool stands = reply.sent > contact.promises_cut; // else that promise may have been cut short; a round of the same moment, too
     const bool for_this_lease = reply.promised || reply.config_version >= office->lease_since || planted(Bug::longer_lease_at_once);
-    const Duration missing = reply.promised && !planted(Bug::longer_lease_at_once) ? std::max(asked_promise() - *reply.promised, Duration{0}) : Duration{0};
-    if (stands && for_this_lease && (reply.sent > peers.last_without_promise || planted(Bug::lease_without_promise)))
-        contact.leases.answered(message.from, (planted(Bug::lease_from_receipt) ? now : reply.sent) - missing);
+    contact.count(message.from, reply, asked_promise(), peers.last_without_promise, for_this_lease, now);
     if (!contact.asks_promise) {
         consider_contact();
         if (contact.asks_promise)
@@ -134,8 +130,7 @@ void Node::Impl::on_heartbeat_reply(const Message &message, const HeartbeatReply
 // such promises: perhaps those who keep them could reach each other.  It leads on, and asks again as soon
 // as a majority answers (CheckQuorum, Raft thesis, 6.2).
 void Node::Impl::consider_contact() {
-    const Instant heard = contact.heard.until(configuration(), durable.self, peers.round_sent, lease());
-    contact.asks_promise = now < std::max(heard, office->since + lease());
+    contact.asks_promise = contact.hears_majority(configuration(), durable.self, peers.round_sent, office->since, lease(), now);
 }
 
 // Whoever was silent and speaks again was not dead.  A failover for that would have helped nobody.  Any voter may be the next primary; but in

@@ -216,7 +216,7 @@ void Node::Impl::consider_configuration(const Configuration &shown, Term shown_i
 // such a record, but no more when it has made the next.  A worker that has heard no primary yet cannot know which is the newest.
 bool Node::Impl::puts_off(const Configuration &shown) const {
     const bool outdated = promised.record == Version{} ? just_restarted() : shown.version < promised.record && now < promised.until;
-    return rests_from_saving() || (outdated && shown.lease < lease());
+    return saves.rests(now) || (outdated && shown.lease < lease());
 }
 
 void Node::Impl::adopt_configuration(const Configuration &next, bool store) {

@@ -30,24 +30,27 @@ void Node::Impl::look_for_hanging_streams() {
 }
 
 // Who streams on, who is lost to the sync set.  A primary that was not listening, because it had no lease or
-// stood still, knows nothing against anybody.
+// stood still, knows nothing against anybody.  Nor does one that fails every login.
 void Node::Impl::watch_streams() {
     const Duration patience = stream_patience();
-    if (office->lease_until <= now || now - copies.looked_at > patience / 2)
+    const Duration for_disk = flushes_per_segment * slowest_flush(configuration(), peers.table, saves.flush_time.recent(now), now);
+    const bool refuses_standbys = health.own.has(Defect::logins_fail) && !planted(Bug::unusable_primary_stays);
+    if (office->lease_until <= now || now - copies.looked_at > patience / 2 || refuses_standbys)
         copies.listening_since = now;
     copies.looked_at = now;
-    copies.own_wal.add(local.position.lsn, now, 2 * patience);
+    copies.own_wal.add(local.position.lsn, now, 2 * patience + for_disk);
     look_for_hanging_streams();
     std::erase_if(copies.streams, [&](const auto &entry) { return !configuration().find(entry.first); });
     for (const Member &member : configuration().members) {
         if (member.id == durable.self || member.kind != MemberKind::data)
             continue;
         StreamWatch &watch = copies.streams[member.id];
+        watch.allow(for_disk);
         if (const MemberTable::Row *row = peers.table.find(member.id); row && row->report.id != NodeId::none) {
             const LocalState &theirs = row->report.local;
             const bool follows = row->report.role == Role::standby && row->report.term == durable.term &&
                                  theirs.streaming && theirs.position.timeline == local.position.timeline;
-            const bool near = theirs.position.lsn >= copies.own_wal.at(row->news - patience / 2);
+            const bool near = theirs.position.lsn >= copies.own_wal.at(row->news - (patience + for_disk) / 2);
             const bool may_hang = copies.hung_at && contains(sync.in_effect.set, member.id); // commits for another zone wait for some of S only
             watch.report(follows, near, theirs.position.lsn, may_hang ? beyond_all : local.position.lsn, row->news, patience);
         }

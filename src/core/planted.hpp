@@ -47,6 +47,12 @@ enum class Bug : std::uint8_t {
     restarted_votes_at_once, // a restarted voter does not wait for promises that it may have made
     evidence_in_async,       // a dead connection voids promises in asynchronous mode too
     old_resignation_counts,  // a resignation counts although its primary has come back
+    // slow disks
+    silent_while_saving,      // a node sends no heartbeat while it writes its state file
+    unsaved_version_sent,     // ... it reports the configuration that it is still writing
+    saving_renews_unanswered, // ... a primary renews its lease without answers
+    saving_forgets_hold_off,  // ... a standby answers its primary, but does not extend its vote hold-off
+    flush_time_ignored,       // no timeout grows with the time of a flush
     // configuration
     lower_w_in_postgres_first, // PostgreSQL is loosened before the record
     rules_not_compared,        // commits go on while PostgreSQL waits for less than the record asks
@@ -77,6 +83,7 @@ enum class Bug : std::uint8_t {
     verdict_ignored,         // an unfit or slow member stands like any other, and an unfit primary stays
     wal_not_relayed,         // a fit standby does not fetch the WAL that an unfit one has
     unfit_successor_counted, // failover_possible counts a standby that cannot be promoted
+    unusable_primary_stays,  // a primary that fails every login keeps its role, and drops its standbys
     // identity
     by_hand_forgotten,       // with its state a server forgets that its WAL is that of a promotion by hand
     by_hand_unnoticed,       // a server that was promoted by hand, and has ended before it noted that, starts as who it was

@@ -33,7 +33,7 @@ void StreamWatch::report(bool streams, bool near, Lsn lsn, Lsn primary, Instant 
     streams_ = streams;
     lsn_ = lsn;
     if (well) {
-        if (lost_ || heard - well_ >= patience)
+        if (lost_ || heard - well_ >= patience + for_disk_)
             steady_since_ = heard;
         lost_ = false;
         well_ = std::max(well_, heard);
@@ -47,7 +47,8 @@ void StreamWatch::report(bool streams, bool near, Lsn lsn, Lsn primary, Instant 
 }
 
 bool StreamWatch::overdue(Instant since, Instant now, Duration patience) const {
-    return now - std::max(well_, since) >= patience;
+    const bool may_flush = streams_ && now - heard_ < patience;
+    return now - std::max(well_, since) >= patience + (may_flush ? for_disk_ : Duration{0});
 }
 
 // Who comes back, and hangs once more before it has stayed for long enough, has one loss and not two.
@@ -69,7 +70,7 @@ Duration StreamWatch::has_to_stay(Duration patience) const {
 }
 
 bool StreamWatch::steady(Instant now, Duration patience) const {
-    return !lost_ && steady_since_ != never && now - well_ < patience && now - steady_since_ >= has_to_stay(patience);
+    return !lost_ && steady_since_ != never && now - heard_ < patience && now - well_ < patience + for_disk_ && now - steady_since_ >= has_to_stay(patience);
 }
 
 } // namespace pg_ha

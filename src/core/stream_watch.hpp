@@ -32,6 +32,8 @@ private:
 
 class StreamWatch {
 public:
+    // The standby gets so much more time to advance, while it reports that it streams, because a disk is slow.
+    void allow(Duration for_disk) { for_disk_ = for_disk; }
     // A report, heard then.  `streams`: from this primary, on its timeline.  `near`: it has the newest WAL, but for that
     // of the last moment, so that commits which are made to wait for it do not wait long.
     void report(bool streams, bool near, Lsn lsn, Lsn primary, Instant heard, Duration patience);
@@ -51,6 +53,7 @@ private:
     Instant heard_ = long_ago;
     Instant well_ = long_ago;
     Instant steady_since_ = never;
+    Duration for_disk_{0};
     Duration stayed_{0}; // at the longest, since the last loss
     Lsn lsn_ = Lsn::none;
     bool streams_ = false;

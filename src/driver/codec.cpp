@@ -95,6 +95,14 @@ template <typename Wire> void put_outside(Wire &heartbeat) {
     out.set_resources_age_s(own.resources.age_s);
     for (const RequestDigest &digest : own.authorizations)
         out.add_authorizations(digest.data(), digest.size());
+    if (own.switchover) {
+        wire::RelayedSwitchover &switchover = *out.mutable_switchover();
+        switchover.set_id(own.switchover->id);
+        switchover.set_term(raw(own.switchover->term));
+        switchover.set_target(raw(own.switchover->target));
+        if (own.switchover->refusal)
+            switchover.set_refusal(*own.switchover->refusal);
+    }
     if (own.slots)
         for (const OuterSlot &slot : *own.slots) {
             out.add_slot_name(slot.name);
@@ -116,6 +124,11 @@ bool get(const wire::Outside &in, Outside &out) {
     for (const std::string &digest : in.authorizations())
         if (digest.size() == sizeof(RequestDigest) && out.authorizations.size() < authorizations_max)
             std::copy(digest.begin(), digest.end(), out.authorizations.emplace_back().begin());
+    if (const wire::RelayedSwitchover &switchover = in.switchover(); in.has_switchover()) {
+        out.switchover = {switchover.id(), static_cast<Term>(switchover.term()), static_cast<NodeId>(switchover.target())};
+        if (switchover.has_refusal())
+            out.switchover->refusal = switchover.refusal().substr(0, relayed_refusal_bytes_max);
+    }
     if (in.slots_known())
         out.slots.emplace(static_cast<std::size_t>(count));
     for (int i = 0; i < count && out.slots; ++i) {

@@ -287,6 +287,7 @@ void put(wire::MemberReport &out, const MemberReport &in) {
     out.set_two_zones(in.two_zones);
     out.set_cannot_save(in.cannot_save);
     out.set_may_lead(in.may_lead);
+    out.set_flush_ms(static_cast<std::uint32_t>(in.flush_time / std::chrono::milliseconds(1)));
     out.set_lost_timeline(raw(in.local.lost.timeline));
     out.set_lost_lsn(raw(in.local.lost.lsn));
     out.set_acknowledged_timeline(raw(in.local.evidence.acknowledged.timeline));
@@ -336,6 +337,7 @@ bool get(const wire::MemberReport &in, MemberReport &out) {
     out.sequence = in.sequence();
     out.term = static_cast<Term>(in.term());
     out.refutations = in.refutations();
+    out.flush_time = std::chrono::milliseconds(in.flush_ms());
     out.local.in_recovery = in.in_recovery();
     out.local.position_known = in.position_known();
     out.local.position = {static_cast<Timeline>(in.position_timeline()), static_cast<Lsn>(in.position_lsn())};

@@ -15,6 +15,20 @@ namespace pg_ha {
 
 inline constexpr std::size_t requirements_bytes_max = 2047;
 
+inline constexpr std::size_t relayed_refusal_bytes_max = 400;
+
+// A standby's request for a switchover, or the primary's answer (server/node/switchover_relay.hpp).
+struct RelayedSwitchover {
+    std::uint64_t id = 0;
+    Term term = Term::none;
+    NodeId target = NodeId::none;
+
+    // Only in the answer. Empty if the switchover has begun.
+    std::optional<std::string> refusal{};
+
+    bool operator==(const RelayedSwitchover &) const = default;
+};
+
 struct Outside {
     // All WAL before it is in the archive, by what this member's own archiver has done.  It writes, or was a primary
     // when it went down.  Timeline none: it says nothing.
@@ -29,6 +43,8 @@ struct Outside {
 
     // The requests that superusers have authorized on this member (server/session/requests.cpp).
     std::vector<RequestDigest> authorizations{};
+
+    std::optional<RelayedSwitchover> switchover{};
 
     bool operator==(const Outside &) const = default;
 };

@@ -6,6 +6,7 @@
 
 #include "core/event.hpp"
 #include "core/status.hpp"
+#include "disk_jobs.hpp"
 
 namespace pg_ha {
 
@@ -61,6 +62,7 @@ struct Ports {
     StateStore &store;
     Transport &transport;
     PostgresControl &postgres;
+    DiskJobs *disk = nullptr; // null: a job blocks the driver
 };
 
 } // namespace pg_ha

@@ -36,7 +36,8 @@ ReplayProgress ReplayMeter::observe(Lsn received, Lsn replayed, StartupActivity 
     const bool wants_to_replay =
         received > replayed && activity != StartupActivity::waits_for_wal && activity != StartupActivity::held;
     measure_rate(replayed, wants_to_replay, elapsed);
-    const bool stuck = activity == StartupActivity::stopped || (wants_to_replay && activity != StartupActivity::busy);
+    const bool works = activity == StartupActivity::busy || activity == StartupActivity::uses_disk;
+    const bool stuck = activity == StartupActivity::stopped || (wants_to_replay && !works);
     stalled_for_ = stuck && replayed == replayed_ ? stalled_for_ + elapsed : Duration{0};
     observed_ = now;
     received_ = received;

@@ -174,6 +174,14 @@ void Runtime::run_one() {
     impl_->flush_dirty();
 }
 
+void Runtime::run_one_for(Duration limit) {
+    impl_->flush_dirty();
+    impl_->io.run_one_for(limit);
+    impl_->flush_dirty();
+}
+
+bool Runtime::is_in_handler() const { return impl_->io.get_executor().running_in_this_thread(); }
+
 void Runtime::flush(Duration limit) {
     const auto deadline = SteadyClock::now() + std::chrono::duration_cast<SteadyClock::duration>(limit);
     for (;;) {

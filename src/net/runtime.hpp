@@ -74,6 +74,10 @@ public:
     void arm(Instant when, std::function<void()> expired);
     // Wait for and run at least one handler.
     void run_one();
+    // The same, but it returns after `limit` at the latest.
+    void run_one_for(Duration limit);
+    // True inside a callback, which must call none of the functions that run handlers.
+    bool is_in_handler() const;
     // Run ready handlers for at most `limit`, until all queued frames are handed to the kernel.
     void flush(Duration limit);
 

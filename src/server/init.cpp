@@ -18,6 +18,7 @@
 #include "stream/gate.hpp"
 #include "session/rewind_source.hpp"
 #include "shared/control_file.hpp"
+#include "shared/damage.hpp"
 #include "shared/drain.hpp"
 #include "shared/guc.hpp"
 #include "shared/planted_module.hpp"
@@ -178,6 +179,7 @@ void _PG_init(void) {
     promotion_guard_install();
     wal_check_install();
     probe_log_install();
+    damage_install();
     catalog_changes_install();
     replay_waits_install();
     config::install();

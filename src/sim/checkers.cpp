@@ -124,7 +124,7 @@ void Checkers::stands(Host &host, const DurableState &state) {
     const bool led = last != primaries_.end() ? last->second == state.self : before.configuration.recorded_by == state.self;
     if (before.configuration.paused && !led && !told_to_stand_.contains(state.self))
         world_.unsafe("L4: " + host.name + " begins term " + text(state.term) + " although elections are paused");
-    if (timeline_of(state.term) <= host.postgres.archive_seen())
+    if (timeline_of(state.term) <= host.disk.facts_at_decision().archive_seen)
         world_.unsafe("S9: " + host.name + " begins term " + text(state.term) +
                       ", whose timeline it can't archive: a copy has done that");
     std::size_t count = 0;
@@ -147,7 +147,7 @@ void Checkers::enters_sync_set(Host &host, const Stored &stored, const DurableSt
             return other.disk.state() && std::find(set.begin(), set.end(), other.disk.state()->self) != set.end();
         };
         if (&other != &host && in(now) && !in(before) && !other.postgres.streaming() &&
-            world_.now() - other.postgres.last_streamed > patience(world_.options) + world_.options.lease)
+            host.disk.facts_at_decision().at - other.postgres.last_streamed > patience(world_.options) + world_.options.lease)
             world_.violation(Outcome::stuck, "L2: " + host.name + " lets " + other.name +
                                                  " into the sync set, which does not stream");
     }
@@ -271,10 +271,10 @@ void Checkers::vote_sent(Host &host, const Stored &stored, const Message &messag
     const auto [vote, fresh] = votes_.try_emplace({reply.term, message.from}, message.to);
     if (!fresh && vote->second != message.to)
         world_.unsafe("S1: " + host.name + " votes twice in term " + text(reply.term));
-    const Position position = host.witness() ? Position{} : world_.wal.position(host.postgres.wal);
+    const Position position = host.witness() ? Position{} : host.disk.facts_at_decision().position;
     const DurableState *state = host.disk.usable();
     const bool may_say_nothing = reply.position == Position{} && (stored.configuration.fences.contains(host.name) || (state && state->by_hand != Timeline::none));
-    const bool claims_no_wal = reply.position.lsn == Lsn::none && (host.postgres.has_lost_wal() || host.postgres.rewinding());
+    const bool claims_no_wal = reply.position.lsn == Lsn::none && host.disk.facts_at_decision().lacks_wal;
     if (host.postgres.in_recovery && reply.position != position && !may_say_nothing && !claims_no_wal)
         world_.unsafe("S6: " + host.name + " reports " + to_string(reply.position) + " with its vote, but has " +
                       to_string(position));
@@ -595,7 +595,8 @@ void Checkers::waits(Host &host, Time longest) {
     if (longest > 0 && world_.copies.full_disks_keep_record(host))
         kept = world_.now();
     longest = std::min(longest, world_.now() - kept);
-    if (o.synchronous && o.min_sync_standbys == 0 && longest > waits_at_most(o))
+    const Time for_disks = world_.now() < world_.slow_disks_until ? 4 * flushes_per_segment * std::max(2 * o.lease, world_.slow_flush) : 0;
+    if (o.synchronous && o.min_sync_standbys == 0 && longest > waits_at_most(o) + for_disks)
         world_.violation(Outcome::stuck, "L2: a commit on " + host.name + " waits for " + std::to_string(longest / millisecond) +
                                              " ms although the lease runs");
 }

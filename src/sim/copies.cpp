@@ -29,7 +29,7 @@ Time Copies::patience() const {
 }
 
 bool Copies::runs(Host &host) const {
-    return host.powered && !host.blocked(Lane::worker) && host.disk.full_until <= world_.now() &&
+    return host.powered && !host.blocked(Lane::worker) && !host.saves() && host.disk.full_until <= world_.now() &&
            stalled_until_[static_cast<std::size_t>(host.index)] <= world_.now() && host.driver() &&
            host.impostor == NodeId::none && host.postgres.postmaster && !host.postgres.rewinding() &&
            host.postgres.position_known();

@@ -16,11 +16,26 @@ namespace pg_ha::sim {
 
 class Host;
 
-class Disk final : public StateStore {
+class Disk final : public StateStore, public DiskJobs {
 public:
     explicit Disk(Host &host) : host_(host) {}
 
     bool save(const DurableState &state) override;
+    std::optional<bool> start(Job job) override; // slow_disks.cpp
+    bool can_wait() const override { return false; }
+    std::optional<bool> wait(bool) override { return std::nullopt; }
+    bool run_job();
+
+    // What was true when the core decided what it does now: before a slow save that has just ended, or now.
+    struct Facts {
+        Time at = 0;
+        Position position;
+        Timeline archive_seen = Timeline::none;
+        bool lacks_wal = false;
+    };
+    Facts facts_at_decision() const;
+    void step_is_over() { job_has_ended_ = false; }
+
     void write(const DurableState &state); // with its echo, without any chance of failing
     const std::optional<DurableState> &state() const { return state_; }
     // What the server goes on with when it starts; nothing: under a new identity.
@@ -42,6 +57,12 @@ private:
     std::optional<DurableState> state_;
     std::optional<DurableState> before_; // the other slot
     std::vector<NodeId> lost_;
+    Facts facts_now() const;
+
+    Job job_;
+    Facts before_job_;
+    bool job_has_ended_ = false;
+    std::uint64_t jobs_ = 0;
 };
 
 } // namespace pg_ha::sim

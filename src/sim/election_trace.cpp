@@ -24,6 +24,7 @@ Options options_of_model(Options options) {
     options.zone = {};
     options.other_mode = -1;
     options.other_number = 0;
+    options.slow_flush = 0;
     return options;
 }
 

@@ -99,12 +99,15 @@ Time Host::wake_time() {
 }
 
 void Host::handle(const Event &event) {
+    while (std::holds_alternative<ShuttingDown>(event) && saves() && !in_step_) // as the worker does
+        finish_save();
     if (!driver_ || in_step_)
         return;
     in_step_ = true;
+    const bool postpones = saves();
     driver_->handle(event);
     in_step_ = false;
-    if (const Received *received = std::get_if<Received>(&event); received && !world.options.synchronous)
+    if (const Received *received = std::get_if<Received>(&event); received && !postpones && !world.options.synchronous)
         world.checkers.received(*this, received->message);
     after_step();
 }
@@ -122,7 +125,7 @@ void Host::after_step() {
         world.faults.restart_later(*this);
         return;
     }
-    if (driver_->durable().self != handshake_id_) { // a new identity: the server opens its links anew
+    if (driver_->durable().self != handshake_id_ && !saves()) { // a new identity: the server opens its links anew
         world.checkers.forgets(*this, handshake_id_);
         world.checkers.gives_up(*this, handshake_id_);
         handshake_id_ = driver_->durable().self;

@@ -116,6 +116,8 @@ public:
     // A message from the network; `done` gives the buffer back.
     template <class F> void receive(const Event *event, F done);
     void sample();
+    bool saves() const { return driver_ && driver_->is_waiting(); }
+    void finish_save();
     void doom(Doom how) { doom_ = std::max(doom_, how); }
     bool doomed() const { return doom_ != Doom::none; }
     Role role_seen = Role::passive; // from notes, for the trace

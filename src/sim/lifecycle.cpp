@@ -112,7 +112,7 @@ void Host::start_worker() {
     Calm calm(disk);
     begin_run(state, calm);
     begin(state);
-    driver_ = std::make_unique<Driver>(Ports{*this, disk, *this, control()}, settings(), state, control().sample().local,
+    driver_ = std::make_unique<Driver>(Ports{*this, disk, *this, control(), &disk}, settings(), state, control().sample().local,
                                        world.random.next());
     reads_only = settings().reads_only;
     world.trace(*this, "worker starts, incarnation " + std::to_string(raw(state.incarnation)));

@@ -193,7 +193,7 @@ bool Operators::knows_nobody(Host &host) {
 }
 
 bool Operators::usable(Host &host) const {
-    return host.powered && !host.restarting && host.driver() && !host.blocked(Lane::worker) && !host.postgres.rewinding();
+    return host.powered && !host.restarting && host.driver() && !host.blocked(Lane::worker) && !host.saves() && !host.postgres.rewinding();
 }
 
 void Operators::look(int index) {

@@ -279,6 +279,8 @@ Options draw_options(std::uint64_t seed) {
     if (o.hosts - o.witnesses > 1 && fences.chance(0.2))
         o.fences_every = fences.magnitude(o.lease, 8 * o.lease);
     o.keeps_role = seed >= first_seed_that_keeps_role && seed % 100 >= 70;
+    if (Random disks(seed ^ 0x3C6EF372FE94F82Bull); has_slow_disks(seed))
+        o.slow_flush = disks.magnitude(100 * millisecond, 2 * second);
     return o;
 }
 
@@ -307,6 +309,8 @@ std::string describe(const Options &o) {
             text += " n" + std::to_string(i + 1) + (o.reads_only[static_cast<std::size_t>(i)] ? " only reads," : " only stands in,");
     if (o.zone[0] != 0)
         text += " zones " + std::string(o.zone.data(), static_cast<std::size_t>(o.hosts)) + ",";
+    if (o.slow_flush > 0)
+        text += " slow disks,";
     if (o.keeps_role)
         text += " primaries keep their role,";
     if (o.commands_every > 0) {

@@ -137,6 +137,7 @@ struct Options {
     double save_fails = 0;
     double save_crashes = 0; // the process dies in the middle of a save
     double save_stalls = 0;
+    Time slow_flush = 0; // of every flush at the end of the seed; with it, some saves take several leases before
 
     int sessions = 2;
     Time think = 20 * millisecond;
@@ -152,6 +153,9 @@ struct Options {
 
 // Of each hundred seeds from here on, the last 30 have Options::keeps_role. No earlier regression seed is among them.
 inline constexpr std::uint64_t first_seed_that_keeps_role = 6500070;
+
+// These have Options::slow_flush: all seeds of the eighth million, and 46 of each thousand elsewhere. No earlier regression seed is among them.
+constexpr bool has_slow_disks(std::uint64_t seed) { return seed / 1000000 == 7 || (seed % 1000 >= 753 && seed % 1000 < 799); }
 
 Options draw_options(std::uint64_t seed);
 std::string describe(const Options &options);

@@ -221,7 +221,7 @@ void Postgres::begin_promotion(const Promote &order) {
     const Options &o = world().options;
     promotion_needs_ = order.replay_to;
     const Time archive_wait = order.consult_archive ? std::clamp<Time>(world().archive_hangs_until - world().now(), 0, o.lease) : 0;
-    const Time takes = o.promote / 2 + world().random.exponential(o.promote / 2) + archive_wait;
+    const Time takes = o.promote / 2 + world().random.exponential(o.promote / 2) + archive_wait + world().promotion_flushes();
     world().on(host_, Lane::server, takes, [this, term] { finish_promotion(term); });
 }
 

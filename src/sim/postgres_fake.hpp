@@ -131,6 +131,10 @@ public:
     void upstream_closed(int up, std::uint32_t connection);
 
 private:
+    Time receiver_flush_time(); // slow_disks.cpp
+    Time receiver_flush_begins_ = 0;
+    Time receiver_flush_ends_ = 0;
+
     struct Receiver {
         bool gate = false;
         bool connected = false;

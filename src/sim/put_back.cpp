@@ -54,7 +54,7 @@ void Faults::put_back(Fault fault, Host &host) {
 // With its memory only while it is a standby: what a primary's sessions and walsenders remember the fakes cannot copy.
 Faults::Copy Faults::copy_of(Fault fault, Host &host) const {
     Copy copy{*host.disk.usable(), host.postgres.echo, host.postgres.wal, host.postgres.saved_rule, host.postgres.wrote_last, host.postgres.files};
-    if (fault == Fault::memory_put_back && host.postgres.idle()) {
+    if (fault == Fault::memory_put_back && host.postgres.idle() && !host.saves()) {
         copy.memory = std::make_shared<Driver>(*host.driver());
         copy.reported = host.reported;
     }

@@ -252,8 +252,10 @@ void World::liveness_phase() {
         checkers.statistics.liveness_skipped++;
         return;
     }
+    if (options.slow_flush > 0) // a ballot allows for the slowest save
+        standbys_wait_until_ = now() + 40 * options.lease;
     if (role_was_kept) // a standby that was frozen may have got the resignation only now
-        standbys_wait_until_ = now() + wait_for_restart;
+        standbys_wait_until_ = std::max(standbys_wait_until_, now() + wait_for_restart);
     if (!heal_core() || !settles_within(leases_until_writable * options.lease, false) ||
         !settles_within(leases_until_whole * options.lease, true))
         return;
@@ -272,6 +274,8 @@ void World::liveness_phase() {
         violation(Outcome::stuck, "L4: the primary changes although nothing happens");
     else if (const std::string why = obstacle(true); !why.empty())
         violation(Outcome::stuck, "L7: a whole cluster falls apart by itself: " + why);
+    else if (options.slow_flush > 0)
+        check_slow_disks();
     else if (!events_) // the model has no WAL relay
         check_prediction();
 }

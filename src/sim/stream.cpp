@@ -271,7 +271,7 @@ void Postgres::arrived(Chunk chunk) {
         return;
     }
     receiver_.held_since = 0;
-    const Time disk = world().flush_time();
+    const Time disk = receiver_flush_time();
     world().copies.gets_further(host_, disk, chunk.wire);
     world().on(host_, Lane::server, disk, [this, chunk] { flushed(chunk); });
     world().on(world().host(chunk.upstream), Lane::server, 0, [&w = world(), chunk] {

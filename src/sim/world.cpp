@@ -26,7 +26,7 @@ Time World::flush_time() {
     Time t = options.flush / 2 + random.below(options.flush);
     if (now() < flush_stalls_until)
         t += random.exponential(options.lease / 10);
-    return t;
+    return t + slow_flush;
 }
 
 // ---- verdict and loop ----------------------------------------------------------------------------------

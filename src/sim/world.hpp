@@ -17,6 +17,8 @@
 #include "scheduler.hpp"
 #include "wal.hpp"
 
+#include "core/flush_time.hpp"
+
 #include <memory>
 #include <string>
 #include <vector>
@@ -73,6 +75,8 @@ public:
     bool role_was_kept = false; // a primary has asked the standbys to wait for its restart
     Time flush_stalls_until = 0;
     Time save_takes = 0;
+    Time slow_flush = 0;       // each flush takes so long
+    Time slow_disks_until = 0; // members may allow for slow disks until then
     Time archive_hangs_until = 0;
     std::uint64_t archive_bad_from = 0;           // the archived segment with this LSN is damaged; 0: none is
     Timeline archived_by_copies = Timeline::none; // the newest; see Faults::restore_copy
@@ -91,6 +95,7 @@ public:
         scheduler.add(now() + delay, host.index, lane, host.epoch(lane), f);
     }
     Time flush_time();
+    Time promotion_flushes() const;
 
     // -- verdict
     void violation(Outcome outcome, const std::string &text);
@@ -116,6 +121,7 @@ private:
     void dispatch(Scheduler::Slot slot);
     void liveness_phase();
     void check_prediction(); // gray.cpp
+    void check_slow_disks(); // slow_disks.cpp
     void demand_no_standbys();
     bool settles_within(Time limit, bool wholly);
     std::string obstacle(bool wholly);

@@ -151,7 +151,7 @@ Witness::Witness(WitnessSettings settings)
     } catch (const std::system_error &error) {
         fail_to_listen(error, settings_);
     }
-    driver_.emplace(Ports{runtime_, file_, runtime_, postgres_}, core_settings(settings_, credentials_.secret.cluster), state_, LocalState{},
+    driver_.emplace(Ports{runtime_, file_, runtime_, postgres_, &disk_}, core_settings(settings_, credentials_.secret.cluster), state_, LocalState{},
                     make_secret().cluster.high);
     driver_->start();
 }
@@ -212,6 +212,7 @@ void Witness::run() {
 void Witness::wait_once() {
     runtime_.arm(driver_->next_deadline(), [] {}); // to wake is all: run() looks what is due
     runtime_.run_one();
+    driver_->wait_for_disk();
 }
 
 // Another identity, because the primary has voided the old one: greet everybody anew.

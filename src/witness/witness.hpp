@@ -14,6 +14,7 @@
 #include "driver/no_postgres.hpp"
 #include "driver/state_file.hpp"
 #include "net/credential_keeper.hpp"
+#include "net/disk_thread.hpp"
 #include "net/runtime.hpp"
 
 #include <mutex>
@@ -51,6 +52,7 @@ private:
     DurableState state_;
     NoPostgres postgres_;
     Runtime runtime_;
+    DiskThread disk_{runtime_};
     std::optional<Driver> driver_;
     NodeId opened_as_ = NodeId::none;
 

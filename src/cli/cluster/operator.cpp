@@ -89,9 +89,9 @@ std::optional<Successor> wait_for_successor(Cluster cluster, const std::vector<A
 std::optional<std::string> null_if_empty(const std::string &text) { return text.empty() ? std::nullopt : std::optional(text); }
 
 // True: it has handed over; false: no answer came, for the server may have become a standby before that had left.
-bool ask_to_hand_over(Cluster &cluster, Connection &primary, const std::string &to) {
+bool ask_to_hand_over(Cluster &cluster, Connection &member, const char *operation, const std::string &to) {
     try {
-        cluster.call(primary, "switchover", {null_if_empty(to)});
+        cluster.call(member, operation, {null_if_empty(to)});
         return true;
     } catch (const Failure &failure) {
         if (failure.status() != exit_unreachable)
@@ -245,15 +245,41 @@ int set(Cluster &cluster, Connection &primary, const std::string &assignment) {
     return call(cluster, primary, "set", {assignment.substr(0, sign), assignment.substr(sign + 1)});
 }
 
+// A standby that passes a switchover request on, where the primary accepts no login.  Its `name` is the primary's.
+std::optional<Connection> standby_that_relays(Cluster &cluster) {
+    std::optional<Connection> found;
+    cluster.visit([&found](Connection &server) {
+        const auto primary = server.session.try_ask("SELECT name FROM " + server.schema + "ha_members WHERE role = 'primary' AND is_primary"
+                                                    " AND liveness = 'alive' AND NOT is_self AND pg_catalog.to_regproc($1) IS NOT NULL",
+                                                    {server.schema + "ha_request_switchover"});
+        if (primary && primary->rows() == 1 && !server.needs_authorization)
+            found.emplace(std::move(server)).name = primary->text(0, "name");
+        return found.has_value();
+    });
+    return found;
+}
+
 } // namespace
 
 void switch_over(Cluster &cluster, const std::string &to) {
-    Connection primary = cluster.primary();
-    const std::vector<Address> servers = live_servers(primary);
-    request_checkpoint(cluster, primary);
-    const Successor before{primary.name, term_of(primary.session, primary.schema)};
+    std::optional<Connection> asked;
+    bool relays = false;
+    try {
+        asked.emplace(cluster.primary());
+    } catch (const Failure &failure) {
+        std::optional<Connection> standby = failure.status() == exit_no_primary ? standby_that_relays(cluster) : std::nullopt;
+        if (!standby)
+            throw;
+        std::cerr << "could not log in to " << standby->name << ", so a standby passes the request on\n";
+        asked.emplace(std::move(*standby));
+        relays = true;
+    }
+    const std::vector<Address> servers = live_servers(*asked);
+    if (!relays)
+        request_checkpoint(cluster, *asked);
+    const Successor before{asked->name, term_of(asked->session, asked->schema)};
     const auto begun = Clock::now();
-    const bool answered = ask_to_hand_over(cluster, primary, to);
+    const bool answered = ask_to_hand_over(cluster, *asked, relays ? "request_switchover" : "switchover", to);
     const auto after = wait_for_successor(cluster, servers, before, begun + successor_within);
     const std::chrono::duration<double> took = Clock::now() - begun;
     if (!after)

@@ -5,6 +5,7 @@
 #include "checks.hpp"
 
 #include "shared/compat.hpp"
+#include "shared/health.hpp"
 #include "shared/shmem.hpp"
 
 extern "C" {
@@ -66,13 +67,8 @@ double commit_wait(HealthRow *row) {
 
 double wal_stall(HealthRow *row) {
     static Standstill flush;
-    bool waits = false;
-    each_process([&waits](const volatile PGPROC *process) {
-        const uint32 event = process->wait_event_info;
-        const bool new_segment = event == WAIT_EVENT_WAL_INIT_SYNC || event == WAIT_EVENT_WAL_INIT_WRITE;
-        waits = waits || (runs(process) && (event == WAIT_EVENT_WAL_SYNC || event == WAIT_EVENT_WAL_WRITE || new_segment));
-    });
-    const double value = flush.seconds(waits, RecoveryInProgress() ? GetWalRcvFlushRecPtr(nullptr, nullptr) : GetFlushRecPtr(nullptr));
+    const uint64 current = wal_flush_in_progress();
+    const double value = flush.seconds(current != 0, current);
     if (value >= 3)
         snprintf(row->problem, sizeof(row->problem), "the disk of pg_wal has not answered for %.0f s", value);
     return value;

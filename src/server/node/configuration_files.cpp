@@ -35,12 +35,17 @@ CachedFile::CachedFile(std::string path) : path_(std::move(path)) {
     std::getline(file, text_, '\0');
 }
 
-void CachedFile::store(const std::string &text, Instant now) {
+void CachedFile::store(const std::string &text, Driver &driver, Instant now) {
     if (text == text_ && (!unwritten_ || now < retry_due_))
         return;
     text_ = text;
-    const Fd file(create_durably(path_, text_));
-    unwritten_ = file.get() < 0 || fchmod(file.get(), pg_file_create_mode) != 0;
+    int error = 0;
+    unwritten_ = !driver.run_disk_job([this, &error] {
+        const Fd file(create_durably(path_, text_));
+        error = file.get() < 0 || fchmod(file.get(), pg_file_create_mode) != 0 ? errno : 0;
+        return error == 0;
+    });
+    errno = error;
     retry_due_ = now + write_retry_interval;
     if (unwritten_)
         ereport(LOG, (errmsg("pg_ha: could not write file \"%s\": %m", path_.c_str())));
@@ -53,7 +58,7 @@ std::string ConfigurationFiles::update(Driver &driver, const Settings &settings,
     const Configuration &configuration = driver.durable().configuration;
     if (configuration.members.empty()) // not admitted yet
         return "";
-    members_.store(members_file_text(configuration), now);
+    members_.store(members_file_text(configuration), driver, now);
     return follow_lease_setting(driver, settings, now);
 }
 
@@ -70,7 +75,7 @@ std::string ConfigurationFiles::follow_lease_setting(Driver &driver, const Setti
         // The default, auto, also matches the fixed 2 s of a cluster that release 1.0 created.
         const bool matches =
             own == cluster || (settings.lease_learned && settings.lease_duration == configuration.lease);
-        lease_.store(matches ? both_lines : "", now);
+        lease_.store(matches ? both_lines : "", driver, now);
     }
     if (now < lease_retry_due_)
         return "";

@@ -15,7 +15,7 @@ class CachedFile {
 public:
     explicit CachedFile(std::string path);
     const std::string &text() const { return text_; }
-    void store(const std::string &text, Instant now);
+    void store(const std::string &text, Driver &driver, Instant now);
 
 private:
     std::string path_;

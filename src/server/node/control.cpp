@@ -123,8 +123,9 @@ void ServerControl::rejoin(const Rejoin &rejoin) {
 
 // ereport below ERROR returns.
 void ServerControl::note(const Note &note) {
-    ereport(LOG, (errmsg("pg_ha: %s to %s in term %u at %s: %s", to_string(note.from), to_string(note.to),
-                         raw(note.term), to_string(note.position).c_str(), note.reason.c_str())));
+    const char *prefix = std::string_view(note.code) == "problem_over" ? "no longer a problem: " : ""; // its text is a check's name
+    ereport(LOG, (errmsg("pg_ha: %s to %s in term %u at %s: %s%s", to_string(note.from), to_string(note.to),
+                         raw(note.term), to_string(note.position).c_str(), prefix, note.reason.c_str())));
     const EventRow row = event_row(note);
     write_event(&row);
     if (std::string_view(note.code) == "primary_lost") {

@@ -150,7 +150,8 @@ void NodeWorker::start_membership() {
     m.opened_as = state.self;
     note_certificate(m.credentials);
     update_router_key_file(m.credentials.secret);
-    m.driver.emplace(Ports{runtime_, m.file, runtime_, m.control}, m.settings, state, m.control.sample().local,
+    m.disk.emplace(runtime_, [this] { return postmaster_died_ || quit_requested(); });
+    m.driver.emplace(Ports{runtime_, m.file, runtime_, m.control, &*m.disk}, m.settings, state, m.control.sample().local,
                      strong_random());
     m.driver->start();
     if (!bootstrap_)

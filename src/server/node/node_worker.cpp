@@ -5,7 +5,7 @@
 // everything else happens in work(), between them.
 //
 // Before the server is a member the worker waits without opening a port and says in the status what
-// it waits for.  Nothing here may block but the vote's fdatasync.
+// it waits for.  Nothing here may block; a wait for the disk goes through the driver.
 //
 // Whatever goes wrong, the worker fences first: the lease is set to zero and the gate shut, then it
 // exits with status 1 and the postmaster starts it again.  Never by a signal or another status,
@@ -21,6 +21,7 @@
 #include "shared/drain.hpp"
 #include "shared/guc.hpp"
 #include "shared/sessions.hpp"
+#include "shared/wal_files.hpp"
 #include "process.hpp"
 #include "quick_stop.hpp"
 #include "removal.hpp"
@@ -184,6 +185,8 @@ void NodeWorker::wait_once() {
     if (!MyLatch->is_set)
         runtime_.run_one();
     announce_sleep(false);
+    if (driver())
+        driver()->wait_for_disk();
     if (MyLatch->is_set) {
         ResetLatch(MyLatch);
         woken_ = true;
@@ -211,6 +214,7 @@ void NodeWorker::work() {
     if (ticks) {
         node.tick(); // samples as well
         hand_over_if_useless();
+        membership_->switchovers.update(node, now);
         look_for_missing_wal();
         if (const std::string kept = bootstrap_ ? "" : membership_->files.update(node, membership_->settings, now); !kept.empty())
             membership_->control.note(note_now("setting", kept));

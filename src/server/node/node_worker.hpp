@@ -10,9 +10,11 @@
 #include "desk.hpp"
 #include "identity.hpp"
 #include "net/credential_keeper.hpp"
+#include "net/disk_thread.hpp"
 #include "net/runtime.hpp"
 #include "shared/drain.hpp"
 #include "shared/wake_sources.hpp"
+#include "switchover_relay.hpp"
 
 #include "shared/shmem.hpp"
 
@@ -42,6 +44,8 @@ private:
         ServerControl control;
         ClusterWatch watch;
         ConfigurationFiles files;
+        SwitchoverRelay switchovers;
+        std::optional<DiskThread> disk;
         std::optional<Driver> driver;
         std::string peers;               // pg_ha.peers as the network knows it
         NodeId opened_as = NodeId::none; // the identity it shows there

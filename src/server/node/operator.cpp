@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // What operators ask (src/server/session/orders.hpp), in the node worker: the core decides whether it can be done, and
-// carries it out.  Each order is answered at once; whoever gave it waits for the outcome by itself.  ha_bootstrap() is the
+// carries it out.  Each order is answered at once, or when the primary has answered; whoever gave it waits for the outcome by itself.  ha_bootstrap() is the
 // subject of node_startup.cpp.
 #include "node_worker.hpp"
 
@@ -62,6 +62,9 @@ void NodeWorker::answer_operator() {
                      [&](const mailbox::Failover &failover) { answer_failover(request, failover.accepts_loss); },
                      [&](const mailbox::Stand &) { answer(request, StandByOrder{}); },
                      [&](const mailbox::Switchover &to) { with_member(to.target, [&](NodeId id) { answer(request, Switchover{id}); }); },
+                     [&](const mailbox::RelayedSwitchover &to) {
+                         with_member(to.target, [&](NodeId id) { membership_->switchovers.ask(request, id, *driver(), runtime_.now()); });
+                     },
                      [&](const mailbox::Successor &to) { with_member(to.target, [&](NodeId id) { answer_successor(request, id); }); },
                      [&](const mailbox::Pause &pause) { answer(request, SetPaused{pause.paused}); },
                      [&](const mailbox::Removal &of) { with_member(of.member, [&](NodeId id) { answer(request, RemoveMember{id}); }); },

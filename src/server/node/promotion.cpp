@@ -41,7 +41,7 @@ namespace pg_ha {
 
 namespace {
 
-constexpr Duration give_up_after = std::chrono::seconds(60);   // without progress of replay, however busy recovery is
+constexpr Duration give_up_after = std::chrono::seconds(60);   // without progress of replay or the disk, however busy recovery is
 constexpr Duration archive_timeout = std::chrono::seconds(10); // without progress of replay
 constexpr Duration signal_every = std::chrono::milliseconds(50);
 constexpr Duration patience_with_queries = std::chrono::milliseconds(250);
@@ -58,7 +58,6 @@ std::string history_path(std::uint32_t timeline) {
     return name;
 }
 
-// Durable with its directory.
 std::string create_empty(const std::string &path, int flags) {
     const int fd = open(path.c_str(), O_WRONLY | O_CREAT | flags, pg_file_create_mode);
     if (fd < 0)
@@ -67,27 +66,16 @@ std::string create_empty(const std::string &path, int flags) {
     return "";
 }
 
-std::string sync_directory(const char *path) {
-    const int fd = open(path, O_RDONLY | O_DIRECTORY);
-    if (fd < 0)
-        return failed(std::string("could not open ") + path);
-    const bool synced = fsync(fd) == 0;
-    close(fd);
-    return synced ? "" : failed(std::string("could not fsync ") + path);
-}
-
+// PostgreSQL flushes pg_wal when it creates the first segment of the timeline, before its history file.
 std::string write_placeholders(Term term, Timeline replayed) {
     if (access(history_path(raw(term)).c_str(), F_OK) == 0)
         return "timeline " + std::to_string(raw(term)) + " exists already";
     if (raw(term) - raw(replayed) > placeholders_max)
         return "term " + std::to_string(raw(term)) + " is too far ahead of timeline " + std::to_string(raw(replayed));
-    bool any = false;
-    for (std::uint32_t timeline = raw(replayed) + 1; timeline < raw(term); timeline++) {
+    for (std::uint32_t timeline = raw(replayed) + 1; timeline < raw(term); timeline++)
         if (const std::string error = create_empty(history_path(timeline), O_EXCL); !error.empty())
             return error;
-        any = true;
-    }
-    return any ? sync_directory(XLOGDIR) : "";
+    return "";
 }
 
 // All that runs here, as recovery itself does with what is in its way for longer than max_standby_streaming_delay.  Who is
@@ -215,7 +203,10 @@ Promotion::Outcome Promotion::poll(Instant now) {
         return Outcome::done;
     }
     look_at_replay(now);
-    if (startup_activity(now) == StartupActivity::busy)
+    const StartupActivity activity = startup_activity(now);
+    if (activity == StartupActivity::uses_disk)
+        progress_at_ = now;
+    if (activity == StartupActivity::busy || activity == StartupActivity::uses_disk)
         active_at_ = now;
     if (now - active_at_ >= order_.stall_timeout || now - progress_at_ >= give_up_after) {
         unlink(PROMOTE_SIGNAL_FILE);

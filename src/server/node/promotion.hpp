@@ -39,7 +39,7 @@ private:
     Lsn replayed_ = Lsn::none; // so far, and since when no further
     Instant replayed_at_{};
     Instant progress_at_{};
-    Instant active_at_{};          // replay advanced, or recovery used the CPU
+    Instant active_at_{};          // replay advanced, or recovery used the CPU or the disk
     Instant ending_since_ = never; // queries that are in the way
 };
 

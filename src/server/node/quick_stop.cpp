@@ -12,6 +12,7 @@
 #include "shared/backend.hpp"
 #include "shared/shmem.hpp"
 #include "shared/wake_sources.hpp"
+#include "shared/wal_files.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -88,14 +89,6 @@ uint64 sum_of_received() {
 bool server_still_runs() { return !quit_requested() && PostmasterIsAlive(); }
 
 } // namespace
-
-// The insert position is where the next record begins, which may be behind a page header.
-std::uint64_t end_of_last_record() {
-    const XLogRecPtr next = GetXLogInsertRecPtr();
-    if (XLogSegmentOffset(next, wal_segment_size) == SizeOfXLogLongPHD)
-        return next - SizeOfXLogLongPHD;
-    return next % XLOG_BLCKSZ == SizeOfXLogShortPHD ? next - SizeOfXLogShortPHD : next;
-}
 
 void stop_without_checkpoint() {
     ereport(LOG, (errmsg("pg_ha: skipping the shutdown checkpoint, so that another server can take over at once"),

@@ -14,6 +14,7 @@
 #include "driver/rejoin_journal.hpp"
 #include "identity.hpp"
 #include "machine.hpp"
+#include "net/disk_thread.hpp"
 #include "shared/child.hpp"
 #include "shared/entry.hpp"
 #include "shared/guc.hpp"
@@ -82,13 +83,15 @@ void vote_during_rejoin() {
     runtime.open(make_net_options(credentials, settings, state.self));
     if (!begin_run(state, file))
         throw std::runtime_error("could not write the state file");
-    driver.emplace(Ports{runtime, file, runtime, postgres}, settings, state, local, strong_random());
+    DiskThread disk(runtime);
+    driver.emplace(Ports{runtime, file, runtime, postgres, &disk}, settings, state, local, strong_random());
     driver->start();
     while (driver->durable().self == journal.self) {
         if (driver->next_deadline() <= runtime.now())
             driver->tick();
         runtime.arm(driver->next_deadline(), [] {});
         runtime.run_one();
+        driver->wait_for_disk();
     }
 }
 

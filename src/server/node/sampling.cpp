@@ -81,6 +81,7 @@ void publish_outside(const Prober &prober) {
         for (int i = 0; i < table.count; i++)
             seen.slots->push_back({table.rows[i].name, static_cast<Lsn>(table.rows[i].lsn)});
     }
+    seen.switchover = outside_board().own().switchover;
     outside_board().tell(seen);
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "startup_process.hpp"
 
+#include "probes/process_state.hpp"
 #include "process.hpp"
 #include "shared/wal_files.hpp"
 
@@ -60,13 +61,18 @@ ProcessStat read_stat(int pid) {
 StartupActivity scheduler_state(Instant now) {
     static Instant read_at = long_ago;
     static std::uint64_t ticks = 0;
+    static std::uint64_t switches = 0;
     static StartupActivity state = StartupActivity::busy;
     if (now - read_at < read_interval)
         return state;
     const volatile PGPROC *startup = startup_process();
     const ProcessStat stat = startup ? read_stat(startup->pid) : ProcessStat{};
+    const std::uint64_t switches_now = startup ? read_process_state(startup->pid).value_or(ProcessState{}).switches : 0;
+    const bool has_run = std::exchange(switches, switches_now) != switches_now;
     if (stat.state == 'T' || stat.state == 't')
         state = StartupActivity::stopped;
+    else if (stat.state == 'D' && has_run)
+        state = StartupActivity::uses_disk;
     else if (stat.state == 'R' || stat.ticks - ticks >= busy_ticks)
         state = StartupActivity::busy;
     else

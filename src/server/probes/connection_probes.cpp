@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "connection_probes.hpp"
 
+#include "os/signals_blocked.hpp"
+
 #include <algorithm>
-#include <csignal>
 #include <thread>
 
 namespace pg_ha {
@@ -32,17 +33,8 @@ void start_probe_thread(const std::function<void()> &body) {
             }
         }
     };
-    sigset_t all;
-    sigset_t before;
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    try {
-        std::thread(persist).detach();
-    } catch (...) {
-        pthread_sigmask(SIG_SETMASK, &before, nullptr);
-        throw;
-    }
-    pthread_sigmask(SIG_SETMASK, &before, nullptr);
+    const os::SignalsBlocked blocked;
+    std::thread(persist).detach();
 }
 
 // An address that answers moves to the front.

@@ -3,6 +3,7 @@
 
 #include "driver/outside.hpp"
 #include "probe_log.hpp"
+#include "shared/damage.hpp"
 #include "shared/guc.hpp"
 #include "shared/health.hpp"
 
@@ -47,6 +48,8 @@ std::string postmaster_host() {
 void Prober::update(const Status &status, bool stopping) {
     const Instant now{std::chrono::nanoseconds(boot_now_ns())};
     const Duration elapsed = std::min(now - std::exchange(updated_, now), longest_update_gap);
+    const uint64 flush = wal_flush_in_progress();
+    flushes_.observe(flush != 0 ? std::optional(flush) : std::nullopt, now);
     if (stopping || (RecoveryInProgress() && !HotStandbyActive())) {
         files_.reset();
         postmaster_.reset();
@@ -107,6 +110,12 @@ Probes Prober::results(bool standby) const {
     }
     if (wal_stalls_)
         probes.findings.push_back({Defect::disk_hangs, "cannot flush WAL: the disk does not respond"});
+    if (const char *damage = reported_damage())
+        probes.findings.push_back(
+            {Defect::data_damaged, std::string("has damaged data, and needs pg_hactl reinit: ") + damage});
+    if (logins_fail())
+        probes.findings.push_back({Defect::logins_fail, "fails every login: check the server log"});
+    probes.flush_time = flushes_.finished();
     const PostmasterHealth health = postmaster_ ? postmaster_->health() : PostmasterHealth::normal;
     if (health == PostmasterHealth::hangs)
         probes.findings.push_back({Defect::postmaster_hangs, "accepts no connections: its postmaster hangs"});

@@ -7,6 +7,7 @@
 
 #include "connection_probes.hpp"
 #include "file_probes.hpp"
+#include "flush_meter.hpp"
 #include "listen_overflows.hpp"
 
 #include <list>
@@ -37,6 +38,7 @@ private:
     std::optional<PostmasterProbe> postmaster_;
     std::list<AddressEntry> addresses_;
     ListenOverflows overflows_;
+    FlushMeter flushes_;
 
     // The newest list from a primary, which may be this server. It is kept while there is no primary.
     std::optional<std::string> requirements_;

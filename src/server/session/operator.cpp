@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// ha_switchover(), ha_switchover_check(), ha_pause(), ha_resume(), ha_remove_member(): what operators ask of a cluster that works.
+// ha_switchover(), ha_request_switchover(), ha_switchover_check(), ha_pause(), ha_resume(), ha_remove_member(): what operators ask of a cluster that works.
 // The core decides whether it can be done and carries it out (src/core/node_operator.cpp); this file carries
 // the request to the node worker and waits until the outcome can be seen.
 //
@@ -10,6 +10,7 @@
 #include "shared/drain.hpp"
 #include "shared/errcodes.hpp"
 #include "shared/refusal.hpp"
+#include "spi.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -76,11 +77,13 @@ Datum set_paused(bool paused) {
 
 extern "C" {
 PG_FUNCTION_INFO_V1(ha_switchover);
+PG_FUNCTION_INFO_V1(ha_request_switchover);
 PG_FUNCTION_INFO_V1(ha_switchover_check);
 PG_FUNCTION_INFO_V1(ha_pause);
 PG_FUNCTION_INFO_V1(ha_resume);
 PG_FUNCTION_INFO_V1(ha_remove_member);
 PGDLLEXPORT Datum ha_switchover(PG_FUNCTION_ARGS);
+PGDLLEXPORT Datum ha_request_switchover(PG_FUNCTION_ARGS);
 PGDLLEXPORT Datum ha_switchover_check(PG_FUNCTION_ARGS);
 PGDLLEXPORT Datum ha_pause(PG_FUNCTION_ARGS);
 PGDLLEXPORT Datum ha_resume(PG_FUNCTION_ARGS);
@@ -100,6 +103,23 @@ Datum ha_switchover(PG_FUNCTION_ARGS) {
         ereport(ERROR, (errcode(errcode_order_refused), errmsg("%s", after->reason),
                         errhint("Nothing has been changed. SELECT * FROM ha_members shows the lag of each standby.")));
     PG_RETURN_DATUM(said(psprintf("handed over in term %u: this server becomes a standby", before->term)));
+}
+
+Datum ha_request_switchover(PG_FUNCTION_ARGS) {
+    using namespace pg_ha;
+    const char *guard = psprintf("%s.ha_switchover(text)", extension_schema(fcinfo));
+    if (!DatumGetBool(DirectFunctionCall2(has_function_privilege_name, CStringGetTextDatum(guard), CStringGetTextDatum("EXECUTE"))))
+        ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE), errmsg("permission denied for function ha_switchover")));
+    const pg_ha::Snapshot *before = require_membership();
+    if (strcmp(before->role, "primary") == 0)
+        return ha_switchover(fcinfo);
+    const char *target = PG_ARGISNULL(0) ? nullptr : text_to_cstring(PG_GETARG_TEXT_PP(0));
+    if (target)
+        require_member(before, target);
+    if (before->primary_name[0] == '\0')
+        require_primary(before);
+    refuse_if_told(ask_node_worker(mailbox::RelayedSwitchover{target}), "cannot switch over");
+    PG_RETURN_DATUM(said(psprintf("%s has begun to switch over", before->primary_name)));
 }
 
 Datum ha_switchover_check(PG_FUNCTION_ARGS) {

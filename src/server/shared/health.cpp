@@ -3,6 +3,13 @@
 
 #include "config_state.hpp"
 
+extern "C" {
+#include "access/xlog.h"
+#include "replication/walreceiver.h"
+#include "storage/proc.h"
+#include "utils/wait_event.h"
+}
+
 namespace pg_ha {
 
 namespace {
@@ -35,6 +42,21 @@ ResourceReport own_resources() {
     measured.report.set(Resource::config_version, static_cast<double>(config.version));
     measured.report.set(Resource::config_drift, config.drift[0] != '\0');
     return measured.report.older_by_ms(static_cast<int64>(boot_now_ns() - measured.taken_ns) / 1000000);
+}
+
+// The place of a process that has ended may keep its wait event.  A new segment is flushed before the WAL that goes into it.
+uint64 wal_flush_in_progress() {
+    bool flushes = false, creates_segment = false;
+    for (uint32 i = 0; i < ProcGlobal->allProcCount; i++) {
+        const volatile PGPROC *process = &ProcGlobal->allProcs[i];
+        const uint32 event = process->procLatch.owner_pid != 0 ? process->wait_event_info : 0;
+        flushes = flushes || event == WAIT_EVENT_WAL_SYNC || event == WAIT_EVENT_WAL_WRITE;
+        creates_segment = creates_segment || event == WAIT_EVENT_WAL_INIT_SYNC || event == WAIT_EVENT_WAL_INIT_WRITE;
+    }
+    if (!flushes && !creates_segment)
+        return 0;
+    const XLogRecPtr flushed = RecoveryInProgress() ? GetWalRcvFlushRecPtr(nullptr, nullptr) : GetFlushRecPtr(nullptr);
+    return 2 * flushed + (flushes ? 1 : 2);
 }
 
 // If it did not answer when it was last looked at, and nobody has looked since, it still does not.

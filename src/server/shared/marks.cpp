@@ -2,6 +2,7 @@
 #include "marks.hpp"
 
 #include "guc.hpp"
+#include "wal_files.hpp"
 
 #include <cerrno>
 #include <fcntl.h>
@@ -29,9 +30,18 @@ bool sync_and_close(int fd) {
 
 bool mark_exists(const char *name) { return access(MarkPath(name).text, F_OK) == 0; }
 
-void write_mark(const char *name) {
+bool read_mark(const char *name, char *text, std::size_t size) {
+    const ssize_t length = read_start_of(MarkPath(name).text, text, size - 1);
+    text[Max(length, 0)] = '\0';
+    return length >= 0;
+}
+
+void write_mark(const char *name, const char *text) {
     const MarkPath path(name);
-    if (sync_and_close(open(path.text, O_WRONLY | O_CREAT | O_CLOEXEC, 0600)) &&
+    const int fd = open(path.text, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    if (fd >= 0 && text[0] != '\0')
+        (void)!write(fd, text, strlen(text)); // the mark counts without its text
+    if (sync_and_close(fd) &&
         sync_and_close(open(state_directory(), O_RDONLY | O_DIRECTORY | O_CLOEXEC))) // or its name may be lost with the power
         return;
     if (errno != ENOENT) // no state directory yet

@@ -251,6 +251,9 @@ struct Stand {};
 struct Switchover {
     MemberName target; // empty: the primary chooses
 };
+struct RelayedSwitchover { // of a standby, which asks the primary
+    MemberName target;
+};
 struct Successor { // reports what a Switchover would do
     MemberName target;
 };
@@ -278,7 +281,7 @@ struct Reinit {};
 } // namespace mailbox
 
 using Ask = std::variant<mailbox::Bootstrap, mailbox::Failover, mailbox::Stand, mailbox::Switchover, mailbox::Successor, mailbox::Pause, mailbox::Removal,
-                         mailbox::Setting, mailbox::Fence, mailbox::Unfence, mailbox::Rejoin, mailbox::Reinit>;
+                         mailbox::Setting, mailbox::Fence, mailbox::Unfence, mailbox::Rejoin, mailbox::Reinit, mailbox::RelayedSwitchover>;
 static_assert(std::is_trivially_copyable_v<Ask>, "it is copied between processes, and ereport() may jump over it");
 
 enum class Said : uint32 { pending = 0,
@@ -458,6 +461,11 @@ struct Shared {
     // -- health.  Writer: events worker.  Readers: read_health().
     Versioned<HealthTable> health;
     Versioned<MeasuredResources> resources; // read by own_resources()
+
+    // -- damage. All access is by damage.hpp.
+    pg_atomic_uint32 damage_state;
+    char damage[100];
+    pg_atomic_uint32 failed_logins; // since the last successful one
 
     // -- probes.
     // Where the postmaster probe connects from. Writer: its thread in the node worker. Readers: new backends.

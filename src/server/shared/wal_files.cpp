@@ -109,6 +109,14 @@ ValidWal scan_wal(XLogRecPtr start, WalPosition upto) {
     return scan.result;
 }
 
+// The insert position is where the next record begins, which may be behind a page header.
+XLogRecPtr end_of_last_record() {
+    const XLogRecPtr next = GetXLogInsertRecPtr();
+    if (XLogSegmentOffset(next, wal_segment_size) == SizeOfXLogLongPHD)
+        return next - SizeOfXLogLongPHD;
+    return next % XLOG_BLCKSZ == SizeOfXLogShortPHD ? next - SizeOfXLogShortPHD : next;
+}
+
 ssize_t read_start_of(const char *path, void *into, size_t size) {
     const int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)

@@ -26,6 +26,9 @@ struct ValidWal {
 // May ereport(ERROR).
 ValidWal scan_wal(XLogRecPtr start, WalPosition upto);
 
+// The end of the last record that this primary has inserted, flushed or not.
+XLogRecPtr end_of_last_record();
+
 // Returns the number of bytes read, or -1 with errno set.
 ssize_t read_start_of(const char *path, void *into, size_t size);
 

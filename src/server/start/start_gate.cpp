@@ -10,12 +10,16 @@
 // another cluster's state) means standby.  An unreadable state directory stops the start: it is an
 // operator's mistake that a wrong identity would make worse.
 #include "os/descriptor.hpp"
+#include "os/file_system.hpp"
+#include "os/files.hpp"
+#include "os/room.hpp"
 #include "driver/state_file.hpp"
 #include "core/planted.hpp"
 #include "net/runtime.hpp"
 
 #include "early_stop.hpp"
 #include "manager/archive.hpp"
+#include "shared/damage.hpp"
 #include "shared/entry.hpp"
 #include "shared/events.hpp"
 #include "stream/failover_slots.hpp"
@@ -39,6 +43,7 @@ extern "C" {
 #include "utils/guc.h"
 }
 
+#include <algorithm>
 #include <cerrno>
 #include <fcntl.h>
 #include <unistd.h>
@@ -236,8 +241,27 @@ void echo_at_start() {
                         errhint("Make sure that the server's user can read and write it, then start it again.")));
 }
 
+// After a crash PostgreSQL flushes each file before its workers start, so this member has no vote for as long.  A setting
+// in a configuration file still counts.
+void prefer_syncfs() {
+    bool reliable = false;
+    (void)run_cpp([&reliable] {
+        std::vector<std::string> places = {".", "pg_wal"};
+        for (const std::string &oid : os::entries("pg_tblspc"))
+            places.push_back("pg_tblspc/" + oid);
+        // PostgreSQL finds other file systems only by their links.
+        reliable = std::ranges::all_of(places, os::has_reliable_syncfs) &&
+                   std::ranges::none_of(os::entries("."), [](const std::string &name) {
+                       return os::link_target(name).empty() ? os::is_mount_point(name) : name != "pg_wal" && !os::on_one_disk(".", name);
+                   });
+    });
+    SetConfigOption("recovery_init_sync_method", reliable ? "syncfs" : "fsync", PGC_POSTMASTER, PGC_S_DYNAMIC_DEFAULT);
+}
+
 void start_gate() {
     require_readable_state_directory();
+    damage_at_start();
+    prefer_syncfs();
     pin_conninfo();
     restore_command_of_member();
     failover_slots_of_member();

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "cli/inspect/page_comparison.hpp"
+
+#include <gtest/gtest.h>
+
+namespace pg_ha::cli {
+namespace {
+
+constexpr PageDigest missing_page{PageKind::missing};
+constexpr PageDigest zero_page{PageKind::empty};
+constexpr PageDigest invalid_page{PageKind::invalid};
+
+constexpr PageDigest page_at(std::uint32_t lsn) { return {PageKind::data, lsn, lsn}; }
+
+TEST(PageComparison, ParsesDigests) {
+    const std::vector<PageDigest> expected = {{PageKind::data, 0x100000002, 0xdeadbeef}, invalid_page};
+    EXPECT_EQ(parse_page_digests("030000000100000002deadbeef"
+                                 "09000000000000000000000000"),
+              expected);
+}
+
+TEST(PageComparison, AcceptsOnlyVersionsOfThePrimarysPage) {
+    EXPECT_TRUE(is_consistent({page_at(10), page_at(10), page_at(30)}, false));
+    EXPECT_TRUE(is_consistent({page_at(10), page_at(20), page_at(30)}, false));
+    EXPECT_TRUE(is_consistent({page_at(10), missing_page, missing_page}, false));
+    EXPECT_TRUE(is_consistent({zero_page, missing_page, zero_page}, false));
+    EXPECT_FALSE(is_consistent({page_at(10), page_at(5), page_at(30)}, false));
+    EXPECT_FALSE(is_consistent({page_at(10), page_at(40), page_at(30)}, false));
+    EXPECT_FALSE(is_consistent({page_at(10), {PageKind::data, 10, 99}, page_at(10)}, false));
+    EXPECT_FALSE(is_consistent({page_at(10), zero_page, page_at(30)}, false));
+    EXPECT_FALSE(is_consistent({invalid_page, page_at(5), page_at(30)}, false));
+    EXPECT_FALSE(is_consistent({invalid_page, invalid_page, invalid_page}, false));
+}
+
+TEST(PageComparison, OnlyANewRelationMayHavePagesWithoutWal) {
+    EXPECT_TRUE(is_consistent({page_at(0), missing_page, page_at(0)}, false));
+    EXPECT_FALSE(is_consistent({page_at(0), missing_page, page_at(0)}, true));
+    EXPECT_FALSE(is_consistent({page_at(0), zero_page, page_at(0)}, false));
+}
+
+TEST(PageComparison, BlamesThePrimaryOnlyWithEvidence) {
+    EXPECT_TRUE(is_primary_wrong(zero_page, {page_at(10)}));
+    EXPECT_TRUE(is_primary_wrong(invalid_page, {invalid_page}));
+    EXPECT_TRUE(is_primary_wrong(page_at(5), {page_at(10), page_at(10)}));
+    EXPECT_FALSE(is_primary_wrong(page_at(5), {page_at(10)}));
+    EXPECT_FALSE(is_primary_wrong(page_at(5), {zero_page, zero_page}));
+    EXPECT_FALSE(is_primary_wrong(missing_page, {page_at(10), missing_page}));
+}
+
+} // namespace
+} // namespace pg_ha::cli

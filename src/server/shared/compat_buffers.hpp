@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The part of compat.hpp that needs the buffer manager's internal header.
+#pragma once
+
+extern "C" {
+#include "postgres.h"
+
+#include "storage/buf_internals.h"
+}
+
+namespace pg_ha {
+
+#if PG_VERSION_NUM >= 160000
+using RelationLocator = RelFileLocator;
+#else
+using RelationLocator = RelFileNode;
+#endif
+
+inline BufferTag main_fork_tag(const RelationLocator &locator, BlockNumber block) {
+    BufferTag tag;
+#if PG_VERSION_NUM >= 160000
+    InitBufferTag(&tag, &locator, MAIN_FORKNUM, block);
+#else
+    INIT_BUFFERTAG(tag, locator, MAIN_FORKNUM, block);
+#endif
+    return tag;
+}
+
+} // namespace pg_ha

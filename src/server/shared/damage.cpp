@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Nothing here has a destructor.
+#include "damage.hpp"
+
+#include "marks.hpp"
+#include "shmem.hpp"
+#include "wal_files.hpp"
+
+extern "C" {
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "miscadmin.h"
+#include "storage/proc.h"
+}
+
+#include <algorithm>
+#include <array>
+#include <string_view>
+
+namespace pg_ha {
+
+namespace {
+
+enum DamageState : std::uint8_t { damage_none, damage_being_written, damage_reported };
+
+// A single failure may have a cause that has passed.
+constexpr uint32 failed_logins_min = 3;
+
+// Source files whose errors say nothing about this server's tables. Procedural languages raise any SQLSTATE, dblink
+// and postgres_fdw pass on those of other servers, and damaged WAL has its own defect.
+constexpr std::array<std::string_view, 11> unrelated_sources = {
+    "pl", "dblink", "connection", "xlog", "wal", "timeline", "slot", "snapbuild", "reorderbuffer", "origin", "twophase"};
+
+emit_log_hook_type log_hook_before_damage = nullptr;
+
+bool is_own_error(const ErrorData *error) {
+    const std::string_view file = error->filename != nullptr ? error->filename : "";
+    const bool is_postgres = error->domain != nullptr && strcmp(error->domain, PG_TEXTDOMAIN("postgres")) == 0;
+    return is_postgres && file.ends_with(".c") &&
+           std::ranges::none_of(unrelated_sources, [file](std::string_view name) { return file.starts_with(name); });
+}
+
+bool is_logging_in() { return MyProcPort != nullptr && MyProc != nullptr && IsInitProcessingMode(); }
+
+void notice_error(ErrorData *error) {
+    if (log_hook_before_damage != nullptr)
+        log_hook_before_damage(error);
+    // The postmaster logs while it has no shared memory.
+    if (error->elevel < WARNING || !IsUnderPostmaster || MyProc == nullptr || shared == nullptr || !is_own_error(error))
+        return;
+    const int state = error->sqlerrcode;
+    const bool is_damage = state == ERRCODE_DATA_CORRUPTED || state == ERRCODE_INDEX_CORRUPTED;
+    if (is_damage)
+        report_damage(error->message != nullptr ? error->message : "");
+    const bool is_storage_fault = is_damage || ERRCODE_TO_CATEGORY(state) == ERRCODE_SYSTEM_ERROR;
+    if (is_storage_fault && error->elevel >= ERROR && is_logging_in())
+        pg_atomic_fetch_add_u32(&shared->failed_logins, 1);
+}
+
+// The last step of a login commits its transaction.
+void notice_login(XactEvent event, void * /*argument*/) {
+    if (event == XACT_EVENT_COMMIT && is_logging_in() && shared != nullptr &&
+        pg_atomic_read_u32(&shared->failed_logins) != 0)
+        pg_atomic_write_u32(&shared->failed_logins, 0);
+}
+
+// A rewind also leaves a backup label, but keeps most pages.
+bool is_new_copy() {
+    char label[1024] = {};
+    return read_start_of(BACKUP_LABEL_FILE, label, sizeof(label) - 1) > 0 &&
+           strstr(label, "\nBACKUP METHOD: pg_rewind") == nullptr;
+}
+
+} // namespace
+
+void damage_install() {
+    log_hook_before_damage = emit_log_hook;
+    emit_log_hook = notice_error;
+    RegisterXactCallback(notice_login, nullptr);
+}
+
+void damage_at_start() {
+    if (is_new_copy())
+        clear_mark(damage_mark);
+    if (read_mark(damage_mark, shared->damage, sizeof(shared->damage)))
+        pg_atomic_write_u32(&shared->damage_state, damage_reported);
+}
+
+void report_damage(const char *detail) {
+    uint32 expected = damage_none;
+    if (!pg_atomic_compare_exchange_u32(&shared->damage_state, &expected, damage_being_written))
+        return;
+    strlcpy(shared->damage, detail, sizeof(shared->damage));
+    pg_write_barrier();
+    pg_atomic_write_u32(&shared->damage_state, damage_reported);
+    write_mark(damage_mark, shared->damage);
+}
+
+bool clear_damage() {
+    clear_mark(damage_mark);
+    uint32 expected = damage_reported;
+    return pg_atomic_compare_exchange_u32(&shared->damage_state, &expected, damage_none);
+}
+
+const char *reported_damage() {
+    if (pg_atomic_read_u32(&shared->damage_state) != damage_reported)
+        return nullptr;
+    pg_read_barrier();
+    return shared->damage;
+}
+
+bool logins_fail() { return pg_atomic_read_u32(&shared->failed_logins) >= failed_logins_min; }
+
+} // namespace pg_ha

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// What PostgreSQL itself has reported about this server: damaged data, and logins that fail because of it. Both are
+// part of the member's fitness. A report of damage lasts until the data is replaced, or an operator clears it.
+//
+// It goes by SQLSTATE, and must never count an error that a user has raised or another server has sent.
+#pragma once
+
+namespace pg_ha {
+
+void damage_install();
+
+// Postmaster, before recovery.
+void damage_at_start();
+
+// Keeps an earlier report. Raises no error.
+void report_damage(const char *detail);
+
+// Returns whether there was a report.
+bool clear_damage();
+
+// The text of the report, or null.
+const char *reported_damage();
+
+// The newest logins have all failed for a fault of this server.
+bool logins_fail();
+
+} // namespace pg_ha
