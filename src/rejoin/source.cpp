@@ -135,10 +135,10 @@ bool source_has_segment(const RejoinJournal &journal, const std::string &name) {
 
 void write_a_record(const RejoinJournal &journal) {
     Session source = connect_to(with_limits(journal));
+    // statement_timeout does not end a commit's wait for standbys. The first commit waits, too, if it has logged a hint bit.
+    source.set_answer_timeout(standbys_patience);
     source.value("SELECT pg_catalog.pg_current_xact_id()"); // its commit record is flushed when its time comes
     source.value("SELECT pg_catalog.set_config('synchronous_commit', 'on', false)");
-    // statement_timeout does not end a commit's wait for standbys.
-    source.set_answer_timeout(standbys_patience);
     source.value("SELECT pg_catalog.pg_logical_emit_message(true, 'pg_ha', 'rewound')");
 }
 

@@ -99,7 +99,7 @@ subtest 'a change with which the first standby does not start is rolled back' =>
         $ctl->says(0, qr{in effect}, 'it passes the validation',
             qw(config set logging_collector=on log_filename=server.log), on($other));
         $ctl->says(0, qr{in effect}, 'another change follows', qw(config set work_mem=7MB), on($other));
-        my $cause = @{$command} ? qr{could not start server} : qr{could not open log file};
+        my $cause = @{$command} ? qr{could not start server|the server is not running} : qr{could not open log file};
         $ctl->says(1, qr{$first did not start with the new settings.*$cause.*\nHINT: .*rolled back}s,
             "restart --rolling @{$command} fails with the cause", @rolling, @{$command}, on($other));
         $cluster->adopt($first);

@@ -103,6 +103,7 @@ private:
     bool restart_in_place(const Address &address, bool lower_limits);
     void check_configuration(const Address &address);
     std::string run_command(const Address &address);
+    bool stays_down(const Address &address);
     std::string restart_by_command(const Survey &before, const std::string &name);
     std::string begin(const Survey &before, const Step &step);
     [[noreturn]] void roll_back(const Survey &before, const std::string &name, const std::string &cause);
@@ -285,20 +286,37 @@ std::string RollingRestart::run_command(const Address &address) {
     return ran.status == 0 ? "" : output.empty() ? "it printed nothing" : output;
 }
 
+// True if no postmaster listens there until the timeout.
+bool RollingRestart::stays_down(const Address &address) {
+    for (const auto end = Clock::now() + std::chrono::seconds(options_.patience);; os::wait_a_second()) {
+        try {
+            start_time_of(cluster_, address);
+            return false;
+        } catch (const Failure &failure) {
+            if (failure.sqlstate() != sqlstate::unable_to_connect)
+                return false;
+        }
+        if (Clock::now() >= end)
+            return true;
+    }
+}
+
 // A postmaster that fails with the cluster's new settings restores the previous ones, so a second start can succeed.
 // Returns why the first one failed, or an empty string.
 std::string RollingRestart::restart_by_command(const Survey &before, const std::string &name) {
     const Postmaster &old = before.postmasters.at(name);
     std::string failure = run_command(old.address);
-    if (failure.empty())
+    const bool may_fall_back = before.server(name).limits && !pending_on(before.server(name)).empty();
+    if (failure.empty() && !(may_fall_back && stays_down(old.address)))
         return "";
+    if (failure.empty()) // pg_ctl of PostgreSQL 18 succeeds if a standby exits during its start
+        failure = "the command has succeeded, but the server is not running";
     std::optional<std::string> started; // absent: it is down
     try {
         started = start_time_of(cluster_, old.address);
     } catch (const Failure &) {
         os::leave_if_stopped();
     }
-    const bool may_fall_back = before.server(name).limits && !pending_on(before.server(name)).empty();
     if (started == old.started || !may_fall_back || (!started && !run_command(old.address).empty()))
         throw Failure("the command for " + name + " failed: " + failure,
                       "The other members keep running. Check that this server runs. " + std::string(repeat_hint));
