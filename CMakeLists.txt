@@ -33,8 +33,8 @@ find_library(program_options_library NAMES libboost_program_options.a boost_prog
 find_package(GTest REQUIRED)
 
 # The dependency rule, by include paths: a target sees "folder/x.hpp" only of the folders it may use.
-#   {core, os} <- driver <- net <- {server, witness};   driver <- sim;   driver <- client <- rejoin;   {net, rejoin} <- cli;
-#   core <- http <- server
+#   {core, os} <- driver <- net <- {server, witness};   driver <- sim;   driver <- client <- {rejoin, cli};   net <- cli;
+#   core <- http <- server;   {core, os} <- member <- {server, rejoin, cli}
 function(pg_ha_folder name)
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/${name}/*.cpp)
   list(FILTER sources EXCLUDE REGEX "/main\\.cpp$")
@@ -62,6 +62,9 @@ pg_ha_folder(core)
 
 pg_ha_folder(os)
 set_target_properties(pg_ha_os PROPERTIES UNITY_BUILD OFF) # the server and the witness link only the parts that they use
+
+pg_ha_folder(member)
+target_link_libraries(pg_ha_member PUBLIC pg_ha_core pg_ha_os)
 
 set(generated ${CMAKE_BINARY_DIR}/generated)
 file(MAKE_DIRECTORY ${generated})
@@ -166,14 +169,14 @@ if(libpq_include AND libpq_library AND json_include)
   target_include_directories(pg_ha_client SYSTEM PUBLIC ${libpq_include})
 
   pg_ha_folder(rejoin)
-  target_link_libraries(pg_ha_rejoin PUBLIC pg_ha_client OpenSSL::Crypto)
+  target_link_libraries(pg_ha_rejoin PUBLIC pg_ha_client pg_ha_member OpenSSL::Crypto)
   target_include_directories(pg_ha_rejoin SYSTEM PUBLIC ${json_include})
   add_executable(rejoin src/rejoin/main.cpp)
   set_target_properties(rejoin PROPERTIES OUTPUT_NAME pg_ha_rejoin)
   target_link_libraries(rejoin pg_ha_rejoin)
   pg_ha_tests(rejoin)
 
-  # pg_hactl: the command line.  It clones with what the helper clones with.
+  # pg_hactl: the command line.
   pg_ha_folder(cli)
   # Each subfolder is one unity file, so a new subcommand or subfolder needs no line here.
   file(GLOB cli_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/cli/*/*.cpp)
@@ -184,7 +187,8 @@ if(libpq_include AND libpq_library AND json_include)
     string(REGEX REPLACE ".*/([^/]+)/[^/]+$" "\\1" subfolder ${source})
     set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${subfolder})
   endforeach()
-  target_link_libraries(pg_ha_cli PUBLIC pg_ha_rejoin pg_ha_net pg_ha_routing ${program_options_library})
+  target_link_libraries(pg_ha_cli PUBLIC pg_ha_client pg_ha_member pg_ha_net pg_ha_routing ${program_options_library})
+  target_include_directories(pg_ha_cli SYSTEM PUBLIC ${json_include})
   # Each unit would spend about a third of its time on these.  Only GCC's precompiled headers work with ccache as they are.
   if(CMAKE_UNITY_BUILD AND CMAKE_CXX_COMPILER_ID STREQUAL GNU)
     target_precompile_headers(pg_ha_cli PRIVATE <algorithm> <chrono> <filesystem> <fstream> <iostream> <set> <sstream>
@@ -231,7 +235,7 @@ target_include_directories(lease_cost PRIVATE ${CMAKE_BINARY_DIR}/include/sim)
 target_link_libraries(lease_cost pg_ha_core)
 add_test(NAME lease_cost COMMAND lease_cost)
 
-foreach(folder core os driver net routing witness sim)
+foreach(folder core os member driver net routing witness sim)
   pg_ha_tests(${folder})
 endforeach()
 # Those of net mostly wait, so they run in four parts at a time.  The longest begin first.
@@ -283,7 +287,7 @@ add_test(NAME schedule COMMAND schedule_tests)
 # All that reads strangers' bytes: what was ever found runs as a test; scripts/fuzz looks for more, with clang.
 if(TARGET pg_ha_cli AND TARGET pg_ha_http AND TARGET pg_ha_router)
   add_library(fuzz_parsers STATIC test/fuzz/parsers.cpp)
-  target_link_libraries(fuzz_parsers PUBLIC pg_ha_cli pg_ha_http pg_ha_router pg_ha_witness)
+  target_link_libraries(fuzz_parsers PUBLIC pg_ha_cli pg_ha_rejoin pg_ha_http pg_ha_router pg_ha_witness)
   add_executable(fuzz_corpus test/fuzz/corpus.cpp)
   target_link_libraries(fuzz_corpus fuzz_parsers)
   add_test(NAME fuzz_corpus COMMAND fuzz_corpus ${CMAKE_SOURCE_DIR}/test/fuzz/corpus)
@@ -343,13 +347,13 @@ if(server_sources AND pg_include AND json_include)
   target_include_directories(server_for_tools PRIVATE ${CMAKE_SOURCE_DIR}/src/server)
   target_include_directories(server_for_tools SYSTEM PRIVATE ${pg_include} ${libpq_include})
   target_compile_options(server_for_tools PRIVATE "SHELL:-include libintl.h" -Wno-register -Wno-unused-parameter) # as in the Makefile
-  target_link_libraries(server_for_tools pg_ha_net pg_ha_routing pg_ha_http)
+  target_link_libraries(server_for_tools pg_ha_member pg_ha_net pg_ha_routing pg_ha_http)
 endif()
 
 # These mostly wait for servers and other programs.  With -Og they compile in half the time that -O2 takes.
 string(TOUPPER "${CMAKE_BUILD_TYPE}" build_type)
 if("${CMAKE_CXX_FLAGS} ${CMAKE_CXX_FLAGS_${build_type}}" MATCHES "-O[23]")
-  foreach(target pg_ha_cli cli pg_ha_client pg_ha_rejoin rejoin pg_ha_webhook webhook pg_ha_witness witness)
+  foreach(target pg_ha_cli cli pg_ha_member pg_ha_client pg_ha_rejoin rejoin pg_ha_webhook webhook pg_ha_witness witness)
     if(TARGET ${target})
       target_compile_options(${target} PRIVATE -Og)
     endif()

@@ -2,7 +2,7 @@
 .PHONY: archives unit sim planted format lint models help
 
 archives: $(BUILD)/build.ninja
-	cmake --build $(BUILD) --target pg_ha_core pg_ha_os pg_ha_driver pg_ha_net pg_ha_routing pg_ha_http rejoin webhook cli
+	cmake --build $(BUILD) --target pg_ha_core pg_ha_os pg_ha_member pg_ha_driver pg_ha_net pg_ha_routing pg_ha_http rejoin webhook cli
 
 $(BUILD)/build.ninja:
 	cmake -S . -B $(BUILD) -G Ninja
@@ -41,7 +41,7 @@ PLANTED_FILES := $(shell grep -l planted $(SERVER))
 PLANTED_OBJS = $(patsubst src/server/%.cpp,$(BUILD)/planted/%.o,$(filter $(ALONE),$(PLANTED_FILES))) \
 	$(foreach room,$(ROOMS),$(if $(filter src/server/$(room)/%,$(PLANTED_FILES)),$(BUILD)/planted/$(room).o))
 PLANTED_ALL = $(PLANTED_OBJS) $(filter-out $(PLANTED_OBJS:$(BUILD)/planted/%=src/server/%) $(PLANTED_OBJS:$(BUILD)/planted/%=$(BUILD)/server/%),$(OBJS))
-PLANTED_LINK = $(BUILD)/libpg_ha_http.a $(BUILD)/libpg_ha_routing.a $(BUILD)/libpg_ha_net.a $(BUILD)/libpg_ha_planted.a $(BUILD)/libpg_ha_os.a $(filter-out $(ARCHIVES),$(SHLIB_LINK))
+PLANTED_LINK = $(BUILD)/libpg_ha_http.a $(BUILD)/libpg_ha_routing.a $(BUILD)/libpg_ha_net.a $(BUILD)/libpg_ha_member.a $(BUILD)/libpg_ha_planted.a $(BUILD)/libpg_ha_os.a $(filter-out $(ARCHIVES),$(SHLIB_LINK))
 PLANTED_FLAGS = -DPG_HA_PLANTED -Og -g0 # compiles faster
 
 .PHONY: planted-module

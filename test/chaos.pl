@@ -11,6 +11,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib $FindBin::Bin, "$FindBin::Bin/../t/lib";
+use if scalar(grep { $_ eq '--power' } @ARGV), 'PgHaMounts';
 use ChaosRouters;
 use Getopt::Long;
 use List::Util qw(sum0);
@@ -19,6 +20,7 @@ use PgHaFaults;
 use PgHaHttp;
 use PgHaLedger;
 use PgHaNetwork;
+use PgHaPower;
 use PgHaSubscriber;
 use PgHaWitness;
 use POSIX qw(strftime);
@@ -27,8 +29,8 @@ use Time::HiRes qw(time sleep);
 
 my ($seed, $minutes, $servers, $witness, $synchronous, $only, $history) = (int(time) % 1_000_000, 3, 3, 0, 'on', '', '');
 my ($commit, $options, $results) = ('', '', '/dev/null');    # of the tree, and of scripts/soak chaos: to repeat this run
-my ($learned, $router_count, $split);
-GetOptions('routers=i' => \$router_count, 'split' => \$split,
+my ($learned, $router_count, $split, $power, $no_fsync);
+GetOptions('routers=i' => \$router_count, 'split' => \$split, 'power' => \$power, 'no-fsync' => \$no_fsync,
     'learned' => \$learned, 'seed=i' => \$seed, 'minutes=f' => \$minutes, 'nodes=i' => \$servers, 'witness' => \$witness, 'sync=s' => \$synchronous,
     'faults=s' => \$only, 'history=s' => \$history, 'commit=s' => \$commit, 'options=s' => \$options, 'results=s' => \$results) or exit 2;
 open my $results_file, '>>', $results or die "$results: $!\n";    # while this is still root
@@ -77,11 +79,12 @@ sub draw_phase {
     return \%phase;
 }
 
-my $network = !defined PgHaNetwork->unavailable;
+if (my $why_not = $power && PgHaPower::unavailable()) { die "$why_not\n"; }
+my $network = !$power && !defined PgHaNetwork->unavailable;
 srand $seed;
 my $lease = (0.6, 1, 1, 2)[ rand 4 ];    # faults last about so long, also where the cluster learns its own
 my $lease_setting = $learned ? 'auto' : $lease == int $lease ? "${lease}s" : 1000 * $lease . 'ms';
-my @kinds = $only ? split(/,/, $only) : PgHaFaults::kinds($network, $last_release);
+my @kinds = $only ? split(/,/, $only) : PgHaFaults::kinds($network, $last_release, $power);
 my @phases = map { draw_phase(2, @kinds) } 1 .. 4 * $minutes + 2;
 for my $phase ($router_count ? @phases : ()) {    # drawn last, so that the seed gives the same other faults
     my $kill = { at => rand $phase->{length}, kind => 'kill_router', which => rand, numbers => [ rand, rand ] };
@@ -271,16 +274,16 @@ sub report {
 }
 
 sub make_cluster {
-    my $class = $network ? 'PgHaNetwork' : 'PgHaCluster';
+    my $class = $power ? 'PgHaPower' : $network ? 'PgHaNetwork' : 'PgHaCluster';
     my $libraries = $ENV{PG_HA_BINDIR} =~ s{bin$}{lib}r;
     # PostgreSQL copies logical slots from 17 on.  Without synchronous commits a subscriber may have what is lost.
     my $subscribes = PgHaCluster::major() >= 17 && $synchronous eq 'on' && !$last_release;
     $cluster = $class->new(nodes => [ @names, $guest ], http => $learned, more_ports => 1, segment_mb => 16, limit => 60 * $minutes + 1200,
-        bindir => $ENV{PG_HA_BINDIR},
+        bindir => $ENV{PG_HA_BINDIR}, image_size => '4G',
         files => [ 'slow_link', $witness ? 'pg_ha_witness' : () ], preload => "$libraries/broken_host.so:$libraries/slow_flush.so",
         settings => "pg_ha.lease_duration = '$lease_setting'\npg_ha.fence_wait = '300ms'\npg_ha.synchronous = $synchronous\n"
             . "max_wal_senders = 20\nlogging_collector = off\nmax_prepared_transactions = 20\n"
-            . ($subscribes ? $PgHaSubscriber::for_members : ''));
+            . ($no_fsync ? "fsync = off\n" : '') . ($subscribes ? $PgHaSubscriber::for_members : ''));
     $cluster->{order} = [ grep { $_ ne $guest } $cluster->names ];
     $faults = PgHaFaults->new($cluster, lease => $lease, lease_setting => $lease_setting, members => \@names, servers => [ @names[ 0 .. $servers - 1 ] ],
         guest => $guest, last_release => $last_release);
@@ -380,6 +383,12 @@ sub look_for_silence {
     finding("none of $given orders was obeyed") if $given >= 5 && !$obeyed;
 }
 
+sub compare_pages {
+    my $ctl = PgHaCtl->new($cluster);
+    my ($status, $out, $err) = $ctl->run('verify', '-d', $ctl->conninfo);
+    finding("pg_hactl verify: $out$err") if $status != 0;
+}
+
 sub all_phases {
     $ledger->start($cluster->names, $guest);
     start_client('appenders', $appenders, $history, $routers ? $routers->client_arguments : ()) if $history;
@@ -399,6 +408,7 @@ sub all_phases {
         return report() if @findings;
         $ledger->wait(50, 'after the storm');
         verify($primary);
+        compare_pages() if $power;
         look_at_subscriber($primary) if $subscriber;
         look_at_clients($primary);
         look_for_orphans();
@@ -418,6 +428,7 @@ sub all_phases {
     $cluster->compare_data($primary, [ $cluster->names ], 'ledger', 'filler', $history ? 'lists' : ());
     Test::More->builder->failure_output(\*STDERR);
     finding("servers differ: $text") if !Test::More->builder->is_passing;
+    compare_pages() if !$last_release;
     if ($subscriber) {
         look_at_subscriber($primary);
         my $missed = $subscriber->control($primary);
@@ -443,7 +454,7 @@ sub result {
 }
 
 printf "seed %d, %d servers%s, synchronous %s, lease %s, %s\n", $seed, $servers, $witness ? ' and a witness' : '', $synchronous, $lease_setting,
-    ($network ? 'with broken links' : 'without broken links: these need root') . ($last_release ? ', two versions' : '');
+    ($power ? 'with power cuts' : $network ? 'with broken links' : 'without broken links: these need root') . ($last_release ? ', two versions' : '');
 eval { make_cluster(); all_phases(); 1 } or finding('gave up: ' . ($@ =~ s/\n/; /gr));
 if ($faults) {
     kill 'KILL', map { $faults->processes($_) } @names, $guest;

@@ -20,8 +20,18 @@ namespace pg_ha::os {
 
 namespace {
 
+// The values of f_type, as listed in statfs(2).
+constexpr std::uint32_t tmpfs_type = 0x01021994;
+constexpr std::uint32_t overlay_type = 0x794c7630;
+
 // ext4, XFS, Btrfs and tmpfs. FUSE, for example, does not pass the call on.
-constexpr std::array<std::uint32_t, 4> types_with_syncfs = {0xEF53, 0x58465342, 0x9123683E, 0x01021994};
+constexpr std::array<std::uint32_t, 4> types_with_syncfs = {0xEF53, 0x58465342, 0x9123683E, tmpfs_type};
+
+// 0 if it is not known.
+std::uint32_t type_of(const std::string &path) {
+    struct statfs info {};
+    return ::statfs(path.c_str(), &info) == 0 ? static_cast<std::uint32_t>(info.f_type) : 0;
+}
 
 // Earlier kernels do not report all errors of syncfs().
 bool is_linux_5_17_or_later() {
@@ -56,10 +66,12 @@ void sync_tree(const std::string &path, std::set<dev_t> &synced) {
 
 } // namespace
 
+bool is_in_memory(const std::string &path) { return type_of(path) == tmpfs_type; }
+
+bool is_on_overlay(const std::string &path) { return type_of(path) == overlay_type; }
+
 bool has_reliable_syncfs(const std::string &path) {
-    struct statfs info {};
-    return is_linux_5_17_or_later() && ::statfs(path.c_str(), &info) == 0 &&
-           std::ranges::count(types_with_syncfs, static_cast<std::uint32_t>(info.f_type)) > 0;
+    return is_linux_5_17_or_later() && std::ranges::count(types_with_syncfs, type_of(path)) > 0;
 }
 
 void sync_trees(const std::vector<std::string> &directories) {

@@ -6,10 +6,12 @@
 #include "clone.hpp"
 
 #include "clone_origin.hpp"
-#include "clone_places.hpp"
+#include "member/base_backup.hpp"
+#include "member/clone_places.hpp"
+#include "member/kept_data.hpp"
 #include "client/tool_conninfo.hpp"
 #include "os/files.hpp"
-#include "hiding.hpp"
+#include "member/hiding.hpp"
 #include "increment.hpp"
 #include "os/process.hpp"
 #include "os/progress.hpp"
@@ -43,7 +45,7 @@ std::vector<Tablespace> known_tablespaces(const RejoinJournal &journal, const Cl
 // What the primary does not tell is taken to be as big there as it is here.
 void require_room(const RejoinJournal &journal, const std::vector<Tablespace> &tablespaces, const ClonePlaces &places) {
     os::RoomNeeded room;
-    room.add(journal.data_directory, os::tree_bytes(journal.data_directory));
+    room.add(journal.data_directory, bytes_in_use(journal.data_directory));
     if (places.contains("pg_wal"))
         room.add(places.at("pg_wal"), room_for_wal);
     for (const Tablespace &tablespace : tablespaces) {
@@ -67,18 +69,15 @@ struct Plan {
 // Tablespaces go to `in` their places, a `pg_wal` on a disk of its own always to where the copy has it.
 void take_backup(const RejoinJournal &journal, const Plan &plan, const std::string &directory, std::string in(const std::string &place),
                  const std::vector<std::string> &options = {}) {
-    std::vector<std::string> command = {journal.program_directory + "/pg_basebackup", "-D", directory, "-c", "fast",
-                                        "-X", "stream", "--no-manifest", "--progress", "-d", for_command_line(plan.source.conninfo)};
-    command.push_back("--label=" + clone_label(plan.source.name));
+    BaseBackup backup = {journal.program_directory, for_command_line(plan.source.conninfo), directory};
+    backup.options = options;
+    backup.options.push_back("--label=" + clone_label(plan.source.name));
     if (plan.places.contains("pg_wal"))
-        command.push_back("--waldir=" + copy_in(plan.places.at("pg_wal")));
+        backup.wal_directory = copy_in(plan.places.at("pg_wal"));
     for (const Tablespace &tablespace : plan.tablespaces)
-        command.push_back("--tablespace-mapping=" + tablespace.location + "=" + in(plan.places.at(tablespace.oid)));
-    command.insert(command.end(), options.begin(), options.end());
+        backup.tablespaces[tablespace.location] = in(plan.places.at(tablespace.oid));
     os::Progress progress(tell_primary(journal, plan.source.conninfo, true));
-    const os::Ran ran = os::run(
-        command, os::Echo::on, [&progress](const std::string &line) { return progress.hear(line); },
-        os::Family::group);
+    const os::Ran ran = take_base_backup(backup, os::Echo::on, [&progress](const std::string &line) { return progress.hear(line); });
     if (ran.status != 0)
         throw std::runtime_error("pg_basebackup failed: " + os::last_lines(ran.output));
 }

@@ -3,7 +3,7 @@
 // The file begins with a line that names the rejoin. Each entry is a length, a space, a path and a zero byte.
 #include "file_lengths.hpp"
 
-#include "clone_places.hpp"
+#include "member/clone_places.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 

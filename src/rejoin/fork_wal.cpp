@@ -6,7 +6,7 @@
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "source.hpp"
-#include "wal_files.hpp"
+#include "member/wal_files.hpp"
 
 #include <sstream>
 

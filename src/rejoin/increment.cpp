@@ -5,11 +5,11 @@
 #include "increment.hpp"
 
 #include "driver/timeline_history.hpp"
-#include "control_data.hpp"
+#include "member/control_data.hpp"
 #include "core/configuration.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
-#include "wal_files.hpp"
+#include "member/wal_files.hpp"
 
 #include <cstdio>
 #include <nlohmann/json.hpp>

@@ -8,7 +8,7 @@
 #pragma once
 
 #include "driver/rejoin_journal.hpp"
-#include "clone_places.hpp"
+#include "member/clone_places.hpp"
 
 #include <optional>
 #include <set>

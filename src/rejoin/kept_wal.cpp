@@ -5,7 +5,7 @@
 #include "file_lengths.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
-#include "wal_files.hpp"
+#include "member/wal_files.hpp"
 
 #include <algorithm>
 #include <cstdio>

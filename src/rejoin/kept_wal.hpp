@@ -8,7 +8,7 @@
 #pragma once
 
 #include "driver/rejoin_journal.hpp"
-#include "control_data.hpp"
+#include "member/control_data.hpp"
 
 #include <optional>
 #include <string>

@@ -4,7 +4,7 @@
 // it before it opens its data directory; a person may, while the server is down.
 #include "os/process.hpp"
 #include "rewind.hpp"
-#include "running.hpp"
+#include "member/running.hpp"
 
 #include <cstdio>
 #include <cstdlib>

@@ -4,10 +4,10 @@
 #include "archive.hpp"
 #include "client/conninfo.hpp"
 #include "client/tool_conninfo.hpp"
-#include "hiding.hpp"
+#include "member/hiding.hpp"
 #include "os/files.hpp"
 #include "rewind.hpp"
-#include "wal_files.hpp"
+#include "member/wal_files.hpp"
 
 namespace pg_ha::rejoin {
 
@@ -21,6 +21,7 @@ std::vector<std::string> pg_rewind_command(const RejoinJournal &journal) {
             "-D",
             hidden_directory(journal.data_directory),
             "--no-ensure-shutdown",
+            "--no-sync", // it would flush each file by itself
             "--progress",
             "--source-server",
             for_command_line(source.text())};

@@ -8,7 +8,7 @@
 
 namespace pg_ha::rejoin {
 
-// For the member's directories, which must be hidden.
+// For the member's directories, which must be hidden. The caller flushes them afterwards.
 std::vector<std::string> pg_rewind_command(const RejoinJournal &journal);
 
 // Ends before the copy. pg_rewind reads WAL from the last common checkpoint on, so segments that this member has

@@ -17,13 +17,15 @@
 #include "clone.hpp"
 #include "client/member_password.hpp"
 #include "client/tool_conninfo.hpp"
-#include "control_data.hpp"
+#include "member/control_data.hpp"
 #include "driver/password_file.hpp"
 #include "driver/state_file.hpp"
 #include "file_lengths.hpp"
 #include "fork_wal.hpp"
+#include "member/flush.hpp"
+#include "os/file_system.hpp"
 #include "os/files.hpp"
-#include "hiding.hpp"
+#include "member/hiding.hpp"
 #include "kept_wal.hpp"
 #include "os/process.hpp"
 #include "os/progress.hpp"
@@ -116,7 +118,7 @@ void Work::use_password_of_primary() const {
 
 // False: there is a primary, but pg_rewind cannot work with it, and `why` says why not.
 bool Work::request(std::string &why) {
-    const os::Interruption watch = watch_term(state_);
+    const os::Interruption watch = watch_term(state_, journal_.primary);
     // A request may wait for a restart. The member may have acknowledged commits of a later primary meanwhile.
     if (const StateView view = read_state(state_); view.state.self == journal_.self && view.state.term > journal_.term)
         throw std::runtime_error("term " + std::to_string(raw(view.state.term)) + " has begun since the request");
@@ -179,6 +181,7 @@ bool Work::recover(const ControlData &control, std::string &why) {
         command.insert(command.end(), {"-c", setting});
     for (const auto &[name, value] : journal_.parameters)
         command.insert(command.end(), {"-c", name + "=" + value});
+    command.insert(command.end(), {"-c", std::string("recovery_init_sync_method=") + init_sync_method(hidden())});
     command.insert(command.end(), {"-c", "data_directory=" + hidden(), "template1"});
     const os::Ran ran = os::run(command);
     if (ran.status == 0 && read_control_data(journal_.program_directory, hidden()).shut_down())
@@ -191,7 +194,7 @@ bool Work::recover(const ControlData &control, std::string &why) {
 }
 
 bool Work::save(std::string &why) {
-    const os::Interruption watch = watch_term(state_);
+    const os::Interruption watch = watch_term(state_, journal_.primary);
     check_source(journal_);
     const std::uint64_t segment_bytes = read_control_data(journal_.program_directory, hidden()).segment_bytes;
     const bool omits_wal = source_can_omit_wal(journal_);
@@ -243,6 +246,7 @@ bool Work::run_pg_rewind() {
     os::Progress progress(tell_);
     const os::Ran ran = os::run(pg_rewind_command(journal_), os::Echo::on, [&progress](const std::string &line) { return progress.hear(line); });
     if (ran.status == 0) {
+        os::sync_trees(directories_of(hidden()));
         require_fork_segment(places(), journal_, fork_segment, segment_bytes);
         return true;
     }
@@ -254,7 +258,7 @@ bool Work::run_pg_rewind() {
 
 // What was copied so far belongs to the history of the primary we began with, not to a later one's.
 bool Work::must_clone() {
-    const os::Interruption watch = watch_term(state_);
+    const os::Interruption watch = watch_term(state_, journal_.primary);
     try {
         const Timeline timeline = find_clone_source(journal_).timeline;
         if (timeline > journal_.timeline)
@@ -284,7 +288,7 @@ void Work::end_on_a_record() {
 bool Work::rewind(std::string &why) {
     while (journal_.rewinds_failed < failed_rewinds_max) {
         try {
-            const os::Interruption watch = watch_term(state_);
+            const os::Interruption watch = watch_term(state_, journal_.primary);
             check_source(journal_);
             if (run_pg_rewind()) {
                 end_on_a_record();
@@ -334,7 +338,7 @@ void Work::clone() {
     tell_ = {}; // make_clone() tells what it does
     for (;;) {
         try {
-            const os::Interruption watch = watch_term(state_);
+            const os::Interruption watch = watch_term(state_, journal_.primary);
             make_clone(journal_);
             return;
         } catch (const os::NoRoom &shortage) {

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "source.hpp"
 
-#include "clone_places.hpp"
+#include "member/clone_places.hpp"
 #include "client/failure.hpp"
 #include "client/session.hpp"
 #include "client/tool_conninfo.hpp"
-#include "control_data.hpp"
+#include "member/control_data.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
-#include "wal_files.hpp"
+#include "member/wal_files.hpp"
 
 #include <chrono>
 #include <cstdio>

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "driver/rejoin_journal.hpp"
+#include "member/clone_places.hpp"
 #include "os/progress.hpp"
 
 #include <cstdint>
@@ -16,11 +17,6 @@
 #include <vector>
 
 namespace pg_ha::rejoin {
-
-struct Tablespace {
-    std::string oid, location;
-    std::optional<std::uint64_t> bytes; // none: we may not know
-};
 
 // Throws when the source is the right one, but pg_rewind cannot work with it.
 struct CannotRewind : std::runtime_error {

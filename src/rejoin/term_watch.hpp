@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Each wait for a primary ends with its term. The kernel of a frozen primary still answers keepalives, so no timeout
-// would end a copy from it. The member's voter writes each new term to the state file.
+// Each wait for a primary ends when it has a successor. The kernel of a frozen primary still answers keepalives, so no timeout
+// would end a copy from it. The member's voter writes each new primary to the state file.
 #pragma once
 
 #include "os/interruption.hpp"
@@ -10,7 +10,8 @@
 
 namespace pg_ha::rejoin {
 
-// Interrupts the waits in the caller's scope once the member knows a later term than it does now.
-[[nodiscard]] os::Interruption watch_term(const std::string &state_directory);
+// Interrupts the waits in the caller's scope once another member than `source` is the primary of a later term.
+// If the source itself is elected again, it has restarted, which has ended its connections.
+[[nodiscard]] os::Interruption watch_term(const std::string &state_directory, const std::string &source);
 
 } // namespace pg_ha::rejoin

@@ -293,6 +293,9 @@ void Checkers::sent(Host &host, const Message &message) {
         world_.unsafe("S1: " + host.name + " speaks with another incarnation than the one on its disk");
     if (message.from == host.impostor)
         return; // nobody may listen; if somebody does, there will be a winner without enough votes
+    if (const HeartbeatReply *reply = std::get_if<HeartbeatReply>(&message.body);
+        reply && host.saves() && stored.configuration.is_voter(message.from) && reply->config_version > stored.configuration.version)
+        world_.unsafe("S1: " + host.name + " confirms a configuration before it is on its disk");
     if (const VoteReply *reply = std::get_if<VoteReply>(&message.body); reply && reply->granted && !reply->pre)
         vote_sent(host, stored, message, *reply);
     else if (reply && reply->granted)

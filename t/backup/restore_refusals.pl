@@ -68,8 +68,8 @@ $cluster->must_run('rm', '-r', "$dir/rome.restore");
 # -- mount points on the same file system, as container volumes can be
 SKIP: {
     my $unshare = 'unshare --map-current-user --keep-caps --mount';
-    skip('needs user namespaces', 3) if system("$unshare mount --bind $dir/bin $dir/bin 2>/dev/null") != 0;
-    for my $path (qw(rome rome/pg_stat_tmp rome.pg_ha/secret)) {
+    skip('needs user namespaces', 2) if system("$unshare mount --bind $dir/bin $dir/bin 2>/dev/null") != 0;
+    for my $path (qw(rome/pg_stat_tmp rome.pg_ha/secret)) {
         with_check_of_rome(qq{$unshare sh -c 'mount --bind \$0 \$0 && exec "\$@"' $dir/$path "\$@"},
             1, qr{\Q$path\E" is a mount point}, "refused: $path is a bind mount");
     }

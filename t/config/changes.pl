@@ -144,7 +144,7 @@ is(admin(q{SELECT string_agg(concat_ws(' ', member, value, source, pending_resta
     WHERE name = 'work_mem'}, 'rome'), 'london 9MB cluster f, paris 9MB cluster f, rome 9MB cluster f',
     'a standby shows the value of each member');
 my $id = admin('SELECT id FROM ha_config_current');
-my $rules = q{E'host all app all reject\r\nhost all dba all ldap ldapserver=x ldapbasedn=y ldapbindpasswd=sesame'};
+my $rules = q{E'host all app all reject\r\nhost all dba all radius radiusservers=127.0.0.1 radiussecrets=sesame'};
 is(admin("SELECT ha_config_replace(hba => $rules, ident => 'map a b', expected_id => '$id')"), '2', 'rules are set');
 like(admin("SELECT ha_config_replace(hba => '', expected_id => '$id')"), qr/40001/, 'an outdated edit is refused');
 $cluster->wait_applied('london');

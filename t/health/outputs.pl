@@ -91,7 +91,7 @@ kill 'TERM', $restart;
 $cluster->until_true(20, 'the restart ends', sub { !PgHaCluster::is_running($restart) });
 $ctl->says(1, qr/not ready within 1 s: paris has paused replay/, '... also when it gives up',
     @restart, qw(--patience 1));
-$cluster->sql('paris', 'SELECT pg_wal_replay_resume()');
+$cluster->poll('paris', 'SELECT pg_wal_replay_resume()', '', 'replay is resumed');    # a conflict may cancel the query
 wait_healthy('healthy again after replay is resumed');
 
 # -- stalled replay

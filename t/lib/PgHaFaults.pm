@@ -11,10 +11,11 @@ use strict;
 use warnings;
 use PgHaCluster;
 use PgHaOperators qw(pick);
+use PgHaPowerFaults;
 use PgHaWalFaults;
 use POSIX ();
 
-our @ISA = ('PgHaOperators', 'PgHaWalFaults');
+our @ISA = ('PgHaOperators', 'PgHaPowerFaults', 'PgHaWalFaults');
 
 # Weights: how often, against each other.  on: primary (whoever acknowledged last), or any node.  A kind is a method.
 my %faults = (
@@ -52,11 +53,16 @@ my %faults = (
     damage_unreplayed_wal => { weight => 14, on => 'any' },
     bad_archive => { weight => 6, on => 'any' },
     die_in_long_record => { weight => 4, on => 'primary' },
+    power_cut => { weight => 18, on => 'primary', power => 1 },
+    slow_flushes => { weight => 9, on => 'any', power => 1 },
 );
 
 # Where two versions are mixed.  The last release does not survive all of the others: much was found since.  What has to work
 # is an update that takes its time while servers are lost.
 my @between_versions = qw(kill_postmaster kill_everything freeze_node stop switchover update bulk wal);
+
+# Beside power cuts: what makes members elect, rewind and flush.
+my @with_power_cuts = qw(power_cut slow_flushes kill_everything stop switchover cluster_setting bulk wal);
 
 # lease: in seconds; lease_setting: as ha_settings shows it.  members: names, of which servers are no witnesses.  guest: a server that may come and go.
 # last_release: its programs, where two versions are mixed.
@@ -67,8 +73,9 @@ sub new {
 }
 
 sub kinds {
-    my ($network, $mixed) = @_;
-    return $mixed ? @between_versions : sort grep { $network || !$faults{$_}{network} } keys %faults;
+    my ($network, $mixed, $power) = @_;
+    return @with_power_cuts if $power;
+    return $mixed ? @between_versions : sort grep { !$faults{$_}{power} && ($network || !$faults{$_}{network}) } keys %faults;
 }
 sub weight { return $faults{ $_[0] }{weight}; }
 sub prefers_primary { return $faults{ $_[0] }{on} eq 'primary'; }
@@ -419,7 +426,7 @@ sub mend {
         kill 'CONT', $self->processes($name);
         next if $self->is_witness($name);
         my $data = $self->{cluster}->data($name);    # a rewind may have moved pg_wal since
-        unlink glob("$data/{,pg_ha.rejoin/}pg_wal/held"), $self->{cluster}->state_directory($name) . '/held', glob "$data.faults/*";
+        unlink glob("$data/{,pg_ha.rejoin/}pg_wal/held"), $self->{cluster}->state_directory($name) . '/held', glob "$data.faults/* $self->{cluster}{dir}/$name.delay";
         my $changed = %{ delete $self->{settings}{$name} // {} };
         $self->{cluster}->write_node_settings($name) if $changed;
         kill 'HUP', $self->{cluster}->postmaster($name) if $changed && $self->is_up($name);

@@ -60,9 +60,10 @@ sub before_root_is_dropped {
     my ($self) = @_;
     $self->{root} = PgHaRoot->new(sub { });    # the mounts end with the namespace
     for my $name ($self->names) {
-        my @arguments = ($self->image($name), $self->mount_point($name), $self->file_system($name));
+        my @arguments = ($self->image($name), $self->mount_point($name), $self->file_system($name),
+            $self->{given}{image_size} // '512M');
         $self->{root}->must_run(qw(sh -ec), <<'END', @arguments);
-truncate -s 512M "$0"
+truncate -s "$3" "$0"
 "mkfs.$2" -q "$0"
 mkdir "$1"
 mount -o loop "$0" "$1"
@@ -74,8 +75,12 @@ END
 
 sub server_command {
     my ($self, $node) = @_;
-    return ('env', "PG_HA_BOOT_ID=$self->{dir}/$node->{name}.boot_id", $self->SUPER::server_command($node));
+    return ('env', "PG_HA_BOOT_ID=$self->{dir}/$node->{name}.boot_id",
+        'PG_HA_FLUSH_DELAY=' . $self->delay_file($node->{name}), $self->SUPER::server_command($node));
 }
+
+# It has the milliseconds by which test/slow_flush.cpp delays each flush, if that library is preloaded.
+sub delay_file { return "$_[0]{dir}/$_[1].delay"; }
 
 sub new_boot_id {
     my ($self, $name) = @_;
@@ -102,11 +107,23 @@ sub cut_power {
     my ($self, @names) = @_;
     my @running = grep { $self->postmaster($_) && PgHaCluster::own_processes($self->postmaster($_)) } @names;
     $self->freeze($_) for @running;
+    $self->stop_disks(@names);
+    $self->power_off(@running) if @running;
+    $self->mount_again(@names);
+    return;
+}
+
+sub stop_disks {
+    my ($self, @names) = @_;
     for my $name (@names) {
         my ($status, undef, $error) = $self->stop_file_system($self->mount_point($name), $self->image($name));
         $self->give_up("could not cut the power of $name: $error") if $status != 0;
     }
-    $self->power_off(@running) if @running;
+    return;
+}
+
+sub mount_again {
+    my ($self, @names) = @_;
     for my $name (@names) {
         delete $self->node($name)->{frozen};
         $self->until_true(20, "the disk of $name is unmounted",

@@ -105,19 +105,16 @@ sub cut_at {
     return defined $hanging;
 }
 
-# pg_rewind and pg_basebackup flush about a thousand files, all at their end.
 for my $case (
     [ 'a vote', \&fail_primary, 'node', 1, 2 ],
     [ 'a promotion', \&fail_primary, 'startup', 2, 5 ],
     [ 'a configuration change', \&change_configuration, 'node', 2 ],
-    [ 'a rewind', \&rewind, 'pg_ha_rejoin', 9, 40 ],
-    [ 'pg_rewind', \&rewind, 'pg_rewind', 1 ],
-    [ 'a re-clone', \&reclone, 'pg_ha_rejoin', 14 ],
-    [ 'pg_basebackup', \&reclone, 'pg_basebackup', 500 ],
+    [ 'a rewind', \&rewind, 'pg_ha_rejoin', 9, 40, 48 ],
+    [ 'a re-clone', \&reclone, 'pg_ha_rejoin', 6, 14 ],
 ) {
     my ($what, $step, $process, @numbers) = @$case;
     my $reached = 0;
-    if ($every_flush && $process !~ /^pg_(rewind|basebackup)$/) {
+    if ($every_flush) {
         $reached++ while cut_at($step, $process, $reached + 1);
     } else {
         $reached = grep { cut_at($step, $process, $_) } @numbers;

@@ -7,7 +7,7 @@
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
-#include "rejoin/control_data.hpp"
+#include "member/control_data.hpp"
 
 #include <array>
 #include <csignal>
@@ -132,24 +132,13 @@ Conninfo PrivateServer::conninfo(const std::string &user, const std::string &dat
 
 bool PrivateServer::raise_limits() {
     // Prepared transactions need their slots and their locks. Replay would discard commit times without their setting.
-    static const std::array<std::pair<std::string_view, const char *>, 4> labels = {{
-        {"max_connections setting:", "max_connections"},
-        {"max_prepared_xacts setting:", "max_prepared_transactions"},
-        {"max_locks_per_xact setting:", "max_locks_per_transaction"},
-        {"track_commit_timestamp setting:", "track_commit_timestamp"},
-    }};
-    const os::Ran ran = os::run({program_directory() + "/pg_controldata", "-D", data_directory_}, os::Echo::off);
-    if (ran.status != 0)
-        throw Failure("the restored control file is unreadable: " + os::last_lines(ran.output));
+    const ControlData control = read_control_data(program_directory(), data_directory_);
     bool has_risen = false;
-    for (const std::string &line : lines_of(ran.output)) {
-        for (const auto &[label, name] : labels) {
-            const std::string text = line.substr(line.rfind(' ') + 1);
-            const std::uint64_t value = text == "on" ? 1 : number(text);
-            if (line.starts_with(label) && value > number(limits_.contains(name) ? limits_[name] : "0")) {
-                limits_[name] = std::to_string(value);
-                has_risen = true;
-            }
+    for (const auto &[name, text] : control.settings) {
+        const std::uint64_t value = text == "on" ? 1 : number(text);
+        if (value > number(limits_.contains(name) ? limits_[name] : "0")) {
+            limits_[name] = std::to_string(value);
+            has_risen = true;
         }
     }
     return has_risen;
@@ -237,7 +226,7 @@ void PrivateServer::stop() {
         ::kill(child_, SIGINT);
     for (; is_running(); ::usleep(poll_microseconds))
         os::leave_if_stopped();
-    if (!rejoin::read_control_data(program_directory(), data_directory_).shut_down())
+    if (!member::read_control_data(program_directory(), data_directory_).shut_down())
         throw Failure("the restored server did not shut down cleanly:\n" + end_of_log());
 }
 

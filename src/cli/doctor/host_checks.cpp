@@ -7,6 +7,7 @@
 #include "cli/host/member_settings.hpp"
 #include "cli/host/libraries.hpp"
 #include "net/runtime.hpp"
+#include "os/file_system.hpp"
 #include "os/files.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/output/table.hpp"
@@ -87,7 +88,7 @@ void check_state(const LocalServer &server, Report &report) {
     if (::stat(directory.c_str(), &info) != 0 || info.st_uid != ::geteuid() || (info.st_mode & 0077) != 0)
         report.find("state", "", "other users can access the state directory " + directory,
                     "chown it to the server's user, and chmod 700 " + shell_argument(directory) + ".");
-    if (is_in_memory(directory))
+    if (os::is_in_memory(directory))
         report.find("state", "", "the state directory " + directory + " is in memory: a reboot loses the state of this member",
                     "Set pg_ha.state_directory to a place on disk.");
     else if (const std::string why = why_vote_may_go(directory, server.directory); !why.empty())

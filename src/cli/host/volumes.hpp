@@ -7,9 +7,6 @@
 
 namespace pg_ha::cli {
 
-bool is_in_memory(const std::string &directory);
-bool is_on_overlay(const std::string &directory);
-
 // A warning if the state directory is on such a file system and the data directory is not; otherwise empty.
 std::string why_vote_may_go(const std::string &state_directory, const std::string &data_directory);
 

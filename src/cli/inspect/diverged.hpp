@@ -6,7 +6,7 @@
 
 #include "client/conninfo.hpp"
 #include "core/types.hpp"
-#include "rejoin/wal_files.hpp"
+#include "member/wal_files.hpp"
 
 #include <optional>
 #include <string>
@@ -44,6 +44,6 @@ struct Stretch {
     Lsn end = Lsn::none;
     std::string missing; // empty: nothing
 };
-Stretch stretch_of(const WalPiece &piece, const std::vector<rejoin::WalFile> &files);
+Stretch stretch_of(const WalPiece &piece, const std::vector<member::WalFile> &files);
 
 } // namespace pg_ha::cli

@@ -6,6 +6,7 @@
 #include "clone_target.hpp"
 #include "client/failure.hpp"
 #include "from_backup.hpp"
+#include "member/base_backup.hpp"
 #include "new_server.hpp"
 #include "cli/output/progress.hpp"
 #include "client/tool_conninfo.hpp"
@@ -58,19 +59,14 @@ void check_parts(const CloneSource &source, const CloneOptions &options, const C
     }
 }
 
-std::vector<std::string> copy_command(const CloneSource &source, const CloneOptions &options, const CloneTarget &target) {
-    std::vector<std::string> command = {program_directory() + "/pg_basebackup", "-D", target.copy(), "-c", "fast", "-X",
-                                        "stream", "--no-manifest", "--progress", "--no-password"};
-    if (!options.rate.empty())
-        command.push_back("--max-rate=" + options.rate);
-    if (options.no_sync)
-        command.push_back("--no-sync");
-    for (const Part &part : parts_of(source, options))
-        command.push_back(part.option + "=" + part.place);
+BaseBackup plan_copy(const CloneSource &source, const CloneOptions &options, const CloneTarget &target) {
     Conninfo conninfo = source.session->conninfo();
     conninfo.set("application_name", "pg_hactl");
-    command.insert(command.end(), {"-d", for_command_line(conninfo.text())});
-    return command;
+    BaseBackup backup = {program_directory(), for_command_line(conninfo.text()), target.copy(), options.wal_directory, options.mapping};
+    if (!options.rate.empty())
+        backup.options.push_back("--max-rate=" + options.rate);
+    backup.is_flushed = !options.no_sync;
+    return backup;
 }
 
 os::Amount copy(const CloneSource &source, const CloneOptions &options, CloneTarget &target, double &seconds) {
@@ -79,9 +75,8 @@ os::Amount copy(const CloneSource &source, const CloneOptions &options, CloneTar
     ProgressDisplay display(::isatty(STDERR_FILENO));
     os::Ran ran;
     try {
-        ran = os::run(
-            copy_command(source, options, target), os::Echo::off,
-            [&display](const std::string &line) { return display.hear(line); }, os::Family::group);
+        ran = take_base_backup(plan_copy(source, options, target), os::Echo::off,
+                               [&display](const std::string &line) { return display.hear(line); });
     } catch (const os::Stopped &) {
         display.end();
         throw Failure("interrupted; the unfinished copy is still in \"" + options.directory + "\"",

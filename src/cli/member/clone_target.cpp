@@ -2,9 +2,10 @@
 #include "clone_target.hpp"
 
 #include "client/failure.hpp"
+#include "member/replacement.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
-#include "rejoin/wal_files.hpp"
+#include "member/wal_files.hpp"
 
 #include <algorithm>
 #include <cerrno>
@@ -21,13 +22,6 @@ namespace pg_ha::cli {
 namespace {
 
 constexpr int patience = 5; // seconds, for programs of an interrupted run to notice that they are alone
-
-// A file system of its own has this directory, which is nobody's.
-std::vector<std::string> contents(const std::string &directory) {
-    std::vector<std::string> names = os::entries(directory);
-    std::erase(names, "lost+found");
-    return names;
-}
 
 [[noreturn]] void fail(const std::string &what, const std::string &path) {
     throw std::system_error(errno, std::generic_category(), "could not " + what + " \"" + path + "\"");
@@ -59,7 +53,7 @@ CloneTarget::CloneTarget(std::string directory) : directory_(std::move(directory
         read_marker();
         return;
     }
-    if (!contents(directory_).empty())
+    if (!contents_of(directory_).empty())
         throw Failure("directory \"" + directory_ + "\" is not empty",
                       os::exists(directory_ + "/PG_VERSION")
                           ? "If it was restored from a backup, adopt it with --restored. Otherwise remove it yourself, if "
@@ -96,7 +90,7 @@ void CloneTarget::check_place(const std::string &place, const std::string &what,
     if (places_.contains(place) || !os::exists(place) || os::entries(place).empty())
         return;
     throw Failure("directory \"" + place + "\", where " + what + " would go, is not empty",
-                  contents(place).empty()
+                  contents_of(place).empty()
                       ? "It is the root of a file system (lost+found): choose a directory inside it with " + option +
                             "=NEW."
                       : "Choose another place with " + option + "=NEW, or empty it yourself.");
@@ -123,7 +117,7 @@ void CloneTarget::lock() {
 }
 
 void CloneTarget::check_nothing_else() const {
-    std::vector<std::string> rest = contents(directory_);
+    std::vector<std::string> rest = contents_of(directory_);
     std::erase(rest, "pg_hactl.clone");
     if (!rest.empty())
         throw Failure("directory \"" + directory_ + "\" contains \"" + rest.front() + "\", which pg_hactl did not create",
@@ -139,11 +133,11 @@ void CloneTarget::note(const std::string &line) {
 void CloneTarget::remove_from(const std::string &place, bool made_by_us) {
     if (!os::exists(place))
         return;
-    for (const std::string &name : contents(place))
+    for (const std::string &name : contents_of(place))
         if (name.starts_with("PG_") ||
-            rejoin::is_made_in_pg_wal(name)) // it was empty before us; PostgreSQL makes nothing else there
+            member::is_made_in_pg_wal(name)) // it was empty before us; PostgreSQL makes nothing else there
             os::remove_tree(place + "/" + name);
-    if (made_by_us && contents(place).empty())
+    if (made_by_us && contents_of(place).empty())
         os::remove_tree(place);
 }
 
@@ -185,13 +179,11 @@ void CloneTarget::begin(const std::vector<std::string> &places) {
 }
 
 void CloneTarget::bring_out() {
-    std::vector<std::string> names = os::entries(copy());
-    for (const std::string &name : names)
-        note("entry " + name);
-    std::erase(names, "PG_VERSION");
-    names.push_back("PG_VERSION");
-    for (const std::string &name : names)
-        os::move(copy() + "/" + name, directory_ + "/" + name);
+    std::string lines;
+    for (const std::string &name : contents_of(copy()))
+        lines += (lines.empty() ? "entry " : "\nentry ") + name;
+    note(lines);
+    put_everything_in(copy(), directory_);
 }
 
 void CloneTarget::finish() {

@@ -11,7 +11,7 @@
 #include "newcomer.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
-#include "rejoin/running.hpp"
+#include "member/running.hpp"
 #include "server_options.hpp"
 #include "server_settings.hpp"
 
@@ -58,7 +58,7 @@ void lock_volume(const Fd &lock, const std::string &directory) {
         const bool locked = ::flock(lock.get(), LOCK_EX | LOCK_NB) == 0;
         if (!locked && errno != EWOULDBLOCK && errno != EINTR)
             fail("lock", directory + ".lock");
-        return locked && !rejoin::member_runs(directory);
+        return locked && !member::member_runs(directory);
     };
     for (bool said = false; !is_ours(); os::wait_a_second()) {
         if (!said)

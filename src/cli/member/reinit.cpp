@@ -339,7 +339,7 @@ int join_again(const HostMember &member, ReachedPrimary &primary, const ReinitOp
         await_unreachable(member, source);
     });
     if (rest)
-        steps.take("rename what is left of the data directory to " + rest->place(),
+        steps.take("move what is left of the data directory to " + rest->place(),
                    [&] { run_after_stop(server, [&] { rest->move(); }); });
     steps.take("join the cluster", [&] { run_after_stop(server, [&] { run_join(join); }); });
     return exit_done;

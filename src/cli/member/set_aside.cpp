@@ -2,13 +2,11 @@
 #include "set_aside.hpp"
 
 #include "client/failure.hpp"
-#include "os/descriptor.hpp"
+#include "member/kept_data.hpp"
+#include "member/replacement.hpp"
 #include "os/files.hpp"
-#include "os/process.hpp"
-#include "os/room.hpp"
 
 #include <filesystem>
-#include <unistd.h>
 
 namespace pg_ha::cli {
 
@@ -16,8 +14,8 @@ namespace {
 
 constexpr std::string_view aside_suffix = ".before_join";
 
-std::string numbered_aside(const std::string &directory, int number) {
-    return directory + std::string(aside_suffix) + (number == 1 ? "" : std::to_string(number));
+std::string numbered_aside(const std::string &directory, int number, const char *more = "") {
+    return kept_directory(directory, std::string(aside_suffix) + (number == 1 ? "" : std::to_string(number)) + more);
 }
 
 int asides_of(const std::string &directory) {
@@ -29,59 +27,74 @@ int asides_of(const std::string &directory) {
 
 std::string next_aside(const std::string &directory) { return numbered_aside(directory, asides_of(directory) + 1); }
 
+// The contents are collected here, so that a later run can tell that the move was interrupted.
+std::string unfinished_aside(const std::string &directory) {
+    return numbered_aside(directory, asides_of(directory) + 1, ".partial");
+}
+
 std::string behind_link(const std::string &path) {
     return os::link_target(path).empty() ? path : std::filesystem::weakly_canonical(path).string();
 }
 
-void check_can_rename(const std::string &directory, const std::string &hint) {
-    const std::string consequence = ", so the empty server in it cannot be set aside";
-    if (os::is_mount_point(directory))
-        throw Failure("\"" + directory + "\" is a file system of its own" + consequence, hint);
-    if (::access(parent_of(directory).c_str(), W_OK | X_OK) != 0)
-        throw Failure("\"" + directory + "\" is in a directory that the server's user cannot write" + consequence,
-                      hint);
+void move_contents_aside(const std::string &directory) {
+    const std::string unfinished = unfinished_aside(directory);
+    make_kept_directory(unfinished);
+    take_everything_out(directory, unfinished);
+    os::move(unfinished, unfinished.substr(0, unfinished.rfind('.')));
 }
 
-// On the overlay of a container, mv may have to copy.
-void rename_directory(const std::string &from, const std::string &to) {
-    const os::Ran ran = os::run({"/usr/bin/env", "mv", "-T", from, to}, os::Echo::off);
-    if (ran.status != 0)
-        throw Failure("could not rename \"" + from + "\": " + os::last_lines(ran.output));
+void move_contents_back(const std::string &place, const std::string &directory) {
+    if (!os::exists(place))
+        return;
+    os::make_directory(directory, 0700);
+    if (!contents_of(directory).empty())
+        throw Failure("\"" + directory + "\" is not empty, so its former contents stay in \"" + place + "\"");
+    put_everything_in(place, directory);
+    remove_kept_directory(place);
 }
 
 } // namespace
 
 SetAside::SetAside(const std::string &directory, const std::string &wal_directory)
-    : directory_(behind_link(directory)), place_(next_aside(directory_)), is_linked_(directory_ != directory),
+    : directory_(behind_link(directory)), place_(next_aside(directory_)),
       wal_link_(os::link_target(directory + "/pg_wal")) {
+    if (const std::string mount_point = find_inner_mount_point(directory_); !mount_point.empty())
+        throw Failure("\"" + mount_point + "\" is a file system of its own, so the empty server cannot be set aside",
+                      "Stop that server, and mount that disk elsewhere. For the WAL, name a directory on it with "
+                      "--waldir.");
     const std::string wal = behind_link(directory + "/pg_wal");
-    const bool is_outside = !wal_link_.empty() || os::is_mount_point(wal);
-    const std::string hint = "Stop that server, remove what is in the directory, and run the same command again";
-    check_can_rename(directory_, hint + (is_outside ? " with --waldir." : "."));
-    if (!is_outside || (!wal_directory.empty() && std::filesystem::weakly_canonical(wal_directory) != wal))
+    if (wal_link_.empty() || (!wal_directory.empty() && std::filesystem::weakly_canonical(wal_directory) != wal))
         return;
-    check_can_rename(wal, "Choose an empty or new directory for the WAL with --waldir, such as one on that disk.");
+    if (keeps_data_inside(wal)) // pg_basebackup needs an empty directory
+        throw Failure("\"" + wal + "\" is a file system of its own, or its parent is not writable, so the WAL of the " +
+                          "empty server cannot be set aside",
+                      "Choose an empty or new directory for the WAL with --waldir, such as one on that disk.");
     wal_ = wal;
     wal_place_ = next_aside(wal);
 }
 
 void SetAside::move() const {
-    rename_directory(directory_, place_);
-    if (is_linked_)
-        os::make_directory(directory_, 0700);
+    move_contents_aside(directory_);
     if (wal_.empty())
         return;
-    rename_directory(wal_, wal_place_);
+    move_contents_aside(wal_);
     os::make_link(wal_place_, place_ + "/pg_wal");
 }
 
 void SetAside::move_back() const {
-    if (!wal_.empty() && os::exists(wal_place_)) {
-        rename_directory(wal_place_, wal_);
-        os::make_link(wal_link_, place_ + "/pg_wal");
+    finish_set_aside(directory_);
+    if (!wal_.empty()) {
+        finish_set_aside(wal_);
+        move_contents_back(wal_place_, wal_);
     }
-    if (os::exists(place_))
-        rename_directory(place_, directory_);
+    move_contents_back(place_, directory_);
+    if (!wal_.empty())
+        os::make_link(wal_link_, directory_ + "/pg_wal");
+}
+
+void finish_set_aside(const std::string &directory) {
+    if (const std::string real = behind_link(directory); os::exists(unfinished_aside(real)))
+        move_contents_aside(real);
 }
 
 std::string last_set_aside(const std::string &directory) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Makes room for a copy where a data directory is, by renaming it. If the data directory or its pg_wal is a symbolic
-// link, the directory that the link leads to is renamed, so that the copy goes to the same disks.
+// Makes room for a copy where a data directory is, by moving its contents to a kept directory. If pg_wal is a symbolic
+// link, the directory that the link leads to is emptied as well, so that the copy goes to the same disks.
 //
 // Must never remove anything.
 #pragma once
@@ -12,7 +12,7 @@ namespace pg_ha::cli {
 
 class SetAside {
 public:
-    // `wal_directory` is the result of --waldir, or empty. Changes nothing. Throws Failure if renaming is impossible.
+    // `wal_directory` is the result of --waldir, or empty. Changes nothing. Throws Failure if they cannot move.
     SetAside(const std::string &directory, const std::string &wal_directory);
 
     // Where the data will be.
@@ -29,12 +29,14 @@ public:
 private:
     std::string directory_;
     std::string place_;
-    bool is_linked_;
 
     std::string wal_link_;
     std::string wal_;
     std::string wal_place_;
 };
+
+// Completes a move() that was interrupted. Does nothing otherwise.
+void finish_set_aside(const std::string &directory);
 
 // Where the data directory was last set aside. Empty if it never was.
 std::string last_set_aside(const std::string &directory);

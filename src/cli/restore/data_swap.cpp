@@ -3,24 +3,24 @@
 
 #include "cli/host/member_settings.hpp"
 #include "cli/host/programs.hpp"
-#include "cli/host/volumes.hpp"
 #include "cli/member/server_settings.hpp"
 #include "client/failure.hpp"
 #include "core/recovery_parameters.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
-#include "os/process.hpp"
 #include "os/room.hpp"
-#include "rejoin/hiding.hpp"
-#include "rejoin/running.hpp"
-#include "rejoin/wal_files.hpp"
+#include "member/hiding.hpp"
+#include "member/kept_data.hpp"
+#include "member/replacement.hpp"
+#include "member/running.hpp"
+#include "member/wal_files.hpp"
 
 #include <algorithm>
 #include <array>
 #include <cctype>
+#include <cstring>
 #include <filesystem>
 #include <thread>
-#include <unistd.h>
 
 namespace pg_ha::cli {
 
@@ -31,70 +31,24 @@ constexpr std::string_view restore_id_shape = "00000000T000000000";
 
 constexpr std::chrono::seconds postmaster_exit_timeout{30};
 
-// These describe the old data, or belong to an unfinished rejoin.
-constexpr std::array files_of_old_data = {"tablespace_map", "standby.signal", "recovery.signal", "pg_ha.echo",
-                                          "pg_ha.members",  "pg_ha.rejoin",   "pg_ha.clone",     "pg_ha.old",
-                                          "pg_ha.changes",  "pg_ha.manifest", "pg_ha.places"};
-
-// All but pg_wal. Without global, a postmaster exits before it loads a library.
-std::vector<std::string> postgres_entries() {
-    std::vector<std::string> names = {"global", "backup_label"};
-    names.insert(names.end(), rejoin::data_subdirectories.begin(), rejoin::data_subdirectories.end());
-    return names;
-}
+// These describe the old data.
+constexpr std::array files_of_old_data = {"backup_label",    "tablespace_map", "standby.signal",
+                                          "recovery.signal", "pg_ha.echo",     "pg_ha.members"};
 
 std::string path_in(const std::string &directory, const std::string &name) { return directory + "/" + name; }
-
-void move_if_present(const std::string &name, const std::string &from, const std::string &to) {
-    if (os::exists(path_in(from, name)))
-        os::move(path_in(from, name), path_in(to, name));
-}
 
 // Another major version may use the same directory.
 bool is_tablespace_version(const std::string &name) {
     return name.starts_with("PG_" + std::to_string(local_version() / 10000) + "_") && !name.ends_with(".partial");
 }
 
-bool is_wal_entry(const std::string &name) { return rejoin::is_made_in_pg_wal(name) || name == "pg_ha.watermark"; }
+bool is_wal_entry(const std::string &name) { return member::is_made_in_pg_wal(name) || name == "pg_ha.watermark"; }
 
-void run_file_tool(std::vector<std::string> command) {
-    command.insert(command.begin(), "/usr/bin/env");
-    if (const os::Ran ran = os::run(command, os::Echo::off); ran.status != 0)
-        throw Failure(command[1] + " has failed: " + os::last_lines(ran.output));
-}
-
-// The name appears in `to` only when its content is complete.
-void move_across_disks(const std::string &name, const std::string &from, const std::string &to) {
-    const std::string source = path_in(from, name);
-    const std::string target = path_in(to, name);
-    try {
-        if (!os::exists(target))
-            os::move(source, target);
-    } catch (const std::system_error &error) {
-        if (error.code() != std::errc::cross_device_link)
-            throw;
-        const std::string partial = target + ".partial";
-        os::remove_tree(partial);
-        run_file_tool({"cp", "-a", "-T", source, partial});
-        sync_file_system(partial);
-        os::move(partial, target);
-    }
-    os::remove_tree(source);
-}
-
-// An overlay file system cannot rename a directory of its lower layers.
-void move_old_entry(const std::string &name, const std::string &from, const std::string &to) {
-    if (is_on_overlay(from) && os::exists(path_in(from, name)))
-        move_across_disks(name, from, to);
-    else
-        move_if_present(name, from, to);
-}
-
-// An earlier run may have chosen already.
+// An earlier run may have chosen already. pg_rewind overwrites what is inside.
 std::string outer_aside(const std::string &directory, const std::string &restore_id) {
-    const std::string beside = old_data_directory(directory, restore_id);
+    const std::string beside = os::real_path(directory) + old_data_infix + restore_id;
     const std::string inside = directory + "/pg_ha" + old_data_infix + restore_id;
-    return os::exists(inside) || (!os::exists(beside) && keeps_old_data_inside(directory)) ? inside : beside;
+    return os::exists(inside) || (!os::exists(beside) && keeps_data_inside(directory)) ? inside : beside;
 }
 
 void set_outer_directory_aside(const std::string &name, const std::string &directory, const std::string &old,
@@ -104,7 +58,7 @@ void set_outer_directory_aside(const std::string &name, const std::string &direc
     os::make_directory(aside, 0700);
     for (const std::string &entry : os::entries(directory))
         if (is_wal ? is_wal_entry(entry) : is_tablespace_version(entry))
-            move_old_entry(entry, directory, aside);
+            move_entry(entry, directory, aside);
     const std::string links = is_wal ? old : old + "/pg_tblspc";
     os::make_directory(links, 0700);
     os::make_link(aside, path_in(links, name));
@@ -113,7 +67,7 @@ void set_outer_directory_aside(const std::string &name, const std::string &direc
 // A postmaster removes postmaster.pid a moment before it exits.
 bool keeps_running(const std::string &data) {
     const auto deadline = std::chrono::steady_clock::now() + postmaster_exit_timeout;
-    for (; rejoin::member_runs(data); std::this_thread::sleep_for(std::chrono::milliseconds(10)))
+    for (; member::member_runs(data); std::this_thread::sleep_for(std::chrono::milliseconds(10)))
         if (std::chrono::steady_clock::now() >= deadline)
             return true;
     return false;
@@ -141,8 +95,8 @@ bool is_restore_id(const std::string &text) {
 } // namespace
 
 OuterDirectories outer_directories(const std::string &data) {
-    OuterDirectories outer = rejoin::find_clone_places(data, {});
-    outer.merge(rejoin::tablespaces_here(data));
+    OuterDirectories outer = member::find_clone_places(data, {});
+    outer.merge(member::tablespaces_here(data));
     return outer;
 }
 
@@ -152,26 +106,21 @@ std::string tablespace_directory(const std::string &data, const OuterDirectories
 }
 
 void check_can_swap(const std::string &data) {
-    const std::string real = os::real_path(data);
-    std::vector<std::string> paths = {real, real + "/pg_wal"};
-    for (const std::string &name : postgres_entries())
-        paths.push_back(path_in(real, name));
-    for (const auto &[oid, directory] : rejoin::tablespaces_here(real))
+    std::string mount_point = find_inner_mount_point(os::real_path(data));
+    for (const auto &[oid, directory] : tablespaces_here(data))
         for (const std::string &name : os::entries(directory))
-            if (is_tablespace_version(name))
-                paths.push_back(path_in(directory, name));
-    for (const std::string &path : paths)
-        if (os::link_target(path).empty() && os::is_mount_point(path))
-            throw Failure("\"" + path + "\" is a mount point, so its old data cannot be set aside",
-                          "Follow docs/manual-restore.md instead.");
-    check_can_write(parent_of(real), "The old data is kept there. Make that user the owner of the directory.");
+            if (is_tablespace_version(name) && os::is_mount_point(path_in(directory, name)))
+                mount_point = path_in(directory, name);
+    if (!mount_point.empty())
+        throw Failure("\"" + mount_point + "\" is a mount point, so its old data cannot be set aside",
+                      "Follow docs/manual-restore.md instead.");
 }
 
 void check_has_no_stale_tablespace(const std::string &data) {
     const std::string parent = parent_of(tablespace_directory(data, {}, "0"));
     if (!os::exists(parent))
         return;
-    const OuterDirectories used = rejoin::tablespaces_here(data);
+    const OuterDirectories used = member::tablespaces_here(data);
     for (const std::string &oid : os::entries(parent))
         if (const std::string directory = path_in(parent, oid);
             !(used.contains(oid) && used.at(oid) == directory) && std::filesystem::is_directory(directory) &&
@@ -179,18 +128,12 @@ void check_has_no_stale_tablespace(const std::string &data) {
             throw Failure("\"" + directory + "\" has a tablespace that the server does not use", "Move it away.");
 }
 
-bool keeps_old_data_inside(const std::string &directory) {
-    return os::is_mount_point(directory) || ::access(parent_of(os::real_path(directory)).c_str(), W_OK) != 0;
-}
-
 std::uint64_t data_bytes(const std::string &data) {
     std::uint64_t bytes = os::tree_bytes(data + "/base") + os::tree_bytes(data + "/pg_tblspc");
-    for (const auto &[oid, directory] : rejoin::tablespaces_here(data))
+    for (const auto &[oid, directory] : member::tablespaces_here(data))
         bytes += os::tree_bytes(directory);
     return bytes;
 }
-
-void sync_file_system(const std::string &path) { run_file_tool({"sync", "-f", path}); }
 
 std::string new_restore_id() {
     const auto now = std::chrono::system_clock::now();
@@ -204,30 +147,35 @@ std::string new_restore_id() {
 }
 
 std::string old_data_directory(const std::string &data, const std::string &restore_id) {
-    return os::real_path(data) + old_data_infix + restore_id;
+    return kept_directory(data, old_data_infix + restore_id);
 }
 
 void set_old_data_aside(const LocalServer &server, const OuterDirectories &outer, const std::string &restore_id) {
     const std::string &data = server.directory;
     const std::string old = old_data_directory(data, restore_id);
-    os::make_directory(old, 0700);
-    move_old_entry("pg_wal", data, old);
+    make_kept_directory(old);
+    move_entry("pg_wal", data, old);
     if (keeps_running(data)) {
-        move_if_present("pg_wal", old, data);
+        move_entry("pg_wal", old, data);
         throw Failure("the server in \"" + data + "\" was started again", "Stop whatever starts it.");
     }
-    for (const std::string &name : postgres_entries())
-        move_old_entry(name, data, old);
+    take_out(data, old, ControlFile::leaves); // without it, a postmaster exits before it loads a library
+    for (const char *name : rejoin_entries)
+        move_entry(name, data, old);
     for (const char *name : files_of_old_data)
-        move_old_entry(name, data, old);
+        move_entry(name, data, old);
     for (const auto &[name, directory] : outer)
         set_outer_directory_aside(name, directory, old, restore_id);
     configure_old_data(server, old);
 }
 
-// mv copies what an overlay file system cannot rename.
 void set_new_server_aside(const std::string &data) {
-    run_file_tool({"mv", "-T", data, old_data_directory(data, new_restore_id())});
+    if (!contents_of(data).empty()) {
+        const std::string old = old_data_directory(data, new_restore_id());
+        make_kept_directory(old);
+        take_everything_out(data, old);
+    }
+    std::filesystem::permissions(data, std::filesystem::perms::owner_all);
 }
 
 void check_is_vacant(const std::string &data, const std::string &copy) {
@@ -250,7 +198,7 @@ void install_tablespaces(const std::string &links, const std::string &data, cons
         os::make_directory(directory, 0700);
         if (os::exists(link))
             for (const std::string &version : os::entries(link))
-                move_across_disks(version, link, directory);
+                move_entry(version, link, directory);
         os::make_link(directory, link + ".new");
         os::remove_tree(link);
         os::move(link + ".new", link);
@@ -262,24 +210,21 @@ void install_data(const std::string &copy, const std::string &data, const OuterD
         return;
     if (os::exists(copy + "/pg_tblspc"))
         install_tablespaces(copy + "/pg_tblspc", data, outer);
-    std::vector<std::string> names = postgres_entries();
-    std::ranges::reverse(names);
-    for (const std::string &name : names)
-        move_if_present(name, copy, data);
-    if (!outer.contains("pg_wal"))
-        return os::move(copy + "/pg_wal", data + "/pg_wal");
-    for (const std::string &name : os::entries(copy + "/pg_wal"))
-        move_across_disks(name, copy + "/pg_wal", outer.at("pg_wal"));
-    os::make_link(outer.at("pg_wal"), data + "/pg_wal");
+    const std::string wal = copy + "/pg_wal";
+    if (outer.contains("pg_wal") && os::link_target(wal).empty()) {
+        if (os::exists(wal))
+            put_everything_in(wal, outer.at("pg_wal"));
+        os::remove_tree(wal);
+        os::make_link(outer.at("pg_wal"), wal);
+    }
+    put_in(copy, data);
 }
 
 std::vector<std::string> old_data_directories(const std::string &data) {
-    const std::string real = os::real_path(data);
     std::vector<std::string> found;
-    for (const std::string &name : os::entries(parent_of(real)))
-        if (const std::string path = path_in(parent_of(real), name);
-            path.starts_with(real + old_data_infix) && is_restore_id(path.substr((real + old_data_infix).size())) &&
-            os::link_target(path).empty())
+    for (const std::string &suffix : kept_suffixes(data, old_data_infix))
+        if (const std::string path = kept_directory(data, suffix);
+            is_restore_id(suffix.substr(std::strlen(old_data_infix))) && os::link_target(path).empty())
             found.push_back(path);
     return found;
 }
@@ -287,12 +232,12 @@ std::vector<std::string> old_data_directories(const std::string &data) {
 // An interrupted set_old_data_aside() may have left a link to a directory that the member uses.
 void remove_old_data(const std::string &old_directory) {
     const std::string suffix = old_directory.substr(old_directory.rfind(old_data_infix));
-    OuterDirectories outer = rejoin::tablespaces_here(old_directory);
+    OuterDirectories outer = member::tablespaces_here(old_directory);
     outer["pg_wal"] = os::link_target(old_directory + "/pg_wal");
     for (const auto &[name, directory] : outer)
         if (directory.ends_with(suffix))
             os::remove_tree(directory);
-    os::remove_tree(old_directory);
+    remove_kept_directory(old_directory);
 }
 
 } // namespace pg_ha::cli

@@ -3,12 +3,11 @@
 // Exchanges the data of a stopped member. Only PostgreSQL's directories move. The configuration files, certificates
 // and logs stay, so the member keeps its name and address whichever host the backup came from.
 //
-// pg_wal leaves first and arrives last, so the server cannot start with a mixture. Each move can be interrupted and
-// repeated. Only remove_old_data() may remove old data.
+// Each function can be interrupted and repeated. Only remove_old_data() may remove old data.
 #pragma once
 
 #include "cli/host/local_server.hpp"
-#include "rejoin/clone_places.hpp"
+#include "member/clone_places.hpp"
 
 #include <string>
 #include <vector>
@@ -16,7 +15,7 @@
 namespace pg_ha::cli {
 
 // The member's directories outside the data directory, by tablespace OID or "pg_wal".
-using OuterDirectories = rejoin::ClonePlaces;
+using OuterDirectories = member::ClonePlaces;
 
 OuterDirectories outer_directories(const std::string &data);
 
@@ -29,13 +28,8 @@ void check_can_swap(const std::string &data);
 // A restore would take it for the tablespace of the same OID. Throws Failure.
 void check_has_no_stale_tablespace(const std::string &data);
 
-// Whether the old content of an outer directory has to stay inside it. pg_rewind overwrites it there.
-bool keeps_old_data_inside(const std::string &directory);
-
 // With its tablespaces.
 std::uint64_t data_bytes(const std::string &data);
-
-void sync_file_system(const std::string &path);
 
 // The time in UTC, with milliseconds: "20261227T084500123".
 std::string new_restore_id();
@@ -45,7 +39,7 @@ std::string old_data_directory(const std::string &data, const std::string &resto
 // The result is a complete data directory, which starts read-only and without pg_ha.
 void set_old_data_aside(const LocalServer &server, const OuterDirectories &outer, const std::string &restore_id);
 
-// Moves the whole directory of a server that holds no data.
+// Empties the directory of a server that holds no data, and makes its mode fit for the restored data.
 void set_new_server_aside(const std::string &data);
 
 // Throws Failure if another program has filled the data directory since, before `copy` was installed.

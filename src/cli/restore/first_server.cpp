@@ -6,6 +6,8 @@
 #include "cli/member/server_settings.hpp"
 #include "confirmation.hpp"
 #include "journal.hpp"
+#include "member/kept_data.hpp"
+#include "member/replacement.hpp"
 #include "os/files.hpp"
 #include "restored_copy.hpp"
 
@@ -59,16 +61,12 @@ int restore_first_server(const ClusterRestoreOptions &options, const LocalServer
                        {.newest_timeline = newest_archived_timeline(repository), .is_beside_member = false});
     const std::string copy = restored_copy_directory(server);
     remove_traces_of_recovery(copy);
-    install_tablespaces(copy + "/pg_tblspc", server.directory, rejoin::tablespaces_here(copy));
-    for (const auto &[oid, directory] : rejoin::tablespaces_here(copy))
-        sync_file_system(directory);
+    install_tablespaces(copy + "/pg_tblspc", server.directory, member::tablespaces_here(copy));
     stop_host_server(server);
     check_is_new_host(server);
-    const std::string data = os::real_path(server.directory);
-    if (!os::entries(data).empty())
-        set_new_server_aside(data);
-    os::move(copy, data);
-    os::remove_tree(restore_directory(server));
+    set_new_server_aside(server.directory);
+    put_everything_in(copy, server.directory);
+    remove_kept_directory(restore_directory(server));
     std::cout << "\nThe data is restored, and the server is stopped. Next:\n"
               << "- Make it the primary of a new cluster: pg_hactl create\n"
               << "- Resume the backups: pg_hactl backup setup --repository " << shell_argument(repository.location())

@@ -2,6 +2,7 @@
 #include "journal.hpp"
 
 #include "client/failure.hpp"
+#include "member/kept_data.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 
@@ -38,7 +39,7 @@ void write_journal_file(const LocalServer &server, const char *name, const nlohm
 int open_lock_file(const LocalServer &server, const char *name) {
     const std::string path = restore_directory(server) + name;
     check_can_swap(server.directory);
-    os::make_directory(restore_directory(server), 0700);
+    make_kept_directory(restore_directory(server));
     const int descriptor = ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (descriptor < 0)
         fail("open file", path);
@@ -47,9 +48,7 @@ int open_lock_file(const LocalServer &server, const char *name) {
 
 } // namespace
 
-std::string restore_directory(const LocalServer &server) {
-    return std::filesystem::weakly_canonical(server.directory).string() + ".restore";
-}
+std::string restore_directory(const LocalServer &server) { return kept_directory(server.directory, ".restore"); }
 
 MemberJournal read_member_journal(const LocalServer &server) {
     return read_journal_file<MemberJournal>(restore_directory(server) + "/member");

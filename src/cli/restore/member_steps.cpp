@@ -2,7 +2,6 @@
 #include "member_steps.hpp"
 
 #include "cli/host/programs.hpp"
-#include "cli/host/volumes.hpp"
 #include "cli/member/host_member.hpp"
 #include "cli/member/server_settings.hpp"
 #include "cli/member/setup.hpp"
@@ -13,6 +12,9 @@
 #include "client/tool_conninfo.hpp"
 #include "former_settings.hpp"
 #include "last_wal.hpp"
+#include "member/base_backup.hpp"
+#include "member/kept_data.hpp"
+#include "os/file_system.hpp"
 #include "os/files.hpp"
 #include "os/room.hpp"
 #include "restored_copy.hpp"
@@ -29,7 +31,8 @@ namespace {
 constexpr std::uint64_t restore_wal_allowance = std::uint64_t{128} << 20;
 
 // The files of the state directory that describe the old cluster or the old data. The vote is the first.
-constexpr std::array state_of_old_data = {"state", "rejoin", "archived", "unverified", "slots_of_primary"};
+constexpr std::array state_of_old_data = {"state",      "rejoin",           "archived",
+                                          "unverified", "slots_of_primary", "data_damaged"};
 
 HostMember requested_member(const LocalServer &server, const StepRequest &request) {
     HostMember member = restorable_member(server);
@@ -61,8 +64,8 @@ void check_space_for_copy(const LocalServer &server, const StepRequest &request)
     }
     if (const std::string copies = restore_directory(server); os::exists(copies))
         bytes -= std::min(bytes, os::tree_bytes(copies));
-    if (is_on_overlay(server.directory)) // the old data may have to be copied
-        bytes += os::tree_bytes(server.directory);
+    if (os::is_on_overlay(server.directory)) // the old data may have to be copied
+        bytes += bytes_in_use(server.directory);
     room.add(server.directory, bytes + restore_wal_allowance);
     if (const auto shortage = room.shortage(5))
         throw Failure("not enough space in \"" + shortage->place + "\": " + format_bytes(shortage->needed) +
@@ -95,7 +98,7 @@ StepReply check_member(const LocalServer &server, const StepRequest &request) {
     read_restorable_info(member_repository(server, member.state_directory, request.repository_id));
     StepReply reply = {.cluster = former_cluster(member), .config = former_config(server)};
     for (const auto &[name, directory] : outer_directories(server.directory))
-        if (keeps_old_data_inside(directory))
+        if (keeps_data_inside(directory))
             reply.warnings.push_back("the old content of \"" + directory +
                                      "\" has to stay inside it, where a rewind after a later failover destroys it");
     return reply;
@@ -150,13 +153,6 @@ std::string cloned_copy_directory(const LocalServer &server) { return restore_di
 // On the tablespace's own disk.
 std::string tablespace_copy_in(const std::string &directory) { return directory + "/pg_ha.restoring"; }
 
-std::string escaped_for_mapping(const std::string &path) {
-    std::string escaped;
-    for (const char character : path)
-        escaped += character == '=' ? "\\=" : std::string(1, character);
-    return escaped;
-}
-
 void copy_from_leader(const LocalServer &server, const MemberJournal &journal, const RestoreMember &leader) {
     const std::string copy = cloned_copy_directory(server);
     os::remove_tree(copy);
@@ -168,23 +164,16 @@ void copy_from_leader(const LocalServer &server, const MemberJournal &journal, c
     const Answer tablespaces = source.ask_verbatim(
         "SELECT oid, location FROM pg_catalog.pg_tablespace, pg_catalog.pg_tablespace_location(oid) AS location "
         "WHERE location LIKE '/%'");
-    std::vector<std::string> command = {program_directory() + "/pg_basebackup",
-                                        "--pgdata=" + copy,
-                                        "--checkpoint=fast",
-                                        "--no-manifest",
-                                        "--progress",
-                                        "--no-password"};
+    BaseBackup backup = {program_directory(), for_command_line(login.text()), copy};
     for (std::size_t row = 0; row < tablespaces.rows(); row++) {
         const std::string place =
             tablespace_copy_in(tablespace_directory(server.directory, journal.outer, tablespaces.text(row, "oid")));
         os::remove_tree(place);
-        command.push_back("--tablespace-mapping=" + escaped_for_mapping(tablespaces.text(row, "location")) + "=" +
-                          escaped_for_mapping(place));
+        backup.tablespaces[tablespaces.text(row, "location")] = place;
     }
-    command.push_back("--dbname=" + for_command_line(login.text()));
     ProgressDisplay display(false);
     const auto hear = [&display](const std::string &line) { return display.hear(line); };
-    const os::Ran ran = os::run(command, os::Echo::off, hear, os::Family::group);
+    const os::Ran ran = take_base_backup(backup, os::Echo::off, hear);
     ::unsetenv("PGPASSWORD"); // a server that inherited it would ignore its password file
     display.end();
     if (ran.status != 0)
@@ -253,7 +242,7 @@ void remove_member_old_data(const LocalServer &server, const StepRequest &reques
     remove_restored_copy(server);
     for (const std::string &directory : old_data_directories(server.directory))
         remove_old_data(directory);
-    os::remove_tree(restore_directory(server));
+    remove_kept_directory(restore_directory(server));
 }
 
 } // namespace
@@ -310,7 +299,7 @@ void install_member_data(const LocalServer &server, const std::string &copy) {
     install_data(copy, server.directory, journal.outer);
     os::remove_tree(cloned_copy_directory(server));
     remove_restored_copy(server);
-    for (const auto &[oid, directory] : rejoin::tablespaces_here(server.directory))
+    for (const auto &[oid, directory] : member::tablespaces_here(server.directory))
         os::remove_tree(tablespace_copy_in(directory));
     journal.stage = MemberStage::installed;
     write_journal(server, journal);

@@ -4,9 +4,11 @@
 #include "cli/backup/recovery.hpp"
 #include "cli/host/programs.hpp"
 #include "journal.hpp"
+#include "member/flush.hpp"
+#include "os/file_system.hpp"
 #include "os/files.hpp"
-#include "rejoin/control_data.hpp"
-#include "rejoin/wal_files.hpp"
+#include "member/control_data.hpp"
+#include "member/wal_files.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -47,7 +49,7 @@ std::string without_unreached_timelines(const std::string &history) {
 
 // The copy was promoted without an archiver. Returns its timeline.
 std::uint32_t prepare_for_archiving(const std::string &copy) {
-    const Position end = rejoin::read_control_data(program_directory(), copy).redo;
+    const Position end = member::read_control_data(program_directory(), copy).redo;
     const std::string wal = copy + "/pg_wal";
     const auto mark_ready = [&wal](const std::string &name) {
         os::write_file(wal + "/archive_status/" + name + ".ready", "");
@@ -55,8 +57,8 @@ std::uint32_t prepare_for_archiving(const std::string &copy) {
     const std::string history = history_file_name(raw(end.timeline));
     os::write_file(wal + "/" + history, without_unreached_timelines(os::read_whole_file(wal + "/" + history)));
     mark_ready(history);
-    for (const rejoin::WalFile &file : rejoin::wal_files_in(wal))
-        if (const auto segment = rejoin::parse_segment(file.name, file.bytes);
+    for (const member::WalFile &file : member::wal_files_in(wal))
+        if (const auto segment = member::parse_segment(file.name, file.bytes);
             segment && segment->timeline == end.timeline && segment->number < raw(end.lsn) / file.bytes)
             mark_ready(file.name);
     return raw(end.timeline);
@@ -80,7 +82,7 @@ RestoredCopy make_restored_copy(const LocalServer &server, const Repository &rep
         check_can_be_member(recovery, options.role);
     recovery.discard();
     recovery.restore_auto_conf();
-    sync_file_system(copy);
+    os::sync_trees(directories_of(copy));
     return {prepare_for_archiving(copy), recovered.reached_end_of_archive};
 }
 

@@ -6,7 +6,7 @@
 #include "os/tests/support.hpp"
 #include "rejoin/file_lengths.hpp"
 #include "rejoin/fork_wal.hpp"
-#include "rejoin/wal_files.hpp"
+#include "member/wal_files.hpp"
 
 namespace pg_ha::rejoin {
 namespace {

@@ -3,7 +3,7 @@
 // A clone takes the place of the old server, also on the disks that this has for WAL and tablespaces, and may be cut
 // off also while what is old is removed.
 #include "rejoin/clone.hpp"
-#include "rejoin/clone_places.hpp"
+#include "member/clone_places.hpp"
 #include "os/files.hpp"
 #include "os/tests/support.hpp"
 

@@ -4,7 +4,7 @@
 #include "rejoin/kept_wal.hpp"
 #include "os/progress.hpp"
 #include "os/tests/support.hpp"
-#include "rejoin/wal_files.hpp"
+#include "member/wal_files.hpp"
 
 namespace pg_ha::rejoin {
 

@@ -48,6 +48,8 @@ constexpr Name names[] = {
     {"minimum_not_kept", Bug::minimum_not_kept},
     {"manual_promotion", Bug::manual_promotion},
     {"verdict_ignored", Bug::verdict_ignored},
+    {"silent_while_saving", Bug::silent_while_saving},
+    {"unusable_primary_stays", Bug::unusable_primary_stays},
     {"structs_grew", Bug::structs_grew},
     {"outcome_not_searched", Bug::outcome_not_searched},
     {"session_moves_without_commit", Bug::session_moves_without_commit},

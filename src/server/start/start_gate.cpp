@@ -10,7 +10,7 @@
 // another cluster's state) means standby.  An unreadable state directory stops the start: it is an
 // operator's mistake that a wrong identity would make worse.
 #include "os/descriptor.hpp"
-#include "os/file_system.hpp"
+#include "member/flush.hpp"
 #include "os/files.hpp"
 #include "os/room.hpp"
 #include "driver/state_file.hpp"
@@ -244,18 +244,9 @@ void echo_at_start() {
 // After a crash PostgreSQL flushes each file before its workers start, so this member has no vote for as long.  A setting
 // in a configuration file still counts.
 void prefer_syncfs() {
-    bool reliable = false;
-    (void)run_cpp([&reliable] {
-        std::vector<std::string> places = {".", "pg_wal"};
-        for (const std::string &oid : os::entries("pg_tblspc"))
-            places.push_back("pg_tblspc/" + oid);
-        // PostgreSQL finds other file systems only by their links.
-        reliable = std::ranges::all_of(places, os::has_reliable_syncfs) &&
-                   std::ranges::none_of(os::entries("."), [](const std::string &name) {
-                       return os::link_target(name).empty() ? os::is_mount_point(name) : name != "pg_wal" && !os::on_one_disk(".", name);
-                   });
-    });
-    SetConfigOption("recovery_init_sync_method", reliable ? "syncfs" : "fsync", PGC_POSTMASTER, PGC_S_DYNAMIC_DEFAULT);
+    const char *method = "fsync";
+    (void)run_cpp([&method] { method = init_sync_method("."); });
+    SetConfigOption("recovery_init_sync_method", method, PGC_POSTMASTER, PGC_S_DYNAMIC_DEFAULT);
 }
 
 void start_gate() {

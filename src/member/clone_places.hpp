@@ -5,12 +5,18 @@
 // the clone takes over.  The links in pg_ha.places remember where copies may lie.
 #pragma once
 
-#include "source.hpp"
-
+#include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
+#include <vector>
 
-namespace pg_ha::rejoin {
+namespace pg_ha::inline member {
+
+struct Tablespace {
+    std::string oid, location;
+    std::optional<std::uint64_t> bytes; // none: we may not know
+};
 
 using ClonePlaces = std::map<std::string, std::string>; // by the tablespace's number, or "pg_wal"
 
@@ -30,4 +36,4 @@ void note_clone_places(const std::string &data_directory, const ClonePlaces &pla
 void bring_up_copies(const std::string &data_directory, const std::string &old, const std::string &copy);
 void remove_copies_in_places(const std::string &data_directory);
 
-} // namespace pg_ha::rejoin
+} // namespace pg_ha::inline member

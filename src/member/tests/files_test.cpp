@@ -2,13 +2,13 @@
 //
 // Copies are whole and real, names appear only with the whole content, and repeating any of it is harmless.
 #include "os/files.hpp"
-#include "rejoin/hiding.hpp"
+#include "member/hiding.hpp"
 #include "os/tests/support.hpp"
 
 #include <sys/stat.h>
 #include <system_error>
 
-namespace pg_ha::rejoin {
+namespace pg_ha::inline member {
 
 namespace fs = std::filesystem;
 namespace {
@@ -143,4 +143,4 @@ TEST_F(HidingTest, OnlyWhatRecoveryNeedsComesBack) {
 }
 
 } // namespace
-} // namespace pg_ha::rejoin
+} // namespace pg_ha::inline member

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Nothing is touched under a server that runs; the postmaster that waits for us is none of those.
-#include "rejoin/running.hpp"
+#include "member/running.hpp"
 #include "os/tests/support.hpp"
 
 #include <csignal>
@@ -10,7 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-namespace pg_ha::rejoin {
+namespace pg_ha::inline member {
 namespace {
 
 class RunningTest : public os::InDirectory {
@@ -68,4 +68,4 @@ TEST_F(RunningTest, OurOwnPostmasterIsNoObstacle) {
 }
 
 } // namespace
-} // namespace pg_ha::rejoin
+} // namespace pg_ha::inline member

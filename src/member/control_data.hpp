@@ -5,9 +5,10 @@
 
 #include "core/types.hpp"
 
+#include <map>
 #include <string>
 
-namespace pg_ha::rejoin {
+namespace pg_ha::inline member {
 
 struct ControlData {
     std::uint64_t system_identifier = 0;
@@ -18,6 +19,7 @@ struct ControlData {
     std::string checksums{};                     // their version; "0": none
     Position redo{};                             // where replay would begin
     bool in_backup = false;                      // a copy whose files need more WAL than `end` says
+    std::map<std::string, std::string> settings{}; // with which its WAL was written, by their names in postgresql.conf
     bool consistent_standby() const { return state.find("recovery") != std::string::npos && state != "in crash recovery" && !in_backup; }
     // Recovery has ended cleanly at that position. Before version 16, pg_rewind knows only the checkpoint's timeline.
     bool shut_down_in_recovery_at(Position position) const {
@@ -28,4 +30,4 @@ struct ControlData {
 
 ControlData read_control_data(const std::string &program_directory, const std::string &data_directory);
 
-} // namespace pg_ha::rejoin
+} // namespace pg_ha::inline member

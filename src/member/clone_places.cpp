@@ -5,13 +5,14 @@
 
 #include "os/files.hpp"
 #include "hiding.hpp"
+#include "replacement.hpp"
 #include "wal_files.hpp"
 
 #include <fstream>
 #include <set>
 #include <stdexcept>
 
-namespace pg_ha::rejoin {
+namespace pg_ha::inline member {
 
 namespace {
 
@@ -35,8 +36,7 @@ void remove_old_tablespaces(const std::string &data, const std::string &old) {
 
 void bring_up(const std::string &place) {
     const std::string copy = copy_in(place);
-    for (const std::string &name : os::entries(copy))
-        os::move(copy + "/" + name, place + "/" + name);
+    put_everything_in(copy, place);
     os::remove_tree(copy);
     os::sync_directory(place);
 }
@@ -132,4 +132,4 @@ void remove_copies_in_places(const std::string &data) {
     os::remove_tree(notes(data));
 }
 
-} // namespace pg_ha::rejoin
+} // namespace pg_ha::inline member

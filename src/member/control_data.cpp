@@ -8,7 +8,7 @@
 #include <cstdlib>
 #include <stdexcept>
 
-namespace pg_ha::rejoin {
+namespace pg_ha::inline member {
 
 namespace {
 
@@ -39,9 +39,13 @@ ControlData read_control_data(const std::string &program_directory, const std::s
     data.in_backup = lsn("Backup start location") != Lsn::none || lsn("Backup end location") != Lsn::none;
     for (const char *name : {"Latest checkpoint location", "Minimum recovery ending location"})
         data.end = std::max(data.end, lsn(name));
+    data.settings = {{"max_connections", field(ran.output, "max_connections setting")},
+                     {"max_prepared_transactions", field(ran.output, "max_prepared_xacts setting")},
+                     {"max_locks_per_transaction", field(ran.output, "max_locks_per_xact setting")},
+                     {"track_commit_timestamp", field(ran.output, "track_commit_timestamp setting")}};
     if (data.segment_bytes == 0)
         throw std::runtime_error("pg_controldata did not report the size of WAL segments");
     return data;
 }
 
-} // namespace pg_ha::rejoin
+} // namespace pg_ha::inline member

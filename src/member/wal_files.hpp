@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-namespace pg_ha::rejoin {
+namespace pg_ha::inline member {
 
 struct Segment {
     Timeline timeline;
@@ -32,4 +32,4 @@ const WalFile *file_with(Position position, const std::vector<WalFile> &files);
 
 std::optional<Lsn> parse_lsn(const std::string &text); // "0/1A2B3C40"
 
-} // namespace pg_ha::rejoin
+} // namespace pg_ha::inline member

@@ -12,16 +12,15 @@
 #include <array>
 #include <string>
 
-namespace pg_ha::rejoin {
+namespace pg_ha::inline member {
 
-// PostgreSQL's own, besides global and pg_wal.
-inline constexpr std::array data_subdirectories = {"base", "pg_commit_ts", "pg_dynshmem", "pg_logical", "pg_multixact",
-                                                   "pg_notify", "pg_replslot", "pg_serial", "pg_snapshots", "pg_stat",
-                                                   "pg_stat_tmp", "pg_subtrans", "pg_tblspc", "pg_twophase", "pg_xact"};
+// What a rejoin keeps in the data directory until it has finished.
+inline constexpr std::array rejoin_entries = {"pg_ha.rejoin",   "pg_ha.clone",  "pg_ha.old",  "pg_ha.changes",
+                                              "pg_ha.manifest", "pg_ha.places", "pg_ha.links"};
 
 std::string hidden_directory(const std::string &data_directory);
 // Both may be cut off anywhere and called again.
 void hide(const std::string &data_directory);
 void bring_back(const std::string &data_directory);
 
-} // namespace pg_ha::rejoin
+} // namespace pg_ha::inline member

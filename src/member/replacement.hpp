@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Replaces the data of a stopped server. Rejoins, clones, joins and restores all move their files with these functions.
+//
+// The data directory itself never moves, so it may be a mount point. pg_wal leaves first and arrives last, so a server
+// cannot start with a mixture. Each function can be interrupted and repeated, is durable when it returns, and throws
+// std::system_error. None of them removes a file before its copy has been flushed.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+namespace pg_ha::inline member {
+
+// PostgreSQL's own, besides global and pg_wal.
+inline constexpr std::array data_subdirectories = {
+    "base",        "pg_commit_ts", "pg_dynshmem", "pg_logical",   "pg_multixact",
+    "pg_notify",   "pg_replslot",  "pg_serial",   "pg_snapshots", "pg_stat",
+    "pg_stat_tmp", "pg_subtrans",  "pg_tblspc",   "pg_twophase",  "pg_xact"};
+
+// Moves a file, link or directory, if it exists, also across file systems and out of an overlay's lower layer.
+// A relative link keeps its destination.
+void move_entry(const std::string &name, const std::string &from, const std::string &to);
+
+// Whether a copy of the control file stays behind. A postmaster needs it to get as far as loading pg_ha.
+enum class ControlFile : std::uint8_t { leaves, stays };
+
+// Moves PostgreSQL's directories to `place`. Settings, certificates and logs stay.
+void take_out(const std::string &data, const std::string &place, ControlFile control_file);
+
+// The reverse, with the backup label. The caller makes sure that `data` has no other server's directories.
+void put_in(const std::string &place, const std::string &data);
+
+// The entries of a directory, without lost+found and kept data.
+std::vector<std::string> contents_of(const std::string &directory);
+
+// Moves the contents_of() a directory, including the settings. PG_VERSION moves last, so it shows where they are.
+void take_everything_out(const std::string &directory, const std::string &place);
+void put_everything_in(const std::string &place, const std::string &directory);
+
+// An entry of take_out() that is a mount point, and so cannot move. Empty if there is none.
+std::string find_inner_mount_point(const std::string &data);
+
+} // namespace pg_ha::inline member

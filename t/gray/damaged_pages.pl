@@ -1,0 +1,75 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# A member whose server has reported a damaged page is elected only as a last resort, until it is re-cloned. A primary
+# that fails every login is replaced.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use PgHaCluster;
+use PgHaCtl;
+use PgHaPages qw(damage_page overwrite_page);
+use Test::More;
+
+my $cluster = PgHaCluster->new(limit => 600, settings => "pg_ha.unfit_timeout = 3s\n");
+my $ctl = PgHaCtl->new($cluster);
+$cluster->start_all;
+$cluster->sql('london', 'CREATE TABLE notes AS SELECT generate_series(1, 1000) AS id');
+
+sub defects_of { return "SELECT array_to_string(defects, ',') FROM ha_fitness WHERE name = '$_[0]'"; }
+
+# -- a user's error is no evidence
+$cluster->try_sql('paris', q{DO $$BEGIN RAISE 'forged' USING ERRCODE = 'XX001'; END$$});
+is($cluster->sql('paris', 'SELECT ha_clear_damage()'), 'f', 'an SQLSTATE that a user raises marks no member');
+
+# -- a standby with a bad page
+$cluster->write_node_settings('paris', 'pg_ha.priority' => 200);
+damage_page($cluster, 'paris', 'london', 'notes', 0, 'x');
+like(($cluster->try_sql('paris', 'SELECT count(*) FROM notes'))[2], qr/XX001/, 'paris reports a bad page');
+$cluster->poll('london', defects_of('paris'), 'data_damaged', 'the primary knows the defect');
+$ctl->comes_to_say(1, qr/paris .*invalid page in block 0.*reinit/, 'the status names the page and the fix',
+    'status', '-d', $ctl->conninfo);
+$cluster->stop('paris');
+$cluster->start('paris');
+$cluster->poll($_, defects_of('paris'), 'data_damaged', "$_ knows the defect after a restart") for qw(paris rome);
+$cluster->wait_whole;
+$cluster->kill_everything('london');
+is($cluster->wait_primary(qw(paris rome)), 'rome', 'the sound standby is elected despite its lower priority');
+$cluster->start('london');
+$cluster->wait_home('london');
+$cluster->write_node_settings('paris');
+$cluster->try_sql('paris', 'SELECT ha_reinit()');
+$cluster->poll('paris', 'SELECT count(*) FROM notes', 1000, 'a re-clone repairs the page', 120);
+$cluster->poll('rome', defects_of('paris'), '', '... and clears the defect');
+
+# -- a primary that fails every login
+sub break_logins {
+    my ($name) = @_;
+    my $path = $cluster->data($name) . '/' . $cluster->sql($name, q{SELECT pg_relation_filepath('pg_authid')});
+    # Reading the table evicts pg_authid from the buffers.
+    $cluster->sql($name, 'CREATE TABLE IF NOT EXISTS large AS SELECT generate_series(1, 1500000) AS id', 60);
+    $cluster->sql($name, 'CHECKPOINT', 60);
+    overwrite_page($path, 0, 'x');
+    $cluster->until_true(120, "$name fails logins", sub {
+        my (undef, undef, $error) = PgHaCluster::run_command(60, "$cluster->{bindir}/psql", '-Xqc',
+            'SELECT count(*) FROM (SELECT FROM large WHERE ctid = ANY (ARRAY(SELECT format($$(%s,1)$$, n % 6000)::tid'
+                . ' FROM generate_series(1, 6000) n))) pages', 'postgresql://postgres@' . $cluster->addresses($name));
+        return $error =~ /FATAL: +invalid page/;
+    });
+    return;
+}
+
+my $primary = $cluster->wait_whole(120);
+$cluster->ledger->start;
+$cluster->ledger->wait(20, 'before the logins fail');
+$cluster->ledger->stop;
+break_logins($primary);
+my @others = grep { $_ ne $primary } $cluster->names;
+my $new;
+$cluster->until_true(90, 'another member is the primary', sub {
+    $cluster->try_sql($primary, 'SELECT 1');
+    $new = $cluster->find_primary(@others);
+});
+$cluster->poll($new, defects_of($primary), qr/data_damaged/, 'the former primary is marked');
+$cluster->ledger->verify($new);
+done_testing();
