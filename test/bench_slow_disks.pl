@@ -37,7 +37,8 @@ sub downtime {
     my $begun = time;
     kill 'KILL', PgHaCluster::family($cluster->postmaster('london'));
     $promote->();
-    $cluster->until_true(240, 'a commit succeeds', sub { $ledger->acknowledged('paris') + $ledger->acknowledged('rome') });
+    $cluster->until_true(240, 'a commit succeeds',
+        sub { $ledger->acknowledged('paris') + $ledger->acknowledged('rome') });
     my $downtime = time - $begun;
     $cluster->delay_flushes(0);
     $ledger->verify($ledger->acknowledged('paris') ? 'paris' : 'rome');
@@ -66,7 +67,8 @@ sub with_script {
     start_stock($cluster, $cluster->names);
     $cluster->sql('london', 'CREATE TABLE ledger (id bigint PRIMARY KEY, port int)');
     $cluster->sql('paris', $_) for q{ALTER SYSTEM SET synchronous_standby_names = 'rome'}, 'SELECT pg_reload_conf()';
-    my $upstream = sprintf 'host=%s port=%d user=postgres application_name=rome', @{ $cluster->node('paris') }{qw(host port)};
+    my $upstream = sprintf 'host=%s port=%d user=postgres application_name=rome',
+        @{ $cluster->node('paris') }{qw(host port)};
     $cluster->sql('rome', "ALTER SYSTEM SET primary_conninfo = '$upstream'");
     start_writing($cluster, $ms);
     # Rome must not have WAL that paris lacks.

@@ -60,7 +60,7 @@ change_relation($cluster, 'paris', 'london', 'quiet', sub {
 });
 start_client();
 my ($status, $out) = verify();
-like("$status $out", qr/\A1 paris differs: block 20 of \S*quiet/, 'the page is found');
+like("$status $out", qr/\A1 paris differs: block 20 of postgres: public.quiet/, 'the page is found');
 
 my ($own, $floor) = (quantile(0.5, @times), quantile(0.5, @checksums));
 print $out, "false alarms: $alarms in $rounds runs\n";

@@ -101,7 +101,7 @@ void Keepalive::send_round(Instant now, Outputs &out) {
     Peers &peers = *member_.peers;
     // A primary that no majority answers must not keep the others from electing (CheckQuorum).
     if (primary_ && !primary_->contact->hears_majority(configuration, self, peers.round_sent, primary_->office->since,
-                                                      primary_->lease, now)) {
+                                                       primary_->lease, now)) {
         round_due_ = never;
         return;
     }
@@ -147,7 +147,8 @@ void Keepalive::answer_primary(const Message &message, const Heartbeat &heartbea
         longest = std::min(longest, heartbeat.configuration->lease);
     Instant until = promise.until;
     if (!heartbeat.asks_nothing)
-        until = std::max(until, now + (heartbeat.promise > Duration{0} ? std::min(heartbeat.promise, longest) : longest));
+        until =
+            std::max(until, now + (heartbeat.promise > Duration{0} ? std::min(heartbeat.promise, longest) : longest));
     for (Promise *kept : {standby_->promise, standby_->promise_on_failure}) {
         if (!planted(Bug::saving_forgets_hold_off))
             kept->until = std::max(kept->until, until);

@@ -317,7 +317,7 @@ struct Saves {
     bool doubtful = false;     // one failed, and may be on disk all the same
     Instant rests_until = long_ago;
     Duration least_lease = Duration::max(); // of what failed saves may have left on disk: after a restart no promise is kept longer
-    FlushTime flush_time{};                 
+    FlushTime flush_time{};
 
     void notice_end(Duration heartbeat_interval, Instant now);
 

@@ -14,8 +14,8 @@ bool others_can_replace(const Configuration &configuration, const std::map<NodeI
     for (const auto &[id, fitness] : reachable) {
         const Member &member = *configuration.find(id);
         voters.insert(id);
-        has_successor = has_successor ||
-                        (member.kind == MemberKind::data && configuration.may_lead(member) && fitness.can_be_promoted());
+        has_successor = has_successor || (member.kind == MemberKind::data && configuration.may_lead(member) &&
+                                          fitness.can_be_promoted());
     }
     return has_successor && wins_election(configuration, voters);
 }

@@ -23,7 +23,8 @@ std::optional<std::pair<NodeId, std::size_t>> periodic_kind(const Event &event) 
 
 bool sends_heartbeat_or_reply(const Output &output) {
     const auto *send = std::get_if<Send>(&output);
-    return send && (std::holds_alternative<Heartbeat>(send->body) || std::holds_alternative<HeartbeatReply>(send->body));
+    return send &&
+           (std::holds_alternative<Heartbeat>(send->body) || std::holds_alternative<HeartbeatReply>(send->body));
 }
 
 } // namespace

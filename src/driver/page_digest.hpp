@@ -16,7 +16,7 @@ enum class PageKind : std::uint8_t {
     data = 3,
 };
 
-struct PageDigest {
+struct PageDigest { // NOLINT(clang-analyzer-optin.performance.Padding): in the order of its encoding
     PageKind kind = PageKind::missing;
     std::uint64_t lsn = 0;
     std::uint32_t crc = 0;

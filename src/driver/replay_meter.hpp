@@ -9,7 +9,7 @@ namespace pg_ha {
 
 // What the startup process is doing.
 enum class StartupActivity : std::uint8_t {
-    busy, // it uses the CPU or waits for one
+    busy,      // it uses the CPU or waits for one
     uses_disk, // it waits for the disk, which has answered a moment ago
     waits_for_disk,
     blocked,       // it waits for something else

@@ -6,7 +6,8 @@
 #include "os/file_system.hpp"
 #include "os/files.hpp"
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 namespace {
 
@@ -39,4 +40,5 @@ os::Ran take_base_backup(const BaseBackup &backup, os::Echo echo, const os::Hear
     return ran;
 }
 
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

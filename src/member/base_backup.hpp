@@ -9,7 +9,8 @@
 #include <string>
 #include <vector>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 struct BaseBackup {
     std::string program_directory;
@@ -27,4 +28,5 @@ struct BaseBackup {
 // The copy is durable if the status is 0. Throws os::Stopped, and std::system_error if the flush fails.
 os::Ran take_base_backup(const BaseBackup &backup, os::Echo echo, const os::Hear &hear);
 
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

@@ -12,7 +12,8 @@
 #include <set>
 #include <stdexcept>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 namespace {
 
@@ -132,4 +133,5 @@ void remove_copies_in_places(const std::string &data) {
     os::remove_tree(notes(data));
 }
 
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

@@ -11,7 +11,8 @@
 #include <string>
 #include <vector>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 struct Tablespace {
     std::string oid, location;
@@ -36,4 +37,5 @@ void note_clone_places(const std::string &data_directory, const ClonePlaces &pla
 void bring_up_copies(const std::string &data_directory, const std::string &old, const std::string &copy);
 void remove_copies_in_places(const std::string &data_directory);
 
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

@@ -8,7 +8,8 @@
 #include <cstdlib>
 #include <stdexcept>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 namespace {
 
@@ -48,4 +49,5 @@ ControlData read_control_data(const std::string &program_directory, const std::s
     return data;
 }
 
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

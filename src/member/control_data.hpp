@@ -8,17 +8,18 @@
 #include <map>
 #include <string>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 struct ControlData {
     std::uint64_t system_identifier = 0;
     std::string state;
     std::uint64_t segment_bytes = 0;
-    Timeline recovery_timeline = Timeline::none; // that crash recovery would read to its end
-    Lsn end = Lsn::none;                         // of the WAL that the data files need at least
-    std::string checksums{};                     // their version; "0": none
-    Position redo{};                             // where replay would begin
-    bool in_backup = false;                      // a copy whose files need more WAL than `end` says
+    Timeline recovery_timeline = Timeline::none;   // that crash recovery would read to its end
+    Lsn end = Lsn::none;                           // of the WAL that the data files need at least
+    std::string checksums{};                       // their version; "0": none
+    Position redo{};                               // where replay would begin
+    bool in_backup = false;                        // a copy whose files need more WAL than `end` says
     std::map<std::string, std::string> settings{}; // with which its WAL was written, by their names in postgresql.conf
     bool consistent_standby() const { return state.find("recovery") != std::string::npos && state != "in crash recovery" && !in_backup; }
     // Recovery has ended cleanly at that position. Before version 16, pg_rewind knows only the checkpoint's timeline.
@@ -30,4 +31,5 @@ struct ControlData {
 
 ControlData read_control_data(const std::string &program_directory, const std::string &data_directory);
 
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

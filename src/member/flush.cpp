@@ -8,7 +8,8 @@
 #include <algorithm>
 #include <filesystem>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 std::vector<std::string> directories_of(const std::string &data) {
     std::vector<std::string> links = {data + "/pg_wal"};
@@ -34,4 +35,5 @@ const char *init_sync_method(const std::string &data) {
     return is_reliable ? "syncfs" : "fsync";
 }
 
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

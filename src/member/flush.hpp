@@ -6,7 +6,8 @@
 #include <string>
 #include <vector>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 // The data directory, and the directories to which its pg_wal and its tablespaces lead.
 std::vector<std::string> directories_of(const std::string &data);
@@ -15,4 +16,5 @@ std::vector<std::string> directories_of(const std::string &data);
 // otherwise "fsync".
 const char *init_sync_method(const std::string &data);
 
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

@@ -12,10 +12,11 @@
 #include <array>
 #include <string>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 // What a rejoin keeps in the data directory until it has finished.
-inline constexpr std::array rejoin_entries = {"pg_ha.rejoin",   "pg_ha.clone",  "pg_ha.old",  "pg_ha.changes",
+inline constexpr std::array rejoin_entries = {"pg_ha.rejoin", "pg_ha.clone", "pg_ha.old", "pg_ha.changes",
                                               "pg_ha.manifest", "pg_ha.places", "pg_ha.links"};
 
 std::string hidden_directory(const std::string &data_directory);
@@ -23,4 +24,5 @@ std::string hidden_directory(const std::string &data_directory);
 void hide(const std::string &data_directory);
 void bring_back(const std::string &data_directory);
 
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

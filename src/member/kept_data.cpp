@@ -11,7 +11,8 @@
 #include <set>
 #include <unistd.h>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 namespace {
 
@@ -21,7 +22,9 @@ std::array<std::string, 2> kept_stems(const std::string &data) {
     return {real, real + "/" + kept_data_name + "/pgsql_tmp"};
 }
 
-bool is_kept_inside(const std::string &path) { return std::filesystem::path(parent_of(path)).filename() == kept_data_name; }
+bool is_kept_inside(const std::string &path) {
+    return std::filesystem::path(parent_of(path)).filename() == kept_data_name;
+}
 
 } // namespace
 
@@ -67,4 +70,5 @@ std::uint64_t bytes_in_use(const std::string &data) {
     return all - std::min(all, os::exists(kept) ? os::tree_bytes(kept) : 0);
 }
 
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

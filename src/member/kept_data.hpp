@@ -9,7 +9,8 @@
 #include <string>
 #include <vector>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 inline constexpr const char *kept_data_name = "pg_ha.kept";
 
@@ -29,4 +30,5 @@ void remove_kept_directory(const std::string &path);
 // The size of a data directory, without kept data and without what its links lead to.
 std::uint64_t bytes_in_use(const std::string &data);
 
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

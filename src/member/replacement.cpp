@@ -10,7 +10,8 @@
 #include <filesystem>
 #include <system_error>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 namespace {
 
@@ -37,8 +38,8 @@ bool try_rename(const std::string &source, const std::string &target) {
     }
 }
 
-// Flushes nothing, and leaves in `source` what it had to copy. Names are taken in order, so the oldest WAL leaves first,
-// and recovery never finds WAL without its end.
+// Flushes nothing, and leaves in `source` what it had to copy. Names are taken in order, so the oldest WAL leaves
+// first, and recovery never finds WAL without its end.
 void transfer(const std::string &source, const std::string &target) {
     os::leave_if_stopped();
     if (const std::string destination = os::link_target(source); !destination.empty())
@@ -163,9 +164,10 @@ std::string find_inner_mount_point(const std::string &data) {
     std::vector<std::string> names = {"pg_wal", "global"};
     names.insert(names.end(), data_subdirectories.begin(), data_subdirectories.end());
     for (const std::string &name : names)
-        if (const std::string path = path_in(data, name); os::link_target(path).empty() && os::is_mount_point(path))
+        if (std::string path = path_in(data, name); os::link_target(path).empty() && os::is_mount_point(path))
             return path;
     return "";
 }
 
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

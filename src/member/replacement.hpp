@@ -12,13 +12,14 @@
 #include <string>
 #include <vector>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 // PostgreSQL's own, besides global and pg_wal.
-inline constexpr std::array data_subdirectories = {
-    "base",        "pg_commit_ts", "pg_dynshmem", "pg_logical",   "pg_multixact",
-    "pg_notify",   "pg_replslot",  "pg_serial",   "pg_snapshots", "pg_stat",
-    "pg_stat_tmp", "pg_subtrans",  "pg_tblspc",   "pg_twophase",  "pg_xact"};
+inline constexpr std::array data_subdirectories = {"base",         "pg_commit_ts", "pg_dynshmem", "pg_logical",
+                                                   "pg_multixact", "pg_notify",    "pg_replslot", "pg_serial",
+                                                   "pg_snapshots", "pg_stat",      "pg_stat_tmp", "pg_subtrans",
+                                                   "pg_tblspc",    "pg_twophase",  "pg_xact"};
 
 // Moves a file, link or directory, if it exists, also across file systems and out of an overlay's lower layer.
 // A relative link keeps its destination.
@@ -43,4 +44,5 @@ void put_everything_in(const std::string &place, const std::string &directory);
 // An entry of take_out() that is a mount point, and so cannot move. Empty if there is none.
 std::string find_inner_mount_point(const std::string &data);
 
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

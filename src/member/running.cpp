@@ -12,7 +12,8 @@
 #include <stdexcept>
 #include <unistd.h>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 bool member_runs(const std::string &data_directory, pid_t besides) {
     const int fd = ::open((data_directory + "/pg_ha.lock").c_str(), O_RDWR | O_CLOEXEC);
@@ -42,4 +43,5 @@ void require_server_down(const std::string &data_directory) {
                              std::to_string(pid) + " is running. Stop the server; it finishes the rejoin itself when it is started");
 }
 
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

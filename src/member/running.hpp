@@ -6,10 +6,12 @@
 #include <string>
 #include <sys/types.h>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 // A member's server holds a lock there, whatever container it runs in.  besides: its process, if that does not count.
 bool member_runs(const std::string &data_directory, pid_t besides = -1);
 void require_server_down(const std::string &data_directory); // throws std::runtime_error
 
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

@@ -6,7 +6,8 @@
 #include <cstdio>
 #include <cstring>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 std::optional<Segment> parse_segment(const std::string &file, std::uint64_t segment_bytes) {
     unsigned timeline, high, low;
@@ -69,4 +70,5 @@ std::optional<Lsn> parse_lsn(const std::string &text) {
     return static_cast<Lsn>(static_cast<std::uint64_t>(high) << 32 | low);
 }
 
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

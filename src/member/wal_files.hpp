@@ -9,7 +9,8 @@
 #include <string>
 #include <vector>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 struct Segment {
     Timeline timeline;
@@ -32,4 +33,5 @@ const WalFile *file_with(Position position, const std::vector<WalFile> &files);
 
 std::optional<Lsn> parse_lsn(const std::string &text); // "0/1A2B3C40"
 
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

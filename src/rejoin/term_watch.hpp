@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Each wait for a primary ends when it has a successor. The kernel of a frozen primary still answers keepalives, so no timeout
-// would end a copy from it. The member's voter writes each new primary to the state file.
+// Each wait for a primary ends when it has a successor. The kernel of a frozen primary still answers keepalives, so no
+// timeout would end a copy from it. The member's voter writes each new primary to the state file.
 #pragma once
 
 #include "os/interruption.hpp"

@@ -37,8 +37,9 @@ my @standbys = grep { $_ ne $primary } $cluster->names;
 $cluster->kill_everything($primary);
 my $new = $cluster->wait_primary(@standbys);
 $cluster->ledger->wait(5, 'after the failover', $new);
-is($cluster->sql($_, q{SELECT count(*) FROM ha_events WHERE from_role = 'promoting' AND to_role NOT IN ('promoting', 'primary')}),
-    0, "$_ has not given up a promotion") for @standbys;
+my $abandoned = q{SELECT count(*) FROM ha_events
+    WHERE from_role = 'promoting' AND to_role NOT IN (from_role, 'primary')};
+is($cluster->sql($_, $abandoned), 0, "$_ has not abandoned a promotion") for @standbys;
 $cluster->delay_flushes(0);
 $cluster->ledger->verify($new);
 $cluster->end;

@@ -9,25 +9,27 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCtl;
 use PgHaPages qw(damage_page overwrite_page);
+use PgHaScenes;
 use Test::More;
 
-my $cluster = PgHaCluster->new(limit => 600, settings => "pg_ha.unfit_timeout = 3s\n");
+my %options = (limit => 600, settings => "pg_ha.unfit_primary_timeout = 3s\n");
+my $cluster = PgHaCluster->new(%options);
 my $ctl = PgHaCtl->new($cluster);
 $cluster->start_all;
 $cluster->sql('london', 'CREATE TABLE notes AS SELECT generate_series(1, 1000) AS id');
 
-sub defects_of { return "SELECT array_to_string(defects, ',') FROM ha_fitness WHERE name = '$_[0]'"; }
+sub defects_of { return "SELECT array_to_string(reasons, ',') FROM ha_fitness WHERE name = '$_[0]'"; }
 
 # -- a user's error is no evidence
 $cluster->try_sql('paris', q{DO $$BEGIN RAISE 'forged' USING ERRCODE = 'XX001'; END$$});
 is($cluster->sql('paris', 'SELECT ha_clear_damage()'), 'f', 'an SQLSTATE that a user raises marks no member');
 
 # -- a standby with a bad page
-$cluster->write_node_settings('paris', 'pg_ha.priority' => 200);
+$cluster->write_node_settings('paris', 'pg_ha.failover_priority' => 200);
 damage_page($cluster, 'paris', 'london', 'notes', 0, 'x');
 like(($cluster->try_sql('paris', 'SELECT count(*) FROM notes'))[2], qr/XX001/, 'paris reports a bad page');
 $cluster->poll('london', defects_of('paris'), 'data_damaged', 'the primary knows the defect');
-$ctl->comes_to_say(1, qr/paris .*invalid page in block 0.*reinit/, 'the status names the page and the fix',
+$ctl->comes_to_say(1, qr/paris .*reinit.*invalid page in block 0/, 'the status names the page and the fix',
     'status', '-d', $ctl->conninfo);
 $cluster->stop('paris');
 $cluster->start('paris');
@@ -65,6 +67,8 @@ $cluster->ledger->wait(20, 'before the logins fail');
 $cluster->ledger->stop;
 break_logins($primary);
 my @others = grep { $_ ne $primary } $cluster->names;
+# They cannot log in again, so no switchover is possible.
+$cluster->try_sql($_, 'SELECT pg_terminate_backend(pid) FROM pg_stat_wal_receiver') for @others;
 my $new;
 $cluster->until_true(90, 'another member is the primary', sub {
     $cluster->try_sql($primary, 'SELECT 1');
@@ -72,4 +76,17 @@ $cluster->until_true(90, 'another member is the primary', sub {
 });
 $cluster->poll($new, defects_of($primary), qr/data_damaged/, 'the former primary is marked');
 $cluster->ledger->verify($new);
+$cluster->end;
+
+SKIP: {
+    skip 'needs the module with injected bugs', 1 if !$ENV{PG_HA_PLANTED_BINDIR};
+    local $ENV{PG_HA_PLANTED_BUG} = 'unusable_primary_stays';
+    $cluster = PgHaCluster->new(%options, bindir => $ENV{PG_HA_PLANTED_BINDIR});
+    $cluster->start_all;
+    break_logins('london');
+    $cluster->try_sql('london', 'SELECT 1') for 1 .. 3;
+    $cluster->sql($_, 'SELECT pg_terminate_backend(pid) FROM pg_stat_wal_receiver') for qw(paris rome);
+    $cluster->poll('paris', defects_of('london'), qr/logins_fail/, 'the standbys know the defect');
+    is(promoted_within($cluster, 8, qw(paris rome)), undef, 'negative control: without the rule, the primary stays');
+}
 done_testing();

@@ -41,7 +41,7 @@ UPDATE mixed SET number = number + 1 WHERE number = :n - 1;
 DELETE FROM mixed WHERE number = :n + 7;
 SELECT FROM mixed WHERE number = :n + 1 FOR SHARE;
 BEGIN; INSERT INTO mixed (id) VALUES (-1), (-2); ROLLBACK;
-INSERT INTO mixed (id, number) VALUES (:n, 0) ON CONFLICT (id) DO UPDATE SET number = 1;
+INSERT INTO mixed (id, number) VALUES (-10 - :n % 50, 0) ON CONFLICT (id) DO UPDATE SET number = 1;
 \if :n % 25 = 0
 VACUUM mixed;
 CREATE TABLE passing AS SELECT generate_series(1, 2000);
@@ -55,8 +55,8 @@ my $inserted = 'SELECT last_value FROM mixed_id_seq';
 $cluster->poll('london', "SELECT ($inserted) > 2000", 't', 'the client writes');
 my $before = $cluster->sql('london', $inserted);
 for my $run (1 .. 5) {
-    $cluster->sql($_, 'SELECT count(*) FROM mixed WHERE number > 0') for qw(paris);    # sets hint bits there
-    $ctl->says(0, qr/^paris has the same data as london.*^rome has the same/ms, "run $run finds no difference", @verify);
+    $cluster->try_sql('paris', 'SELECT count(*) FROM mixed WHERE number > 0');    # sets hint bits there
+    $ctl->says(0, qr/^paris has the same data as london.*^rome has the same/ms, "run $run is equal", @verify);
 }
 $cluster->poll('london', "SELECT ($inserted) > $before + 100", 't', 'the client still writes');
 kill 'TERM', $load;
@@ -71,10 +71,10 @@ $cluster->sql('london', 'DELETE FROM outdated WHERE id = 1');
 change_relation($cluster, 'paris', 'london', 'outdated', sub { PgHaCluster::write_file($_[0], $old_page) });
 
 my $output = $ctl->says(1, qr/^HINT: +Re-clone paris .*^rome has the same data/ms, 'verify finds the damage', @verify);
-like($output, qr/^paris differs: block 3 of \S*zeroed\b.* is zeros$/m, '... a page of zeros');
-like($output, qr/^paris differs: block 1 of \S*shortened\b/m, '... a file that is too short');
-like($output, qr/^paris differs: block 0 of \S*outdated\b/m, '... and a lost write');
-$cluster->poll('rome', q{SELECT defects FROM ha_fitness WHERE name = 'paris'}, '{data_damaged}', 'paris is marked');
+like($output, qr/^paris differs: block 3 of postgres: public.zeroed\b.* is zeros$/m, '... a page of zeros');
+like($output, qr/^paris differs: block 1 of postgres: public.shortened\b/m, '... a file that is too short');
+like($output, qr/^paris differs: block 0 of postgres: public.outdated\b/m, '... and a lost write');
+$cluster->poll('rome', q{SELECT reasons FROM ha_fitness WHERE name = 'paris'}, '{data_damaged}', 'paris is marked');
 my $json = decode_json($ctl->says(1, qr/^\{/, 'verify --json', @verify, '--json'));
 is_deeply({ map { $_->{name} => $_->{result} } @{ $json->{members} } },
     { london => 'equal', paris => 'differs', rome => 'equal' }, '... has a result for each member');

@@ -16,7 +16,7 @@ $cluster->sql('london', 'CREATE ROLE visitor');
 $cluster->poll('paris', q{SELECT count(*) FROM pg_roles WHERE rolname = 'visitor'}, 1, 'paris has the role');
 
 sub error_of { return ($cluster->try_sql('paris', $_[0]))[2]; }
-like(error_of('SET ROLE visitor; SELECT ha_request_switchover()'), qr/42501/, 'a role without the privilege is refused');
+like(error_of('SET ROLE visitor; SELECT ha_request_switchover()'), qr/42501/, 'an ordinary role is refused');
 like(error_of(q{SELECT ha_request_switchover('oslo')}), qr/oslo/, 'an unknown target is refused');
 $cluster->sql('london', q{SELECT ha_fence('rome', 'a test')});
 like(error_of(q{SELECT ha_request_switchover('rome')}), qr/fenced/, "the primary's refusal is passed back");
@@ -27,7 +27,7 @@ is($cluster->wait_whole, 'london', 'no refused request has changed the primary')
 PgHaCluster::write_file($cluster->data('london') . '/pg_hba.conf', "host replication all 127.0.0.1/32 trust\n");
 kill 'HUP', $cluster->postmaster('london');
 $cluster->until_true(60, 'london rejects logins', sub { ($cluster->try_sql('london', 'SELECT 1'))[2] =~ /pg_hba/ });
-$ctl->comes_to_say(0, qr/a standby passes the request on.*rome/s, 'pg_hactl switchover asks a standby',
+$ctl->says(0, qr/^rome is the primary.*a standby passes the request on/s, 'pg_hactl switchover asks a standby',
     qw(switchover --to rome -d), $ctl->conninfo(qw(paris rome)));
 is($cluster->wait_primary(qw(paris rome)), 'rome', 'the target is the primary');
 done_testing();

@@ -69,7 +69,8 @@ $text = rejoin($old, sub {
     remove_segment($new, $segment);
     kill 'CONT', $pg_rewind;
 });
-like($text, qr/re-cloning: $new no longer has WAL segment $segment/, 'also if the segment is removed during the rewind');
+like($text, qr/re-cloning: $new no longer has WAL segment $segment/,
+    'also if the segment is removed during the rewind');
 
 ($old, $new, $segment) = fail_over();
 remove_segment($new, $segment);

@@ -97,7 +97,7 @@ std::uint64_t PrimaryHost::first_unarchived_segment(const Lineage &history) {
     const std::string directory = server_.directory + "/pg_wal";
     const std::string marks = directory + "/archive_status/";
     for (const std::string &name : os::entries(directory))
-        if (const auto segment = member::parse_segment(name, segment_bytes);
+        if (const auto segment = parse_segment(name, segment_bytes);
             segment && raw(segment->timeline) == history.timeline_of(segment->number, segment_bytes) &&
             !os::exists(marks + name + ".done"))
             first = std::min(first, segment->number);

@@ -226,7 +226,7 @@ void PrivateServer::stop() {
         ::kill(child_, SIGINT);
     for (; is_running(); ::usleep(poll_microseconds))
         os::leave_if_stopped();
-    if (!member::read_control_data(program_directory(), data_directory_).shut_down())
+    if (!read_control_data(program_directory(), data_directory_).shut_down())
         throw Failure("the restored server did not shut down cleanly:\n" + end_of_log());
 }
 

@@ -108,7 +108,7 @@ private:
 
     [[nodiscard]] std::string name_of(std::uint64_t segment) const {
         const auto timeline = static_cast<Timeline>(plan_.lineage.timeline_of(segment, plan_.segment_bytes));
-        return member::segment_name({timeline, segment}, plan_.segment_bytes);
+        return segment_name({timeline, segment}, plan_.segment_bytes);
     }
 
     bool extend() {
@@ -185,7 +185,7 @@ private:
     }
 
     bool serve(const std::string &name, const std::string &path) {
-        const std::optional<member::Segment> segment = member::parse_segment(name, plan_.segment_bytes);
+        const std::optional<Segment> segment = parse_segment(name, plan_.segment_bytes);
         if (!segment)
             return fetch(name, path) || reserve_timeline(name, path);
         // In place of a missing file, PostgreSQL would take the parent timeline's, with WAL that the cluster abandoned.
@@ -264,7 +264,7 @@ void restore_files(const Repository &repository, const RestorePlan &plan, const 
 
 // pgBackRest would leave the files of a tablespace that the replay has created outside the data directory.
 void empty_tablespaces(const std::string &data_directory) {
-    for (const auto &[oid, directory] : member::tablespaces_here(data_directory))
+    for (const auto &[oid, directory] : tablespaces_here(data_directory))
         for (const std::string &name : os::entries(directory))
             if (name.starts_with("PG_" + std::to_string(local_version() / 10000) + "_"))
                 os::remove_tree(std::string(directory).append("/").append(name));
@@ -273,7 +273,7 @@ void empty_tablespaces(const std::string &data_directory) {
 void mark_new_timeline(const std::string &data_directory) {
     std::string newest;
     for (const std::string &name : os::entries(data_directory + "/pg_wal"))
-        if (member::is_history_file(name))
+        if (is_history_file(name))
             newest = name;
     const std::string file = data_directory + "/pg_wal/" + newest;
     os::write_file(file, os::read_whole_file(file) + restore_mark + "\n");

@@ -35,7 +35,7 @@ std::string archive_path(const Repository &repository, const RepositoryInfo &inf
 std::uint64_t segment_bytes_of(const RepositoryInfo &info) {
     const auto fits = [&](std::uint64_t bytes) {
         return std::ranges::all_of(info.backups, [&](const Backup &backup) {
-            const auto segment = member::parse_segment(backup.start_wal, bytes);
+            const auto segment = parse_segment(backup.start_wal, bytes);
             return segment && segment->number == lsn_value(backup.start_lsn) / bytes;
         });
     };
@@ -50,7 +50,7 @@ std::uint64_t segment_bytes_of(const RepositoryInfo &info) {
 } // namespace
 
 std::string WalArchive::segment_name(std::uint32_t timeline, std::uint64_t segment) const {
-    return member::segment_name({static_cast<Timeline>(timeline), segment}, segment_bytes);
+    return pg_ha::segment_name({static_cast<Timeline>(timeline), segment}, segment_bytes);
 }
 
 std::optional<std::int64_t> WalArchive::time_of(std::uint32_t timeline, std::uint64_t segment) const {
@@ -75,7 +75,7 @@ bool Lineage::contains(std::uint32_t other, std::uint64_t lsn) const {
 bool Lineage::contains(const Backup &backup) const { return contains(backup.timeline, lsn_value(backup.stop_lsn)); }
 
 std::uint64_t lsn_value(const std::string &text) {
-    const std::optional<Lsn> lsn = member::parse_lsn(text);
+    const std::optional<Lsn> lsn = parse_lsn(text);
     if (!lsn)
         throw Failure("\"" + text + "\" is not a WAL location");
     return raw(*lsn);
@@ -136,9 +136,9 @@ WalArchive read_archive(const Repository &repository, const RepositoryInfo &info
     for (const auto &[path, file] : files.items()) {
         // A segment is stored as NAME-CHECKSUM.COMPRESSION, and has another suffix while it is being written.
         const std::string name = path.substr(path.rfind('/') + 1);
-        const auto segment = member::parse_segment(name.substr(0, name.find('-')), archive.segment_bytes);
+        const auto segment = parse_segment(name.substr(0, name.find('-')), archive.segment_bytes);
         const auto time = file.value<std::int64_t>("time", 0);
-        if (member::is_history_file(name))
+        if (is_history_file(name))
             archive.timelines[std::stoul(name, nullptr, 16)].history_time = time;
         else if (segment && name.size() > segment_name_length && !name.ends_with(".tmp"))
             archive.timelines[raw(segment->timeline)].segments[segment->number] = time;

@@ -249,9 +249,11 @@ int set(Cluster &cluster, Connection &primary, const std::string &assignment) {
 std::optional<Connection> standby_that_relays(Cluster &cluster) {
     std::optional<Connection> found;
     cluster.visit([&found](Connection &server) {
-        const auto primary = server.session.try_ask("SELECT name FROM " + server.schema + "ha_members WHERE role = 'primary' AND is_primary"
-                                                    " AND liveness = 'alive' AND NOT is_self AND pg_catalog.to_regproc($1) IS NOT NULL",
-                                                    {server.schema + "ha_request_switchover"});
+        const auto primary = server.session.try_ask(
+            "SELECT name FROM " + server.schema +
+                "ha_members WHERE role = 'primary' AND is_primary AND liveness = 'alive' AND NOT is_self"
+                " AND pg_catalog.to_regproc($1) IS NOT NULL",
+            {server.schema + "ha_request_switchover"});
         if (primary && primary->rows() == 1 && !server.needs_authorization)
             found.emplace(std::move(server)).name = primary->text(0, "name");
         return found.has_value();

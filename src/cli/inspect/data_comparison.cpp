@@ -30,7 +30,8 @@ std::map<RelationId, std::uint64_t> files_of(Connection &member) {
     };
     std::map<RelationId, std::uint64_t> blocks;
     for (std::size_t row = 0; row < files.rows(); row++)
-        blocks[{oid(row, "tablespace"), oid(row, "database"), oid(row, "filenode")}] = number(files.text(row, "blocks"));
+        blocks[{oid(row, "tablespace"), oid(row, "database"), oid(row, "filenode")}] =
+            number(files.text(row, "blocks"));
     return blocks;
 }
 

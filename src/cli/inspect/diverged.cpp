@@ -87,7 +87,7 @@ int list(const std::vector<Kept> &all, bool json) {
 
 // Each line that pg_waldump prints; returns what it complains about.  It is told the segments: left to itself it takes
 // the size of all of them from whichever the directory lists first, which may be an empty one.
-template <typename Take> std::string read_wal(const Kept &kept, const WalPiece &piece, const std::vector<member::WalFile> &files,
+template <typename Take> std::string read_wal(const Kept &kept, const WalPiece &piece, const std::vector<WalFile> &files,
                                               Take take) {
     const Stretch stretch = stretch_of(piece, files);
     if (stretch.first.empty())
@@ -189,9 +189,9 @@ std::optional<KeptRange> parse_range(const std::string &text) {
         else if (key == "timeline")
             range.timeline = static_cast<Timeline>(std::strtoul(value.c_str(), nullptr, 10));
         else if (key == "from")
-            range.from = member::parse_lsn(value);
+            range.from = parse_lsn(value);
         else if (key == "to")
-            range.to = member::parse_lsn(value).value_or(Lsn::none);
+            range.to = parse_lsn(value).value_or(Lsn::none);
     }
     if (range.timeline == Timeline::none || range.to == Lsn::none)
         return std::nullopt;
@@ -213,11 +213,11 @@ std::vector<WalPiece> pieces_of(const KeptRange &range, const std::string &histo
     return pieces;
 }
 
-Stretch stretch_of(const WalPiece &piece, const std::vector<member::WalFile> &files) {
+Stretch stretch_of(const WalPiece &piece, const std::vector<WalFile> &files) {
     Stretch stretch;
     stretch.end = piece.from;
     while (stretch.end < piece.to) {
-        const member::WalFile *file = member::file_with({piece.timeline, stretch.end}, files);
+        const WalFile *file = file_with({piece.timeline, stretch.end}, files);
         if (!file) {
             stretch.missing = "the segment that contains " + to_string(stretch.end) + " of timeline " +
                               std::to_string(raw(piece.timeline)) + " is missing";
@@ -236,12 +236,12 @@ int run_diverged(const DivergedOptions &options) {
     if (!options.show)
         return list(all, options.json);
     const Kept kept = choose(all, options.name);
-    const std::vector<member::WalFile> files = member::wal_files_in(kept.directory);
+    const std::vector<WalFile> files = wal_files_in(kept.directory);
     if (files.empty())
         throw Failure("\"" + kept.directory + "\" contains no WAL", what_is_missing);
     KeptRange range = kept.range;
     if (!range.from) // what is not known begins with the oldest segment that is kept
-        range.from = static_cast<Lsn>(member::parse_segment(files[0].name, files[0].bytes)->number * files[0].bytes);
+        range.from = static_cast<Lsn>(parse_segment(files[0].name, files[0].bytes)->number * files[0].bytes);
     char history[32];
     std::snprintf(history, sizeof history, "/%08X.history", raw(range.timeline));
     WalSummary summary;

@@ -44,6 +44,6 @@ struct Stretch {
     Lsn end = Lsn::none;
     std::string missing; // empty: nothing
 };
-Stretch stretch_of(const WalPiece &piece, const std::vector<member::WalFile> &files);
+Stretch stretch_of(const WalPiece &piece, const std::vector<WalFile> &files);
 
 } // namespace pg_ha::cli

@@ -26,8 +26,9 @@ std::vector<PageDigest> parse_page_digests(std::string_view hex) {
     std::vector<PageDigest> digests;
     for (; hex.size() >= 2 * page_digest_bytes; hex.remove_prefix(2 * page_digest_bytes)) {
         const std::uint64_t kind = hex_number(hex.substr(0, 2));
-        digests.push_back({kind <= static_cast<unsigned>(PageKind::data) ? static_cast<PageKind>(kind) : PageKind::invalid,
-                           hex_number(hex.substr(2, 16)), static_cast<std::uint32_t>(hex_number(hex.substr(18, 8)))});
+        digests.push_back(
+            {kind <= static_cast<unsigned>(PageKind::data) ? static_cast<PageKind>(kind) : PageKind::invalid,
+             hex_number(hex.substr(2, 16)), static_cast<std::uint32_t>(hex_number(hex.substr(18, 8)))});
     }
     return digests;
 }
@@ -52,7 +53,8 @@ bool is_consistent(const PageReadings &page, bool is_from_initdb) {
 
 bool is_primary_wrong(const PageDigest &primary, const std::vector<PageDigest> &standbys) {
     const auto count_equal = [&standbys](const PageDigest &page) {
-        return std::ranges::count_if(standbys, [&page](const PageDigest &other) { return have_same_content(page, other); });
+        return std::ranges::count_if(standbys,
+                                     [&page](const PageDigest &other) { return have_same_content(page, other); });
     };
     if (primary.kind == PageKind::invalid)
         return true;
@@ -65,10 +67,14 @@ bool is_primary_wrong(const PageDigest &primary, const std::vector<PageDigest> &
 
 const char *describe_wrong_page(const PageDigest &page) {
     switch (page.kind) {
-    case PageKind::missing: return "is missing";
-    case PageKind::empty: return "is zeros";
-    case PageKind::invalid: return "is invalid or unreadable";
-    case PageKind::data: break;
+    case PageKind::missing:
+        return "is missing";
+    case PageKind::empty:
+        return "is zeros";
+    case PageKind::invalid:
+        return "is invalid or unreadable";
+    case PageKind::data:
+        break;
     }
     return "has other content";
 }

@@ -51,7 +51,8 @@ std::list<ComparedMember> connect_members(Cluster &cluster, const std::vector<st
     for (const std::string &name : wanted)
         if (std::none_of(std::next(members.begin()), members.end(),
                          [&name](const ComparedMember &member) { return member.address.name == name; }))
-            throw Failure("no standby is called \"" + name + "\"", "\"pg_hactl status\" lists the members.", exit_misused);
+            throw Failure("no standby is called \"" + name + "\"", "\"pg_hactl status\" lists the members.",
+                          exit_misused);
     if (members.size() == 1)
         throw Failure("the cluster has no standby to compare with the primary");
     for (auto standby = std::next(members.begin()); standby != members.end(); ++standby) {
@@ -85,10 +86,11 @@ std::uint64_t compare_members(std::list<ComparedMember> &members, const VerifyOp
             const auto began = std::chrono::steady_clock::now();
             comparison.compare(id, first, count);
             done += count;
-            progress.show(100 * done / total);
+            progress.show(100 * done / std::max<std::uint64_t>(total, 1));
             if (options.rate_mb != 0)
                 std::this_thread::sleep_until(
-                    began + std::chrono::microseconds(count * block_bytes * 1000000 / (std::uint64_t{options.rate_mb} << 20)));
+                    began +
+                    std::chrono::microseconds(count * block_bytes * 1000000 / (std::uint64_t{options.rate_mb} << 20)));
         }
     return done * block_bytes;
 }
@@ -127,7 +129,6 @@ void mark_as_damaged(Cluster &cluster, const ComparedMember &member, const Relat
     }
 }
 
-
 const char *result_of(const ComparedMember &member) {
     if (!member.wrong.empty())
         return "differs";
@@ -157,13 +158,15 @@ void print_verify_text(const std::list<ComparedMember> &members, const RelationN
             std::cout << name << " differs: " << wrong_page_text(names, id, page) << "\n";
         if (!member.wrong.empty())
             std::cout << "HINT:  " << (&member == &primary ? "Run \"pg_hactl switchover\" first. " : "") << "Re-clone "
-                      << name << " with \"pg_hactl reinit\" on its host. Until then it is elected only as a last resort.\n";
+                      << name
+                      << " with \"pg_hactl reinit\" on its host. Until then it is elected only as a last resort.\n";
         if (&member == &primary)
             continue;
         if (!member.problem.empty())
             std::cout << name << " was not compared: " << member.problem << "\n";
         else if (member.wrong.empty() && primary.wrong.empty())
-            std::cout << name << " has the same data as " << primary.address.name << " (" << format_bytes(bytes) << ")\n";
+            std::cout << name << " has the same data as " << primary.address.name << " (" << format_bytes(bytes)
+                      << ")\n";
     }
 }
 
@@ -191,7 +194,8 @@ Action verify_command(CommandLine &line) {
     std::string conninfo;
     line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
     line.option("member", "NAME", options.members, "compare only this standby; may be given more than once");
-    line.option("rate", "MB", options.rate_mb, "megabytes to read per second on each member; 0 is no limit (default: 100)");
+    line.option("rate", "MB", options.rate_mb,
+                "megabytes to read per second on each member; 0 is no limit (default: 100)");
     line.flag("json", options.json, "print the result as JSON");
     line.parse({
         .description = "pg_hactl verify compares every table and index of each standby with the primary's, while\n"

@@ -135,7 +135,7 @@ void CloneTarget::remove_from(const std::string &place, bool made_by_us) {
         return;
     for (const std::string &name : contents_of(place))
         if (name.starts_with("PG_") ||
-            member::is_made_in_pg_wal(name)) // it was empty before us; PostgreSQL makes nothing else there
+            is_made_in_pg_wal(name)) // it was empty before us; PostgreSQL makes nothing else there
             os::remove_tree(place + "/" + name);
     if (made_by_us && contents_of(place).empty())
         os::remove_tree(place);

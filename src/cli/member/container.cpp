@@ -58,7 +58,7 @@ void lock_volume(const Fd &lock, const std::string &directory) {
         const bool locked = ::flock(lock.get(), LOCK_EX | LOCK_NB) == 0;
         if (!locked && errno != EWOULDBLOCK && errno != EINTR)
             fail("lock", directory + ".lock");
-        return locked && !member::member_runs(directory);
+        return locked && !member_runs(directory);
     };
     for (bool said = false; !is_ours(); os::wait_a_second()) {
         if (!said)

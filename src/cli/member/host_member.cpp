@@ -152,7 +152,7 @@ bool preloads_pg_ha(const LocalServer &server) {
     return lists_library(server.setting("shared_preload_libraries").value_or(""), "pg_ha");
 }
 
-bool has_postmaster(const LocalServer &server) { return member::member_runs(server.directory) || is_running(server); }
+bool has_postmaster(const LocalServer &server) { return member_runs(server.directory) || is_running(server); }
 
 void refuse_to_stop_container(const LocalServer &server, const std::string &hint) {
     const bool is_first_process = os::read_text(server.directory + "/postmaster.pid").starts_with("1\n");

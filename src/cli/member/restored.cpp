@@ -43,7 +43,7 @@ std::string copy_instead(const CloneOptions &options) {
 }
 
 // Where the directory's own history ends, as far as it can be known without replaying it.
-Position position_of(const CloneOptions &options, const member::ControlData &control) {
+Position position_of(const CloneOptions &options, const ControlData &control) {
     const std::string &directory = options.directory;
     if (os::exists(directory + "/backup_label")) {
         if (const auto position = parse_backup_label(os::read_text(directory + "/backup_label")))
@@ -67,7 +67,7 @@ void check_history(const CloneSource &source, Position position, const CloneOpti
                       "Its timeline history differs from the cluster's. To discard it, " + copy_instead(options));
     Session replication(source.session->conninfo(), Session::Kind::replication);
     if (position.timeline == current) {
-        const auto end = member::parse_lsn(replication.ask("IDENTIFY_SYSTEM").text(0, "xlogpos"));
+        const auto end = parse_lsn(replication.ask("IDENTIFY_SYSTEM").text(0, "xlogpos"));
         if (end && position.lsn > *end)
             throw Failure(subject + " is at " + to_string(position.lsn) + ", further than the cluster, which is at " +
                               to_string(*end),
@@ -97,7 +97,7 @@ void check_wal(NewServer &server, Position position, std::uint64_t segment_bytes
     const auto oldest = server.source.session->try_ask(
         "SELECT coalesce(min(substr(name, 9)), '') AS oldest FROM pg_catalog.pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'");
     const std::string needed =
-        member::segment_name({position.timeline, raw(position.lsn) / segment_bytes}, segment_bytes).substr(8);
+        segment_name({position.timeline, raw(position.lsn) / segment_bytes}, segment_bytes).substr(8);
     if (!oldest)
         std::cerr << "WARNING:  the role may not list WAL, so it is not known whether the cluster has all WAL since "
                   << to_string(position.lsn) << "\n";
@@ -107,7 +107,7 @@ void check_wal(NewServer &server, Position position, std::uint64_t segment_bytes
                       "Set restore_command to read it from the archive, or " + copy_instead(server.options));
 }
 
-void check_system(const CloneSource &source, const std::string &directory, const member::ControlData &control) {
+void check_system(const CloneSource &source, const std::string &directory, const ControlData &control) {
     if (source.system_identifier != std::to_string(control.system_identifier))
         throw Failure("\"" + directory + "\" has system identifier " + std::to_string(control.system_identifier) + ", but the cluster has " +
                           source.system_identifier,
@@ -123,7 +123,7 @@ std::optional<Position> parse_backup_label(const std::string &text) {
     for (std::string line; std::getline(lines, line);) {
         char lsn[32];
         if (std::sscanf(line.c_str(), "START WAL LOCATION: %31s", lsn) == 1)
-            start = member::parse_lsn(lsn);
+            start = parse_lsn(lsn);
         std::sscanf(line.c_str(), "START TIMELINE: %u", &timeline);
     }
     if (!start || timeline == 0)
@@ -144,7 +144,7 @@ bool history_contains(const std::string &history, Timeline current, Position pos
 
 void check_adoptable(NewServer &server, bool running) {
     const CloneOptions &options = server.options;
-    const member::ControlData control = member::read_control_data(program_directory(), options.directory);
+    const ControlData control = read_control_data(program_directory(), options.directory);
     const Position position = running ? Position{control.recovery_timeline, control.end} : position_of(options, control);
     check_system(server.source, options.directory, control);
     check_history(server.source, position, options);

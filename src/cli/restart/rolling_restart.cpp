@@ -288,7 +288,8 @@ std::string RollingRestart::run_command(const Address &address) {
 
 // True if no postmaster listens there until the timeout.
 bool RollingRestart::stays_down(const Address &address) {
-    for (const auto end = Clock::now() + std::chrono::seconds(options_.patience);; os::wait_a_second()) {
+    const auto end = Clock::now() + std::chrono::seconds(options_.patience);
+    do {
         try {
             start_time_of(cluster_, address);
             return false;
@@ -296,9 +297,9 @@ bool RollingRestart::stays_down(const Address &address) {
             if (failure.sqlstate() != sqlstate::unable_to_connect)
                 return false;
         }
-        if (Clock::now() >= end)
-            return true;
-    }
+        os::wait_a_second();
+    } while (Clock::now() < end);
+    return true;
 }
 
 // A postmaster that fails with the cluster's new settings restores the previous ones, so a second start can succeed.

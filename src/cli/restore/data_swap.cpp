@@ -42,7 +42,7 @@ bool is_tablespace_version(const std::string &name) {
     return name.starts_with("PG_" + std::to_string(local_version() / 10000) + "_") && !name.ends_with(".partial");
 }
 
-bool is_wal_entry(const std::string &name) { return member::is_made_in_pg_wal(name) || name == "pg_ha.watermark"; }
+bool is_wal_entry(const std::string &name) { return is_made_in_pg_wal(name) || name == "pg_ha.watermark"; }
 
 // An earlier run may have chosen already. pg_rewind overwrites what is inside.
 std::string outer_aside(const std::string &directory, const std::string &restore_id) {
@@ -67,7 +67,7 @@ void set_outer_directory_aside(const std::string &name, const std::string &direc
 // A postmaster removes postmaster.pid a moment before it exits.
 bool keeps_running(const std::string &data) {
     const auto deadline = std::chrono::steady_clock::now() + postmaster_exit_timeout;
-    for (; member::member_runs(data); std::this_thread::sleep_for(std::chrono::milliseconds(10)))
+    for (; member_runs(data); std::this_thread::sleep_for(std::chrono::milliseconds(10)))
         if (std::chrono::steady_clock::now() >= deadline)
             return true;
     return false;
@@ -95,8 +95,8 @@ bool is_restore_id(const std::string &text) {
 } // namespace
 
 OuterDirectories outer_directories(const std::string &data) {
-    OuterDirectories outer = member::find_clone_places(data, {});
-    outer.merge(member::tablespaces_here(data));
+    OuterDirectories outer = find_clone_places(data, {});
+    outer.merge(tablespaces_here(data));
     return outer;
 }
 
@@ -120,7 +120,7 @@ void check_has_no_stale_tablespace(const std::string &data) {
     const std::string parent = parent_of(tablespace_directory(data, {}, "0"));
     if (!os::exists(parent))
         return;
-    const OuterDirectories used = member::tablespaces_here(data);
+    const OuterDirectories used = tablespaces_here(data);
     for (const std::string &oid : os::entries(parent))
         if (const std::string directory = path_in(parent, oid);
             !(used.contains(oid) && used.at(oid) == directory) && std::filesystem::is_directory(directory) &&
@@ -130,7 +130,7 @@ void check_has_no_stale_tablespace(const std::string &data) {
 
 std::uint64_t data_bytes(const std::string &data) {
     std::uint64_t bytes = os::tree_bytes(data + "/base") + os::tree_bytes(data + "/pg_tblspc");
-    for (const auto &[oid, directory] : member::tablespaces_here(data))
+    for (const auto &[oid, directory] : tablespaces_here(data))
         bytes += os::tree_bytes(directory);
     return bytes;
 }
@@ -232,7 +232,7 @@ std::vector<std::string> old_data_directories(const std::string &data) {
 // An interrupted set_old_data_aside() may have left a link to a directory that the member uses.
 void remove_old_data(const std::string &old_directory) {
     const std::string suffix = old_directory.substr(old_directory.rfind(old_data_infix));
-    OuterDirectories outer = member::tablespaces_here(old_directory);
+    OuterDirectories outer = tablespaces_here(old_directory);
     outer["pg_wal"] = os::link_target(old_directory + "/pg_wal");
     for (const auto &[name, directory] : outer)
         if (directory.ends_with(suffix))

@@ -15,7 +15,7 @@
 namespace pg_ha::cli {
 
 // The member's directories outside the data directory, by tablespace OID or "pg_wal".
-using OuterDirectories = member::ClonePlaces;
+using OuterDirectories = ClonePlaces;
 
 OuterDirectories outer_directories(const std::string &data);
 

@@ -61,7 +61,7 @@ int restore_first_server(const ClusterRestoreOptions &options, const LocalServer
                        {.newest_timeline = newest_archived_timeline(repository), .is_beside_member = false});
     const std::string copy = restored_copy_directory(server);
     remove_traces_of_recovery(copy);
-    install_tablespaces(copy + "/pg_tblspc", server.directory, member::tablespaces_here(copy));
+    install_tablespaces(copy + "/pg_tblspc", server.directory, tablespaces_here(copy));
     stop_host_server(server);
     check_is_new_host(server);
     set_new_server_aside(server.directory);

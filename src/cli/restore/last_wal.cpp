@@ -27,12 +27,12 @@ bool has_own_wal(const std::string &path, std::uint64_t address) {
 }
 
 // Sorted by timeline and number. A member in the middle of a rejoin may have no pg_wal.
-std::vector<std::pair<member::Segment, member::WalFile>> written_segments(const std::string &wal) {
-    std::vector<std::pair<member::Segment, member::WalFile>> found;
+std::vector<std::pair<Segment, WalFile>> written_segments(const std::string &wal) {
+    std::vector<std::pair<Segment, WalFile>> found;
     if (!os::exists(wal))
         return found;
-    for (const member::WalFile &file : member::wal_files_in(wal))
-        if (const auto segment = member::parse_segment(file.name, file.bytes);
+    for (const WalFile &file : wal_files_in(wal))
+        if (const auto segment = parse_segment(file.name, file.bytes);
             segment && has_own_wal(wal + file.name, segment->number * file.bytes))
             found.emplace_back(*segment, file);
     return found;
@@ -100,7 +100,7 @@ std::uint32_t archive_last_wal(const Repository &repository, const std::string &
 void detach_from_tablespaces(const std::string &data_directory) {
     Lsn redo = Lsn::none;
     try {
-        redo = member::read_control_data(program_directory(), data_directory).redo.lsn;
+        redo = read_control_data(program_directory(), data_directory).redo.lsn;
     } catch (const std::runtime_error &) {
         return; // no server can start on it
     }

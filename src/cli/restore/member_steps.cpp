@@ -299,7 +299,7 @@ void install_member_data(const LocalServer &server, const std::string &copy) {
     install_data(copy, server.directory, journal.outer);
     os::remove_tree(cloned_copy_directory(server));
     remove_restored_copy(server);
-    for (const auto &[oid, directory] : member::tablespaces_here(server.directory))
+    for (const auto &[oid, directory] : tablespaces_here(server.directory))
         os::remove_tree(tablespace_copy_in(directory));
     journal.stage = MemberStage::installed;
     write_journal(server, journal);

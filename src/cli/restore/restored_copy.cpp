@@ -49,7 +49,7 @@ std::string without_unreached_timelines(const std::string &history) {
 
 // The copy was promoted without an archiver. Returns its timeline.
 std::uint32_t prepare_for_archiving(const std::string &copy) {
-    const Position end = member::read_control_data(program_directory(), copy).redo;
+    const Position end = read_control_data(program_directory(), copy).redo;
     const std::string wal = copy + "/pg_wal";
     const auto mark_ready = [&wal](const std::string &name) {
         os::write_file(wal + "/archive_status/" + name + ".ready", "");
@@ -57,8 +57,8 @@ std::uint32_t prepare_for_archiving(const std::string &copy) {
     const std::string history = history_file_name(raw(end.timeline));
     os::write_file(wal + "/" + history, without_unreached_timelines(os::read_whole_file(wal + "/" + history)));
     mark_ready(history);
-    for (const member::WalFile &file : member::wal_files_in(wal))
-        if (const auto segment = member::parse_segment(file.name, file.bytes);
+    for (const WalFile &file : wal_files_in(wal))
+        if (const auto segment = parse_segment(file.name, file.bytes);
             segment && segment->timeline == end.timeline && segment->number < raw(end.lsn) / file.bytes)
             mark_ready(file.name);
     return raw(end.timeline);

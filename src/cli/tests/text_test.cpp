@@ -102,7 +102,7 @@ TEST(Pieces, FollowTheTimelines) {
 
 TEST(Stretch, AsFarAsTheSegmentsGo) {
     constexpr std::uint64_t mb = 1 << 20;
-    std::vector<member::WalFile> files;
+    std::vector<WalFile> files;
     for (const char *name : {"000000010000000000000005", "000000010000000000000006", "000000010000000000000007"})
         files.push_back({name, mb});
     const WalPiece piece{timeline(1), lsn(5 * mb + 100), lsn(7 * mb + 1)};

@@ -8,7 +8,8 @@
 #include <sys/stat.h>
 #include <system_error>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 namespace fs = std::filesystem;
 namespace {
@@ -143,4 +144,5 @@ TEST_F(HidingTest, OnlyWhatRecoveryNeedsComesBack) {
 }
 
 } // namespace
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

@@ -42,7 +42,8 @@ int syncfs(int fd) noexcept { return file_operation(SYS_syncfs, fd); }
 }
 // NOLINTEND(readability-inconsistent-declaration-parameter-name)
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 
 namespace {
 
@@ -76,8 +77,8 @@ bool is_killed_at(int operation, const std::function<void()> &work) {
     return WEXITSTATUS(status) == killed_status;
 }
 
-constexpr std::array server_files = {"global/pg_control", "global/1262", "base/1/1259", "base/5/1259", "pg_xact/0000",
-                                     "pg_wal/000000010000000000000001"};
+constexpr std::array server_files = {"global/pg_control", "global/1262",  "base/1/1259",
+                                     "base/5/1259",       "pg_xact/0000", "pg_wal/000000010000000000000001"};
 
 void write_server(const std::string &directory, const std::string &age) {
     for (const char *file : server_files)
@@ -227,4 +228,5 @@ INSTANTIATE_TEST_SUITE_P(Layouts, Replacement,
                                          Layout::copy_on_another_disk));
 
 } // namespace
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

@@ -10,7 +10,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-namespace pg_ha::inline member {
+namespace pg_ha {
+inline namespace member_files {
 namespace {
 
 class RunningTest : public os::InDirectory {
@@ -68,4 +69,5 @@ TEST_F(RunningTest, OurOwnPostmasterIsNoObstacle) {
 }
 
 } // namespace
-} // namespace pg_ha::inline member
+} // namespace member_files
+} // namespace pg_ha

@@ -12,6 +12,8 @@ extern "C" {
 #include "access/xlog.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
+
+extern PGDLLIMPORT bool ignore_checksum_failure; // in no header before PostgreSQL 16
 }
 
 #include <algorithm>
@@ -30,7 +32,8 @@ constexpr uint32 failed_logins_min = 3;
 // Source files whose errors say nothing about this server's tables. Procedural languages raise any SQLSTATE, dblink
 // and postgres_fdw pass on those of other servers, and damaged WAL has its own defect.
 constexpr std::array<std::string_view, 11> unrelated_sources = {
-    "pl", "dblink", "connection", "xlog", "wal", "timeline", "slot", "snapbuild", "reorderbuffer", "origin", "twophase"};
+    "pl",   "dblink",    "connection",    "xlog",   "wal",     "timeline",
+    "slot", "snapbuild", "reorderbuffer", "origin", "twophase"};
 
 emit_log_hook_type log_hook_before_damage = nullptr;
 
@@ -51,7 +54,9 @@ void notice_error(ErrorData *error) {
         return;
     const int state = error->sqlerrcode;
     const bool is_damage = state == ERRCODE_DATA_CORRUPTED || state == ERRCODE_INDEX_CORRUPTED;
-    if (is_damage)
+    // An error that names the relation follows the warning of a wrong checksum.
+    const bool precedes_error = error->elevel == WARNING && strcmp(error->filename, "bufpage.c") == 0;
+    if (is_damage && (!precedes_error || ignore_checksum_failure))
         report_damage(error->message != nullptr ? error->message : "");
     const bool is_storage_fault = is_damage || ERRCODE_TO_CATEGORY(state) == ERRCODE_SYSTEM_ERROR;
     if (is_storage_fault && error->elevel >= ERROR && is_logging_in())

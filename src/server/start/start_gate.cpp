@@ -53,7 +53,7 @@ namespace pg_ha {
 namespace {
 
 constexpr const char *placeholder_conninfo = "application_name=pg_ha_chooses_the_primary dbname=postgres";
-constexpr const char *lock_file = "pg_ha.lock"; // in the data directory; src/rejoin/running.cpp looks at it, too
+constexpr const char *lock_file = "pg_ha.lock"; // in the data directory; src/member/running.cpp looks at it, too
 constexpr int lock_tries = 500;                 // of 10 ms: a server that ends removes postmaster.pid a little earlier
 
 bool sync_path(const char *path, int flags) {
