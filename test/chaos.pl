@@ -153,6 +153,7 @@ sub start_again {
         next if time - ($cluster->node($name)->{launched} // 0) < 1;
         $cluster->node($name)->{launched} = time;
         ++$cluster->node($name)->{starts};
+        unlink $cluster->data($name) . '/postmaster.pid' if $no_fsync;    # it may have lost its content
         $faults->launch($name);
         say_at("  start $name again");
     }
@@ -389,6 +390,16 @@ sub compare_pages {
     finding("pg_hactl verify: $out$err") if $status != 0;
 }
 
+# Of the control without fsync, whose cluster rarely comes home.
+sub count_lost_rows {
+    $ledger->stop;
+    for my $name ($cluster->names) {
+        my (undef, $out) = PgHaCluster::run_command(120, $ledger->program, 'verify', '--hosts', $cluster->addresses($name), '--out', $ledger->{files}[-1]);
+        my %found = $out =~ /"(\w+)": (\d+)/g;
+        say_at(defined $found{lost} ? "$name lacks $found{lost} of $found{acknowledged} acknowledged rows" : "$name cannot read the ledger");
+    }
+}
+
 sub all_phases {
     $ledger->start($cluster->names, $guest);
     start_client('appenders', $appenders, $history, $routers ? $routers->client_arguments : ()) if $history;
@@ -456,6 +467,7 @@ sub result {
 printf "seed %d, %d servers%s, synchronous %s, lease %s, %s\n", $seed, $servers, $witness ? ' and a witness' : '', $synchronous, $lease_setting,
     ($power ? 'with power cuts' : $network ? 'with broken links' : 'without broken links: these need root') . ($last_release ? ', two versions' : '');
 eval { make_cluster(); all_phases(); 1 } or finding('gave up: ' . ($@ =~ s/\n/; /gr));
+count_lost_rows() if $no_fsync && $ledger;
 if ($faults) {
     kill 'KILL', map { $faults->processes($_) } @names, $guest;
     look_for_orphans();

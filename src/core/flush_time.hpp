@@ -18,6 +18,9 @@ inline constexpr int flushes_per_ballot = 2 * flushes_per_save + 1;
 // A standby confirms no WAL while it creates a segment, and a promotion waits for that.
 inline constexpr int flushes_per_segment = 8;
 
+// A shutdown checkpoint, a start, and the writes of the state file before and after.
+inline constexpr int flushes_per_restart = 30;
+
 // The slowest recent flush of this member.
 class FlushTime {
 public:

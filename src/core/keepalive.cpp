@@ -54,8 +54,12 @@ Outputs Keepalive::step(const Event &event, Instant now) {
     const auto *received = std::get_if<Received>(&event);
     if (received && is_from_known_run(received->message)) {
         const Message &message = received->message;
-        if (const auto *reply = std::get_if<HeartbeatReply>(&message.body); reply && primary_)
+        if (const auto *reply = std::get_if<HeartbeatReply>(&message.body); reply && primary_) {
+            // The next heartbeat has this number, so that a standby that is restored from a snapshot finds out (I2).
+            const std::uint64_t report = reply->self.saves == message.saves ? reply->self.sequence : 0;
+            member_.peers->table.note_unprocessed(message.from, {message.saves, report});
             count_reply(message.from, *reply, now);
+        }
         if (const auto *heartbeat = std::get_if<Heartbeat>(&message.body); heartbeat && standby_)
             answer_primary(message, *heartbeat, now, out);
     }

@@ -39,6 +39,7 @@ public:
         Instant heard = long_ago; // directly, ...
         Instance heard_in{};      // ... from this run of it; others may know a newer one
         Instant news = long_ago;  // report grew newer, directly or through another member
+        Heard unprocessed{};      // the newest message that has arrived while the node waited for its disk
         Duration rtt{0};
         std::uint32_t missed = 0;
     };
@@ -48,6 +49,7 @@ public:
 
     // A message from `id` itself.
     Hearing heard(NodeId id, const Run &run, Instant now);
+    void note_unprocessed(NodeId id, Heard heard) { row(id).unprocessed = std::max(row(id).unprocessed, heard); }
     bool refused_first(NodeId id) { return !std::exchange(row(id).refused, true); }
     struct Learned {
         bool changed = false; // more than its positions

@@ -151,7 +151,7 @@ Heard Node::heard_of(NodeId member) const {
     if (!row)
         return {};
     const bool of_now = row->report.saves == row->run.saves && row->report.instance == row->run.instance;
-    return {row->run.saves, of_now ? row->report.sequence : 0};
+    return std::max(row->unprocessed, Heard{row->run.saves, of_now ? row->report.sequence : 0});
 }
 
 // ---- dispatch ------------------------------------------------------------------------------------

@@ -16,7 +16,7 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 namespace {
-constexpr Duration handover_within = seconds(3); // commits wait so long at the most
+constexpr Duration handover_within = seconds(3); // commits wait so long at the most, unless disks are slow
 constexpr Duration ask_successor_first = milliseconds(1), ask_successor_every = milliseconds(5);
 constexpr int leases_between_handovers = 10;           // each attempt may cost as much as a switchover that is given up
 constexpr unsigned doublings_at_most = 5;              // of the time between them
@@ -242,7 +242,8 @@ void Node::Impl::obey(const Command &command) {
 }
 
 void Node::Impl::begin_handover(NodeId to, const std::string &why) {
-    office->handover = Handover{to, now, now + handover_within, now, {}, why};
+    const Duration for_disk = flushes_per_segment * slowest_flush(configuration(), peers.table, saves.flush_time.recent(now), now);
+    office->handover = Handover{to, now, now + handover_within + for_disk, now, {}, why};
     reason = "switching over to " + name_of(to) + " " + why + ": commits wait";
     note("switchover", reason);
     update_lease();

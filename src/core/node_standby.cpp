@@ -373,7 +373,8 @@ void Node::Impl::on_resign(const Message &message, const Resign &resign) {
         election.ordered_until = now + order_holds;
         election.predecessor = message.from;
     } else if (resign.successor == message.from) {
-        election.primary_returns_until = now + primary_restart_timeout;
+        election.primary_returns_until =
+            now + primary_restart_timeout + flushes_per_restart * slowest_flush(configuration(), peers.table, Duration{0}, now);
     } else if (election.due != never) // it is the successor's turn first
         election.due = std::max(election.due, now + successor_first + jitter(successor_first));
 }

@@ -8,6 +8,7 @@
 #include "os/room.hpp"
 
 #include <filesystem>
+#include <stdexcept>
 #include <system_error>
 
 namespace pg_ha {
@@ -113,6 +114,14 @@ void move_all_but_wal_and_version(const std::string &from, const std::string &to
     move_entries(names, from, to);
 }
 
+bool can_be_renamed(const std::string &directory) {
+    return !keeps_data_inside(directory) && !os::is_on_overlay(os::existing_part_of(directory));
+}
+
+void copy_mode(const std::string &from, const std::string &to) {
+    std::filesystem::permissions(to, std::filesystem::status(from).permissions());
+}
+
 } // namespace
 
 void move_entry(const std::string &name, const std::string &from, const std::string &to) {
@@ -158,6 +167,38 @@ void put_everything_in(const std::string &place, const std::string &directory) {
     move_all_but_wal_and_version(place, directory);
     move_entry("pg_wal", place, directory);
     move_entry("PG_VERSION", place, directory);
+}
+
+void set_contents_aside(const std::string &directory, const std::string &place) {
+    const std::string partial = place + ".partial";
+    if (can_be_renamed(directory) && !os::exists(partial)) {
+        os::move(directory, place);
+        os::make_directory(directory, 0700);
+        return;
+    }
+    make_kept_directory(partial);
+    copy_mode(directory, partial);
+    take_everything_out(directory, partial);
+    os::move(partial, place);
+}
+
+void move_contents_in(const std::string &place, const std::string &directory) {
+    const std::string partial = place + ".partial";
+    const auto has_control_file = [](const std::string &path) { return os::exists(path + "/global/pg_control"); };
+    if (os::exists(place) ? os::exists(directory) && !contents_of(directory).empty()
+                          : has_control_file(partial) && has_control_file(directory))
+        throw std::runtime_error("\"" + directory + "\" has been filled again, so its former contents stay in \"" +
+                                 (os::exists(place) ? place : partial) + "\"; move one of them away");
+    if (os::exists(place) && can_be_renamed(directory))
+        return os::move(place, directory);
+    if (os::exists(place))
+        os::move(place, partial);
+    if (!os::exists(partial))
+        return;
+    os::make_directory(directory, 0700);
+    copy_mode(partial, directory);
+    put_everything_in(partial, directory);
+    remove_kept_directory(partial);
 }
 
 std::string find_inner_mount_point(const std::string &data) {

@@ -2,7 +2,7 @@
 //
 // Replaces the data of a stopped server. Rejoins, clones, joins and restores all move their files with these functions.
 //
-// The data directory itself never moves, so it may be a mount point. pg_wal leaves first and arrives last, so a server
+// The data directory may be a mount point, or on an overlay. pg_wal leaves first and arrives last, so a server
 // cannot start with a mixture. Each function can be interrupted and repeated, is durable when it returns, and throws
 // std::system_error. None of them removes a file before its copy has been flushed.
 #pragma once
@@ -40,6 +40,14 @@ std::vector<std::string> contents_of(const std::string &directory);
 // Moves the contents_of() a directory, including the settings. PG_VERSION moves last, so it shows where they are.
 void take_everything_out(const std::string &directory, const std::string &place);
 void put_everything_in(const std::string &place, const std::string &directory);
+
+// Empties a directory into the kept directory `place`. That is one rename where the directory can be renamed. Elsewhere
+// the contents are collected in PLACE.partial, which shows that a move was interrupted.
+void set_contents_aside(const std::string &directory, const std::string &place);
+
+// The reverse, with the mode of `place`. Also empties a PLACE.partial, and does nothing if neither exists. Throws
+// std::runtime_error if the directory has other contents.
+void move_contents_in(const std::string &place, const std::string &directory);
 
 // An entry of take_out() that is a mount point, and so cannot move. Empty if there is none.
 std::string find_inner_mount_point(const std::string &data);

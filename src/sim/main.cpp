@@ -192,7 +192,12 @@ int run_planted(const Arguments &arguments) {
         ManySeeds plan = arguments.many;
         plan.progress = plan.keep_going = false;
         plant_into(plan, plant);
-        const ManyVerdicts result = run_many(plan);
+        ManySeeds known = plan;
+        known.first = plant.seed;
+        known.count = plant.seed != 0 ? 1 : 0;
+        ManyVerdicts result = run_many(known);
+        if (result.violations.empty())
+            result = run_many(plan);
         const auto seeds = static_cast<unsigned long long>(result.seeds);
         if (result.violations.empty()) {
             std::printf("%s, NOT CAUGHT after %llu seeds\n", plant.name, seeds);

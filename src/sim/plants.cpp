@@ -12,13 +12,13 @@ namespace {
 
 const Plant nothing;
 
-constexpr Plant in_fakes(const char *name, Sabotage sabotage) {
-    return {name, sabotage, Bug::none};
+constexpr Plant in_fakes(const char *name, Sabotage sabotage, std::uint64_t seed = 0) {
+    return {name, sabotage, Bug::none, seed};
 }
 
 #ifdef PG_HA_PLANTED
-constexpr Plant in_core(const char *name, Bug bug) {
-    return {name, Sabotage::none, bug};
+constexpr Plant in_core(const char *name, Bug bug, std::uint64_t seed = 0) {
+    return {name, Sabotage::none, bug, seed};
 }
 #endif
 
@@ -33,7 +33,7 @@ const std::vector<Plant> &plants() {
         in_core("vote_with_open_gate", Bug::vote_with_open_gate),
         in_core("position_before_gate", Bug::position_before_gate),
         in_core("restarted_believed", Bug::restarted_believed),
-        in_core("lsn_without_timeline", Bug::lsn_without_timeline),
+        in_core("lsn_without_timeline", Bug::lsn_without_timeline, 1299),
         in_core("priority_beats_lsn", Bug::priority_beats_lsn),
         in_core("sync_set_not_asked", Bug::sync_set_not_asked),
         in_core("diverged_streams", Bug::diverged_streams),
@@ -63,7 +63,7 @@ const std::vector<Plant> &plants() {
         in_core("silent_while_saving", Bug::silent_while_saving),
         in_core("unsaved_version_sent", Bug::unsaved_version_sent),
         in_core("saving_renews_unanswered", Bug::saving_renews_unanswered),
-        in_core("saving_forgets_hold_off", Bug::saving_forgets_hold_off),
+        in_core("saving_forgets_hold_off", Bug::saving_forgets_hold_off, 7000442),
         in_core("flush_time_ignored", Bug::flush_time_ignored),
         in_core("lower_w_in_postgres_first", Bug::lower_w_in_postgres_first),
         in_core("rules_not_compared", Bug::rules_not_compared),
@@ -86,14 +86,14 @@ const std::vector<Plant> &plants() {
         in_core("zones_ignored", Bug::zones_ignored),
         in_core("learner_counted", Bug::learner_counted),
         in_core("handover_without_wait", Bug::handover_without_wait),
-        in_core("forced_term_is_next", Bug::forced_term_is_next),
+        in_core("forced_term_is_next", Bug::forced_term_is_next, 2531),
         in_core("pause_ignored", Bug::pause_ignored),
         in_core("by_hand_forgotten", Bug::by_hand_forgotten),
-        in_core("by_hand_unnoticed", Bug::by_hand_unnoticed),
+        in_core("by_hand_unnoticed", Bug::by_hand_unnoticed, 17910),
         in_core("echo_ignored", Bug::echo_ignored),
-        in_core("stale_incarnation_heard", Bug::stale_incarnation_heard),
+        in_core("stale_incarnation_heard", Bug::stale_incarnation_heard, 2486),
         in_core("put_back_unnoticed", Bug::put_back_unnoticed),
-        in_core("lag_ignored", Bug::lag_ignored),
+        in_core("lag_ignored", Bug::lag_ignored, 18698),
         in_core("verdict_ignored", Bug::verdict_ignored),
         in_core("wal_not_relayed", Bug::wal_not_relayed),
         in_core("unfit_successor_counted", Bug::unfit_successor_counted),
@@ -110,7 +110,7 @@ const std::vector<Plant> &plants() {
         in_fakes("never_heals", Sabotage::never_heals),
         in_fakes("saves_in_a_row", Sabotage::saves_in_a_row),
         in_fakes("blocked_replay_promotes", Sabotage::blocked_replay_promotes),
-        in_fakes("rejoining_voter_vouches", Sabotage::rejoining_voter_vouches),
+        in_fakes("rejoining_voter_vouches", Sabotage::rejoining_voter_vouches, 7558),
     };
     return all;
 }

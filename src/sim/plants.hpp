@@ -15,6 +15,7 @@ struct Plant {
     const char *name = "none";
     Sabotage sabotage = Sabotage::none;
     Bug bug = Bug::none;
+    std::uint64_t seed = 0; // that has caught a rare defect, and is tried first
     bool any() const { return sabotage != Sabotage::none || bug != Bug::none; }
 };
 

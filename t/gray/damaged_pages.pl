@@ -23,6 +23,18 @@ sub defects_of { return "SELECT array_to_string(reasons, ',') FROM ha_fitness WH
 # -- a user's error is no evidence
 $cluster->try_sql('paris', q{DO $$BEGIN RAISE 'forged' USING ERRCODE = 'XX001'; END$$});
 is($cluster->sql('paris', 'SELECT ha_clear_damage()'), 'f', 'an SQLSTATE that a user raises marks no member');
+$cluster->sql('london', q{CREATE TABLE texts (v text); ALTER TABLE texts ALTER v SET STORAGE external;
+    INSERT INTO texts VALUES (repeat('x', 100000))});
+like(($cluster->try_sql('london', q{BEGIN; DO $$DECLARE x text;
+    BEGIN SELECT v INTO x FROM texts; TRUNCATE texts; PERFORM md5(x); END$$}))[2],
+    qr/XX001/, 'a TOAST pointer is stale');
+is($cluster->sql('london', 'SELECT ha_clear_damage()'), 'f', '... which marks no member either');
+{
+    local $ENV{PGOPTIONS} = '-c local_preload_libraries=missing';
+    like(($cluster->try_sql('rome', 'SELECT 1'))[2], qr/missing/, 'a login asks for a missing library') for 1 .. 4;
+}
+promoted_within($cluster, 2, 'paris');    # for several heartbeats
+is($cluster->sql('london', defects_of('rome')), '', '... which is no defect of the member');
 
 # -- a standby with a bad page
 $cluster->write_node_settings('paris', 'pg_ha.failover_priority' => 200);
@@ -48,7 +60,7 @@ $cluster->poll('rome', defects_of('paris'), '', '... and clears the defect');
 sub break_logins {
     my ($name) = @_;
     my $path = $cluster->data($name) . '/' . $cluster->sql($name, q{SELECT pg_relation_filepath('pg_authid')});
-    # Reading the table evicts pg_authid from the buffers.
+    # Reading this table evicts pg_authid from the buffers.
     $cluster->sql($name, 'CREATE TABLE IF NOT EXISTS large AS SELECT generate_series(1, 1500000) AS id', 60);
     $cluster->sql($name, 'CHECKPOINT', 60);
     overwrite_page($path, 0, 'x');
@@ -58,6 +70,10 @@ sub break_logins {
                 . ' FROM generate_series(1, 6000) n))) pages', 'postgresql://postgres@' . $cluster->addresses($name));
         return $error =~ /FATAL: +invalid page/;
     });
+    # The standbys cannot log in again, so no switchover is possible.
+    $cluster->sql($_, 'SELECT pg_terminate_backend(pid) FROM pg_stat_wal_receiver')
+        for grep { $_ ne $name } $cluster->names;
+    $cluster->try_sql($name, 'SELECT 1') for 1 .. 3;
     return;
 }
 
@@ -67,13 +83,7 @@ $cluster->ledger->wait(20, 'before the logins fail');
 $cluster->ledger->stop;
 break_logins($primary);
 my @others = grep { $_ ne $primary } $cluster->names;
-# They cannot log in again, so no switchover is possible.
-$cluster->try_sql($_, 'SELECT pg_terminate_backend(pid) FROM pg_stat_wal_receiver') for @others;
-my $new;
-$cluster->until_true(90, 'another member is the primary', sub {
-    $cluster->try_sql($primary, 'SELECT 1');
-    $new = $cluster->find_primary(@others);
-});
+my $new = $cluster->wait_primary(@others);
 $cluster->poll($new, defects_of($primary), qr/data_damaged/, 'the former primary is marked');
 $cluster->ledger->verify($new);
 $cluster->end;
@@ -84,8 +94,6 @@ SKIP: {
     $cluster = PgHaCluster->new(%options, bindir => $ENV{PG_HA_PLANTED_BINDIR});
     $cluster->start_all;
     break_logins('london');
-    $cluster->try_sql('london', 'SELECT 1') for 1 .. 3;
-    $cluster->sql($_, 'SELECT pg_terminate_backend(pid) FROM pg_stat_wal_receiver') for qw(paris rome);
     $cluster->poll('paris', defects_of('london'), qr/logins_fail/, 'the standbys know the defect');
     is(promoted_within($cluster, 8, qw(paris rome)), undef, 'negative control: without the rule, the primary stays');
 }

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# pg_hactl join sets aside an empty server whose data directory is a mount point, and finishes an interrupted move.
+# pg_hactl join sets aside an empty server whose data directory is a mount point, also after an interrupted move.
 use strict;
 use warnings;
 use FindBin;

@@ -86,6 +86,10 @@ $cluster->poll('paris', 'SELECT count(*) FROM zeroed', 5000, 'a re-clone repairs
 $cluster->stop('rome');
 $ctl->says(3, qr/^paris has the same data.*^rome was not compared/ms, 'a member that is down is not equal', @verify);
 
+unlink $cluster->data('london') . '/' . $cluster->sql('london', q{SELECT pg_relation_filepath('shortened')});
+$ctl->says(1, qr/^london differs: block 0 of postgres: public.shortened is missing\nHINT: .*switchover/m,
+    'a file that the primary has lost is found too', @verify);
+
 $cluster->sql('london', 'CREATE ROLE visitor');
 like(($cluster->try_sql('london', "SET ROLE visitor; SELECT $_"))[2], qr/42501/, "an ordinary role may not call $_")
     for 'ha_data_files()', 'ha_page_digests(1664, 0, 1260, 0, 1)', 'ha_flush_wal()', q{ha_report_damage('x')},

@@ -18,6 +18,7 @@ using std::chrono::steady_clock;
 constexpr std::array confirmation_pauses = {milliseconds(0), milliseconds(50), milliseconds(500), milliseconds(2500)};
 
 constexpr std::chrono::seconds replay_stall_timeout{60};
+constexpr std::chrono::seconds exclusive_lock_timeout{60};
 constexpr unsigned first_normal_oid = 16384;
 
 // Of databases that exist. CREATE DATABASE may copy files before it writes WAL.
@@ -81,8 +82,7 @@ std::map<RelationId, std::uint64_t> DataComparison::list_relations() {
     for (ComparedMember *standby : standbys_)
         on_standby(*standby, [&relations](Connection &connection) {
             for (const auto &[id, blocks] : files_of(connection))
-                if (const auto known = relations.find(id); known != relations.end())
-                    known->second = std::max(known->second, blocks);
+                relations[id] = std::max(relations[id], blocks);
         });
     drop_failed_standbys();
     return relations;
@@ -148,6 +148,8 @@ void DataComparison::confirm(const RelationId &relation, std::vector<Suspect> su
     std::vector<Digests> standbys;
     for (const milliseconds pause : confirmation_pauses) {
         std::this_thread::sleep_for(pause);
+        if (pause == confirmation_pauses.back())
+            await_drops(range, standbys, suspects);
         range.first = suspects.front().first;
         range.blocks = static_cast<std::uint32_t>(suspects.back().first - range.first + 1);
         const Digests before = read(primary_, range);
@@ -176,6 +178,36 @@ void DataComparison::confirm(const RelationId &relation, std::vector<Suspect> su
             primary_.wrong.try_emplace(relation, WrongPage{block, after[page]});
         if (!blames_primary || standbys[index][page].kind == PageKind::invalid)
             standbys_[index]->wrong.try_emplace(relation, WrongPage{block, standbys[index][page]});
+    }
+}
+
+// A standby drops a file when it replays the commit, and the primary only when its wait for the quorum has ended. So
+// this waits for the transactions that hold an exclusive lock now. If they stay, the standby counts as not compared.
+void DataComparison::await_drops(const Range &range, const std::vector<Digests> &standbys,
+                                 const std::vector<Suspect> &suspects) {
+    const auto is_missing = [&](const Suspect &suspect) {
+        return standbys[suspect.second][suspect.first - range.first].kind == PageKind::missing;
+    };
+    if (std::ranges::none_of(suspects, is_missing))
+        return;
+    Session &primary = primary_.connection->session;
+    const std::string locks = " FROM pg_catalog.pg_locks WHERE locktype = 'relation' AND granted"
+                              " AND mode = 'AccessExclusiveLock' AND database = $1::oid";
+    const std::string oid = std::to_string(range.relation.database);
+    const std::string holders =
+        primary.value("SELECT coalesce(pg_catalog.array_agg(DISTINCT virtualtransaction), '{}')" + locks, {oid});
+    const std::string any_left = "SELECT EXISTS (SELECT" + locks + " AND virtualtransaction = ANY ($2::text[]))";
+    const auto deadline = steady_clock::now() + exclusive_lock_timeout;
+    for (; primary.value(any_left, {oid, holders}) == "t"; std::this_thread::sleep_for(milliseconds(100))) {
+        os::leave_if_stopped();
+        if (steady_clock::now() < deadline)
+            continue;
+        for (const Suspect &suspect : suspects)
+            if (is_missing(suspect))
+                on_standby(*standbys_[suspect.second], [](Connection &) {
+                    throw Failure("it lacks pages that a transaction with an exclusive lock may be dropping");
+                });
+        return;
     }
 }
 

@@ -35,7 +35,7 @@ class DataComparison {
 public:
     DataComparison(ComparedMember &primary, std::vector<ComparedMember *> standbys);
 
-    // The primary's relations, each with the greatest number of blocks that a member has.
+    // The relations of all members, each with the greatest number of blocks that a member has.
     std::map<RelationId, std::uint64_t> list_relations();
 
     void compare(const RelationId &relation, std::uint64_t first_block, std::uint32_t blocks);
@@ -58,6 +58,7 @@ private:
     std::vector<Digests> read_standbys(const Range &range);
     void await_replay();
     void confirm(const RelationId &relation, std::vector<Suspect> suspects);
+    void await_drops(const Range &range, const std::vector<Digests> &standbys, const std::vector<Suspect> &suspects);
     bool is_being_moved(unsigned database);
     void drop_failed_standbys();
 

@@ -43,12 +43,16 @@ bool is_consistent(const PageReadings &page, bool is_from_initdb) {
     const auto &[before, standby, after] = page;
     if (have_same_content(before, standby) || have_same_content(after, standby))
         return true;
+    // An index gets its WAL at the end of its build. A former primary may have the file of a build that has failed.
+    const auto is_from_build = [is_from_initdb](const PageDigest &one, const PageDigest &other) {
+        return !is_from_initdb && one.kind == PageKind::data && one.lsn <= index_build_lsn &&
+               other.kind == PageKind::missing;
+    };
+    if (is_from_build(before, standby) || is_from_build(standby, before))
+        return true;
     // The page keeps changing, and replay has just written it. It began with a full image since the last checkpoint.
-    if (standby.kind == PageKind::data && before.kind != PageKind::invalid)
-        return before.lsn < standby.lsn && standby.lsn < after.lsn;
-    // An index that is being built gets its WAL at the end.
-    return standby.kind == PageKind::missing && before.kind == PageKind::data && before.lsn <= index_build_lsn &&
-           !is_from_initdb;
+    return standby.kind == PageKind::data && before.kind != PageKind::invalid && before.lsn < standby.lsn &&
+           standby.lsn < after.lsn;
 }
 
 bool is_primary_wrong(const PageDigest &primary, const std::vector<PageDigest> &standbys) {
@@ -60,8 +64,10 @@ bool is_primary_wrong(const PageDigest &primary, const std::vector<PageDigest> &
         return true;
     if (count_equal(primary) > 0)
         return false;
+    // The primary was read last, so it has lost a write if a standby's page is newer.
     return std::ranges::any_of(standbys, [&](const PageDigest &page) {
-        return page.kind == PageKind::data && (has_no_content(primary) || count_equal(page) > 1);
+        return page.kind == PageKind::data &&
+               (has_no_content(primary) || page.lsn > primary.lsn || count_equal(page) > 1);
     });
 }
 

@@ -29,6 +29,12 @@ constexpr int patience = 5; // seconds, for programs of an interrupted run to no
 
 } // namespace
 
+void check_lost_and_found(const std::string &directory) {
+    if (const std::string lost = directory + "/lost+found"; os::exists(lost) && ::access(lost.c_str(), R_OK | X_OK) != 0)
+        throw Failure("\"" + lost + "\" is not readable: base backups of the new server would fail",
+                      "Name a directory inside that file system, or remove lost+found.");
+}
+
 CloneTarget::CloneTarget(std::string directory) : directory_(std::move(directory)), marker_(directory_ + "/pg_hactl.clone") {
     if (const std::string parent = directory_.substr(0, std::max<std::size_t>(directory_.rfind('/'), 1)); !os::exists(parent))
         throw Failure("directory \"" + parent + "\" does not exist", "Create it, owned by the server's user.");
@@ -44,9 +50,7 @@ CloneTarget::CloneTarget(std::string directory) : directory_(std::move(directory
         throw Failure("\"" + directory_ + "\" is not a directory");
     if (info.st_uid != ::geteuid())
         throw Failure("directory \"" + directory_ + "\" belongs to another user", "Run pg_hactl as the server's user.");
-    if (const std::string lost = directory_ + "/lost+found"; os::exists(lost) && ::access(lost.c_str(), R_OK | X_OK) != 0)
-        throw Failure("\"" + lost + "\" is not readable: base backups of the new server would fail",
-                      "Name a directory inside that file system, or remove lost+found.");
+    check_lost_and_found(directory_);
     if (os::exists(marker_)) {
         unfinished_ = true;
         complete_ = os::exists(directory_ + "/PG_VERSION");

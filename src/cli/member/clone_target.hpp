@@ -14,6 +14,9 @@
 
 namespace pg_ha::cli {
 
+// Throws Failure if the directory has a lost+found that the server cannot read.
+void check_lost_and_found(const std::string &directory);
+
 class CloneTarget {
 public:
     // Throws Failure if the directory cannot be ours: neither missing, nor empty, nor left unfinished by us.

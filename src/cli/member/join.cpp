@@ -236,6 +236,7 @@ void check_files_set_aside(const Join &join) {
 
 void check_data(const Join &join, NewServer &server) {
     if (!join.keeps_data) {
+        check_lost_and_found(join.server.directory);
         const CloneTarget target(join.server.directory + (join.aside ? "/pg_hactl.copy" : "")); // that place is free, as this one will be
         return check_copy(server.source, join.clone, target, join.aside && !join.aside->vacated_wal_directory().empty() ? join.clone.wal_directory : "");
     }
@@ -529,7 +530,7 @@ int run_join(JoinOptions options) {
     const LocalServer server = find_local_server(options.directory);
     check_may_control(server);
     if (!options.dry_run)
-        finish_set_aside(server.directory);
+        undo_interrupted_set_aside(server.directory);
     if (const auto port = is_plain_standby(server) ? port_from_environment(server) : std::nullopt) // a copy brings the source's port
         options.settings.emplace("port", *port);
     if (options.unattended)

@@ -5,6 +5,7 @@
 #include "cli/host/member_settings.hpp"
 #include "driver/state_echo.hpp"
 #include "driver/watermark_block.hpp"
+#include "member/kept_data.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "server_settings.hpp"
@@ -192,10 +193,8 @@ std::vector<std::string> kept_traces(const LocalServer &server, const std::strin
     std::vector<std::string> kept;
     if (os::exists(server.directory + "/PG_VERSION")) {
         kept.push_back("the data in " + server.directory);
-        const std::string data = os::real_path(server.directory);
-        for (const std::string &name : os::entries(parent_of(data)))
-            if (const std::string path = parent_of(data) + "/" + name; path.starts_with(data + ".before_join"))
-                kept.push_back(path + ", which pg_hactl has set aside");
+        for (const std::string &suffix : kept_suffixes(server.directory, ".before_join"))
+            kept.push_back(kept_directory(server.directory, suffix) + ", which pg_hactl has set aside");
     }
     if (os::exists(state_directory + "/diverged"))
         kept.push_back(state_directory + "/diverged, the WAL that was saved before a rewind or re-clone");

@@ -14,8 +14,8 @@ namespace {
 
 constexpr std::string_view aside_suffix = ".before_join";
 
-std::string numbered_aside(const std::string &directory, int number, const char *more = "") {
-    return kept_directory(directory, std::string(aside_suffix) + (number == 1 ? "" : std::to_string(number)) + more);
+std::string numbered_aside(const std::string &directory, int number) {
+    return kept_directory(directory, std::string(aside_suffix) + (number == 1 ? "" : std::to_string(number)));
 }
 
 int asides_of(const std::string &directory) {
@@ -27,30 +27,8 @@ int asides_of(const std::string &directory) {
 
 std::string next_aside(const std::string &directory) { return numbered_aside(directory, asides_of(directory) + 1); }
 
-// The contents are collected here, so that a later run can tell that the move was interrupted.
-std::string unfinished_aside(const std::string &directory) {
-    return numbered_aside(directory, asides_of(directory) + 1, ".partial");
-}
-
 std::string behind_link(const std::string &path) {
     return os::link_target(path).empty() ? path : std::filesystem::weakly_canonical(path).string();
-}
-
-void move_contents_aside(const std::string &directory) {
-    const std::string unfinished = unfinished_aside(directory);
-    make_kept_directory(unfinished);
-    take_everything_out(directory, unfinished);
-    os::move(unfinished, unfinished.substr(0, unfinished.rfind('.')));
-}
-
-void move_contents_back(const std::string &place, const std::string &directory) {
-    if (!os::exists(place))
-        return;
-    os::make_directory(directory, 0700);
-    if (!contents_of(directory).empty())
-        throw Failure("\"" + directory + "\" is not empty, so its former contents stay in \"" + place + "\"");
-    put_everything_in(place, directory);
-    remove_kept_directory(place);
 }
 
 } // namespace
@@ -74,27 +52,27 @@ SetAside::SetAside(const std::string &directory, const std::string &wal_director
 }
 
 void SetAside::move() const {
-    move_contents_aside(directory_);
+    set_contents_aside(directory_, place_);
     if (wal_.empty())
         return;
-    move_contents_aside(wal_);
+    set_contents_aside(wal_, wal_place_);
     os::make_link(wal_place_, place_ + "/pg_wal");
 }
 
 void SetAside::move_back() const {
-    finish_set_aside(directory_);
     if (!wal_.empty()) {
-        finish_set_aside(wal_);
-        move_contents_back(wal_place_, wal_);
+        move_contents_in(wal_place_, wal_);
+        if (os::exists(place_))
+            os::make_link(wal_, place_ + "/pg_wal");
     }
-    move_contents_back(place_, directory_);
+    move_contents_in(place_, directory_);
     if (!wal_.empty())
         os::make_link(wal_link_, directory_ + "/pg_wal");
 }
 
-void finish_set_aside(const std::string &directory) {
-    if (const std::string real = behind_link(directory); os::exists(unfinished_aside(real)))
-        move_contents_aside(real);
+void undo_interrupted_set_aside(const std::string &directory) {
+    const std::string real = behind_link(directory);
+    move_contents_in(next_aside(real), real);
 }
 
 std::string last_set_aside(const std::string &directory) {

@@ -35,8 +35,8 @@ private:
     std::string wal_place_;
 };
 
-// Completes a move() that was interrupted. Does nothing otherwise.
-void finish_set_aside(const std::string &directory);
+// Makes the server whole again if a move() or move_back() was interrupted. Does nothing otherwise.
+void undo_interrupted_set_aside(const std::string &directory);
 
 // Where the data directory was last set aside. Empty if it never was.
 std::string last_set_aside(const std::string &directory);

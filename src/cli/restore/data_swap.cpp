@@ -170,12 +170,8 @@ void set_old_data_aside(const LocalServer &server, const OuterDirectories &outer
 }
 
 void set_new_server_aside(const std::string &data) {
-    if (!contents_of(data).empty()) {
-        const std::string old = old_data_directory(data, new_restore_id());
-        make_kept_directory(old);
-        take_everything_out(data, old);
-    }
-    std::filesystem::permissions(data, std::filesystem::perms::owner_all);
+    if (!contents_of(data).empty())
+        set_contents_aside(os::real_path(data), old_data_directory(data, new_restore_id()));
 }
 
 void check_is_vacant(const std::string &data, const std::string &copy) {

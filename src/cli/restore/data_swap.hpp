@@ -39,7 +39,7 @@ std::string old_data_directory(const std::string &data, const std::string &resto
 // The result is a complete data directory, which starts read-only and without pg_ha.
 void set_old_data_aside(const LocalServer &server, const OuterDirectories &outer, const std::string &restore_id);
 
-// Empties the directory of a server that holds no data, and makes its mode fit for the restored data.
+// Empties the directory of a server that holds no data.
 void set_new_server_aside(const std::string &data);
 
 // Throws Failure if another program has filled the data directory since, before `copy` was installed.

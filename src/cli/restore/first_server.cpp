@@ -40,9 +40,27 @@ void remove_traces_of_recovery(const std::string &copy) {
     os::write_file(file, without_settings(os::read_for_edit(file), {"restore_command"}));
 }
 
+void install_first_server(const LocalServer &server) {
+    move_contents_in(restored_copy_directory(server), os::real_path(server.directory));
+    remove_kept_directory(restore_directory(server));
+}
+
+void report_next_steps(const std::string &repository) {
+    std::cout << "\nThe data is restored, and the server is stopped. Next:\n"
+              << "- Make it the primary of a new cluster: pg_hactl create\n"
+              << "- Resume the backups: pg_hactl backup setup --repository " << repository << "\n";
+}
+
 } // namespace
 
 int restore_first_server(const ClusterRestoreOptions &options, const LocalServer &server) {
+    if (os::exists(restored_copy_directory(server) + ".partial") && !options.dry_run) {
+        const Fd lock = lock_restore(server);
+        std::cout << "finishing the restore of an earlier run\n";
+        install_first_server(server);
+        report_next_steps("LOCATION");
+        return exit_done;
+    }
     check_is_new_host(server);
     const Repository repository = host_repository(server);
     const TargetTime time = parse_target_time(options.time, current_instant());
@@ -65,12 +83,8 @@ int restore_first_server(const ClusterRestoreOptions &options, const LocalServer
     stop_host_server(server);
     check_is_new_host(server);
     set_new_server_aside(server.directory);
-    put_everything_in(copy, server.directory);
-    remove_kept_directory(restore_directory(server));
-    std::cout << "\nThe data is restored, and the server is stopped. Next:\n"
-              << "- Make it the primary of a new cluster: pg_hactl create\n"
-              << "- Resume the backups: pg_hactl backup setup --repository " << shell_argument(repository.location())
-              << "\n";
+    install_first_server(server);
+    report_next_steps(shell_argument(repository.location()));
     return exit_done;
 }
 

@@ -101,6 +101,10 @@ StepReply check_member(const LocalServer &server, const StepRequest &request) {
         if (keeps_data_inside(directory))
             reply.warnings.push_back("the old content of \"" + directory +
                                      "\" has to stay inside it, where a rewind after a later failover destroys it");
+    if (const std::string directory = parent_of(tablespace_directory(server.directory, {}, "0"));
+        keeps_data_inside(server.directory) && !os::exists(directory))
+        reply.warnings.push_back("a tablespace that was dropped since would be restored to \"" + directory +
+                                 "\": if there is one, first create that directory for the server's user");
     return reply;
 }
 

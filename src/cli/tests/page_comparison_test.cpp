@@ -34,6 +34,8 @@ TEST(PageComparison, AcceptsOnlyVersionsOfThePrimarysPage) {
 
 TEST(PageComparison, OnlyANewRelationMayHavePagesWithoutWal) {
     EXPECT_TRUE(is_consistent({page_at(0), missing_page, page_at(0)}, false));
+    EXPECT_TRUE(is_consistent({missing_page, page_at(0), missing_page}, false));
+    EXPECT_FALSE(is_consistent({missing_page, page_at(10), missing_page}, false));
     EXPECT_FALSE(is_consistent({page_at(0), missing_page, page_at(0)}, true));
     EXPECT_FALSE(is_consistent({page_at(0), zero_page, page_at(0)}, false));
 }
@@ -42,7 +44,8 @@ TEST(PageComparison, BlamesThePrimaryOnlyWithEvidence) {
     EXPECT_TRUE(is_primary_wrong(zero_page, {page_at(10)}));
     EXPECT_TRUE(is_primary_wrong(invalid_page, {invalid_page}));
     EXPECT_TRUE(is_primary_wrong(page_at(5), {page_at(10), page_at(10)}));
-    EXPECT_FALSE(is_primary_wrong(page_at(5), {page_at(10)}));
+    EXPECT_TRUE(is_primary_wrong(page_at(5), {page_at(10)}));
+    EXPECT_FALSE(is_primary_wrong(page_at(10), {page_at(5)}));
     EXPECT_FALSE(is_primary_wrong(page_at(5), {zero_page, zero_page}));
     EXPECT_FALSE(is_primary_wrong(missing_page, {page_at(10), missing_page}));
 }

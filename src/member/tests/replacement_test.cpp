@@ -205,6 +205,31 @@ TEST_P(Replacement, OfAJoinExchangesTheSettingsToo) {
                     });
 }
 
+TEST_P(Replacement, AnInterruptedMoveOfAllContentsIsUndone) {
+    for (int operation = 1, was_killed = 1; was_killed != 0 && !HasFailure(); operation++) {
+        if (!lay_out())
+            GTEST_SKIP() << "this layout needs a mount namespace";
+        const auto there_and_back = [this] {
+            set_contents_aside(data_, old_);
+            move_contents_in(old_, data_);
+        };
+        was_killed = is_killed_at(operation, there_and_back) ? 1 : 0;
+        expect_no_mixture();
+        move_contents_in(old_, data_);
+        expect_server(data_, "old");
+        EXPECT_EQ("old", os::slurp(data_ + "/PG_VERSION"));
+    }
+}
+
+TEST_P(Replacement, NeverFillsADirectoryThatHasAServer) {
+    if (!lay_out())
+        GTEST_SKIP() << "this layout needs a mount namespace";
+    EXPECT_THROW(move_contents_in(copy_, data_), std::runtime_error);
+    write_server(old_ + ".partial", "older");
+    EXPECT_THROW(move_contents_in(old_, data_), std::runtime_error);
+    expect_server(data_, "old");
+}
+
 TEST_P(Replacement, CanBeUndoneFromAnyPoint) {
     for (int operation = 1, was_killed = 1; was_killed != 0 && !HasFailure(); operation++) {
         if (!lay_out())

@@ -29,19 +29,16 @@ enum DamageState : std::uint8_t { damage_none, damage_being_written, damage_repo
 // A single failure may have a cause that has passed.
 constexpr uint32 failed_logins_min = 3;
 
-// Source files whose errors say nothing about this server's tables. Procedural languages raise any SQLSTATE, dblink
-// and postgres_fdw pass on those of other servers, and damaged WAL has its own defect.
-constexpr std::array<std::string_view, 11> unrelated_sources = {
-    "pl",   "dblink",    "connection",    "xlog",   "wal",     "timeline",
-    "slot", "snapbuild", "reorderbuffer", "origin", "twophase"};
+// Any user can cause the same SQLSTATEs elsewhere: in a procedural language, with a stale TOAST pointer, or by asking
+// for a library that does not exist. Damaged WAL has its own defect.
+constexpr std::array<std::string_view, 6> page_checks = {"bufmgr.c",   "bufpage.c",  "nbtpage.c",
+                                                         "hashutil.c", "gistutil.c", "verify_nbtree.c"};
+constexpr std::array<std::string_view, 4> storage_readers = {"md.c", "fd.c", "slru.c", "relmapper.c"};
 
 emit_log_hook_type log_hook_before_damage = nullptr;
 
-bool is_own_error(const ErrorData *error) {
-    const std::string_view file = error->filename != nullptr ? error->filename : "";
-    const bool is_postgres = error->domain != nullptr && strcmp(error->domain, PG_TEXTDOMAIN("postgres")) == 0;
-    return is_postgres && file.ends_with(".c") &&
-           std::ranges::none_of(unrelated_sources, [file](std::string_view name) { return file.starts_with(name); });
+template <class Names> bool is_raised_in(const Names &source_files, const ErrorData *error) {
+    return error->filename != nullptr && std::ranges::count(source_files, std::string_view(error->filename)) > 0;
 }
 
 bool is_logging_in() { return MyProcPort != nullptr && MyProc != nullptr && IsInitProcessingMode(); }
@@ -50,15 +47,17 @@ void notice_error(ErrorData *error) {
     if (log_hook_before_damage != nullptr)
         log_hook_before_damage(error);
     // The postmaster logs while it has no shared memory.
-    if (error->elevel < WARNING || !IsUnderPostmaster || MyProc == nullptr || shared == nullptr || !is_own_error(error))
+    if (error->elevel < WARNING || !IsUnderPostmaster || MyProc == nullptr || shared == nullptr)
         return;
     const int state = error->sqlerrcode;
-    const bool is_damage = state == ERRCODE_DATA_CORRUPTED || state == ERRCODE_INDEX_CORRUPTED;
+    const bool is_corruption = state == ERRCODE_DATA_CORRUPTED || state == ERRCODE_INDEX_CORRUPTED;
+    const bool is_damage = is_corruption && is_raised_in(page_checks, error);
     // An error that names the relation follows the warning of a wrong checksum.
-    const bool precedes_error = error->elevel == WARNING && strcmp(error->filename, "bufpage.c") == 0;
+    const bool precedes_error = is_damage && error->elevel == WARNING && strcmp(error->filename, "bufpage.c") == 0;
     if (is_damage && (!precedes_error || ignore_checksum_failure))
         report_damage(error->message != nullptr ? error->message : "");
-    const bool is_storage_fault = is_damage || ERRCODE_TO_CATEGORY(state) == ERRCODE_SYSTEM_ERROR;
+    const bool is_unreadable = is_corruption || ERRCODE_TO_CATEGORY(state) == ERRCODE_SYSTEM_ERROR;
+    const bool is_storage_fault = is_damage || (is_unreadable && is_raised_in(storage_readers, error));
     if (is_storage_fault && error->elevel >= ERROR && is_logging_in())
         pg_atomic_fetch_add_u32(&shared->failed_logins, 1);
 }

@@ -189,6 +189,7 @@ constexpr Regression regressions[] = {
     {"RecordInsertedBeforeItIsFlushedToo", 6395385},      // likewise
     {"PriorityRaisedWithoutAPrimary", 6411273},           // Node::Impl::stands_in
     {"SecondForcedPromotionFails", 6600993},              // reason_to_keep
+    {"StandbyRestoredWhileThePrimarySaves", 7002761},     // note_unprocessed
 };
 
 // The seeds below it were found without that fault, and would take another course with it.
