@@ -308,7 +308,7 @@ run_tap() { "$root/scripts/run-tap" --logs "$logs/tap-$1" --results "$outcomes" 
 report_results() {
     awk -F '\t' '
         { count[$1]++ }
-        $1 == "skipped" { if (!($3 in skips)) reasons[++n] = $3; skips[$3] = skips[$3] "\n    " $2 }
+        $1 == "skipped" && !listed[$2, $3]++ { if (!($3 in skips)) reasons[++n] = $3; skips[$3] = skips[$3] "\n    " $2 }
         $1 == "flaky" || $1 == "failed" { trouble = trouble toupper($1) " " $2 ": " $3 "\n" }
         END {
             for (i = 1; i <= n; i++) print "Skipped (" reasons[i] "):" skips[reasons[i]]

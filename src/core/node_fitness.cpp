@@ -51,8 +51,7 @@ void Node::Impl::judge_self(const Probes &probes, ReplayProgress replay) {
     evidence.state_file_failed = saves.doubtful;
     evidence.low_limits = why_cannot_follow(settings.parameters, following.limits);
     // The state file names the timeline that this node was last elected for, so a restart does not clear this.
-    evidence.promotion_failed = evidence.ready && !planted(Bug::stands_while_opening) && !acts() &&
-                                local.position.timeline < durable.writes_on &&
+    evidence.promotion_failed = evidence.ready && !acts() && local.position.timeline < durable.writes_on &&
                                 durable.writes_on <= timeline_of(durable.term);
 
     const bool disk_hangs = std::ranges::count(probes.findings, Defect::disk_hangs, &Finding::defect) > 0;

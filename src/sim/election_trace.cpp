@@ -25,6 +25,7 @@ Options options_of_model(Options options) {
     options.other_mode = -1;
     options.other_number = 0;
     options.slow_flush = 0;
+    options.promotions_stall = false;
     return options;
 }
 

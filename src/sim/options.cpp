@@ -279,6 +279,9 @@ Options draw_options(std::uint64_t seed) {
     if (o.hosts - o.witnesses > 1 && fences.chance(0.2))
         o.fences_every = fences.magnitude(o.lease, 8 * o.lease);
     o.keeps_role = seed >= first_seed_that_keeps_role && seed % 100 >= 70;
+    o.promotions_stall = seed % 1000 >= 860 && seed % 1000 < 885; // no regression seed is among them
+    if (o.promotions_stall)                                       // a winner that has resigned, and then opens on another timeline, takes a new identity
+        o.other_number = 0;
     if (Random disks(seed ^ 0x3C6EF372FE94F82Bull); has_slow_disks(seed))
         o.slow_flush = disks.magnitude(100 * millisecond, 2 * second);
     return o;
@@ -311,6 +314,8 @@ std::string describe(const Options &o) {
         text += " zones " + std::string(o.zone.data(), static_cast<std::size_t>(o.hosts)) + ",";
     if (o.slow_flush > 0)
         text += " slow disks,";
+    if (o.promotions_stall)
+        text += " promotions stall,";
     if (o.keeps_role)
         text += " primaries keep their role,";
     if (o.commands_every > 0) {

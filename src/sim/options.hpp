@@ -137,7 +137,8 @@ struct Options {
     double save_fails = 0;
     double save_crashes = 0; // the process dies in the middle of a save
     double save_stalls = 0;
-    Time slow_flush = 0; // of every flush at the end of the seed; with it, some saves take several leases before
+    bool promotions_stall = false; // some take so long that the winner resigns, and PostgreSQL opens afterwards
+    Time slow_flush = 0;           // of every flush at the end of the seed; with it, some saves take several leases before
 
     int sessions = 2;
     Time think = 20 * millisecond;

@@ -221,7 +221,11 @@ void Postgres::begin_promotion(const Promote &order) {
     const Options &o = world().options;
     promotion_needs_ = order.replay_to;
     const Time archive_wait = order.consult_archive ? std::clamp<Time>(world().archive_hangs_until - world().now(), 0, o.lease) : 0;
-    const Time takes = o.promote / 2 + world().random.exponential(o.promote / 2) + archive_wait + world().promotion_flushes();
+    Time takes = o.promote / 2 + world().random.exponential(o.promote / 2) + archive_wait + world().promotion_flushes();
+    if (o.promotions_stall && world().faults_on && world().random.chance(0.3)) {
+        takes += world().random.between(2 * o.lease, 8 * o.lease);
+        world().on(host_, Lane::server, o.lease, [this] { host_.post([](Host &) { return PromotionFailed{"PostgreSQL made no progress"}; }); });
+    }
     world().on(host_, Lane::server, takes, [this, term] { finish_promotion(term); });
 }
 
