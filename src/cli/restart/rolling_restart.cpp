@@ -288,17 +288,19 @@ std::string RollingRestart::run_command(const Address &address) {
 
 // True if no postmaster listens there until the timeout.
 bool RollingRestart::stays_down(const Address &address) {
-    const auto end = Clock::now() + std::chrono::seconds(options_.patience);
-    do {
+    const auto is_down = [&] {
         try {
             start_time_of(cluster_, address);
             return false;
         } catch (const Failure &failure) {
-            if (failure.sqlstate() != sqlstate::unable_to_connect)
-                return false;
+            return failure.sqlstate() == sqlstate::unable_to_connect;
         }
+    };
+    for (const auto end = Clock::now() + std::chrono::seconds(options_.patience); Clock::now() < end;) {
+        if (!is_down())
+            return false;
         os::wait_a_second();
-    } while (Clock::now() < end);
+    }
     return true;
 }
 
