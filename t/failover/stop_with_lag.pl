@@ -11,7 +11,7 @@ use Test::More;
 use Time::HiRes qw(sleep);
 
 my $cluster = PgHaCluster->new(files => ['slow_flush.so'],
-    settings => "pg_ha.synchronous = off\npg_ha.max_lag_on_failover = 1GB\nfsync = on\n");
+    settings => "pg_ha.synchronous = off\npg_ha.max_lag_on_failover = 1GB\nfsync = on\nmax_wal_size = 1GB\n");
 $cluster->{given}{preload} = $cluster->dir . '/slow_flush.so';
 $cluster->start_all;
 

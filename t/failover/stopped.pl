@@ -12,7 +12,7 @@ use Test::More;
 
 my $slow_flush = ($ENV{PG_HA_BINDIR} // '') =~ s{bin$}{lib/slow_flush.so}r;
 undef $slow_flush unless -e $slow_flush;    # scripts/test has it
-my $cluster = PgHaCluster->new(limit => 900, preload => $slow_flush);
+my $cluster = PgHaCluster->new(limit => 900, preload => $slow_flush, settings => "recovery_init_sync_method = fsync\n");
 $cluster->start_all;
 my $ledger = $cluster->ledger(sessions => 4, pipelined => 1, pause_us => 10_000);    # several commits are under way
 

@@ -10,9 +10,10 @@ use PgHaCluster;
 use PgHaCtl;
 use PgHaPages qw(damage_page overwrite_page);
 use PgHaScenes;
+use PgHaSession;
 use Test::More;
 
-my %options = (limit => 600, settings => "pg_ha.unfit_primary_timeout = 3s\n");
+my %options = (limit => 600);
 my $cluster = PgHaCluster->new(%options);
 my $ctl = PgHaCtl->new($cluster);
 $cluster->start_all;
@@ -63,6 +64,8 @@ sub break_logins {
     # Reading this table evicts pg_authid from the buffers.
     $cluster->sql($name, 'CREATE TABLE IF NOT EXISTS large AS SELECT generate_series(1, 1500000) AS id', 60);
     $cluster->sql($name, 'CHECKPOINT', 60);
+    my $session = PgHaSession->new($cluster, 'user=postgres port=' . $cluster->node($name)->{port});
+    $session->ask('SET synchronous_commit = local');
     overwrite_page($path, 0, 'x');
     $cluster->until_true(120, "$name fails logins", sub {
         my (undef, undef, $error) = PgHaCluster::run_command(60, "$cluster->{bindir}/psql", '-Xqc',
@@ -70,10 +73,10 @@ sub break_logins {
                 . ' FROM generate_series(1, 6000) n))) pages', 'postgresql://postgres@' . $cluster->addresses($name));
         return $error =~ /FATAL: +invalid page/;
     });
-    # The standbys cannot log in again, so no switchover is possible.
-    $cluster->sql($_, 'SELECT pg_terminate_backend(pid) FROM pg_stat_wal_receiver')
-        for grep { $_ ne $name } $cluster->names;
+    # The standbys cannot log in again to fetch this WAL, so no switchover is possible.
+    $session->ask('SELECT count(pg_terminate_backend(pid, 10000)) FROM pg_stat_get_wal_senders()');
     $cluster->try_sql($name, 'SELECT 1') for 1 .. 3;
+    $session->ask('SELECT pg_current_xact_id(), pg_logical_emit_message(true, $$test$$, $$unsent$$)');
     return;
 }
 
@@ -84,6 +87,7 @@ $cluster->ledger->stop;
 break_logins($primary);
 my @others = grep { $_ ne $primary } $cluster->names;
 my $new = $cluster->wait_primary(@others);
+like($cluster->log_text($primary), qr/resigned because this server/, 'the primary has resigned');
 $cluster->poll($new, defects_of($primary), qr/data_damaged/, 'the former primary is marked');
 $cluster->ledger->verify($new);
 $cluster->end;
@@ -95,6 +99,6 @@ SKIP: {
     $cluster->start_all;
     break_logins('london');
     $cluster->poll('paris', defects_of('london'), qr/logins_fail/, 'the standbys know the defect');
-    is(promoted_within($cluster, 8, qw(paris rome)), undef, 'negative control: without the rule, the primary stays');
+    is(promoted_within($cluster, 16, qw(paris rome)), undef, 'negative control: without the rule, the primary stays');
 }
 done_testing();

@@ -5,6 +5,7 @@
 #include "member/kept_data.hpp"
 #include "member/replacement.hpp"
 #include "os/files.hpp"
+#include "os/room.hpp"
 
 #include <filesystem>
 
@@ -44,8 +45,10 @@ SetAside::SetAside(const std::string &directory, const std::string &wal_director
     if (wal_link_.empty() || (!wal_directory.empty() && std::filesystem::weakly_canonical(wal_directory) != wal))
         return;
     if (keeps_data_inside(wal)) // pg_basebackup needs an empty directory
-        throw Failure("\"" + wal + "\" is a file system of its own, or its parent is not writable, so the WAL of the " +
-                          "empty server cannot be set aside",
+        throw Failure("\"" + wal + "\" is " +
+                          (os::is_mount_point(wal) ? "a file system of its own"
+                                                   : "in a directory that the server's user cannot write") +
+                          ", so the empty server in it cannot be set aside",
                       "Choose an empty or new directory for the WAL with --waldir, such as one on that disk.");
     wal_ = wal;
     wal_place_ = next_aside(wal);
