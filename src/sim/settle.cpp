@@ -254,8 +254,9 @@ void World::liveness_phase() {
     }
     if (options.slow_flush > 0) // a ballot allows for the slowest save
         standbys_wait_until_ = now() + 40 * options.lease;
-    if (role_was_kept) // a standby that was frozen may have got the resignation only now
-        standbys_wait_until_ = std::max(standbys_wait_until_, now() + wait_for_restart);
+    const Time slowest_flush = options.slow_flush > 0 ? 2 * options.lease : 0; // of the saves during the faults
+    if (role_was_kept)                                                         // a standby that was frozen may have got the resignation only now
+        standbys_wait_until_ = std::max(standbys_wait_until_, now() + wait_for_restart + flushes_per_restart * slowest_flush);
     if (!heal_core() || !settles_within(leases_until_writable * options.lease, false) ||
         !settles_within(leases_until_whole * options.lease, true))
         return;

@@ -265,7 +265,7 @@ std::optional<Connection> standby_that_relays(Cluster &cluster) {
 
 void switch_over(Cluster &cluster, const std::string &to) {
     std::optional<Connection> asked;
-    bool relays = false;
+    std::exception_ptr no_login; // at the primary, if a standby relays the request
     try {
         asked.emplace(cluster.primary());
     } catch (const Failure &failure) {
@@ -274,14 +274,21 @@ void switch_over(Cluster &cluster, const std::string &to) {
             throw;
         std::cerr << "could not log in to " << standby->name << ", so a standby passes the request on\n";
         asked.emplace(std::move(*standby));
-        relays = true;
+        no_login = std::current_exception();
     }
     const std::vector<Address> servers = live_servers(*asked);
-    if (!relays)
+    if (!no_login)
         request_checkpoint(cluster, *asked);
     const Successor before{asked->name, term_of(asked->session, asked->schema)};
     const auto begun = Clock::now();
-    const bool answered = ask_to_hand_over(cluster, *asked, relays ? "request_switchover" : "switchover", to);
+    bool answered = false;
+    try {
+        answered = ask_to_hand_over(cluster, *asked, no_login ? "request_switchover" : "switchover", to);
+    } catch (const Failure &) {
+        if (no_login && !standby_that_relays(cluster)) // the primary had only just failed
+            std::rethrow_exception(no_login);
+        throw;
+    }
     const auto after = wait_for_successor(cluster, servers, before, begun + successor_within);
     const std::chrono::duration<double> took = Clock::now() - begun;
     if (!after)

@@ -190,6 +190,7 @@ constexpr Regression regressions[] = {
     {"PriorityRaisedWithoutAPrimary", 6411273},           // Node::Impl::stands_in
     {"SecondForcedPromotionFails", 6600993},              // reason_to_keep
     {"StandbyRestoredWhileThePrimarySaves", 7002761},     // note_unprocessed
+    {"RestartOnSlowDisksIsAwaitedLonger", 6628792},       // the checker
 };
 
 // The seeds below it were found without that fault, and would take another course with it.
