@@ -52,7 +52,7 @@ sub download {
 }
 
 plan skip_all => 'this test needs git, gpg, apt and dpkg-dev'
-    if (shell('for p in git gpg gpg-agent apt-get dpkg-buildpackage; do command -v $p; done'))[0];
+    if (shell('for p in git gpg gpg-agent gpgv apt-get dpkg-buildpackage; do command -v $p; done'))[0];
 
 my @versioned = qw(src/core/version.hpp src/server/shared/compat.hpp Makefile debian/changelog rpm/pg_ha.spec
     META.json);
