@@ -32,7 +32,11 @@ Keepalive Node::keepalive(bool writes_state, Instant now) {
 
     Heartbeat heartbeat;
     heartbeat.wants_reply = node.acts();
-    heartbeat.promise = node.acts() ? node.contact.promise : Duration{0};
+    // A standby that stores this configuration later cuts its hold-off to that lease.
+    if (node.acts())
+        heartbeat.promise = stored.configuration.lease > Duration{0}
+                                ? std::min(node.asked_promise(), stored.configuration.lease)
+                                : node.asked_promise();
     heartbeat.primary = node.primary;
     heartbeat.config_version = (planted(Bug::unsaved_version_sent) ? next : stored).configuration.version;
     heartbeat.self = node.own_report(false);
@@ -123,7 +127,9 @@ void Keepalive::send_round(Instant now, Outputs &out) {
 void Keepalive::count_reply(NodeId from, const HeartbeatReply &reply, Instant now) {
     if (!reply.follows || !reply.promised || reply.sent < began_ || reply.sent > now)
         return;
-    primary_->contact->count(from, reply, primary_->asked_hold_off, member_.peers->last_without_promise, true, now);
+    HeartbeatReply certain = reply;
+    certain.promised = std::min(*reply.promised, member_.heartbeat.promise);
+    primary_->contact->count(from, certain, primary_->asked_hold_off, member_.peers->last_without_promise, true, now);
 }
 
 void Keepalive::renew_lease(Instant now, Outputs &out) const {

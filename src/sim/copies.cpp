@@ -32,7 +32,7 @@ bool Copies::runs(Host &host) const {
     return host.powered && !host.blocked(Lane::worker) && !host.saves() && host.disk.full_until <= world_.now() &&
            stalled_until_[static_cast<std::size_t>(host.index)] <= world_.now() && host.driver() &&
            host.impostor == NodeId::none && host.postgres.postmaster && !host.postgres.rewinding() &&
-           host.postgres.position_known();
+           host.postgres.position_known() && !host.postgres.opening();
 }
 
 bool Copies::linked(const Host &a, const Host &b) const {

@@ -138,7 +138,8 @@ LocalState Postgres::local_state() const {
 }
 
 Sampled Postgres::sample() {
-    archive_seen_ = world().archived_by_copies;
+    if (!host_.saves()) // the driver drops a sample then
+        archive_seen_ = world().archived_by_copies;
     if (position_known_)
         raise_watermark();
     Sampled seen{local_state(), history(), confirmed(), foreign_, {}, archive_seen_, {}, silence()};

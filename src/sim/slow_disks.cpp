@@ -105,7 +105,9 @@ void World::check_slow_disks() {
     if (!status.failover_possible || options.promote >= options.lease || !options.synchronous)
         return;
     primary->kill_all();
-    const Time limit = 2 * (promotion_flushes() + flushes_of_new_segment * flush) + 6 * options.lease;
+    // Among many voters, a rival may depose the first winners before all have stored their votes.
+    const int promotions = options.hosts > 5 ? 5 : 2;
+    const Time limit = promotions * (promotion_flushes() + flushes_of_new_segment * flush) + 6 * options.lease;
     for (const Time end = now() + limit; !stopped() && !acting_primary() && now() < end;)
         run_until(now() + options.lease);
     if (!stopped() && !acting_primary())

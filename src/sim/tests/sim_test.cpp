@@ -191,6 +191,7 @@ constexpr Regression regressions[] = {
     {"SecondForcedPromotionFails", 6600993},              // reason_to_keep
     {"StandbyRestoredWhileThePrimarySaves", 7002761},     // note_unprocessed
     {"RestartOnSlowDisksIsAwaitedLonger", 6628792},       // the checker
+    {"LongerLeaseIsStillBeingSaved", 6631754},            // Node::keepalive
 };
 
 // The seeds below it were found without that fault, and would take another course with it.
