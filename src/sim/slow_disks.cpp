@@ -109,7 +109,7 @@ void World::check_slow_disks() {
     const int promotions = options.hosts > 5 ? 5 : 2;
     const Time limit = promotions * (promotion_flushes() + flushes_of_new_segment * flush) + 6 * options.lease;
     for (const Time end = now() + limit; !stopped() && !acting_primary() && now() < end;)
-        run_until(now() + options.lease);
+        run_until(now() + options.heartbeat); // a winner with priority 0 soon switches over
     if (!stopped() && !acting_primary())
         violation(Outcome::stuck, "L9: no primary on slow disks after " + std::to_string(limit / millisecond) + " ms");
 }
