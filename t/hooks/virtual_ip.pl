@@ -101,7 +101,7 @@ SKIP: {
         my $url = $cluster->host_of($name) . ":$first->{http_port}";
         PgHaCluster::write_file("$file.conf", $documented =~ s/eth0/lan/r =~ s{10\.0\.0\.100}{$address}r =~ s/127\.0\.0\.1:8008/$url/r);
         $cluster->{root}->spawn("$file.log", qw(ip netns exec), $cluster->namespace($name), qw(keepalived --dont-fork --log-console --vrrp),
-            '--use-file', "$file.conf", '--pid', "$file.pid", '--vrrp_pid', "$file.vrrp.pid");
+            '--use-file', "$file.conf", '--pid', "$file.pid", map { ("--${_}_pid", "$file.$_.pid") } qw(vrrp checkers bfd));
     }
     follows($third, 'with keepalived');
     $cluster->kill_everything($third);
