@@ -113,7 +113,9 @@ target_link_libraries(pg_ha_routing PUBLIC pg_ha_os OpenSSL::SSL OpenSSL::Crypto
 # One address for applications; `make install-router`.
 find_library(libidn_library idn)
 if(libidn_library)
-  pg_ha_folder(router)
+  file(GLOB router_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/router/*/*.cpp)
+  list(FILTER router_sources EXCLUDE REGEX "/src/router/tests/")
+  pg_ha_folder(router ${router_sources})
   target_link_libraries(pg_ha_router PUBLIC pg_ha_routing pg_ha_net ${libidn_library} ${program_options_library})
   target_compile_options(pg_ha_router PRIVATE -Wno-subobject-linkage)
   add_executable(router src/router/main.cpp)

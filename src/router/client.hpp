@@ -3,7 +3,7 @@
 // A client's connection: the TLS handshake and the startup packet, and then a session or a cancel request.
 #pragma once
 
-#include "cancellation.hpp"
+#include "router/io/cancellation.hpp"
 #include "relay.hpp"
 
 #include <list>
@@ -11,7 +11,9 @@
 
 namespace pg_ha::router {
 
-enum class Port { write, read, split };
+enum class Port { write,
+                  read,
+                  split };
 
 // What the connections of one router share.
 struct ClientContext {

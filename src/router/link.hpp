@@ -3,7 +3,7 @@
 // One connection of a session to a member, from dialing to closing. It keeps the member's count of sessions.
 #pragma once
 
-#include "cluster.hpp"
+#include "router/cluster/cluster.hpp"
 
 namespace pg_ha::router {
 

@@ -3,8 +3,8 @@
 // The router's HTTP port: /metrics for Prometheus, and /health for load balancers. Only the request line is read.
 #pragma once
 
-#include "counters.hpp"
-#include "topology.hpp"
+#include "router/session/counters.hpp"
+#include "router/cluster/topology.hpp"
 
 namespace pg_ha::router {
 

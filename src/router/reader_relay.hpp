@@ -4,7 +4,7 @@
 #pragma once
 
 #include "link.hpp"
-#include "session.hpp"
+#include "router/session/session.hpp"
 
 namespace pg_ha::router {
 

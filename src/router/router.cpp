@@ -2,7 +2,7 @@
 #include "router.hpp"
 
 #include "client.hpp"
-#include "listener.hpp"
+#include "router/io/listener.hpp"
 #include "metrics.hpp"
 #include "net/notify.hpp"
 #include "os/log.hpp"
@@ -132,7 +132,8 @@ private:
     ClientCounts count_clients() {
         ClientCounts counts;
         for (const std::unique_ptr<Client> &client : clients_) {
-            (client->is_read_only() ? counts.read : client->splits() ? counts.split : counts.write)++;
+            (client->is_read_only() ? counts.read : client->splits() ? counts.split
+                                                                     : counts.write)++;
             counts.waiting += client->relay() != nullptr && client->relay()->session().is_waiting() ? 1 : 0;
         }
         return counts;

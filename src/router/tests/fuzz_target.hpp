@@ -3,7 +3,7 @@
 // The router's fuzz target: a startup packet, then events of a kind byte, a length byte and that many bytes.
 #pragma once
 
-#include "router/session.hpp"
+#include "router/session/session.hpp"
 
 namespace pg_ha::router {
 

@@ -3,7 +3,7 @@
 // A model of PostgreSQL with pg_ha, as a session sees it. Its SQL is BEGIN, COMMIT, ROLLBACK and "WRITE <row>".
 #pragma once
 
-#include "router/session.hpp"
+#include "router/session/session.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -124,7 +124,8 @@ private:
         if (status_ == 'E' && !ends)
             return fail("25P02");
         const std::string tag = status_ == 'E' ? "ROLLBACK" : sql.substr(0, sql.find(' '));
-        status_ = ends ? 'I' : sql == "BEGIN" ? 'T' : status_;
+        status_ = ends ? 'I' : sql == "BEGIN" ? 'T'
+                                              : status_;
         lost_ = sql == "BEGIN" ? std::exchange(expects_lost_, false) : lost_;
         if (tag == "ROLLBACK")
             rows_.clear();

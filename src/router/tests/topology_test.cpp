@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Which member a session belongs on, and the options that decide it.
-#include "router/topology.hpp"
+#include "router/cluster/topology.hpp"
 
 #include <gtest/gtest.h>
 

@@ -4,7 +4,7 @@
 // own role at every login and commit. No socket or clock is used here.
 #pragma once
 
-#include "options.hpp"
+#include "router/options.hpp"
 #include "routing/messages.hpp"
 
 #include <memory>
@@ -12,7 +12,10 @@
 
 namespace pg_ha::router {
 
-enum class Contact { none, answers, silent, long_silent }; // the last: for --wait-timeout
+enum class Contact { none,
+                     answers,
+                     silent,
+                     long_silent }; // the last: for --wait-timeout
 
 // A member, as the status connection to one address shows it.
 struct Server {
@@ -42,7 +45,9 @@ struct Server {
 };
 using ServerPointer = std::shared_ptr<Server>;
 
-enum class Advice { stay, leave, abandon };
+enum class Advice { stay,
+                    leave,
+                    abandon };
 
 class Topology {
 public:

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "dialer.hpp"
 
-#include "scram.hpp"
+#include "router/protocol/scram.hpp"
 
 #include <openssl/rand.h>
 

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "statements.hpp"
-#include "wire.hpp"
+#include "router/protocol/wire.hpp"
 
 #include <list>
 

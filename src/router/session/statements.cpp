@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "statements.hpp"
 
-#include "wire.hpp"
+#include "router/protocol/wire.hpp"
 
 #include <algorithm>
 

@@ -3,7 +3,7 @@
 // Opens a connection to a member, up to the end of the TLS handshake.
 #pragma once
 
-#include "startup.hpp"
+#include "router/protocol/startup.hpp"
 #include "stream.hpp"
 
 #include <boost/asio/io_context.hpp>

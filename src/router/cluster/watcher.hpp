@@ -4,8 +4,8 @@
 // no session waits for DNS.
 #pragma once
 
-#include "dialer.hpp"
-#include "timer.hpp"
+#include "router/io/dialer.hpp"
+#include "router/io/timer.hpp"
 #include "topology.hpp"
 
 namespace pg_ha::router {

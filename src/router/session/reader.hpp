@@ -5,7 +5,7 @@
 // can drop it at any time.
 #pragma once
 
-#include "authentication.hpp"
+#include "router/protocol/authentication.hpp"
 #include "conversation.hpp"
 #include "restoration.hpp"
 
@@ -41,7 +41,15 @@ public:
     const routing::Position &position() const { return position_; }
 
 private:
-    enum class State { greeting, login, idle, behind, probing, configuring, preparing, answering, discarding };
+    enum class State { greeting,
+                       login,
+                       idle,
+                       behind,
+                       probing,
+                       configuring,
+                       preparing,
+                       answering,
+                       discarding };
 
     bool log_in(const Piece &piece);
     bool prepare(const Piece &piece);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "stream.hpp"
 
-#include "wire.hpp"
+#include "router/protocol/wire.hpp"
 
 #include <boost/asio/post.hpp>
 #include <openssl/err.h>

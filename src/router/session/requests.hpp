@@ -5,7 +5,7 @@
 // wrongly taken for unanswered could be sent twice.
 #pragma once
 
-#include "wire.hpp"
+#include "router/protocol/wire.hpp"
 
 #include <deque>
 #include <list>
