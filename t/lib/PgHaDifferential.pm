@@ -1,0 +1,237 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# The judge of the router. Each conversation of PgHaConversation.pm runs step by step on two connections: through the
+# router, to a cluster that switches over, and directly to a server without pg_ha. Every message and the final data must
+# be equal. Each seed runs on the write port and on the split port.
+#
+# These differences are documented in docs/router.md, and are only counted:
+#   lost transaction   a transaction block that stays open through a switchover fails with 40001
+#   pinned session     a session with state that cannot move ends with its server
+#   failed replay      on the split port, a read-only block needs the primary, which contradicts an earlier answer
+package PgHaDifferential;
+
+use strict;
+use warnings;
+use List::Util qw(any first max);
+use PgHaCluster;
+use PgHaConversation;
+use PgHaRouter;
+use PgHaWire qw(message simple);
+use Time::HiRes qw(sleep);
+
+sub new {
+    my ($class, %options) = @_;
+    my $settings = "pg_ha.lease_duration = '10s'\nlog_min_error_statement = panic\nlog_checkpoints = off\n";
+    my $cluster = PgHaCluster->new(more_ports => 1, settings => $settings, %options);
+    my $self = bless { cluster => $cluster, counts => {} }, $class;
+    $cluster->start_all;
+    $self->start_reference;
+    $self->{router} = PgHaRouter->new($cluster, split => 1, options => [qw(--wait-timeout 60)]);
+    $self->find_primary;
+    $_->must(PgHaConversation::shared_objects()) for @$self{qw(admin reference)};
+    return $self;
+}
+
+sub router { return $_[0]{router}; }
+sub counts { return $_[0]{counts}; }
+
+sub start_reference {
+    my ($self) = @_;
+    my $cluster = $self->{cluster};
+    my ($data, $port) = ($cluster->dir . '/reference', $cluster->{more_ports}[0]);
+    $cluster->must_run('cp', '-aT', $cluster->new_data_directory, $data);
+    $self->{postmaster} = $cluster->start_program('reference', "$cluster->{bindir}/postgres", '-D', $data, '-p', $port,
+        qw(-F -h 127.0.0.1 --unix_socket_directories= --shared_buffers=16MB --dynamic_shared_memory_type=mmap));
+    $cluster->until_true(60, 'the reference server is ready',
+        sub { eval { ($self->{reference} = PgHaWire->new($port))->login eq 'ready I' } });
+    return;
+}
+
+sub stop {
+    my ($self) = @_;
+    kill 'QUIT', $self->{postmaster};
+    waitpid $self->{postmaster}, 0;
+    return;
+}
+
+sub find_primary {
+    my ($self, @candidates) = @_;
+    my $cluster = $self->{cluster};
+    $cluster->until_true(120, 'there is a primary', sub { $self->{primary} = $cluster->find_primary(@candidates) });
+    $self->{admin} = PgHaWire->new($cluster->node($self->{primary})->{port});
+    return;
+}
+
+# ---- answers ----
+
+# Returns the messages as pairs of type and body. ParameterStatus only updates the connection's parameters, because a
+# server may send it at any time.
+sub receive {
+    my ($wire, $step) = @_;
+    my ($left, @messages) = $step->{requests} // 1;
+    for (my $wait = 0.02; $step->{cancel} && $wait < 60 && !$wire->has_input($wait); $wait *= 4) { $wire->cancel; }
+    while ($left) {
+        my ($type, $body) = $wire->next_message;
+        return [ @messages, [ $type, '' ] ] unless defined $body;
+        $type eq 'S' ? $wire->describe($type, $body) : push @messages, [ $type, $body ];
+        $wire->put($step->{copy}) if $type eq 'G';
+        $left-- if $type eq 'Z';
+    }
+    return \@messages;
+}
+
+# Leaves out what differs between any two servers: the OIDs of tables, and the source file and line of an error.
+sub comparable {
+    my ($type, $body) = @{ $_[0] };
+    $body = join ' ', sort grep { !/^[FL]/ } split /\0/, $body if $type =~ /^[EN]\z/;
+    $body = join ' ', unpack 'n/(Z* x4 n N s> l> n)', $body if $type eq 'T';
+    return "$type " . $body =~ s/([^ -~])/sprintf '\\%02x', ord $1/ger;
+}
+
+# A cancel request can arrive at any stage of a statement, so only the outcome counts.
+sub lines {
+    my ($wire, $step, $messages) = @_;
+    return [ ($step->{cancel} ? outcome($messages) : map { comparable($_) } @$messages),
+        map { "S $_=" . $wire->parameter($_) } sort keys %{ $wire->{parameters} } ];
+}
+
+sub outcome {
+    my ($messages) = @_;
+    return join ' ',
+        map { $_->[0] eq 'E' ? $_->[1] =~ /\0C(\w{5})\0/ : $_->[0] eq 'Z' ? $_->[1] : $_->[0] =~ /^(\w\w+)/ } @$messages;
+}
+
+# ---- one conversation on one port ----
+
+sub begin {
+    my ($self, $seed, $port, @kinds) = @_;
+    my $conversation = PgHaConversation->new($seed, "$port$seed", @kinds);
+    $_->must($conversation->setup) for @$self{qw(admin reference)};
+    my %number = (direct => $self->{cluster}{more_ports}[0],
+        routed => $port eq 'split' ? $self->router->split_port : $self->router->port);
+    $self->{counts}{conversations}++;
+    return { conversation => $conversation, seed => $seed, port => $port, log => [],
+        map { $_ => PgHaWire->new($number{$_}, user => $conversation->name) } keys %number };
+}
+
+sub compare {
+    my ($self, $pair, $direct, $routed) = @_;
+    my $at = first { ($direct->[$_] // '') ne ($routed->[$_] // '') } 0 .. max($#$direct, $#$routed);
+    return unless defined $at;
+    my @shown = map { substr $_->[$at] // 'nothing', 0, 400 } $direct, $routed;
+    push @{ $self->{differences} }, join "\n", "seed $pair->{seed} on the $pair->{port} port:",
+        (map { "    $_" } @{ $pair->{log} }), "  directly: $shown[0]", "  routed:   $shown[1]\n";
+    @$pair{qw(is_over differs)} = (1, 1);
+    return;
+}
+
+# Returns the name of the documented difference that explains the router's answer, if there is one.
+sub documented {
+    my ($pair, $step, $messages) = @_;
+    my $outcome = outcome($messages);
+    return 'pinned session' if $pair->{lost_pin} && $outcome =~ /^(?:57P01 )?closed\z/;
+    return 'lost transaction' if $step->{after_loss} && $outcome eq '40001 E';
+    return 'failed replay' if $pair->{port} eq 'split' && $pair->{snapshot} && $pair->{read_only}
+        && any { $_->[0] eq 'E' && $_->[1] =~ /\0C40001\0/ && $_->[1] !~ /\0Rexec_stmt_raise\0/ } @$messages;
+    return;
+}
+
+# The step has been sent to the router. It runs directly only if the router has not refused it for a documented reason.
+sub finish_step {
+    my ($self, $pair, $step) = @_;
+    my $conversation = $pair->{conversation};
+    @$pair{qw(snapshot read_only)} = (0, scalar $step->{text} =~ /READ ONLY/) if $conversation->status eq 'I';
+    $pair->{$_} ||= $step->{$_} for qw(snapshot pins);
+    my $routed = receive($pair->{routed}, $step);
+    push @{ $pair->{log} }, "$step->{text}  -> " . outcome($routed);
+    if (my $reason = documented($pair, $step, $routed)) {
+        $self->{counts}{$reason}++;
+        $pair->{is_over} = $reason ne 'lost transaction';
+        return;
+    }
+    my $direct = receive($pair->{direct}->put($step->{bytes}), $step);
+    die "the reference server has not answered: $step->{text}\n" if $direct->[-1][0] ne 'Z';
+    $conversation->learn($step, $direct);
+    $self->{counts}{steps}++;
+    $self->{counts}{messages} += @$direct;
+    return $self->compare($pair, lines($pair->{direct}, $step, $direct), lines($pair->{routed}, $step, $routed));
+}
+
+sub run_step {
+    my ($self, $pair, $step) = @_;
+    return if $pair->{is_over};
+    if ($step->{elsewhere}) {
+        push @{ $pair->{log} }, $step->{text};
+        return $self->compare($pair, map { [ $_->query($step->{elsewhere}) ] } @$self{qw(reference admin)});
+    }
+    $pair->{routed}->put($step->{bytes});
+    return $self->finish_step($pair, $step);
+}
+
+sub end {
+    my ($self, $pair) = @_;
+    close $pair->{$_}->put(message('X'))->{socket} for qw(direct routed);
+    return if $pair->{differs};
+    my $query = simple($pair->{conversation}->final_data);
+    push @{ $pair->{log} }, 'the final data';
+    $self->compare($pair,
+        map { [ map { comparable($_) } @{ receive($_->put($query), {}) } ] } @$self{qw(reference admin)});
+    $_->must($pair->{conversation}->cleanup) for @$self{qw(admin reference)};
+    return;
+}
+
+# ---- rounds ----
+
+# Half of the idle sessions send a request while the primary drains.
+sub switch_over {
+    my ($self, @pairs) = @_;
+    my ($cluster, $old) = @$self{qw(cluster primary)};
+    my @in_flight;
+    for my $pair (@pairs) {
+        my $conversation = $pair->{conversation};
+        $pair->{lost_pin} = $pair->{pins};
+        push @{ $pair->{log} }, 'SWITCHOVER';
+        next if $pair->{pins} || $conversation->status ne 'I' || $conversation->below(2);
+        my $step = $conversation->next_step;
+        push @in_flight, [ $pair, $step ] if $step->{single};
+    }
+    $self->{admin}->put(simple('SELECT ha_switchover()'));
+    for (@in_flight) {
+        my ($pair, $step) = @$_;
+        $step->{text} = "meanwhile: $step->{text}";
+        sleep $pair->{conversation}->below(20) / 1000;
+        $pair->{routed}->put($step->{bytes});
+    }
+    $cluster->switch_over($old) if $self->{admin}->answer =~ /HA008/;
+    $self->find_primary(grep { $_ ne $old } $cluster->names);
+    $self->finish_step(@$_) for @in_flight;
+    $cluster->until_true(120, "$old is a standby", sub { $cluster->streams($self->{primary}, $old) });
+    for my $pair (grep { $_->{conversation}->status ne 'I' } @pairs) {
+        $self->run_step($pair, $_) for PgHaConversation::sql('SELECT 1', after_loss => 1),
+            PgHaConversation::sql('ROLLBACK');
+    }
+    $self->{counts}{switchovers}++;
+    return;
+}
+
+# Runs the conversations of these seeds side by side, and returns a report of each one that has differed.
+sub round {
+    my ($self, %given) = @_;
+    $self->{differences} = [];
+    my @pairs;
+    for my $seed (@{ $given{seeds} }) {
+        push @pairs, map { $self->begin($seed, $_, @{ $given{kinds} // [] }) } qw(write split);
+    }
+    $given{tamper}->($self->{admin}, @pairs) if $given{tamper};
+    for my $switchovers (0 .. $given{switchovers}) {
+        $self->switch_over(grep { !$_->{is_over} } @pairs) if $switchovers;
+        for my $pair (@pairs) {
+            my $conversation = $pair->{conversation};
+            $self->run_step($pair, $conversation->next_step) for 0 .. $conversation->below(40);
+        }
+    }
+    $self->end($_) for @pairs;
+    return @{ $self->{differences} };
+}
+
+1;
