@@ -81,6 +81,8 @@ void stream_status() {
         ServerView server;
         for (int wait_ms = first_wait_ms;; wait_ms = Min(2 * wait_ms, status_interval_ms)) {
             const uint32 seen = pg_atomic_read_u32(&session_table->snapshots);
+            if (routed.proven)
+                pg_atomic_write_u64(&shared->router_seen_ns, boot_now_ns());
             const HttpView &view = server.look();
             if (!send_status(encoded_status(view)) || !may_stay(view))
                 return;

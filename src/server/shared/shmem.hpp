@@ -15,6 +15,7 @@ extern "C" {
 
 #include "authorizations.hpp"
 #include "core/resources.hpp"
+#include "readiness_report.hpp"
 #include "relay_mailbox.hpp"
 #include "versioned.hpp"
 #include "wal_state.hpp"
@@ -477,6 +478,16 @@ struct Shared {
     Versioned<ScannedDatabase> scanned_database;
     // What all databases need. Writer: a primary's manager worker. Reader: node worker.
     Versioned<RequirementList> requirements;
+
+    // -- readiness.  Writer: the readiness worker, or the manager worker while there is none.  Reader: node worker.
+    Versioned<ReadinessReport> readiness;
+    // When a router with the router key has last got this member's status (BOOTTIME); 0: never.  Writers: status streams.
+    pg_atomic_uint64 router_seen_ns;
+    // 1: the primary acknowledges commits that do not wait for the write quorum.  Writer: node worker.
+    pg_atomic_uint32 weak_commits;
+
+    // 1: the coming crash restart is deliberate.  Writer: node worker, just before it exits.  Readers: backends, at SIGQUIT.
+    pg_atomic_uint32 planned_restart;
 
     // -- events: ring, writer: node worker; slot number written 0, then row, then number.  It begins with those of
     // earlier starts, from the postmaster.
