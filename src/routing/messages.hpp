@@ -7,6 +7,7 @@
 // peer can safely ignore it. It sends a new kind or enum value only to a peer that has announced a capability for it.
 #pragma once
 
+#include "client_facts.hpp"
 #include "encoding.hpp"
 
 namespace pg_ha::routing {
@@ -77,6 +78,10 @@ struct Request {
     bool client_uses_tls = false;
     std::string_view certificate{}; // in DER, as the client saw it; empty: the router does its own channel binding
 
+    // The fields of a ClientFacts. Release 1.2 sends none.
+    std::string_view client_facts{};
+
+    static auto appended(auto &self) { return std::tie(self.client_facts); }
     static auto fields(auto &self) {
         return std::tie(self.purpose, self.connection, self.cancel_key, self.read_only, self.resumes,
                         self.keeps_passwords, self.splitting, self.client_address, self.client_port,
@@ -166,6 +171,12 @@ struct Status {
     std::string_view zone{};
     std::string_view tags{};    // a list of NamedValue
     std::string_view members{}; // a list of ListedMember, without witnesses
+    TlsRules tls{};
+
+    // A router that loses this server waits so much longer between attempts, so that not all return at once.
+    std::uint32_t retry_delay_ms = 0;
+
+    static auto appended(auto &self) { return std::tie(self.tls, self.retry_delay_ms); }
     static auto fields(auto &self) {
         return std::tie(self.name, self.term, self.takes_writes, self.takes_reads, self.timeline, self.flushed_lsn,
                         self.zone, self.tags, self.members);

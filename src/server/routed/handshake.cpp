@@ -4,6 +4,7 @@
 // If the proof fails, the login is refused: the router's own address may be one that pg_hba.conf trusts.
 #include "handshake.hpp"
 
+#include "client_facts.hpp"
 #include "routed.hpp"
 #include "routing/router_key.hpp"
 #include "shared/drain.hpp"
@@ -121,7 +122,7 @@ void cancel_session(uint64 key) {
     for (SessionSlot &slot : session_slots()) {
         const auto pid = static_cast<pid_t>(pg_atomic_read_u32(&slot.routed_pid));
         pg_read_barrier();
-        if (pid != 0 && slot.cancel_key == key)
+        if (pid != 0 && slot.cancel_key == key && has_cancel_tail_of(slot))
             kill(pid, SIGINT);
     }
 }
@@ -157,12 +158,15 @@ bool accept_router(std::string_view negotiation) {
     if (!routed.proven && !(request.client_address.empty() && request.certificate.empty()))
         refuse_router("It has named a client address or a certificate without a proof.", "Start it with --key-file.");
     const std::string_view proof = routed.proven ? verify_proof(hello) : std::string_view();
+    take_client_facts();
     if (request.purpose == routing::Purpose::cancel) {
         cancel_session(request.cancel_key);
         proc_exit(0);
     }
-    // Routers retry these two refusals many times a second.
+    // Routers retry these refusals many times a second.
     const int log_level = std::exchange(log_min_messages, PANIC);
+    if (request.purpose == routing::Purpose::status)
+        admit_status_connection();
     send_to_router(routing::Welcome{cluster_of_this_server(), proof, hello.capabilities & routing::own_capabilities});
     if (request.purpose == routing::Purpose::session)
         refuse_unless_serving();

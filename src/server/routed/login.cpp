@@ -4,6 +4,7 @@
 // They are refused, whether PostgreSQL would accept the router or not.
 #include "login.hpp"
 
+#include "client_facts.hpp"
 #include "handshake.hpp"
 #include "positions.hpp"
 #include "resume.hpp"
@@ -94,6 +95,7 @@ void take_slot(std::string_view backend_key) {
     slot->read_only = routed.request.read_only;
     slot->pin = routed.reports() ? login_pin : routing::Pin::replication;
     strlcpy(slot->router_address, routed.router_address, sizeof(slot->router_address));
+    publish_client_facts(slot);
     on_shmem_exit(release_slot, PointerGetDatum(slot));
     pg_write_barrier();
     pg_atomic_write_u32(&slot->routed_pid, MyProcPid);

@@ -9,6 +9,7 @@
 #include "net/host_name.hpp"
 
 #include "guc.hpp"
+#include "sessions.hpp"
 #include "compat.hpp"
 #include "replaced_files.hpp"
 
@@ -61,6 +62,7 @@ int guc_wal_stall_timeout_s = 0;
 int guc_unfit_primary_timeout_s = 0;
 bool guc_address_probes = true;
 bool guc_routers = true;
+int guc_max_routers = 0;
 char *guc_router_key_file = nullptr;
 int guc_drain_timeout_ms = 0;
 bool guc_repeat_requests = true;
@@ -346,6 +348,9 @@ void define_routing() {
     DefineCustomBoolVariable("pg_ha.routers", "Accepts connections from pg_ha_router.",
                              "A router reads the members' names, addresses and roles without a login.", &guc_routers, true, PGC_SIGHUP, 0, nullptr,
                              nullptr, nullptr);
+    DefineCustomIntVariable("pg_ha.max_routers", "Sets the maximum number of routers that this server reports its status to.",
+                            "Each takes a process, which does not count against max_connections.", &guc_max_routers, 1000, 1, routers_max, PGC_SIGHUP, 0,
+                            nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.router_key_file", "Sets the file of the keys with which a router may name its clients' addresses.",
                                "Empty means the file router/key in pg_ha.state_directory, which is derived from the cluster secret.",
                                &guc_router_key_file, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY, check_private_file, nullptr, nullptr);

@@ -49,6 +49,7 @@ extern int guc_wal_stall_timeout_s;         // sighup; 0: the primary waits for 
 extern int guc_unfit_primary_timeout_s;     // sighup; 0: an unfit primary stays
 extern bool guc_address_probes;             // sighup
 extern bool guc_routers;                    // sighup
+extern int guc_max_routers;                 // sighup
 extern char *guc_router_key_file;           // sighup; empty: derived from the secret, in the state directory
 extern int guc_drain_timeout_ms;            // sighup; 0: no drain
 extern bool guc_repeat_requests;            // user

@@ -7,6 +7,7 @@ extern "C" {
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/shmem.h"
+#include "utils/timestamp.h"
 }
 
 #include <linux/futex.h>
@@ -24,8 +25,7 @@ shmem_request_hook_type request_hook_before_sessions = nullptr;
 shmem_startup_hook_type startup_hook_before_sessions = nullptr;
 
 // PostgreSQL aligns the table to a cache line, and the slots follow it.
-constexpr std::size_t slots_offset = alignof(SessionSlot);
-static_assert(sizeof(SessionTable) <= slots_offset);
+constexpr std::size_t slots_offset = TYPEALIGN(alignof(SessionSlot), sizeof(SessionTable));
 
 std::size_t session_table_bytes() { return slots_offset + MaxBackends * sizeof(SessionSlot); }
 
@@ -47,6 +47,10 @@ void create_session_table() {
         ereport(FATAL, (errmsg("pg_ha: could not generate a random number")));
 }
 
+void wake_all_at(pg_atomic_uint32 *futex) {
+    syscall(SYS_futex, &futex->value, FUTEX_WAKE, INT_MAX, nullptr, nullptr, 0);
+}
+
 } // namespace
 
 void sessions_install() {
@@ -62,13 +66,19 @@ std::span<SessionSlot> session_slots() {
 SessionSlot *own_session_slot() { return &session_slots()[backend_index()]; }
 
 void announce_snapshot() {
+    pg_atomic_write_u64(&session_table->reloaded_at, PgReloadTime);
     pg_atomic_fetch_add_u32(&session_table->snapshots, 1);
-    syscall(SYS_futex, &session_table->snapshots.value, FUTEX_WAKE, INT_MAX, nullptr, nullptr, 0);
+    wake_all_at(&session_table->snapshots);
 }
 
-void wait_for_snapshot(uint32 seen, int timeout_ms) {
+void announce_role(uint32 digest) {
+    if (pg_atomic_exchange_u32(&session_table->role_digest, digest) != digest)
+        wake_all_at(&session_table->role_digest);
+}
+
+void wait_for_change(pg_atomic_uint32 *futex, uint32 seen, int timeout_ms) {
     const timespec timeout = {timeout_ms / 1000, timeout_ms % 1000 * 1000000L};
-    syscall(SYS_futex, &session_table->snapshots.value, FUTEX_WAIT, seen, &timeout, nullptr, 0);
+    syscall(SYS_futex, &futex->value, FUTEX_WAIT, seen, &timeout, nullptr, 0);
 }
 
 } // namespace pg_ha

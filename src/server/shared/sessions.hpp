@@ -21,11 +21,14 @@ struct alignas(PG_CACHE_LINE_SIZE) SessionSlot {
     pg_atomic_uint32 routed_pid;
     routing::ConnectionId connection;
     uint64 cancel_key;
+    uint8 cancel_tail[routing::cancel_tail_bytes]; // zeros for protocol 3.0
     Oid login_role;
     bool read_only;
     volatile routing::Pin pin;
     char router_address[48];
 };
+
+inline constexpr int routers_max = 10000;
 
 struct SessionTable {
     uint64 server_start; // random, and different after each crash restart
@@ -35,6 +38,15 @@ struct SessionTable {
 
     // A futex that status connections wait on. Writer: node worker, after each snapshot.
     pg_atomic_uint32 snapshots;
+
+    // When the settings were last read (TimestampTz). Writer: node worker.
+    pg_atomic_uint64 reloaded_at;
+
+    // A futex that changes only with this server's role. Writer: the status connection that notices a change first.
+    pg_atomic_uint32 role_digest;
+
+    // Each status connection holds one place until this time (BOOTTIME), and extends it. It may exit without notice.
+    pg_atomic_uint64 status_places[routers_max];
 };
 
 extern SessionTable *session_table;
@@ -45,6 +57,7 @@ std::span<SessionSlot> session_slots();
 SessionSlot *own_session_slot(); // of a client backend or walsender, after its authentication
 
 void announce_snapshot();
-void wait_for_snapshot(uint32 seen, int timeout_ms); // returns early if `snapshots` differs from `seen`
+void announce_role(uint32 digest);
+void wait_for_change(pg_atomic_uint32 *futex, uint32 seen, int timeout_ms); // returns early if it differs from `seen`
 
 } // namespace pg_ha

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A router without a key counts as the client, here as in pg_hba.conf. A router of release 1.2 reports only whether its
+// client uses TLS.
+#include "client_facts.hpp"
+
+#include "routed.hpp"
+
+extern "C" {
+#include "catalog/pg_proc.h"
+#include "fmgr.h"
+#undef ENABLE_GSS // libpq/libpq.h would need the Kerberos headers for one pointer that is not used here
+#include "libpq/libpq.h"
+#include "miscadmin.h"
+#include "utils/backend_status.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/syscache.h"
+}
+
+#include <algorithm>
+#include <openssl/crypto.h>
+#include <openssl/ssl.h>
+#include <utility>
+
+namespace pg_ha {
+
+namespace {
+
+uint8 client_cancel_tail[routing::cancel_tail_bytes] = {};
+PgBackendSSLStatus client_tls = {};
+needs_fmgr_hook_type lookup_hook_before_facts = nullptr;
+fmgr_hook_type call_hook_before_facts = nullptr;
+
+uint16 tls_version_of(int setting) {
+    return setting == PG_TLS_ANY ? 0 : static_cast<uint16>(TLS1_VERSION + setting - PG_TLS1_VERSION);
+}
+
+Datum client_tls_text(FunctionCallInfo fcinfo, const char *value) {
+    fcinfo->isnull = !routed.request.client_uses_tls;
+    return CStringGetTextDatum(value);
+}
+
+Datum client_tls_is_used(FunctionCallInfo /*fcinfo*/) { return BoolGetDatum(routed.request.client_uses_tls); }
+Datum client_tls_version(FunctionCallInfo fcinfo) { return client_tls_text(fcinfo, client_tls.ssl_version); }
+Datum client_tls_cipher(FunctionCallInfo fcinfo) { return client_tls_text(fcinfo, client_tls.ssl_cipher); }
+
+bool function_has_text(HeapTuple function, AttrNumber column, const char *expected) {
+    bool is_null = false;
+    const Datum value = SysCacheGetAttr(PROCOID, function, column, &is_null);
+    if (is_null)
+        return false;
+    char *actual = TextDatumGetCString(value); // NOLINT(performance-no-int-to-ptr)
+    const bool is_equal = strcmp(actual, expected) == 0;
+    pfree(actual);
+    return is_equal;
+}
+
+// The extension sslinfo reads the state of the socket, which must stay as it is. Returns what to call instead, or null.
+PGFunction sslinfo_substitute(Oid oid) {
+    HeapTuple function = SearchSysCache1(PROCOID, ObjectIdGetDatum(oid));
+    if (function == nullptr)
+        return nullptr;
+    PGFunction found = nullptr;
+    if (function_has_text(function, Anum_pg_proc_probin, "$libdir/sslinfo"))
+        for (const auto &[symbol, substitute] :
+             {std::pair("ssl_is_used", &client_tls_is_used), std::pair("ssl_version", &client_tls_version),
+              std::pair("ssl_cipher", &client_tls_cipher)})
+            if (function_has_text(function, Anum_pg_proc_prosrc, symbol))
+                found = substitute;
+    ReleaseSysCache(function);
+    return found;
+}
+
+bool hooks_sslinfo(Oid function) {
+    return (lookup_hook_before_facts != nullptr && lookup_hook_before_facts(function)) ||
+           sslinfo_substitute(function) != nullptr;
+}
+
+void substitute_sslinfo(FmgrHookEventType event, FmgrInfo *function, Datum *state) {
+    if (call_hook_before_facts != nullptr)
+        call_hook_before_facts(event, function, state);
+    if (event != FHET_START || function->fn_nargs != 0)
+        return;
+    if (const PGFunction substitute = sslinfo_substitute(function->fn_oid))
+        function->fn_addr = substitute;
+}
+
+} // namespace
+
+routing::TlsRules tls_rules_of_server() {
+    const char *tls13_ciphers = GetConfigOption("ssl_tls13_ciphers", true, false); // from PostgreSQL 18 on
+    return {tls_version_of(ssl_min_protocol_version), tls_version_of(ssl_max_protocol_version), SSLCipherSuites,
+            tls13_ciphers != nullptr ? tls13_ciphers : ""};
+}
+
+void take_client_facts() {
+    routing::ClientFacts facts;
+    if (!routed.request.client_facts.empty() && !routing::decode_fields(routed.request.client_facts, facts))
+        reject_router_message();
+    std::ranges::copy(facts.cancel_tail, client_cancel_tail);
+    if (!routed.proven || facts.tls_version == 0)
+        return;
+    client_tls.ssl_bits = facts.cipher_bits;
+    facts.tls_version_name.copy(client_tls.ssl_version, sizeof(client_tls.ssl_version) - 1);
+    facts.cipher.copy(client_tls.ssl_cipher, sizeof(client_tls.ssl_cipher) - 1);
+    // The router may have used the rules of another member. As in PostgreSQL, a new rule ends no open session.
+    const bool is_first_login = routed.request.cancel_key == 0;
+    if (is_first_login && facts.tls_version < tls_version_of(ssl_min_protocol_version))
+        ereport(FATAL, (errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
+                        errmsg("the client uses %s, which is below ssl_min_protocol_version", client_tls.ssl_version),
+                        errhint("Let the client use a later version of TLS.")));
+}
+
+void publish_client_facts(SessionSlot *slot) {
+    memcpy(slot->cancel_tail, client_cancel_tail, sizeof(client_cancel_tail));
+    const bool is_known = routed.proven && (!routed.request.client_uses_tls || client_tls.ssl_version[0] != '\0');
+    if (!is_known)
+        return;
+    PGSTAT_BEGIN_WRITE_ACTIVITY(MyBEEntry);
+    MyBEEntry->st_ssl = routed.request.client_uses_tls;
+    *MyBEEntry->st_sslstatus = client_tls;
+    PGSTAT_END_WRITE_ACTIVITY(MyBEEntry);
+    lookup_hook_before_facts = std::exchange(needs_fmgr_hook, hooks_sslinfo);
+    call_hook_before_facts = std::exchange(fmgr_hook, substitute_sslinfo);
+}
+
+bool has_cancel_tail_of(const SessionSlot &slot) {
+    return CRYPTO_memcmp(slot.cancel_tail, client_cancel_tail, sizeof(client_cancel_tail)) == 0;
+}
+
+} // namespace pg_ha
