@@ -15,6 +15,7 @@ use warnings;
 use List::Util qw(any first max);
 use PgHaCluster;
 use PgHaConversation;
+use PgHaReference;
 use PgHaRouter;
 use PgHaWire qw(message simple);
 use Time::HiRes qw(sleep);
@@ -25,7 +26,8 @@ sub new {
     my $cluster = PgHaCluster->new(more_ports => 1, settings => $settings, %options);
     my $self = bless { cluster => $cluster, counts => {} }, $class;
     $cluster->start_all;
-    $self->start_reference;
+    $self->{server} = PgHaReference->new($cluster, $cluster->{more_ports}[0]);
+    $self->{reference} = $self->{server}->session;
     $self->{router} = PgHaRouter->new($cluster, split => 1, options => [qw(--wait-timeout 60)]);
     $self->find_primary;
     $_->must(PgHaConversation::shared_objects()) for @$self{qw(admin reference)};
@@ -33,26 +35,8 @@ sub new {
 }
 
 sub router { return $_[0]{router}; }
+sub stop { return $_[0]{server}->stop; }
 sub counts { return $_[0]{counts}; }
-
-sub start_reference {
-    my ($self) = @_;
-    my $cluster = $self->{cluster};
-    my ($data, $port) = ($cluster->dir . '/reference', $cluster->{more_ports}[0]);
-    $cluster->must_run('cp', '-aT', $cluster->new_data_directory, $data);
-    $self->{postmaster} = $cluster->start_program('reference', "$cluster->{bindir}/postgres", '-D', $data, '-p', $port,
-        qw(-F -h 127.0.0.1 --unix_socket_directories= --shared_buffers=16MB --dynamic_shared_memory_type=mmap));
-    $cluster->until_true(60, 'the reference server is ready',
-        sub { eval { ($self->{reference} = PgHaWire->new($port))->login eq 'ready I' } });
-    return;
-}
-
-sub stop {
-    my ($self) = @_;
-    kill 'QUIT', $self->{postmaster};
-    waitpid $self->{postmaster}, 0;
-    return;
-}
 
 sub find_primary {
     my ($self, @candidates) = @_;
@@ -65,15 +49,17 @@ sub find_primary {
 # ---- answers ----
 
 # Returns the messages as pairs of type and body. ParameterStatus only updates the connection's parameters, because a
-# server may send it at any time.
+# server may send it at any time. A notice overtakes what the router holds back, so it counts at its request's end.
 sub receive {
     my ($wire, $step) = @_;
-    my ($left, @messages) = $step->{requests} // 1;
+    my ($left, @messages, @notices) = $step->{requests} // 1;
     for (my $wait = 0.02; $step->{cancel} && $wait < 60 && !$wire->has_input($wait); $wait *= 4) { $wire->cancel; }
     while ($left) {
         my ($type, $body) = $wire->next_message;
         return [ @messages, [ $type, '' ] ] unless defined $body;
-        $type eq 'S' ? $wire->describe($type, $body) : push @messages, [ $type, $body ];
+        push @messages, splice @notices if $type eq 'Z';
+        if ($type eq 'S') { $wire->describe($type, $body); }
+        else { push @{ $type eq 'N' ? \@notices : \@messages }, [ $type, $body ]; }
         $wire->put($step->{copy}) if $type eq 'G';
         $left-- if $type eq 'Z';
     }
@@ -107,7 +93,7 @@ sub begin {
     my ($self, $seed, $port, @kinds) = @_;
     my $conversation = PgHaConversation->new($seed, "$port$seed", @kinds);
     $_->must($conversation->setup) for @$self{qw(admin reference)};
-    my %number = (direct => $self->{cluster}{more_ports}[0],
+    my %number = (direct => $self->{server}->port,
         routed => $port eq 'split' ? $self->router->split_port : $self->router->port);
     $self->{counts}{conversations}++;
     return { conversation => $conversation, seed => $seed, port => $port, log => [],
@@ -205,7 +191,7 @@ sub switch_over {
     $cluster->switch_over($old) if $self->{admin}->answer =~ /HA008/;
     $self->find_primary(grep { $_ ne $old } $cluster->names);
     $self->finish_step(@$_) for @in_flight;
-    $cluster->until_true(120, "$old is a standby", sub { $cluster->streams($self->{primary}, $old) });
+    $cluster->until_true(120, "$old is a standby", sub { $cluster->streams($old, $self->{primary}) });
     for my $pair (grep { $_->{conversation}->status ne 'I' } @pairs) {
         $self->run_step($pair, $_) for PgHaConversation::sql('SELECT 1', after_loss => 1),
             PgHaConversation::sql('ROLLBACK');
