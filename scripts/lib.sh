@@ -153,23 +153,45 @@ take_node_postgres() {
     export NODE_PATH=$dir/node/node_modules
 }
 
+# unpack_from_debian RELEASE DIRECTORY ARGUMENT...: unpacks what this apt-get command downloads from another release of
+# Debian. It installs nothing, and the system's lists of packages stay as they are.
+unpack_from_debian() {
+    local here status=0
+    here=$(mktemp -d)
+    local apt=(timeout 300 apt-get -q -y -o Dir::Etc::sourcelist="$here/sources" -o Dir::Etc::sourceparts=/dev/null
+        -o Dir::State="$here" -o Dir::State::status=/dev/null -o Dir::Cache="$here/cache" -o Acquire::Check-Valid-Until=false)
+    mkdir -p "$here/lists/partial" "$here/cache/archives/partial" "$2"
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian $1 main" >"$here/sources"
+    (cd "$here" && chmod -R a+rwX . && "${apt[@]}" update && "${apt[@]}" "${@:3}" &&
+        find . -name '*.deb' -print0 | xargs -0 -I{} dpkg -x {} "$2") || status=1
+    rm -rf "$here"
+    return $status
+}
+
 # check_patroni is a package from Debian 13 on, a script that runs on 12 as well.  There it is unpacked into a directory of its own. Where that
 # fails, its scene says that it is skipped.
 need_check_patroni() {
-    local tools=/opt/pg_ha-tools here
+    local tools=/opt/pg_ha-tools
     [[ " ${packages[*]} " != *" check-patroni "* ]] || return 0
     packages+=(python3-attr python3-click python3-nagiosplugin python3-requests)
     [ ! -x $tools/usr/bin/check_patroni ] && [ "$(id -u)" = 0 ] || return 0
-    here=$(mktemp -d)
-    mkdir -p "$here/lists/partial" "$here/cache/archives/partial" $tools
-    echo 'deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian trixie main' >"$here/sources"
-    (cd "$here" && chmod -R a+rwX . &&
-        for order in update 'download check-patroni'; do
-            # shellcheck disable=SC2086
-            timeout 120 apt-get -q -o Dir::Etc::sourcelist="$here/sources" -o Dir::Etc::sourceparts=/dev/null -o Dir::State::lists="$here/lists" \
-                -o Dir::Cache="$here/cache" $order || exit 1
-        done && dpkg -x check-patroni_*.deb $tools) >"$logs/check-patroni.log" 2>&1 || say "      check_patroni could not be fetched; see $logs/check-patroni.log"
-    rm -rf "$here"
+    unpack_from_debian trixie $tools download check-patroni >"$logs/check-patroni.log" 2>&1 ||
+        say "      check_patroni could not be fetched; see $logs/check-patroni.log"
+}
+
+# take_pgbackrest RELEASE: puts the pgBackRest of that release of Debian first in PATH, with its own libraries in $dir.
+take_pgbackrest() {
+    local prefix=$dir/pgbackrest-$1 libraries loader
+    libraries=$prefix/usr/lib/$(gcc -print-multiarch)
+    if [ ! -x "$prefix/path/pgbackrest" ]; then
+        rm -rf "$prefix"
+        run_logged pgbackrest unpack_from_debian "$1" "$prefix" install --download-only --no-install-recommends pgbackrest &&
+            loader=$(patchelf --print-interpreter "$prefix/usr/bin/pgbackrest") &&
+            patchelf --set-interpreter "$libraries/${loader##*/}" --force-rpath --set-rpath "$libraries" "$prefix/usr/bin/pgbackrest" &&
+            install -D "$prefix/usr/bin/pgbackrest" "$prefix/path/pgbackrest" || return 1
+    fi
+    export PATH=$prefix/path:$PATH
+    pgbackrest version
 }
 
 # ---- which PostgreSQL -----------------------------------------------------------------------------

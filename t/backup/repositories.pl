@@ -55,7 +55,7 @@ AuthorizedKeysFile $dir/user_key.pub
 AuthenticationMethods publickey
 StrictModes no
 PidFile none
-SetEnv PGBACKREST_LOCK_PATH=$dir/host_lock PGBACKREST_CONFIG=$dir/unreadable
+SetEnv "PATH=$ENV{PATH}" PGBACKREST_LOCK_PATH=$dir/host_lock PGBACKREST_CONFIG=$dir/unreadable
 END
     $cluster->start_program('sshd', $ENV{PG_HA_SSHD}, qw(-D -e -f), "$dir/sshd_config");
     PgHaCluster::write_file("$dir/known_hosts", "[127.0.0.1]:$ssh_port " . PgHaCluster::read_file("$dir/host_key.pub"));
