@@ -18,7 +18,7 @@ logs=$build/log
 packages=(
     g++ make cmake ninja-build perl libpq-dev
     iproute2 libboost-dev libboost-program-options-dev libssl-dev libprotobuf-dev protobuf-compiler libgtest-dev libbenchmark-dev
-    e2fsprogs locales nlohmann-json3-dev libjs-dygraphs libcurl4-openssl-dev libidn-dev
+    e2fsprogs locales nlohmann-json3-dev libjs-dygraphs libcurl4-openssl-dev libidn-dev libarchive-dev
 )
 
 say() { printf '%s\n' "$@"; }

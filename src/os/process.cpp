@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <csignal>
 #include <cstdio>
+#include <cstring>
 #include <ctime>
 #include <fcntl.h>
 #include <poll.h>
@@ -109,7 +110,7 @@ End Ear::listen_to(int fd) {
         if (n <= 0)
             return take(pending_) ? End::by_itself : End::enough;
         pending_.append(piece, static_cast<std::size_t>(n));
-        if (!take_lines())
+        if (std::memchr(piece, '\n', static_cast<std::size_t>(n)) != nullptr && !take_lines())
             return End::enough;
     }
 }

@@ -11,9 +11,7 @@
 
 namespace pg_ha::router {
 
-enum class Port { write,
-                  read,
-                  split };
+enum class Port { write, read, split };
 
 // What the connections of one router share.
 struct ClientContext {

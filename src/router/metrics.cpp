@@ -10,8 +10,7 @@ namespace {
 std::string label(std::string_view name, std::string_view value) {
     std::string text = std::string(name) + "=\"";
     for (const char c : value)
-        text += c == '\n' ? "\\n" : c == '"' || c == '\\' ? std::string{'\\', c}
-                                                          : std::string{c};
+        text += c == '\n' ? "\\n" : c == '"' || c == '\\' ? std::string{'\\', c} : std::string{c};
     return text + '"';
 }
 

@@ -14,11 +14,7 @@
 
 namespace pg_ha::router {
 
-enum class SslMode { disable,
-                     prefer,
-                     require,
-                     verify_ca,
-                     verify_full };
+enum class SslMode { disable, prefer, require, verify_ca, verify_full };
 
 struct ReadPolicy {
     std::string zone{};

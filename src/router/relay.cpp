@@ -53,8 +53,7 @@ void Relay::follow_topology() {
 }
 
 ServerPointer Relay::read_server() const {
-    return session_.has_reader() ? reader_->server() : read_only_ ? link_.server()
-                                                                  : nullptr;
+    return session_.has_reader() ? reader_->server() : read_only_ ? link_.server() : nullptr;
 }
 
 void Relay::leave_read_server() {
@@ -65,8 +64,7 @@ void Relay::leave_read_server() {
 ServerPointer Relay::cancel() {
     const bool is_on_server = session_.cancel();
     advance();
-    return !is_on_server ? nullptr : session_.reader_is_answering() ? reader_->server()
-                                                                    : link_.server();
+    return !is_on_server ? nullptr : session_.reader_is_answering() ? reader_->server() : link_.server();
 }
 
 // Carries out what the session wants after an event.

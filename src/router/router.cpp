@@ -132,8 +132,7 @@ private:
     ClientCounts count_clients() {
         ClientCounts counts;
         for (const std::unique_ptr<Client> &client : clients_) {
-            (client->is_read_only() ? counts.read : client->splits() ? counts.split
-                                                                     : counts.write)++;
+            (client->is_read_only() ? counts.read : client->splits() ? counts.split : counts.write)++;
             counts.waiting += client->relay() != nullptr && client->relay()->session().is_waiting() ? 1 : 0;
         }
         return counts;

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// pg_hactl backup check compares ha_backups with the repository's list of files, and corrects ha_backups. A recorded
+// pg_hactl backup check plans a restore from the repository alone, and corrects ha_backups. A recorded
 // failure starts a full backup, so a repository that merely cannot be read must never be recorded as one.
+#include "check.hpp"
+
 #include "cli/command/command_line.hpp"
 #include "cli/output/table.hpp"
 #include "primary_host.hpp"
@@ -29,17 +31,18 @@ int check_repository(const std::string &directory, bool is_scheduled) {
     if (!host.lock(is_scheduled))
         return exit_done;
     const Answer reported = read_reported(host.local());
-    const std::vector<Backup> backups = host.restorable_backups();
+    host.claim();
+    const auto [backups, since, problem] = host.read_archive_view().span();
+    const std::string reason = problem.empty() ? "" : ": " + problem;
     RunRecord run = {host.repository().id, "check", "ok", host.member()};
     if (reported.get(0, "since") && std::ranges::count(backups, reported.text(0, "label"), &Backup::label) == 0) {
         run.outcome = "failed";
-        run.detail = "backup " + reported.text(0, "label") + " or WAL after it is missing from the repository";
+        run.detail = "backup " + reported.text(0, "label") + " or WAL after it is missing from the repository" + reason;
         record_run(host.cluster(), run);
         throw Failure(run.detail, "Check the storage and archive_command. Then run \"pg_hactl backup now\".");
     }
     if (backups.empty())
-        throw Failure("no backup can be restored up to the present", "Run \"pg_hactl backup now\".");
-    const std::int64_t since = backups.front().stop + 1;
+        throw Failure("no backup can be restored up to the present" + reason, "Run \"pg_hactl backup now\".");
     run.restorable_from = since;
     if (reported.get(0, "since") && reported.text(0, "since") != std::to_string(since))
         record_run(host.cluster(), run);
@@ -50,14 +53,22 @@ int check_repository(const std::string &directory, bool is_scheduled) {
 
 } // namespace
 
+void refresh_backup_status(const std::string &data_directory) {
+    try {
+        check_repository(data_directory, true);
+    } catch (const std::runtime_error &error) {
+        std::cerr << "WARNING:  the check of the repository has not passed: " << error.what() << "\n";
+    }
+}
+
 Action backup_check_command(CommandLine &line) {
     std::string directory;
     bool is_scheduled = false;
     line.option("pgdata,D", "DIRECTORY", directory, local_directory_help);
     line.flag("scheduled", is_scheduled, "print only errors, and do nothing if a backup is running");
     line.parse({
-        .description = "pg_hactl backup check confirms that the repository still lists the last backup and all WAL\n"
-                       "after it, and corrects the restorable time span. Run it on the primary's host.",
+        .description = "pg_hactl backup check confirms that the repository has each file that a restore of the last\n"
+                       "backup needs, and corrects the restorable time span. Run it on the primary's host.",
         .usage = {"[-D DIRECTORY]"},
         .exit_status = "0 success, 1 something is missing or unreadable, 2 no primary,\n"
                        "3 the server is unreachable, 4 invalid command line.",

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "info.hpp"
 
+#include "cli/host/programs.hpp"
 #include "cli/output/json.hpp"
 #include "pgbackrest.hpp"
 
@@ -38,10 +39,11 @@ Backup backup_from(const Json &entry) {
     backup.database_bytes = entry.at("info").at("size");
     backup.stored_bytes = entry.at("info").at("repository").at("delta");
     backup.has_page_errors = entry.value("error", Json()) == true;
+    backup.libraries = info_text(entry, (std::string("/annotation/") + libraries_annotation).c_str());
     return backup;
 }
 
-RepositoryInfo info_from(const Json &stanza) {
+RepositoryInfo info_from(const Json &stanza, int postgres_major) {
     RepositoryInfo info;
     const int code = stanza.at("status").at("code");
     if (code == stanza_missing || code == stanza_without_data)
@@ -50,13 +52,18 @@ RepositoryInfo info_from(const Json &stanza) {
         throw Failure("could not read the backup repository: " +
                           pgbackrest_message(info_text(stanza, "/repo/0/status/message")),
                       "Check the storage and the credentials. An encrypted repository needs its cipher-pass.");
-    const Json &current = stanza.at("db").back();
+    Json current = stanza.at("db").back();
+    for (const Json &system : stanza.at("db"))
+        if (system.at("version") == std::to_string(postgres_major))
+            current = system;
     info.has_stanza = true;
     info.system_identifier = current.at("system-id");
     info.postgres_major = static_cast<int>(number(current.at("version")));
-    for (const Json &entry : stanza.at("backup"))
-        if (entry.at("database").at("id") == current.at("id"))
-            info.backups.push_back(backup_from(entry));
+    for (const Json &entry : stanza.at("backup")) {
+        const Backup backup = backup_from(entry);
+        const bool is_current = entry.at("database").at("id") == current.at("id") && !backup.start_lsn.empty();
+        (is_current ? info.backups : info.other_backups).push_back(backup);
+    }
     for (const Json &archive : stanza.at("archive")) {
         if (archive.at("database").at("id") != current.at("id"))
             continue;
@@ -70,13 +77,13 @@ RepositoryInfo info_from(const Json &stanza) {
 } // namespace
 
 // The error about an encrypted file quotes its bytes.
-RepositoryInfo parse_info(const std::string &json) {
+RepositoryInfo parse_info(const std::string &json, int postgres_major) {
     std::string ascii = json;
     std::ranges::replace_if(
         ascii, [](unsigned char c) { return c > '~' || (c < ' ' && c != '\n'); }, '?');
     try {
         const Json stanzas = Json::parse(ascii);
-        return stanzas.is_array() && stanzas.empty() ? RepositoryInfo{} : info_from(stanzas.at(0));
+        return stanzas.is_array() && stanzas.empty() ? RepositoryInfo{} : info_from(stanzas.at(0), postgres_major);
     } catch (const Json::exception &error) {
         throw Failure(std::string("the output of pgbackrest info was not understood: ") + error.what());
     }
@@ -86,7 +93,7 @@ RepositoryInfo read_info(const Repository &repository) {
     const std::string json =
         run_pgbackrest(repository, {.command = "info", .arguments = {"--output=json"}, .timeout = info_timeout});
     try {
-        return parse_info(json);
+        return parse_info(json, local_version() / 10000);
     } catch (const Failure &failure) {
         throw Failure(without_credentials(failure.what(), repository), failure.hint());
     }

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "repository.hpp"
+#include "target_time.hpp"
 
 #include <cstdint>
 #include <string>
@@ -27,9 +28,15 @@ struct Backup {
     std::uint64_t database_bytes = 0; // after a restore
     std::uint64_t stored_bytes = 0;   // what this backup has added to the repository
     bool has_page_errors = false;
+    std::string libraries; // the server's shared_preload_libraries, if pg_hactl has annotated the backup
 };
 
-// Only what belongs to the stanza's current database system.
+inline constexpr const char *libraries_annotation = "shared_preload_libraries";
+
+// The first time that a backup can restore.
+inline WallTime first_time(const Backup &backup) { return (backup.stop + 1) * one_second; }
+
+// One database system of a stanza, which gets another one with each "pgbackrest stanza-upgrade".
 struct RepositoryInfo {
     bool has_stanza = false;
     std::uint64_t system_identifier = 0;
@@ -37,12 +44,16 @@ struct RepositoryInfo {
     std::string archive_id;      // "15-1", the directory in archive/STANZA
     std::vector<Backup> backups; // oldest first
 
+    // The backups of the other database systems, and those of a stopped server, which have no WAL.
+    std::vector<Backup> other_backups;
+
     // Segment names, empty if the archive is. The order is by timeline first.
     std::string oldest_wal, newest_wal;
 };
 
-// Both throw Failure if the repository cannot be read.
-RepositoryInfo parse_info(const std::string &json);
+// Both return the last system of that (or this host's) major version, or else the last of all. They throw Failure if
+// the repository cannot be read.
+RepositoryInfo parse_info(const std::string &json, int postgres_major = 0);
 RepositoryInfo read_info(const Repository &repository);
 
 // Also throws Failure if the stanza is missing, as on storage that is not mounted.

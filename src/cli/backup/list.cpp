@@ -43,7 +43,7 @@ void print_backups_as_json(const Repository &repository, const RepositoryInfo &i
 }
 
 int list_backups(const std::string &directory, bool json) {
-    const Repository repository = host_repository(find_local_server(directory));
+    const Repository repository = restore_source(find_local_server(directory));
     const RepositoryInfo info = read_stanza(repository);
     if (json)
         print_backups_as_json(repository, info);

@@ -7,11 +7,13 @@
 #include "backup_json.hpp"
 #include "cli/command/command_line.hpp"
 #include "cli/output/table.hpp"
+#include "expiry.hpp"
+#include "label_zone.hpp"
 #include "pgbackrest.hpp"
 #include "primary_host.hpp"
 #include "record.hpp"
-#include "span.hpp"
 
+#include <algorithm>
 #include <iostream>
 
 namespace pg_ha::cli {
@@ -63,10 +65,10 @@ public:
 
     Backup take() {
         try {
+            host_.claim();
             copy();
             confirm();
-            host_.archive_missing_history();
-            expire();
+            host_.archive_history();
             return finish();
         } catch (const Failure &failure) {
             if (!host_.is_still_primary())
@@ -79,12 +81,49 @@ public:
     }
 
 private:
+    // pgBackRest would base a backup on an earlier one that has lost files.
+    [[nodiscard]] std::string type_for(const RepositoryInfo &info) const {
+        const auto base = std::find_if(info.backups.rbegin(), info.backups.rend(), [this](const Backup &backup) {
+            return backup.type == "full" || options_.type == "incr";
+        });
+        if (options_.type == "full" || base == info.backups.rend() ||
+            read_catalog(repository_, info).defect_of(base->label).empty())
+            return options_.type;
+        std::cerr << "taking a full backup, because backup " << base->label << " is incomplete\n";
+        return "full";
+    }
+
     void copy() {
-        std::vector<std::string> arguments = server_arguments(repository_, host_.local());
-        arguments.push_back("--type=" + options_.type);
+        Session &session = host_.local().session;
+        const RepositoryInfo info = read_stanza(repository_);
+        const std::vector<std::string> earlier = list_names(repository_, "backup/" + repository_.stanza());
+        PgBackRestCall call{"backup", server_arguments(repository_, host_.local()),
+                            options_.scheduled ? "" : "backing up"};
+        call.arguments.push_back("--type=" + type_for(info));
+        // In Debian's layout, a backup has no configuration file.
+        call.arguments.push_back(std::string("--annotation=") + libraries_annotation + "=" +
+                                 session.value("SHOW shared_preload_libraries"));
+        call.time_zone = label_zone(earlier, current_instant() / one_second);
         lift_session_timeouts();
-        start_lsn_ = lsn_value(host_.local().session.value("SELECT pg_catalog.pg_current_wal_lsn()"));
-        run_pgbackrest(repository_, {"backup", arguments, options_.scheduled ? "" : "backing up"});
+        start_lsn_ = lsn_value(session.value("SELECT pg_catalog.pg_current_wal_lsn()"));
+        try {
+            run_pgbackrest(repository_, call);
+        } catch (const PgBackRestError &error) {
+            remove_own_files(earlier);
+            throw Failure(error.what(), "If the repository is full, \"pg_hactl backup expire\" frees space.");
+        }
+    }
+
+    // They may fill the disk, which stops WAL archiving. After a failover, new files may be those of the next primary.
+    void remove_own_files(const std::vector<std::string> &earlier) {
+        try {
+            std::vector<std::string> labels = unfinished_backups(repository_, read_stanza(repository_));
+            std::erase_if(labels, [&](const std::string &label) { return std::ranges::count(earlier, label) > 0; });
+            if (host_.is_still_primary())
+                delete_unfinished_backups(repository_, labels);
+        } catch (const std::runtime_error &error) {
+            std::cerr << "WARNING:  could not remove the files of the failed backup: " << error.what() << "\n";
+        }
     }
 
     // This session is older than the backup, and its commit follows the backup's WAL.
@@ -94,31 +133,42 @@ private:
         session.ask("SELECT pg_catalog.pg_logical_emit_message(true, 'pg_ha', 'backup'::pg_catalog.text)");
     }
 
-    // The new backup is good even if the expiry fails.
-    void expire() {
-        PgBackRestCall call{"expire"};
-        const std::uint64_t wanted = number(repository_.option("repo1-retention-full"));
-        if (wanted > 0 && repository_.option("repo1-retention-full-type") != "time")
-            call.arguments = {"--repo1-retention-full=" +
-                              std::to_string(full_backups_to_keep(read_info(repository_), host_.lineage(), wanted))};
+    // The new backup is good even if the expiry fails. Returns true if a backup may have been deleted.
+    bool expire(const ArchiveView &view) {
         try {
-            run_pgbackrest(repository_, call);
+            const Retention retention = host_.retention();
+            const Expiry expiry = choose_expiry(view.catalog, view.lineage, retention);
+            if (const std::string warning = retention_warning(expiry, retention); !warning.empty())
+                warn(warning);
+            print_deletions(std::cerr, "deleting the expired", expiry.expired);
+            delete_backups(repository_, expiry.expired);
+            return !expiry.expired.empty();
         } catch (const PgBackRestError &error) {
             warn(error.what());
+            return true;
         }
     }
 
+    [[nodiscard]] RestorableSpan span_with_new_backup(const ArchiveView &view) const {
+        RestorableSpan span = view.span();
+        if (span.backups.empty() || lsn_value(span.backups.back().stop_lsn) <= start_lsn_)
+            throw Failure("the new backup or WAL after it is missing from the repository" +
+                          (span.problem.empty() ? "" : ": " + span.problem));
+        return span;
+    }
+
     Backup finish() {
-        const std::vector<Backup> backups = host_.restorable_backups();
-        if (backups.empty() || lsn_value(backups.back().stop_lsn) <= start_lsn_)
-            throw Failure("the new backup or WAL after it is missing from the repository");
-        const Backup &backup = backups.back();
+        const ArchiveView view = host_.read_archive_view();
+        RestorableSpan span = span_with_new_backup(view);
+        if (expire(view))
+            span = span_with_new_backup(host_.read_archive_view());
+        const Backup &backup = span.backups.back();
         if (backup.has_page_errors)
             warn("the database on " + host_.member() + " has pages with wrong checksums");
         run_.kind = backup.type;
         run_.outcome = "ok";
         run_.label = backup.label;
-        run_.restorable_from = backups.front().stop + 1;
+        run_.restorable_from = span.since;
         record();
         return backup;
     }

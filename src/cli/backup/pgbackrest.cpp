@@ -2,8 +2,10 @@
 #include "pgbackrest.hpp"
 
 #include "cli/host/programs.hpp"
+#include "cli/output/json.hpp"
 #include "cli/output/progress_line.hpp"
 #include "driver/repository_file.hpp"
+#include "os/files.hpp"
 #include "os/process.hpp"
 #include "os/user_text.hpp"
 
@@ -21,6 +23,8 @@ namespace pg_ha::cli {
 namespace {
 
 constexpr std::chrono::seconds ssh_test_timeout{60};
+constexpr int file_missing_error = 55;
+constexpr int crypto_error = 95;
 constexpr std::string_view redacted = "<redacted>";
 constexpr const char *host_options_variable = "PG_HA_PGBACKREST_OPTIONS";
 
@@ -80,6 +84,15 @@ std::vector<std::string> on_repository_host(const Repository &repository, const 
     return {"/bin/sh", "-c", std::string("printenv ") + host_options_variable + " | " + shell_words(ssh)};
 }
 
+std::string run_on_repository_host(const Repository &repository, const std::vector<std::string> &words,
+                                   std::chrono::seconds timeout) {
+    const os::Ran ran = os::run(on_repository_host(repository, words), os::Echo::off, {}, os::Family::group, timeout);
+    ::unsetenv(host_options_variable);
+    if (ran.status != 0)
+        throw Failure(pgbackrest_message(ran.output));
+    return ran.output;
+}
+
 // Reads pgBackRest's log at the level "detail", in which the line of each file has "(SIZE, 12.34%)".
 class CopyProgress {
 public:
@@ -122,6 +135,7 @@ std::vector<std::string> command_for(const Repository &repository, const PgBackR
                                    call.returns_warnings ? "--log-level-stderr=warn" : "--log-level-stderr=error"});
     words.insert(words.end(), {"--no-log-timestamp", call.command});
     words.insert(words.end(), call.arguments.begin(), call.arguments.end());
+    words.insert(words.begin(), {"/usr/bin/env", "TZ=" + call.time_zone});
     return is_remote ? on_repository_host(repository, words) : words;
 }
 
@@ -165,6 +179,42 @@ std::string run_pgbackrest(const Repository &repository, const PgBackRestCall &c
     return ran.output;
 }
 
+std::vector<std::string> list_names(const Repository &repository, const std::string &directory) {
+    std::istringstream lines(run_pgbackrest(repository, {"repo-ls", {directory}}));
+    std::vector<std::string> names;
+    for (std::string line; std::getline(lines, line);)
+        names.push_back(line);
+    return names;
+}
+
+FileSizes list_files(const Repository &repository, const std::string &directory) {
+    const std::string listing = run_pgbackrest(repository, {"repo-ls", {"--recurse", "--output=json", directory}});
+    const nlohmann::json entries = nlohmann::json::parse(listing); // Json would insert each key in linear time
+    FileSizes files;
+    for (const auto &[path, entry] : entries.items())
+        if (entry.contains("size"))
+            files.emplace(path, entry.at("size"));
+    return files;
+}
+
+std::optional<std::string> read_repository_file(const Repository &repository, const std::string &path) {
+    try {
+        return run_pgbackrest(repository, {"repo-get", {path}});
+    } catch (const PgBackRestError &error) {
+        if (error.code() != file_missing_error && error.code() != crypto_error)
+            throw;
+        return std::nullopt;
+    }
+}
+
+void remove_repository_directory(const Repository &repository, const std::string &directory) {
+    const std::string path = repository.option("repo1-path") + "/" + directory;
+    if (!repository.option("repo1-host").empty())
+        run_on_repository_host(repository, {"rm", "-rf", "--", path}, std::chrono::hours(1));
+    else if (repository.option("repo1-type").empty())
+        os::remove_tree(path);
+}
+
 bool pgbackrest_has_option(const std::string &command, const std::string &option) {
     return os::run({find_program("pgbackrest"), "--no-config", "help", command, option}, os::Echo::off).status == 0;
 }
@@ -181,12 +231,7 @@ std::string version_from_repository_host(const Repository &repository, const std
     std::vector<std::string> words = ssh_command(repository, repository.option("pg1-host-port"),
                                                  (user.empty() ? system_user_name() : user) + "@" + host);
     words.emplace_back("pgbackrest version");
-    const os::Ran ran =
-        os::run(on_repository_host(repository, words), os::Echo::off, {}, os::Family::group, ssh_test_timeout);
-    ::unsetenv(host_options_variable);
-    if (ran.status != 0)
-        throw Failure(pgbackrest_message(ran.output));
-    return ran.output;
+    return run_on_repository_host(repository, words, ssh_test_timeout);
 }
 
 std::string version_problem(const std::string &version_output, int postgres_major) {

@@ -34,10 +34,24 @@ struct PgBackRestCall {
     std::chrono::seconds timeout = std::chrono::hours(24 * 365);
     bool returns_warnings = false; // as part of the output
     std::string stanza{};          // in place of the repository's
+    std::string time_zone = "UTC"; // as the variable TZ; the label of a backup is its local time
 };
 
 // Returns its output. Throws PgBackRestError with pgBackRest's message, or Failure if it is not installed.
 std::string run_pgbackrest(const Repository &repository, const PgBackRestCall &call);
+
+// The paths below are relative to the repository. A missing directory is empty.
+std::vector<std::string> list_names(const Repository &repository, const std::string &directory);
+
+// The size of each file below the directory. File times are left out, because a copy changes them.
+using FileSizes = std::map<std::string, std::uint64_t>;
+FileSizes list_files(const Repository &repository, const std::string &directory);
+
+// The decrypted file, or nothing if it is missing or too damaged to decrypt.
+std::optional<std::string> read_repository_file(const Repository &repository, const std::string &path);
+
+// Needs no free disk space, unlike "pgbackrest expire". It does nothing in an object store.
+void remove_repository_directory(const Repository &repository, const std::string &directory);
 
 // pgBackRest's error output without its margins, and shortened.
 std::string pgbackrest_message(const std::string &output);

@@ -2,12 +2,12 @@
 #include "primary_host.hpp"
 
 #include "driver/repository_file.hpp"
+#include "expiry.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "pgbackrest.hpp"
 #include "member/wal_files.hpp"
 #include "restore_point.hpp"
-#include "span.hpp"
 
 #include <fcntl.h>
 #include <iostream>
@@ -67,21 +67,21 @@ bool PrimaryHost::lock(bool is_scheduled) {
     return true;
 }
 
-std::string PrimaryHost::history_file(std::uint32_t timeline) const {
-    return server_.directory + "/pg_wal/" + history_file_name(timeline);
+void PrimaryHost::claim() {
+    if (!require_writer(repository_, cluster_id_of(server_)))
+        claim_stanza(repository_, cluster_id_of(server_));
 }
 
-// Recovery refuses a target timeline that has no history file.
-void PrimaryHost::archive_missing_history() {
-    const std::uint32_t timeline = insertion_timeline(local_.session);
-    if (os::exists(history_file(timeline)) && !has_history_file(repository_, read_stanza(repository_), timeline))
-        run_pgbackrest(repository_, {"archive-push", {"--pg1-path=" + server_.directory, history_file(timeline)}});
+Retention PrimaryHost::retention() {
+    const std::optional<StanzaWriter> writer = require_writer(repository_, cluster_id_of(server_));
+    return read_retention(repository_, local_, writer ? writer->released_timeline : 0);
 }
 
-// The archive may not have the history of a new timeline yet.
-Lineage PrimaryHost::lineage() {
-    const std::uint32_t timeline = insertion_timeline(local_.session);
-    return {timeline, parse_history(os::read_for_edit(history_file(timeline)))};
+// This also replaces a damaged file.
+void PrimaryHost::archive_history() {
+    const std::string file = server_.directory + "/pg_wal/" + history_file_name(insertion_timeline(local_.session));
+    if (os::exists(file))
+        run_pgbackrest(repository_, {"archive-push", {"--pg1-path=" + server_.directory, file}});
 }
 
 // Until a new primary has marked the WAL that its predecessor has not archived, the slot pg_ha_archive holds that WAL.
@@ -105,14 +105,18 @@ std::uint64_t PrimaryHost::first_unarchived_segment(const Lineage &history) {
 }
 
 // The server's position is read before the repository, which grows meanwhile.
-std::vector<Backup> PrimaryHost::restorable_backups() {
-    const Lineage history = lineage();
-    const std::uint64_t end = first_unarchived_segment(history);
-    RepositoryInfo info = read_stanza(repository_);
-    erase_deleted_backups(repository_, info);
-    if (info.backups.empty())
-        return {};
-    return cli::restorable_backups(info, read_archive(repository_, info), history, end);
+ArchiveView PrimaryHost::read_archive_view() {
+    const Lineage lineage = local_lineage(server_.directory, insertion_timeline(local_.session));
+    const bool awaits_archiver =
+        os::exists(server_.directory + "/pg_wal/archive_status/" + history_file_name(lineage.timeline) + ".ready");
+    ArchiveView view = {lineage, first_unarchived_segment(lineage),
+                        read_catalog(repository_, read_stanza(repository_))};
+    view.catalog.archive.timelines.try_emplace(lineage.timeline);
+    if (awaits_archiver)
+        view.catalog.lineage_of = [lineage, archived = view.catalog.lineage_of](std::uint32_t timeline) {
+            return timeline == lineage.timeline ? lineage : archived(timeline);
+        };
+    return view;
 }
 
 bool PrimaryHost::is_still_primary() {

@@ -1,14 +1,25 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// What pg_hactl backup now and check need on the primary's host: the session, the repository, the lock that lets one
-// of them run at a time, and the cluster's history.
+// What pg_hactl backup now, check and expire need on the primary's host: the session, the repository, the lock that
+// lets one of them run at a time, and the cluster's history.
 #pragma once
 
 #include "cli/cluster/cluster.hpp"
 #include "os/descriptor.hpp"
-#include "wal_archive.hpp"
+#include "retention.hpp"
+#include "span.hpp"
+#include "writer.hpp"
 
 namespace pg_ha::cli {
+
+// The repository, and what the primary had written before it was read.
+struct ArchiveView {
+    Lineage lineage;
+    std::uint64_t first_unarchived = 0;
+    Catalog catalog;
+
+    [[nodiscard]] RestorableSpan span() const { return restorable_span(catalog, lineage.timeline, first_unarchived); }
+};
 
 // All methods throw Failure.
 class PrimaryHost {
@@ -19,13 +30,16 @@ public:
     // Waits for the lock. A scheduled run returns false instead.
     bool lock(bool is_scheduled);
 
-    Lineage lineage();
+    // Refuses if another cluster writes to the stanza. A stanza of release 1.2 gets its record here.
+    void claim();
+
+    // Also refuses then, but writes nothing.
+    Retention retention();
 
     // PostgreSQL archives a history file only once, so a stanza that is younger than the timeline lacks it.
-    void archive_missing_history();
+    void archive_history();
 
-    // The backups that can be restored up to the last WAL file that the server regards as archived, oldest first.
-    std::vector<Backup> restorable_backups();
+    ArchiveView read_archive_view();
 
     bool is_still_primary();
 
@@ -35,7 +49,6 @@ public:
     [[nodiscard]] const std::string &member() const { return member_; }
 
 private:
-    [[nodiscard]] std::string history_file(std::uint32_t timeline) const;
     std::uint64_t first_unarchived_segment(const Lineage &history);
 
     LocalServer server_;

@@ -157,6 +157,7 @@ void PrivateServer::configure(const ServerSettings &settings) {
     all.merge(isolating_settings());
     all.insert(limits_.begin(), limits_.end());
     all.insert({{"unix_socket_directories", socket_directory()},
+                {"shared_preload_libraries", libraries_},
                 {"hba_file", directory_ + "/pg_hba.conf"},
                 {"ident_file", directory_ + "/pg_ident.conf"}});
     std::string text;

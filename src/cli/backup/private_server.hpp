@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// A PostgreSQL server on restored data that reads none of the restored configuration. It must never archive, load a
-// library, run a background worker, or listen anywhere but on a Unix socket in a directory of mode 0700.
+// A PostgreSQL server on restored data that reads none of the restored configuration. It must never archive, run a
+// background worker, or listen anywhere but on a Unix socket in a directory of mode 0700.
 #pragma once
 
 #include "client/conninfo.hpp"
@@ -34,6 +34,9 @@ public:
 
     // Adopts the limits that the WAL replayed so far requires. Returns true if one has risen.
     bool raise_limits();
+
+    // The server loads no other library. It takes effect with the next configure().
+    void preload(const std::string &libraries) { libraries_ = libraries; }
 
     // Writes the configuration, and sets the restored postgresql.auto.conf aside.
     void configure(const ServerSettings &settings);
@@ -70,6 +73,7 @@ private:
     std::string directory_;
     std::string data_directory_;
     ServerSettings limits_;
+    std::string libraries_;
     pid_t child_ = 0;
 };
 

@@ -9,6 +9,8 @@
 #include "pgbackrest.hpp"
 #include "member/clone_places.hpp"
 #include "member/wal_files.hpp"
+#include "resource_managers.hpp"
+#include "stored_segment.hpp"
 #include "wal_segment.hpp"
 
 #include <array>
@@ -33,6 +35,15 @@ constexpr int pgbackrest_not_found = 1;
 constexpr const char *restore_command = R"(echo %f %p >"$PG_HA_PIPES/request" && read s <"$PG_HA_PIPES/reply")"
                                         R"( || exit 126; exit $s)";
 
+// Another backup may not have this failure.
+class BackupFailure : public Failure {
+public:
+    using Failure::Failure;
+};
+
+constexpr const char *lost_wal_hint = "Choose an earlier time, or a time after a later backup. A restore with "
+                                      "--accept-data-loss stops before that file.";
+
 int open_new_pipe(const std::string &path) {
     os::remove_tree(path);
     const int pipe = ::mkfifo(path.c_str(), 0600) == 0 ? ::open(path.c_str(), O_RDWR | O_CLOEXEC) : -1;
@@ -41,16 +52,13 @@ int open_new_pipe(const std::string &path) {
     return pipe;
 }
 
-void prepare_segment(const std::string &path, bool is_copy, TargetSearch &search) {
+void with_mapped_file(const std::string &path, const std::function<void(std::span<unsigned char>)> &use) {
     const std::size_t size = os::size_of(path);
     const Fd file(::open(path.c_str(), O_RDWR | O_CLOEXEC));
     void *bytes = ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_SHARED, file.get(), 0);
     if (bytes == MAP_FAILED)
         fail("read", path);
-    const std::span segment(static_cast<unsigned char *>(bytes), size);
-    if (is_copy)
-        disable_tablespace_records(segment);
-    search.read(segment);
+    use({static_cast<unsigned char *>(bytes), size});
     ::munmap(bytes, size);
 }
 
@@ -69,20 +77,19 @@ public:
             return false;
         }
         const ServerSettings time = {{"recovery_target_time", format_instant(*plan_.time)}};
-        if (reach(time) || (lacks_later_commit() && extend() && reach(time)))
+        if (reach(time) || (lacks_later_commit() && !problem_ && plan_.gap.empty() && extend() && reach(time)))
             return false;
         // PostgreSQL stops only at a commit after the time. Without one, all of the archive is before the time.
         if (!lacks_later_commit())
-            throw failure();
+            throw_failure();
+        progress_.end();
+        if (problem_)
+            std::cerr << "WARNING:  " << problem_->what() << "; no commit in it or after it is restored\n";
         reach_or_fail({{"recovery_target_lsn", to_string(static_cast<Lsn>(search_.last_record()))}});
         return true;
     }
 
-    // Where the recovery has to stop instead, if run() has replayed a DROP DATABASE that commits after the target.
-    [[nodiscard]] std::optional<std::uint64_t> earlier_stop() const {
-        const std::optional<std::uint64_t> end = plan_.time ? search_.end_before_dropped_database() : std::nullopt;
-        return end ? std::optional(std::max(*end + 1, lsn_value(plan_.backup.stop_lsn))) : std::nullopt;
-    }
+    [[nodiscard]] const TargetSearch &search() const { return search_; }
 
     // On data that has been restored again.
     void run_until(std::uint64_t lsn) {
@@ -96,14 +103,20 @@ public:
 private:
     // Recovery can also fail for another reason, and must not go past the time then.
     [[nodiscard]] bool lacks_later_commit() const {
-        return newest_ >= plan_.last_segment && !problem_ && !search_.is_found();
+        return !search_.is_found() && (problem_ ? plan_.overrides.accepts_data_loss : newest_ >= plan_.last_segment);
     }
 
-    [[nodiscard]] Failure failure() const {
+    [[noreturn]] void throw_failure() const {
+        // Without the backup's own WAL, an older backup still leads up to the loss.
+        if (problem_ && plan_.overrides.accepts_data_loss)
+            throw BackupFailure(problem_->what());
         if (problem_)
-            return *problem_;
-        return Failure("recovery has stopped in WAL file " + name_of(newest_) + ":\n" + server_.end_of_log(),
-                       "That file or the backup may be damaged.");
+            throw Failure(problem_->what(), lost_wal_hint);
+        const std::string text = "recovery has stopped in WAL file " + name_of(newest_) + ":\n" + server_.end_of_log();
+        if (search_.needs_library())
+            throw Failure(text, "The WAL has records of an extension. Install its library on this host. If it is "
+                                "installed, name it with the option --preload of the restore.");
+        throw BackupFailure(text, "That file or the backup may be damaged.");
     }
 
     [[nodiscard]] std::string name_of(std::uint64_t segment) const {
@@ -118,12 +131,14 @@ private:
             return false;
         plan_.lineage = longer->lineage;
         plan_.last_segment = longer->last_segment;
+        plan_.files = longer->files;
+        plan_.gap = longer->gap;
         return true;
     }
 
     void reach_or_fail(const ServerSettings &target) {
         if (!reach(target))
-            throw failure();
+            throw_failure();
     }
 
     // Each start continues from the last restartpoint.
@@ -175,13 +190,33 @@ private:
         }
     }
 
-    // PostgreSQL promotes to the first timeline that has no history file.
+    // PostgreSQL promotes to the first timeline that has no history file. It also demands that of the target
+    // timeline, which a backup on that timeline does not need.
     [[nodiscard]] bool reserve_timeline(const std::string &name, const std::string &path) const {
         const std::uint64_t timeline = std::strtoul(name.c_str(), nullptr, 16);
-        if (timeline <= plan_.lineage.timeline || timeline > options_.timeline_floor)
+        if (timeline < plan_.lineage.timeline || timeline > std::max(plan_.lineage.timeline, options_.timeline_floor))
             return false;
         os::write_file(path, "");
         return true;
+    }
+
+    // Recovery would take damage for the end of the WAL. It gets a damaged file only if its target may precede the
+    // damage.
+    bool prepare_segment(std::uint64_t number, const std::string &path) {
+        const auto file = plan_.files.find(number);
+        bool is_served = os::size_of(path) == plan_.segment_bytes, is_intact = false;
+        if (is_served)
+            with_mapped_file(path, [&](std::span<unsigned char> bytes) {
+                is_intact = file == plan_.files.end() || has_checksum_of(file->second, bytes);
+                is_served = is_intact || !plan_.overrides.accepts_data_loss;
+                if (options_.is_copy)
+                    disable_tablespace_records(bytes);
+                if (is_served)
+                    search_.read(bytes);
+            });
+        if (!is_intact)
+            problem_ = Failure("WAL file " + name_of(number) + " in the archive is damaged");
+        return is_served;
     }
 
     bool serve(const std::string &name, const std::string &path) {
@@ -192,7 +227,7 @@ private:
         if (name != name_of(segment->number))
             return false;
         // A busy cluster may archive faster than this server replays.
-        if (plan_.time == end_of_time && segment->number > plan_.last_segment)
+        if ((plan_.time == end_of_time || !plan_.gap.empty()) && segment->number > plan_.last_segment)
             return false;
         if (os::free_bytes(server_.data_directory()) < reserved_bytes(plan_))
             throw NoDiskSpace("the disk of \"" + server_.data_directory() + "\" has become too full during the replay");
@@ -200,15 +235,15 @@ private:
         try {
             if (!fetch(name, path)) {
                 if (segment->number <= plan_.last_segment)
-                    problem_ = Failure("WAL file " + name + " is missing from the archive",
-                                       "Only an earlier time, or a time after a later backup, can be restored.");
+                    problem_ = Failure("WAL file " + name + " is missing from the archive");
                 return false;
             }
         } catch (const PgBackRestError &error) {
             problem_ = Failure("could not read WAL file " + name + " from the archive: " + error.what());
             return false;
         }
-        prepare_segment(path, options_.is_copy, search_);
+        if (!prepare_segment(segment->number, path))
+            return false;
         newest_ = std::max(newest_, segment->number);
         const std::uint64_t count = std::max(newest_, plan_.target_segment) - plan_.first_segment + 1;
         progress_.show((newest_ - plan_.first_segment + 1) * 100 / count);
@@ -256,7 +291,7 @@ void restore_files(const Repository &repository, const RestorePlan &plan, const 
     try {
         run_pgbackrest(repository, call);
     } catch (const PgBackRestError &error) {
-        throw Failure("could not restore backup " + plan.backup.label + ": " + error.what(), error.hint());
+        throw BackupFailure("could not restore backup " + plan.backup.label + ": " + error.what(), error.hint());
     }
     os::remove_tree(server.data_directory() + "/standby.signal");
     remove_target_timeline(server.data_directory() + "/postgresql.auto.conf");
@@ -279,30 +314,85 @@ void mark_new_timeline(const std::string &data_directory) {
     os::write_file(file, os::read_whole_file(file) + restore_mark + "\n");
 }
 
+// The server must be stopped.
+std::vector<std::string> invalid_databases(PrivateServer &server, const RecoveryOptions &options) {
+    server.configure(options.settings);
+    return server.query_names("SELECT datname AS name FROM pg_database WHERE datconnlimit = -2");
+}
+
+// PostgreSQL stops at the first commit after the time, and some statements take effect before their commit.
+void undo_uncommitted_drops(const Repository &repository, const RestorePlan &plan, PrivateServer &server,
+                            const RecoveryOptions &options, Replay &replay) {
+    const TargetSearch &search = replay.search();
+    if (search.has_late_removal() || (search.has_late_mark() && !invalid_databases(server, options).empty())) {
+        std::cerr << "restoring again, to stop before a DROP DATABASE or TABLESPACE that follows the target time\n";
+        if (!options.is_copy)
+            empty_tablespaces(server.data_directory());
+        restore_files(repository, plan, server, options);
+        replay.run_until(std::max(search.last_transaction_end() + 1, lsn_value(plan.backup.stop_lsn)));
+        server.stop();
+    }
+    const std::optional<WallTime> before = search.time_before_open_drop();
+    if (!before)
+        return;
+    const std::string earlier = format_instant(*before != 0 ? *before : plan.backup.start * one_second);
+    for (const std::string &name : invalid_databases(server, options)) {
+        const std::string text = "database \"" + name + "\" is invalid, because DROP DATABASE was running at that time";
+        const std::string hint = "To get it back, restore with --to '" + earlier + "'.";
+        if (plan.time != end_of_time && !plan.overrides.accepts_data_loss)
+            throw Failure(text, hint + " To restore without it, add --accept-data-loss.");
+        std::cerr << "WARNING:  " << text << "\nHINT:  " << hint << "\n";
+    }
+}
+
+// Leaves the server stopped.
+Recovered recover_backup(const Repository &repository, const RestorePlan &plan, PrivateServer &server,
+                         const RecoveryOptions &options, WallTime start) {
+    Recovered recovered;
+    recovered.backup = plan.backup;
+    os::make_directory(server.data_directory(), 0700);
+    restore_files(repository, plan, server, options);
+    recovered.restore_seconds = seconds_since(start);
+    server.preload(plan.overrides.libraries
+                       ? *plan.overrides.libraries
+                       : resource_manager_libraries(plan.backup, server.data_directory(), options.host));
+    Replay replay(repository, plan, server, options);
+    recovered.reached_end_of_archive = replay.run();
+    server.stop();
+    if (plan.time)
+        undo_uncommitted_drops(repository, plan, server, options, replay);
+    recovered.replay_seconds = seconds_since(start) - recovered.restore_seconds;
+    recovered.wal_bytes = replay.wal_bytes();
+    recovered.last_commit = replay.search().times().last_commit;
+    return recovered;
+}
+
+Recovered recover_with_fallbacks(const Repository &repository, RestorePlan plan, PrivateServer &server,
+                                 const RecoveryOptions &options) {
+    const WallTime start = current_instant();
+    for (auto next = plan.fallbacks.begin();; ++next) {
+        try {
+            return recover_backup(repository, plan, server, options, start);
+        } catch (const BackupFailure &failure) {
+            if (next == plan.fallbacks.end() || os::free_bytes(server.data_directory()) < reserved_bytes(plan))
+                throw;
+            std::cerr << "WARNING:  " << failure.what() << "\ntrying backup " << next->label << " instead\n";
+        }
+        if (!options.is_copy && os::exists(server.data_directory() + "/pg_tblspc"))
+            empty_tablespaces(server.data_directory());
+        os::remove_tree(server.data_directory());
+        os::remove_tree(server.directory() + "/tablespaces");
+        plan.backup = *next;
+        plan.first_segment = lsn_value(next->start_lsn) / plan.segment_bytes;
+    }
+}
+
 } // namespace
 
 Recovered recover(const Repository &repository, const RestorePlan &plan, PrivateServer &server,
                   const RecoveryOptions &options) {
-    Recovered recovered;
     os::make_directory(server.directory(), 0700);
-    os::make_directory(server.data_directory(), 0700);
-    const WallTime start = current_instant();
-    restore_files(repository, plan, server, options);
-    recovered.restore_seconds = seconds_since(start);
-
-    Replay replay(repository, plan, server, options);
-    recovered.reached_end_of_archive = replay.run();
-    if (const std::optional<std::uint64_t> stop = replay.earlier_stop()) {
-        std::cerr << "restoring again, to stop before a DROP DATABASE that follows the target time\n";
-        server.stop();
-        if (!options.is_copy)
-            empty_tablespaces(server.data_directory());
-        restore_files(repository, plan, server, options);
-        replay.run_until(*stop);
-    }
-    recovered.replay_seconds = seconds_since(start) - recovered.restore_seconds;
-    recovered.wal_bytes = replay.wal_bytes();
-    server.stop();
+    Recovered recovered = recover_with_fallbacks(repository, plan, server, options);
     mark_new_timeline(server.data_directory());
     server.configure(options.settings);
     return recovered;

@@ -25,13 +25,19 @@ struct RecoveryOptions {
 
     // Called once if the archive has no commit after the target time. It may archive more WAL and return a new plan.
     std::function<std::optional<RestorePlan>()> extend{};
+
+    const LocalServer *host = nullptr; // its preloaded libraries may be newer than the backup
 };
 
 struct Recovered {
+    Backup backup; // the plan's, or one of its fallbacks
+    std::optional<WallTime> last_commit;
     double restore_seconds = 0;
     double replay_seconds = 0;
     std::uint64_t wal_bytes = 0;
     bool reached_end_of_archive = false; // it has no commit after the target time
+
+    [[nodiscard]] double seconds() const { return restore_seconds + replay_seconds; }
 };
 
 // The server's data directory must be empty or missing. On return, the server has been promoted to a timeline that the

@@ -8,6 +8,7 @@
 #include "net/repository_transfer.hpp"
 #include "os/files.hpp"
 
+#include <iostream>
 #include <sstream>
 
 namespace pg_ha::cli {
@@ -18,6 +19,9 @@ constexpr std::string_view repository_extension = ".conf";
 
 // TIME-RANDOM, by which IDs are ordered.
 std::string age_of(const std::string &id) { return id.substr(stanza_in(id).size()); }
+
+// It holds the ID of the attached repository. Its name has that of the cluster's repository.
+std::string attachment_file(const Repository &own) { return own.config_file() + ".attached"; }
 
 } // namespace
 
@@ -41,6 +45,11 @@ std::string Repository::location() const {
     if (host.empty())
         return path;
     return "ssh://" + option("repo1-host-user") + "@" + host_and_port(host, port) + path;
+}
+
+bool Repository::has_stanza_of(const Repository &other) const {
+    return location() == other.location() && stanza() == other.stanza() &&
+           option("repo1-s3-endpoint") == other.option("repo1-s3-endpoint");
 }
 
 // PostgreSQL runs both commands in the data directory.
@@ -129,6 +138,23 @@ Repository host_repository(const LocalServer &server) {
     throw Failure("this host knows no backup repository",
                   "Run \"pg_hactl backup setup\". To use an existing repository on a host that is not a member, add "
                   "--attach.");
+}
+
+void attach_for_restores(const LocalServer &server, const Repository &repository) {
+    os::write_file(attachment_file(host_repository(server)), repository.id);
+}
+
+void detach_for_restores(const LocalServer &server) { os::remove_tree(attachment_file(host_repository(server))); }
+
+Repository restore_source(const LocalServer &server) {
+    Repository own = host_repository(server);
+    const std::optional<Repository> attached =
+        read_repository(own.state_directory, os::read_for_edit(attachment_file(own)));
+    if (!attached)
+        return own;
+    std::cerr << "WARNING:  reading the attached stanza " << attached->stanza() << " in " << attached->location()
+              << ", not the cluster's\nHINT:  \"pg_hactl backup setup --detach\" ends that.\n";
+    return *attached;
 }
 
 std::string repository_id_of(Session &member) {

@@ -32,6 +32,7 @@ struct Repository {
     [[nodiscard]] std::string config_file() const;
     [[nodiscard]] std::string option(const std::string &name) const; // empty if it is not set
     [[nodiscard]] std::string location() const;                      // as "backup setup" takes it
+    [[nodiscard]] bool has_stanza_of(const Repository &other) const; // whatever the other options are
 
     // The cluster-wide settings that make the members archive to it and take backups.
     [[nodiscard]] std::map<std::string, std::string> settings() const;
@@ -58,6 +59,13 @@ Repository fetch_repository(const std::string &state_directory, const std::strin
 // The repository that the server's settings name, or else the newest one. The server may be stopped, and its data
 // directory may be empty. Throws Failure if this host knows none.
 Repository host_repository(const LocalServer &server);
+
+// Makes restores on this member read another repository than the cluster's, until the cluster's setup changes.
+void attach_for_restores(const LocalServer &server, const Repository &repository);
+void detach_for_restores(const LocalServer &server);
+
+// That repository, with a notice on standard error, or else host_repository().
+Repository restore_source(const LocalServer &server);
 
 // pg_ha.backup_repository on a running member; empty if backups are not set up. It needs pg_monitor.
 std::string repository_id_of(Session &member);

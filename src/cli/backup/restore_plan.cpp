@@ -3,10 +3,10 @@
 
 #include "cli/output/table.hpp"
 #include "os/files.hpp"
+#include "timeline_choice.hpp"
 
 #include <algorithm>
 #include <iostream>
-#include <limits>
 
 namespace pg_ha::cli {
 
@@ -16,169 +16,234 @@ constexpr std::uint64_t reserved_segments = 8;
 constexpr std::uint64_t pg_wal_bytes_max = 3ULL << 30; // restartpoints recycle the rest
 constexpr std::uint64_t growth_percent = 10;
 
-// The first time that a backup can restore.
-WallTime first_time(const Backup &backup) { return (backup.stop + 1) * one_second; }
+class Planning {
+public:
+    Planning(const RestoreGoal &goal, const Catalog &catalog)
+        : goal_(goal), catalog_(catalog), is_timed_(goal.time && !goal.time->is_latest),
+          time_(goal.time && is_timed_ ? goal.time->instant : end_of_time) {}
 
-// Of the timelines below `limit`, the one whose WAL has arrived last. 0 if there is none.
-std::uint32_t last_active_timeline(const WalArchive &archive, std::uint32_t limit) {
-    std::pair<std::int64_t, std::uint32_t> last{0, 0};
-    for (const auto &[timeline, files] : archive.timelines)
-        if (timeline < limit && !files.segments.empty())
-            last = std::max(last, {files.segments.rbegin()->second, timeline});
-    return last.second;
-}
-
-// Of the forks that have happened after `time`, the first one that `is_wanted`. Returns its child timeline, or 0.
-template <class Predicate> std::uint32_t forked_after(const Lineage &lineage, const RepositoryInfo &info,
-                                                      const WalArchive &archive, WallTime time,
-                                                      const Predicate &is_wanted) {
-    for (std::size_t i = 0; i < lineage.forks.size(); i++) {
-        const std::uint32_t child = i + 1 < lineage.forks.size() ? lineage.forks[i + 1].parent : lineage.timeline;
-        const auto files = archive.timelines.find(child);
-        // In a repository that was copied, the files have the time of the copy. The backups keep their times.
-        const auto proves_earlier = [&](const Backup &backup) {
-            return backup.timeline >= child && first_time(backup) <= time && lineage.contains(backup);
-        };
-        if (is_wanted(lineage.forks[i]) && files != archive.timelines.end() &&
-            files->second.history_time * one_second > time && std::ranges::none_of(info.backups, proves_earlier))
-            return child;
+    RestorePlan plan() {
+        plan_.overrides = goal_.overrides;
+        plan_.segment_bytes = catalog_.archive.segment_bytes;
+        if (goal_.time)
+            plan_.time = time_;
+        else if (goal_.point)
+            plan_.restore_point = goal_.point->name;
+        choose_lineage();
+        plan_.files = segments_of(plan_.lineage, catalog_.archive);
+        choose_backups(candidates());
+        plan_.first_segment = catalog_.start_segment(plan_.backup);
+        find_end();
+        return plan_;
     }
-    return 0;
-}
 
-// Failovers form one chain, so the newest timeline leads through all earlier times. Only a restore abandons WAL.
-Lineage lineage_at(Lineage lineage, const RepositoryInfo &info, const WalArchive &archive, WallTime time,
-                   const LineageReader &lineage_of) {
-    const auto is_restore = [](const TimelineFork &fork) { return fork.is_restore; };
-    while (const auto before = last_active_timeline(archive, forked_after(lineage, info, archive, time, is_restore)))
-        lineage = lineage_of(before);
-    return lineage;
-}
+private:
+    [[nodiscard]] Lineage current_lineage() const {
+        const auto &timelines = catalog_.archive.timelines;
+        if (goal_.chosen_timeline != 0 && !timelines.contains(goal_.chosen_timeline))
+            throw Failure("the archive has no timeline " + std::to_string(goal_.chosen_timeline));
+        for (const std::uint32_t timeline :
+             {goal_.chosen_timeline, goal_.point ? goal_.point->timeline : 0, goal_.cluster_timeline})
+            if (timelines.contains(timeline))
+                return catalog_.lineage_of(timeline);
+        const std::uint32_t limit = goal_.cluster_timeline != 0 ? goal_.cluster_timeline : no_timeline_limit;
+        if (const std::optional<Lineage> newest = newest_lineage(catalog_, limit, time_))
+            return *newest;
+        throw Failure("the archive has no WAL", "No backup can be restored without it. Run \"pg_hactl backup now\".");
+    }
 
-// A parent has archived WAL beyond its fork after a restore with another tool, but also as a deposed primary.
-std::uint32_t rival_at(const Lineage &lineage, const RepositoryInfo &info, const WalArchive &archive, WallTime time) {
-    const auto has_continued = [&](const TimelineFork &fork) {
-        const std::uint64_t segment = fork.lsn / archive.segment_bytes;
-        return archive.time_of(fork.parent, segment) &&
-               archive.time_of(fork.parent, segment - 1).value_or(0) * one_second <= time;
-    };
-    return last_active_timeline(archive, forked_after(lineage, info, archive, time, has_continued));
-}
+    void choose_lineage() {
+        const Lineage current = plan_.lineage = current_lineage();
+        const std::uint32_t highest = catalog_.archive.timelines.rbegin()->first;
+        if (goal_.chosen_timeline != 0)
+            return;
+        if (is_timed_) {
+            plan_.lineage = lineage_at(catalog_, current, time_);
+            plan_.rival_timeline = rival_at(catalog_, plan_.lineage, time_);
+            is_abandoned_ = plan_.lineage.timeline != current.timeline;
+        } else if (!goal_.point && goal_.cluster_timeline == 0 && highest > current.timeline) {
+            plan_.empty_timeline = highest;
+        }
+    }
 
-Lineage current_lineage(const RestoreGoal &goal, const WalArchive &archive, const LineageReader &lineage_of) {
-    if (goal.chosen_timeline != 0 && !archive.timelines.contains(goal.chosen_timeline))
-        throw Failure("the archive has no timeline " + std::to_string(goal.chosen_timeline));
-    for (const std::uint32_t timeline :
-         {goal.chosen_timeline, goal.point ? goal.point->timeline : 0, goal.cluster_timeline,
-          last_active_timeline(archive, std::numeric_limits<std::uint32_t>::max())})
-        if (archive.timelines.contains(timeline))
-            return lineage_of(timeline);
-    throw Failure("the archive has no WAL", "No backup can be restored without it. Run \"pg_hactl backup now\".");
-}
+    [[nodiscard]] std::string name_of(std::uint64_t segment) const {
+        return catalog_.archive.segment_name(plan_.lineage.timeline_of(segment, plan_.segment_bytes), segment);
+    }
 
-// The archived segments of a lineage, each with its time of arrival.
-using Segments = std::map<std::uint64_t, std::int64_t>;
+    [[nodiscard]] std::string missing(std::uint64_t segment) const {
+        return "WAL file " + name_of(segment) + " is missing from the archive";
+    }
 
-Segments segments_of(const Lineage &lineage, const WalArchive &archive) {
-    Segments segments;
-    for (const auto &[timeline, files] : archive.timelines)
-        for (const auto &[segment, time] : files.segments)
-            if (lineage.timeline_of(segment, archive.segment_bytes) == timeline)
-                segments.emplace(segment, time);
-    return segments;
-}
+    [[nodiscard]] std::optional<std::uint64_t> first_gap(std::uint64_t first, std::uint64_t last) const {
+        for (std::uint64_t segment = first; segment <= last; segment++) {
+            const auto file = plan_.files.find(segment);
+            if (file == plan_.files.end() ? segment < goal_.first_unarchived.value_or(UINT64_MAX)
+                                          : file->second.empty())
+                return segment;
+        }
+        return std::nullopt;
+    }
 
-std::optional<std::uint64_t> first_gap(const Segments &segments, std::uint64_t first, std::uint64_t end) {
-    for (std::uint64_t segment = first; segment < end; segment++)
-        if (!segments.contains(segment))
-            return segment;
-    return std::nullopt;
-}
+    // Without the history file, the archive does not say where a timeline has left its parent.
+    void require_history() const {
+        const auto &timelines = catalog_.archive.timelines;
+        const auto own = timelines.find(plan_.lineage.timeline);
+        if (own != timelines.begin() && plan_.lineage.forks.empty())
+            throw Failure("history file " + history_file_name(own->first) + " is missing from the archive",
+                          "\"pg_hactl backup now\" archives it again. Without a cluster, --timeline " +
+                              std::to_string(std::prev(own)->first) + " restores what precedes that timeline.");
+    }
 
-std::vector<Backup> backups_of(const Lineage &lineage, const RepositoryInfo &info) {
-    std::vector<Backup> backups;
-    for (const Backup &backup : info.backups)
-        if (lineage.contains(backup))
-            backups.push_back(backup);
-    if (backups.empty())
-        throw Failure("no backup leads to timeline " + std::to_string(lineage.timeline),
-                      "\"pg_hactl backup list\" shows the backups, and \"pg_hactl backup now\" makes one.");
-    return backups;
-}
+    // The backups of the lineage that end before the target, newest first.
+    [[nodiscard]] std::vector<Backup> candidates() const {
+        const std::string &wanted = goal_.overrides.backup;
+        std::vector<Backup> backups(catalog_.info.backups.rbegin(), catalog_.info.backups.rend());
+        std::erase_if(backups, [&](const Backup &backup) {
+            return !plan_.lineage.contains(backup) || (!wanted.empty() && backup.label != wanted);
+        });
+        if (backups.empty()) {
+            require_history();
+            throw Failure("no backup " + (wanted.empty() ? "" : "\"" + wanted + "\" ") + "leads to timeline " +
+                              std::to_string(plan_.lineage.timeline),
+                          "\"pg_hactl backup list\" shows the backups, and \"pg_hactl backup now\" makes one.");
+        }
+        const WallTime earliest = first_time(backups.back());
+        std::erase_if(backups, [this](const Backup &backup) {
+            return goal_.time ? first_time(backup) > time_ : lsn_value(backup.stop_lsn) >= point_lsn();
+        });
+        if (!backups.empty())
+            return backups;
+        require_history();
+        throw Failure((goal_.time ? format_instant(time_) : "the restore point") + " is before the end of " +
+                          (wanted.empty() ? "the oldest backup" : "backup " + wanted),
+                      "The earliest time that can be restored is " + format_instant(earliest) + ".");
+    }
 
-const Backup &choose_backup(const RestoreGoal &goal, const std::vector<Backup> &backups) {
-    for (auto backup = backups.rbegin(); backup != backups.rend(); ++backup)
-        if (goal.time ? goal.time->is_latest || first_time(*backup) <= goal.time->instant
-                      : lsn_value(backup->stop_lsn) < goal.point.value_or(RestorePoint{}).lsn)
-            return *backup;
-    throw Failure((goal.time ? format_instant(goal.time->instant) : "the restore point") +
-                      " is before the end of the oldest backup",
-                  "The earliest time that can be restored is " + format_instant(first_time(backups.front())) + ".");
-}
+    [[nodiscard]] std::uint64_t point_lsn() const { return goal_.point ? goal_.point->lsn : 0; }
 
-void check_archive_reaches(WallTime time, const Segments &segments) {
-    const WallTime end = segments.empty() ? 0 : (segments.rbegin()->second + 1) * one_second;
-    if (time > end)
-        throw NotArchivedYet(format_instant(time) + " is after the end of the archive, and no primary can archive more",
-                             "The latest time that can be restored is " + format_instant(end) +
-                                 ". \"--to latest\" restores all that is archived.");
-}
+    // pgBackRest judges the files of a backup that the user has chosen.
+    [[nodiscard]] std::string defect_of(const Backup &backup) const {
+        if (const auto gap = first_gap(catalog_.start_segment(backup), catalog_.stop_segment(backup)))
+            return missing(*gap);
+        return goal_.overrides.backup.empty() ? catalog_.defect_of(backup.label) : "";
+    }
 
-// The last segment that recovery is sure to need. Each segment is complete before it is archived.
-std::uint64_t last_needed_segment(const RestoreGoal &goal, const RestorePlan &plan, const Segments &segments) {
-    std::uint64_t last = (lsn_value(plan.backup.stop_lsn) - 1) / plan.segment_bytes;
-    if (!goal.time)
-        return goal.point ? (goal.point->lsn - 1) / plan.segment_bytes : last;
-    for (const auto &[segment, time] : segments)
-        if (goal.time->is_latest || (time + 1) * one_second <= goal.time->instant)
-            last = std::max(last, segment);
-    return last;
-}
+    // A restore test has no time. It must judge the newest backup, and so gets no fallback.
+    void choose_backups(const std::vector<Backup> &backups) {
+        auto next = backups.begin();
+        for (std::string defect; !(defect = defect_of(*next)).empty();) {
+            plan_.skipped.push_back("could not restore backup " + next->label + ": " + defect);
+            if (++next == backups.end() || !goal_.time)
+                throw Failure(plan_.skipped.front(), "Copy the missing files into the repository, or make a new backup "
+                                                     "with \"pg_hactl backup now\".");
+        }
+        plan_.backup = *next;
+        for (++next; next != backups.end() && plan_.older_gap.empty(); ++next) {
+            if (const auto gap = first_gap(catalog_.start_segment(*next), catalog_.start_segment(*(next - 1))))
+                plan_.older_gap = name_of(*gap);
+            else if (goal_.time)
+                plan_.fallbacks.push_back(*next);
+        }
+        if (plan_.backup.has_page_errors)
+            prefer_sound_pages();
+    }
+
+    // An older backup and the WAL give the same data without the damage.
+    void prefer_sound_pages() {
+        const auto sound = std::ranges::find_if(plan_.fallbacks, [this](const Backup &backup) {
+            return !backup.has_page_errors && defect_of(backup).empty();
+        });
+        if (sound == plan_.fallbacks.end())
+            return;
+        plan_.skipped.push_back("backup " + plan_.backup.label + " has pages with wrong checksums");
+        std::swap(plan_.backup, *sound);
+        std::ranges::stable_partition(plan_.fallbacks, std::not_fn(&Backup::has_page_errors));
+    }
+
+    void find_end() {
+        plan_.last_segment = goal_.time
+                                 ? std::max(plan_.files.rbegin()->first + 1, goal_.first_unarchived.value_or(0)) - 1
+                                 : (point_lsn() - 1) / plan_.segment_bytes;
+        if (const auto gap = first_gap(plan_.first_segment, plan_.last_segment)) {
+            plan_.gap = name_of(*gap);
+            plan_.last_segment = *gap - 1;
+        }
+        plan_.target_segment = plan_.last_segment;
+        for (const Backup &later : catalog_.info.backups)
+            if (later.start * one_second > time_ && plan_.lineage.contains(later) &&
+                catalog_.start_segment(later) <= plan_.last_segment) {
+                plan_.target_segment = std::max(plan_.first_segment, catalog_.start_segment(later));
+                return;
+            }
+        const bool is_future = goal_.time && goal_.time->is_future;
+        if (!plan_.gap.empty() || is_future || (is_timed_ && !goal_.point && !is_abandoned_))
+            require_wal_until_target(is_future);
+    }
+
+    // Only a later time in the WAL proves that no commit before the target is missing.
+    void require_wal_until_target(bool is_future) const {
+        const SegmentFiles files(plan_.files.begin(), plan_.files.upper_bound(plan_.last_segment));
+        const WallTime last =
+            last_time_in(catalog_, files, lsn_value(plan_.backup.start_lsn), &WalTimes::last).value_or(0);
+        if (time_ <= last)
+            return;
+        if (is_future)
+            throw Failure(format_instant(time_) + " is in the future",
+                          "It is now " + format_instant(current_instant() / one_second * one_second) +
+                              ". Add the date or the time zone.",
+                          exit_misused);
+        if (!plan_.gap.empty() && goal_.overrides.accepts_data_loss)
+            return;
+        const std::string end = format_instant(std::max(last, plan_.backup.start * one_second));
+        if (!plan_.gap.empty())
+            throw Failure(missing(plan_.last_segment + 1),
+                          "The WAL after backup " + plan_.backup.label + " is complete until " + end +
+                              ", where a restore with --accept-data-loss stops. If the cluster runs, make a new backup "
+                              "with \"pg_hactl backup now\".");
+        throw NotArchivedYet(
+            format_instant(time_) + " is after the end of the archive, and no primary can archive more",
+            "The archive has no commit after " + end + ". \"--to latest\" restores all that is archived.");
+    }
+
+    const RestoreGoal &goal_;
+    const Catalog &catalog_;
+    bool is_timed_;             // the target is a time other than "latest"
+    WallTime time_;             // otherwise end_of_time
+    bool is_abandoned_ = false; // a later restore has ended the lineage
+    RestorePlan plan_;
+};
 
 } // namespace
 
-RestorePlan choose_plan(const RestoreGoal &goal, const RepositoryInfo &info, const WalArchive &archive,
-                        const LineageReader &lineage_of) {
-    RestorePlan plan;
-    const Lineage current = current_lineage(goal, archive, lineage_of);
-    const bool follows_time = goal.time && !goal.time->is_latest && goal.chosen_timeline == 0;
-    plan.lineage = follows_time ? lineage_at(current, info, archive, goal.time->instant, lineage_of) : current;
-    plan.rival_timeline = follows_time ? rival_at(plan.lineage, info, archive, goal.time->instant) : 0;
-    plan.segment_bytes = archive.segment_bytes;
-    const std::vector<Backup> backups = backups_of(plan.lineage, info);
-    plan.backup = choose_backup(goal, backups);
-    if (goal.time)
-        plan.time = goal.time->is_latest ? end_of_time : goal.time->instant;
-    else if (goal.point)
-        plan.restore_point = goal.point->name;
-
-    const Segments segments = segments_of(plan.lineage, archive);
-    const auto name_of = [&](std::uint64_t segment) {
-        return archive.segment_name(plan.lineage.timeline_of(segment, archive.segment_bytes), segment);
-    };
-    plan.first_segment = lsn_value(plan.backup.start_lsn) / archive.segment_bytes;
-    plan.target_segment = last_needed_segment(goal, plan, segments);
-    if (const auto gap = first_gap(segments, plan.first_segment, plan.target_segment + 1))
-        throw Failure("WAL file " + name_of(*gap) + " is missing from the archive",
-                      "Backup " + plan.backup.label + " cannot be restored beyond that file. Make a new backup with " +
-                          "\"pg_hactl backup now\".");
-    plan.last_segment = segments.rbegin()->first;
-    if (goal.time && !goal.time->is_latest && !goal.point && plan.lineage.timeline == current.timeline)
-        check_archive_reaches(goal.time->instant, segments);
-    const std::uint64_t oldest = lsn_value(backups.front().start_lsn) / archive.segment_bytes;
-    if (const auto gap = first_gap(segments, oldest, plan.first_segment))
-        plan.older_gap = name_of(*gap);
-    return plan;
+void RestoreOverrides::declare(CommandLine &line) {
+    line.option("backup", "LABEL", backup, "start from this backup (default: the newest one that restores)");
+    line.option("preload", "LIBRARIES", libraries.emplace(),
+                "load these for the replay (default: the preloaded ones that have a WAL resource manager)");
+    line.flag("accept-data-loss", accepts_data_loss, "stop at a missing or damaged WAL file, instead of failing");
 }
+
+void RestoreOverrides::finish(const CommandLine &line) {
+    if (!line.given("preload"))
+        libraries.reset();
+    if (line.given("backup") && backup.empty())
+        line.misuse("--backup must not be empty");
+}
+
+RestorePlan choose_plan(const RestoreGoal &goal, const Catalog &catalog) { return Planning(goal, catalog).plan(); }
 
 RestorePlan plan_restore(const Repository &repository, const RestoreGoal &goal) {
-    const RepositoryInfo info = read_restorable_info(repository);
-    const WalArchive archive = read_archive(repository, info);
-    return choose_plan(goal, info, archive,
-                       [&](std::uint32_t timeline) { return read_lineage(repository, archive, timeline); });
+    return choose_plan(goal, read_catalog(repository, read_restorable_info(repository)));
 }
 
-void warn_of_rival_timeline(const RestorePlan &plan) {
+void print_warnings(const RestorePlan &plan) {
+    for (const std::string &reason : plan.skipped)
+        std::cerr << "WARNING:  " << reason << "; using backup " << plan.backup.label << "\n";
+    if (!plan.gap.empty() && plan.overrides.accepts_data_loss)
+        std::cerr << "WARNING:  WAL file " << plan.gap << " is missing, so no commit in it or after it is restored\n";
+    if (plan.empty_timeline != 0)
+        std::cerr
+            << "WARNING:  the archive has no WAL of timeline " << plan.empty_timeline
+            << ", so no commit on it is restored\nHINT:  If the repository is a copy, check that it is complete.\n";
     if (plan.rival_timeline != 0)
         std::cerr << "WARNING:  timeline " << plan.rival_timeline << " may have commits before that time that timeline "
                   << plan.lineage.timeline << " lacks\nHINT:  If a manual restore or a forced failover has abandoned "

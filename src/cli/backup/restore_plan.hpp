@@ -3,13 +3,11 @@
 // Chooses the backup and the timeline for a restore, and refuses a target that the repository cannot reach.
 #pragma once
 
-#include "info.hpp"
-#include "target_time.hpp"
-#include "wal_archive.hpp"
+#include "catalog.hpp"
 
+#include "cli/command/command_line.hpp"
 #include "client/failure.hpp"
 
-#include <functional>
 #include <optional>
 #include <string>
 
@@ -22,20 +20,34 @@ struct RestorePoint {
     std::uint64_t lsn = 0;
 };
 
+// The options with which a user replaces an automatic choice, besides --timeline.
+struct RestoreOverrides {
+    std::string backup{};
+    std::optional<std::string> libraries{};
+    bool accepts_data_loss = false;
+
+    bool operator==(const RestoreOverrides &) const = default;
+    void declare(CommandLine &line);
+    void finish(const CommandLine &line); // after parsing
+};
+
 struct RestoreGoal {
     // Without a time, the target is `point`. With a time, `point` proves that the archive reaches the present.
     std::optional<TargetTime> time{};
     std::optional<RestorePoint> point{};
 
-    std::uint32_t cluster_timeline = 0; // the current one; 0: unknown, so the one that was archived last
+    std::uint32_t cluster_timeline = 0; // the current one; 0: unknown, so the highest one
     std::uint32_t chosen_timeline = 0;  // by the user; 0: the one that the cluster was on at that time
-};
+    RestoreOverrides overrides{};
 
-// The time of "latest", in the year 9999. The primary's clock may have been ahead of this host's.
-inline constexpr WallTime end_of_time = 253'370'764'800 * one_second;
+    // For a check of a running cluster: the archive must have all segments before this one, and may lack later ones.
+    std::optional<std::uint64_t> first_unarchived{};
+};
 
 struct RestorePlan {
     Backup backup;
+    std::vector<Backup> fallbacks; // the other backups that lead to the target, best first
+    RestoreOverrides overrides;
     Lineage lineage;
     std::optional<WallTime> time; // the last commit time to include
     std::string restore_point;    // the target if there is no time
@@ -43,13 +55,20 @@ struct RestorePlan {
     std::uint64_t segment_bytes = 0;
     std::uint64_t first_segment = 0;
     std::uint64_t target_segment = 0; // an estimate for a time
-    std::uint64_t last_segment = 0;   // of the lineage in the archive
+    std::uint64_t last_segment = 0;   // of the lineage in the archive, or the one before `gap`
+    SegmentFiles files;
 
-    // A missing WAL file that only older backups need; empty if there is none.
-    std::string older_gap;
+    // The first missing WAL file after the backup, and one that only older backups need; empty if there is none.
+    std::string gap, older_gap;
+
+    // One line for each newer backup that cannot be used.
+    std::vector<std::string> skipped;
 
     // Another timeline that may have been in use at that time, but that pg_hactl did not abandon; 0 if there is none.
     std::uint32_t rival_timeline = 0;
+
+    // For "latest": a higher timeline of which the archive has only the history file; 0 if there is none.
+    std::uint32_t empty_timeline = 0;
 };
 
 // The time is later than the end of the archive.
@@ -63,15 +82,12 @@ public:
     using Failure::Failure;
 };
 
-using LineageReader = std::function<Lineage(std::uint32_t timeline)>;
-
 // Both throw Failure, and change nothing.
-RestorePlan choose_plan(const RestoreGoal &goal, const RepositoryInfo &info, const WalArchive &archive,
-                        const LineageReader &lineage_of);
+RestorePlan choose_plan(const RestoreGoal &goal, const Catalog &catalog);
 RestorePlan plan_restore(const Repository &repository, const RestoreGoal &goal);
 
-// Prints a warning if the plan has a rival timeline.
-void warn_of_rival_timeline(const RestorePlan &plan);
+// Prints what the user should know before the plan is run.
+void print_warnings(const RestorePlan &plan);
 
 // Throws NoDiskSpace unless the file system of `directory`, which may be missing, has space for the restored data.
 void check_disk_space(const RestorePlan &plan, const std::string &directory, const std::string &hint,

@@ -7,10 +7,10 @@
 #include "driver/repository_file.hpp"
 #include "info.hpp"
 #include "os/files.hpp"
-#include "os/user_text.hpp"
 #include "pgbackrest.hpp"
 #include "probe.hpp"
-#include "setup_options.hpp"
+#include "repository_arguments.hpp"
+#include "takeover.hpp"
 
 #include "cli/command/command_line.hpp"
 #include "cli/host/programs.hpp"
@@ -26,15 +26,14 @@ namespace {
 constexpr const char *archive_command_when_off = ": pg_ha backups are off";
 constexpr const char *default_archive_timeout = "61s"; // an odd value, by which --off recognizes it
 
-struct BackupSetup {
+struct BackupSetup : RepositoryArguments {
     std::string directory;
-    std::string stanza;
-    std::string secrets_file;
-    SetupChanges changes;
+    bool take_over = false;
     bool replace = false;
     bool no_restart = false;
     bool dry_run = false;
     bool attach = false;
+    bool detach = false;
     bool off = false;
 };
 
@@ -99,18 +98,6 @@ Archiving examine_archiving(Cluster &cluster, bool replace) {
     return archiving;
 }
 
-// Later than every ID on this host, whatever the clock says.
-std::string new_repository_id(const std::string &stanza, const std::optional<Repository> &newest) {
-    auto time = static_cast<std::uint64_t>(std::time(nullptr));
-    if (newest)
-        time = std::max(time, number(newest->id.substr(newest->stanza().size() + 1, repository_time_digits)) + 1);
-    std::string id = stanza + "-" + std::to_string(time) + "-";
-    const SecretKey random = make_secret().keys.front();
-    for (std::size_t i = 0; i < repository_random_digits; i++)
-        id += std::string_view("0123456789abcdef")[random.at(i) % 16];
-    return id;
-}
-
 // The results of backups count for one ID. So a setup keeps the ID only if nothing changes, the cluster is still
 // archiving with it, and the storage still has the stanza. A repository with a new ID is staged.
 Repository wanted_repository(const BackupSetup &setup, const LocalServer &server, const std::string &current_id) {
@@ -122,9 +109,9 @@ Repository wanted_repository(const BackupSetup &setup, const LocalServer &server
     const std::optional<Repository> &present = current ? current : newest;
     const RepositoryOptions options = changed_options(present ? present->options : RepositoryOptions{}, setup.changes);
     const std::string stanza = !setup.stanza.empty() ? setup.stanza : present ? present->stanza() : "main";
-    if (newest && newest->options == options && newest->stanza() == stanza &&
-        (setup.attach || (newest->id == current_id && read_info(*newest).has_stanza)))
-        return *newest;
+    if (present && present->options == options && present->stanza() == stanza &&
+        (setup.attach || (current && read_info(*current).has_stanza)))
+        return *present;
     Repository repository = {directory, new_repository_id(stanza, newest), options, true};
     if ((repository.location() + "/").starts_with(server.directory + "/"))
         throw Failure("the repository must not be inside the data directory", "", exit_misused);
@@ -150,11 +137,6 @@ public:
 private:
     std::string path_;
 };
-
-void require_local_pgbackrest() {
-    if (const std::string problem = version_problem(pgbackrest_version(), local_version() / 10000); !problem.empty())
-        throw Failure(problem, "Install a newer one on all members, such as the package from apt.postgresql.org.");
-}
 
 // pgBackRest checks a value only in the commands that use it, and the help for a command counts as one.
 void check_option_values(const Repository &repository) {
@@ -209,19 +191,29 @@ void turn_archive_mode_on(const LocalServer &server) {
 }
 
 int set_up_backups(const BackupSetup &setup, const LocalServer &server) {
-    Cluster cluster(server.conninfo());
+    Conninfo conninfo = server.conninfo();
+    conninfo.set("dbname", "postgres"); // it has the results of the restore tests
+    Cluster cluster(conninfo);
     Connection local = cluster.connect();
-    const Repository repository = wanted_repository(setup, server, repository_id_of(local.session));
+    const std::string current_id = repository_id_of(local.session);
+    Repository repository = wanted_repository(setup, server, current_id);
     const Staging staging(repository);
     Archiving archiving;
     try {
-        require_local_pgbackrest();
+        require_reachable(repository);
         check_option_values(repository);
         archiving = examine_archiving(cluster, setup.replace);
         std::cout << "testing " << repository.location() << std::endl;
         prove_shared_repository(cluster, archiving.members, repository, server.directory);
         if (!setup.dry_run)
             create_stanza(repository, server);
+        const Takeover takeover(cluster, server, repository, current_id);
+        if (takeover.needs_consent() && !setup.take_over)
+            throw other_writer(repository);
+        takeover.keep_retention(repository, setup.changes);
+        takeover.print_expiry(repository, local);
+        if (!setup.dry_run)
+            takeover.record(repository);
     } catch (const Failure &failure) {
         throw Failure(failure.what(), "Nothing has been changed. " + failure.hint(), failure.status());
     }
@@ -241,9 +233,9 @@ int set_up_backups(const BackupSetup &setup, const LocalServer &server) {
 }
 
 int attach_repository(const BackupSetup &setup, const LocalServer &server) {
-    require_local_pgbackrest();
     Repository repository = wanted_repository(setup, server, "");
     const Staging staging(repository);
+    require_reachable(repository);
     const RepositoryInfo info = read_info(repository);
     if (!info.has_stanza)
         throw Failure(repository.location() + " has no stanza \"" + repository.stanza() + "\"",
@@ -252,6 +244,20 @@ int attach_repository(const BackupSetup &setup, const LocalServer &server) {
     install_repository(repository, repository.state_directory);
     std::cout << "this host now uses stanza " << repository.stanza() << " in " << repository.location()
               << "; number of backups: " << info.backups.size() << "\n";
+    if (const Repository own = host_repository(server); own.has_stanza_of(repository)) {
+        detach_for_restores(server);
+    } else {
+        attach_for_restores(server, repository);
+        std::cout << "That applies to restores and to \"backup list\", until \"pg_hactl backup setup --detach\".\n"
+                  << "The cluster keeps archiving to stanza " << own.stanza() << " in " << own.location() << ".\n";
+    }
+    return exit_done;
+}
+
+int detach_repository(const LocalServer &server) {
+    detach_for_restores(server);
+    const Repository own = host_repository(server);
+    std::cout << "this host now uses stanza " << own.stanza() << " in " << own.location() << "\n";
     return exit_done;
 }
 
@@ -275,31 +281,29 @@ int turn_backups_off(const LocalServer &server) {
     return exit_done;
 }
 
-// Root reads its file before it becomes the server's user.
 int run_backup_setup(BackupSetup setup) {
-    if (!setup.secrets_file.empty())
-        setup.changes.secrets = parse_secrets(setup.secrets_file == "-"
-                                                  ? os::read_limited(STDIN_FILENO, "standard input", secrets_bytes_max)
-                                                  : os::read_limited(setup.secrets_file, secrets_bytes_max));
+    setup.read_secrets();
     const LocalServer server = find_local_server(setup.directory);
+    if (setup.detach)
+        return detach_repository(server);
     if (setup.off)
         return turn_backups_off(server);
     return setup.attach ? attach_repository(setup, server) : set_up_backups(setup, server);
 }
 
 void check_setup_arguments(const CommandLine &line, const BackupSetup &setup) {
-    for (const char *name : {"repository", "stanza", "secrets", "s3-endpoint", "s3-region", "keep-full", "option"})
-        if (setup.off && line.given(name))
-            line.misuse(std::string("--off cannot be combined with --") + name);
-    if (setup.off && (setup.attach || setup.changes.no_encryption))
-        line.misuse("--off cannot be combined with --attach or --no-encryption");
-    if ((setup.off || setup.attach) && (setup.dry_run || setup.replace || setup.no_restart))
-        line.misuse("--off and --attach cannot be combined with --dry-run, --replace or --no-restart");
-    if (line.given("stanza") && !is_stanza_name(setup.stanza))
-        line.misuse("--stanza takes up to 63 letters, digits, hyphens and underscores");
-    if ((line.given("repository") && setup.changes.location.empty()) ||
-        (line.given("secrets") && setup.secrets_file.empty()))
-        line.misuse("--repository and --secrets must not be empty");
+    const bool is_bare = setup.off || setup.detach;
+    const std::string mode = setup.off ? "--off" : setup.detach ? "--detach" : "--attach";
+    const char *given = line.given("keep-full") ? "keep-full" : RepositoryArguments::any_given(line);
+    if (is_bare && given != nullptr)
+        line.misuse(mode + " cannot be combined with --" + given);
+    if (setup.off && setup.detach)
+        line.misuse("--off cannot be combined with --detach");
+    if (is_bare && (setup.attach || setup.changes.no_encryption))
+        line.misuse(mode + " cannot be combined with --attach or --no-encryption");
+    if ((is_bare || setup.attach) && (setup.dry_run || setup.replace || setup.no_restart || setup.take_over))
+        line.misuse(mode + " cannot be combined with --dry-run, --replace, --no-restart or --take-over");
+    setup.check(line);
 }
 
 } // namespace
@@ -308,28 +312,22 @@ Action backup_setup_command(CommandLine &line) {
     BackupSetup setup;
     unsigned keep_full = 0;
     line.option("pgdata,D", "DIRECTORY", setup.directory, local_directory_help);
-    line.option("repository", "LOCATION", setup.changes.location,
-                "a directory that all members share, s3://BUCKET/PATH, or ssh://USER@HOST/DIRECTORY");
-    line.option("stanza", "NAME", setup.stanza, "this cluster's name in the repository (default: main)");
-    line.option("secrets", "FILE", setup.secrets_file,
-                "lines with s3-key=, s3-key-secret= and, for encryption, cipher-pass=; - is standard input");
-    line.option("s3-endpoint", "HOST[:PORT]", setup.changes.s3_endpoint, "the S3 server (default: Amazon's)");
-    line.option("s3-region", "REGION", setup.changes.s3_region, "the bucket's region (default: us-east-1)");
-    line.option("keep-full", "COUNT", keep_full, "how many full backups to keep, with their WAL (default: 2)");
-    line.option("option,o", "NAME=VALUE", setup.changes.options,
-                "another option of pgBackRest; an empty value removes it; can be repeated");
+    setup.declare(line);
+    line.option("keep-full", "COUNT", keep_full, "keep at least so many full backups, with their WAL (default: 2)");
     line.flag("no-encryption", setup.changes.no_encryption, "drop the passphrase, for a new stanza or repository");
     line.flag("replace", setup.replace, "replace another tool's archive_command and restore_command");
+    line.flag("take-over", setup.take_over, "write to the stanza of another cluster, which is permanently stopped");
     line.flag("no-restart", setup.no_restart, "leave the rolling restart for archive_mode to you");
     line.flag("dry-run", setup.dry_run, "only test the members and the repository");
     line.flag("attach", setup.attach, "only point this host at an existing repository, to restore from it");
+    line.flag("detach", setup.detach, "after --attach on a member: restore from the cluster's repository again");
     line.flag("off", setup.off, "stop backups and WAL archiving");
     line.parse({
         .description = "pg_hactl backup setup makes all members archive WAL and take backups with pgBackRest. It\n"
                        "first proves that they all read and write the same repository. If archive_mode is off, it\n"
                        "ends with a rolling restart. Run it again to change an option; the others stay as they are.",
         .usage = {"--repository LOCATION [--secrets FILE] [--keep-full COUNT]",
-                  "--attach --repository LOCATION [--stanza NAME] [--secrets FILE]", "--off"},
+                  "--attach --repository LOCATION [--stanza NAME] [--secrets FILE]", "--detach | --off"},
         .exit_status = "0 success, 1 refused or not finished, 2 no primary, 3 a server is unreachable,\n"
                        "4 invalid command line.",
     });

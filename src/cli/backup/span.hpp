@@ -1,19 +1,26 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Which backups lead to the cluster's present state. The repository may also hold others: of a primary that has been
-// replaced, from before a restore, or from before a gap in the archive. They must not count as restorable, and must
-// not make a good backup expire.
+// The span of time that the status calls restorable. It comes from the plans that a restore would make.
 #pragma once
 
-#include "wal_archive.hpp"
+#include "restore_plan.hpp"
 
 namespace pg_ha::cli {
 
-// The backups from which the archive has all WAL of the lineage before the segment `end`, oldest first.
-std::vector<Backup> restorable_backups(const RepositoryInfo &info, const WalArchive &archive, const Lineage &lineage,
-                                       std::uint64_t end);
+struct RestorableSpan {
+    // The backups whose WAL leads to the end of the timeline, oldest first. The first and the last have all their
+    // files; the others have not been examined.
+    std::vector<Backup> backups;
 
-// pgBackRest keeps a number of the newest full backups. This returns the number that includes `wanted` of the lineage.
-std::uint64_t full_backups_to_keep(const RepositoryInfo &info, const Lineage &lineage, std::uint64_t wanted);
+    // From this second on, each time has a plan, also on the timelines that restores have abandoned since.
+    std::int64_t since = 0;
+
+    // Why there is no backup, or why the newest one is not among them.
+    std::string problem;
+};
+
+// Throws PgBackRestError if the repository cannot be read.
+RestorableSpan restorable_span(const Catalog &catalog, std::uint32_t timeline,
+                               std::optional<std::uint64_t> first_unarchived);
 
 } // namespace pg_ha::cli

@@ -358,10 +358,7 @@ TargetTime parse_target_time(const std::string &text, WallTime now) {
         const WallTime instant = parse_instant(words, now);
         if (instant < 0)
             refuse("it is before 1970");
-        if (instant > now)
-            refuse(format_instant(instant) + " is in the future",
-                   "It is now " + format_instant(now - now % one_second) + ". Add the date or the time zone.");
-        return {instant, words == "latest"};
+        return {instant, words == "latest", instant > now};
     } catch (const Failure &failure) {
         refuse("invalid time \"" + text + "\": " + failure.what(), failure.hint().empty() ? examples : failure.hint());
     }
@@ -377,7 +374,8 @@ std::string format_instant(WallTime instant) {
 std::string describe_instant(WallTime instant, WallTime now) {
     const bool is_utc = TimeZone().offset_at(instant / one_second) == 0;
     return format_instant(instant) + " (" + (is_utc ? "" : format_wall(instant / one_second) + " UTC, ") +
-           format_age((now - instant) / one_second) + " ago)";
+           format_age(std::abs(now - instant) / one_second) +
+           (instant > now ? " ahead of this host's clock)" : " ago)");
 }
 
 } // namespace pg_ha::cli

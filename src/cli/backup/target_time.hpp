@@ -12,15 +12,19 @@ namespace pg_ha::cli {
 using WallTime = std::int64_t;
 inline constexpr WallTime one_second = 1'000'000;
 
+// The time of "latest", in the year 9999. The primary's clock may have been ahead of this host's.
+inline constexpr WallTime end_of_time = 253'370'764'800 * one_second;
+
 WallTime current_instant();
 double seconds_since(WallTime start);
 
 struct TargetTime {
     WallTime instant = 0;
     bool is_latest = false; // "latest": the end of the archive. `instant` is the time of the call.
+    bool is_future = false; // by this host's clock, which may be wrong
 };
 
-// A time without a zone is in this host's zone. Throws Failure with exit_misused, also for a time after `now`.
+// A time without a zone is in this host's zone. Throws Failure with exit_misused.
 TargetTime parse_target_time(const std::string &text, WallTime now);
 
 // "2026-12-27 14:05:00+01", in this host's zone. Both PostgreSQL and parse_target_time() read it exactly.

@@ -2,27 +2,20 @@
 //
 // pg_hactl backup verify: the restore test. It must never report success for a copy that it has not checked, and must
 // never leave the copy behind.
+#include "data_check.hpp"
 #include "record.hpp"
-#include "recovery.hpp"
 #include "restore_point.hpp"
 #include "scratch.hpp"
 
 #include "cli/command/command_line.hpp"
-#include "cli/host/programs.hpp"
 #include "cli/output/json.hpp"
-#include "cli/output/progress_line.hpp"
-#include "cli/output/table.hpp"
-#include "os/files.hpp"
 #include "os/process.hpp"
 
-#include <cmath>
 #include <iostream>
 
 namespace pg_ha::cli {
 
 namespace {
-
-constexpr std::size_t report_bytes_max = 2000;
 
 struct VerifyOptions {
     std::string data_directory;
@@ -36,70 +29,13 @@ struct TestResult {
     std::optional<Failure> failure;
     std::optional<RestorePlan> plan;
     Recovered recovered;
-    std::size_t databases = 0;
-    double check_seconds = 0;
+    CheckedData checked;
     double seconds = 0;
-
-    [[nodiscard]] double restore_time() const { return recovered.restore_seconds + recovered.replay_seconds; }
 
     [[nodiscard]] std::string warning() const {
         return plan && !plan->older_gap.empty() ? "WAL file " + plan->older_gap + " is missing from the archive" : "";
     }
 };
-
-// The restored catalogs must neither run code in pg_amcheck's sessions, nor make them fail or wait.
-std::size_t prepare_for_check(PrivateServer &server) {
-    const std::string prepared = server.data_directory() + "/pg_twophase/";
-    for (const std::string &transaction : os::entries(prepared))
-        os::remove_tree(prepared + transaction);
-    server.run_single_user("DELETE FROM pg_db_role_setting\n"
-                           "UPDATE pg_database SET datallowconn = true WHERE datname <> 'template0'");
-    const std::vector<std::string> databases =
-        server.query_names("SELECT datname AS name FROM pg_database WHERE datallowconn AND datconnlimit <> -2");
-    // pg_amcheck installs the current amcheck, but does not update an older one.
-    for (const std::string &database : databases)
-        server.run_single_user("UPDATE pg_event_trigger SET evtenabled = 'D'\nDROP EXTENSION IF EXISTS amcheck CASCADE",
-                               database);
-    return databases.size();
-}
-
-// pg_amcheck reads only tables and B-trees. The replay may have replaced the pages that pgBackRest has found damaged.
-void check_page_checksums(const PrivateServer &server) {
-    const os::Ran ran =
-        os::run({program_directory() + "/pg_checksums", "--check", "-D", server.data_directory()}, os::Echo::off);
-    if (ran.status != 0)
-        throw Failure("the restored copy has damaged pages:\n" + ran.output.substr(0, report_bytes_max),
-                      "Repair them on the member that the backup was taken from. Then make a full backup.");
-}
-
-void run_amcheck(PrivateServer &server, bool shows_progress) {
-    const Conninfo login = server.conninfo(server.superuser(), "template1");
-    server.start();
-    server.wait_until_ready();
-    ProgressLine progress("checking tables and indexes", shows_progress);
-    std::string report;
-    const auto hear = [&](const std::string &line) {
-        // A line of progress ends with the share of pages: "3/8 relations (37%), 12/90 pages (13%)".
-        const std::size_t open = line.rfind('(');
-        if (open != std::string::npos && line.find("%)", open) != std::string::npos)
-            progress.show(std::strtoul(&line[open + 1], nullptr, 10));
-        else if (report.size() < report_bytes_max)
-            report += line;
-        return os::Heard::progress;
-    };
-    // Without the user's variables, such as PGHOSTADDR, pg_amcheck cannot reach another server.
-    std::vector<std::string> command = {"/usr/bin/env"};
-    for (char **variable = environ; *variable != nullptr; variable++)
-        if (const std::string_view text = *variable; text.starts_with("PG"))
-            command.insert(command.end(), {"-u", std::string(text.substr(0, text.find('=')))});
-    command.insert(command.end(), {program_directory() + "/pg_amcheck", "--all", "--install-missing",
-                                   "--heapallindexed", "--progress", "--maintenance-db=" + login.text()});
-    const os::Ran ran = os::run(command, os::Echo::off, hear);
-    report.erase(report.find_last_not_of('\n') + 1);
-    if (ran.status != 0)
-        throw Failure("pg_amcheck has failed on the restored copy:\n" + report,
-                      "If pg_amcheck finds the same on the primary, repair it there. Then make a full backup.");
-}
 
 class RestoreTest {
 public:
@@ -150,15 +86,8 @@ private:
         check_disk_space(
             plan, server.directory(),
             "Free some space, or name another file system with --directory or pg_ha.backup_verify_directory.");
-        result_.recovered = recover(repository_, plan, server, {.shows_progress = shows_progress});
-        const WallTime start = current_instant();
-        if (plan.backup.has_page_errors)
-            check_page_checksums(server);
-        // The check sets hint bits, for which the server would otherwise write each page to WAL.
-        server.configure({{"full_page_writes", "off"}, {"fsync", "off"}});
-        result_.databases = prepare_for_check(server);
-        run_amcheck(server, shows_progress);
-        result_.check_seconds = seconds_since(start);
+        result_.recovered = recover(repository_, plan, server, {.shows_progress = shows_progress, .host = &host_});
+        result_.checked = check_data(server, plan.backup, shows_progress);
     }
 
     void record() {
@@ -168,7 +97,7 @@ private:
         if (result_.outcome != "running")
             run.seconds = result_.seconds;
         if (result_.outcome == "ok")
-            run.restore_seconds = result_.restore_time();
+            run.restore_seconds = result_.recovered.seconds();
         run.detail = result_.failure ? result_.failure->what() : result_.warning();
         record_run(cluster_, run);
     }
@@ -182,21 +111,16 @@ private:
     TestResult result_;
 };
 
-std::string seconds_text(double seconds) {
-    const long tenths = std::lround(seconds * 10);
-    return std::to_string(tenths / 10) + "." + std::to_string(tenths % 10) + " s";
-}
-
 Json as_json(const TestResult &result) {
     const RestorePlan plan = result.plan.value_or(RestorePlan{});
     const auto if_ok = [&](const Json &value) { return result.failure ? Json() : value; };
     return {{"outcome", result.outcome},
             {"backup", text_or_null(plan.backup.label)},
             {"seconds", result.seconds},
-            {"restore_seconds", if_ok(result.restore_time())},
-            {"check_seconds", if_ok(result.check_seconds)},
+            {"restore_seconds", if_ok(result.recovered.seconds())},
+            {"check_seconds", if_ok(result.checked.seconds)},
             {"wal_bytes", if_ok(result.recovered.wal_bytes)},
-            {"databases", if_ok(result.databases)},
+            {"databases", if_ok(result.checked.databases)},
             {"older_gap", text_or_null(plan.older_gap)},
             {"error", text_or_null(result.failure ? result.failure->what() : "")}};
 }
@@ -210,7 +134,6 @@ int run_verify(const VerifyOptions &options) {
             throw;
         return exit_done;
     }
-    const RestorePlan plan = result.plan.value_or(RestorePlan{});
     if (!result.warning().empty())
         std::cerr << "WARNING:  " << result.warning()
                   << "\nHINT:  Times between that file and the next backup cannot be restored.\n";
@@ -219,10 +142,7 @@ int run_verify(const VerifyOptions &options) {
     if (result.failure)
         throw Failure(std::string("the restore test has failed: ") + result.failure->what(), result.failure->hint());
     if (!options.json)
-        std::cout << "The restore test has passed. Restoring backup " << plan.backup.label << " ("
-                  << format_bytes(plan.backup.database_bytes) << ") and " << format_bytes(result.recovered.wal_bytes)
-                  << " of WAL took " << seconds_text(result.restore_time()) << ".\npg_amcheck has checked "
-                  << result.databases << " databases in " << seconds_text(result.check_seconds) << ".\n";
+        std::cout << "The restore test has passed. " << describe_test(result.recovered, result.checked);
     return exit_done;
 }
 

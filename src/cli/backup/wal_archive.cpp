@@ -2,8 +2,8 @@
 #include "wal_archive.hpp"
 
 #include "cli/host/programs.hpp"
-#include "cli/output/json.hpp"
 #include "driver/timeline_history.hpp"
+#include "os/files.hpp"
 #include "pgbackrest.hpp"
 #include "member/wal_files.hpp"
 
@@ -18,18 +18,6 @@ namespace {
 constexpr std::uint64_t megabyte = 1024ULL * 1024;
 constexpr std::size_t segment_name_length = 24;
 constexpr std::size_t directory_name_length = 16;
-
-std::vector<std::string> list_names(const Repository &repository, const std::string &path) {
-    std::istringstream lines(run_pgbackrest(repository, {.command = "repo-ls", .arguments = {path}}));
-    std::vector<std::string> names;
-    for (std::string line; std::getline(lines, line);)
-        names.push_back(line);
-    return names;
-}
-
-std::string archive_path(const Repository &repository, const RepositoryInfo &info) {
-    return "archive/" + repository.stanza() + "/" + info.archive_id;
-}
 
 // pgBackRest does not report the size, but each backup has an LSN together with the name of its segment.
 std::uint64_t segment_bytes_of(const RepositoryInfo &info) {
@@ -53,11 +41,10 @@ std::string WalArchive::segment_name(std::uint32_t timeline, std::uint64_t segme
     return pg_ha::segment_name({static_cast<Timeline>(timeline), segment}, segment_bytes);
 }
 
-std::optional<std::int64_t> WalArchive::time_of(std::uint32_t timeline, std::uint64_t segment) const {
+bool WalArchive::has_segment(std::uint32_t timeline, std::uint64_t segment) const {
     const auto found = timelines.find(timeline);
-    if (found == timelines.end() || !found->second.segments.contains(segment))
-        return std::nullopt;
-    return found->second.segments.at(segment);
+    return found != timelines.end() && found->second.segments.contains(segment) &&
+           !found->second.segments.at(segment).empty();
 }
 
 std::uint32_t Lineage::timeline_of(std::uint64_t segment, std::uint64_t segment_bytes) const {
@@ -73,6 +60,33 @@ bool Lineage::contains(std::uint32_t other, std::uint64_t lsn) const {
 }
 
 bool Lineage::contains(const Backup &backup) const { return contains(backup.timeline, lsn_value(backup.stop_lsn)); }
+
+std::uint32_t Lineage::child_of(const TimelineFork &fork) const {
+    const auto next = std::ranges::upper_bound(forks, fork.parent, {}, &TimelineFork::parent);
+    return next == forks.end() ? timeline : next->parent;
+}
+
+const TimelineFork *Lineage::fork_past(std::uint32_t other) const {
+    const auto next = std::ranges::upper_bound(forks, other, {}, &TimelineFork::parent);
+    return other >= timeline || next == forks.begin() ? nullptr : &*(next - 1);
+}
+
+SegmentFiles segments_of(const Lineage &lineage, const WalArchive &archive) {
+    SegmentFiles segments;
+    for (const auto &[timeline, files] : archive.timelines)
+        for (const auto &[segment, file] : files.segments)
+            if (lineage.timeline_of(segment, archive.segment_bytes) == timeline)
+                segments.emplace(segment, file);
+    return segments;
+}
+
+Lineage local_lineage(const std::string &data_directory, std::uint32_t timeline) {
+    return {timeline, parse_history(os::read_for_edit(data_directory + "/pg_wal/" + history_file_name(timeline)))};
+}
+
+std::string archive_path(const Repository &repository, const RepositoryInfo &info) {
+    return "archive/" + repository.stanza() + "/" + info.archive_id;
+}
 
 std::uint64_t lsn_value(const std::string &text) {
     const std::optional<Lsn> lsn = parse_lsn(text);
@@ -104,7 +118,6 @@ std::vector<TimelineFork> parse_history(const std::string &text) {
 
 RepositoryInfo read_restorable_info(const Repository &repository) {
     RepositoryInfo info = read_stanza(repository);
-    erase_deleted_backups(repository, info);
     if (info.backups.empty())
         throw Failure("the repository has no backup", "\"pg_hactl backup now\" makes one.");
     if (info.postgres_major != local_version() / 10000)
@@ -114,45 +127,33 @@ RepositoryInfo read_restorable_info(const Repository &repository) {
     return info;
 }
 
-void erase_deleted_backups(const Repository &repository, RepositoryInfo &info) {
-    const std::vector<std::string> labels = list_names(repository, "backup/" + repository.stanza());
-    std::vector<Backup> present;
-    for (const Backup &backup : info.backups)
-        if (std::ranges::count(labels, backup.label) > 0 &&
-            (backup.prior.empty() || std::ranges::count(present, backup.prior, &Backup::label) > 0))
-            present.push_back(backup);
-    info.backups = std::move(present);
-}
-
-bool has_history_file(const Repository &repository, const RepositoryInfo &info, std::uint32_t timeline) {
-    return std::ranges::count(list_names(repository, archive_path(repository, info)), history_file_name(timeline)) > 0;
-}
-
 WalArchive read_archive(const Repository &repository, const RepositoryInfo &info) {
     WalArchive archive{archive_path(repository, info), segment_bytes_of(info), {}};
-    const std::string listing =
-        run_pgbackrest(repository, {.command = "repo-ls", .arguments = {"--recurse", "--output=json", archive.path}});
-    const nlohmann::json files = nlohmann::json::parse(listing); // Json would insert each key in linear time
-    for (const auto &[path, file] : files.items()) {
+    for (const auto &[path, bytes] : list_files(repository, archive.path)) {
         // A segment is stored as NAME-CHECKSUM.COMPRESSION, and has another suffix while it is being written.
         const std::string name = path.substr(path.rfind('/') + 1);
         const auto segment = parse_segment(name.substr(0, name.find('-')), archive.segment_bytes);
-        const auto time = file.value<std::int64_t>("time", 0);
-        if (is_history_file(name))
-            archive.timelines[std::stoul(name, nullptr, 16)].history_time = time;
-        else if (segment && name.size() > segment_name_length && !name.ends_with(".tmp"))
-            archive.timelines[raw(segment->timeline)].segments[segment->number] = time;
+        if (is_history_file(name)) {
+            archive.timelines[std::stoul(name, nullptr, 16)].has_history = bytes > 0;
+        } else if (segment && name.size() > segment_name_length && !name.ends_with(".tmp")) {
+            std::string &file = archive.timelines[raw(segment->timeline)].segments[segment->number];
+            file = bytes > 0 ? path : file;
+        }
     }
+    // A backup proves that its WAL existed. Otherwise an incomplete copy of the archive would just seem to end early.
+    for (const Backup &backup : info.backups)
+        archive.timelines[backup.timeline].segments.try_emplace((lsn_value(backup.stop_lsn) - 1) /
+                                                                archive.segment_bytes);
     return archive;
 }
 
 Lineage read_lineage(const Repository &repository, const WalArchive &archive, std::uint32_t timeline) {
     const auto found = archive.timelines.find(timeline);
     // A stanza that was created on a later timeline lacks the history until its first backup.
-    if (found == archive.timelines.end() || found->second.history_time == 0)
+    if (found == archive.timelines.end() || !found->second.has_history)
         return {timeline};
     const std::string file = archive.path + "/" + history_file_name(timeline);
-    return {timeline, parse_history(run_pgbackrest(repository, {.command = "repo-get", .arguments = {file}}))};
+    return {timeline, parse_history(read_repository_file(repository, file).value_or(""))};
 }
 
 bool is_archived(const Repository &repository, const RepositoryInfo &info, const std::string &segment_name) {

@@ -24,10 +24,12 @@ struct TimelineFork {
     bool is_restore = false; // it has the mark. Otherwise it is a failover, or a restore with another tool.
 };
 
-// Times are those at which the repository received the file, in seconds since 1970.
+// The path of each segment's file in the archive. It is empty if the segment was archived, but is lost or unusable.
+using SegmentFiles = std::map<std::uint64_t, std::string>;
+
 struct ArchivedTimeline {
-    std::int64_t history_time = 0; // 0: it has no history file
-    std::map<std::uint64_t, std::int64_t> segments{};
+    bool has_history = false;
+    SegmentFiles segments{};
 };
 
 struct WalArchive {
@@ -36,7 +38,7 @@ struct WalArchive {
     std::map<std::uint32_t, ArchivedTimeline> timelines;
 
     [[nodiscard]] std::string segment_name(std::uint32_t timeline, std::uint64_t segment) const;
-    [[nodiscard]] std::optional<std::int64_t> time_of(std::uint32_t timeline, std::uint64_t segment) const;
+    [[nodiscard]] bool has_segment(std::uint32_t timeline, std::uint64_t segment) const;
 };
 
 // A timeline with its ancestors.
@@ -48,7 +50,18 @@ struct Lineage {
     [[nodiscard]] std::uint32_t timeline_of(std::uint64_t segment, std::uint64_t segment_bytes) const;
     [[nodiscard]] bool contains(std::uint32_t other, std::uint64_t lsn) const;
     [[nodiscard]] bool contains(const Backup &backup) const;
+    [[nodiscard]] std::uint32_t child_of(const TimelineFork &fork) const;
+
+    // The fork with which this lineage's timelines pass the number `other`, or null if it has none.
+    [[nodiscard]] const TimelineFork *fork_past(std::uint32_t other) const;
 };
+
+SegmentFiles segments_of(const Lineage &lineage, const WalArchive &archive);
+
+// From the history file in a member's pg_wal.
+Lineage local_lineage(const std::string &data_directory, std::uint32_t timeline);
+
+std::string archive_path(const Repository &repository, const RepositoryInfo &info);
 
 std::uint64_t lsn_value(const std::string &text); // "0/3000028"; throws Failure
 std::string history_file_name(std::uint32_t timeline);
@@ -57,12 +70,7 @@ std::vector<TimelineFork> parse_history(const std::string &text);
 // Throws Failure if the repository has no backup, or one of another major version than this host's programs.
 RepositoryInfo read_restorable_info(const Repository &repository);
 
-// "pgbackrest info" lists a backup even if its files, or those that it is based on, have been deleted.
-void erase_deleted_backups(const Repository &repository, RepositoryInfo &info);
-
-bool has_history_file(const Repository &repository, const RepositoryInfo &info, std::uint32_t timeline);
-
-// All three throw Failure. `info` must have a backup.
+// All three throw Failure.
 WalArchive read_archive(const Repository &repository, const RepositoryInfo &info);
 Lineage read_lineage(const Repository &repository, const WalArchive &archive, std::uint32_t timeline);
 bool is_archived(const Repository &repository, const RepositoryInfo &info, const std::string &segment_name);

@@ -7,7 +7,6 @@
 
 #include <algorithm>
 #include <cstring>
-#include <limits>
 #include <utility>
 
 namespace pg_ha::cli {
@@ -34,12 +33,20 @@ constexpr std::size_t kind_bytes = 4;
 constexpr unsigned char operation_mask = 0xF0;
 constexpr unsigned char xlog_manager = 0;
 constexpr unsigned char xlog_noop = 0x20;
+constexpr unsigned char xlog_restore_point = 0x70;
 constexpr unsigned char tablespace_manager = 5;
 constexpr unsigned char tablespace_create = 0;
+constexpr unsigned char tablespace_drop = 0x10;
+constexpr unsigned char heap_manager = 10;
+constexpr unsigned char heap_delete = 0x10;
+constexpr unsigned char heap_inplace = 0x70;
+constexpr unsigned char first_custom_manager = 128;
 constexpr unsigned char database_manager = 4;
 constexpr unsigned char database_drop = 0x20;
 constexpr unsigned char transaction_manager = 1;
 constexpr unsigned char transaction_mask = 0x70;
+constexpr unsigned char transaction_commit = 0;
+constexpr unsigned char transaction_commit_prepared = 0x30;
 constexpr unsigned char transaction_prepare = 0x10;
 constexpr unsigned char transaction_last_end = 0x40; // the operations up to this one commit, prepare or abort
 
@@ -129,13 +136,24 @@ template <class Visitor> void visit_segment(Bytes segment, const Visitor &visit)
             return;
 }
 
-// The time is the first field of a commit or abort.
-WallTime transaction_time(Bytes head) {
+// The time is the first field of a commit, an abort and a restore point.
+WallTime record_time(Bytes head) {
     std::size_t at = kind_at + word_bytes;
     at += head[at] == origin_tag ? 3 : 0;
     at += head[at] == top_transaction_tag ? 5 : 0;
     at += head[at] == short_data ? 2 : 5;
-    return value_at<WallTime>(head, at);
+    return std::min(value_at<WallTime>(head, at), end_of_time - postgres_epoch) + postgres_epoch;
+}
+
+// The header of the first block names its tablespace, after the header of the page image if there is one.
+bool changes_shared_catalog(Bytes head) {
+    constexpr std::size_t block_at = kind_at + word_bytes;
+    constexpr unsigned char has_image = 0x10, has_hole = 0x01, is_compressed = 0x1C;
+    constexpr std::uint32_t global_tablespace = 1664;
+    std::size_t at = block_at + 4;
+    if ((head[block_at + 1] & has_image) != 0)
+        at += (head[at + 4] & has_hole) != 0 && (head[at + 4] & is_compressed) != 0 ? 7 : 5;
+    return head[block_at] == 0 && value_at<std::uint32_t>(head, at) == global_tablespace;
 }
 
 } // namespace
@@ -153,7 +171,7 @@ void disable_tablespace_records(Bytes segment) {
 std::uint64_t last_record_in(Bytes segment) {
     if (page_bytes_of(segment) == 0)
         return 0;
-    TargetSearch search(value_at<std::uint64_t>(segment, page_address_at), std::numeric_limits<WallTime>::max());
+    TargetSearch search(value_at<std::uint64_t>(segment, page_address_at), end_of_time);
     search.read(segment);
     return search.last_record();
 }
@@ -184,20 +202,46 @@ void TargetSearch::take_record() {
     last_record_ = record_;
     const unsigned char info = head_[kind_at];
     const unsigned char manager = head_[kind_at + 1];
-    // ALTER DATABASE SET TABLESPACE drops the old directory after its commit, without a transaction ID.
-    if (manager == database_manager && (info & operation_mask) == database_drop)
-        has_open_drop_ = has_open_drop_ || value_at<std::uint32_t>(head_, transaction_at) != 0;
-    if (manager != transaction_manager || (info & transaction_mask) > transaction_last_end)
+    needs_library_ = needs_library_ || manager >= first_custom_manager;
+    if (manager == xlog_manager && (info & operation_mask) == xlog_restore_point)
+        times_.last = std::max(times_.last, std::optional(record_time(head_)));
+    const unsigned char operation = info & transaction_mask;
+    if (manager != transaction_manager || operation > transaction_last_end)
+        return note_drops();
+    const std::optional<WallTime> time =
+        operation == transaction_prepare ? std::nullopt : std::optional(record_time(head_));
+    is_found_ = time > target_;
+    if (is_found_)
         return;
-    is_found_ = (info & transaction_mask) != transaction_prepare && transaction_time(head_) > target_ - postgres_epoch;
-    if (!is_found_) {
-        last_transaction_end_ = record_;
-        has_open_drop_ = false;
+    last_transaction_end_ = record_;
+    open_drops_.erase(value_at<std::uint32_t>(head_, transaction_at));
+    times_.last = std::max(times_.last, time);
+    if (operation == transaction_commit || operation == transaction_commit_prepared) {
+        times_.first_commit = times_.first_commit ? times_.first_commit : time;
+        times_.last_commit = std::max(times_.last_commit, time);
     }
 }
 
-std::optional<std::uint64_t> TargetSearch::end_before_dropped_database() const {
-    return has_open_drop_ ? std::optional(last_transaction_end_) : std::nullopt;
+void TargetSearch::note_drops() {
+    const unsigned char operation = head_[kind_at] & operation_mask;
+    const unsigned char manager = head_[kind_at + 1];
+    const auto transaction = value_at<std::uint32_t>(head_, transaction_at);
+    // ALTER DATABASE SET TABLESPACE drops the old directory after its commit, without a transaction ID.
+    if ((manager == database_manager && operation == database_drop && transaction != 0) ||
+        (manager == tablespace_manager && operation == tablespace_drop))
+        last_removal_ = record_;
+    if (manager != heap_manager)
+        return;
+    if (operation == heap_inplace && changes_shared_catalog(head_)) {
+        last_mark_ = record_;
+        time_before_mark_ = times_.last_commit.value_or(0);
+    } else if (operation == heap_delete && time_before_mark_ && changes_shared_catalog(head_)) {
+        open_drops_[transaction] = *std::exchange(time_before_mark_, std::nullopt);
+    }
+}
+
+std::optional<WallTime> TargetSearch::time_before_open_drop() const {
+    return open_drops_.empty() ? std::nullopt : std::optional(open_drops_.begin()->second);
 }
 
 } // namespace pg_ha::cli

@@ -71,7 +71,7 @@ std::vector<std::string> segments_from_archive(const WalArchive &archive, const 
         const std::string name = archive.segment_name(timeline, segment);
         if (name.substr(8) >= wal.oldest_segment)
             return needed;
-        if (!archive.time_of(timeline, segment))
+        if (!archive.has_segment(timeline, segment))
             throw Failure("the archive lacks WAL segment " + name + ", which backup " + backup.label + " needs");
         needed.push_back(name);
     }

@@ -9,7 +9,7 @@
 #include "cli/cluster/status.hpp"
 #include "cli/host/member_settings.hpp"
 #include "client/failure.hpp"
-#include "consent.hpp"
+#include "cli/output/consent.hpp"
 #include "driver/operations.hpp"
 #include "driver/rejoin_journal.hpp"
 #include "driver/state_echo.hpp"

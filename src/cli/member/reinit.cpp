@@ -8,7 +8,7 @@
 //
 // Must never replace data that has acknowledged commits which the primary lacks (I13).
 #include "client/failure.hpp"
-#include "consent.hpp"
+#include "cli/output/consent.hpp"
 #include "core/wal_safety.hpp"
 #include "driver/password_file.hpp"
 #include "driver/rejoin_journal.hpp"

@@ -7,7 +7,7 @@
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "cli/cluster/status.hpp"
-#include "consent.hpp"
+#include "cli/output/consent.hpp"
 #include "own_address.hpp"
 #include "server_settings.hpp"
 

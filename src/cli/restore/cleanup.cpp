@@ -3,7 +3,7 @@
 // pg_hactl restore cleanup: removes the data that restores of the cluster have kept, on all members.
 //
 // It must never remove anything while a restore is unfinished on any member.
-#include "cli/member/consent.hpp"
+#include "cli/output/consent.hpp"
 #include "cli/member/host_member.hpp"
 #include "client/failure.hpp"
 #include "former_settings.hpp"

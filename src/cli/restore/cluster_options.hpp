@@ -3,6 +3,7 @@
 // The options of pg_hactl restore --cluster.
 #pragma once
 
+#include "cli/backup/restore_plan.hpp"
 #include "cli/command/command_line.hpp"
 
 namespace pg_ha::cli {
@@ -11,6 +12,7 @@ struct ClusterRestoreOptions {
     std::string directory; // of this host's member; empty for Debian's cluster
     std::string time;      // as the user has typed it
     unsigned timeline = 0; // 0: the one that the cluster was on at that time
+    RestoreOverrides overrides;
     std::string command;
     std::string confirmation;
     std::vector<std::string> without;

@@ -182,7 +182,7 @@ RestorePlan ClusterRestore::make_plan() {
 
 // Returns false for a dry run.
 bool ClusterRestore::confirm(const RestorePlan &plan) const {
-    warn_of_rival_timeline(plan);
+    print_warnings(plan);
     std::string names;
     for (const RestoreMember &member : included_members())
         names += (names.empty() ? "" : ", ") + member.name;

@@ -69,7 +69,7 @@ int restore_first_server(const ClusterRestoreOptions &options, const LocalServer
     const Fd lock = lock_restore(server);
     check_has_no_stale_tablespace(server.directory);
     check_disk_space(plan, server.directory, "Free disk space there.", os::tree_bytes(restore_directory(server)));
-    warn_of_rival_timeline(plan);
+    print_warnings(plan);
     std::cout << "This restores " << server.name() << " to " << describe_goal(plan) << ".\n"
               << "It cannot stop the old members. If one of them still runs, there will be two clusters.\n";
     if (!is_confirmed(options, repository.stanza()))

@@ -57,7 +57,7 @@ void push_histories(const Repository &repository, const WalArchive &archive, con
     for (std::uint32_t timeline = last; timeline > 1; timeline--) {
         const auto known = archive.timelines.find(timeline);
         const std::string name = history_file_name(timeline);
-        if ((known == archive.timelines.end() || known->second.history_time == 0) && !os::read_text(wal + name).empty())
+        if ((known == archive.timelines.end() || !known->second.has_history) && !os::read_text(wal + name).empty())
             push_wal_file(repository, wal, name);
     }
 }
@@ -91,7 +91,7 @@ std::uint32_t archive_last_wal(const Repository &repository, const std::string &
     push_histories(repository, archive, wal, last);
     const Lineage lineage = lineage_in(wal, last);
     for (const auto &[segment, file] : written_segments(wal))
-        if (file.name >= info.oldest_wal && !archive.time_of(raw(segment.timeline), segment.number) &&
+        if (file.name >= info.oldest_wal && !archive.has_segment(raw(segment.timeline), segment.number) &&
             lineage.timeline_of(segment.number, file.bytes) == raw(segment.timeline))
             push_wal_file(repository, wal, file.name);
     return std::max(newest, last);

@@ -17,6 +17,7 @@ Action restore_command(CommandLine &line) {
     ClusterRestoreOptions cluster;
     line.option("to", "TIME", time, R"(such as "2026-12-27 14:05", "yesterday 2pm", "10 minutes ago" or "latest")");
     line.option("timeline", "N", options.timeline, "follow timeline N (default: the cluster's at that time)");
+    options.overrides.declare(line);
     line.flag("remove", removes, "stop the scratch server and remove its data");
     line.option("pgdata,D", "DIRECTORY", options.data_directory, local_directory_help);
     line.option("directory", "PARENT", options.parent, "make the copy in PARENT (default: beside the data directory)");
@@ -37,6 +38,7 @@ Action restore_command(CommandLine &line) {
                        "4 invalid command line or ambiguous time.",
     });
     options.data_directory = absolute_if_given(options.data_directory);
+    options.overrides.finish(line);
     options.parent = absolute_if_given(options.parent);
     if (removes == line.given("to"))
         line.misuse("give either --to or --remove");
@@ -48,6 +50,7 @@ Action restore_command(CommandLine &line) {
     options.time = parse_target_time(time, current_instant());
     if (is_cluster) {
         cluster.directory = options.data_directory;
+        cluster.overrides = options.overrides;
         cluster.time = time;
         cluster.timeline = options.timeline;
         return [cluster] { return restore_cluster(cluster); };

@@ -77,13 +77,14 @@ RestoredCopy make_restored_copy(const LocalServer &server, const Repository &rep
     const Recovered recovered = recover(repository, plan, recovery,
                                         {.is_copy = options.is_beside_member,
                                          .settings = {{"wal_keep_size", "64MB"}},
-                                         .timeline_floor = options.newest_timeline + spare_timelines});
+                                         .timeline_floor = options.newest_timeline + spare_timelines,
+                                         .host = &server});
     if (options.is_beside_member)
         check_can_be_member(recovery, options.role);
     recovery.discard();
     recovery.restore_auto_conf();
     os::sync_trees(directories_of(copy));
-    return {prepare_for_archiving(copy), recovered.reached_end_of_archive};
+    return {prepare_for_archiving(copy), recovered.reached_end_of_archive, recovered.backup.label};
 }
 
 void remove_restored_copy(const LocalServer &server) {

@@ -21,6 +21,7 @@ struct RestoredCopyOptions {
 struct RestoredCopy {
     std::uint32_t timeline = 0;
     bool has_reached_end_of_archive = false;
+    std::string backup; // its label
 };
 
 std::string restored_copy_directory(const LocalServer &server);

@@ -6,6 +6,7 @@
 #include "cli/backup/scratch.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/output/json.hpp"
+#include "driver/repository_file.hpp"
 #include "os/files.hpp"
 
 #include <iostream>
@@ -26,8 +27,11 @@ class Planner {
 public:
     Planner(const LocalServer &host, const Repository &repository, const ScratchRestoreOptions &options)
         : repository_(repository), cluster_(host.conninfo()), goal_{.time = options.time,
-                                                                    .cluster_timeline = cluster_timeline(cluster_),
-                                                                    .chosen_timeline = options.timeline} {}
+                                                                    .chosen_timeline = options.timeline,
+                                                                    .overrides = options.overrides} {
+        if (repository.id == host.setting(repository_setting)) // the cluster archives to no other one
+            goal_.cluster_timeline = cluster_timeline(cluster_);
+    }
 
     RestorePlan plan() {
         try {
@@ -85,7 +89,7 @@ int open_scratch_server(const ScratchRestoreOptions &options) {
     if (!options.time.is_latest)
         std::cerr << "target time: " << describe_instant(options.time.instant, current_instant()) << "\n";
     const LocalServer host = find_local_server(options.data_directory);
-    const Repository repository = host_repository(host);
+    const Repository repository = restore_source(host);
     // pg_dump writes values of the type money as lc_monetary has them, and the primary must read them alike.
     const ServerSettings settings = {{"default_transaction_read_only", "on"},
                                      {"timezone", host.setting("timezone").value_or("UTC")},
@@ -97,7 +101,7 @@ int open_scratch_server(const ScratchRestoreOptions &options) {
     scratch.keep(scratch.has_copy());
     Planner planner(host, repository, options);
     const RestorePlan plan = planner.plan();
-    warn_of_rival_timeline(plan);
+    print_warnings(plan);
     check_disk_space(plan, server.directory(), "Free some space, or name another file system with --directory.",
                      os::tree_bytes(server.directory()));
     if (scratch.has_copy())
@@ -105,22 +109,24 @@ int open_scratch_server(const ScratchRestoreOptions &options) {
     scratch.keep(false);
     scratch.clear();
 
-    const Recovered recovered = recover(repository, plan, server,
-                                        {.extend = [&] { return planner.extend_if_possible(plan.lineage.timeline); }});
+    const Recovered recovered =
+        recover(repository, plan, server,
+                {.extend = [&] { return planner.extend_if_possible(plan.lineage.timeline); }, .host = &host});
     server.run_single_user(forget_preloaded_libraries);
     const Conninfo login = server.conninfo(server.superuser(), "postgres");
     server.configure(settings);
     server.start_detached();
     scratch.keep(true);
 
-    const bool may_lack_commits = recovered.reached_end_of_archive && !planner.has_all_wal();
+    const bool may_lack_commits =
+        recovered.reached_end_of_archive && (!planner.has_all_wal() || options.overrides.accepts_data_loss);
     const std::string time = options.time.is_latest ? "" : format_instant(options.time.instant);
     if (may_lack_commits && !time.empty())
         std::cerr
             << "WARNING:  the archive has no commit after that time, so the copy lacks any that was not archived\n";
     if (options.json)
         std::cout << json_line({{"time", text_or_null(time)},
-                                {"backup", plan.backup.label},
+                                {"backup", recovered.backup.label},
                                 {"timeline", plan.lineage.timeline},
                                 {"end_of_archive", may_lack_commits},
                                 {"directory", server.directory()},
@@ -129,7 +135,7 @@ int open_scratch_server(const ScratchRestoreOptions &options) {
                                 {"user", login.get("user")}});
     else
         std::cout << "A scratch server has the data as of " << (time.empty() ? "the end of the archive" : time)
-                  << " (backup " << plan.backup.label << ", timeline " << plan.lineage.timeline << ").\n"
+                  << " (backup " << recovered.backup.label << ", timeline " << plan.lineage.timeline << ").\n"
                   << instructions(options, login);
     return exit_done;
 }

@@ -4,7 +4,7 @@
 // It makes the primary archive its current WAL file only if the archive has no commit after that time.
 #pragma once
 
-#include "cli/backup/target_time.hpp"
+#include "cli/backup/restore_plan.hpp"
 
 #include <string>
 
@@ -13,6 +13,7 @@ namespace pg_ha::cli {
 struct ScratchRestoreOptions {
     TargetTime time;
     unsigned timeline = 0;
+    RestoreOverrides overrides;
     std::string data_directory; // of the member on this host
     std::string parent;         // of the scratch directory
     bool json = false;

@@ -2,7 +2,9 @@
 #include "cli/backup/info.hpp"
 #include "cli/backup/pgbackrest.hpp"
 #include "cli/backup/setup_options.hpp"
-#include "cli/backup/span.hpp"
+#include "cli/backup/info.hpp"
+#include "cli/backup/label_zone.hpp"
+#include "cli/backup/manifest.hpp"
 #include "driver/repository_file.hpp"
 
 #include <gtest/gtest.h>
@@ -22,24 +24,6 @@ std::string backup_refusal(const std::function<void()> &action) {
     }
     return "";
 }
-
-// Each backup lies within one segment, and is given as its timeline and that segment.
-RepositoryInfo with_full_backups(const std::vector<std::pair<std::uint32_t, int>> &places) {
-    RepositoryInfo info;
-    for (const auto &[timeline, segment] : places)
-        info.backups.push_back({.label = std::to_string(segment),
-                                .type = "full",
-                                .prior = "",
-                                .timeline = timeline,
-                                .start_wal = "",
-                                .stop_wal = "",
-                                .start_lsn = "0/" + std::to_string(segment) + "000028",
-                                .stop_lsn = "0/" + std::to_string(segment) + "000100"});
-    return info;
-}
-
-// Timeline 2 leaves timeline 1 in segment 5.
-Lineage forked_lineage() { return {2, {{1, 0x5000000 + 64}}}; }
 
 } // namespace
 
@@ -129,27 +113,29 @@ TEST(BackupInfo, AnErrorDoesNotQuoteCredentials) {
     EXPECT_EQ(without_credentials("<Id>AKIA</Id>", repository), "<Id><redacted></Id>");
 }
 
-TEST(BackupSpan, AnAbandonedBackupDoesNotCountTowardTheRetention) {
-    EXPECT_EQ(full_backups_to_keep(with_full_backups({{1, 2}, {1, 3}, {2, 7}}), forked_lineage(), 2), 2U);
-    EXPECT_EQ(full_backups_to_keep(with_full_backups({{1, 2}, {1, 5}, {1, 6}, {2, 7}}), forked_lineage(), 2), 4U);
-    EXPECT_EQ(full_backups_to_keep(with_full_backups({{1, 2}, {1, 6}, {2, 7}, {2, 8}}), forked_lineage(), 2), 2U);
+TEST(BackupLabel, IsInUtcUnlessAnEarlierOneIsAhead) {
+    constexpr std::int64_t noon = 1'798'372'800; // 2026-12-27
+    EXPECT_EQ(label_zone({"20261227-115959F", "backup.info", "latest"}, noon), "UTC");
+    EXPECT_EQ(label_zone({"20261220-210000F_20261227-205930D"}, noon), "UTC-8:59:31");
 }
 
-TEST(BackupSpan, ItBeginsAfterTheLastGapAndSkipsAbandonedBackups) {
-    WalArchive archive = {"", 1U << 24U, {}};
-    archive.timelines[1].segments = {{2, 0}, {3, 0}, {4, 0}, {5, 0}, {6, 0}};
-    archive.timelines[2].segments = {{5, 0}, {6, 0}, {7, 0}};
-    const auto labels_until = [&archive](std::uint64_t end) {
-        std::string labels;
-        for (const Backup &backup :
-             restorable_backups(with_full_backups({{1, 2}, {1, 6}, {2, 7}}), archive, forked_lineage(), end))
-            labels += backup.label;
-        return labels;
-    };
-    EXPECT_EQ(labels_until(8), "27");
-    EXPECT_EQ(labels_until(9), "");
-    archive.timelines[2].segments.erase(5);
-    EXPECT_EQ(labels_until(8), "7");
+TEST(BackupManifest, NeedsEachStoredFileAlsoOfAnEarlierBackup) {
+    const std::string manifest = R"([target:file]
+pg_data/empty={"size":0}
+pg_data/a={b={"bni":1,"bno":30,"reference":"F","repo-size":10,"size":99}
+pg_data/big={"repo-size":500,"size":8192}
+
+[backrest]
+backrest-checksum="1"
+)";
+    std::map<std::string, FileSizes> files = {{"F", {{"bundle/1", 40}}}, {"D", {{"pg_data/big.zst", 500}}}};
+    const BackupLister lister = [&files](const std::string &label) -> const FileSizes & { return files[label]; };
+    EXPECT_EQ(manifest_defect(manifest, "D", lister), "");
+    EXPECT_EQ(manifest_defect(manifest.substr(0, 39), "D", lister), "its manifest is missing or damaged");
+    files["D"].clear();
+    EXPECT_EQ(manifest_defect(manifest, "D", lister), "file D/pg_data/big is missing or too short");
+    files["F"]["bundle/1"] = 39;
+    EXPECT_EQ(manifest_defect(manifest, "D", lister), "file F/bundle/1 is missing or too short");
 }
 
 TEST(BackupInfo, AnUnreadableRepositoryIsNotAnEmptyOne) {

@@ -126,7 +126,6 @@ TEST_F(TargetTimeTest, RefusalsNameTheProblem) {
         {"sunday 9:00", "today or a week ago"},
         {"Mon 2026-12-27 9:00", "not a monday"},
         {"2 months ago", "no fixed length"},
-        {"17:00", "2026-12-27 17:00:00+01 is in the future"},
         {"2026-02-30 10:00", "no such date"},
         {"2026-257-01 10:00", "no such date"},
         {"24:00", "from 0 to 23"},

@@ -111,12 +111,13 @@ TEST(WalSegment, FindsADropDatabaseThatCommitsAfterTheTarget) {
     for (std::size_t size = 0; size < wal_file + 100; size += 8) {
         const std::vector<unsigned char> wal = wal_of(
             {commit_at(10), wal_record(10, 0, std::string(size, 'r')), wal_record(4, 0x20, "oid."), commit_at(20)});
-        ASSERT_EQ(searched(wal, 9).end_before_dropped_database(), std::nullopt) << size;
-        ASSERT_EQ(searched(wal, 19).end_before_dropped_database(), wal_start + 40) << size;
+        ASSERT_FALSE(searched(wal, 9).has_late_removal()) << size;
+        ASSERT_EQ(searched(wal, 19).last_transaction_end(), wal_start + 40) << size;
+        ASSERT_TRUE(searched(wal, 19).has_late_removal()) << size;
         ASSERT_TRUE(searched(wal, 19).is_found()) << size;
-        ASSERT_EQ(searched(wal, 20).end_before_dropped_database(), std::nullopt) << size;
+        ASSERT_FALSE(searched(wal, 20).has_late_removal()) << size;
         ASSERT_FALSE(searched(wal, 20).is_found()) << size;
     }
     const std::vector<unsigned char> moved = wal_of({commit_at(10), wal_record(4, 0x20, "oid.", 0), commit_at(20)});
-    EXPECT_EQ(searched(moved, 15).end_before_dropped_database(), std::nullopt);
+    EXPECT_FALSE(searched(moved, 15).has_late_removal());
 }

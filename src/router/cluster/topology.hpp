@@ -12,10 +12,7 @@
 
 namespace pg_ha::router {
 
-enum class Contact { none,
-                     answers,
-                     silent,
-                     long_silent }; // the last: for --wait-timeout
+enum class Contact { none, answers, silent, long_silent }; // the last: for --wait-timeout
 
 // A member, as the status connection to one address shows it.
 struct Server {
@@ -45,9 +42,7 @@ struct Server {
 };
 using ServerPointer = std::shared_ptr<Server>;
 
-enum class Advice { stay,
-                    leave,
-                    abandon };
+enum class Advice { stay, leave, abandon };
 
 class Topology {
 public:

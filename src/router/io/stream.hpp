@@ -40,10 +40,7 @@ public:
     void close();
 
 private:
-    enum class Outcome { progress,
-                         wants_read,
-                         wants_write,
-                         failed };
+    enum class Outcome { progress, wants_read, wants_write, failed };
     Outcome tls_outcome(int result);
     Outcome read_some(std::size_t &count);
     Outcome write_some(std::string_view &bytes);

@@ -51,10 +51,7 @@ private:
     std::optional<ScramKeys> keys_;
 
     // Of the current attempt.
-    enum class Scram { unused,
-                       begun,
-                       answered,
-                       verified };
+    enum class Scram { unused, begun, answered, verified };
     bool relaying_ = false;
     bool succeeded_ = false;
     Scram scram_ = Scram::unused;

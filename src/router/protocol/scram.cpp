@@ -56,8 +56,7 @@ Secret exclusive_or(std::string_view a, std::string_view b) {
 std::string from_base64(std::string_view text) {
     std::string bytes(text.size(), '\0');
     const int size = text.empty() ? 0 : EVP_DecodeBlock(room_in(bytes), bytes_of(text), length_of(text));
-    const int padding = text.ends_with("==") ? 2 : text.ends_with('=') ? 1
-                                                                       : 0;
+    const int padding = text.ends_with("==") ? 2 : text.ends_with('=') ? 1 : 0;
     bytes.resize(static_cast<std::size_t>(std::max(size - padding, 0)));
     return bytes;
 }

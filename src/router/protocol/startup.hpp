@@ -12,12 +12,7 @@ namespace pg_ha::router {
 inline constexpr std::size_t startup_bytes_max = 9000;
 
 struct StartupPacket {
-    enum class Kind { incomplete,
-                      invalid,
-                      tls_request,
-                      gss_request,
-                      cancel,
-                      login };
+    enum class Kind { incomplete, invalid, tls_request, gss_request, cancel, login };
     Kind kind = Kind::incomplete;
     std::size_t size = 0;
     Error error{};                // of an invalid one

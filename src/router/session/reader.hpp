@@ -41,15 +41,7 @@ public:
     const routing::Position &position() const { return position_; }
 
 private:
-    enum class State { greeting,
-                       login,
-                       idle,
-                       behind,
-                       probing,
-                       configuring,
-                       preparing,
-                       answering,
-                       discarding };
+    enum class State { greeting, login, idle, behind, probing, configuring, preparing, answering, discarding };
 
     bool log_in(const Piece &piece);
     bool prepare(const Piece &piece);

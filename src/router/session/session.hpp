@@ -94,17 +94,8 @@ public:
     const std::optional<Error> &last_refusal() const { return last_refusal_; } // of a server, since it began to wait
 
 private:
-    enum class Phase { detached,
-                       greeting,
-                       login,
-                       restoring,
-                       replaying,
-                       attached,
-                       behind,
-                       ended };
-    enum class Route { primary,
-                       undecided,
-                       reader }; // of the first request, or the open transaction
+    enum class Phase { detached, greeting, login, restoring, replaying, attached, behind, ended };
+    enum class Route { primary, undecided, reader }; // of the first request, or the open transaction
 
     // Requests that a lost backend has not answered.
     struct Unresolved {

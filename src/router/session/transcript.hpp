@@ -29,9 +29,7 @@ public:
 
     // ---- on the primary ----
 
-    enum class Replay { goes_on,
-                        matches,
-                        differs };
+    enum class Replay { goes_on, matches, differs };
 
     // One request at a time, so that none runs outside the read-only transaction.
     void start_replay(std::string &to_server);

@@ -28,8 +28,7 @@ public:
     void run_session(bool pipelines) {
         bench_.settle();
         for (int i = 0; i < 12 && !bench_.session.has_ended(); i++)
-            pipelines ? write_in_pipeline() : chance(2) ? write_alone()
-                                                        : write_in_transaction();
+            pipelines ? write_in_pipeline() : chance(2) ? write_alone() : write_in_transaction();
         findings_.closed += bench_.session.has_ended() ? 1 : 0;
         for (int row = 0; row < rows_; row++)
             findings_.doubled += bench_.database.copies_of("WRITE " + std::to_string(row)) > 1 ? 1 : 0;

@@ -53,8 +53,10 @@ std::vector<std::int64_t> obsolete_runs(const Runs &runs, const Run &added) {
     std::erase_if(current, [&added](const Run &run) { return run.repository != added.repository; });
     const std::array needed = {
         number_of(newest_success(current, Job::backup)), number_of(newest_full_backup(current)),
-        number_of(newest_success(current, Job::test)),   number_of(open_failure(current, Job::test)),
-        number_of(newest_success(current, Job::check)),  number_of(newest_failed_check(current))};
+        number_of(newest_success(current, Job::test)), number_of(open_failure(current, Job::test)),
+        number_of(newest_success(current, Job::check)), number_of(newest_failed_check(current)),
+        // The expiry keeps the last tested backup, also after a change of the repository's options.
+        number_of(newest_success(runs, Job::test))};
     std::vector<std::int64_t> obsolete;
     for (const Run &run : runs) {
         const bool has_ended =

@@ -43,7 +43,7 @@ auto has_failed_since(const Run *passed) {
 }
 
 // A differential backup would inherit the damage that a restore test has found in its full backup. Only the first
-// failure of a series counts: further full backups would expire those from before a corruption of the database.
+// failure of a series counts: further full backups would only fill the repository if the database is corrupt.
 bool needs_full_backup(const Runs &runs, const Policy &policy, double now) {
     const Run *full = newest_full_backup(runs);
     const auto failure = std::ranges::find_if(runs, has_failed_since(newest_success(runs, Job::test)));

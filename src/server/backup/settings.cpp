@@ -14,6 +14,7 @@ namespace pg_ha::backup {
 namespace {
 
 int interval_setting = 0, full_interval_setting = 0, test_interval_setting = 0, stall_timeout_setting = 0;
+int retention_setting = -1; // pg_hactl reads it
 char *window_setting = nullptr;
 char *test_directory_setting = nullptr; // pg_hactl reads it
 
@@ -52,6 +53,9 @@ void define_settings() {
     define_interval("pg_ha.backup_stall_timeout",
                     "Sets the time after which a scheduled backup or restore test that makes no progress is ended.",
                     "0 disables the timeout.", &stall_timeout_setting, hour_s);
+    DefineCustomIntVariable("pg_ha.backup_retention", "Sets the span of time that stays restorable.",
+                            "-1 means the span that the kept number of scheduled full backups covers.",
+                            &retention_setting, -1, -1, INT_MAX, PGC_SIGHUP, GUC_UNIT_S, nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.backup_verify_directory", "Sets the directory for the copy of a restore test.",
                                "Empty means the parent of the data directory.", &test_directory_setting, "", PGC_SIGHUP,
                                GUC_SUPERUSER_ONLY, check_test_directory, nullptr, nullptr);

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "data_check.hpp"
+
+#include "cli/host/programs.hpp"
+#include "cli/output/progress_line.hpp"
+#include "cli/output/table.hpp"
+#include "os/files.hpp"
+#include "os/process.hpp"
+
+#include <cmath>
+#include <unistd.h>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr std::size_t report_bytes_max = 2000;
+
+// The restored catalogs must neither run code in pg_amcheck's sessions, nor make them fail or wait.
+std::size_t prepare_for_check(PrivateServer &server) {
+    const std::string prepared = server.data_directory() + "/pg_twophase/";
+    for (const std::string &transaction : os::entries(prepared))
+        os::remove_tree(prepared + transaction);
+    server.run_single_user("DELETE FROM pg_db_role_setting\n"
+                           "UPDATE pg_database SET datallowconn = true WHERE datname <> 'template0'");
+    const std::vector<std::string> databases =
+        server.query_names("SELECT datname AS name FROM pg_database WHERE datallowconn AND datconnlimit <> -2");
+    // pg_amcheck installs the current amcheck, but does not update an older one.
+    for (const std::string &database : databases)
+        server.run_single_user("UPDATE pg_event_trigger SET evtenabled = 'D'\nDROP EXTENSION IF EXISTS amcheck CASCADE",
+                               database);
+    return databases.size();
+}
+
+// pg_amcheck reads only tables and B-trees. The replay may have replaced the pages that pgBackRest has found damaged.
+void check_page_checksums(const PrivateServer &server) {
+    const os::Ran ran =
+        os::run({program_directory() + "/pg_checksums", "--check", "-D", server.data_directory()}, os::Echo::off);
+    if (ran.status != 0)
+        throw Failure("the restored copy has damaged pages:\n" + ran.output.substr(0, report_bytes_max),
+                      "Repair them on the member that the backup was taken from. Then make a full backup.");
+}
+
+void run_amcheck(PrivateServer &server, bool shows_progress) {
+    const Conninfo login = server.conninfo(server.superuser(), "template1");
+    server.start();
+    server.wait_until_ready();
+    ProgressLine progress("checking tables and indexes", shows_progress);
+    std::string report;
+    const auto hear = [&](const std::string &line) {
+        // A line of progress ends with the share of pages: "3/8 relations (37%), 12/90 pages (13%)".
+        const std::size_t open = line.rfind('(');
+        if (open != std::string::npos && line.find("%)", open) != std::string::npos)
+            progress.show(std::strtoul(&line[open + 1], nullptr, 10));
+        else if (report.size() < report_bytes_max)
+            report += line;
+        return os::Heard::progress;
+    };
+    // Without the user's variables, such as PGHOSTADDR, pg_amcheck cannot reach another server.
+    std::vector<std::string> command = {"/usr/bin/env"};
+    for (char **variable = environ; *variable != nullptr; variable++)
+        if (const std::string_view text = *variable; text.starts_with("PG"))
+            command.insert(command.end(), {"-u", std::string(text.substr(0, text.find('=')))});
+    command.insert(command.end(), {program_directory() + "/pg_amcheck", "--all", "--install-missing",
+                                   "--heapallindexed", "--progress", "--maintenance-db=" + login.text()});
+    const os::Ran ran = os::run(command, os::Echo::off, hear);
+    report.erase(report.find_last_not_of('\n') + 1);
+    if (ran.status != 0)
+        throw Failure("pg_amcheck has failed on the restored copy:\n" + report,
+                      "If pg_amcheck finds the same on the primary, repair it there. Then make a full backup.");
+}
+
+std::string seconds_text(double seconds) {
+    const long tenths = std::lround(seconds * 10);
+    return std::to_string(tenths / 10) + "." + std::to_string(tenths % 10) + " s";
+}
+
+} // namespace
+
+CheckedData check_data(PrivateServer &server, const Backup &backup, bool shows_progress) {
+    const WallTime start = current_instant();
+    if (backup.has_page_errors)
+        check_page_checksums(server);
+    // The check sets hint bits, for which the server would otherwise write each page to WAL.
+    server.configure({{"full_page_writes", "off"}, {"fsync", "off"}});
+    const std::size_t databases = prepare_for_check(server);
+    run_amcheck(server, shows_progress);
+    return {databases, seconds_since(start)};
+}
+
+std::string describe_test(const Recovered &recovered, const CheckedData &checked) {
+    return "Restoring backup " + recovered.backup.label + " (" + format_bytes(recovered.backup.database_bytes) +
+           ") and " + format_bytes(recovered.wal_bytes) + " of WAL took " + seconds_text(recovered.seconds()) +
+           ".\npg_amcheck has checked " + std::to_string(checked.databases) + " databases in " +
+           seconds_text(checked.seconds) + ".\n";
+}
+
+} // namespace pg_ha::cli

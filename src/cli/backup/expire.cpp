@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// pg_hactl backup expire frees space in the repository without taking a backup. It names all that it will delete first.
+#include "check.hpp"
+#include "cli/output/consent.hpp"
+#include "cli/output/table.hpp"
+#include "expiry.hpp"
+#include "primary_host.hpp"
+
+#include <algorithm>
+#include <iostream>
+
+namespace pg_ha::cli {
+
+namespace {
+
+struct ExpireOptions {
+    std::string directory;
+    std::string label;
+    bool force = false;
+    Consent consent;
+};
+
+std::vector<Backup> named_backups(const RepositoryInfo &info, const std::string &label) {
+    std::vector<Backup> backups = with_dependents(all_backups(info), label);
+    if (backups.empty())
+        throw Failure("the repository has no backup \"" + label + "\"", "\"pg_hactl backup list\" shows the backups.");
+    return backups;
+}
+
+Catalog without_backups(Catalog catalog, const std::vector<Backup> &deleted) {
+    std::erase_if(catalog.info.backups,
+                  [&](const Backup &backup) { return std::ranges::count(deleted, backup.label, &Backup::label) > 0; });
+    return catalog;
+}
+
+void confirm_and_delete(const ExpireOptions &options, const Repository &repository, const std::vector<Backup> &backups,
+                        const std::vector<std::string> &unfinished, const std::string &consequence) {
+    if (backups.empty() && unfinished.empty()) {
+        std::cout << "No backup has expired. To delete one earlier, add --backup LABEL.\n";
+        if (!options.consent.dry_run) // an interrupted run may have left the WAL of its backups
+            delete_backups(repository, {});
+        return;
+    }
+    for (const std::string &label : unfinished)
+        std::cout << "delete the files of failed backup " << label << "\n";
+    print_deletions(std::cout, "delete", backups);
+    std::cout << "delete the WAL before the oldest remaining backup\n" << consequence << std::flush;
+    options.consent.require("Delete them permanently?");
+    if (options.consent.dry_run)
+        return;
+    delete_unfinished_backups(repository, unfinished);
+    delete_backups(repository, backups);
+    std::cout << "deleted\n";
+}
+
+void expire_on_primary(const ExpireOptions &options) {
+    PrimaryHost host(options.directory);
+    host.lock(false);
+    const Retention retention = host.retention();
+    const ArchiveView view = host.read_archive_view();
+    const Expiry expiry = choose_expiry(view.catalog, view.lineage, retention);
+    const std::vector<Backup> backups =
+        options.label.empty() ? expiry.expired : named_backups(view.catalog.info, options.label);
+    const char *hint = "To delete it anyway, add --force.";
+    for (const auto &[label, reason] : expiry.held) {
+        const std::string text = std::string("backup ").append(label).append(" is kept because ").append(reason);
+        if (std::ranges::count(backups, label, &Backup::label) > 0)
+            throw Failure(text, hint);
+        std::cout << text << "\n";
+    }
+    const RestorableSpan left =
+        restorable_span(without_backups(view.catalog, backups), view.lineage.timeline, view.first_unarchived);
+    if (left.backups.empty() && !options.label.empty())
+        throw Failure("no other backup can be restored up to the present", hint);
+    confirm_and_delete(options, host.repository(), backups, unfinished_backups(host.repository(), view.catalog.info),
+                       left.backups.empty() ? ""
+                                            : "The times from " + time_text(left.since) + " on stay restorable.\n");
+}
+
+// For a cluster that is down because its repository is full.
+void expire_by_force(const ExpireOptions &options) {
+    const LocalServer server = find_local_server(options.directory);
+    const Repository repository = host_repository(server);
+    require_writer(repository, cluster_id_of(server));
+    const RepositoryInfo info = read_stanza(repository);
+    std::vector<std::string> unfinished = unfinished_backups(repository, info);
+    if (std::ranges::count(unfinished, options.label) > 0)
+        return confirm_and_delete(options, repository, {}, unfinished, "");
+    confirm_and_delete(options, repository, named_backups(info, options.label), unfinished,
+                       "With --force, pg_hactl does not check whether a restore needs them.\n");
+}
+
+int run_backup_expire(const ExpireOptions &options) {
+    if (options.force)
+        expire_by_force(options);
+    else
+        expire_on_primary(options);
+    if (!options.consent.dry_run)
+        refresh_backup_status(options.directory);
+    return exit_done;
+}
+
+} // namespace
+
+Action backup_expire_command(CommandLine &line) {
+    ExpireOptions options;
+    line.option("pgdata,D", "DIRECTORY", options.directory, local_directory_help);
+    line.option("backup", "LABEL", options.label, "delete this backup and those based on it, before they expire");
+    line.flag("force", options.force, "with --backup: even if it is needed; works on any member, also a stopped one");
+    options.consent.declare(line);
+    line.parse({
+        .description =
+            "pg_hactl backup expire deletes the expired backups and the files of failed ones. It also works\n"
+            "while the repository is full. Run it on the primary's host.",
+        .usage = {"[-D DIRECTORY] [--backup LABEL [--force]] [--yes | --dry-run]"},
+        .exit_status = "0 success, 1 refused or failed, 2 no primary, 3 the server is unreachable,\n"
+                       "4 invalid command line.",
+    });
+    if ((options.force || line.given("backup")) && options.label.empty())
+        line.misuse("--backup needs a label, and --force needs --backup");
+    options.directory = absolute_if_given(options.directory);
+    return [options] { return run_backup_expire(options); };
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Deletes backups. pgBackRest gets each label, and never applies a retention of its own.
+// All functions throw Failure.
+#pragma once
+
+#include "cli/cluster/cluster.hpp"
+#include "retention.hpp"
+
+namespace pg_ha::cli {
+
+// From the repository's options, and from the settings and restore tests of the cluster.
+Retention read_retention(const Repository &repository, Connection &member, std::uint32_t released_timeline);
+
+// Prints one line for each backup, which begins with `verb`.
+void print_deletions(std::ostream &out, const char *verb, const std::vector<Backup> &backups);
+
+// Why the repository is growing far beyond its retention; empty if it is not.
+std::string retention_warning(const Expiry &expiry, const Retention &retention);
+
+// Also deletes the WAL before the oldest backup that is left.
+void delete_backups(const Repository &repository, const std::vector<Backup> &backups);
+
+// The labels of the backups that have failed or are still running.
+std::vector<std::string> unfinished_backups(const Repository &repository, const RepositoryInfo &info);
+
+// Works on a full disk.
+void delete_unfinished_backups(const Repository &repository, const std::vector<std::string> &labels);
+
+} // namespace pg_ha::cli

@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "retention.hpp"
+
+#include "timeline_choice.hpp"
+
+#include <algorithm>
+#include <set>
+
+namespace pg_ha::cli {
+
+namespace {
+
+// A second cluster counts as running for so long after its last archived commit.
+constexpr WallTime second_writer_timeout = one_second * 7 * 24 * 3600;
+
+// A label begins with that of its full backup, and labels sort by age.
+std::string full_label_of(const std::string &label) { return label.substr(0, label.find('_')); }
+
+// pgBackRest keeps the WAL from one full backup on. So each rule names the oldest backup that it needs, and all later
+// full backups stay too. The empty label stands for all backups.
+class RetentionRules {
+public:
+    RetentionRules(const Catalog &catalog, const Lineage &lineage, const Retention &retention)
+        : catalog_(catalog), lineage_(lineage), retention_(retention) {
+        for (const Backup &backup : catalog.info.backups)
+            now_ = lineage.contains(backup) ? first_time(backup) : now_;
+        horizon_ = now_ - retention.seconds * one_second;
+    }
+
+    Expiry decide() {
+        needed_ = {base_for(lineage_, horizon_), oldest_counted_full()};
+        hold_tested_backup();
+        visit_abandoned_timelines();
+        const std::string oldest_needed = full_label_of(*needed_.begin());
+        for (const auto &[label, reason] : expiry_.held)
+            needed_.insert(label);
+        for (const Backup &backup : all_backups(catalog_.info)) {
+            if (backup.label < full_label_of(*needed_.begin()))
+                expiry_.expired.push_back(backup);
+            else if (backup.label < oldest_needed && backup.type == "full")
+                expiry_.overdue_full_backups++;
+            else if (is_surplus_differential(backup))
+                std::ranges::copy(with_dependents(catalog_.info.backups, backup.label),
+                                  std::back_inserter(expiry_.expired));
+        }
+        return expiry_;
+    }
+
+private:
+    // Whether `backup` can be restored, and replayed to the end of `until`.
+    [[nodiscard]] bool leads_to(const Lineage &lineage, const Backup &backup, const Backup &until) const {
+        if (!lineage.contains(backup) || !lineage.contains(until) || backup.has_page_errors)
+            return false;
+        for (std::uint64_t segment = catalog_.start_segment(backup); segment <= catalog_.stop_segment(until); segment++)
+            if (!catalog_.archive.has_segment(lineage.timeline_of(segment, catalog_.archive.segment_bytes), segment))
+                return false;
+        return catalog_.defect_of(backup.label).empty();
+    }
+
+    // The backup from which that time is restored.
+    [[nodiscard]] std::string base_for(const Lineage &lineage, WallTime time) const {
+        for (auto backup = catalog_.info.backups.rbegin(); backup != catalog_.info.backups.rend(); ++backup)
+            if (first_time(*backup) <= time && leads_to(lineage, *backup, *backup))
+                return backup->label;
+        return "";
+    }
+
+    [[nodiscard]] std::string oldest_counted_full() const {
+        std::uint64_t count = 0;
+        if (retention_.full_backups <= catalog_.info.backups.size())
+            for (auto backup = catalog_.info.backups.rbegin(); backup != catalog_.info.backups.rend(); ++backup)
+                if (backup->type == "full" && leads_to(lineage_, *backup, *backup) &&
+                    ++count == retention_.full_backups)
+                    return backup->label;
+        return "";
+    }
+
+    void hold_tested_backup() {
+        const std::vector<Backup> &backups = catalog_.info.backups;
+        if (std::ranges::count(backups, retention_.tested_label, &Backup::label) > 0)
+            expiry_.held[retention_.tested_label] = "it is the last one that has passed \"pg_hactl backup verify\"";
+        else if (retention_.is_test_failing && !backups.empty())
+            expiry_.held[backups.front().label] = "\"pg_hactl backup verify\" has failed, and no backup has passed it";
+    }
+
+    // A timeline needs no backup of its own if a failover has continued all of its WAL.
+    void visit_abandoned_timelines() {
+        std::vector<TimelineFork> forks = lineage_.forks;
+        const WalArchive &wal = catalog_.archive;
+        for (auto entry = wal.timelines.rbegin(); entry != wal.timelines.rend(); ++entry) {
+            const SegmentFiles &segments = entry->second.segments;
+            const auto continues_it = [&](const TimelineFork &fork) {
+                return fork.parent == entry->first && !fork.is_restore &&
+                       segments.rbegin()->first < fork.lsn / wal.segment_bytes;
+            };
+            if (entry->first == lineage_.timeline || segments.empty() || std::ranges::any_of(forks, continues_it))
+                continue;
+            const Lineage branch = catalog_.lineage_of(entry->first);
+            forks.insert(forks.end(), branch.forks.begin(), branch.forks.end());
+            keep_for(branch);
+        }
+    }
+
+    void keep_for(const Lineage &branch) {
+        const auto oldest =
+            std::ranges::find_if(catalog_.info.backups, [&](const Backup &backup) { return branch.contains(backup); });
+        if (oldest == catalog_.info.backups.end())
+            return;
+        const std::string name = "timeline " + std::to_string(branch.timeline);
+        const TimelineFork *fork = lineage_.fork_past(branch.timeline);
+        const WallTime abandoned = fork != nullptr ? start_of_use(catalog_, lineage_, *fork).time : 0;
+        if (abandoned > horizon_)
+            needed_.insert(std::max(oldest->label, base_for(branch, horizon_)));
+        if (fork != nullptr && fork->is_restore && branch.timeline >= retention_.released_timeline)
+            expiry_.held[std::max(oldest->label, base_for(branch, end_of_time))] =
+                "it is the way back to " + name + ", until \"pg_hactl restore cleanup\"";
+        if (last_abandoned_commit(catalog_, lineage_, branch.timeline) >
+            std::max(abandoned, now_ - second_writer_timeout))
+            expiry_.held[oldest->label] = "another cluster has recently archived " + name + " to this stanza";
+    }
+
+    // Its full backup and the WAL restore the same times.
+    [[nodiscard]] bool is_surplus_differential(const Backup &backup) const {
+        const std::vector<Backup> &backups = catalog_.info.backups;
+        const auto is_later = [&](const Backup &other) { return other.label > backup.label && other.type != "incr"; };
+        const auto full = std::ranges::find(backups, backup.prior, &Backup::label);
+        if (backup.type != "diff" || full == backups.end() ||
+            std::cmp_less(std::ranges::count_if(backups, is_later), retention_.differential_backups))
+            return false;
+        return std::ranges::all_of(with_dependents(backups, backup.label), [&](const Backup &lost) {
+            return !expiry_.held.contains(lost.label) && leads_to(lineage_, *full, lost);
+        });
+    }
+
+    const Catalog &catalog_;
+    const Lineage &lineage_;
+    const Retention &retention_;
+    WallTime now_ = 0;
+    WallTime horizon_ = 0;
+    std::set<std::string> needed_;
+    Expiry expiry_;
+};
+
+} // namespace
+
+Expiry choose_expiry(const Catalog &catalog, const Lineage &lineage, const Retention &retention) {
+    return RetentionRules(catalog, lineage, retention).decide();
+}
+
+std::vector<Backup> with_dependents(const std::vector<Backup> &backups, const std::string &label) {
+    std::vector<Backup> found;
+    for (const Backup &backup : backups)
+        if (backup.label == label || std::ranges::count(found, backup.prior, &Backup::label) > 0)
+            found.push_back(backup);
+    return found;
+}
+
+std::vector<Backup> all_backups(const RepositoryInfo &info) {
+    std::vector<Backup> backups = info.other_backups;
+    backups.insert(backups.end(), info.backups.begin(), info.backups.end());
+    std::ranges::sort(backups, {}, &Backup::label);
+    return backups;
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "cli/backup/retention.hpp"
+
+#include "catalog_fixture.hpp"
+
+using namespace pg_ha;
+using namespace pg_ha::cli;
+
+namespace {
+
+class RetentionTest : public CatalogTest {
+protected:
+    std::string expired(const Retention &retention, std::uint32_t timeline = 1) {
+        std::string labels;
+        for (const Backup &backup : choose_expiry(catalog, catalog.lineage_of(timeline), retention).expired)
+            labels += (labels.empty() ? "" : " ") + backup.label;
+        return labels;
+    }
+};
+
+} // namespace
+
+TEST_F(RetentionTest, KeepsBothTheSpanAndTheCount) {
+    add_backup("third", 1, 8, 750);
+    EXPECT_EQ(expired({0, 1}), "first second");
+    EXPECT_EQ(expired({0, 2}), "first");
+    EXPECT_EQ(expired({200, 1}), "first");
+    EXPECT_EQ(expired({201, 1}), "");
+    EXPECT_EQ(expired({}), "");
+}
+
+TEST_F(RetentionTest, ADamagedOrAbandonedBackupReplacesNone) {
+    add_backup("third", 1, 8, 750);
+    defects["second"] = "lost";
+    EXPECT_EQ(expired({200, 1}), "");
+    EXPECT_EQ(expired({0, 2}), "");
+    defects.clear();
+    add_timeline(2, "1\t0/5000040\tfailover\n");
+    add_segments(2, 5, 8, 1000);
+    add_backup("x", 2, 7, 1150);
+    EXPECT_EQ(expired({0, 2}, 2), "");
+    add_backup("y", 2, 8, 1250);
+    EXPECT_EQ(expired({0, 2}, 2), "first second third");
+}
+
+TEST_F(RetentionTest, KeepsTheTestedBackupWithItsFullBackup) {
+    add_backup("second_a", 1, 7, 650);
+    add_backup("third", 1, 8, 750);
+    EXPECT_EQ(expired({.full_backups = 1, .differential_backups = 1, .tested_label = "second_a"}), "first");
+    EXPECT_EQ(expired({.full_backups = 1, .tested_label = "gone", .is_test_failing = true}), "");
+}
+
+TEST_F(RetentionTest, KeepsADifferentialBackupThatBridgesAGap) {
+    add_backup("second_a", 1, 8, 750);
+    add_backup("second_b", 1, 9, 850);
+    EXPECT_EQ(expired({.differential_backups = 1}), "second_a");
+    segments(1).erase(7);
+    EXPECT_EQ(expired({.differential_backups = 1}), "");
+}
+
+TEST_F(RetentionTest, KeepsTheWayBackAndWhatAnotherClusterNeeds) {
+    add_restore(10, 1000);
+    add_backup("third", 10, 6, 1250);
+    const Retention released = {.full_backups = 1, .released_timeline = 10};
+    EXPECT_EQ(expired({0, 1}, 10), "first");
+    EXPECT_EQ(expired(released, 10), "first second");
+    add_segments(1, 10, 10, 1100);
+    EXPECT_EQ(expired(released, 10), "");
+}

@@ -1,0 +1,49 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# A backup that does not fit leaves the repository as it was, and backups can be deleted from a full one.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use PgHaMounts;
+use PgHaSpare;
+use Test::More;
+
+plan(skip_all => 'mount points need root and a mount namespace') if !PgHaMounts::possible();
+no warnings 'once';    ## no critic (ProhibitNoWarnings)
+local *PgHaSpare::before_root_is_dropped = sub { PgHaMounts::small_file_system($_[0]->repository, '30m') };
+
+my $cluster = PgHaSpare->new(nodes => ['london'], limit => 600);
+my $repository = $cluster->repository;
+sub says { my (@arguments) = @_; return $cluster->hactl_says('london', @arguments); }
+
+sub leave_free {
+    my ($size) = @_;
+    return $cluster->shell("cat /dev/zero >>$repository/filler || truncate -s -$size $repository/filler");
+}
+
+$cluster->start_alone_with_backups;
+my @labels = map { $cluster->backup_now('london') } 1 .. 3;
+$cluster->archive_all('london');
+my $files = "find $repository/backup -type f | sort";
+my $before = $cluster->shell($files);
+leave_free('1M');
+says(1, qr/No space left.*backup expire/s, 'a backup does not fit', qw(backup now));
+is($cluster->shell($files), $before, 'and leaves no file');
+$cluster->write_rows('london', 1);
+$cluster->archive_all('london');
+
+$cluster->shell("mkdir $repository/backup/main/20200101-000000F");
+leave_free(0);
+says(0, qr/failed backup 20200101-000000F.*delete full backup $labels[0].*deleted/s,
+    'a backup is deleted from a full repository', qw(backup expire --yes --backup), $labels[0]);
+$cluster->archive_all('london');
+$cluster->stop('london');
+leave_free(0);
+says(0, qr/deleted/, 'also while the cluster is down', qw(backup expire --yes --force --backup), $labels[1]);
+$cluster->start('london');
+$cluster->wait_primary;
+says(1, qr/no other backup can be restored/, 'the last one stays', qw(backup expire --yes --backup), $labels[2]);
+$cluster->restores_rows('london', '1', 'and restores', 'latest');
+
+done_testing();

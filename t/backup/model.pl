@@ -1,0 +1,152 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# One random history of backups, failovers, restores, expiry, copies and damage: model.pl [SEED [STEPS]].
+# The model knows only the acknowledged rows at one time of each step. After each step, on a host that has only the
+# repository:
+#
+# - each of those times that the status shows has a plan, and a plan that is run returns the rows of its time;
+# - only damage and an explicit deletion have shortened the span within the retention;
+# - the way back from each restore has a plan until the cleanup.
+#
+# "scripts/soak backup-model" runs many seeds. Without a seed, the history has each kind of step once.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use Digest::MD5 qw(md5);
+use PgHaSpare;
+use Test::More;
+use Time::HiRes qw(time);
+
+my ($seed, $length) = @ARGV;
+my @script = defined $seed ? () : qw(full switchover copy diff restore failover cleanup delete damage incr);
+$seed //= 0;
+
+# Perl's generator also serves the harness, for names of files.
+my $draws = 0;
+sub pick { my (@choices) = @_; return $choices[ unpack('N', md5("$seed " . $draws++)) % @choices ]; }
+
+my $retention = pick(0, 30, 3600);
+my $cluster = PgHaSpare->new(limit => 1800, settings => "autovacuum = off\npg_ha.backup_retention = $retention\n");
+my $repository = $cluster->repository;
+my ($primary, $host, $next_row) = ('london', 'spare', 1);
+my (@rows, @marks, @restorable, @ways_back, @history);
+my %count = (plans => 0, restores => 0);
+
+sub write_row {
+    $cluster->write_rows($primary, $next_row);
+    push @rows, $next_row++;
+    return;
+}
+
+sub switch_over {
+    my $target = pick(grep { $_ ne $primary } $cluster->names);
+    $cluster->switch_over($primary, $target);
+    $cluster->wait_primary(grep { $_ ne $primary } $cluster->names);
+    $primary = $cluster->wait_whole(120);
+    return;
+}
+
+sub restore_cluster {
+    return if !@restorable;
+    my $mark = pick(@restorable);
+    my $output = $cluster->must_restore(pick($cluster->names), 'the cluster is restored', $mark->{time});
+    push @ways_back, { to => [ $output =~ /To go back: .*--to (latest) (--timeline) (\d+)/ ], rows => "@rows" };
+    @rows = split ' ', $mark->{rows};
+    $cluster->all_have_rows("@rows", 'has the rows of that time');
+    $primary = $cluster->wait_whole(120);
+    return;
+}
+
+sub copy_repository {
+    my $salt = pick(1 .. 1000);
+    $host = 'second_site';
+    $cluster->add_spare($host, $cluster->copy_repository(sub { time - 3600 + unpack('n', md5("$salt @_")) % 7200 }));
+    return run_plan({ to => ['latest'], rows => "@rows" });
+}
+
+# An archive that has lost the end of a timeline looks complete, so such a file is only emptied.
+sub damage {
+    my $pattern = pick('archive/main/*/*/*-*', 'archive/main/*/*.history', 'backup/main/2*/bundle/*');
+    my @files = sort glob "$repository/$pattern" or return;
+    my $file = pick(@files);
+    my $is_last = !grep { $_ gt $file } glob $file =~ s{[^/]*$}{*-*}r;
+    note("damaging $file");
+    pick(0, 1) || $is_last ? truncate $file, 0 : unlink $file;
+    @ways_back = @restorable = ();
+    return;
+}
+
+sub delete_backup {
+    my ($status, $out, $err) =
+        $cluster->hactl($primary, qw(backup expire --yes --backup), pick($cluster->backups($primary))->{label});
+    ok($status == 0 || $err =~ /add --force/, 'a backup is deleted, or is needed') or diag("$out$err");
+    @restorable = () if $status == 0;
+    return;
+}
+
+my %steps = (
+    (map { my $type = $_; ($type => sub { $cluster->backup_now($primary, '--type', $type) }) } qw(full diff incr)),
+    switchover => \&switch_over,
+    failover => sub { $primary = $cluster->fail_over($cluster->wait_whole(120)) },
+    restore => \&restore_cluster,
+    cleanup => sub { $cluster->must($primary, qw(restore cleanup --yes), $cluster->member_command); @ways_back = () },
+    copy => sub { },
+    damage => \&damage,
+    delete => \&delete_backup,
+);
+
+sub run_plan {
+    my ($target) = @_;
+    $count{restores}++;
+    return $cluster->restores_rows($host, $target->{rows}, "@{ $target->{to} } has its rows", @{ $target->{to} });
+}
+
+# The beginning of the span, after the check that the schedule would run.
+sub restorable_from {
+    local $ENV{TZ} = 'UTC';
+    my ($status, $out, $err) = $cluster->hactl($primary, qw(backup check));
+    my $since = $status == 0 ? "timestamptz '" . ($out =~ /since (.*)[.]/)[0] . " UTC'" : q{timestamptz 'infinity'};
+    note($err) if $status != 0;
+    $cluster->poll($primary, "SELECT coalesce(restorable_from = $since, true) FROM ha_backups", 't',
+        'the status agrees with the check');
+    return $cluster->sql($primary, "SELECT date_part('epoch', $since)");
+}
+
+sub take_step {
+    my ($step) = @_;
+    push @history, $step;
+    note("step $step");
+    $steps{$step}->();
+    write_row();
+    my ($time, $epoch) = split /[|]/, $cluster->sql($primary, q{SELECT now(), date_part('epoch', now())});
+    push @marks, { time => $time, epoch => $epoch, to => [$time], rows => "@rows" };
+    write_row();
+    $cluster->archive_all($primary);
+    $cluster->poll($primary, q{SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'pg_ha_archive'
+        AND restart_lsn < pg_current_wal_lsn() - 1024 * 1024}, 0, "the predecessor's WAL is archived too");
+
+    my $since = restorable_from();
+    is_deeply([ map { $_->{time} } grep { $_->{epoch} < $since && $_->{epoch} >= time - $retention } @restorable ], [],
+        'no time within the retention has left the span');
+    @restorable = grep { $_->{epoch} >= $since } @marks;
+    $host = 'spare';
+    copy_repository() if $step eq 'copy' && @restorable;
+    my @targets = (@restorable, @ways_back);
+    $cluster->hactl_says($host, 0, qr/from backup/, "@$_ has a plan", $cluster->planning(@$_))
+        for map { $_->{to} } @targets;
+    $count{plans} += @targets;
+    run_plan(pick(@targets)) if @targets && pick(0, 1);
+    return;
+}
+
+$cluster->start_with_backups('--keep-full', pick(1, 2));
+$cluster->add_spare('spare', $repository);
+@script = map { pick(sort(keys %steps), qw(full full copy restore)) } 1 .. $length // 14 if !@script;
+for my $step ('full', @script) {
+    take_step($step);
+    $cluster->give_up("seed $seed has a finding after: @history") if !Test::More->builder->is_passing;
+}
+cmp_ok($count{plans}, '>', 0, 'the history had restorable times');
+note("seed $seed: @{[ scalar @history ]} steps, $count{plans} plans, $count{restores} of them run");
+done_testing();
