@@ -91,6 +91,8 @@ sub next_step {
 
 sub learn {
     my ($self, $step, $messages) = @_;
+    # The unnamed statement is run again only while it is a plain query.
+    delete $self->{types}{''} if $step->{text} =~ /^extended/ && (!$step->{single} || $step->{text} =~ /BEGIN/);
     for (@$messages) {
         my ($type, $body) = @$_;
         $self->{status} = $body if $type eq 'Z';

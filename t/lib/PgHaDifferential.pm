@@ -53,8 +53,10 @@ sub find_primary {
 sub receive {
     my ($wire, $step) = @_;
     my ($left, @messages, @notices) = $step->{requests} // 1;
-    for (my $wait = 0.02; $step->{cancel} && $wait < 60 && !$wire->has_input($wait); $wait *= 4) { $wire->cancel; }
+    my $pause = 0.01;
     while ($left) {
+        # A cancel request that arrives before the statement has begun does nothing.
+        $wire->cancel while $step->{cancel} && !outcome(\@messages) && $pause < 30 && !$wire->has_input($pause *= 2);
         my ($type, $body) = $wire->next_message;
         return [ @messages, [ $type, '' ] ] unless defined $body;
         push @messages, splice @notices if $type eq 'Z';
