@@ -117,10 +117,15 @@ void publish_client_facts(SessionSlot *slot) {
     const bool is_known = routed.proven && (!routed.request.client_uses_tls || client_tls.ssl_version[0] != '\0');
     if (!is_known)
         return;
+#pragma GCC diagnostic push
+#ifndef __clang__
+#pragma GCC diagnostic ignored "-Wvolatile" // PostgreSQL's macros increment a volatile counter
+#endif
     PGSTAT_BEGIN_WRITE_ACTIVITY(MyBEEntry);
     MyBEEntry->st_ssl = routed.request.client_uses_tls;
     *MyBEEntry->st_sslstatus = client_tls;
     PGSTAT_END_WRITE_ACTIVITY(MyBEEntry);
+#pragma GCC diagnostic pop
     lookup_hook_before_facts = std::exchange(needs_fmgr_hook, hooks_sslinfo);
     call_hook_before_facts = std::exchange(fmgr_hook, substitute_sslinfo);
 }
