@@ -54,14 +54,14 @@ is($cluster->shell($listing), $untouched, 'and leaves nothing behind');
 $cluster->shell("chmod -R u+w $copy");
 
 # -- a damaged backup
-$cluster->overwrite("$copy/backup/main/$newer/bundle/1", 0);
+$cluster->overwrite("$copy/backup/main/$newer/bundle/1", $_ * 300_000) for 1 .. 5;
 $cluster->restores_rows('spare', '1 2 3 4 5', 'an older backup replaces a damaged one', 'latest');
-like($cluster->last_restore, qr/"backup":"$older".*WARNING:  could not restore backup $newer/s, 'with a warning');
+like($cluster->last_restore, qr/"backup": "$older".*WARNING:  could not restore backup $newer/s, 'with a warning');
 $cluster->hactl_says('spare', 1, qr/could not restore backup $newer/, 'control: --backup has no fallback',
     qw(restore --to latest --backup), $newer);
 $cluster->hactl_says('spare', 0, qr/from backup $older/, '--backup also chooses for a cluster',
     $cluster->planning(qw(latest --backup), $older));
-$cluster->hactl_says('spare', 1, qr/"outcome":"failed","backup":"$older"/, 'a rehearsal reports the damage',
+$cluster->hactl_says('spare', 1, qr/"outcome": "failed", "backup": "$older"/, 'a rehearsal reports the damage',
     qw(backup rehearse --json));
 
 # -- damaged WAL

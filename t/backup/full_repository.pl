@@ -28,7 +28,7 @@ $cluster->archive_all('london');
 my $files = "find $repository/backup -type f | sort";
 my $before = $cluster->shell($files);
 leave_free('1M');
-says(1, qr/No space left.*backup expire/s, 'a backup does not fit', qw(backup now));
+says(1, qr/unable to write.*backup expire/s, 'a backup does not fit', qw(backup now));
 is($cluster->shell($files), $before, 'and leaves no file');
 $cluster->write_rows('london', 1);
 $cluster->archive_all('london');

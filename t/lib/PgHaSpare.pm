@@ -46,11 +46,11 @@ sub copy_repository {
     return $copy;
 }
 
-# Overwrites 4 kB, and keeps the file's size.
+# Zeroes 8 kB, and keeps the file's size.
 sub overwrite {
     my ($self, $file, $offset) = @_;
     my $bytes = PgHaCluster::read_file($file);
-    substr $bytes, $offset, 4096, "\0" x 4096;
+    substr $bytes, $offset, 8192, "\0" x 8192;
     return PgHaCluster::write_file($file, $bytes);
 }
 

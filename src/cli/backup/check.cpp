@@ -37,9 +37,11 @@ int check_repository(const std::string &directory, bool is_scheduled) {
     RunRecord run = {host.repository().id, "check", "ok", host.member()};
     if (reported.get(0, "since") && std::ranges::count(backups, reported.text(0, "label"), &Backup::label) == 0) {
         run.outcome = "failed";
-        run.detail = "backup " + reported.text(0, "label") + " or WAL after it is missing from the repository" + reason;
+        const std::string text =
+            "backup " + reported.text(0, "label") + " or WAL after it is missing from the repository";
+        run.detail = problem.empty() ? text : problem;
         record_run(host.cluster(), run);
-        throw Failure(run.detail, "Check the storage and archive_command. Then run \"pg_hactl backup now\".");
+        throw Failure(text + reason, "Check the storage and archive_command. Then run \"pg_hactl backup now\".");
     }
     if (backups.empty())
         throw Failure("no backup can be restored up to the present" + reason, "Run \"pg_hactl backup now\".");

@@ -109,10 +109,10 @@ std::vector<std::string> unfinished_backups(const Repository &repository, const 
 }
 
 void delete_unfinished_backups(const Repository &repository, const std::vector<std::string> &labels) {
+    if (!labels.empty() && !repository.option("repo1-type").empty())
+        return run_expire(repository, "", keep_all);
     for (const std::string &label : labels)
         remove_repository_directory(repository, "backup/" + repository.stanza() + "/" + label);
-    if (!labels.empty())
-        run_expire(repository, "", keep_all);
 }
 
 } // namespace pg_ha::cli

@@ -211,7 +211,7 @@ void remove_repository_directory(const Repository &repository, const std::string
     const std::string path = repository.option("repo1-path") + "/" + directory;
     if (!repository.option("repo1-host").empty())
         run_on_repository_host(repository, {"rm", "-rf", "--", path}, std::chrono::hours(1));
-    else if (repository.option("repo1-type").empty())
+    else
         os::remove_tree(path);
 }
 

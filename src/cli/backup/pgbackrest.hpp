@@ -50,7 +50,7 @@ FileSizes list_files(const Repository &repository, const std::string &directory)
 // The decrypted file, or nothing if it is missing or too damaged to decrypt.
 std::optional<std::string> read_repository_file(const Repository &repository, const std::string &path);
 
-// Needs no free disk space, unlike "pgbackrest expire". It does nothing in an object store.
+// Needs no free disk space, unlike "pgbackrest expire". The repository must be on a file system.
 void remove_repository_directory(const Repository &repository, const std::string &directory);
 
 // pgBackRest's error output without its margins, and shortened.

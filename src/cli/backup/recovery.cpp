@@ -38,7 +38,14 @@ constexpr const char *restore_command = R"(echo %f %p >"$PG_HA_PIPES/request" &&
 // Another backup may not have this failure.
 class BackupFailure : public Failure {
 public:
-    using Failure::Failure;
+    BackupFailure(const std::string &text, const std::string &hint, std::optional<std::uint64_t> segment = {})
+        : Failure(text, hint), segment_(segment) {}
+
+    // Where the replay has stopped, if it has begun.
+    [[nodiscard]] std::optional<std::uint64_t> segment() const { return segment_; }
+
+private:
+    std::optional<std::uint64_t> segment_;
 };
 
 constexpr const char *lost_wal_hint = "Choose an earlier time, or a time after a later backup. A restore with "
@@ -109,14 +116,14 @@ private:
     [[noreturn]] void throw_failure() const {
         // Without the backup's own WAL, an older backup still leads up to the loss.
         if (problem_ && plan_.overrides.accepts_data_loss)
-            throw BackupFailure(problem_->what());
+            throw BackupFailure(problem_->what(), "");
         if (problem_)
             throw Failure(problem_->what(), lost_wal_hint);
         const std::string text = "recovery has stopped in WAL file " + name_of(newest_) + ":\n" + server_.end_of_log();
         if (search_.needs_library())
             throw Failure(text, "The WAL has records of an extension. Install its library on this host. If it is "
                                 "installed, name it with the option --preload of the restore.");
-        throw BackupFailure(text, "That file or the backup may be damaged.");
+        throw BackupFailure(text, "That file or the backup may be damaged.", newest_);
     }
 
     [[nodiscard]] std::string name_of(std::uint64_t segment) const {
@@ -200,6 +207,13 @@ private:
         return true;
     }
 
+    // Storage that does not answer must not count as lost WAL.
+    [[nodiscard]] bool is_damaged(std::uint64_t number) const {
+        const auto file = plan_.files.find(number);
+        return file != plan_.files.end() &&
+               read_stored_segment(repository_, plan_.archive_path + "/" + file->second, plan_.segment_bytes).empty();
+    }
+
     // Recovery would take damage for the end of the WAL. It gets a damaged file only if its target may precede the
     // damage.
     bool prepare_segment(std::uint64_t number, const std::string &path) {
@@ -239,6 +253,8 @@ private:
                 return false;
             }
         } catch (const PgBackRestError &error) {
+            if (plan_.overrides.accepts_data_loss && !is_damaged(segment->number))
+                throw;
             problem_ = Failure("could not read WAL file " + name + " from the archive: " + error.what());
             return false;
         }
@@ -370,16 +386,21 @@ Recovered recover_backup(const Repository &repository, const RestorePlan &plan, 
 Recovered recover_with_fallbacks(const Repository &repository, RestorePlan plan, PrivateServer &server,
                                  const RecoveryOptions &options) {
     const WallTime start = current_instant();
+    std::optional<std::uint64_t> stopped_in;
     for (auto next = plan.fallbacks.begin();; ++next) {
         try {
             return recover_backup(repository, plan, server, options, start);
         } catch (const BackupFailure &failure) {
-            if (next == plan.fallbacks.end() || os::free_bytes(server.data_directory()) < reserved_bytes(plan))
+            const bool is_full = os::free_bytes(server.data_directory()) < reserved_bytes(plan);
+            // If the replay of two backups stops in the same WAL file, the backups are not the cause.
+            const bool is_repeated =
+                failure.segment() && std::exchange(stopped_in, failure.segment()) == failure.segment();
+            if (!options.is_copy && os::exists(server.data_directory() + "/pg_tblspc"))
+                empty_tablespaces(server.data_directory());
+            if (next == plan.fallbacks.end() || is_full || is_repeated)
                 throw;
             std::cerr << "WARNING:  " << failure.what() << "\ntrying backup " << next->label << " instead\n";
         }
-        if (!options.is_copy && os::exists(server.data_directory() + "/pg_tblspc"))
-            empty_tablespaces(server.data_directory());
         os::remove_tree(server.data_directory());
         os::remove_tree(server.directory() + "/tablespaces");
         plan.backup = *next;

@@ -24,6 +24,7 @@ public:
 
     RestorePlan plan() {
         plan_.overrides = goal_.overrides;
+        plan_.archive_path = catalog_.archive.path;
         plan_.segment_bytes = catalog_.archive.segment_bytes;
         if (goal_.time)
             plan_.time = time_;
@@ -176,12 +177,12 @@ private:
                 return;
             }
         const bool is_future = goal_.time && goal_.time->is_future;
-        if (!plan_.gap.empty() || is_future || (is_timed_ && !goal_.point && !is_abandoned_))
+        if (!plan_.gap.empty() || is_future || (is_timed_ && (!goal_.point || is_abandoned_)))
             require_wal_until_target(is_future);
     }
 
     // Only a later time in the WAL proves that no commit before the target is missing.
-    void require_wal_until_target(bool is_future) const {
+    void require_wal_until_target(bool is_future) {
         const SegmentFiles files(plan_.files.begin(), plan_.files.upper_bound(plan_.last_segment));
         const WallTime last =
             last_time_in(catalog_, files, lsn_value(plan_.backup.start_lsn), &WalTimes::last).value_or(0);
@@ -200,6 +201,10 @@ private:
                           "The WAL after backup " + plan_.backup.label + " is complete until " + end +
                               ", where a restore with --accept-data-loss stops. If the cluster runs, make a new backup "
                               "with \"pg_hactl backup now\".");
+        if (is_abandoned_) {
+            plan_.early_end = std::max(last, plan_.backup.start * one_second);
+            return;
+        }
         throw NotArchivedYet(
             format_instant(time_) + " is after the end of the archive, and no primary can archive more",
             "The archive has no commit after " + end + ". \"--to latest\" restores all that is archived.");
@@ -240,6 +245,9 @@ void print_warnings(const RestorePlan &plan) {
         std::cerr << "WARNING:  " << reason << "; using backup " << plan.backup.label << "\n";
     if (!plan.gap.empty() && plan.overrides.accepts_data_loss)
         std::cerr << "WARNING:  WAL file " << plan.gap << " is missing, so no commit in it or after it is restored\n";
+    if (plan.early_end)
+        std::cerr << "WARNING:  the archive of timeline " << plan.lineage.timeline << " has no commit after "
+                  << format_instant(*plan.early_end) << "\n";
     if (plan.empty_timeline != 0)
         std::cerr
             << "WARNING:  the archive has no WAL of timeline " << plan.empty_timeline

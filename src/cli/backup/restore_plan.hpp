@@ -56,6 +56,7 @@ struct RestorePlan {
     std::uint64_t first_segment = 0;
     std::uint64_t target_segment = 0; // an estimate for a time
     std::uint64_t last_segment = 0;   // of the lineage in the archive, or the one before `gap`
+    std::string archive_path;
     SegmentFiles files;
 
     // The first missing WAL file after the backup, and one that only older backups need; empty if there is none.
@@ -69,6 +70,9 @@ struct RestorePlan {
 
     // For "latest": a higher timeline of which the archive has only the history file; 0 if there is none.
     std::uint32_t empty_timeline = 0;
+
+    // The last time in the WAL of an abandoned timeline, if the target is later.
+    std::optional<WallTime> early_end;
 };
 
 // The time is later than the end of the archive.

@@ -22,9 +22,13 @@ class RetentionRules {
 public:
     RetentionRules(const Catalog &catalog, const Lineage &lineage, const Retention &retention)
         : catalog_(catalog), lineage_(lineage), retention_(retention) {
+        WallTime previous = 0;
         for (const Backup &backup : catalog.info.backups)
-            now_ = lineage.contains(backup) ? first_time(backup) : now_;
-        horizon_ = now_ - retention.seconds * one_second;
+            if (lineage.contains(backup))
+                previous = std::exchange(now_, first_time(backup));
+        // One backup with a clock that has jumped ahead must not expire the whole span.
+        const WallTime span = retention.seconds * one_second;
+        horizon_ = (span > 0 && now_ - previous > 2 * span ? previous : now_) - span;
     }
 
     Expiry decide() {
@@ -77,7 +81,8 @@ private:
 
     void hold_tested_backup() {
         const std::vector<Backup> &backups = catalog_.info.backups;
-        if (std::ranges::count(backups, retention_.tested_label, &Backup::label) > 0)
+        const auto tested = std::ranges::find(backups, retention_.tested_label, &Backup::label);
+        if (tested != backups.end() && leads_to(lineage_, *tested, *tested))
             expiry_.held[retention_.tested_label] = "it is the last one that has passed \"pg_hactl backup verify\"";
         else if (retention_.is_test_failing && !backups.empty())
             expiry_.held[backups.front().label] = "\"pg_hactl backup verify\" has failed, and no backup has passed it";

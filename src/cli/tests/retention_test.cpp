@@ -27,6 +27,8 @@ TEST_F(RetentionTest, KeepsBothTheSpanAndTheCount) {
     EXPECT_EQ(expired({200, 1}), "first");
     EXPECT_EQ(expired({201, 1}), "");
     EXPECT_EQ(expired({}), "");
+    add_backup("wrong clock", 1, 9, 99999);
+    EXPECT_EQ(expired({200, 1}), "first");
 }
 
 TEST_F(RetentionTest, ADamagedOrAbandonedBackupReplacesNone) {
