@@ -9,7 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaRestore;
 use Test::More;
 
-my $cluster = PgHaRestore->new(limit => 900);
+my $cluster = PgHaRestore->new(limit => 900, settings => 'autovacuum = off');
 my $dir = $cluster->dir;
 $cluster->start_with_backups;
 my $time = $cluster->write_through_two_failovers('london');
@@ -48,6 +48,11 @@ like(PgHaCluster::read_file($cluster->secret($_)), qr{\A(?!\Q$old_id\E).*\Q$keys
 is(scalar(my @old = $cluster->old_directories), 3, 'each member keeps its old data');
 $cluster->hactl_says('paris', 0, qr{finished earlier}, 'a repetition changes nothing',
     $cluster->restore_arguments($time));
+$cluster->write_rows('paris', 10);
+$cluster->hactl_says('paris', 1, qr{\A(?!.*is restored).*has written since.*--again}s,
+    'after a commit, a repetition fails', $cluster->restore_arguments($time));
+$cluster->must_restore('paris', '--again restores that time once more', $time, '--again');
+$cluster->all_have_rows($until_then, 'has lost that commit');
 
 must_run_documented('london', $cluster->documented_commands('Removing the old data'));
 is_deeply([ $cluster->old_directories, glob "$dir/*.restore" ], [], 'no member has old data');

@@ -7,42 +7,18 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use File::Copy qw(copy);
-use PgHaCtl;
 use PgHaRestore;
 use PgHaSafety;
 use PgHaWitness;
 use Test::More;
 
 my $cluster = PgHaRestore->new(limit => 1800, nodes => [qw(london paris rome athens)], files => ['pg_ha_witness']);
-my $ctl = PgHaCtl->new($cluster);
-my ($dir, $host) = ($cluster->dir, '127.0.0.1');
+my $dir = $cluster->dir;
 
 sub must { my ($name, @arguments) = @_; return $cluster->must_run($cluster->hactl_command($name, @arguments)); }
 
-sub set_up {
-    my ($name, @arguments) = @_;
-    $cluster->must_run("$cluster->{bindir}/pg_hactl", @arguments, '-D', $cluster->data($name),
-        $ctl->own_settings($name), '--advertise-address', $host, map { ('-c', $_) }
-        "unix_socket_directories=$dir", "listen_addresses=$host", "pg_ha.listen_addresses=$host", 'fsync=off',
-        'shared_buffers=16MB', 'archive_mode=on', 'pg_ha.backup_interval=0', 'pg_ha.backup_verify_interval=0');
-    $cluster->adopt($name);
-    return;
-}
-
-sub join_member {
-    my ($name, $primary, @arguments) = @_;
-    PgHaCluster::write_file("$dir/invitation", must($primary, 'invite'));
-    set_up($name, 'join', "$host:" . $cluster->node($primary)->{port}, '--invitation', "$dir/invitation", @arguments);
-    return;
-}
-
-# Only the test's own sessions are let in without a password.
-set_up('london', 'create');
-PgHaCluster::write_file("$dir/london/pg_hba.conf",
-    "host all postgres $host/32 trust\n" . PgHaCluster::read_file("$dir/london/pg_hba.conf"));
-$cluster->must_run("$cluster->{bindir}/pg_ctl", '-D', "$dir/london", 'reload');
+$cluster->create_member('london');
 mkdir "$dir/london_space" or die "mkdir: $!\n";
-$cluster->poll('london', 'SELECT 1', '1', 'the test can log in');
 $cluster->sql('london', "CREATE TABLESPACE space LOCATION '$dir/london_space'");
 $cluster->sql('london', 'CREATE TABLE ledger (id bigint, port int) TABLESPACE space');
 must('london', qw(backup setup --repository), $cluster->repository);
@@ -63,7 +39,7 @@ $cluster->age_journal('london');
 $cluster->hactl_says('london', 0, qr{This restores}, 'on the next day, "latest" is a new restore',
     $cluster->restore_arguments('latest', '--dry-run'));
 
-join_member('paris', 'london', map { "--tablespace-mapping=$dir/london_$_=$dir/paris_$_" } qw(space late));
+$cluster->join_member('paris', 'london', map { "--tablespace-mapping=$dir/london_$_=$dir/paris_$_" } qw(space late));
 add_witness($cluster, 'athens');
 start_witness($cluster, 'athens');
 wait_voters($cluster, 'london', 3);
@@ -106,7 +82,7 @@ stop_witness($cluster, 'athens');
 $cluster->until_true(60, 'the witness is removed', sub {
     ($cluster->try_sql('paris', q{SELECT ha_remove_member('athens')}))[0] == 0
 });
-join_member('rome', 'paris', map { "--tablespace-mapping=$dir/paris_$_=$dir/rome_$_" } qw(space late));
+$cluster->join_member('rome', 'paris', map { "--tablespace-mapping=$dir/paris_$_=$dir/rome_$_" } qw(space late));
 $cluster->write_rows($cluster->wait_whole, 3);
 $cluster->power_off;
 unlink map { "$dir/$_/pg_wal/pg_ha.watermark" } qw(london rome);    # that file is never flushed

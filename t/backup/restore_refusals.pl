@@ -8,13 +8,20 @@ use lib "$FindBin::Bin/../lib";
 use PgHaRestore;
 use Test::More;
 
-my $cluster = PgHaRestore->new(limit => 900);
+my $cluster = PgHaRestore->new(limit => 900, settings => 'max_prepared_transactions = 1');
 my $dir = $cluster->dir;
 $cluster->start_with_backups;
 $cluster->backup_now('london');
 $cluster->sql('london', q{UPDATE pg_extension SET extname = 'not_yet' WHERE extname = 'pg_ha'});
 my $before_extension = $cluster->now('london');
 $cluster->sql('london', q{UPDATE pg_extension SET extname = 'pg_ha' WHERE extname = 'not_yet'});
+$cluster->sql('london', q{BEGIN; INSERT INTO ledger VALUES (0); PREPARE TRANSACTION 'open'});
+my $while_prepared = $cluster->now('london');
+$cluster->sql('london', $_) for q{COMMIT PREPARED 'open'}, 'CREATE ROLE newcomer SUPERUSER LOGIN';
+my $version = $cluster->sql('london', q{SELECT extversion FROM pg_extension WHERE extname = 'pg_ha'});
+$cluster->sql('london', q{UPDATE pg_extension SET extversion = '99.0' WHERE extname = 'pg_ha'});
+my $with_later_release = $cluster->now('london');
+$cluster->sql('london', "UPDATE pg_extension SET extversion = '$version' WHERE extname = 'pg_ha'");
 my $time = $cluster->now('london');
 $cluster->write_rows('london', 1);
 my $postmasters = $cluster->postmasters;
@@ -96,6 +103,31 @@ $cluster->sql('london', q{SELECT ha_fence('paris', 'bad disk')});
 dry_run_says(1, qr{it is fenced}, 'refused: a fenced member as the primary');
 $cluster->sql('london', q{SELECT ha_unfence('paris')});
 
+# -- a running server that would not start again
+for my $case ([ 'node.conf', "shared_preload_libraries = 'pg_ha, removed'", qr{"removed" .* is not installed} ],
+    [ 'node.conf', 'ssl = on', qr{ssl_cert_file .* cannot be read} ], [ 'pg_hba.conf', 'typo', qr{would not start} ])
+{
+    my ($file, $line, $pattern) = @$case;
+    my $text = PgHaCluster::read_file("$dir/rome/$file");
+    PgHaCluster::append("$dir/rome/$file", "$line\n");
+    dry_run_says(1, qr{rome: .*$pattern}, "refused: $line in $file");
+    PgHaCluster::write_file("$dir/rome/$file", $text);
+}
+
+# -- two restores at a time. The first one waits in its check of rome.
+my $first = $cluster->with_step_replaced('rome', 'check',
+    "touch $dir/waiting; while [ -e $dir/waiting ]; do sleep 0.1; done",
+    sub { $cluster->start_program('first', $cluster->hactl_command('paris', $cluster->restore_arguments($time))) });
+$cluster->until_true(120, 'the first restore runs', sub { -e "$dir/waiting" });
+$cluster->hactl_says($_, 1, qr{another pg_hactl restore is running}, "refused: a second restore on $_", @bare,
+    $cluster->member_command)
+    for qw(paris london);
+kill 'KILL', $first;
+unlink "$dir/waiting";
+$cluster->until_true(20, 'the first restore is dead', sub { !PgHaCluster::is_running($first) });
+$cluster->hactl_says('london', 0, qr{This restores}, 'a killed restore leaves no claim behind',
+    $cluster->restore_arguments($time, '--dry-run'));
+
 # -- the words of a restore that was abandoned long ago
 my $relative = sub { $cluster->restore_arguments('1 second ago', @_) };
 $cluster->with_step_replaced('rome', 'check', qq{mkdir $dir/checked && "\$@"},
@@ -106,6 +138,19 @@ $cluster->hactl_says('paris', 4, qr{is ambiguous}, 'but not on the next day', $r
 
 $cluster->hactl_says('paris', 1, qr{no extension pg_ha at that time}, 'refused: a time before the cluster was created',
     $cluster->restore_arguments($before_extension));
+ok(!-e "$dir/paris.restore/copy", 'the useless copy is removed');
+
+# -- other data with which this host's member could not become the primary
+$cluster->hactl_says('paris', 1, qr{this release cannot update}, 'refused: the extension of a later release',
+    $cluster->restore_arguments($with_later_release));
+{
+    local $ENV{PGUSER} = 'newcomer';
+    $cluster->hactl_says('paris', 1, qr{"newcomer" could not log in}, 'refused: a superuser that is newer',
+        $cluster->restore_arguments($while_prepared));
+}
+PgHaCluster::append("$dir/paris/node.conf", "max_prepared_transactions = 0\n");
+$cluster->hactl_says('paris', 1, qr{more prepared transactions}, 'refused: a prepared transaction without a slot',
+    $cluster->restore_arguments($while_prepared));
 is($cluster->postmasters, $postmasters, 'no refusal has stopped a server');
 
 done_testing();

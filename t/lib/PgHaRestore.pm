@@ -7,6 +7,7 @@ package PgHaRestore;
 use strict;
 use warnings;
 use parent 'PgHaBackup';
+use PgHaCtl;
 use PgHaSafety;
 use Test::More;
 
@@ -32,6 +33,40 @@ sub with_step_replaced {
 sub restore_arguments {
     my ($self, $time, @more) = @_;
     return (qw(restore --cluster --confirm main --to), $time, $self->member_command, @more);
+}
+
+# The command that sets that member up with "create" or "join".
+sub setup_command {
+    my ($self, $name, @arguments) = @_;
+    my $host = $self->node($name)->{host};
+    return ("$self->{bindir}/pg_hactl", @arguments, '-D', $self->data($name),
+        PgHaCtl->new($self)->own_settings($name), '--advertise-address', $host, map { ('-c', $_) }
+        "unix_socket_directories=$self->{dir}", "listen_addresses=$host", "pg_ha.listen_addresses=$host", 'fsync=off',
+        'shared_buffers=16MB', 'archive_mode=on', 'pg_ha.backup_interval=0', 'pg_ha.backup_verify_interval=0');
+}
+
+# Only the test's own sessions are let in without a password.
+sub create_member {
+    my ($self, $name) = @_;
+    $self->must_run($self->setup_command($name, 'create'));
+    $self->adopt($name);
+    my $rules = $self->data($name) . '/pg_hba.conf';
+    PgHaCluster::write_file($rules, "host all postgres 127.0.0.1/32 trust\n" . PgHaCluster::read_file($rules));
+    $self->must_run("$self->{bindir}/pg_ctl", '-D', $self->data($name), 'reload');
+    return $self->poll($name, 'SELECT 1', '1', 'the test can log in');
+}
+
+sub join_command {
+    my ($self, $name, $primary, @arguments) = @_;
+    my $invitation = "$self->{dir}/invitation";
+    PgHaCluster::write_file($invitation, $self->must_run($self->hactl_command($primary, 'invite')));
+    return $self->setup_command($name, 'join', $self->addresses($primary), '--invitation', $invitation, @arguments);
+}
+
+sub join_member {
+    my ($self, $name, @arguments) = @_;
+    $self->must_run($self->join_command($name, @arguments));
+    return $self->adopt($name);
 }
 
 sub write_rows {

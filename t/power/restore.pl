@@ -1,14 +1,15 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# All members lose power right before a flush of pg_hactl restore --cluster, again and again. The repeated command
-# finishes the restore, and every member has the same pages.
+# All members lose power in each step of pg_hactl restore --cluster, on each host. The repeated command finishes the
+# restore, and every member has the same pages.
 #
-# By default the cuts are some flushes apart. With PG_HA_EVERY_FLUSH=1, the power fails at each one.
+# With PG_HA_EVERY_FLUSH=1, the power fails right before each flush instead.
 use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaMounts;
+use JSON::PP qw(decode_json);
 use PgHaCtl;
 use PgHaPower;
 use PgHaRestore;
@@ -34,6 +35,8 @@ $cluster->archive_all('london');
 
 my @restore = $cluster->hactl_command('paris', qw(restore --cluster --confirm main --to), $time, '--command',
     "$cluster->{bindir}/pg_hactl {arguments} -D $dir/{name}.disk/data");
+my @steps = @{ decode_json($cluster->must_run(@restore, qw(--dry-run --json)))->{steps} };
+my %cuts;    # by step and host
 mkdir "$dir/run" or die "mkdir: $!\n";
 
 sub signal_programs {
@@ -43,11 +46,11 @@ sub signal_programs {
     return kill $signal, @pids;
 }
 
-# Returns false if the command has ended before that flush.
+# Returns false if the command has ended before the file operation of that rule.
 sub is_cut_at {
-    my ($number) = @_;
+    my ($rule) = @_;
     unlink "$dir/run.crash.count", "$dir/run.crash.reached", "$dir/restore.log";
-    PgHaCluster::write_file("$dir/run.crash", "before fsync $number *pg_hactl *\n");
+    PgHaCluster::write_file("$dir/run.crash", "$rule\n");
     my $pid = $cluster->start_program('restore', sub {
         setsid();
         exec 'env', '-C', "$dir/run", "LD_PRELOAD=$cluster->{given}{preload}", "PG_HA_BOOT_ID=$dir/paris.boot_id",
@@ -60,26 +63,62 @@ sub is_cut_at {
     $cluster->stop_disks($cluster->names);
     $cluster->until_true(20, 'all programs are dead', sub { !signal_programs('KILL') });
     $cluster->mount_again($cluster->names);
+    my ($step, $host) = PgHaCluster::read_file("$dir/restore.log") =~ m{.*^\[(\d+)/\d+\] (\w+):}ms;
+    $cuts{"$steps[$step - 1]{name} on $host"}++ if $step;
     return 1;
 }
 
+sub journals {
+    return join ' ', map { PgHaCluster::read_file($_) } grep { -e } glob "$dir/*.disk/*.restore/{journal,member}";
+}
+
 sub files {
-    return join ' ', map { -f && /restore.(journal|member)\z/ ? PgHaCluster::read_file($_) : $_ }
-        grep { !/postmaster/ } glob "$dir/*.disk/*/*";
+    return join ' ', grep { !/postmaster/ } glob "$dir/*.disk/*/*";
 }
 
 # A run repeats some flushes of the one before, so the number grows until a run gets further.
-my ($number, $cuts, %seen) = (1, 0);
-while (is_cut_at($number)) {
-    $cuts++;
-    $number += $every_flush ? ($seen{ files() }++ ? 1 : 0) : 4;
+sub cut_at_every_flush {
+    my ($number, $journals, %seen) = (1, '');
+    while (is_cut_at("before fsync $number *pg_hactl *")) {
+        if ($journals ne journals()) { ($number, $journals) = (1, journals()); }
+        elsif ($seen{ $journals . files() }++) { $number++; }
+    }
+    return;
 }
-like(PgHaCluster::read_file("$dir/restore.log"), qr{^The cluster is restored}m, "the last run ends, after $cuts cuts")
-    or $cluster->give_up('the restore has failed');
-cmp_ok($cuts, '>', 5, 'the power failed in several steps');
+
+# In the middle of a step's work, and when only its journal is left to write.
+sub cut_in_each_step {
+    my $moving = sub { "after rename 5 *pg_hactl */$_[0].disk/$_[1]/*" };
+    my $storing = sub { "before rename $_[0] *pg_hactl */$_[1].disk/data.restore/$_[2]" };
+    for my $rule (
+        'after rename 1 *pg_hactl */copy/pg_wal/*.history',
+        (map { ($moving->($_, 'data.before_restore_*'), $storing->(1, $_, 'member')) } $cluster->names),
+        (map { $storing->($_, 'paris', 'journal') } 1, 2),
+        $moving->('paris', 'data'), $storing->(1, 'paris', 'journal'),
+        (map { ($storing->(1, $_, 'member'), $moving->($_, 'data')) } qw(london rome)),
+        $storing->(1, 'paris', 'journal'),
+        )
+    {
+        is_cut_at($rule) or $cluster->give_up("no cut $rule:\n" . PgHaCluster::read_file("$dir/restore.log"));
+    }
+    return is_cut_at('before rename 1 no-program *');
+}
+
+$every_flush ? cut_at_every_flush() : cut_in_each_step();
+my $output = PgHaCluster::read_file("$dir/restore.log");
+if ($every_flush && $output =~ /was finished earlier/) {    # the last journal has reached the disk without its flush
+    $cluster->start($_) for $cluster->names;
+}
+else {
+    like($output, qr{^The cluster is restored}m, 'the last run ends') or $cluster->give_up('the restore has failed');
+}
+for my $step (@steps) {
+    ok($cuts{$_}, 'the power failed ' . ($cuts{$_} // 0) . " times in $_")
+        for map { "$step->{name} on $_" } @{ $step->{hosts} };
+}
 $cluster->all_have_rows('1 2', 'has exactly the rows of that time');
 $cluster->wait_whole(120);
 my $ctl = PgHaCtl->new($cluster);
-$ctl->says(0, qr/london has the same data.*rome has the same data/s, 'all pages are equal', 'verify', '-d',
+$ctl->says(0, qr/(has the same data.*){2}/s, 'all pages are equal', 'verify', '-d',
     $ctl->conninfo);
 done_testing();

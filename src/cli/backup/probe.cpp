@@ -137,6 +137,12 @@ void prove_shared_repository(Cluster &cluster, const std::vector<Address> &membe
                       "become the primary.");
 }
 
+void prove_writable(const Repository &repository, const std::string &data_directory) {
+    const Markers markers(repository, data_directory);
+    (void)markers.create_own();
+    markers.remove_all();
+}
+
 std::string archiving_problem(Cluster &cluster, const Address &member, const std::string &id, bool keep) {
     const MemberProbe probe = probe_member(cluster, member, {id, "", keep ? "true" : "false"});
     if (probe.problem.empty() && !lists_file(probe.listing, stanza_file))

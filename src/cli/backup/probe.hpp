@@ -13,6 +13,9 @@ namespace pg_ha::cli {
 void prove_shared_repository(Cluster &cluster, const std::vector<Address> &members, const Repository &repository,
                              const std::string &data_directory);
 
+// Writes a file from this host, and removes it again. Throws Failure.
+void prove_writable(const Repository &repository, const std::string &data_directory);
+
 // Why this member cannot archive to the repository's stanza; empty if it can. With `keep`, it stores the configuration
 // file if it lacks it. Throws Failure if it cannot be queried.
 std::string archiving_problem(Cluster &cluster, const Address &member, const std::string &id, bool keep);

@@ -321,6 +321,17 @@ void empty_tablespaces(const std::string &data_directory) {
                 os::remove_tree(std::string(directory).append("/").append(name));
 }
 
+// Without its CREATE TABLESPACE record, a tablespace gets a directory only with its first table.
+void make_missing_tablespaces(PrivateServer &server) {
+    const std::string links = server.data_directory() + "/pg_tblspc/";
+    for (const std::string &path : server.query_names(
+             "SELECT format('%s/PG_%s_%s', oid, current_setting('server_version_num')::int / 10000, catalog_version_no)"
+             "::name AS name FROM pg_tablespace, pg_control_system() WHERE oid >= 16384")) {
+        os::make_directory(parent_of(links + path), 0700);
+        os::make_directory(links + path, 0700);
+    }
+}
+
 void mark_new_timeline(const std::string &data_directory) {
     std::string newest;
     for (const std::string &name : os::entries(data_directory + "/pg_wal"))
@@ -416,6 +427,8 @@ Recovered recover(const Repository &repository, const RestorePlan &plan, Private
     Recovered recovered = recover_with_fallbacks(repository, plan, server, options);
     mark_new_timeline(server.data_directory());
     server.configure(options.settings);
+    if (options.is_copy)
+        make_missing_tablespaces(server);
     return recovered;
 }
 

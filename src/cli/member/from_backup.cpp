@@ -125,6 +125,12 @@ bool restore_backup(NewServer &server, const std::string &copy) {
     const RepositoryInfo info = read_info(repository);
     const SourceWal wal = read_source_wal(source);
     const Backup &backup = choose_backup(info, server.source, wal);
+    // A restore may have put a tablespace into another directory than the earlier backups and WAL name.
+    const auto is_later_restore = [&backup](const TimelineFork &fork) {
+        return fork.is_restore && fork.parent >= backup.timeline;
+    };
+    if (!server.source.tablespaces.empty() && std::ranges::any_of(wal.lineage.forks, is_later_restore))
+        throw Failure("the cluster has tablespaces, and was restored after backup " + backup.label);
     const std::uint64_t to_replay = wal.end - lsn_value(backup.start_lsn);
     if (to_replay > std::max(server.source.bytes, little_wal_bytes))
         throw Failure("backup " + backup.label + " needs " + format_bytes(to_replay) +

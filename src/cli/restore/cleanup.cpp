@@ -3,11 +3,12 @@
 // pg_hactl restore cleanup: removes the data that restores of the cluster have kept, on all members.
 //
 // It must never remove anything while a restore is unfinished on any member.
+#include "cli/backup/writer.hpp"
 #include "cli/output/consent.hpp"
 #include "cli/member/host_member.hpp"
 #include "client/failure.hpp"
 #include "former_settings.hpp"
-#include "remote_steps.hpp"
+#include "member_steps.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -23,10 +24,19 @@ struct CleanupOptions {
     Consent consent;
 };
 
+// The old data is gone by now, and a repetition makes up for a failure.
+void release_backups(const LocalServer &server, const std::string &cluster) {
+    try {
+        release_way_back(host_repository(server), cluster, server);
+    } catch (const Failure &failure) {
+        std::cerr << "WARNING:  the backups for going back do not expire yet: " << failure.what() << "\n";
+    }
+}
+
 int run_cleanup(const CleanupOptions &options) {
     const LocalServer server = find_local_server(options.directory);
     const HostMember own = restorable_member(server);
-    const MemberHosts hosts(server, own.name(), options.command, options.directory);
+    const RestoreHosts hosts(server, own.name(), options.command, options.directory);
     std::vector<RestoreMember> members = former_cluster(own).members;
     std::erase_if(members, [&options](const RestoreMember &member) {
         return member.is_witness || std::ranges::count(options.without, member.name) > 0;
@@ -38,12 +48,20 @@ int run_cleanup(const CleanupOptions &options) {
             std::cout << member.name << ": " << directory << "\n";
             has_any = true;
         }
+    // Without old data there is no prompt.
+    const bool has_backups = newest_repository(own.state_directory).has_value();
+    const bool releases = has_backups && (has_any || options.consent.yes);
+    if (has_backups)
+        std::cout << (releases ? "Afterwards" : "With --yes")
+                  << ", the backups that are kept only for going back may expire.\n";
     if (has_any)
         options.consent.require("Remove these directories permanently?");
     request.kind = MemberStep::remove_old_data;
     if (!options.consent.dry_run)
         for (const RestoreMember &member : members)
             (void)hosts.take(member, request);
+    if (releases && !options.consent.dry_run)
+        release_backups(server, request.cluster);
     if (!has_any)
         std::cout << "no member has old data\n";
     else if (!options.consent.dry_run)

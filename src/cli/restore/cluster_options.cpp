@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "cluster_options.hpp"
 
-#include "remote_steps.hpp"
+#include "cli/procedure/member_hosts.hpp"
 
 namespace pg_ha::cli {
 
@@ -9,16 +9,17 @@ void ClusterRestoreOptions::declare(CommandLine &line) {
     declare_member_command(line, command);
     line.option("confirm", "NAME", confirmation, "with --cluster: the cluster's name, instead of the prompt");
     line.option("without", "NAME", without, "with --cluster: leave out this lost member; can be repeated");
-    line.flag("dry-run", dry_run, "with --cluster: only check the time and the members");
+    line.flag("dry-run", dry_run, "with --cluster: only run the checks, and print the steps");
+    line.flag("again", again, "with --cluster: repeat a restore that has finished");
     line.flag("all-hosts-lost", all_hosts_lost, "with --cluster: restore the first server of a new cluster here");
 }
 
 void ClusterRestoreOptions::check(const CommandLine &line, bool is_cluster) const {
     if (!is_cluster &&
-        (line.given("command") || line.given("confirm") || !without.empty() || dry_run || all_hosts_lost))
-        line.misuse("--command, --confirm, --without, --dry-run and --all-hosts-lost need --cluster");
-    if (all_hosts_lost && (line.given("command") || !without.empty()))
-        line.misuse("--all-hosts-lost cannot be combined with --command or --without");
+        (line.given("command") || line.given("confirm") || !without.empty() || dry_run || again || all_hosts_lost))
+        line.misuse("--command, --confirm, --without, --dry-run, --again and --all-hosts-lost need --cluster");
+    if (all_hosts_lost && (line.given("command") || !without.empty() || again))
+        line.misuse("--all-hosts-lost cannot be combined with --command, --without or --again");
     check_member_command(line, command);
 }
 

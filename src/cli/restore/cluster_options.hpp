@@ -13,10 +13,12 @@ struct ClusterRestoreOptions {
     std::string time;      // as the user has typed it
     unsigned timeline = 0; // 0: the one that the cluster was on at that time
     RestoreOverrides overrides;
+    bool json = false;
     std::string command;
     std::string confirmation;
     std::vector<std::string> without;
     bool dry_run = false;
+    bool again = false;
     bool all_hosts_lost = false;
 
     // The options from `command` on.

@@ -3,16 +3,21 @@
 // The restored data begins a cluster with a new ID. No old member, witness or saved state can therefore vote in it.
 #include "cluster_restore.hpp"
 
-#include "cli/backup/restore_point.hpp"
+#include "cli/backup/check.hpp"
+#include "cli/backup/writer.hpp"
 #include "cli/cluster/status.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/member/setup.hpp"
+#include "cli/procedure/procedure.hpp"
+#include "cluster_copy.hpp"
 #include "confirmation.hpp"
+#include "copy_checks.hpp"
 #include "first_server.hpp"
 #include "former_settings.hpp"
+#include "member_steps.hpp"
 #include "new_primary.hpp"
-#include "os/process.hpp"
-#include "remote_steps.hpp"
+#include "os/files.hpp"
+#include "repetition.hpp"
 #include "restored_copy.hpp"
 
 #include <algorithm>
@@ -23,58 +28,116 @@ namespace pg_ha::cli {
 
 namespace {
 
-constexpr const char *latest_time = "latest";
-
-// For so long after a run, "10 minutes ago" and "latest" stand for that run.
-constexpr std::chrono::hours repetition_period{1};
-
 constexpr std::chrono::seconds failover_ready_timeout{30};
 
-std::pair<std::uint32_t, std::uint64_t> end_of_archive(const RestorePlan &plan) {
-    return {plan.lineage.timeline, plan.last_segment};
-}
-
-std::string absolute_time(const std::string &typed) {
-    const TargetTime time = parse_target_time(typed, current_instant());
-    return time.is_latest ? latest_time : format_instant(time.instant);
-}
-
-class ClusterRestore {
+class ClusterRestore : public Procedure {
 public:
-    ClusterRestore(const ClusterRestoreOptions &options, const LocalServer &server, const RestoreJournal &journal)
-        : options_(options), server_(server), journal_(journal),
-          hosts_(server, journal.leader, options.command, options.directory),
-          repository_(require_repository(server.state_directory(), journal.repository_id)) {}
-
-    void run();
+    ClusterRestore(const ClusterRestoreOptions &options, LocalServer server)
+        : Procedure("restore"), options_(options), server_(std::move(server)) {}
 
 private:
+    std::vector<Step> open() override;
+    void prepare() override;
+    [[nodiscard]] Stage stage() const override { return static_cast<Stage>(journal_.stage); }
+    void reach(Stage stage) override;
+    void announce() const override;
+    void confirm() const override;
+    void report() const override;
+    [[nodiscard]] Json details() const override;
+
+    std::vector<Step> steps();
     [[nodiscard]] bool is_left_out(const RestoreMember &member) const;
     [[nodiscard]] std::vector<RestoreMember> included_members() const;
     [[nodiscard]] StepRequest request(MemberStep kind) const;
-    void reach(RestoreStage stage);
+    [[nodiscard]] StepReply take_on(const std::string &name, const StepRequest &request) const;
+    [[nodiscard]] std::string new_cluster_id() const { return to_string(read_secret(server_.secret_file()).cluster); }
 
     void check_left_out() const;
-    std::vector<std::string> check_members(std::uint64_t bytes);
-    RestorePlan make_plan();
-    [[nodiscard]] bool confirm(const RestorePlan &plan) const;
-    void replay(const RestorePlan &plan);
-    bool prepare();
+    void check_host(const std::string &name);
+    void check_archiving();
+    void check_primary() const;
 
-    void stop_members();
+    void stop_member(const std::string &name);
+    void archive();
+    void archive_or_postpone();
     void finish_copy();
-    void start_standbys();
+    void hand_over();
+    void start_primary();
+    void start_standby(const std::string &name) const;
+    void wait_for_members() const;
+    void archive_late();
     void finish();
-    void report() const;
-    [[nodiscard]] Failure with_state(const Failure &failure) const;
 
     const ClusterRestoreOptions &options_;
     LocalServer server_;
+    std::optional<Fd> lock_;
     RestoreJournal journal_;
-    MemberHosts hosts_;
-    Repository repository_;
-    bool archive_is_current_ = false; // when the last plan was made
+    std::unique_ptr<ClusterCopy> copy_;
+    std::optional<RestorePlan> plan_; // none if an earlier run has settled the goal
+    std::map<std::string, std::string> archive_problems_;
+    std::map<std::string, std::pair<std::uint32_t, std::uint64_t>> ends_of_wal_;
 };
+
+// Members stop in the order of their names, so that two restores meet at their first common member.
+std::vector<ProcedureStep> ClusterRestore::steps() {
+    using enum RestoreStage;
+    using Host = const std::string &;
+    const auto at = [](RestoreStage stage) { return static_cast<Stage>(stage); };
+    const std::vector<std::string> here = {journal_.leader};
+    std::vector<std::string> all;
+    for (const RestoreMember &member : included_members())
+        all.push_back(member.name);
+    std::vector<std::string> others = all;
+    std::erase(others, journal_.leader);
+    return {
+        {.name = "restore_copy",
+         .text = "restore a copy beside the data directory",
+         .hosts = here,
+         .begun = at(restoring),
+         .done = at(replayed),
+         .action = [this](Host) { copy_->make(plan_.value()); },
+         .undo = [this](Host) { remove_restored_copy(server_); }},
+        {.name = "stop",
+         .text = "stop the server, and set its data aside",
+         .hosts = all,
+         .begun = at(stopping),
+         .done = at(stopped),
+         .check = [this](Host name) { check_host(name); },
+         .action = [this](Host name) { stop_member(name); }},
+        {.name = "archive",
+         .text = "have the last WAL archived",
+         .hosts = here,
+         .begun = at(stopping),
+         .done = at(stopped),
+         .check = [this](Host) { check_archiving(); },
+         .action = [this](Host) { archive_or_postpone(); }},
+        {.name = "complete_copy",
+         .text = "restore the copy again if it needs that WAL",
+         .hosts = here,
+         .begun = at(stopped),
+         .done = at(final_copy),
+         .action = [this](Host) { finish_copy(); }},
+        {.name = "start_primary",
+         .text = "start the copy as the primary",
+         .hosts = here,
+         .begun = at(final_copy),
+         .done = at(configured),
+         .check = [this](Host) { check_primary(); },
+         .action = [this](Host) { start_primary(); }},
+        {.name = "start_standby",
+         .text = "copy the primary's data, and start the server",
+         .hosts = others,
+         .begun = at(configured),
+         .done = at(done),
+         .action = [this](Host name) { start_standby(name); }},
+        {.name = "finish",
+         .text = "wait for the members, and apply the protocol settings",
+         .hosts = here,
+         .begun = at(configured),
+         .done = at(done),
+         .action = [this](Host) { finish(); }},
+    };
+}
 
 bool ClusterRestore::is_left_out(const RestoreMember &member) const {
     return std::ranges::count(options_.without, member.name) > 0;
@@ -96,12 +159,52 @@ StepRequest ClusterRestore::request(MemberStep kind) const {
     return request;
 }
 
-void ClusterRestore::reach(RestoreStage stage) {
-    journal_.stage = stage;
+StepReply ClusterRestore::take_on(const std::string &name, const StepRequest &request) const {
+    return RestoreHosts(server_, journal_.leader, options_.command, options_.directory)
+        .take(*std::ranges::find(journal_.former.members, name, &RestoreMember::name), request);
+}
+
+void ClusterRestore::reach(Stage stage) {
+    journal_.stage = static_cast<RestoreStage>(stage);
     write_journal(server_, journal_);
 }
 
-// ---- while the old cluster runs ----
+// ---- the plan and the checks ----
+
+// A dry run takes no lock, so that it does not stand in the way of a real run.
+std::vector<ProcedureStep> ClusterRestore::open() {
+    check_has_data_directory(server_);
+    if (options_.dry_run)
+        restore_files_of(server_).check_no_command_runs();
+    else
+        lock_.emplace(restore_files_of(server_).lock_command().release());
+    journal_ = journal_for(server_, options_);
+    copy_ = std::make_unique<ClusterCopy>(server_, journal_, options_.overrides);
+    if (journal_.stage < RestoreStage::stopping) {
+        const HostMember own = restorable_member(server_);
+        if (to_string(own.state.configuration.cluster) != journal_.old_cluster)
+            throw Failure("this member belongs to another cluster than when the restore began",
+                          "Run \"pg_hactl restore cleanup\" first.");
+        journal_.former = former_cluster(own);
+        journal_.config = {};
+    }
+    return steps();
+}
+
+void ClusterRestore::prepare() {
+    if (journal_.stage == RestoreStage::done)
+        return check_is_unchanged(server_, journal_);
+    if (journal_.stage != RestoreStage::none)
+        std::cout << "This continues the unfinished restore, to " << journal_.time << "." << std::endl;
+    check_left_out();
+    const bool may_have_new_time = journal_.stage == RestoreStage::stopped && journal_.copy_timeline == 0;
+    if (may_have_new_time && journal_.lacks_last_wal && !options_.dry_run)
+        archive_or_postpone();
+    if (may_have_new_time || !journal_.must_be_finished())
+        plan_ = copy_->plan();
+    if (journal_.stage == RestoreStage::replayed && copy_->is_obsolete())
+        journal_.stage = RestoreStage::restoring;
+}
 
 // The witnesses keep running with the old cluster's ID.
 void ClusterRestore::check_left_out() const {
@@ -125,153 +228,154 @@ void ClusterRestore::check_left_out() const {
                       "\"pg_hactl failover\", or follow docs/manual-restore.md.");
 }
 
-// This host's member may have been down, so the newest settings of any member count. Returns warnings.
-std::vector<std::string> ClusterRestore::check_members(std::uint64_t bytes) {
-    const HostMember own = restorable_member(server_);
-    if (to_string(own.state.configuration.cluster) != journal_.old_cluster)
-        throw Failure("this member belongs to another cluster than when the restore began",
-                      "Run \"pg_hactl restore cleanup\" first.");
+// One request proves all steps of a member. This host's member may have been down, so the newest settings count.
+void ClusterRestore::check_host(const std::string &name) {
+    StepRequest check = request(MemberStep::check);
+    check.bytes = plan_.value().backup.database_bytes;
+    if (journal_.stage == RestoreStage::replayed) {
+        check.bytes = data_bytes(restored_copy_directory(server_));
+        check.tablespaces = os::entries(restored_copy_directory(server_) + "/pg_tblspc");
+    }
+    const StepReply reply = take_on(name, check);
+    if (reply.cluster.version > journal_.former.version) {
+        if (!std::ranges::equal(reply.cluster.members, journal_.former.members, {}, &RestoreMember::name,
+                                &RestoreMember::name))
+            throw Failure(name + " has a newer list of the members than this command",
+                          "Start this server if it is down, and run the command again. Or run it on " + name + ".");
+        journal_.former = reply.cluster;
+        check_left_out();
+    }
+    if (reply.config.version > journal_.config.version)
+        journal_.config = reply.config;
+    archive_problems_[name] = reply.archive_problem;
+    for (const std::string &warning : reply.warnings)
+        warn(std::string(name).append(": ").append(warning));
+}
+
+// Any member may turn out to have the last WAL.
+void ClusterRestore::check_archiving() {
+    require_writer(copy_->repository(), journal_.old_cluster);
+    for (const auto &[name, problem] : archive_problems_) {
+        if (problem.empty())
+            continue;
+        const std::string text = std::string(name).append(" could not archive its last WAL: ").append(problem);
+        if (copy_->needs_last_wal())
+            throw Failure(text, "This restore needs that WAL. Repair the repository, or restore an earlier time.");
+        warn(text);
+    }
+}
+
+void ClusterRestore::check_primary() const {
+    const std::string refusal = journal_.leader + " cannot become the primary, because ";
+    const char *hint = "Run the command on another member.";
     if (server_.setting("pg_ha.failover_priority") == "0" || !is_on(server_.setting("pg_ha.voter").value_or("on")))
-        throw Failure(own.name() + " cannot become the primary, because of pg_ha.voter or pg_ha.failover_priority",
-                      "Run the command on another member.");
-    journal_.former = former_cluster(own);
-    journal_.config = {};
-    check_left_out();
-    std::vector<std::string> warnings;
-    for (const RestoreMember &member : included_members()) {
-        StepRequest check = request(MemberStep::check);
-        check.bytes = bytes;
-        const StepReply reply = hosts_.take(member, check);
-        if (reply.cluster.version > journal_.former.version) {
-            if (!std::ranges::equal(reply.cluster.members, journal_.former.members, {}, &RestoreMember::name,
-                                    &RestoreMember::name))
-                throw Failure(member.name + " has a newer list of the members than this host",
-                              "Start this server, or run the command on " + member.name + ".");
-            journal_.former = reply.cluster;
-        }
-        if (reply.config.version > journal_.config.version)
-            journal_.config = reply.config;
-        for (const std::string &warning : reply.warnings)
-            warnings.push_back(member.name + ": " + warning);
-    }
-    check_left_out();
-    if (journal_.former.fences.contains(own.name()))
-        throw Failure(own.name() + " cannot become the primary, because it is fenced",
-                      "Run the command on another member.");
-    return warnings;
+        throw Failure(refusal + "of pg_ha.voter or pg_ha.failover_priority", hint);
+    if (journal_.former.fences.contains(journal_.leader))
+        throw Failure(refusal + "it is fenced", hint);
+    if (journal_.stage == RestoreStage::replayed)
+        check_fits_settings(restored_copy_directory(server_), server_);
 }
 
-// Also archives the primary's WAL up to now.
-RestorePlan ClusterRestore::make_plan() {
-    RestoreGoal goal = {.time = parse_target_time(journal_.time, current_instant())};
-    goal.chosen_timeline = journal_.typed_timeline;
-    if (journal_.stage < RestoreStage::stopping) {
-        Cluster cluster(server_.conninfo());
-        goal.point = archive_restore_point_if_possible(cluster, repository_);
-        goal.cluster_timeline = cluster_timeline(cluster);
-    } else {
-        goal.point.emplace(); // the archive has all WAL now
-        goal.cluster_timeline = journal_.last_timeline;
-    }
-    archive_is_current_ = goal.point.has_value();
-    RestorePlan plan = plan_restore(repository_, goal);
-    journal_.newest_timeline =
-        std::max({journal_.newest_timeline, goal.cluster_timeline, newest_archived_timeline(repository_)});
-    return plan;
-}
-
-// Returns false for a dry run.
-bool ClusterRestore::confirm(const RestorePlan &plan) const {
-    print_warnings(plan);
+void ClusterRestore::announce() const {
+    if (!plan_)
+        return;
+    print_warnings(*plan_);
     std::string names;
     for (const RestoreMember &member : included_members())
         names += (names.empty() ? "" : ", ") + member.name;
-    std::cout << "This restores " << names << " to " << describe_goal(plan) << ".\n"
+    std::cout << "This restores " << names << " to " << describe_goal(*plan_) << ".\n"
               << "All later commits leave the database, and " << journal_.leader << " becomes the primary.\n";
+}
+
+void ClusterRestore::confirm() const {
+    if (!plan_)
+        return;
     const std::string tagged = cluster_name_in(server_.setting("pg_ha.tags").value_or(""));
-    return is_confirmed(options_, tagged.empty() ? repository_.stanza() : tagged);
+    require_confirmation(options_, tagged.empty() ? copy_->repository().stanza() : tagged);
 }
 
-// A segment that was archived after the time can still end before it, if the archiver was behind.
-void ClusterRestore::replay(const RestorePlan &plan) {
-    journal_.copy_timeline = 0;
-    write_journal(server_, journal_);
-    const std::string role = HostMember{server_, repository_.state_directory, {}}.login().get("user");
-    const RestoredCopy copy =
-        make_restored_copy(server_, repository_, plan, {.newest_timeline = journal_.newest_timeline, .role = role});
-    journal_.copy_timeline = copy.timeline;
-    journal_.replayed_archive = {};
-    if (journal_.time == latest_time || (copy.has_reached_end_of_archive && !archive_is_current_))
-        journal_.replayed_archive = end_of_archive(plan);
+// ---- the actions ----
+
+void ClusterRestore::stop_member(const std::string &name) {
+    const StepReply reply = take_on(name, request(MemberStep::retire));
+    std::cout << "  the old data of " << name << " is in " << reply.old_data.at(0) << std::endl;
+    ends_of_wal_[name] = reply.end_of_wal;
 }
 
-// Returns false after a dry run.
-bool ClusterRestore::prepare() {
-    if (journal_.stage == RestoreStage::stopped && journal_.copy_timeline == 0) // the time may be a new one
-        return confirm(make_plan());
-    if (journal_.must_be_finished())
-        return !options_.dry_run;
-    const RestorePlan plan = make_plan();
-    for (const std::string &warning : check_members(plan.backup.database_bytes))
-        std::cerr << "WARNING:  " << warning << "\n";
-    if (!confirm(plan))
-        return false;
-    if (journal_.stage != RestoreStage::replayed || journal_.copy_timeline <= journal_.newest_timeline) {
-        journal_.stage = RestoreStage::restoring;
-        replay(plan);
-        reach(RestoreStage::replayed);
-        check_members(data_bytes(restored_copy_directory(server_)));
-    }
-    reach(RestoreStage::stopping);
-    return true;
+// A member that has been stopped earlier only reports the end of its old WAL again.
+void ClusterRestore::archive() {
+    for (const RestoreMember &member : included_members())
+        if (!ends_of_wal_.contains(member.name))
+            stop_member(member.name);
+    const auto &[name, end] = *std::ranges::max_element(ends_of_wal_, {}, [](const auto &one) { return one.second; });
+    journal_.last_timeline = end.first;
+    journal_.newest_timeline = std::max(journal_.newest_timeline, end.first);
+    const StepReply reply = take_on(name, request(MemberStep::archive));
+    journal_.newest_timeline = std::max(journal_.newest_timeline, reply.newest_timeline);
+    journal_.lacks_last_wal = false;
 }
 
-// ---- from the first stop on ----
-
-// In the order of their names, so that two restores meet at the first member.
-void ClusterRestore::stop_members() {
-    std::optional<std::pair<RestoreMember, StepReply>> furthest;
-    for (const RestoreMember &member : included_members()) {
-        std::cout << "stop " << member.name << ", and set its data aside" << std::endl;
-        const StepReply reply = hosts_.take(member, request(MemberStep::retire));
-        std::cout << "  its old data is in " << reply.old_data.at(0) << std::endl;
-        if (!furthest || reply.end_of_wal > furthest->second.end_of_wal)
-            furthest.emplace(member, reply);
-    }
+// A full repository must not keep the cluster down.
+void ClusterRestore::archive_or_postpone() {
     if (!options_.without.empty()) // one of them may be the primary, with a lease
         std::this_thread::sleep_for(2 * std::chrono::milliseconds(journal_.former.lease_ms));
-    if (furthest) {
-        journal_.last_timeline = furthest->second.end_of_wal.first;
-        std::cout << "archive the last WAL of " << furthest->first.name << std::endl;
-        const StepReply reply = hosts_.take(furthest->first, request(MemberStep::archive));
-        journal_.newest_timeline = std::max(journal_.newest_timeline, reply.newest_timeline);
+    try {
+        archive();
+    } catch (const Failure &failure) {
+        if (failure.status() == exit_unreachable)
+            throw;
+        journal_.lacks_last_wal = true;
+        warn(std::string("the last WAL has to be archived later: ") + failure.what());
     }
-    reach(RestoreStage::stopped);
 }
 
 // The replay may have lacked the WAL that was archived after it.
-void ClusterRestore::finish_copy() {
-    if (journal_.copy_timeline <= journal_.newest_timeline) {
-        replay(make_plan());
-    } else if (journal_.replayed_archive.first != 0) {
-        if (const RestorePlan plan = make_plan(); end_of_archive(plan) != journal_.replayed_archive)
-            replay(plan);
-    }
-    reach(RestoreStage::final_copy);
+void ClusterRestore::finish_copy() try {
+    if (copy_->is_obsolete())
+        copy_->make(copy_->plan());
+    if (!copy_->needs_last_wal())
+        return;
+    if (journal_.lacks_last_wal)
+        archive();
+    copy_->add_last_wal();
+} catch (const Failure &failure) {
+    throw Failure(failure.what(),
+                  failure.hint() + (failure.hint().empty() ? "" : " ") + "You can still choose another time.",
+                  failure.status());
 }
 
-void ClusterRestore::start_standbys() {
+void ClusterRestore::hand_over() {
+    try {
+        hand_over_stanza(copy_->repository(), journal_.old_cluster, new_cluster_id());
+    } catch (const Failure &failure) {
+        if (!journal_.lacks_last_wal) // otherwise archive_late() tries again
+            warn(std::string("the restored cluster takes no backups before \"pg_hactl backup setup --take-over\": ") +
+                 failure.what());
+    }
+}
+
+void ClusterRestore::start_primary() {
+    std::cout << "  its timeline is " << journal_.copy_timeline << std::endl;
+    start_new_primary(server_);
+    hand_over();
+    apply_former_config(server_, copy_->repository(), journal_.config);
+    journal_.next_transaction = next_transaction(server_);
+}
+
+void ClusterRestore::start_standby(const std::string &name) const {
+    if (journal_.is_serving)
+        return;
     if (!has_postmaster(server_))
         control(server_, "start");
     StepRequest follow = request(MemberStep::follow);
-    follow.cluster = to_string(read_secret(server_.secret_file()).cluster);
+    follow.cluster = new_cluster_id();
+    (void)take_on(name, follow);
+}
+
+void ClusterRestore::wait_for_members() const {
+    if (!has_postmaster(server_))
+        control(server_, "start");
     const std::vector<RestoreMember> members = included_members();
-    for (const RestoreMember &member : members) {
-        if (member.name == journal_.leader)
-            continue;
-        std::cout << "copy the data to " << member.name << ", and start it" << std::endl;
-        (void)hosts_.take(member, follow);
-    }
     // Some clusters can never fail over, so that is no condition for the end of the restore.
     const bool expects_failover = std::ranges::count(members, true, &RestoreMember::is_voter) >= 3;
     const auto deadline = std::chrono::steady_clock::now() + failover_ready_timeout;
@@ -284,22 +388,42 @@ void ClusterRestore::start_standbys() {
     });
 }
 
-void ClusterRestore::finish() {
-    check_left_out();
-    if (journal_.stage == RestoreStage::stopping)
-        stop_members();
-    if (journal_.stage == RestoreStage::stopped)
-        finish_copy();
-    if (journal_.stage == RestoreStage::final_copy) {
-        std::cout << "start " << journal_.leader << " as the primary, on timeline " << journal_.copy_timeline
-                  << std::endl;
-        start_new_primary(server_);
-        apply_former_config(server_, repository_, journal_.config);
-        reach(RestoreStage::configured);
+void ClusterRestore::archive_late() {
+    journal_.is_serving = true;
+    write_journal(server_, journal_);
+    try {
+        archive();
+    } catch (const Failure &failure) {
+        throw Failure(
+            std::string("the restored cluster runs, but the old cluster's last WAL is not archived: ") + failure.what(),
+            "Only the old data has those commits, so start no server on it. Repair the repository.", failure.status());
     }
-    start_standbys();
-    apply_former_cluster(server_, journal_.former);
-    reach(RestoreStage::done);
+    hand_over();
+}
+
+void ClusterRestore::finish() {
+    if (!journal_.is_serving) {
+        wait_for_members();
+        apply_former_cluster(server_, journal_.former);
+    }
+    if (journal_.lacks_last_wal)
+        archive_late();
+    // The status is a table, but recording it changes none of the user's data.
+    const bool is_unchanged = next_transaction(server_) == journal_.next_transaction;
+    refresh_backup_status(server_.directory);
+    if (is_unchanged && next_transaction(server_) == journal_.next_transaction + 1)
+        journal_.next_transaction++;
+}
+
+// ---- the result ----
+
+Json ClusterRestore::details() const {
+    const auto timeline = [](std::uint32_t number) { return number == 0 ? Json() : Json(number); };
+    return {{"time", text_or_null(journal_.time)},
+            {"backup", text_or_null(plan_ && journal_.copy_timeline == 0 ? plan_->backup.label : journal_.backup)},
+            {"primary", text_or_null(journal_.leader)},
+            {"timeline", timeline(journal_.copy_timeline)},
+            {"old_timeline", timeline(journal_.last_timeline)}};
 }
 
 void ClusterRestore::report() const {
@@ -319,87 +443,13 @@ void ClusterRestore::report() const {
               << "- To remove the old data from all members: pg_hactl restore cleanup\n";
 }
 
-Failure ClusterRestore::with_state(const Failure &failure) const {
-    const std::string alternative = journal_.stage == RestoreStage::stopped ? ", or with another time" : "";
-    const std::string state = journal_.must_be_finished()
-                                  ? "The restore is unfinished: run the same command again" + alternative + "."
-                                  : "No member has been stopped or changed.";
-    return Failure(failure.what(), failure.hint() + (failure.hint().empty() ? "" : " ") + state, failure.status());
-}
-
-void ClusterRestore::run() {
-    if (journal_.stage == RestoreStage::done) {
-        std::cout << "This restore was finished earlier, and nothing has been changed now. For a new restore, write "
-                     "another time,\nor run \"pg_hactl restore cleanup\" first.\n";
-        return report();
-    }
-    if (journal_.stage != RestoreStage::none)
-        std::cout << "This continues the unfinished restore, to " << journal_.time << "." << std::endl;
-    try {
-        if (!prepare())
-            return;
-        finish();
-    } catch (const Failure &failure) {
-        throw with_state(failure);
-    } catch (const std::runtime_error &error) {
-        throw with_state(Failure(error.what()));
-    } catch (const os::Stopped &) {
-        throw with_state(Failure("interrupted"));
-    }
-    report();
-}
-
-// "10 minutes ago" means the time that it meant at the first run. Much later, the same words may mean a new restore.
-bool continues(const LocalServer &server, const RestoreJournal &journal, const ClusterRestoreOptions &options) {
-    const std::string time = absolute_time(options.time);
-    if (journal.stage == RestoreStage::none || journal.typed_timeline != options.timeline ||
-        (journal.typed_time != options.time && journal.time != time))
-        return false;
-    const bool is_fixed = time == latest_time ? options.timeline != 0 : journal.time == time;
-    if (is_fixed || journal.must_be_finished() || age_of_restore_journal(server) < repetition_period)
-        return true;
-    if (journal.stage == RestoreStage::done || time == latest_time)
-        return false;
-    throw Failure("\"" + options.time + "\" is ambiguous, because it meant another time in an unfinished restore",
-                  "To continue that restore, write --to '" + journal.time + "'. For a new one, write --to '" + time +
-                      "'.",
-                  exit_misused);
-}
-
-// Until the copy is final, another time is the way out if the archive turns out to be damaged.
-RestoreJournal journal_for(const LocalServer &server, const ClusterRestoreOptions &options) {
-    RestoreJournal journal = read_restore_journal(server);
-    if (continues(server, journal, options))
-        return journal;
-    if (!journal.must_be_finished()) {
-        const HostMember member = restorable_member(server);
-        journal = {};
-        journal.id = new_restore_id();
-        journal.leader = member.name();
-        journal.old_cluster = to_string(member.state.configuration.cluster);
-        journal.repository_id = host_repository(server).id;
-    } else if (journal.stage != RestoreStage::stopped) {
-        throw Failure("the restore to " + journal.time + " is unfinished, and has stopped members",
-                      "Finish it with --to '" + journal.typed_time + "'" +
-                          (journal.typed_timeline == 0 ? "" : " --timeline " + std::to_string(journal.typed_timeline)) +
-                          ". You can restore to another time afterwards.");
-    }
-    journal.typed_time = options.time;
-    journal.time = absolute_time(options.time);
-    journal.typed_timeline = options.timeline;
-    journal.copy_timeline = 0;
-    return journal;
-}
-
 } // namespace
 
 int restore_cluster(const ClusterRestoreOptions &options) {
     const LocalServer server = find_local_server(options.directory);
     if (options.all_hosts_lost)
         return restore_first_server(options, server);
-    check_has_data_directory(server);
-    const Fd lock = lock_restore(server);
-    ClusterRestore(options, server, journal_for(server, options)).run();
+    ClusterRestore(options, server).run({options.dry_run, options.json});
     return exit_done;
 }
 

@@ -17,9 +17,7 @@ std::string describe_goal(const RestorePlan &plan) {
            ",\nfrom backup " + plan.backup.label + " (" + format_bytes(plan.backup.database_bytes) + ")";
 }
 
-bool is_confirmed(const ClusterRestoreOptions &options, const std::string &cluster_name) {
-    if (options.dry_run)
-        return false;
+void require_confirmation(const ClusterRestoreOptions &options, const std::string &cluster_name) {
     std::string answer = options.confirmation;
     if (answer.empty()) {
         if (::isatty(STDIN_FILENO) == 0)
@@ -30,7 +28,6 @@ bool is_confirmed(const ClusterRestoreOptions &options, const std::string &clust
     }
     if (answer != cluster_name)
         throw Failure("the cluster's name is \"" + cluster_name + "\", not \"" + answer + "\"");
-    return true;
 }
 
 } // namespace pg_ha::cli

@@ -11,7 +11,7 @@ namespace pg_ha::cli {
 // The time and the backup, to follow "This restores ... to".
 std::string describe_goal(const RestorePlan &plan);
 
-// Returns false for a dry run. Throws Failure unless the user gives the cluster's name.
-bool is_confirmed(const ClusterRestoreOptions &options, const std::string &cluster_name);
+// Throws Failure unless the user gives the cluster's name.
+void require_confirmation(const ClusterRestoreOptions &options, const std::string &cluster_name);
 
 } // namespace pg_ha::cli

@@ -4,6 +4,7 @@
 #include "cli/host/programs.hpp"
 #include "cli/member/host_member.hpp"
 #include "cli/member/server_settings.hpp"
+#include "cli/procedure/procedure.hpp"
 #include "confirmation.hpp"
 #include "journal.hpp"
 #include "member/kept_data.hpp"
@@ -40,51 +41,134 @@ void remove_traces_of_recovery(const std::string &copy) {
     os::write_file(file, without_settings(os::read_for_edit(file), {"restore_command"}));
 }
 
-void install_first_server(const LocalServer &server) {
-    move_contents_in(restored_copy_directory(server), os::real_path(server.directory));
-    remove_kept_directory(restore_directory(server));
+class FirstServerRestore : public Procedure {
+public:
+    FirstServerRestore(const ClusterRestoreOptions &options, LocalServer server)
+        : Procedure("restore"), options_(options), server_(std::move(server)) {}
+
+private:
+    // Only the stage `installing` outlasts a run, in the name that move_contents_in() gives the copy.
+    enum : Stage { copying = 1, copied, installing, installed };
+
+    std::vector<Step> open() override;
+    void prepare() override;
+    [[nodiscard]] Stage stage() const override { return stage_; }
+    void reach(Stage stage) override { stage_ = stage; }
+    void announce() const override;
+    void confirm() const override;
+    void report() const override;
+    [[nodiscard]] Json details() const override;
+
+    void check_copy() const;
+    void make_copy();
+    void install() const;
+
+    const ClusterRestoreOptions &options_;
+    LocalServer server_;
+    Stage stage_ = 0;
+    std::optional<Fd> lock_;
+    Repository repository_;
+    std::optional<RestorePlan> plan_; // none if an earlier run has made the copy
+    std::optional<RestoredCopy> copy_;
+};
+
+std::vector<ProcedureStep> FirstServerRestore::open() {
+    using Host = const std::string &;
+    if (os::exists(restored_copy_directory(server_) + ".partial"))
+        stage_ = installing;
+    return {
+        {.name = "restore_copy",
+         .text = "restore a copy beside the data directory",
+         .hosts = {host_name()},
+         .begun = copying,
+         .done = copied,
+         .check = [this](Host) { check_copy(); },
+         .action = [this](Host) { make_copy(); },
+         .undo = [this](Host) { remove_restored_copy(server_); }},
+        {.name = "install",
+         .text = "move the copy into the data directory",
+         .hosts = {host_name()},
+         .begun = installing,
+         .done = installed,
+         .check = [this](Host) { check_can_swap(server_.directory); },
+         .action = [this](Host) { install(); }},
+    };
 }
 
-void report_next_steps(const std::string &repository) {
-    std::cout << "\nThe data is restored, and the server is stopped. Next:\n"
-              << "- Make it the primary of a new cluster: pg_hactl create\n"
-              << "- Resume the backups: pg_hactl backup setup --repository " << repository << "\n";
+void FirstServerRestore::prepare() {
+    if (stage_ != installing) {
+        check_is_new_host(server_);
+        repository_ = host_repository(server_);
+        const TargetTime time = parse_target_time(options_.time, current_instant());
+        plan_ = plan_restore(repository_,
+                             {.time = time, .chosen_timeline = options_.timeline, .overrides = options_.overrides});
+        os::make_directory(server_.directory, 0700);
+    }
+    lock_.emplace(restore_files_of(server_).lock_command().release());
+}
+
+void FirstServerRestore::announce() const {
+    if (!plan_) {
+        std::cout << "finishing the restore of an earlier run\n";
+        return;
+    }
+    print_warnings(*plan_);
+    std::cout << "This restores " << server_.name() << " to " << describe_goal(*plan_) << ".\n"
+              << "It cannot stop the old members. If one of them still runs, there will be two clusters.\n";
+}
+
+void FirstServerRestore::confirm() const {
+    if (plan_)
+        require_confirmation(options_, repository_.stanza());
+}
+
+void FirstServerRestore::check_copy() const {
+    check_has_no_stale_tablespace(server_.directory);
+    check_disk_space(plan_.value(), server_.directory, "Free disk space there.",
+                     os::tree_bytes(restore_directory(server_)));
+}
+
+void FirstServerRestore::make_copy() {
+    const RestoredCopyOptions options = {.newest_timeline = newest_archived_timeline(repository_),
+                                         .is_beside_member = false};
+    copy_ = make_restored_copy(server_, repository_, plan_.value(), options);
+    remove_traces_of_recovery(restored_copy_directory(server_));
+}
+
+void FirstServerRestore::install() const {
+    const std::string copy = restored_copy_directory(server_);
+    if (plan_) {
+        install_tablespaces(copy + "/pg_tblspc", server_.directory, tablespaces_here(copy));
+        stop_host_server(server_);
+        check_is_new_host(server_);
+        set_new_server_aside(server_.directory);
+    }
+    move_contents_in(copy, os::real_path(server_.directory));
+    remove_kept_directory(restore_directory(server_));
+}
+
+void FirstServerRestore::report() const {
+    std::cout
+        << "\nThe data is restored, and the server is stopped. Next:\n"
+        << "- Make it the primary of a new cluster: pg_hactl create\n"
+        << "- Only if the old cluster is permanently lost, continue its backups:\n  pg_hactl backup setup --repository "
+        << (plan_ ? shell_argument(repository_.location()) : "LOCATION") << " --take-over\n";
+}
+
+Json FirstServerRestore::details() const {
+    Json time;
+    if (plan_ && plan_->time)
+        time = *plan_->time == end_of_time ? "latest" : format_instant(*plan_->time);
+    const std::string planned = plan_ ? plan_->backup.label : "";
+    return {{"time", time},
+            {"backup", text_or_null(copy_ ? copy_->backup : planned)},
+            {"timeline", copy_ ? Json(copy_->timeline) : Json()}};
 }
 
 } // namespace
 
 int restore_first_server(const ClusterRestoreOptions &options, const LocalServer &server) {
-    if (os::exists(restored_copy_directory(server) + ".partial") && !options.dry_run) {
-        const Fd lock = lock_restore(server);
-        std::cout << "finishing the restore of an earlier run\n";
-        install_first_server(server);
-        report_next_steps("LOCATION");
-        return exit_done;
-    }
-    check_is_new_host(server);
-    const Repository repository = host_repository(server);
-    const TargetTime time = parse_target_time(options.time, current_instant());
-    const RestorePlan plan = plan_restore(repository, {.time = time, .chosen_timeline = options.timeline});
-    os::make_directory(server.directory, 0700);
-    const Fd lock = lock_restore(server);
-    check_has_no_stale_tablespace(server.directory);
-    check_disk_space(plan, server.directory, "Free disk space there.", os::tree_bytes(restore_directory(server)));
-    print_warnings(plan);
-    std::cout << "This restores " << server.name() << " to " << describe_goal(plan) << ".\n"
-              << "It cannot stop the old members. If one of them still runs, there will be two clusters.\n";
-    if (!is_confirmed(options, repository.stanza()))
-        return exit_done;
-
-    make_restored_copy(server, repository, plan,
-                       {.newest_timeline = newest_archived_timeline(repository), .is_beside_member = false});
-    const std::string copy = restored_copy_directory(server);
-    remove_traces_of_recovery(copy);
-    install_tablespaces(copy + "/pg_tblspc", server.directory, tablespaces_here(copy));
-    stop_host_server(server);
-    check_is_new_host(server);
-    set_new_server_aside(server.directory);
-    install_first_server(server);
-    report_next_steps(shell_argument(repository.location()));
+    FirstServerRestore(options, server).run({options.dry_run, options.json});
     return exit_done;
 }
 

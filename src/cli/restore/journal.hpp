@@ -5,9 +5,8 @@
 #pragma once
 
 #include "cli/host/local_server.hpp"
+#include "cli/procedure/journal_files.hpp"
 #include "data_swap.hpp"
-#include "os/descriptor.hpp"
-#include "stored_record.hpp"
 
 #include <chrono>
 #include <cstdint>
@@ -48,7 +47,7 @@ enum class RestoreStage : std::uint8_t {
     restoring = 1,  // nothing has been stopped
     replayed = 2,   // the copy has reached the time; nothing has been stopped
     stopping = 3,   // from here on, the restore has to be finished
-    stopped = 4,    // no old member can start, and the archive has their WAL
+    stopped = 4,    // no old member can start, and the archive has their WAL unless lacks_last_wal is set
     final_copy = 5, // the copy is complete, on a timeline that the old cluster has not used
     configured = 6, // it is the primary of the new cluster, with the former configuration
     done = 7,
@@ -123,6 +122,19 @@ struct RestoreJournal {
     // The timeline and segment with which the archive ended, if the replay needs whatever WAL follows. Otherwise zeros.
     std::pair<std::uint32_t, std::uint64_t> replayed_archive;
 
+    std::string source_id{}; // of the attached repository that has the backup; empty for the cluster's
+    std::string overrides{}; // with which the copy is made, as options of the command
+    std::string backup{};    // from which it was made
+
+    // The archive has refused the old cluster's last WAL. The restore is not done before it has that WAL.
+    bool lacks_last_wal = false;
+
+    // The restored cluster has all its members and settings, so a further run must leave it alone.
+    bool is_serving = false;
+
+    // The new primary's first transaction ID after those of the restore. 0: unknown.
+    std::uint64_t next_transaction = 0;
+
     [[nodiscard]] bool must_be_finished() const {
         return stage >= RestoreStage::stopping && stage != RestoreStage::done;
     }
@@ -142,8 +154,16 @@ struct RestoreJournal {
         key.required("last_timeline", self.last_timeline);
         key.required("replayed_archive", self.replayed_archive);
         key.required("typed_timeline", self.typed_timeline);
+        key.optional("source_id", self.source_id);
+        key.optional("overrides", self.overrides);
+        key.optional("backup", self.backup);
+        key.optional("lacks_last_wal", self.lacks_last_wal);
+        key.optional("is_serving", self.is_serving);
+        key.optional("next_transaction", self.next_transaction);
     }
 };
+
+JournalFiles restore_files_of(const LocalServer &server);
 
 // Creates nothing.
 std::string restore_directory(const LocalServer &server);
@@ -157,11 +177,5 @@ std::chrono::seconds age_of_restore_journal(const LocalServer &server);
 
 void write_journal(const LocalServer &server, const MemberJournal &journal);
 void write_journal(const LocalServer &server, const RestoreJournal &journal);
-
-// Held by the command on the leader's host. Throws Failure if another command holds it.
-Fd lock_restore(const LocalServer &server);
-
-// Held by each step on a member. It waits, because a step can outlive the command that has started it.
-Fd lock_member_step(const LocalServer &server);
 
 } // namespace pg_ha::cli

@@ -2,9 +2,11 @@
 #include "last_wal.hpp"
 
 #include "cli/backup/pgbackrest.hpp"
+#include "cli/backup/probe.hpp"
 #include "cli/backup/restore_plan.hpp"
 #include "cli/backup/wal_segment.hpp"
 #include "cli/host/programs.hpp"
+#include "cli/output/table.hpp"
 #include "os/files.hpp"
 #include "member/control_data.hpp"
 #include "member/wal_files.hpp"
@@ -12,6 +14,7 @@
 #include <algorithm>
 #include <fstream>
 #include <iostream>
+#include <unistd.h>
 
 namespace pg_ha::cli {
 
@@ -62,7 +65,55 @@ void push_histories(const Repository &repository, const WalArchive &archive, con
     }
 }
 
+std::vector<WalFile> unarchived_segments(const RepositoryInfo &info, const WalArchive &archive, const std::string &wal,
+                                         std::uint32_t last) {
+    const Lineage lineage = lineage_in(wal, last);
+    std::vector<WalFile> files;
+    for (const auto &[segment, file] : written_segments(wal))
+        if (file.name >= info.oldest_wal && !archive.has_segment(raw(segment.timeline), segment.number) &&
+            lineage.timeline_of(segment.number, file.bytes) == raw(segment.timeline))
+            files.push_back(file);
+    return files;
+}
+
+// It is not known how well the WAL compresses.
+std::string directory_problem(const Repository &repository, const RepositoryInfo &info, const std::string &data) {
+    const std::string directory =
+        os::existing_part_of(repository.location() + "/archive/" + repository.stanza() + "/" + info.archive_id);
+    if (::access(directory.c_str(), W_OK) != 0)
+        return "\"" + directory + "\" is not writable";
+    const std::string wal = data + "/pg_wal/";
+    const std::uint64_t free = os::free_bytes(directory);
+    if (!os::exists(wal) || free >= os::tree_bytes(wal))
+        return "";
+    std::uint64_t needed = 0;
+    for (const WalFile &file :
+         unarchived_segments(info, read_archive(repository, info), wal, raw(end_of_wal(data).timeline)))
+        needed += file.bytes;
+    if (needed <= free)
+        return "";
+    return "not enough space in the repository: up to " + format_bytes(needed) + " needed, " + format_bytes(free) +
+           " free";
+}
+
 } // namespace
+
+std::string last_wal_problem(const Repository &repository, const std::string &data_directory) {
+    const RepositoryInfo info = read_restorable_info(repository);
+    if (repository.location().starts_with('/') && os::exists(repository.location() + "/archive"))
+        return directory_problem(repository, info, data_directory);
+    try {
+        read_control_data(program_directory(), data_directory);
+    } catch (const std::runtime_error &) {
+        return ""; // the test needs the control file, but archiving does not
+    }
+    try {
+        prove_writable(repository, data_directory);
+        return "";
+    } catch (const Failure &failure) {
+        return failure.what();
+    }
+}
 
 Position end_of_wal(const std::string &data_directory) {
     const std::string wal = data_directory + "/pg_wal/";
@@ -89,11 +140,8 @@ std::uint32_t archive_last_wal(const Repository &repository, const std::string &
     }
     const std::string wal = data_directory + "/pg_wal/";
     push_histories(repository, archive, wal, last);
-    const Lineage lineage = lineage_in(wal, last);
-    for (const auto &[segment, file] : written_segments(wal))
-        if (file.name >= info.oldest_wal && !archive.has_segment(raw(segment.timeline), segment.number) &&
-            lineage.timeline_of(segment.number, file.bytes) == raw(segment.timeline))
-            push_wal_file(repository, wal, file.name);
+    for (const WalFile &file : unarchived_segments(info, archive, wal, last))
+        push_wal_file(repository, wal, file.name);
     return std::max(newest, last);
 }
 

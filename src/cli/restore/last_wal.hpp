@@ -13,11 +13,15 @@ namespace pg_ha::cli {
 // The last record in its pg_wal, or all zeros. The watermark would be too low after a power loss.
 Position end_of_wal(const std::string &data_directory);
 
+// Why archive_last_wal() would fail to write; empty if nothing is known against it. The server may still run. Throws
+// Failure if the repository cannot be read.
+std::string last_wal_problem(const Repository &repository, const std::string &data_directory);
+
 // Returns the highest timeline that the archive has afterwards.
 std::uint32_t archive_last_wal(const Repository &repository, const std::string &data_directory);
 
-// A server that replayed CREATE TABLESPACE on the old data would write into the member's tablespace. Call this only
-// after the WAL has been archived.
+// A server that replayed CREATE TABLESPACE on the old data would write into the member's tablespace. This changes
+// the WAL as the replay of a restored copy does, so archive it first if possible.
 void detach_from_tablespaces(const std::string &data_directory);
 
 } // namespace pg_ha::cli

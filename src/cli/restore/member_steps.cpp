@@ -6,17 +6,13 @@
 #include "cli/member/server_settings.hpp"
 #include "cli/member/setup.hpp"
 #include "cli/output/progress.hpp"
-#include "cli/output/table.hpp"
 #include "client/failure.hpp"
 #include "client/member_password.hpp"
 #include "client/tool_conninfo.hpp"
-#include "former_settings.hpp"
 #include "last_wal.hpp"
 #include "member/base_backup.hpp"
 #include "member/kept_data.hpp"
-#include "os/file_system.hpp"
 #include "os/files.hpp"
-#include "os/room.hpp"
 #include "restored_copy.hpp"
 
 #include <algorithm>
@@ -28,87 +24,11 @@ namespace pg_ha::cli {
 
 namespace {
 
-constexpr std::uint64_t restore_wal_allowance = std::uint64_t{128} << 20;
-
 // The files of the state directory that describe the old cluster or the old data. The vote is the first.
 constexpr std::array state_of_old_data = {"state",      "rejoin",           "archived",
                                           "unverified", "slots_of_primary", "data_damaged"};
 
-HostMember requested_member(const LocalServer &server, const StepRequest &request) {
-    HostMember member = restorable_member(server);
-    const std::string cluster = to_string(member.state.configuration.cluster);
-    if (member.name() != request.member || cluster != request.cluster)
-        throw Failure("the command has reached \"" + member.name() + "\" of cluster " + cluster + " instead",
-                      "Check {host} and the data directory in --command.");
-    return member;
-}
-
-Repository member_repository(const LocalServer &server, const std::string &state_directory, const std::string &id) {
-    const std::optional<Repository> repository = read_repository(state_directory, id);
-    return repository ? *repository : host_repository(server);
-}
-
-// Tablespaces are taken to be as large in the backup as they are now. The leader restores them beside its data
-// directory, and moves them afterwards. A copy that an earlier run has left is used or replaced.
-void check_space_for_copy(const LocalServer &server, const StepRequest &request) {
-    os::RoomNeeded room;
-    std::uint64_t bytes = request.bytes;
-    for (const auto &[name, directory] : outer_directories(server.directory)) {
-        if (os::on_one_disk(directory, server.directory))
-            continue;
-        const bool is_wal = name == "pg_wal";
-        const std::uint64_t share = is_wal ? restore_wal_allowance : std::min(bytes, os::tree_bytes(directory));
-        room.add(directory, share);
-        if (!is_wal && request.member != request.leader.name)
-            bytes -= share;
-    }
-    if (const std::string copies = restore_directory(server); os::exists(copies))
-        bytes -= std::min(bytes, os::tree_bytes(copies));
-    if (os::is_on_overlay(server.directory)) // the old data may have to be copied
-        bytes += bytes_in_use(server.directory);
-    room.add(server.directory, bytes + restore_wal_allowance);
-    if (const auto shortage = room.shortage(5))
-        throw Failure("not enough space in \"" + shortage->place + "\": " + format_bytes(shortage->needed) +
-                          " needed, " + format_bytes(shortage->free) + " free",
-                      "Each member keeps its old data beside the restored data. Free disk space there.");
-}
-
-// It gets a new cluster ID.
-void check_can_replace_secret(const std::string &file) {
-    read_secret(file);
-    if (os::is_mount_point(file))
-        throw Failure("the secret file \"" + file + "\" is a mount point", "Follow docs/manual-restore.md instead.");
-    for (const std::string &path : {file, os::real_path(file)})
-        check_can_write(parent_of(path), "The secret file gets a new cluster ID. Make it writable.");
-}
-
-StepReply check_member(const LocalServer &server, const StepRequest &request) {
-    const HostMember member = requested_member(server, request);
-    refuse_to_stop_container(server, "Follow docs/manual-restore.md instead.");
-    check_may_control(server);
-    if (!preloads_pg_ha(server) || server.setting("pg_ha.node_name") != member.name())
-        throw Failure("the configuration files of " + server.name() + " lack the member's settings",
-                      "Repair them, or leave the member out with --without.");
-    (void)read_restore_journal(server); // claim_member() reads it when other members may have been stopped
-    check_can_swap(server.directory);
-    check_has_no_stale_tablespace(server.directory);
-    check_can_replace_secret(server.secret_file());
-    check_space_for_copy(server, request);
-    // Any member may have to archive the last WAL.
-    read_restorable_info(member_repository(server, member.state_directory, request.repository_id));
-    StepReply reply = {.cluster = former_cluster(member), .config = former_config(server)};
-    for (const auto &[name, directory] : outer_directories(server.directory))
-        if (keeps_data_inside(directory))
-            reply.warnings.push_back("the old content of \"" + directory +
-                                     "\" has to stay inside it, where a rewind after a later failover destroys it");
-    if (const std::string directory = parent_of(tablespace_directory(server.directory, {}, "0"));
-        keeps_data_inside(server.directory) && !os::exists(directory))
-        reply.warnings.push_back("a tablespace that was dropped since would be restored to \"" + directory +
-                                 "\": if there is one, first create that directory for the server's user");
-    return reply;
-}
-
-// Of two concurrent restores, only the one that gets the first member continues.
+// If two restores leave out each other's host, only the one that gets their first common member continues.
 MemberJournal claim_member(const LocalServer &server, const StepRequest &request) {
     if (MemberJournal journal = read_member_journal(server); journal.restore_id == request.restore_id)
         return journal;
@@ -240,7 +160,7 @@ StepReply list_member_old_data(const LocalServer &server, const StepRequest &req
 }
 
 void remove_member_old_data(const LocalServer &server, const StepRequest &request) {
-    const Fd lock = lock_restore(server);
+    const Fd lock = restore_files_of(server).lock_command();
     list_member_old_data(server, request);
     os::remove_tree(restore_directory(server) + "/journal");
     remove_restored_copy(server);
@@ -249,37 +169,14 @@ void remove_member_old_data(const LocalServer &server, const StepRequest &reques
     remove_kept_directory(restore_directory(server));
 }
 
-} // namespace
-
-void check_has_data_directory(const LocalServer &server) {
-    if (!os::exists(server.directory + "/PG_VERSION"))
-        throw Failure("there is no data directory in \"" + server.directory + "\"",
-                      "The member's settings are lost with it. Restore on another member with --without, and run "
-                      "\"pg_hactl join\" here afterwards. If no member is left, see --all-hosts-lost.");
-}
-
-// A member that was left out halfway keeps its journal when it joins the restored cluster.
-HostMember restorable_member(const LocalServer &server) {
-    check_has_data_directory(server);
-    const std::optional<HostMember> member = find_host_member(server);
-    if (const MemberJournal journal = read_member_journal(server);
-        journal.is_unfinished() && (!member || to_string(member->state.configuration.cluster) == journal.old_cluster))
-        throw Failure("a restore that was started on " + journal.leader + " is unfinished",
-                      "Run that command again there. If that host is lost, see docs/restore.md.");
-    if (!member)
-        throw Failure("there is no member's state in \"" + server.state_directory() + "\"",
-                      "Check the data directory, or run the command on another member and leave this one out with "
-                      "--without. If no member is left, see --all-hosts-lost.");
-    return *member;
-}
-
 StepReply take_member_step(const LocalServer &server, const StepRequest &request) {
     if (request.kind == MemberStep::check)
         return check_member(server, request);
     if (request.kind == MemberStep::list_old_data)
         return list_member_old_data(server, request);
     check_has_data_directory(server);
-    const Fd lock = lock_member_step(server);
+    check_can_swap(server.directory);
+    const Fd lock = restore_files_of(server).lock_step();
     switch (request.kind) {
     case MemberStep::retire:
         return retire_member(server, request);
@@ -294,6 +191,25 @@ StepReply take_member_step(const LocalServer &server, const StepRequest &request
     default:
         throw Failure("this pg_hactl does not know the step", "Install the same release on all members.");
     }
+}
+
+StepService restore_service() { return step_service("restore step", take_member_step); }
+
+} // namespace
+
+RestoreHosts::RestoreHosts(const LocalServer &server, const std::string &own_name, const std::string &command,
+                           const std::string &directory)
+    : hosts_(restore_service(), server, own_name, command, directory) {}
+
+StepReply RestoreHosts::take(const RestoreMember &member, StepRequest request) const {
+    request.member = member.name;
+    return hosts_.take<StepReply>({member.name, member.host, std::to_string(member.port)}, request);
+}
+
+Action restore_step_command(CommandLine &line) {
+    return step_command(line, restore_service(),
+                        "pg_hactl restore step takes one step of \"pg_hactl restore --cluster\" on this member.\n"
+                        "That command runs it through --command. Do not run it yourself.");
 }
 
 void install_member_data(const LocalServer &server, const std::string &copy) {

@@ -1,78 +1,24 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The steps of a restore on one member. The leader takes its own directly, and those of other members through
-// "pg_hactl restore step". Each step can be repeated. No request contains a secret or a password.
+// "pg_hactl restore step". Each step can be repeated.
 #pragma once
 
-#include "cli/member/host_member.hpp"
-#include "journal.hpp"
+#include "cli/procedure/member_hosts.hpp"
+#include "member_checks.hpp"
 
 namespace pg_ha::cli {
 
-// The numbers are sent.
-enum class MemberStep : std::uint8_t {
-    check = 1,         // changes nothing
-    retire = 2,        // stops the server, and sets its data and its vote aside
-    archive = 3,       // archives the WAL of the old data
-    follow = 4,        // copies the leader's data, and starts the server
-    list_old_data = 5, // changes nothing
-    remove_old_data = 6,
+class RestoreHosts {
+public:
+    // The arguments and failures are those of MemberHosts.
+    RestoreHosts(const LocalServer &server, const std::string &own_name, const std::string &command,
+                 const std::string &directory);
+    [[nodiscard]] StepReply take(const RestoreMember &member, StepRequest request) const;
+
+private:
+    MemberHosts hosts_;
 };
-constexpr MemberStep last_value(MemberStep /*any*/) { return MemberStep::remove_old_data; }
-
-struct StepRequest {
-    MemberStep kind = MemberStep::check;
-    std::string member; // the name of the receiver
-    std::string restore_id{};
-    std::string cluster{}; // the old cluster's ID; for follow, the new one's
-    std::string repository_id{};
-    RestoreMember leader{};
-    std::string peers{};     // for pg_ha.peers
-    std::uint64_t bytes = 0; // of the copy that the member must have space for
-
-    static void keys(auto &self, auto &key) {
-        key.required("kind", self.kind);
-        key.required("member", self.member);
-        key.required("restore_id", self.restore_id);
-        key.required("cluster", self.cluster);
-        key.required("repository_id", self.repository_id);
-        key.required("leader", self.leader);
-        key.required("peers", self.peers);
-        key.required("bytes", self.bytes);
-    }
-};
-
-struct StepReply {
-    // Of check.
-    FormerCluster cluster{};
-    FormerConfig config{};
-    std::vector<std::string> warnings{};
-
-    // Of retire: the end of its WAL, as timeline and LSN.
-    std::pair<std::uint32_t, std::uint64_t> end_of_wal{};
-
-    // Of archive: no new timeline may have this number or a lower one.
-    std::uint32_t newest_timeline = 0;
-
-    std::vector<std::string> old_data{};
-
-    static void keys(auto &self, auto &key) {
-        key.required("cluster", self.cluster);
-        key.required("config", self.config);
-        key.required("warnings", self.warnings);
-        key.required("end_of_wal", self.end_of_wal);
-        key.required("newest_timeline", self.newest_timeline);
-        key.required("old_data", self.old_data);
-    }
-};
-
-// Throws Failure if it is missing.
-void check_has_data_directory(const LocalServer &server);
-
-// Throws Failure if the server is no member, or is in the middle of a restore.
-HostMember restorable_member(const LocalServer &server);
-
-StepReply take_member_step(const LocalServer &server, const StepRequest &request); // throws Failure
 
 // The last step of the leader's and of follow. `copy` is removed afterwards.
 void install_member_data(const LocalServer &server, const std::string &copy);

@@ -25,6 +25,11 @@ void set_current_password(const LocalServer &server, Session &session) {
     if (!password.empty())
         session.ask(session.value("SELECT pg_catalog.format('ALTER ROLE %I PASSWORD %L', $1::text, $2::text)",
                                   {role, session.scrambled(password, role)}));
+    const Answer expired = session.ask("SELECT pg_catalog.quote_ident(rolname) AS name FROM pg_catalog.pg_roles"
+                                       " WHERE rolname = $1 AND rolvaliduntil < pg_catalog.now()",
+                                       {role});
+    if (expired.rows() > 0)
+        session.ask("ALTER ROLE " + expired.text(0, "name") + " VALID UNTIL 'infinity'");
 }
 
 void keep_old_keys(const std::string &secret_file, Session &session) {

@@ -21,7 +21,7 @@ Action restore_command(CommandLine &line) {
     line.flag("remove", removes, "stop the scratch server and remove its data");
     line.option("pgdata,D", "DIRECTORY", options.data_directory, local_directory_help);
     line.option("directory", "PARENT", options.parent, "make the copy in PARENT (default: beside the data directory)");
-    line.flag("json", options.json, "print the scratch server's address as one JSON object");
+    line.flag("json", options.json, "print the result as one JSON object");
     // debian/pg_hactl needs the second name.
     line.flag("cluster,all-members", is_cluster, "restore all members, and keep their old data");
     cluster.declare(line);
@@ -43,14 +43,15 @@ Action restore_command(CommandLine &line) {
     if (removes == line.given("to"))
         line.misuse("give either --to or --remove");
     cluster.check(line, is_cluster);
-    if (is_cluster && (removes || options.json || line.given("directory")))
-        line.misuse("--cluster cannot be combined with --remove, --json or --directory");
+    if (is_cluster && (removes || line.given("directory")))
+        line.misuse("--cluster cannot be combined with --remove or --directory");
     if (removes)
         return [options] { return remove_scratch_server(options); };
     options.time = parse_target_time(time, current_instant());
     if (is_cluster) {
         cluster.directory = options.data_directory;
         cluster.overrides = options.overrides;
+        cluster.json = options.json;
         cluster.time = time;
         cluster.timeline = options.timeline;
         return [cluster] { return restore_cluster(cluster); };

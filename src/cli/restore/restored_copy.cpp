@@ -3,6 +3,7 @@
 
 #include "cli/backup/recovery.hpp"
 #include "cli/host/programs.hpp"
+#include "copy_checks.hpp"
 #include "journal.hpp"
 #include "member/flush.hpp"
 #include "os/file_system.hpp"
@@ -22,16 +23,6 @@ constexpr std::uint32_t spare_timelines = 8;
 
 // The other files of the server that replays.
 std::string recovery_directory(const LocalServer &server) { return restore_directory(server) + "/recovery"; }
-
-// A stanza can have backups from before the cluster was created.
-void check_can_be_member(PrivateServer &copy, const std::string &role) {
-    const char *hint = "Restore a later time, or follow docs/manual-restore.md.";
-    if (copy.query_names("SELECT extname AS name FROM pg_extension WHERE extname = 'pg_ha'", "postgres").empty())
-        throw Failure("the database \"postgres\" had no extension pg_ha at that time", hint);
-    if (!role.empty() &&
-        std::ranges::count(copy.query_names("SELECT rolname AS name FROM pg_authid WHERE rolcanlogin"), role) == 0)
-        throw Failure("the members' role \"" + role + "\" could not log in at that time", hint);
-}
 
 // PostgreSQL names the recovery's target timeline as the parent, even if the replay has stopped on an earlier one. The
 // history then lists abandoned WAL, and its LSNs are out of order.

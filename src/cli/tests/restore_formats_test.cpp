@@ -108,7 +108,8 @@ TEST_F(RestoreJournalFiles, AnUnfinishedRestoreOf1_2Continues) {
     write_journal(server, journal);
     nlohmann::json expected = record_of_1_2("journal");
     expected.update({{"stage", 7}, {"format", 1}});
-    EXPECT_TRUE(nlohmann::json::from_cbor(os::read_whole_file(restore_directory(server) + "/journal")) == expected);
+    EXPECT_TRUE(
+        has_all_of(nlohmann::json::from_cbor(os::read_whole_file(restore_directory(server) + "/journal")), expected));
 }
 
 // The hint for a damaged journal says to remove it.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: PostgreSQL
-#include "remote_steps.hpp"
+#include "member_hosts.hpp"
 
 #include "cli/cluster/rolling.hpp"
 #include "cli/host/account.hpp"
@@ -55,11 +55,11 @@ int send_error(const std::string &error, const std::string &hint) {
     return send_reply({{"error", error}, {"hint", hint}});
 }
 
-// The step continues if the connection to the leader breaks.
-int serve_step(const std::string &directory, const StepRequest &request) {
+// The step continues if the connection to the coordinating host breaks.
+int serve_step(const std::string &directory, const StepService::Task &task) {
     (void)std::signal(SIGPIPE, [](int) {});
     try {
-        return send_reply({{"result", write_record(take_member_step(find_local_server(directory), request))}});
+        return send_reply({{"result", task(find_local_server(directory))}});
     } catch (const Failure &failure) {
         return send_error(failure.what(), failure.hint());
     } catch (const std::runtime_error &error) {
@@ -80,9 +80,9 @@ void check_member_command(const CommandLine &line, const std::string &command) {
         line.misuse("--command needs {arguments}, as in 'ssh {host} sudo pg_hactl {arguments}'");
 }
 
-MemberHosts::MemberHosts(LocalServer server, std::string own_name, const std::string &command,
+MemberHosts::MemberHosts(StepService service, LocalServer server, std::string own_name, const std::string &command,
                          const std::string &directory)
-    : server_(std::move(server)), own_name_(std::move(own_name)),
+    : service_(std::move(service)), server_(std::move(server)), own_name_(std::move(own_name)),
       command_(command.empty() ? default_member_command : command) {
     if (command.empty() && !directory.empty())
         command_ += " -D " + quoted_for_ssh(directory);
@@ -90,10 +90,13 @@ MemberHosts::MemberHosts(LocalServer server, std::string own_name, const std::st
         command_.insert(command_.find("pg_hactl"), "env PGCLUSTER=" + quoted_for_ssh(server_.debian) + " ");
 }
 
-StepReply MemberHosts::take(const RestoreMember &member, StepRequest request) const {
-    request.member = member.name;
+void MemberHosts::exchange(const Address &member, const nlohmann::json &request, bool only_checks,
+                           const ReadReply &read) const {
     try {
-        return member.name == own_name_ ? take_member_step(server_, request) : take_remotely(member, request);
+        if (member.name == own_name_)
+            read(service_.accept(request)(server_));
+        else
+            exchange_remotely(member, request, only_checks, read);
     } catch (const Failure &failure) {
         throw Failure(member.name + ": " + failure.what(), failure.hint(), failure.status());
     } catch (const std::runtime_error &error) {
@@ -101,11 +104,11 @@ StepReply MemberHosts::take(const RestoreMember &member, StepRequest request) co
     }
 }
 
-StepReply MemberHosts::take_remotely(const RestoreMember &member, const StepRequest &request) const {
-    std::string command = fill_in(command_, member.name, member.host, std::to_string(member.port));
+void MemberHosts::exchange_remotely(const Address &member, const nlohmann::json &request, bool only_checks,
+                                    const ReadReply &read) const {
+    std::string command = fill_in(command_, member.name, member.host, member.port);
     command.replace(command.find(arguments_placeholder), arguments_placeholder.size(),
-                    "restore step " + encode_message(write_record(request)));
-    const bool only_checks = request.kind == MemberStep::check || request.kind == MemberStep::list_old_data;
+                    service_.subcommand + " " + encode_message(request));
     std::string encoded;
     const auto hear = [&](const std::string &line) {
         if (line.starts_with(reply_prefix))
@@ -119,7 +122,7 @@ StepReply MemberHosts::take_remotely(const RestoreMember &member, const StepRequ
         const nlohmann::json reply = decode_message(encoded);
         if (reply.contains("error"))
             throw Failure(reply.at("error").get<std::string>(), reply.at("hint").get<std::string>());
-        return read_record<StepReply>(reply.at("result"));
+        read(reply.at("result"));
     } catch (const FromLaterRelease &unknown) {
         throw Failure(std::string("its reply has ") + unknown.what() + ", which this release cannot read",
                       same_release_hint);
@@ -134,20 +137,19 @@ StepReply MemberHosts::take_remotely(const RestoreMember &member, const StepRequ
     }
 }
 
-Action restore_step_command(CommandLine &line) {
+Action step_command(CommandLine &line, const StepService &service, const char *description) {
     std::string directory;
     std::string encoded;
     line.operand("request", encoded);
     line.option("pgdata,D", "DIRECTORY", directory, local_directory_help);
     line.parse({
-        .description = "pg_hactl restore step takes one step of \"pg_hactl restore --cluster\" on this member.\n"
-                       "That command runs it through --command. Do not run it yourself.",
+        .description = description,
         .usage = {"REQUEST [-D DIRECTORY]"},
         .exit_status = "0 success, 1 refused or failed, 4 invalid command line.",
     });
     try {
-        const auto request = read_record<StepRequest>(decode_message(encoded));
-        return [directory = absolute_if_given(directory), request] { return serve_step(directory, request); };
+        const StepService::Task task = service.accept(decode_message(encoded));
+        return [directory = absolute_if_given(directory), task] { return serve_step(directory, task); };
     } catch (const FromLaterRelease &unknown) {
         return [what = std::string(unknown.what())] {
             return send_error("the request has " + what + ", which this member's release cannot read",

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// How the journals, step requests and replies of a restore are stored and sent: as maps in CBOR, because a path or a
+// How the journals, step requests and replies of a procedure are stored and sent: as maps in CBOR, because a path or a
 // setting need not be valid UTF-8. A record lists its keys in keys():
 //
 //   required()  a key of the record's first release. Without it, the record is damaged.
@@ -20,7 +20,7 @@
 
 namespace pg_ha::cli {
 
-inline constexpr std::uint64_t restore_format = 1;
+inline constexpr std::uint64_t record_format = 1;
 
 // Its text names what is not understood, such as "format 2".
 class FromLaterRelease : public std::runtime_error {
@@ -69,7 +69,7 @@ template <StoredRecord Record> void from_json(const nlohmann::json &map, Record 
 // An outermost record, with the format number.
 template <StoredRecord Record> nlohmann::json write_record(const Record &record) {
     nlohmann::json map = record;
-    map["format"] = restore_format;
+    map["format"] = record_format;
     return map;
 }
 
@@ -77,7 +77,7 @@ template <StoredRecord Record> nlohmann::json write_record(const Record &record)
 template <StoredRecord Record> Record read_record(const nlohmann::json &map) {
     std::uint64_t format = 1;
     KeyReader{map}.optional("format", format);
-    if (format > restore_format)
+    if (format > record_format)
         throw FromLaterRelease("format " + std::to_string(format));
     return map.get<Record>();
 }

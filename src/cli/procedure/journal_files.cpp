@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "journal_files.hpp"
+
+#include "client/failure.hpp"
+#include "member/kept_data.hpp"
+#include "os/files.hpp"
+#include "os/process.hpp"
+
+#include <fcntl.h>
+#include <iostream>
+#include <sys/file.h>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr const char *command_lock_name = "/journal.lock";
+
+int open_lock_file(const std::string &directory, const char *name) {
+    make_kept_directory(directory);
+    const int descriptor = ::open((directory + name).c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (descriptor < 0)
+        fail("open file", directory + name);
+    return descriptor;
+}
+
+bool try_flock(const Fd &file, int mode, const std::string &directory) {
+    const bool is_locked = ::flock(file.get(), mode | LOCK_NB) == 0;
+    if (!is_locked && errno != EWOULDBLOCK)
+        fail("lock a file in", directory);
+    return is_locked;
+}
+
+Failure rival_command(const std::string &procedure) {
+    return Failure("another pg_hactl " + procedure + " is running on this host", "Wait until it has ended.");
+}
+
+} // namespace
+
+std::string JournalFiles::directory() const { return kept_directory(data_directory, "." + procedure); }
+
+void JournalFiles::read_map(const std::string &name, const std::function<void(const nlohmann::json &)> &use) const {
+    const std::string path = directory() + "/" + name;
+    if (!os::exists(path))
+        return;
+    try {
+        use(nlohmann::json::from_cbor(os::read_whole_file(path)));
+    } catch (const FromLaterRelease &unknown) {
+        throw Failure("the journal \"" + path + "\" has " + unknown.what() + ", which this release cannot read",
+                      "With the release of pg_ha that wrote it, finish the " + procedure + " and run \"pg_hactl " +
+                          procedure + " cleanup\".");
+    } catch (const nlohmann::json::exception &) {
+        throw Failure("the journal \"" + path + "\" is damaged",
+                      "If no " + procedure + " is unfinished, remove it. Otherwise follow " + manual_page + ".");
+    }
+}
+
+void JournalFiles::write_map(const std::string &name, const nlohmann::json &map) const {
+    std::string bytes;
+    nlohmann::json::to_cbor(map, bytes);
+    os::write_file(directory() + "/" + name, bytes);
+}
+
+Fd JournalFiles::lock_command() const {
+    Fd lock(open_lock_file(directory(), command_lock_name));
+    if (!try_flock(lock, LOCK_EX, directory()))
+        throw rival_command(procedure);
+    return Fd(lock.release());
+}
+
+void JournalFiles::check_no_command_runs() const {
+    const std::string path = directory() + command_lock_name;
+    const Fd lock(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+    if (lock.get() < 0 && errno != ENOENT)
+        fail("open file", path);
+    if (lock.get() >= 0 && !try_flock(lock, LOCK_SH, directory()))
+        throw rival_command(procedure);
+}
+
+Fd JournalFiles::lock_step() const {
+    Fd lock(open_lock_file(directory(), "/member.lock"));
+    for (bool is_first = true; !try_flock(lock, LOCK_EX, directory()); is_first = false) {
+        if (is_first)
+            std::cout << "waiting for the step of an earlier run" << std::endl;
+        os::wait_a_second();
+    }
+    return Fd(lock.release());
+}
+
+} // namespace pg_ha::cli
