@@ -26,7 +26,7 @@ Client::Client(ClientContext &context, Socket socket, Port port, bool beyond_lim
     stream_.reset(std::make_shared<Stream>(std::move(socket)));
     stream_->start(
         {.received = [this](std::string_view bytes) { relay_ ? relay_->from_client(bytes) : read_startup(bytes); },
-         .closed = [this](const std::string &) { end(); },
+         .closed = [this](const std::string &) { relay_ ? relay_->client_closed() : end(); },
          .drained =
              [this] {
                  if (relay_)

@@ -36,6 +36,7 @@ struct Options {
     std::string root_certificate_file;
     ReadPolicy reads;
     bool read_your_writes = false;
+    bool split_asks_primary = true;
     bool keep_passwords = false;
     std::chrono::seconds wait_timeout{};
     std::chrono::seconds login_timeout{};

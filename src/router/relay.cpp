@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
+//
+// A session's connections.
 #include "relay.hpp"
 
 namespace pg_ha::router {
@@ -7,149 +9,248 @@ namespace {
 
 constexpr std::size_t backlog_bytes_max = std::size_t{256} * 1024;
 
-// A read waits about this many milliseconds for a standby's replay.
-constexpr int probes_max = 100;
-
 // Each attempt costs the server a process, so they become rarer.
 std::chrono::milliseconds pause_after(int pauses) { return std::chrono::milliseconds(25 << std::min(pauses, 4)); }
+
+SessionOptions with_reports(SessionOptions options, const Options &router) {
+    options.reports_seen = router.read_your_writes || (router.split_port != 0 && !router.split_asks_primary);
+    return options;
+}
 
 } // namespace
 
 Relay::Relay(Cluster &cluster, Counters &counters, Stream &client, const StartupPacket &startup,
              const SessionOptions &options, Handlers handlers)
-    : cluster_(cluster), client_(client), session_(startup, options, counters), handlers_(std::move(handlers)),
-      read_only_(options.read_only), link_(cluster, read_only_), pause_(cluster.dial_settings().io),
-      deadline_(cluster.dial_settings().io) {
-    if (options.splits)
-        reader_ = std::make_unique<ReaderRelay>(cluster, session_, [this] { advance(); });
-}
+    : Relay(cluster, client, Session(startup, with_reports(options, cluster.dial_settings().options), counters),
+            std::move(handlers)) {}
+
+Relay::Relay(Cluster &cluster, Stream &client, Session session, Handlers handlers)
+    : cluster_(cluster), client_(client), session_(std::move(session)),
+      handlers_(std::move(handlers)), links_{Link(cluster, is_read_only()), Link(cluster, true)} {}
+
+// ---- events ----
 
 void Relay::from_client(std::string_view bytes) {
-    if (const ServerPointer &server = link_.server(); server && !read_only_)
+    if (const ServerPointer &server = main_link().server(); server && !is_read_only())
         session_.note_server_position(server->timeline, server->flushed_lsn);
-    if (reader_ || (read_only_ && cluster_.dial_settings().options.read_your_writes))
+    if (is_read_only() && cluster_.dial_settings().options.read_your_writes && is_in_current_cluster())
         session_.require_position(cluster_.newest_commit());
+    idle_since_.reset();
     session_.from_client(bytes);
     advance();
 }
 
-void Relay::follow_topology() {
-    const ServerPointer &server = link_.server();
-    const Advice advice = server ? cluster_.topology().advice(*server, read_only_) : Advice::stay;
-    const bool waits_in_vain = advice == Advice::leave && session_.is_waiting() && server->contact != Contact::answers;
-    if (advice == Advice::abandon || waits_in_vain) {
-        session_.server_lost(Loss::silent);
-        link_.close();
-    } else if (advice == Advice::leave) {
-        session_.leave_server();
-    }
-    if (!link_.server()) {
-        refused_.clear();
-        pause_.stop();
-    }
-    if (reader_)
-        reader_->follow_topology();
+void Relay::client_closed() {
+    client_has_closed_ = true;
+    session_.client_closed();
     advance();
 }
 
+void Relay::follow_topology() {
+    follow_with_second();
+    const ServerPointer server = main_link().server();
+    const Advice advice = server ? cluster_.topology().advice(*server, is_read_only()) : Advice::stay;
+    const bool waits_in_vain = advice == Advice::leave && session_.is_waiting() && server->contact != Contact::answers;
+    if (advice == Advice::abandon || waits_in_vain) {
+        session_.server_lost(session_.main_place(), Loss::silent);
+        main_link().close();
+    } else if (advice == Advice::leave) {
+        session_.leave_server();
+    }
+    if (!main_link().server()) {
+        refused_.clear();
+        pause_.stop();
+    }
+    advance();
+}
+
+void Relay::follow_with_second() {
+    const ServerPointer server = second_link().server();
+    if (!server)
+        return;
+    const Topology &topology = cluster_.topology();
+    const Advice advice = topology.advice(*server, true);
+    if (advice == Advice::stay && (is_read_only() || server != topology.primary()))
+        return;
+    if (second_link().is_dialing())
+        second_link().close();
+    if (advice == Advice::abandon)
+        session_.server_lost(session_.second_place(), Loss::silent);
+    else if (!is_read_only())
+        session_.leave_server();
+}
+
 ServerPointer Relay::read_server() const {
-    return session_.has_reader() ? reader_->server() : read_only_ ? link_.server() : nullptr;
+    const Place place = is_read_only() ? session_.main_place() : session_.second_place();
+    const bool can_leave = session_.is_served_by(place) && !session_.is_leaving() && !second_pause_.is_running();
+    return can_leave ? links_[place].server() : nullptr;
 }
 
 void Relay::leave_read_server() {
-    reader_ ? session_.leave_reader() : session_.leave_server();
+    session_.leave_server();
     advance();
 }
 
 ServerPointer Relay::cancel() {
-    const bool is_on_server = session_.cancel();
+    const std::optional<Place> place = session_.cancel();
     advance();
-    return !is_on_server ? nullptr : session_.reader_is_answering() ? reader_->server() : link_.server();
+    return place ? links_[*place].server() : nullptr;
 }
 
-// Carries out what the session wants after an event.
+void Relay::cancel_for_server() {
+    const std::optional<Place> place = session_.cancel();
+    const ServerPointer server = place ? links_[*place].server() : nullptr;
+    if (const std::optional<Address> address = server ? cluster_.address_of(server) : std::nullopt)
+        cancellation_ = std::make_unique<Cancellation>(cluster_.dial_settings(), *address, server->address.host,
+                                                       session_.cancel_key(), [] {});
+}
+
+void Relay::end_between_transactions(const Error &error) {
+    session_.end_between_transactions(error);
+    advance();
+}
+
+void Relay::end_now(const std::optional<Error> &error) {
+    session_.end_now(error);
+    advance();
+}
+
+std::optional<std::string> Relay::export_idle() const {
+    return client_.backlog() == 0 ? session_.export_idle() : std::nullopt;
+}
+
+std::size_t Relay::memory_bytes() const {
+    std::size_t bytes = session_.memory_bytes() + client_.backlog();
+    for (const Link &link : links_)
+        bytes += link.stream() != nullptr ? link.stream()->backlog() : 0;
+    return bytes;
+}
+
+// ---- carrying out what the session wants ----
+
 void Relay::advance() {
-    if (!read_only_)
-        cluster_.note_commit(session_.position());
-    if (reader_)
-        reader_->advance();
-    if (session_.waits_for_replay() && !pause_.is_running())
-        wait_for_replay();
-    if (Stream *stream = link_.stream())
-        stream->send(session_.output.to_server);
-    if ((link_.stream() && !session_.has_server()) || (link_.is_dialing() && !session_.wants_server()))
-        link_.close();
-    if (session_.wants_server() && !link_.server() && !pause_.is_running())
-        connect();
+    // The other sessions must know of a commit before its client does.
+    if (!is_read_only() && !session_.to_client.empty())
+        if (const routing::Position known = session_.position();
+            routing::is_before(cluster_.newest_commit(), known) && is_in_current_cluster())
+            cluster_.note_commit(known);
+    if (session_.options().splits) {
+        if (session_.take_cancel_of_server())
+            cancel_for_server();
+        find_position();
+    }
+    if (session_.options().splits || is_read_only()) {
+        wait_for_wal();
+        if (session_.wants_server(session_.second_place()) && !second_link().server())
+            connect_second();
+    }
+    send_to_servers();
+    if (!main_link().server() && session_.wants_server(session_.main_place()) && !pause_.is_running())
+        connect_main();
     if (session_.is_logged_in() && !std::exchange(reported_login_, true))
         handlers_.logged_in();
-    client_.send(session_.output.to_client);
-    Stream *server = link_.stream();
-    client_.set_reading(session_.takes_client_data() && (!server || server->backlog() < backlog_bytes_max));
-    for (Stream *source : {server, reader_ ? reader_->stream() : nullptr})
-        if (source)
-            source->set_reading(client_.backlog() < backlog_bytes_max);
-    update_timers();
-    if (session_.has_ended() && client_.backlog() == 0)
+    if (!session_.to_client.empty())
+        client_.send(session_.to_client);
+    const std::size_t for_client = client_has_closed_ ? 0 : client_.backlog();
+    const std::size_t for_server = main_link().stream() != nullptr ? main_link().stream()->backlog() : 0;
+    client_.set_reading(session_.takes_client_data() && for_server < backlog_bytes_max);
+    for (const Link &link : links_)
+        if (Stream *stream = link.stream())
+            stream->set_reading(for_client < backlog_bytes_max);
+    update_deadline();
+    update_idle_timer();
+    if (session_.has_ended() && for_client == 0 && for_server == 0)
         handlers_.ended();
 }
 
-void Relay::update_timers() {
-    if (session_.is_waiting()) {
-        if (!deadline_.is_running())
-            deadline_.start(cluster_.dial_settings().options.wait_timeout, [this] { time_out(); });
-    } else if (deadline_.is_running()) {
-        deadline_.stop();
-        pause_.stop();
-        refused_.clear();
-        dial_failure_.clear();
-        pauses_ = probes_ = 0;
+void Relay::send_to_servers() {
+    const bool has_moved = std::exchange(last_main_, session_.main_place()) != session_.main_place();
+    if (has_moved || session_.reader_is_answering())
+        second_failures_ = probes_of_standby_ = probes_of_request_ = 0;
+    // A request that waits for WAL tries each server once.
+    if (has_moved && !session_.waits_for_wal())
+        tried_successors_.clear();
+    for (Place place = 0; place < links_.size(); place++) {
+        Link &link = links_[place];
+        Stream *stream = link.stream();
+        if (stream == nullptr) {
+            if (link.is_dialing() && !session_.wants_server(place))
+                link.close();
+            continue;
+        }
+        if (std::string &bytes = session_.to_server(place); !bytes.empty())
+            stream->send(bytes);
+        // The end of a client's last request may still be on its way.
+        if (session_.has_server(place) || (client_has_closed_ && session_.has_ended() && stream->backlog() > 0))
+            continue;
+        link.close();
+        if (place == session_.second_place() && !has_moved)
+            back_off();
     }
 }
 
-void Relay::connect() {
-    const ServerPointer server = cluster_.topology().choose(read_only_, refused_);
-    const auto advanced = [this] { advance(); };
-    const Link::Handlers handlers = {
-        .connected =
-            [this](const Channel &channel) {
-                dial_failure_.clear();
-                session_.server_connected(channel);
-            },
-        .dial_failed = [this](const std::string &reason) { dial_failure_ = reason; },
-        .received = [this](std::string_view bytes) { session_.from_server(bytes); },
-        .closed = [this](bool in_order) { session_.server_lost(in_order ? Loss::closed : Loss::silent); },
-        .changed = advanced};
-    if (link_.open(server, handlers)) {
+bool Relay::open(Place place, const ServerPointer &server) {
+    const auto connected = [this, place](const Channel &channel) {
+        dial_failure_.clear();
+        session_.server_connected(place, channel);
+    };
+    const auto dial_failed = [this, place](const std::string &reason) {
+        dial_failure_ = reason;
+        if (place == session_.second_place())
+            back_off();
+    };
+    const auto closed = [this, place](bool in_order) {
+        session_.server_lost(place, in_order ? Loss::closed : Loss::silent);
+        if (session_.has_ended())
+            links_[place].close();
+    };
+    return links_[place].open(
+        server, {.connected = connected,
+                 .dial_failed = dial_failed,
+                 .received = [this, place](std::string_view bytes) { session_.from_server(place, bytes); },
+                 .closed = closed,
+                 .changed = [this] { advance(); }});
+}
+
+void Relay::connect_main() {
+    const ServerPointer server = cluster_.topology().choose(is_read_only(), refused_);
+    if (open(session_.main_place(), server)) {
         refused_.insert(server.get());
-        probes_ = 0;
     } else if (!std::exchange(refused_, {}).empty()) {
         // Without a server to try, only a change of the topology helps.
-        pause_.start(pause_after(pauses_++), advanced);
+        pause_.start(pause_after(pauses_++), [this] { advance(); });
     }
 }
 
-void Relay::wait_for_replay() {
-    if (++probes_ > probes_max && session_.can_move()) {
-        cluster_.avoid(link_.server());
-        refused_.insert(link_.server().get());
-        session_.stop_waiting_for_replay();
+// No client waits for a reader's login: the primary answers meanwhile.
+void Relay::connect_second() {
+    const Topology &topology = cluster_.topology();
+    if (!is_read_only()) {
+        if (const ServerPointer server = topology.choose(true, {});
+            server != topology.primary() && !second_pause_.is_running())
+            open(session_.second_place(), server);
         return;
     }
-    session_.probe_replay();
-    pause_.start(std::chrono::milliseconds(1), [this] { advance(); });
+    const ServerPointer &current = main_link().server();
+    if (second_pause_.is_running())
+        return session_.stay();
+    tried_successors_.insert(current.get());
+    const ServerPointer server = topology.choose(true, tried_successors_);
+    const bool needs_primary = session_.waits_for_wal() || topology.advice(*current, true) != Advice::stay;
+    const bool is_primary = server && server == topology.primary();
+    // Idle sessions must not fill the primary.
+    if (is_primary && needs_primary && !session_.is_waiting())
+        return;
+    tried_successors_.insert(server.get());
+    if ((is_primary && !needs_primary) || !open(session_.second_place(), server)) {
+        tried_successors_.clear();
+        session_.stay();
+    }
 }
 
-void Relay::time_out() {
-    const std::optional<Error> &refusal = session_.last_refusal();
-    const std::string last_failure = refusal ? refusal->message : dial_failure_;
-    session_.time_out(
-        {"57P03",
-         std::string("pg_ha_router has found no ") + (read_only_ ? "server for reads" : "primary") + " within " +
-             std::to_string(cluster_.dial_settings().options.wait_timeout.count()) + " s",
-         cluster_.describe_problems() + (last_failure.empty() ? "" : " The last attempt failed: " + last_failure + "."),
-         "See the router's log, and run \"pg_hactl status\" on a member."});
-    advance();
+// From 50 ms to 26 s, for a server that refuses the login or the session's settings.
+void Relay::back_off() {
+    second_pause_.start(std::chrono::milliseconds(50 << std::min(second_failures_++, 9)), [this] { advance(); });
 }
 
 } // namespace pg_ha::router

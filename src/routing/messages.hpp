@@ -18,6 +18,7 @@ inline constexpr std::string_view startup_option = "_pq_.pg_ha_router";
 // A router receives messages up to this size whole, so none of ours may be larger.
 inline constexpr std::size_t message_bytes_max = std::size_t{256} * 1024;
 inline constexpr std::size_t hello_bytes_max = std::size_t{32} * 1024;
+inline constexpr std::size_t attach_bytes_max = std::size_t{8} * 1024 * 1024;
 
 // A set of bits. Release 1.2 has none. A bit is never reused.
 using Capabilities = std::uint64_t;
@@ -25,7 +26,11 @@ using Capabilities = std::uint64_t;
 // The peer does not act on a message that it cannot read. Release 1.2 skips some, so it must never get a new kind.
 inline constexpr Capabilities refuses_unreadable = 1;
 
-inline constexpr Capabilities own_capabilities = refuses_unreadable;
+// The server takes Attach, and reports what it needs: the contracts of statements, custom settings and sequence values.
+// It also sends MayDecline and Cancelled, and ExternalEffects for each transaction.
+inline constexpr Capabilities attaches = 2;
+
+inline constexpr Capabilities own_capabilities = refuses_unreadable | attaches;
 
 // Random, for each connection from a router to a server. Zero means none.
 struct ConnectionId {
@@ -60,7 +65,7 @@ enum class Purpose : std::uint8_t { session, status, cancel };
 // Which of the two backends of a session on the split port.
 enum class Splitting : std::uint8_t { none, primary, standby };
 
-// "SET" of this name, to the body of a Settings in hexadecimal, replaces the settings of the standby's backend.
+// Without `attaches`, SET of this name to a Settings in hexadecimal replaces the settings of the standby's backend.
 inline constexpr std::string_view settings_parameter = "pg_ha.router_settings";
 
 struct Request {
@@ -78,15 +83,18 @@ struct Request {
     bool client_uses_tls = false;
     std::string_view certificate{}; // in DER, as the client saw it; empty: the router does its own channel binding
 
+    // The backend sends Seen, as it always does on the split port.
+    bool reports_seen = false;
+
     // The fields of a ClientFacts. Release 1.2 sends none.
     std::string_view client_facts{};
 
-    static auto appended(auto &self) { return std::tie(self.client_facts); }
     static auto fields(auto &self) {
         return std::tie(self.purpose, self.connection, self.cancel_key, self.read_only, self.resumes,
                         self.keeps_passwords, self.splitting, self.client_address, self.client_port,
                         self.client_uses_tls, self.certificate);
     }
+    static auto appended(auto &self) { return std::tie(self.client_facts, self.reports_seen); }
     [[nodiscard]] bool is_understood() const { return purpose <= Purpose::cancel && splitting <= Splitting::standby; }
 };
 
@@ -107,6 +115,16 @@ struct NamedValue {
     static auto fields(auto &self) { return std::tie(self.name, self.value); }
 };
 
+// A value that ALTER ROLE or ALTER DATABASE had set when the session began.
+struct DefaultValue {
+    enum class Source : std::uint8_t { all_roles, database, role, role_in_database };
+    std::string_view name{};
+    std::string_view value{};
+    Source source = Source::all_roles;
+    static auto fields(auto &self) { return std::tie(self.name, self.value, self.source); }
+    [[nodiscard]] bool is_understood() const { return source <= Source::role_in_database; }
+};
+
 // The state of a session that can move. The server that restores it trusts none of it.
 struct Settings {
     static constexpr char kind = 'G';
@@ -114,10 +132,15 @@ struct Settings {
     std::uint32_t session_user = 0;
     std::uint32_t current_user = 0;
     std::string_view values{}; // a list of NamedValue
+    bool has_defaults = false;
+    std::string_view defaults{}; // a list of DefaultValue
     static auto fields(auto &self) {
         return std::tie(self.database, self.session_user, self.current_user, self.values);
     }
-    [[nodiscard]] bool is_understood() const { return is_list_of<NamedValue>(values); }
+    static auto appended(auto &self) { return std::tie(self.has_defaults, self.defaults); }
+    [[nodiscard]] bool is_understood() const {
+        return is_list_of<NamedValue>(values) && is_list_of<DefaultValue>(defaults);
+    }
 };
 
 struct Resume {
@@ -131,11 +154,30 @@ struct Resume {
     std::uint64_t first_unanswered = 0;
     Position search_from{};
 
+    // The transaction was lost because it could not continue on a standby of the split port.
+    bool has_left_standby = false;
+
     static auto fields(auto &self) {
         return std::tie(self.settings, self.position, self.in_transaction, self.previous, self.first_unanswered,
                         self.search_from);
     }
+    static auto appended(auto &self) { return std::tie(self.has_left_standby); }
 };
+
+// The texts of SQLSTATE 40001, which the router or the next backend sends for a lost transaction.
+struct LossText {
+    const char *message;
+    const char *hint;
+};
+
+inline LossText text_of_loss(bool has_left_standby) {
+    if (has_left_standby)
+        return {"the transaction began on a standby, and could not continue on the primary",
+                "Retry the transaction. To run it on the primary from the start, use BEGIN READ WRITE or the router's "
+                "write port."};
+    return {"the transaction was rolled back because its server failed or was replaced",
+            "The session continues on another backend. Retry the transaction."};
+}
 
 // ---- from the server ----
 
@@ -207,12 +249,39 @@ struct Reached {
     static auto fields(auto &self) { return std::tie(self.position); }
 };
 
-// On the split port: what the session could see on the primary. Its reads on a standby wait for that.
+// What the session could see on the primary, which includes each commit that any client has been told of.
 struct Seen {
     static constexpr char kind = 'V';
     Position position{};
+    bool has_lease = true; // otherwise another primary may have later commits
+    bool operator==(const Seen &) const = default;
     static auto fields(auto &self) { return std::tie(self.position); }
+    static auto appended(auto &self) { return std::tie(self.has_lease); }
 };
+
+// On the split port: the request calls a function that may need the primary after any number of rows.
+struct MayDecline {
+    static constexpr char kind = 'Y';
+    static auto fields(auto &) { return std::tuple<>(); }
+};
+
+// On the split port: pg_cancel_backend() was called for the primary's backend.
+struct Cancelled {
+    static constexpr char kind = 'C';
+    static auto fields(auto &) { return std::tuple<>(); }
+};
+
+// With `attaches`, these reports can come at any time. Like a notice, they are no part of an answer.
+inline bool is_asynchronous_report(std::string_view body) {
+    return body.starts_with(Seen::kind) || body.starts_with(Cancelled::kind);
+}
+
+// True for the errors that follow from the statement and the data, so that the primary would raise them too.
+inline bool is_same_on_all_servers(std::string_view sqlstate) {
+    const std::string_view kind = sqlstate.substr(0, 2);
+    return kind == "20" || kind == "21" || kind == "22" || kind == "23" || kind == "2F" || kind == "3F" ||
+           kind == "42" || kind == "P0";
+}
 
 // On the split port: the request is for the primary, whatever answer follows.
 struct Declined {
@@ -223,8 +292,11 @@ struct Declined {
 // On the split port: the standby has a read-only transaction block.
 struct ReadTransaction {
     static constexpr char kind = 'T';
-    bool keeps_results = false; // in a snapshot, a cursor or a setting, so later answers depend on this one
+    bool keeps_results = false;  // in a snapshot, a cursor or a setting, so later answers depend on this one
+    bool has_snapshot = false;   // for the whole transaction, so later commits do not matter
+    std::int64_t start_time = 0; // the value of now()
     static auto fields(auto &self) { return std::tie(self.keeps_results); }
+    static auto appended(auto &self) { return std::tie(self.has_snapshot, self.start_time); }
 };
 
 // Why a session cannot move.
@@ -239,9 +311,13 @@ enum class Pin : std::uint8_t {
     chained_transaction,
     password,
     replication,
-    prepared_statements, // this one and the next two are known to the router only
+    prepared_statements, // the router finds this one and the next two
     protocol,
     unreadable_message,
+    unlogged_tables,
+    random_seed,
+    backup,
+    login, // only ha_routed_sessions finds this one
 };
 
 struct PinText {
@@ -256,13 +332,17 @@ inline constexpr PinText pin_texts[] = {
     {"held_cursors", "It has cursors declared WITH HOLD."},
     {"listen", "It listens for notifications."},
     {"loaded_code", "It has used LOAD, a replication origin, or a language other than SQL and PL/pgSQL."},
-    {"settings", "It has settings that its user may not read, or that exceed 64 kB."},
+    {"settings", "It has settings that its user may not read or set, or that exceed 64 kB."},
     {"chained_transaction", "One request has changed its state, committed, and begun another transaction."},
     {"password", "It did not log in with SCRAM, and the router does not keep passwords."},
     {"replication", "It is a replication connection."},
     {"prepared_statements", "It has prepared statements that the router could not keep."},
     {"protocol", "The router could not match its requests with their answers."},
     {"unreadable_message", "Its server has sent a message that this release of pg_ha_router cannot read."},
+    {"unlogged_tables", "It has used an unlogged table or sequence, whose content no other server has."},
+    {"random_seed", "It has set the seed of random()."},
+    {"backup", "It has called pg_backup_start()."},
+    {"login", "Its role's name, password or privileges have changed, so it could not log in again."},
 };
 
 inline const PinText &text_of(Pin pin) {
@@ -274,8 +354,41 @@ struct Mobility {
     static constexpr char kind = 'M';
     Pin pin = Pin::none;
     bool may_repeat = true; // pg_ha.repeat_requests
+
+    // The router applies these limits while no backend can.
+    std::uint32_t idle_timeout_ms = 0;
+    std::uint32_t idle_in_transaction_timeout_ms = 0;
+
+    // On the split port: a hash of the server's configuration, as far as results depend on it. Zero means unknown.
+    std::uint64_t configuration = 0;
+
     bool operator==(const Mobility &) const = default;
     static auto fields(auto &self) { return std::tie(self.pin, self.may_repeat); }
+    static auto appended(auto &self) {
+        return std::tie(self.idle_timeout_ms, self.idle_in_transaction_timeout_ms, self.configuration);
+    }
+};
+
+struct Column {
+    std::string_view name{};
+    std::uint32_t type = 0;
+    std::int32_t modifier = 0;
+    std::uint32_t collation = 0;
+    static auto fields(auto &self) { return std::tie(self.name, self.type, self.modifier, self.collation); }
+};
+
+// What PostgreSQL fixes when it prepares a statement. Its fields follow the signature in ParseComplete.
+struct Contract {
+    std::uint8_t encoding = 0; // of the name and the text
+    bool standard_conforming_strings = true;
+    std::string_view parameter_types{}; // four bytes each
+    bool returns_rows = false;
+    std::string_view columns{}; // a list of Column
+    static auto fields(auto &self) {
+        return std::tie(self.encoding, self.standard_conforming_strings, self.parameter_types, self.returns_rows,
+                        self.columns);
+    }
+    [[nodiscard]] bool is_understood() const { return parameter_types.size() % 4 == 0 && is_list_of<Column>(columns); }
 };
 
 // The SQL command PREPARE has succeeded.
@@ -283,7 +396,9 @@ struct Prepared {
     static constexpr char kind = 'P';
     std::string_view name{};
     std::string_view command{}; // empty: it is too long
+    std::string_view contract{};
     static auto fields(auto &self) { return std::tie(self.name, self.command); }
+    static auto appended(auto &self) { return std::tie(self.contract); }
 };
 
 struct Deallocated {
@@ -292,7 +407,32 @@ struct Deallocated {
     static auto fields(auto &self) { return std::tie(self.name); }
 };
 
-// From now on, this backend may have effects outside the database.
+// The session has used a custom setting. From now on its default is empty, instead of undefined.
+struct CustomSetting {
+    static constexpr char kind = 'E';
+    std::string_view name{};
+    static auto fields(auto &self) { return std::tie(self.name); }
+};
+
+// A backend reports no more sequences than this.
+inline constexpr std::size_t sequences_max = 4096;
+
+struct SequenceValue {
+    static constexpr char kind = 'Q';
+    std::uint32_t sequence = 0;
+    bool has_value = false;
+    std::int64_t value = 0;      // of currval()
+    std::uint32_t last_used = 0; // the sequence of lastval(); 0: none
+    static auto fields(auto &self) { return std::tie(self.sequence, self.has_value, self.value, self.last_used); }
+};
+
+struct SequencesDiscarded {
+    static constexpr char kind = 'F';
+    static auto fields(auto &) { return std::tuple<>(); }
+};
+
+// The request may have effects outside the database. That holds until the next idle ReadyForQuery, or without
+// `attaches` for the rest of the connection.
 struct ExternalEffects {
     static constexpr char kind = 'X';
     static auto fields(auto &) { return std::tuple<>(); }
@@ -302,7 +442,9 @@ struct ExternalEffects {
 struct Unavailable {
     static constexpr char kind = 'U';
     bool ends_session = false;
+    bool before_any_work = false; // the request was still waiting to begin its first transaction
     static auto fields(auto &self) { return std::tie(self.ends_session); }
+    static auto appended(auto &self) { return std::tie(self.before_any_work); }
 };
 
 // What a backend had yet to send when it committed.
@@ -330,6 +472,40 @@ struct Outcome {
     static auto fields(auto &self) { return std::tie(self.verdict, self.external_effects, self.request, self.answer); }
 };
 
+// ---- attaching a session to a backend ----
+
+// The backend reads an Attach after a Parse of this text.
+inline constexpr std::string_view attach_command = "-- pg_ha_router attaches a session";
+
+// Without a contract, the statement is dropped. The unnamed statement takes the place of attach_command.
+struct AttachedStatement {
+    std::string_view name{};
+    std::string_view text{};
+    bool from_sql = false; // the text is a PREPARE
+    std::string_view contract{};
+    static auto fields(auto &self) { return std::tie(self.name, self.text, self.from_sql, self.contract); }
+};
+
+// What a backend lacks of a session's state. The server trusts none of it.
+struct Attach {
+    static constexpr char kind = 'A';
+    std::string_view settings{};        // the body of a Settings; empty: they stay
+    std::string_view custom_settings{}; // a list of CustomSetting
+    bool drops_statements = false;      // all named ones, first
+    std::string_view statements{};      // a list of AttachedStatement
+    std::string_view sequences{};       // a list of SequenceValue
+    Pin pin = Pin::none;                // that the router has found, for ha_routed_sessions
+    std::int64_t start_time = 0;        // of the transaction that is replayed next
+    static auto fields(auto &self) {
+        return std::tie(self.settings, self.custom_settings, self.drops_statements, self.statements, self.sequences,
+                        self.pin, self.start_time);
+    }
+    [[nodiscard]] bool is_understood() const {
+        return is_list_of<CustomSetting>(custom_settings) && is_list_of<AttachedStatement>(statements) &&
+               is_list_of<SequenceValue>(sequences);
+    }
+};
+
 template <class... Messages> bool is_message_of(std::string_view body) {
     const auto reads = [body](auto message) { return decode_message(body, message); };
     return (reads(Messages{}) || ...);
@@ -337,8 +513,9 @@ template <class... Messages> bool is_message_of(std::string_view body) {
 
 // True if the body is a message that a server sends after Welcome, and that this release can read.
 inline bool is_readable_report(std::string_view body) {
-    return is_message_of<Reached, Seen, Settings, Status, ScramSecret, Started, Declined, ReadTransaction, Mobility,
-                         Prepared, Deallocated, ExternalEffects, Unavailable, Outcome>(body);
+    return is_message_of<Reached, Seen, SequenceValue, Settings, Status, ScramSecret, Started, Declined,
+                         ReadTransaction, Mobility, Prepared, Deallocated, ExternalEffects, Unavailable, Outcome,
+                         MayDecline, Cancelled, CustomSetting, SequencesDiscarded>(body);
 }
 
 } // namespace pg_ha::routing

@@ -36,6 +36,11 @@ CREATE PROCEDURE twice() LANGUAGE plpgsql
     AS 'BEGIN INSERT INTO t DEFAULT VALUES; COMMIT; INSERT INTO t DEFAULT VALUES; END';
 CREATE FUNCTION flush_and_wait() RETURNS text LANGUAGE plpgsql
     AS 'BEGIN RAISE NOTICE ''flush''; RETURN pg_advisory_xact_lock_shared(1); END';
+CREATE SEQUENCE s;
+CREATE EXTENSION seg;
+ALTER FUNCTION gseg_consistent VOLATILE;
+CREATE TABLE shapes (v seg);
+CREATE INDEX ON shapes USING gist (v);
 CREATE EXTENSION dblink;
 CREATE EXTENSION file_fdw;
 CREATE EXTENSION pgcrypto;
@@ -50,6 +55,8 @@ my $insert = 'INSERT INTO t DEFAULT VALUES';
 my $blocked = 'INSERT INTO t SELECT FROM pg_advisory_xact_lock_shared(1)';
 my $call_of_version = message('F', pack 'N n n n', 89, 0, 0, 0);
 my $inserted = 'INSERT 0 1; ready I';
+my $unknown = 'FATAL 08007; closed';
+my $c_function = 'SELECT dblink_get_connections()';
 
 # A case has its name, the statements before, the request in flight, the answer, the rows in the end, and options.
 # In these cases, the standbys have the commit.
@@ -76,6 +83,9 @@ my @committed = (
         then => [ undef, 'COPY 1; ready I' ] ],
     [ 'large RETURNING', [], simple("$insert RETURNING repeat('x', 70000)"), "70000 bytes; $inserted", 1 ],
     [ 'SET LOCAL', [ 'BEGIN', 'SET LOCAL app.tenant = 7', $insert ], simple('COMMIT'), 'COMMIT; ready I', 1 ],
+    [ 'nextval', [q{SELECT setval('s', 6)}], simple(q{INSERT INTO t SELECT FROM nextval('s')}), $inserted, 1,
+        then => [ 'SELECT lastval()' => '7; SELECT 1; ready I' ] ],
+    [ 'commit with an effect', [ 'BEGIN', $c_function, $insert ], simple('COMMIT'), 'COMMIT; ready I', 1 ],
     [ 'commit of a setting', [ 'BEGIN', 'SET app.tenant = 7', $insert ], simple('COMMIT'), 'closed', 1 ],
     [ 'COMMIT AND CHAIN', [ 'BEGIN', $insert ], simple('COMMIT AND CHAIN'), 'closed', 1 ],
     [ 'procedure that commits', [], simple('CALL twice()'), 'closed', 1 ],
@@ -101,11 +111,16 @@ my @running = (
         then => [ 'ROLLBACK TO s' => 'ERROR 40001; ready E', COMMIT => 'ROLLBACK; ready I' ] ],
     [ 'partly delivered result', [], simple("SELECT repeat('x', 70000) UNION ALL SELECT flush_and_wait()"),
         '70000 bytes; ERROR 40001; ready I', 0 ],
-    [ 'repeats forbidden', ['SET pg_ha.repeat_requests = off'], simple($blocked), 'ERROR 40001; ready I', 0 ],
-    [ 'external effects', [], simple("COPY (SELECT 1) TO PROGRAM 'cat >>../effects'; $blocked"),
-        'ERROR 40001; ready I', 0 ],
-    [ 'volatile C function', ['SELECT dblink_get_connections()'], simple($blocked), 'ERROR 40001; ready I', 0 ],
-    [ 'foreign table', [], simple("TABLE outside; $blocked"), 'ERROR 40001; ready I', 0 ],
+    [ 'repeats forbidden', ['SET pg_ha.repeat_requests = off'], simple($blocked), $unknown, 0 ],
+    [ 'external effects', [], simple("COPY (SELECT 1) TO PROGRAM 'cat >>../effects'; $blocked"), $unknown, 0 ],
+    [ 'volatile C function', [$c_function], simple("$c_function; $blocked"), $unknown, 0 ],
+    [ 'effect of an earlier transaction', [ $c_function, 'TABLE outside' ], simple($blocked), $inserted, 1 ],
+    [ 'effect earlier in the block', [ 'BEGIN', $c_function ], simple($blocked), $unknown, 0 ],
+    [ 'repeatable library', ['SET pg_ha.repeatable_libraries = dblink'], simple("$c_function; $blocked"),
+        "NULL; SELECT 1; $inserted", 1 ],
+    [ 'volatile index function', [], simple("$blocked WHERE NOT EXISTS (SELECT FROM shapes WHERE v && '1')"),
+        $inserted, 1, start => 'SET enable_seqscan = off' ],
+    [ 'foreign table', ['TABLE outside'], simple("TABLE outside; $blocked"), $unknown, 0 ],
     [ 'random bytes', ['SELECT gen_random_bytes(1)'], simple($blocked), $inserted, 1 ],
     [ 'running pipeline', [], simple($blocked) . extended($insert) . sync, $inserted, 2, then => [ undef, $inserted ] ],
 );
@@ -114,6 +129,7 @@ my @running = (
 my @unreplicated = (
     [ 'unreplicated INSERT', [], simple("$insert RETURNING 7"), "7; $inserted", 1, types => 'TDCZ' ],
     [ 'unreplicated COMMIT', [ 'BEGIN', $insert ], simple('COMMIT'), 'ERROR 40001; ready I', 0 ],
+    [ 'COMMIT with a foreign table', [ 'BEGIN', 'TABLE outside', $insert ], simple('COMMIT'), $unknown, 0 ],
     [ 'unreplicated procedure', [], simple('CALL twice()'), 'CALL; ready I', 2 ],
     [ 'unreplicated PREPARE', [ 'BEGIN', $insert ], simple(q{PREPARE TRANSACTION 'c'}), 'ERROR 40001; ready I', 0 ],
     [ 'unreplicated COMMIT PREPARED', [ 'BEGIN', $insert, q{PREPARE TRANSACTION 'd'} ], simple(q{COMMIT PREPARED 'd'}),
@@ -124,6 +140,7 @@ my @unreplicated = (
 my @idle = (
     [ 'idle, then ROLLBACK', [ 'BEGIN', $insert ], '', undef, 0, then => [ ROLLBACK => 'ROLLBACK; ready I' ] ],
     [ 'idle, then COMMIT', [ 'BEGIN', $insert ], '', undef, 0, then => [ COMMIT => 'ERROR 40001; ready I' ] ],
+    [ 'idle after an effect', [ 'BEGIN', $c_function ], '', $unknown, 0 ],
     [ 'idle, then a fast-path call', [ 'BEGIN', $insert ], '', undef, 0,
         then => [ \$call_of_version => 'ERROR 40001; ready E', ROLLBACK => 'ROLLBACK; ready I' ] ],
     [ 'unfinished COPY', [], '', undef, 0, start => 'COPY t FROM STDIN', then => [ undef, 'ERROR 40001; ready I' ] ],

@@ -204,10 +204,11 @@ safety(is(rows('drained'), 2, 'which has the drained rows'));
 state_has_moved('a switchover');
 pinned_sessions_have_ended(1);
 like($replication->answer, qr/closed$/, 'a replication connection ends');
-is($reshaped->request(run_prepared('shape'), sync), 'ERROR 26000; ready I',
-    'a statement whose result type has changed is not prepared again');
+is($reshaped->request(run_prepared('shape'), sync), 'ERROR 0A000; ready I',
+    'a statement whose result type has changed fails as on its first server');
+$reshaped->must('DEALLOCATE shape');
 is($reshaped->request(parse('shape', 'SELECT v FROM shape'), run_prepared('shape'), sync), '1; SELECT 1; ready I',
-    'so its client can prepare it');
+    'and its client can prepare it again');
 pgbouncer_goes_on();
 cancels($plain, undef, 'the cancel key of a session still works after a move');
 cancels($plain, $second->port, 'and through another router');

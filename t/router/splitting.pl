@@ -21,6 +21,10 @@ CREATE FUNCTION volatile_place() RETURNS text LANGUAGE plpgsql AS $$ BEGIN RETUR
 CREATE FUNCTION careless() RETURNS int STABLE LANGUAGE plpgsql AS $$ BEGIN
     RETURN (SELECT v FROM u); EXCEPTION WHEN OTHERS THEN RETURN -1; END $$;
 CREATE FUNCTION noisy() RETURNS int STABLE LANGUAGE plpgsql AS $$ BEGIN RAISE NOTICE 'once'; RETURN v FROM u; END $$;
+CREATE FUNCTION try_int(text) RETURNS int STABLE LANGUAGE plpgsql AS $$ BEGIN
+    RETURN $1::int; EXCEPTION WHEN OTHERS THEN RETURN -1; END $$;
+CREATE FUNCTION late(int) RETURNS int STABLE LANGUAGE plpgsql AS $$ BEGIN
+    IF $1 = 3 THEN PERFORM random(); END IF; RETURN $1; END $$;
 CREATE FUNCTION slow() RETURNS void STABLE LANGUAGE plpgsql AS $$ BEGIN
     LOOP EXIT WHEN place() = 'primary'; END LOOP; END $$;
 END
@@ -67,6 +71,8 @@ for my $case (
     [ primary => 'SELECT place() WHERE careless() = 5' ],
     [ primary => 'SELECT place() WHERE pg_backend_pid() > 0' ],
     [ primary => 'SELECT place() WHERE pg_try_advisory_xact_lock(1)' ],
+    [ standby => q{SELECT place() WHERE try_int('x') = -1} ],
+    [ primary => 'SELECT place() WHERE pg_current_snapshot() IS NOT NULL' ],
     [ primary => 'SELECT place() FROM pg_settings LIMIT 1' ])
 {
     my ($place, $sql) = @$case;
@@ -78,10 +84,18 @@ like(answers('BEGIN', 'SELECT place()'), qr/primary/, 'a transaction that may wr
 like(answers('CREATE TEMP TABLE t (v int)', 'SELECT place(), count(*) FROM t'), qr/primary\|0/,
     'as is a session with temporary objects');
 my $big = q{SELECT repeat('x', 100000)};
-is(answers("$big || place()", "$big; DELETE FROM t WHERE false",
+is(answers("$big || current_setting('in_hot_standby')", "$big; DELETE FROM t WHERE false",
         \(extended($big) . extended('DELETE FROM t WHERE false') . sync())),
-    join(' / ', read_of('100007 bytes'), ('100000 bytes; SELECT 1; DELETE 0; ready I') x 2),
+    join(' / ', read_of('100002 bytes'), ('100000 bytes; SELECT 1; DELETE 0; ready I') x 2),
     'a write may follow a large result');
+for my $value (q{try_int(replace(n::text, '3', 'x'))}, 'late(n)') {
+    my $sql = "$big, $value FROM generate_series(1, 3) n";
+    like(answers($sql), qr/SELECT 3; ready I$/, "$value may follow a large result");
+    like(answers('BEGIN READ ONLY', $sql), qr/SELECT 3; ready T$/, 'also in a transaction');
+}
+is(answers(\(simple('DELETE FROM t WHERE v < 0') . message('X'))), 'DELETE 0; ready I', 'Terminate may follow a write');
+session()->put(simple('INSERT INTO t VALUES (-1)'));
+$cluster->poll('london', 'SELECT count(*) FROM t WHERE v = -1', 1, 'the write of a client that has disconnected runs');
 unlike($cluster->log_text($_), qr/needs the primary/, "$_ logs no declined request")
     for @standbys;
 
@@ -118,6 +132,13 @@ like(answers(@repeatable, 'SELECT place() FROM u'), qr/primary; SELECT 1; ready 
     'with a snapshot too, if the primary gives the same results');
 like(answers(@repeatable, $insert, 'SELECT v FROM u', 'ROLLBACK', @repeatable, 'SELECT place()'),
     qr/ERROR 40001; ready E \/ ROLLBACK; ready I .*primary/, 'otherwise it fails, and its retry is on the primary');
+like(answers(@repeatable, $insert, 'SELECT random()', sub { $_[0]->error('M') . $_[0]->error('H') }),
+    qr/began on a standby.*write port/, 'the error has the reason and the remedy');
+like(answers(@repeatable, $insert, 'SELECT 1 / 0'), qr/ERROR 22012; ready E$/, 'an ordinary error stays what it is');
+like(answers($_, 'SELECT now()', q{SELECT now() WHERE pg_total_relation_size('t') > 0}), qr{ / (.*ready T) / \1$},
+    'now() stays the same on the primary') for 'BEGIN READ ONLY', $repeatable[0];
+like(answers('BEGIN READ ONLY', 'SET LOCAL app.z = 1', 'COMMIT', 'SHOW app.z'), qr{/ ; SHOW; ready I$},
+    'a custom setting of the standby is defined on the primary');
 like(answers('BEGIN READ ONLY', 'DECLARE c CURSOR FOR SELECT generate_series(1, 3)', 'FETCH c', 'SELECT v FROM u',
         'FETCH c'), qr/2; FETCH 1; ready T$/, 'a cursor keeps its position');
 like(answers('BEGIN READ ONLY', 'SET app.y = 2', 'COMMIT', 'SHOW app.y', q{SELECT current_setting('app.y'), place()}),
@@ -127,7 +148,7 @@ like(answers('BEGIN READ ONLY', 'INSERT INTO t VALUES (0)'), qr/ERROR 25006; rea
 # -- cancels and timeouts
 like(answers(q{SET statement_timeout = '1s'}, 'SELECT slow()'), qr/ERROR 57014/, 'a timeout is not tried again');
 sub start_slow_read {
-    my $session = session()->put(simple('SELECT slow()'));
+    my $session = session()->must(@_)->put(simple('SELECT slow()'));
     my $name;
     $cluster->until_true(60, 'the read runs on a standby', sub {
         $session->put(simple('SELECT slow()'))->answer if $session->has_input(0);
@@ -140,13 +161,32 @@ sub start_slow_read {
 my ($slow) = start_slow_read();
 $slow->cancel;
 is($slow->answer, 'ERROR 57014; ready I', 'a cancel request reaches the standby');
+($slow) = start_slow_read();
+$writer->must('SELECT pg_cancel_backend(' . unpack('N', $slow->{key}) . ')');
+is($slow->answer, 'ERROR 57014; ready I', 'so does pg_cancel_backend() on the primary');
 {
-    my $session = session()->must(q{SET idle_session_timeout = '1s'});
-    my $pid = $session->value('SELECT pg_backend_pid()');
-    $cluster->until_true(60, 'the primary has ended the idle backend', sub {
-        return $session->must('SELECT 1') && !$writer->value("SELECT count(*) FROM pg_stat_activity WHERE pid = $pid");
-    });
+    my ($session) = start_slow_read(q{SET idle_session_timeout = '3s'});
+    $cluster->poll('london', 'SELECT count(*) FROM pg_stat_activity WHERE pid = ' . unpack('N', $session->{key}), 0,
+        'the primary has ended the idle backend');
+    $session->cancel;
+    $session->answer;
     is($session->query('DELETE FROM t WHERE false'), 'DELETE 0; ready I', 'a session that only reads is not idle');
+    is(reach_standby($session)->answer, 'FATAL 57P05; closed', 'one that is idle after a read ends');
+}
+
+# -- a standby whose configuration changes results
+{
+    my $session = session();
+    for my $change (q{SET timezone = 'Asia/Tokyo'}, 'RESET timezone') {
+        for my $name (@standbys) {
+            $cluster->sql($name, $_) for "ALTER SYSTEM $change", 'SELECT pg_reload_conf()';
+            $cluster->poll($name, q{SELECT current_setting('timezone') = 'Asia/Tokyo'}, $change =~ /^SET/ ? 't' : 'f',
+                "$name has reloaded");
+        }
+        my $sql = q{SELECT '2020-01-01 20:00+00'::timestamptz};
+        is_deeply([ map { $session->value($sql) } 1 .. 3 ], [ ($writer->value($sql)) x 3 ], "$change on the standbys");
+    }
+    reach_standby($session);
 }
 
 # -- read your writes
@@ -159,16 +199,40 @@ is($slow->answer, 'ERROR 57014; ready I', 'a cancel request reaches the standby'
     } 1 .. 100;
     is("@missed", '', 'each read sees the write of another connection');
     cmp_ok(transactions('answered'), '>', $before, 'and standbys have answered');
-    reach_standby($session);
-    $cluster->sql($_, 'SELECT pg_wal_replay_pause()') for @standbys;
-    $cluster->poll($_, 'SELECT pg_get_wal_replay_pause_state()', 'paused', "$_ has paused its replay") for @standbys;
-    $cluster->sql('london', 'INSERT INTO t VALUES (101)');
-    is($session->value('SELECT max(v), place() FROM t'), '100|standby', 'control: a write that bypasses the router');
-    is($session->value('SELECT max(v) FROM t, u'), 'ERROR 42702; ready I', 'a request goes to the primary');
-    is($session->value('SELECT max(v), place() FROM t'), '101|primary', 'what it could see there stays visible');
-    $cluster->sql($_, 'SELECT pg_wal_replay_resume()') for @standbys;
 }
 
+# -- standbys that are behind
+sub while_replay_is_paused {
+    my ($check) = @_;
+    $cluster->sql($_, 'SELECT pg_wal_replay_pause()') for @standbys;
+    $cluster->poll($_, 'SELECT pg_get_wal_replay_pause_state()', 'paused', "$_ has paused its replay") for @standbys;
+    $check->();
+    $cluster->sql($_, 'SELECT pg_wal_replay_resume()') for @standbys;
+    return;
+}
+
+sub block_on_standby {
+    my @steps = @_;
+    my $session;
+    $cluster->until_true(60, 'a standby has the transaction',
+        sub { ($session = session()->must(@steps))->value('SELECT place()') eq 'standby' });
+    return $session;
+}
+my $newest = 'SELECT max(v), place() FROM t';
+{
+    my @sessions = map { session() } 1 .. 3;
+    my ($block, $snapshot) = map { block_on_standby($_) } 'BEGIN READ ONLY', $repeatable[0];
+    my $cursor = block_on_standby('BEGIN READ ONLY', 'DECLARE c CURSOR FOR SELECT 1');
+    while_replay_is_paused(sub {
+        PgHaWire->new($cluster->node('london')->{port})
+            ->must('SET synchronous_commit = off', 'INSERT INTO t VALUES (101)');
+        $_->put(simple($newest)) for @sessions;
+        is($_->answer, read_of('101|primary'), 'a read sees a commit that bypasses the router') for @sessions;
+        is($block->value($newest), '101|primary', 'so does the next statement of an open transaction');
+        is($snapshot->value($newest), '100|standby', 'unless that has a snapshot');
+        is($cursor->query('COMMIT'), 'COMMIT; ready I', 'a COMMIT needs no current standby');
+    });
+}
 # -- failures
 my ($orphan, $lost) = start_slow_read();
 my @open = map { session()->must('BEGIN READ ONLY', 'SET LOCAL app.x = 3') } 1 .. 3;
@@ -179,8 +243,8 @@ $cluster->start($lost);
 $cluster->wait_ready('london');
 my $session = session()->must('SET app.tenant = 8');
 $cluster->kill_everything('london');
-is($session->query('INSERT INTO t VALUES (102)'), 'INSERT 0 1; ready I', 'a session survives a failover');
-is(reach_standby($session)->value(q{SELECT max(v), current_setting('app.tenant') FROM t}), '102|8',
+is($session->query('INSERT INTO t VALUES (104)'), 'INSERT 0 1; ready I', 'a session survives a failover');
+is(reach_standby($session)->value(q{SELECT max(v), current_setting('app.tenant') FROM t}), '104|8',
     'and reads on the remaining standby');
 
 done_testing();

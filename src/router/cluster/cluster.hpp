@@ -3,6 +3,7 @@
 // The topology with its status connections: all that a client's connection needs to reach a member.
 #pragma once
 
+#include "position_rounds.hpp"
 #include "watcher.hpp"
 
 namespace pg_ha::router {
@@ -28,6 +29,8 @@ public:
     const routing::Position &newest_commit() const { return newest_commit_; }
     void note_commit(const routing::Position &position);
 
+    PositionRounds &position_rounds() { return position_rounds_; }
+
 private:
     void schedule_update();
     void update();
@@ -41,6 +44,7 @@ private:
     routing::Position newest_commit_;
     Timer update_timer_;
     Timer avoid_timer_;
+    PositionRounds position_rounds_{dial_settings_.io};
 };
 
 } // namespace pg_ha::router

@@ -187,4 +187,17 @@ void Authentication::finish(bool keep_password) {
     exchange_ = {};
 }
 
+Credentials Authentication::credentials() const {
+    return {user_, password_ ? password_->text() : "", keys_ ? keys_->client_key.text() : "",
+            keys_ ? keys_->server_key.text() : ""};
+}
+
+void Authentication::finish_with(const Credentials &credentials) {
+    if (!credentials.password.empty())
+        password_.emplace(credentials.password);
+    if (!credentials.client_key.empty())
+        keys_.emplace(ScramKeys{Secret(credentials.client_key), Secret(credentials.server_key)});
+    finish(true);
+}
+
 } // namespace pg_ha::router

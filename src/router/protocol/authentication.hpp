@@ -16,6 +16,15 @@ struct Output {
     std::string to_server;
 };
 
+// What repeats a finished login. An empty text is absent.
+struct Credentials {
+    std::string_view user{};
+    std::string_view password{};
+    std::string_view client_key{};
+    std::string_view server_key{};
+    static auto fields(auto &self) { return std::tie(self.user, self.password, self.client_key, self.server_key); }
+};
+
 class Authentication {
 public:
     Authentication(std::string user, bool may_relay) : user_(std::move(user)), may_relay_(may_relay) {}
@@ -34,6 +43,10 @@ public:
 
     // The client has been told that it is logged in, and cannot be asked again.
     void finish(bool keep_password);
+
+    // For a session that goes to another router.
+    Credentials credentials() const;
+    void finish_with(const Credentials &credentials);
 
 private:
     std::optional<Error> relay(std::uint32_t code, std::string_view data, Output &out);

@@ -121,7 +121,7 @@ Welcomed read_welcome(const Piece &piece, const Channel &channel) {
                                "Install the server's release of pg_ha_router."}};
     if (!channel.cluster.empty() && welcome.cluster != channel.cluster)
         return {.error = Error{"08001", "the server belongs to another cluster"}};
-    return {std::string(welcome.cluster)};
+    return {std::string(welcome.cluster), std::nullopt, welcome.capabilities};
 }
 
 } // namespace pg_ha::router

@@ -44,6 +44,7 @@ std::string greeting(std::string_view parameters, const routing::Request &reques
 struct Welcomed {
     std::string cluster{};
     std::optional<Error> error{};
+    routing::Capabilities capabilities = 0;
 };
 Welcomed read_welcome(const Piece &piece, const Channel &channel);
 

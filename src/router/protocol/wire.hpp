@@ -60,6 +60,7 @@ public:
 
     bool broken() const { return broken_; }
     bool inside_message() const { return large_bytes_left_ > 0; } // of which pieces have been returned
+    bool is_between_messages() const { return !inside_message() && (buffer_.empty() || buffer_was_returned_); }
 
 private:
     bool fill(std::string_view &input, std::size_t size);
@@ -70,6 +71,13 @@ private:
     std::size_t large_bytes_left_ = 0;
     bool broken_ = false;
 };
+
+// Takes whole messages.
+template <class Visit> void for_each_message(std::string_view messages, Visit visit) {
+    Framer framer;
+    while (const std::optional<Piece> piece = framer.next(messages))
+        visit(*piece);
+}
 
 // Empties a buffer, and frees it unless it is small.
 void release(std::string &buffer);

@@ -7,19 +7,24 @@ namespace pg_ha::router {
 
 namespace {
 
-bool is_one_of(char type, std::string_view types) { return types.find(type) != std::string_view::npos; }
+// Unlike a search in a string, this compiles to a bit test.
+template <char... types> bool is_one_of(char type) { return ((type == types) || ...); }
 
 // Notices and notifications can come at any time, and are no part of an answer.
 bool is_asynchronous(char type) { return type == 'N' || type == 'A'; }
 
 // The message that ends the reply to a Parse, Bind, Close, Describe or Execute.
-bool ends_reply(char type) { return is_one_of(type, "123TnCIs"); }
+bool ends_reply(char type) { return is_one_of<'1', '2', '3', 'T', 'n', 'C', 'I', 's'>(type); }
 
-// Takes whole messages.
-template <class Visit> void for_each_message(std::string_view messages, Visit visit) {
-    Framer framer;
-    while (const std::optional<Piece> piece = framer.next(messages))
-        visit(*piece);
+// Puts a ParameterStatus in the place of the one with the same name. Returns false if they are equal.
+bool replace_parameter(std::string &parameters, const Piece &status) {
+    const std::string_view name = status.body().substr(0, status.body().find('\0') + 1);
+    std::string_view old = std::string_view(parameters).substr(parameters.size());
+    for_each_message(parameters, [&](const Piece &each) { old = each.body().starts_with(name) ? each.bytes : old; });
+    const bool differs = old != status.bytes;
+    if (differs && parameters.size() < Conversation::held_bytes_max)
+        parameters.replace(static_cast<std::size_t>(old.data() - parameters.data()), old.size(), status.bytes);
+    return differs;
 }
 
 } // namespace
@@ -32,8 +37,14 @@ void Conversation::from_client(const Piece &piece, bool was_sent, std::string &t
 
 // A client that has not closed its request may be waiting for the replies so far.
 bool Conversation::holds_back(const Piece &piece) const {
-    return is_busy() && requests_.queue().front().closed && !answer_.was_started && piece.whole() &&
-           !is_one_of(piece.type, "ZGHW") && answer_.held.size() + piece.bytes.size() <= held_bytes_max;
+    if (!is_busy())
+        return false;
+    const Request &request = requests_.queue().front();
+    // After an error in the extended protocol, the server skips a Query, and sends no ReadyForQuery for it.
+    if (piece.type == 'E' && request.simple && request.replies_due > 0)
+        return false;
+    return request.closed && !answer_.was_started && piece.whole() && !is_one_of<'Z', 'G', 'H', 'W'>(piece.type) &&
+           answer_.held.size() + piece.bytes.size() <= held_bytes_max;
 }
 
 void Conversation::from_server(const Piece &piece, std::string &to_client) {
@@ -42,11 +53,26 @@ void Conversation::from_server(const Piece &piece, std::string &to_client) {
         to_client += piece.bytes;
     } else if (!is_asynchronous(piece.type) && holds_back(piece)) {
         answer_.held += piece.bytes;
-        answer_.held_has_result = answer_.held_has_result || is_one_of(piece.type, "DCE");
+        answer_.held_has_result = answer_.held_has_result || is_one_of<'D', 'C', 'E'>(piece.type);
     } else {
         flush(to_client);
         deliver(piece, to_client);
     }
+}
+
+// A backend may report its default first, and then the session's value.
+void Conversation::announce(std::string_view messages, std::string &to_client) {
+    std::string last_values;
+    for_each_message(messages, [&](const Piece &piece) {
+        if (piece.type == 'S')
+            replace_parameter(last_values, piece);
+        else if (piece.type == 'A')
+            to_client += piece.bytes;
+    });
+    for_each_message(last_values, [&](const Piece &piece) {
+        if (replace_parameter(parameters, piece))
+            to_client += piece.bytes;
+    });
 }
 
 void Conversation::flush(std::string &to_client) {
@@ -68,7 +94,7 @@ void Conversation::deliver(const Piece &piece, std::string &to_client) {
         return;
     }
     if (piece.type == '1')
-        put_message(to_client, '1', ""); // without the signature
+        put_message(to_client, '1', ""); // without the description
     else
         to_client += piece.bytes;
     answer_.inside_message = !piece.last;
@@ -79,30 +105,34 @@ void Conversation::deliver(const Piece &piece, std::string &to_client) {
 
 void Conversation::note_delivery(const Piece &piece) {
     std::string_view body = piece.body();
-    answer_.replies += ends_reply(piece.type) ? 1 : 0;
+    if (ends_reply(piece.type)) {
+        answer_.replies++;
+        requests_.expect_no_spare_ready();
+    }
     answer_.has_tag_or_error = answer_.has_tag_or_error || piece.type == 'C' || piece.type == 'E';
     switch (piece.type) {
     case '1':
-        if (std::optional<StatementChange> parse = requests_.confirm_change()) {
-            std::uint32_t signature = 0;
-            routing::decode(body, signature);
-            statements_.add(parse->name, std::move(parse->parse_message), signature);
-        }
+        if (std::optional<StatementChange> parse = requests_.confirm_change())
+            state.statements.add(parse->name, {std::move(parse->parse_message), std::string(body)});
         break;
     case '3':
         if (const std::optional<StatementChange> close = requests_.confirm_change(); close && close->concerns_statement)
-            statements_.remove(close->name);
+            state.statements.remove(close->name);
         break;
     case 'S':
+        if (piece.whole())
+            replace_parameter(parameters, piece);
         if (const std::string_view name = take_string(body); name == "client_encoding")
-            statements_.forget_texts_with([](char c) { return static_cast<unsigned char>(c) > 127; });
+            state.statements.note_new_meaning_of([](char c) { return static_cast<unsigned char>(c) > 127; });
         else if (name == "standard_conforming_strings")
-            statements_.forget_texts_with([](char c) { return c == '\\'; });
+            state.statements.note_new_meaning_of([](char c) { return c == '\\'; });
         break;
+    case 'V':
+        return requests_.expect_no_spare_ready();
     case 'G':
         return requests_.copy_in_started();
     case 'E':
-        return requests_.failed();
+        return note_error();
     case 'Z':
         return end_answer(body.empty() ? 'E' : body[0]);
     default:
@@ -119,31 +149,32 @@ void Conversation::note_delivery(const Piece &piece) {
     }
 }
 
+// A Parse drops the unnamed statement before it can fail.
+void Conversation::note_error() {
+    if (is_busy() && !requests_.queue().front().changes.empty())
+        if (const StatementChange &next = requests_.queue().front().changes.front();
+            next.name.empty() && next.parse_number == answer_.replies + 1)
+            state.statements.remove("");
+    requests_.failed(answer_.replies);
+}
+
 void Conversation::end_answer(char status) {
-    if (is_busy() && requests_.queue().front().simple)
-        statements_.remove("");
-    requests_.answered();
+    if (answer_.replies > 0 || answer_.has_tag_or_error || skipping_ || !requests_.take_spare_ready()) {
+        if (is_busy() && requests_.queue().front().is_query)
+            state.statements.remove("");
+        requests_.answered();
+    }
     status_ = status;
     answer_ = {.held = std::move(answer_.held)};
 }
 
 void Conversation::take_report(std::string_view body) {
-    if (routing::Reached reached; routing::decode_message(body, reached)) {
-        position_ = reached.position;
-    } else if (routing::Seen seen; routing::decode_message(body, seen)) {
-        seen_ = seen.position;
-    } else if (routing::Mobility mobility; routing::decode_message(body, mobility)) {
-        mobility_ = mobility;
-    } else if (body.starts_with(routing::Settings::kind)) {
-        settings_ = body;
-    } else if (routing::Prepared prepared; routing::decode_message(body, prepared)) {
-        std::string message;
-        if (!prepared.command.empty())
-            put_message(message, 'Q', zero_terminated(prepared.command));
-        statements_.add(prepared.name, std::move(message), 0);
-    } else if (routing::Deallocated deallocated; routing::decode_message(body, deallocated)) {
-        deallocated.name.empty() ? statements_.remove_named() : statements_.remove(deallocated.name);
-    }
+    if (routing::Reached reached; routing::decode_message(body, reached))
+        position = reached.position;
+    else if (routing::Mobility reported; routing::decode_message(body, reported))
+        mobility = reported;
+    else
+        state.take_report(body);
 }
 
 bool Conversation::complete(const routing::AnswerEnd &end, std::string &to_client) {
@@ -158,7 +189,7 @@ bool Conversation::complete(const routing::AnswerEnd &end, std::string &to_clien
         rest += piece.bytes;
         count++;
         replies += ends_reply(piece.type) ? 1 : 0;
-        has_error = has_error || !piece.whole() || is_one_of(piece.type, "EZ");
+        has_error = has_error || !piece.whole() || is_one_of<'E', 'Z'>(piece.type);
     };
     for_each_message(answer_.held, [&](const Piece &piece) {
         if (count < end.after_messages)
@@ -196,10 +227,10 @@ void Conversation::fail(const Error &error, std::string &to_client) {
 void Conversation::finish_skipped_request(std::string &to_client) {
     if (is_busy() && !requests_.queue().front().closed)
         return;
-    skipping_ = false;
     const char status = in_transaction() ? 'E' : 'I';
     put_message(to_client, 'Z', {&status, 1});
     end_answer(status);
+    skipping_ = false;
 }
 
 void Conversation::resend(std::string &to_server) {
@@ -208,14 +239,6 @@ void Conversation::resend(std::string &to_server) {
         return;
     for (const Request &request : requests_.queue())
         to_server += request.bytes;
-}
-
-routing::Pin Conversation::pin() const {
-    if (mobility_.pin != routing::Pin::none)
-        return mobility_.pin;
-    if (!requests_.is_tracked())
-        return routing::Pin::protocol;
-    return statements_.can_be_restored() ? routing::Pin::none : routing::Pin::prepared_statements;
 }
 
 } // namespace pg_ha::router

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "requests.hpp"
-#include "statements.hpp"
+#include "router/pool/session_state.hpp"
 
 namespace pg_ha::router {
 
@@ -18,6 +18,9 @@ public:
     void from_server(const Piece &piece, std::string &to_client);
     void take_report(std::string_view body); // a routing message
     bool holds_back(const Piece &piece) const;
+
+    // Passes on the notifications among these messages, and each ParameterStatus that is news to the client.
+    void announce(std::string_view messages, std::string &to_client);
 
     // ---- after the backend has failed; each concerns the first request ----
 
@@ -41,16 +44,20 @@ public:
     bool in_transaction() const { return status_ != 'I'; }
     bool has_failed_block() const { return status_ == 'E'; }
     bool client_is_inside_message() const { return answer_.inside_message; }
-    routing::Pin pin() const;
-    bool may_repeat() const { return mobility_.may_repeat; }
+    bool may_repeat() const { return mobility.may_repeat; }
+    std::size_t memory_bytes() const { return state.memory_bytes() + requests_.kept_bytes() + answer_.held.size(); }
 
     Requests &requests() { return requests_; }
     const Requests &requests() const { return requests_; }
-    Statements &statements() { return statements_; }
-    const Statements &statements() const { return statements_; }
-    const std::string &settings() const { return settings_; }
-    const routing::Position &position() const { return position_; }
-    const routing::Position &seen() const { return seen_; }
+
+    SessionState state;
+    routing::Mobility mobility;
+
+    // The session's last commit, or what a read-only session could see.
+    routing::Position position;
+
+    // The last ParameterStatus of each name that the client has received.
+    std::string parameters;
 
 private:
     struct Answer {
@@ -66,17 +73,13 @@ private:
     void deliver(const Piece &piece, std::string &to_client);
     void note_delivery(const Piece &piece);
     void end_answer(char status);
+    void note_error();
     void finish_skipped_request(std::string &to_client);
 
     Requests requests_;
-    Statements statements_;
     Answer answer_;
     bool skipping_ = false;
     char status_ = 'I';
-    std::string settings_;
-    routing::Position position_;
-    routing::Position seen_;
-    routing::Mobility mobility_;
 };
 
 } // namespace pg_ha::router

@@ -18,13 +18,14 @@ RequestShape shape_of(const Request &request, const Statements &statements) {
         std::string_view body = piece->body();
         shape.statements_run += piece->type == 'Q' || piece->type == 'B' ? 1 : 0;
         shape.has_flush = shape.has_flush || piece->type == 'H';
+        shape.only_fetches = shape.only_fetches && (piece->type == 'E' || piece->type == 'C' || piece->type == 'S');
         if (piece->type == 'Q' || piece->type == 'P') {
             add_to_key(piece->bytes);
             has_parse = true;
         } else if (piece->type == 'B' && !std::exchange(has_parse, false)) {
             take_string(body); // the portal
-            if (const auto found = statements.all().find(take_string(body)); found != statements.all().end())
-                add_to_key(found->second.message);
+            if (const Statement *statement = statements.find(take_string(body)))
+                add_to_key(statement->message);
         }
     }
     return shape;
@@ -33,13 +34,6 @@ RequestShape shape_of(const Request &request, const Statements &statements) {
 bool replaces_unnamed_statement(const Request &request) {
     const std::string &bytes = request.bytes;
     return bytes.size() > header_bytes && (bytes[0] == 'Q' || (bytes[0] == 'P' && bytes[header_bytes] == '\0'));
-}
-
-StatementNames take_needed(StatementNames &outdated, const Request &request) {
-    StatementNames needed = std::exchange(outdated, {});
-    if (replaces_unnamed_statement(request))
-        outdated.insert(needed.extract(""));
-    return needed;
 }
 
 } // namespace pg_ha::router

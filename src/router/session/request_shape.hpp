@@ -4,7 +4,7 @@
 #pragma once
 
 #include "requests.hpp"
-#include "statements.hpp"
+#include "router/pool/statements.hpp"
 
 namespace pg_ha::router {
 
@@ -12,14 +12,12 @@ struct RequestShape {
     std::size_t key = 0; // equal for requests that run the same statements, whatever their parameters
     int statements_run = 0;
     bool has_flush = false;
+    bool only_fetches = true; // from portals that exist
 };
 
 RequestShape shape_of(const Request &request, const Statements &statements);
 
 // Its first message drops the unnamed statement, so it does not matter which one the backend has.
 bool replaces_unnamed_statement(const Request &request);
-
-// Removes and returns the outdated statements that a backend must get before this request.
-StatementNames take_needed(StatementNames &outdated, const Request &request);
 
 } // namespace pg_ha::router

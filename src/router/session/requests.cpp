@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "requests.hpp"
 
-#include "statements.hpp"
+#include "router/pool/statements.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -25,6 +25,7 @@ void Requests::note_change(const Piece &piece) {
     } else if (piece.whole() && change_bytes_ < Statements::bytes_max) {
         change.parse_message = piece.bytes;
     }
+    change.parse_number = piece.type == 'P' ? queue_.back().replies_due : 0;
     change.name = take_string(body);
     change_bytes_ += size_of(change);
     queue_.back().changes.push_back(std::move(change));
@@ -41,17 +42,19 @@ void Requests::begin_message(const Piece &piece) {
     if (copying_in_) {
         if (type != 'S')
             return lose_track();
-        queue_.back().sync_was_ignored = true;
+        queue_.back().syncs_in_copy++;
         return;
     }
     if (queue_.empty() || queue_.back().closed)
         queue_.emplace_back();
     Request &request = queue_.back();
+    if (request.is_skipped)
+        return type != 'S' && request.syncs_in_copy > 0 ? lose_track() : void();
+    request.is_query = type == 'Q';
     request.simple = type == 'Q' || type == 'F';
     if (request.simple || type == 'S')
         return;
     request.replies_due++;
-    request.extended = request.extended || type != 'C';
     request.runs = request.runs || type == 'B' || type == 'E';
     if (type == 'P' || type == 'C')
         note_change(piece);
@@ -71,7 +74,8 @@ void Requests::add(const Piece &piece, bool was_sent) {
         request.bytes += piece.bytes;
         kept_bytes_ += piece.bytes.size();
     }
-    if (piece.last && !copying_in_ && (piece.type == 'S' || piece.type == 'Q' || piece.type == 'F'))
+    if (piece.last && !copying_in_ &&
+        (piece.type == 'S' || (request.simple && (piece.type == 'Q' || piece.type == 'F'))))
         request.closed = true;
 }
 
@@ -80,13 +84,25 @@ void Requests::discard_bytes(Request &request) {
     request.bytes = std::string();
 }
 
-void Requests::answered() {
-    if (queue_.empty() || !queue_.front().closed)
-        return lose_track();
-    discard_bytes(queue_.front());
-    for (const StatementChange &change : queue_.front().changes)
+void Requests::release_request(Request &request) {
+    discard_bytes(request);
+    for (const StatementChange &change : request.changes)
         change_bytes_ -= size_of(change);
+}
+
+void Requests::answered() {
+    if (queue_.empty() || !(queue_.front().closed || (queue_.front().is_skipped && spare_readies_ > 0)))
+        return lose_track();
+    spare_readies_ -= queue_.front().closed ? 0 : 1;
+    release_request(queue_.front());
     queue_.pop_front();
+}
+
+bool Requests::take_spare_ready() {
+    const bool is_spare =
+        spare_readies_ > 0 && (queue_.empty() || queue_.front().simple || queue_.front().replies_due > 0);
+    spare_readies_ -= is_spare ? 1 : 0;
+    return is_spare;
 }
 
 // During COPY FROM STDIN the server ignores a Sync, including the one that followed the Execute.
@@ -98,14 +114,36 @@ void Requests::copy_in_started() {
     discard_bytes(request);
     request.kept = false;
     if (!request.simple)
-        request.sync_was_ignored = std::exchange(request.closed, false);
+        request.syncs_in_copy = std::exchange(request.closed, false) ? 1 : 0;
 }
 
-// A COPY may fail before or after it has read a Sync, and a failed Execute makes the server skip a Query.
-void Requests::failed() {
+void Requests::failed(std::uint32_t replies) {
     copying_in_ = false;
-    if (!queue_.empty() && (queue_.front().sync_was_ignored || (queue_.front().extended && queue_.front().simple)))
-        lose_track();
+    if (queue_.empty())
+        return;
+    const Request &request = queue_.front();
+    const bool skips = replies < request.replies_due;
+    // Whether the server runs the messages after the COPY depends on a Sync that it may have read.
+    if (request.syncs_in_copy > 0 && skips && (request.simple || replies + 1 < request.replies_due))
+        return lose_track();
+    spare_readies_ = request.syncs_in_copy;
+    if (skips)
+        skip_to_sync();
+}
+
+// After an error in the extended protocol, a Query ends no request.
+void Requests::skip_to_sync() {
+    while (queue_.front().simple) {
+        Request &request = queue_.front();
+        request.simple = request.is_query = request.closed = false;
+        if (queue_.size() == 1)
+            break;
+        release_request(request);
+        queue_.pop_front();
+        discard_bytes(queue_.front());
+        queue_.front().kept = false;
+    }
+    queue_.front().is_skipped = true;
 }
 
 std::optional<StatementChange> Requests::confirm_change() {

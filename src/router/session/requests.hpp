@@ -17,17 +17,19 @@ struct StatementChange {
     bool concerns_statement = true; // not a portal
     std::string name{};
     std::string parse_message{};
+    std::uint32_t parse_number = 0; // among the request's replies, from 1; 0: it is a Close
 };
 
 struct Request {
     std::string bytes;
-    bool kept = true;      // `bytes` has all of it
-    bool closed = false;   // its last message has arrived
-    bool simple = false;   // that is a Query or a FunctionCall
-    bool extended = false; // it has messages after whose failure the server skips to a Sync
-    bool runs = false;     // it has a Bind or an Execute
+    bool kept = true;    // `bytes` has all of it
+    bool closed = false; // its last message has arrived
+    bool simple = false; // that is a Query or a FunctionCall
+    bool is_query = false;
+    bool is_skipped = false; // it has failed, and the server ignores all up to a Sync
+    bool runs = false;       // it has a Bind or an Execute
     bool copy_ended = false;
-    bool sync_was_ignored = false;
+    std::uint32_t syncs_in_copy = 0;
     std::uint32_t replies_due = 0; // one for each Parse, Bind, Describe, Execute and Close
     std::list<StatementChange> changes;
 };
@@ -43,7 +45,14 @@ public:
     // From the server's answers.
     void answered();
     void copy_in_started();
-    void failed();
+    void failed(std::uint32_t replies); // after that many replies to the first request
+
+    // A COPY that has failed may not have read the Syncs that it would have ignored. The server then answers them
+    // before anything else. take_spare_ready() returns true if a ReadyForQuery that comes alone is such an answer.
+    bool may_get_spare_ready() const { return spare_readies_ > 0; }
+    bool take_spare_ready();
+    void expect_no_spare_ready() { spare_readies_ = 0; }
+
     void end_copy() { copying_in_ = false; }
     std::optional<StatementChange> confirm_change();
     void forget_answered_start(); // of the first request, which is open
@@ -59,10 +68,13 @@ private:
     void begin_message(const Piece &piece);
     void note_change(const Piece &piece);
     void discard_bytes(Request &request);
+    void skip_to_sync();
+    void release_request(Request &request);
 
     std::deque<Request> queue_;
     std::size_t kept_bytes_ = 0;
     std::size_t change_bytes_ = 0;
+    std::uint32_t spare_readies_ = 0;
     bool copying_in_ = false;
     bool tracked_ = true;
 };

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The events of a session, and its messages while it has a backend.
+// The events of a session, and the messages between its client and its main backend.
 #include "session.hpp"
 
-#include <utility>
+#include "request_shape.hpp"
+
+#include <algorithm>
 
 namespace pg_ha::router {
 
@@ -12,255 +14,301 @@ namespace {
 constexpr std::size_t login_message_bytes_max = 65536;
 constexpr std::size_t unsent_bytes_max = 65536;
 
-// After as many, the client gets the server's own error.
-constexpr int interruptions_max = 5;
+bool begins_request(const Piece &piece) {
+    return piece.first && piece.type != 'c' && piece.type != 'd' && piece.type != 'f' && piece.type != 'H';
+}
 
 } // namespace
 
 Session::Session(const StartupPacket &startup, SessionOptions options, Counters &counters)
-    : output{startup.negotiation, ""}, options_(std::move(options)), counters_(counters),
+    : to_client(startup.negotiation), options_(std::move(options)), counters_(counters),
       parameters_(startup.parameters), replication_(startup.replication),
-      authentication_(startup.user, options_.has_key) {
+      authentication_(std::make_shared<Authentication>(startup.user, options_.has_key)) {
     if (options_.read_only)
         parameters_ += zero_terminated("default_transaction_read_only") + zero_terminated("on");
     if (replication_)
         conversation_.requests().lose_track();
-    if (options_.splits && !replication_) {
+    if (options_.splits && !replication_)
         split_ = std::make_unique<Split>();
-        conversation_.statements().record_changes();
-    }
 }
 
 // ---- from the client ----
 
 void Session::from_client(std::string_view bytes) {
-    while (!has_ended()) {
+    while (!has_ended_ && !client_has_terminated_) {
         const std::optional<Piece> piece =
             client_frames_.next(bytes, logged_in_ ? routing::message_bytes_max : login_message_bytes_max);
         if (!piece)
             break;
         client_piece(*piece);
     }
-    if (route_ != Route::primary && !has_ended())
-        route_request();
-    if (client_frames_.broken() && !has_ended()) {
+    advance();
+    if (client_frames_.broken() && !has_ended_) {
         counters_.refused["invalid_input"]++;
-        end(is_between_transactions() ? std::optional(Error{"08P01", "invalid message length"}) : std::nullopt);
+        end_now(Error{"08P01", "invalid message length"});
     }
 }
 
 void Session::client_piece(const Piece &piece) {
     if (piece.type == 'X') {
-        if (phase_ == Phase::attached)
-            output.to_server += piece.bytes;
-        return end(std::nullopt);
+        client_has_terminated_ = true;
+        return forwards_ && has_request() ? put_message(main().to_server, 'X', "") : void();
     }
     if (!logged_in_) {
-        if (const std::optional<Error> error = authentication_.from_client(piece, output))
-            end(error);
+        Output output;
+        if (const std::optional<Error> error = authentication_->from_client(piece, output))
+            return end(error);
+        to_client += output.to_client;
+        main().to_server += output.to_server;
         return;
     }
     if (piece.type == 'p')
         return; // a password that the server in the end did not ask for
-    if (is_between_transactions() && piece.first &&
-        std::string_view("cdfH").find(piece.type) == std::string_view::npos) {
-        if (split_ && conversation_.requests().is_tracked())
-            route_ = Route::undecided;
-        else if (phase_ == Phase::attached && is_behind())
-            phase_ = Phase::behind;
+    if (piece.type == routing::message_type) {
+        counters_.refused["invalid_input"]++;
+        return end_now(Error{"08P01", "invalid frontend message type " + std::to_string(routing::message_type)});
     }
-    const bool is_sent = is_attached() && !conversation_.is_skipping() && (piece.first || has_message_start_);
+    if (is_between_transactions() && (split_ || is_leaving_ || is_behind()) && begins_request(piece) &&
+        may_interpose()) {
+        forwards_ = false;
+        route_ = split_ ? Route::undecided : Route::main;
+    }
+    const bool is_sent = forwards_ && !conversation_.is_skipping() && (piece.first || has_message_start_);
     has_message_start_ = is_sent;
     if (is_sent)
-        output.to_server += piece.bytes;
-    conversation_.from_client(piece, is_sent, output.to_client);
-    if (!is_attached() && !conversation_.requests().is_tracked())
+        main().to_server += piece.bytes;
+    conversation_.from_client(piece, is_sent, to_client);
+    if (!forwards_ && !conversation_.requests().is_tracked())
         end_moving("protocol", std::nullopt);
 }
 
 bool Session::takes_client_data() const {
     const Requests &requests = conversation_.requests();
-    if (is_attached() || conversation_.is_skipping())
+    if (forwards_ || conversation_.is_skipping())
         return requests.queue().size() < Requests::count_max;
     return requests.kept_bytes() < unsent_bytes_max;
 }
 
-// ---- from the server ----
+void Session::client_closed() {
+    client_has_terminated_ = client_has_closed_ = true;
+    advance();
+}
 
-void Session::from_server(std::string_view bytes) {
-    while (connected_) {
-        const std::optional<Piece> piece = server_frames_.next(bytes);
+// ---- from the servers ----
+
+void Session::from_server(Place place, std::string_view bytes) {
+    Backend &backend = backends_[place];
+    while (backend.is_open()) {
+        const std::optional<Piece> piece = backend.frames.next(bytes);
         if (!piece)
             break;
-        if (phase_ != Phase::greeting && is_unreadable_report(*piece))
-            has_unreadable_report_ = true;
-        if (phase_ == Phase::attached)
-            attached_piece(*piece);
-        else if (phase_ == Phase::behind)
-            probe_piece(*piece);
-        else if (phase_ == Phase::restoring)
-            restoring_piece(*piece);
-        else if (phase_ == Phase::replaying)
-            replayed_piece(*piece);
-        else
-            login_piece(*piece);
+        const Backend::Event event = backend.receive(*piece, to_client);
+        if (place == main_)
+            main_event(event, *piece);
+        else if (event == Backend::Event::failed || event == Backend::Event::unavailable ||
+                 backend.reports().has_unreadable)
+            server_lost(place, Loss::closed);
+        else if (event == Backend::Event::answer && reader_is_answering())
+            reader_piece(*piece);
     }
-    if (connected_ && server_frames_.broken())
-        server_lost(Loss::silent);
-    leave_if_wanted();
+    if (backend.frames.broken())
+        server_lost(place, Loss::silent);
+    advance();
 }
 
-// True if the message only announces that the backend is lost to this session.
-bool Session::is_shutdown_report(const Piece &piece) {
-    if (!piece.whole() || replication_)
-        return false;
-    if (piece.type == 'N') {
-        const std::string_view sqlstate = error_field(piece.body(), 'C');
-        const bool announces_end = sqlstate == "57P01" || sqlstate == "57P02";
-        end_was_announced_ = end_was_announced_ || announces_end;
-        return announces_end;
-    }
-    routing::Unavailable report;
-    if (piece.type != routing::message_type || !routing::decode_message(piece.body(), report))
-        return false;
-    const bool can_recover = can_move() && (conversation_.can_resend() || conversation_.can_fail());
-    if (!report.ends_session && !(can_recover && attempts_.interruptions < interruptions_max))
-        return false;
-    end_was_announced_ = true;
-    server_lost(Loss::closed);
-    return true;
-}
-
-void Session::attached_piece(const Piece &piece) {
-    if (is_shutdown_report(piece))
+void Session::main_event(Backend::Event event, const Piece &piece) {
+    switch (event) {
+    case Backend::Event::none:
         return;
-    const bool ends_session = piece.type == 'E' && piece.whole() && is_fatal(piece.body());
-    // idle_session_timeout must not end a session that is busy on a standby.
-    if (ends_session && split_ && (split_->primary_seems_idle || route_ == Route::reader) &&
-        error_field(piece.body(), 'C') == "57P05") {
-        end_was_announced_ = true;
-        return server_lost(Loss::closed);
+    case Backend::Event::answer:
+        return main_piece(piece);
+    case Backend::Event::login_report:
+        if (routing::Outcome outcome; routing::decode_message(piece.body(), outcome))
+            return resolve(outcome);
+        // The settings that a later backend reports are those that it was given.
+        return logged_in_ && piece.body().starts_with(routing::Settings::kind)
+                   ? void()
+                   : conversation_.take_report(piece.body());
+    case Backend::Event::logged_in:
+        return finish_login();
+    case Backend::Event::ready:
+        take_announcements();
+        return note_primary_position();
+    case Backend::Event::failed:
+        return login_failed(piece);
+    case Backend::Event::unavailable:
+        return main_unavailable(piece);
+    case Backend::Event::cancelled:
+        server_cancels_ = server_cancels_ || (route_ == Route::reader && has_request());
+        return;
     }
-    if (route_ == Route::reader)
-        return ends_session ? end(read_error(piece.body())) : void();
-    if (piece.type == routing::message_type && piece.whole() &&
-        piece.body().starts_with(routing::ExternalEffects::kind))
-        external_effects_ = true;
-    conversation_.from_server(piece, output.to_client);
+}
+
+void Session::main_piece(const Piece &piece) {
+    const bool ends_session = piece.type == 'E' && piece.whole() && is_fatal(piece.body());
+    // This backend cannot tell whether the client is idle. idle_timeout_ms() covers that.
+    if (ends_session && (!forwards_ || (split_ && split_->primary_seems_idle)) &&
+        error_field(piece.body(), 'C') == "57P05")
+        return lose_main(Loss::closed, routing::Unavailable{true, true});
+    if (!forwards_) {
+        if (ends_session)
+            end(read_error(piece.body()));
+        else if (split_ && split_->is_replaying)
+            replayed_piece(piece);
+        else if (piece.type == 'A' && piece.whole() && !conversation_.client_is_inside_message())
+            to_client += piece.bytes;
+        return;
+    }
+    conversation_.from_server(piece, to_client);
     if (ends_session) {
-        conversation_.flush(output.to_client);
+        conversation_.flush(to_client);
         end(std::nullopt);
     } else if (piece.type == 'Z') {
-        ready_count_++;
         attempts_ = {};
+        main().note_answered(conversation_.state);
+        if (options_.read_only)
+            conversation_.position = main().reports().reached;
         if (split_)
-            split_->primary_seems_idle = false;
-        if (position().timeline == search_from_.timeline)
-            search_from_.lsn = std::max(search_from_.lsn, position().lsn);
+            split_->primary_seems_idle = split_->was_given_up = false;
     }
 }
 
 void Session::note_server_position(std::uint32_t timeline, std::uint64_t lsn) {
-    if (phase_ == Phase::attached && !conversation_.is_busy() && timeline == search_from_.timeline)
-        search_from_.lsn = std::max(search_from_.lsn, lsn);
+    if (main().is_logged_in() && !conversation_.is_busy())
+        main().note_flushed(timeline, lsn);
 }
 
-// ---- waiting for replay ----
+// ---- the next step ----
+
+// Runs after each event.
+void Session::advance() {
+    if (is_leaving_ && !has_ended_)
+        change_to_successor();
+    if (route_ != Route::main)
+        route_request();
+    if (route_ == Route::main && !forwards_ && has_request())
+        send_to_main();
+    if (has_ended_)
+        return;
+    if (client_has_terminated_ && (!has_request() || (forwards_ && client_has_closed_)))
+        return end(std::nullopt);
+    if (!is_between_transactions())
+        return;
+    if (pending_end_ && conversation_.requests().is_tracked())
+        return end(*pending_end_);
+    if (const routing::Pin own = pin_of_router();
+        own != main().listed_pin() && forwards_ && may_interpose() && !client_frames_.inside_message())
+        forwards_ = !main().attach(conversation_.state, {.pin = own});
+}
+
+void Session::send_to_main() {
+    if (!main().is_ready() || (split_ && split_->is_replaying))
+        return;
+    if (!conversation_.in_transaction() && (is_leaving_ || is_behind()))
+        return;
+    const bool replays = split_ && !split_->transcript.is_empty();
+    if (main().attach(conversation_.state, {.needs_unnamed = !replays && !replaces_unnamed_statement(first_request()),
+                                            .begins_block = has_lost_transaction(),
+                                            .pin = pin_of_router(),
+                                            .start_time = replays ? std::exchange(split_->block.start_time, 0) : 0}))
+        return;
+    if (replays) {
+        split_->is_replaying = true;
+        return split_->transcript.start_replay(main().to_server);
+    }
+    // Such a backend does not report sequences, so their values would become outdated.
+    if (!main().takes_attach())
+        conversation_.state.sequences.clear();
+    forwards_ = has_message_start_ = true;
+    conversation_.resend(main().to_server);
+    if (client_has_terminated_ && !client_frames_.inside_message())
+        put_message(main().to_server, 'X', "");
+}
+
+// True if the router can tell the answer to a request of its own from those to the client's.
+bool Session::may_interpose() const {
+    return conversation_.requests().is_tracked() && !conversation_.requests().may_get_spare_ready();
+}
+
+bool Session::needs_main() const {
+    return !logged_in_ || unresolved_ || (route_ == Route::main && has_request()) || read_without_position() != 0;
+}
+
+bool Session::wants_server(Place place) const {
+    if (has_server(place) || has_ended_)
+        return false;
+    if (place == main_)
+        return needs_main();
+    return split_ ? split_->wants_reader : is_leaving_ && !conversation_.in_transaction();
+}
+
+// ---- waiting for WAL replay ----
 
 void Session::require_position(const routing::Position &position) {
-    if (is_between_transactions() || split_)
-        required_ = position;
+    if (is_between_transactions())
+        required_ = std::max(required_, position, routing::is_before);
 }
 
-bool Session::is_behind() const {
-    return !split_ && conversation_.requests().is_tracked() && routing::is_before(position(), required_);
+bool Session::is_behind() const { return !split_ && routing::is_before(main().reports().reached, required_); }
+
+std::optional<Place> Session::waits_for_wal() const {
+    if (forwards_ || !has_request())
+        return std::nullopt;
+    if (!split_)
+        return main().is_logged_in() && !in_transaction() && is_behind() ? std::optional(main_) : std::nullopt;
+    const Read &read = split_->read;
+    const bool waits =
+        read.stage == Read::Stage::needs_wal && routing::is_before(second().reports().reached, read.required);
+    return waits ? std::optional(second_place()) : std::nullopt;
 }
 
-// Between transactions a Sync changes nothing, and its answer has the server's position.
-void Session::probe_replay() {
-    if (phase_ == Phase::behind && !std::exchange(probing_, true))
-        put_message(output.to_server, 'S', "");
+void Session::probe_wal() {
+    if (const std::optional<Place> place = waits_for_wal(); place && backends_[*place].is_ready())
+        backends_[*place].probe();
 }
 
-void Session::probe_piece(const Piece &piece) {
-    if (is_shutdown_report(piece))
+void Session::stop_waiting_for_wal() {
+    if (!waits_for_wal())
         return;
-    if (piece.type == routing::message_type && piece.whole()) {
-        conversation_.take_report(piece.body());
-    } else if (piece.type == 'Z') {
-        ready_count_++;
-        probing_ = false;
-        if (!is_behind())
-            attach();
-    } else {
-        output.to_client += piece.bytes;
-        if (piece.type == 'E' && piece.last)
-            end(std::nullopt);
-    }
+    if (!split_)
+        return leave_server();
+    if (transaction_needs_reader())
+        split_->read = {.stage = Read::Stage::needs_wal, .is_stale = true};
+    else
+        return_to_primary("behind");
+    advance();
 }
 
-void Session::stop_waiting_for_replay() {
-    if (phase_ == Phase::behind && can_move())
-        log_out();
-}
+// ---- state ----
 
-// ---- other events ----
+routing::Pin Session::pin_of_router() const {
+    if (main().reports().has_unreadable)
+        return routing::Pin::unreadable_message;
+    if (!conversation_.requests().is_tracked())
+        return replication_ ? routing::Pin::replication : routing::Pin::protocol;
+    return conversation_.state.statements.can_be_restored() ? routing::Pin::none : routing::Pin::prepared_statements;
+}
 
 routing::Pin Session::pin() const {
-    if (replication_)
-        return routing::Pin::replication;
-    return has_unreadable_report_ ? routing::Pin::unreadable_message : conversation_.pin();
+    return conversation_.mobility.pin != routing::Pin::none ? conversation_.mobility.pin : pin_of_router();
 }
 
-void Session::leave_server() {
-    wants_to_leave_ = connected_;
-    leave_if_wanted();
+routing::Position Session::position() const {
+    return std::max({conversation_.position, main().reports().seen.position, required_}, routing::is_before);
 }
 
-void Session::leave_if_wanted() {
-    if (!wants_to_leave_ || phase_ != Phase::attached || !is_between_transactions() || !can_move() ||
-        server_frames_.inside_message() || client_frames_.inside_message())
-        return;
-    log_out();
+std::size_t Session::memory_bytes() const {
+    return sizeof(*this) + parameters_.size() + conversation_.memory_bytes() +
+           (split_ ? split_->transcript.bytes() : 0);
 }
 
-void Session::log_out() {
-    if (!connected_)
-        return;
-    put_message(output.to_server, 'X', "");
-    disconnect();
-}
-
-void Session::disconnect() {
-    if (phase_ == Phase::attached || phase_ == Phase::behind || phase_ == Phase::replaying)
-        previous_ = channel_.id;
-    connected_ = false;
-    phase_ = Phase::detached;
-}
-
-bool Session::cancel() {
-    if (!logged_in_ || has_ended())
-        return false;
-    attempts_.cancelled = conversation_.is_busy() && !conversation_.is_skipping();
-    if (is_attached() || reader_is_answering())
-        return true;
-    if (attempts_.cancelled && route_ == Route::reader) {
-        return_to_primary("skipped");
-        return false;
-    }
-    if (attempts_.cancelled && split_ && !split_->transcript.is_empty())
-        give_up_replay();
-    if (attempts_.cancelled && !unresolved_ && conversation_.can_fail()) {
-        conversation_.fail({"57014", "canceling statement due to user request"}, output.to_client);
-        attempts_ = {};
-    }
-    return false;
-}
+// ---- ending ----
 
 bool Session::is_waiting() const {
-    if (phase_ == Phase::attached || phase_ == Phase::replaying || has_ended() || authentication_.awaits_client())
+    if (forwards_ || has_ended_ || authentication_->awaits_client() || (split_ && split_->is_replaying))
         return false;
-    return !logged_in_ || needs_backend();
+    // A read that only lacks the primary's answer is like any other request that a server has.
+    return needs_main() && !(route_ == Route::reader && main().is_logged_in());
 }
 
 void Session::time_out(const Error &error) {
@@ -270,14 +318,43 @@ void Session::time_out(const Error &error) {
     end(error);
 }
 
+std::uint32_t Session::idle_timeout_ms() const {
+    if (conversation_.is_busy() || !logged_in_ || has_ended_ || !conversation_.requests().is_tracked())
+        return 0;
+    const routing::Mobility &limits =
+        route_ == Route::reader && second().is_logged_in() ? second().reports().mobility : conversation_.mobility;
+    return in_transaction() ? limits.idle_in_transaction_timeout_ms : limits.idle_timeout_ms;
+}
+
+void Session::time_out_idle() {
+    end(in_transaction() ? Error{"25P03", "terminating connection due to idle-in-transaction timeout"}
+                         : Error{"57P05", "terminating connection due to idle-session timeout"});
+}
+
+void Session::end_between_transactions(const Error &error) {
+    pending_end_ = std::make_unique<Error>(error);
+    advance();
+}
+
+void Session::end_now(const std::optional<Error> &error) {
+    const bool may_commit =
+        forwards_ && !options_.read_only && (has_request() || !conversation_.requests().is_tracked());
+    end(may_commit ? std::nullopt : error);
+}
+
 // A client takes an error for a rollback, so it gets none while a commit is possible.
 void Session::end(const std::optional<Error> &error) {
+    if (std::exchange(has_ended_, true))
+        return;
     if (error && !(unresolved_ && !options_.read_only) && !conversation_.client_is_inside_message())
-        put_error(output.to_client, "FATAL", *error);
-    connected_ = false;
-    phase_ = Phase::ended;
-    route_ = Route::primary;
-    drop_reader();
+        put_error(to_client, "FATAL", *error);
+    // A Terminate must not complete a message of the client.
+    client_frames_.inside_message() ? main().close() : main().log_out();
+    second().log_out();
+    forwards_ = is_leaving_ = false;
+    route_ = Route::main;
+    if (split_)
+        split_->read = {};
 }
 
 } // namespace pg_ha::router

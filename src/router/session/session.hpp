@@ -7,13 +7,13 @@
 // outcome is unknown, it ends without a message.
 #pragma once
 
-#include "router/protocol/authentication.hpp"
 #include "conversation.hpp"
 #include "counters.hpp"
-#include "restoration.hpp"
+#include "router/pool/backend.hpp"
 #include "split.hpp"
 
-#include <memory>
+#include <array>
+#include <utility>
 
 namespace pg_ha::router {
 
@@ -26,6 +26,13 @@ struct SessionOptions {
     std::uint16_t client_port = 0;
     bool client_uses_tls = false;
     std::string certificate{}; // in DER, as the client saw it
+
+    // Other sessions of this router wait for what this one has seen.
+    bool reports_seen = false;
+
+    // The end of the client's cancel key in protocol 3.2, and routing::Request::client_facts.
+    std::string cancel_tail{};
+    std::string client_facts{};
 };
 
 enum class Loss {
@@ -33,69 +40,118 @@ enum class Loss {
     silent, // it has failed, or the router has given it up
 };
 
+// A session has two places for a backend, 0 and 1. One has its main backend. The second backend is the reader of the
+// split port, or the successor of a main backend that the session is about to leave.
+using Place = std::size_t;
+
 class Session {
 public:
     Session(const StartupPacket &startup, SessionOptions options, Counters &counters);
 
-    // ---- events ----
+    // ---- the client ----
+
+    std::string to_client;
 
     void from_client(std::string_view bytes);
-    void server_connected(const Channel &channel);
-    void from_server(std::string_view bytes);
-    void server_lost(Loss loss);
+    bool takes_client_data() const;
 
-    // The server's WAL is flushed up to here. Shortens the search for the outcome of later requests.
+    // The session ends once a server has the requests that the client has sent.
+    void client_closed();
+
+    // Cancels a request that waits in the router. For any other, returns the place whose server must cancel it.
+    std::optional<Place> cancel();
+
+    // True once after a server has asked the router to call cancel().
+    bool take_cancel_of_server() { return std::exchange(server_cancels_, false); }
+
+    // ---- the servers ----
+
+    Place main_place() const { return main_; }
+    Place second_place() const { return 1 - main_; }
+
+    bool wants_server(Place place) const;
+    void server_connected(Place place, const Channel &channel);
+    void from_server(Place place, std::string_view bytes);
+    void server_lost(Place place, Loss loss);
+    std::string &to_server(Place place) { return backends_[place].to_server; }
+
+    // True while the session uses this connection. Once it is false, the caller must close that connection.
+    bool has_server(Place place) const { return backends_[place].is_open(); }
+    bool is_served_by(Place place) const { return backends_[place].is_logged_in(); }
+
+    // The primary's WAL is flushed up to here. Shortens the search for the outcome of later requests.
     void note_server_position(std::uint32_t timeline, std::uint64_t lsn);
 
-    // Leaves the server as soon as no transaction is open, if the session can move.
+    // Leaves the reader, or on the other ports the main backend, when no transaction is open. A main backend is left
+    // only for a successor that has logged in. New transactions wait for that, until it fails or stay() is called.
     void leave_server();
+    void stay();
+    bool is_leaving() const { return is_leaving_; }
 
-    // Holds the next transaction back until the server has replayed this far. The wait ends with
-    // stop_waiting_for_replay.
+    // ---- waiting for WAL replay ----
+
+    // On the read port: holds the next transaction back until the server has replayed this far.
     void require_position(const routing::Position &position);
-    void probe_replay();
-    void stop_waiting_for_replay();
 
-    // Returns true if the request is on a server, to which the caller must send the cancel request.
-    bool cancel();
+    // On the split port, each read waits for give_position(). This is the number of that read, or 0 if none waits.
+    std::uint64_t read_without_position() const;
+    void give_position(const routing::Position &position);
 
+    // Asks the primary for its position, if the main backend is ready. take_primary_position() later has the answer.
+    bool ask_primary_position();
+    std::optional<routing::Position> take_primary_position();
+
+    // While this returns a place, the caller calls probe_wal() now and then, and in the end stop_waiting_for_wal().
+    std::optional<Place> waits_for_wal() const;
+    void probe_wal();
+    void stop_waiting_for_wal();
+
+    bool in_transaction() const { return conversation_.in_transaction(); }
+    bool reader_is_answering() const { return split_ && split_->read.stage == Read::Stage::sent; }
+    bool transaction_needs_reader() const { return split_ && split_->transcript.is_at_risk(); }
+
+    // ---- ending ----
+
+    // True while a login or a request waits for a server. The caller then runs the timer of --wait-timeout.
+    bool is_waiting() const;
     void time_out(const Error &error);
 
-    // ---- the second backend on the split port ----
+    // Returns how long the client may stay as idle as it is, or 0. The caller then calls time_out_idle().
+    std::uint32_t idle_timeout_ms() const;
+    void time_out_idle();
 
-    void reader_connected(const Channel &channel);
-    void from_reader(std::string_view bytes);
-    void drop_reader();
-    void leave_reader(); // after its transaction
-    void probe_reader();
-    void stop_waiting_for_reader();
+    void end_between_transactions(const Error &error);
 
-    std::string to_reader;
+    // The client gets no error while one of its requests could commit.
+    void end_now(const std::optional<Error> &error);
 
-    bool wants_reader() const;
-    bool has_reader() const { return split_ && split_->reader; } // otherwise the caller closes the connection to it
-    bool reader_is_behind() const { return split_ && split_->reader && split_->reader->is_behind(); }
-    bool reader_is_answering() const { return split_ && split_->reader && split_->reader->is_answering(); }
+    // ---- going to another router ----
 
-    // ---- results ----
+    // Returns all of an idle session that can move, including its credentials.
+    std::optional<std::string> export_idle() const;
 
-    Output output;
+    // The session has no backend until its next request. Returns nothing if the bytes are unreadable.
+    static std::optional<Session> import_idle(std::string_view bytes, Counters &counters);
 
-    bool has_ended() const { return phase_ == Phase::ended; }
+    // ---- state ----
+
+    bool has_ended() const { return has_ended_; }
     bool is_logged_in() const { return logged_in_; }
-    bool has_server() const { return connected_; } // otherwise the caller closes the connection to it
-    bool wants_server() const { return phase_ == Phase::detached && (!logged_in_ || needs_backend()); }
-    bool is_waiting() const; // for a server to take it
-    bool waits_for_replay() const { return phase_ == Phase::behind; }
-    bool takes_client_data() const;
     bool can_move() const { return logged_in_ && pin() == routing::Pin::none; }
+    const SessionOptions &options() const { return options_; }
+    const std::string &cluster() const { return cluster_; }
     std::uint64_t cancel_key() const { return cancel_key_; }
-    const routing::Position &position() const { return conversation_.position(); }
-    const std::optional<Error> &last_refusal() const { return last_refusal_; } // of a server, since it began to wait
+    std::size_t memory_bytes() const;
+
+    // The client can know of the commits up to here.
+    routing::Position position() const;
+
+    // The last refusal of a server since the session began to wait.
+    const std::optional<Error> &last_refusal() const { return last_refusal_; }
 
 private:
-    enum class Phase { detached, greeting, login, restoring, replaying, attached, behind, ended };
-    enum class Route { primary, undecided, reader }; // of the first request, or the open transaction
+    // Where the first request, or the open transaction, goes.
+    enum class Route { main, undecided, reader };
 
     // Requests that a lost backend has not answered.
     struct Unresolved {
@@ -103,94 +159,100 @@ private:
         routing::Position search_from;
     };
 
+    // Of the first unanswered request.
+    struct Attempts {
+        int interruptions = 0;
+        int crashes = 0;
+        bool cancelled = false;
+        bool may_have_effects = false;
+    };
+
+    Backend &main() { return backends_[main_]; }
+    const Backend &main() const { return backends_[main_]; }
+    Backend &second() { return backends_[second_place()]; }
+    const Backend &second() const { return backends_[second_place()]; }
+    const Request &first_request() const { return conversation_.requests().queue().front(); }
+    bool has_request() const { return conversation_.is_busy() && !conversation_.is_skipping(); }
+    bool is_between_transactions() const { return !conversation_.is_busy() && !conversation_.in_transaction(); }
+
     // session.cpp
     routing::Pin pin() const;
-    bool needs_backend() const {
-        return unresolved_ || (route_ == Route::primary && conversation_.is_busy() && !conversation_.is_skipping());
-    }
-    bool is_attached() const { return phase_ == Phase::attached && route_ == Route::primary; }
-    bool is_between_transactions() const { return !conversation_.is_busy() && !conversation_.in_transaction(); }
+    routing::Pin pin_of_router() const;
+    bool needs_main() const;
     bool is_behind() const;
+    bool may_interpose() const;
     void client_piece(const Piece &piece);
-    void attached_piece(const Piece &piece);
-    bool is_shutdown_report(const Piece &piece);
-    void probe_piece(const Piece &piece);
-    void disconnect();
-    void log_out();
-    void leave_if_wanted();
+    void main_event(Backend::Event event, const Piece &piece);
+    void main_piece(const Piece &piece);
+    void advance();
+    void send_to_main();
     void end(const std::optional<Error> &error);
 
     // session_login.cpp
-    routing::Request login_request(const Channel &channel) const;
+    routing::Request login_request(const Channel &channel, bool of_reader) const;
     bool has_lost_transaction() const;
-    void login_piece(const Piece &piece);
-    void login_report(std::string_view body);
-    void login_failed(const Error &error, std::string_view message);
     void finish_login();
-    void send_resume();
-    void restoring_piece(const Piece &piece);
-    void take_unseen_report(std::string_view body);
-    void attach();
+    void login_failed(const Piece &piece);
+    void take_announcements();
+    void change_to_successor();
 
     // session_split.cpp
-    void note_statement_changes(bool by_reader);
     const char *obstacle_to_reading();
     void route_request();
+    bool configurations_match() const;
+    void send_to_reader();
     void return_to_primary(const char *reason);
     void remember_as_declined();
+    void drop_reader();
+    void note_primary_position();
+    bool take_reader_report(std::string_view body);
     void reader_piece(const Piece &piece);
     void deliver_from_reader(const Piece &piece);
     void replayed_piece(const Piece &piece);
     void give_up_replay();
 
     // session_recovery.cpp
-    void backend_failed(Loss loss);
+    void main_unavailable(const Piece &piece);
+    void lose_main(Loss loss, std::optional<routing::Unavailable> announced = std::nullopt);
+    void close_main();
     void resolve(const routing::Outcome &outcome);
     void repeat_or_fail();
+    void fail_waiting_requests();
     void end_moving(const char *reason, const std::optional<Error> &error);
 
     SessionOptions options_;
     Counters &counters_;
     std::string parameters_;
     bool replication_;
-    Authentication authentication_;
+    std::shared_ptr<Authentication> authentication_;
     Conversation conversation_;
     Framer client_frames_;
-    Phase phase_ = Phase::detached;
     bool logged_in_ = false;
+    bool has_ended_ = false;
+    bool client_has_terminated_ = false;
+    bool client_has_closed_ = false;
+    std::unique_ptr<Error> pending_end_;
     std::uint64_t cancel_key_ = 0;
     std::string cluster_;
-    routing::Position required_;
     std::optional<Error> last_refusal_;
+
+    std::array<Backend, 2> backends_;
+    Place main_ = 0;
+    Route route_ = Route::main;
     std::unique_ptr<Split> split_;
-    Route route_ = Route::primary;
+    bool is_leaving_ = false;
+    bool server_cancels_ = false;
 
-    // Of the current backend.
-    bool connected_ = false;
-    Channel channel_;
-    Framer server_frames_;
-    std::string login_messages_; // for the client, once the login has succeeded
-    std::optional<Restoration> restoration_;
-    std::uint64_t ready_count_ = 0;
-    routing::Position search_from_;
-    bool has_outcome_ = false;
-    bool wants_to_leave_ = false;
-    bool probing_ = false;
+    // The main backend has all unanswered requests, and gets the client's further messages as they come.
+    bool forwards_ = false;
     bool has_message_start_ = false; // of the large message that the client is sending
-    bool end_was_announced_ = false;
 
-    // Of the backend before, and the requests that it was given.
-    routing::ConnectionId previous_;
+    // No read may see less than this.
+    routing::Position required_;
+
+    routing::ConnectionId previous_; // the main backend before
     std::optional<Unresolved> unresolved_;
-    bool external_effects_ = false;
-    bool has_unreadable_report_ = false; // the backend may have state or commits that the router does not know of
-
-    // Of the first unanswered request.
-    struct Attempts {
-        int interruptions = 0;
-        int crashes = 0;
-        bool cancelled = false;
-    } attempts_;
+    Attempts attempts_;
 };
 
 } // namespace pg_ha::router

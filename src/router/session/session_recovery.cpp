@@ -11,76 +11,160 @@ namespace {
 // A request that crashes its backend must not go on to crash every server.
 constexpr int crashes_max = 1;
 
+// After as many, the client gets the server's own error.
+constexpr int interruptions_max = 5;
+
 Error cannot_move(std::string detail) {
     return {"57P01", "terminating connection because its server is gone and the session cannot move", std::move(detail),
             "Reconnect."};
 }
 
-} // namespace
-
-void Session::server_lost(Loss loss) {
-    if (!connected_)
-        return;
-    output.to_server.clear();
-    if (is_attached())
-        return backend_failed(loss);
-    disconnect();
-    if (!logged_in_ && !authentication_.can_repeat())
-        end(Error{"57P03", "the server became unavailable during the login", "", "Connect again."});
-    else if (logged_in_ && !can_move())
-        end_moving(routing::text_of(pin()).code, cannot_move(routing::text_of(pin()).reason));
+// SQLSTATE 40001 would ask the client for the second attempt that the router dare not make.
+Error unknown_resolution(const char *detail) {
+    return {"08007", "terminating connection because its server failed or was replaced during a transaction", detail,
+            "The transaction was rolled back in this database. Check its other effects before you run it again."};
 }
 
-void Session::backend_failed(Loss loss) {
-    disconnect();
-    if (conversation_.is_busy() && !conversation_.is_skipping()) {
-        unresolved_ = Unresolved{ready_count_, search_from_};
-        attempts_.interruptions++;
-        attempts_.crashes += loss == Loss::closed && !end_was_announced_ ? 1 : 0;
-        // A standby writes no mark, and its report of an effect may not have arrived.
-        external_effects_ = external_effects_ || (options_.read_only && loss == Loss::silent);
-    }
-    if (can_move() && !conversation_.client_is_inside_message())
+Error unknown_effects() { return unknown_resolution("The transaction may have had effects outside the database."); }
+
+Error cancellation() { return {"57014", "canceling statement due to user request"}; }
+
+} // namespace
+
+void Session::server_lost(Place place, Loss loss) {
+    if (!has_server(place))
         return;
-    const routing::Pin reason = can_move() ? routing::Pin::protocol : pin();
-    const bool may_be_busy = !conversation_.requests().is_tracked();
-    end_moving(routing::text_of(reason).code,
-               may_be_busy ? std::nullopt : std::optional(cannot_move(routing::text_of(reason).reason)));
+    to_server(place).clear();
+    if (place == main_)
+        lose_main(loss);
+    else if (split_)
+        drop_reader();
+    else
+        stay();
+    advance();
+}
+
+void Session::main_unavailable(const Piece &piece) {
+    routing::Unavailable report;
+    routing::decode_message(piece.body(), report);
+    const bool can_recover = can_move() && (conversation_.can_resend() || conversation_.can_fail());
+    if (report.ends_session || !forwards_ || (can_recover && attempts_.interruptions < interruptions_max))
+        lose_main(Loss::closed, report);
+    else
+        main_piece(piece);
+}
+
+void Session::close_main() {
+    if (main().is_logged_in())
+        previous_ = main().id();
+    main().log_out();
+    forwards_ = false;
+    conversation_.requests().expect_no_spare_ready();
+    if (split_) {
+        required_ = position();
+        split_->is_replaying = split_->asks_position = false;
+    }
+    if (std::exchange(is_leaving_, false))
+        second().log_out();
+}
+
+void Session::lose_main(Loss loss, std::optional<routing::Unavailable> announced) {
+    const Backend::Reports &reports = main().reports();
+    const bool was_serving = forwards_;
+    close_main();
+    main().to_server.clear();
+    if (!logged_in_) {
+        if (!authentication_->can_repeat())
+            end(Error{"57P03", "the server became unavailable during the login", "", "Connect again."});
+        return;
+    }
+    if (was_serving && client_has_terminated_ && !announced)
+        return end(std::nullopt);
+    if (was_serving && has_request()) {
+        unresolved_ = Unresolved{main().request_number(), main().search_from()};
+        attempts_.interruptions++;
+        attempts_.crashes += loss == Loss::closed && !announced && !reports.announced_end ? 1 : 0;
+        const bool has_only_waited =
+            announced && announced->before_any_work && conversation_.requests().queue().size() == 1;
+        // A standby writes no mark, and its report of an effect may not have arrived.
+        attempts_.may_have_effects = reports.external_effects || (options_.read_only && loss == Loss::silent) ||
+                                     (!conversation_.may_repeat() && !has_only_waited);
+    }
+    if (!can_move() || (was_serving && conversation_.client_is_inside_message())) {
+        const routing::PinText &reason = routing::text_of(can_move() ? routing::Pin::protocol : pin());
+        const bool may_be_busy = !conversation_.requests().is_tracked();
+        end_moving(reason.code, may_be_busy ? std::nullopt : std::optional(cannot_move(reason.reason)));
+    } else if (was_serving && !unresolved_ && in_transaction() && reports.external_effects) {
+        end_moving("outcome_unknown", unknown_effects());
+    }
 }
 
 void Session::resolve(const routing::Outcome &outcome) {
     if (!unresolved_)
         return;
-    external_effects_ = external_effects_ || outcome.external_effects;
+    // The effects may be those of a later request in a pipeline.
+    const bool may_have_effects = attempts_.may_have_effects || outcome.external_effects;
     if (outcome.verdict != routing::Verdict::not_committed) {
         if (outcome.verdict != routing::Verdict::committed || outcome.request != unresolved_->first_request ||
-            !conversation_.complete(outcome.answer, output.to_client))
+            !conversation_.complete(outcome.answer, to_client))
             return end_moving("outcome_unknown", std::nullopt);
         counters_.interrupted_requests["committed"]++;
         attempts_ = {};
     }
     unresolved_.reset();
     conversation_.discard_answer();
-    if (conversation_.is_busy())
+    if (!conversation_.is_busy())
+        return;
+    if (may_have_effects)
+        end_moving("outcome_unknown", unknown_effects());
+    else if (attempts_.crashes > crashes_max)
+        end_moving("not_repeatable", unknown_resolution("Two backends have crashed while they ran the request."));
+    else
         repeat_or_fail();
 }
 
-// The requests have not committed. Inside a transaction, the new backend fails them itself, and accepts a ROLLBACK.
+// The requests have had no effect. Inside a transaction, the new backend fails them itself, and accepts a ROLLBACK.
 void Session::repeat_or_fail() {
-    const bool may_repeat = conversation_.may_repeat() && !external_effects_ && attempts_.crashes <= crashes_max;
-    const bool fails_anyway = conversation_.in_transaction() && conversation_.requests().queue().size() == 1;
-    if ((fails_anyway || (may_repeat && !attempts_.cancelled)) && conversation_.can_resend()) {
-        counters_.interrupted_requests[conversation_.in_transaction() ? "failed" : "repeated"]++;
+    if (attempts_.cancelled && (conversation_.can_fail() || conversation_.can_resend())) {
+        counters_.interrupted_requests["failed"]++;
+        return fail_waiting_requests();
+    }
+    if (conversation_.can_resend()) {
+        counters_.interrupted_requests[in_transaction() ? "failed" : "repeated"]++;
         return;
     }
     if (!conversation_.can_fail())
         return end_moving("not_repeatable", cannot_move("Its requests were rolled back, and cannot be sent again."));
     counters_.interrupted_requests["failed"]++;
-    conversation_.fail(attempts_.cancelled
-                           ? Error{"57014", "canceling statement due to user request"}
-                           : Error{"40001", "the transaction was rolled back because its server failed or was replaced",
-                                   "", "The session continues on another backend. Retry the transaction."},
-                       output.to_client);
+    const routing::LossText text = routing::text_of_loss(split_ && split_->was_given_up);
+    conversation_.fail({"40001", text.message, "", text.hint}, to_client);
+    attempts_ = {};
+}
+
+std::optional<Place> Session::cancel() {
+    if (!logged_in_ || has_ended_)
+        return std::nullopt;
+    attempts_.cancelled = has_request();
+    if (forwards_ || reader_is_answering())
+        return forwards_ ? main_ : second_place();
+    // A request that may have committed must wait for its outcome.
+    if (!attempts_.cancelled || unresolved_)
+        return std::nullopt;
+    if (route_ == Route::reader) {
+        return_to_primary("skipped");
+    } else {
+        if (split_ && !split_->transcript.is_empty())
+            give_up_replay();
+        fail_waiting_requests();
+    }
+    advance();
+    return std::nullopt;
+}
+
+// All of a pipeline fails, because its first request may have been a BEGIN.
+void Session::fail_waiting_requests() {
+    while (has_request())
+        conversation_.fail(cancellation(), to_client);
     attempts_ = {};
 }
 

@@ -15,92 +15,62 @@ namespace {
 constexpr std::size_t declined_keys_max = 256;
 constexpr std::size_t skips_max = 1000;
 
+// False for the messages of an answer that only ends a transaction.
+bool may_depend_on_data(const Piece &piece) {
+    if (piece.type == 'C' && piece.whole())
+        return piece.body() != zero_terminated("COMMIT") && piece.body() != zero_terminated("ROLLBACK");
+    return std::string_view("123nSZh").find(piece.type) == std::string_view::npos;
+}
+
 } // namespace
 
-// ---- the reader's connection ----
+// ---- the primary's position ----
 
-bool Session::wants_reader() const { return split_ && split_->wants_reader && !split_->reader && !has_ended(); }
-
-void Session::reader_connected(const Channel &channel) {
-    Channel own = channel;
-    own.cluster = cluster_;
-    routing::Request request = login_request(channel);
-    request.read_only = true;
-    request.resumes = false;
-    request.splitting = routing::Splitting::standby;
-    to_reader = greeting(parameters_, request, own);
-    split_->wants_reader = split_->leaves_reader = false;
-    split_->reader.emplace(authentication_, own, conversation_.statements(), to_reader);
+std::uint64_t Session::read_without_position() const {
+    return split_ && split_->read.stage == Read::Stage::needs_position ? split_->reads : 0;
 }
 
-void Session::from_reader(std::string_view bytes) {
-    while (has_reader()) {
-        Reader &reader = *split_->reader; // NOLINT(bugprone-unchecked-optional-access)
-        const std::optional<Piece> piece = reader.frames.next(bytes);
-        if (!piece)
-            return reader.frames.broken() ? drop_reader() : void();
-        const Reader::Event event = reader.from_server(*piece, conversation_);
-        if (event == Reader::Event::unusable)
-            drop_reader();
-        else if (event == Reader::Event::answer)
-            reader_piece(*piece);
-    }
-}
-
-void Session::leave_reader() {
-    split_->leaves_reader = true;
-    if (route_ != Route::reader)
-        drop_reader();
-}
-
-// An open transaction is replayed with its next request.
-void Session::drop_reader() {
-    if (!has_reader())
+void Session::give_position(const routing::Position &position) {
+    if (read_without_position() == 0)
         return;
-    if (split_->reader && split_->reader->is_logged_in()) // during a login, the server would log a failure
-        put_message(to_reader, 'X', "");
-    split_->reader.reset();
-    if (route_ == Route::reader && conversation_.is_busy())
-        return_to_primary("failed");
+    split_->read.stage = Read::Stage::needs_wal;
+    split_->read.required = std::max(position, this->position(), routing::is_before);
+    advance();
 }
 
-void Session::probe_reader() {
-    if (split_->reader)
-        split_->reader->probe_replay();
+bool Session::ask_primary_position() {
+    if (read_without_position() == 0 || !main().is_ready())
+        return false;
+    main().probe();
+    split_->asks_position = true;
+    return true;
 }
 
-void Session::stop_waiting_for_reader() {
-    if (reader_is_behind())
-        return_to_primary("behind");
+// A new login succeeds only on a primary that has the lease.
+void Session::note_primary_position() {
+    if (!split_ || !std::exchange(split_->asks_position, false))
+        return;
+    if (const routing::Seen &seen = main().reports().seen; seen.has_lease)
+        split_->primary_position = seen.position;
+    else
+        lose_main(Loss::closed);
+}
+
+std::optional<routing::Position> Session::take_primary_position() {
+    return split_ ? std::exchange(split_->primary_position, std::nullopt) : std::nullopt;
 }
 
 // ---- choosing the backend ----
 
-// What one backend has changed of the prepared statements, the other one has yet to get.
-void Session::note_statement_changes(bool by_reader) {
-    StatementNames unused;
-    StatementNames &of_reader = split_->reader ? split_->reader->outdated : unused;
-    const StatementNames changes = conversation_.statements().take_changes();
-    for (const std::string &name : changes) {
-        (by_reader ? of_reader : split_->outdated).erase(name);
-        (by_reader ? split_->outdated : of_reader).insert(name);
-    }
-    // After too many changes, a new backend gets all statements.
-    if (by_reader && split_->outdated.size() > Statements::changes_max) {
-        split_->outdated.clear();
-        log_out();
-    } else if (!by_reader && (changes.size() > Statements::changes_max ||
-                              of_reader.size() > conversation_.statements().all().size() + Statements::changes_max)) {
-        drop_reader();
-    }
-}
-
 // Returns why the first request goes straight to the primary, or null.
 const char *Session::obstacle_to_reading() {
-    const std::deque<Request> &queue = conversation_.requests().queue();
-    if (!can_move() || queue.size() > 1 || !queue.front().closed)
+    const Statements &statements = conversation_.state.statements;
+    if (!can_move() || conversation_.requests().queue().size() > 1 || !first_request().closed || client_has_terminated_)
         return "skipped";
-    const RequestShape shape = shape_of(queue.front(), conversation_.statements());
+    // The primary would never get a statement that the reader prepares and the router cannot keep.
+    if (statements.bytes() > Statements::bytes_max - Requests::kept_bytes_max)
+        return "skipped";
+    const RequestShape shape = shape_of(first_request(), statements);
     split_->key = shape.key;
     if (shape.statements_run == 0)
         return "skipped";
@@ -109,58 +79,94 @@ const char *Session::obstacle_to_reading() {
             split_->declined.clear();
         return "skipped";
     }
-    split_->has_more_statements = shape.statements_run > 1;
-    split_->wants_reader = !split_->reader;
-    const bool primary_is_at_rest = phase_ == Phase::attached || phase_ == Phase::detached;
-    return split_->reader && split_->reader->is_idle() && primary_is_at_rest ? nullptr : "unavailable";
+    split_->read.has_more_statements = shape.statements_run > 1;
+    split_->wants_reader = !second().is_open();
+    return second().is_ready() ? nullptr : "unavailable";
 }
 
 void Session::route_request() {
+    if (!has_request())
+        return;
     if (route_ == Route::undecided) {
-        note_statement_changes(false);
         if (const char *obstacle = obstacle_to_reading())
             return return_to_primary(obstacle);
         route_ = Route::reader;
+        split_->block = {};
     }
-    if (route_ != Route::reader || !conversation_.is_busy() || (split_->reader && !split_->reader->is_idle()))
+    if (!second().is_logged_in())
+        return return_to_primary("failed");
+    Read &read = split_->read;
+    if (read.stage == Read::Stage::unstarted) {
+        const auto shape = [this] { return shape_of(first_request(), conversation_.state.statements); };
+        // The client may be waiting for a part of the answer.
+        if (!first_request().closed)
+            return !takes_client_data() || client_has_terminated_ || shape().has_flush ? return_to_primary("skipped")
+                                                                                       : void();
+        // Such a request may never get a ReadyForQuery.
+        if (first_request().simple && first_request().replies_due > 0)
+            return return_to_primary("skipped");
+        const bool keeps_snapshot = in_transaction() && (split_->block.has_snapshot || shape().only_fetches);
+        read.stage = keeps_snapshot ? Read::Stage::needs_wal : Read::Stage::needs_position;
+        split_->reads++;
+    }
+    if (read.stage == Read::Stage::needs_wal && second().is_ready())
+        send_to_reader();
+}
+
+bool Session::configurations_match() const {
+    const std::uint64_t of_reader = second().reports().mobility.configuration;
+    const std::uint64_t of_primary = conversation_.mobility.configuration;
+    return of_reader == of_primary || of_reader == 0 || of_primary == 0;
+}
+
+// The wait for WAL replay comes first, because a statement may name a new type, and a setting a new role.
+void Session::send_to_reader() {
+    Backend &reader = second();
+    if (waits_for_wal())
         return;
-    const Request &request = conversation_.requests().queue().front();
-    if (!split_->reader) {
-        return_to_primary("failed");
-    } else if (request.closed) {
-        split_->transcript.begin_request(request, conversation_.statements());
-        split_->was_declined = split_->has_failed = false;
-        split_->reader->ask(conversation_,
-                            std::max({required_, position(), conversation_.seen(), split_->seen}, routing::is_before));
-    } else if (!takes_client_data() || shape_of(request, conversation_.statements()).has_flush) {
-        return_to_primary("skipped"); // the client may be waiting for a part of the answer
+    if (reader.attach(conversation_.state, {.needs_unnamed = !replaces_unnamed_statement(first_request())}))
+        return;
+    release(reader.announcements);
+    reader.take_refused_statements(); // they stay valid on the primary
+    if (!in_transaction() && !configurations_match()) {
+        return_to_primary("unavailable");
+        return reader.probe(); // for a reload that it has yet to notice
     }
+    split_->transcript.begin_request(first_request(), conversation_.state.statements);
+    split_->read.stage = Read::Stage::sent;
+    reader.to_server += first_request().bytes;
 }
 
 void Session::return_to_primary(const char *reason) {
     counters_.split_transactions[reason]++;
-    if (std::exchange(route_, Route::primary) == Route::reader) {
-        note_statement_changes(true);
-        if (split_->reader)
-            split_->reader->withdraw(conversation_);
-        conversation_.discard_answer();
-        const bool can_go_on = conversation_.can_resend() && !attempts_.cancelled;
-        if (!conversation_.in_transaction())
-            split_->transcript.clear();
-        else if (!can_go_on || !split_->transcript.can_replay())
-            give_up_replay();
-        if (split_->leaves_reader)
-            drop_reader();
-        if (!can_go_on)
-            return repeat_or_fail();
-    }
-    if (phase_ != Phase::attached)
+    const Read read = std::exchange(split_->read, {});
+    if (std::exchange(route_, Route::main) != Route::reader)
         return;
-    const StatementNames needed = take_needed(split_->outdated, conversation_.requests().queue().front());
-    if (needed.empty())
-        return attach();
-    phase_ = Phase::restoring;
-    restoration_.emplace(conversation_.statements(), needed, output.to_server);
+    if (read.stage == Read::Stage::sent) {
+        StatementNames changed;
+        for (const StatementChange &change : first_request().changes)
+            changed.insert(change.name);
+        second().discard_answer(std::move(changed));
+    }
+    split_->leaves_reader ? second().log_out() : second().roll_back();
+    conversation_.discard_answer();
+    const bool can_continue = conversation_.can_resend() && !attempts_.cancelled;
+    if (!in_transaction())
+        split_->transcript.clear();
+    else if (!can_continue || !split_->transcript.can_replay())
+        give_up_replay();
+    if (!can_continue) {
+        split_->was_given_up = true;
+        repeat_or_fail();
+        split_->was_given_up = in_transaction();
+    }
+}
+
+// An open transaction is replayed with its next request.
+void Session::drop_reader() {
+    second().log_out();
+    if (route_ == Route::reader && has_request())
+        return_to_primary("failed");
 }
 
 void Session::remember_as_declined() {
@@ -171,36 +177,56 @@ void Session::remember_as_declined() {
 
 // ---- the reader's answer ----
 
-void Session::reader_piece(const Piece &piece) {
-    const bool is_report = piece.type == routing::message_type;
-    const std::string_view body = piece.whole() ? piece.body() : "";
-    if (routing::ReadTransaction block; is_report && routing::decode_message(body, block)) {
-        split_->has_more_statements = false;
-        if (block.keeps_results)
+// Returns true if the report means that the request belongs on the primary.
+bool Session::take_reader_report(std::string_view body) {
+    if (routing::decode_message(body, split_->block)) {
+        split_->read.has_more_statements = false;
+        if (split_->block.keeps_results)
             split_->transcript.require_same_results();
-        return;
+    } else if (body.starts_with(routing::MayDecline::kind)) {
+        split_->read.may_decline = !transaction_needs_reader();
+    } else if (body.starts_with(routing::CustomSetting::kind)) {
+        conversation_.state.take_report(body);
+    } else if (body.starts_with(routing::Mobility::kind) && second().reports().mobility.pin != routing::Pin::none) {
+        split_->leaves_reader = true;
+        return true;
     }
-    if (is_report && body.starts_with(routing::Unavailable::kind))
-        return drop_reader();
-    if (is_report && !body.starts_with(routing::Declined::kind) && !body.starts_with(routing::Settings::kind))
+    // The standby has reloaded its configuration at the start of this request.
+    if (body.starts_with(routing::Mobility::kind))
+        return !in_transaction() && conversation_.can_resend() && !configurations_match();
+    return body.starts_with(routing::Declined::kind) || body.starts_with(routing::Settings::kind);
+}
+
+void Session::reader_piece(const Piece &piece) {
+    Read &read = split_->read;
+    const std::string_view body = piece.whole() ? piece.body() : "";
+    const bool declines = piece.type == routing::message_type;
+    if (declines && !take_reader_report(body))
         return;
     const std::string_view sqlstate = piece.type == 'E' ? error_field(body, 'C') : "";
-    if (piece.type == 'E' && is_fatal(body))
-        return sqlstate == "57P01" ? end(read_error(body)) : drop_reader(); // pg_terminate_backend(), or a conflict
-    // The primary would repeat a notice, so only the primary sends one. A cancel or a timeout is final.
-    split_->has_failed = split_->has_failed || sqlstate == "57014";
-    const bool is_doubtful = is_report || piece.type == 'E' || piece.type == 'N';
-    const bool can_return = conversation_.can_resend() && !split_->has_failed && !conversation_.has_failed_block();
-    const bool overflows = piece.type != 'Z' && split_->has_more_statements && !conversation_.holds_back(piece);
-    if (can_return && (is_doubtful || overflows)) {
+    if (piece.type == 'E' && is_fatal(body)) // pg_terminate_backend() and transaction_timeout end the session
+        return sqlstate == "57P01" || sqlstate == "25P04" ? end(read_error(body)) : drop_reader();
+    if (read.is_stale && may_depend_on_data(piece))
+        return return_to_primary("behind");
+    // A cancel or a timeout is final. So is an ordinary error, if asking the primary could lose the transaction.
+    const bool stays = transaction_needs_reader();
+    read.has_failed = read.has_failed || sqlstate == "57014" || (stays && routing::is_same_on_all_servers(sqlstate));
+    // The primary would repeat a notice, so only the primary sends one.
+    const bool is_doubtful = declines || piece.type == 'E' || (piece.type == 'N' && !stays);
+    // No row may leave while the rest of the request may yet need the primary.
+    const bool overflows =
+        (read.has_more_statements || read.may_decline) && piece.type != 'Z' && !conversation_.holds_back(piece);
+    if ((is_doubtful || overflows) && !read.has_failed && !conversation_.has_failed_block() &&
+        (conversation_.can_resend() || (declines && conversation_.can_fail()))) {
         remember_as_declined();
-        return is_doubtful ? return_to_primary("declined") : drop_reader();
+        split_->leaves_reader = split_->leaves_reader || !is_doubtful || !conversation_.can_resend();
+        return return_to_primary("declined");
     }
-    split_->has_failed = split_->has_failed || piece.type == 'E';
-    if (is_report) {
+    read.has_failed = read.has_failed || piece.type == 'E';
+    if (declines) {
         remember_as_declined();
-        split_->was_declined = true;
-    } else if (piece.type == 'Z' && split_->was_declined && !split_->has_failed) {
+        read.was_declined = true;
+    } else if (piece.type == 'Z' && read.was_declined && !read.has_failed) {
         drop_reader();
     } else {
         deliver_from_reader(piece);
@@ -209,44 +235,44 @@ void Session::reader_piece(const Piece &piece) {
 
 void Session::deliver_from_reader(const Piece &piece) {
     split_->transcript.take_answer(piece);
-    conversation_.from_server(piece, output.to_client);
-    if (piece.type != 'Z' || !split_->reader)
+    conversation_.from_server(piece, to_client);
+    if (!conversation_.requests().is_tracked())
+        return end_moving("protocol", std::nullopt);
+    if (piece.type != 'Z')
         return;
     attempts_ = {};
-    split_->seen = split_->reader->position();
+    split_->read = {};
     split_->primary_seems_idle = true;
-    note_statement_changes(true);
-    if (!conversation_.in_transaction()) {
-        counters_.split_transactions["answered"]++;
-        route_ = conversation_.is_busy() ? Route::undecided : Route::primary;
-        if (split_->leaves_reader)
-            drop_reader();
-    }
-    route_request();
+    required_ = std::max(required_, second().reports().reached, routing::is_before);
+    second().note_answered(conversation_.state);
+    if (in_transaction())
+        return;
+    counters_.split_transactions["answered"]++;
+    route_ = conversation_.is_busy() ? Route::undecided : Route::main;
+    if (split_->leaves_reader)
+        drop_reader();
 }
 
 // ---- replaying a transaction on the primary ----
 
 void Session::replayed_piece(const Piece &piece) {
-    if (is_shutdown_report(piece))
-        return;
-    if (piece.type == routing::message_type && piece.whole())
-        return take_unseen_report(piece.body());
-    ready_count_ += piece.type == 'Z' ? 1 : 0;
-    const Transcript::Replay replay = split_->transcript.take_replayed(piece, output.to_server);
+    if (piece.type == routing::message_type)
+        return piece.whole() ? conversation_.take_report(piece.body()) : void();
+    const Transcript::Replay replay = split_->transcript.take_replayed(piece, main().to_server);
     if (replay == Transcript::Replay::differs) {
         give_up_replay();
     } else if (replay == Transcript::Replay::matches) {
         split_->transcript.clear();
-        attach();
+        split_->is_replaying = false;
     }
 }
 
 // The transaction is lost, as in a failover: the next backend fails it. Its retry goes straight to the primary.
 void Session::give_up_replay() {
     split_->transcript.clear();
+    split_->was_given_up = true;
     remember_as_declined();
-    log_out();
+    close_main();
 }
 
 } // namespace pg_ha::router

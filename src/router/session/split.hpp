@@ -3,31 +3,54 @@
 // What a session on the split port has beyond an ordinary one. session_split.cpp has the rules.
 #pragma once
 
-#include "reader.hpp"
 #include "transcript.hpp"
 
 namespace pg_ha::router {
 
-struct Split {
-    std::optional<Reader> reader;
-    bool wants_reader = false;
-    bool leaves_reader = false; // after its transaction
-    routing::Position seen;     // on any reader
+// A request on its way through the reader, which is the session's backend on a standby.
+struct Read {
+    enum class Stage { unstarted, needs_position, needs_wal, sent };
+    Stage stage = Stage::unstarted;
 
-    StatementNames outdated;         // on the primary's backend
-    bool primary_seems_idle = false; // the reader has answered since the primary last did
+    // The standby must have replayed this far.
+    routing::Position required{};
 
-    std::set<std::size_t> declined; // keys of requests, see RequestShape
-    std::size_t skips = 0;
+    // The standby has not, so its answer counts only if it merely ends the transaction.
+    bool is_stale = false;
 
-    // Of the reader's transaction.
-    Transcript transcript;
-    std::size_t key = 0;              // of its first request
-    bool has_more_statements = false; // outside a read-only block, so a write may follow the current one
+    // A later part of the request may need the primary.
+    bool has_more_statements = false;
+    bool may_decline = false;
 
     // Of an answer that the primary can no longer replace.
     bool was_declined = false;
     bool has_failed = false;
+};
+
+struct Split {
+    bool wants_reader = false;
+    bool leaves_reader = false; // after its transaction
+
+    // The reader has answered since the primary last did.
+    bool primary_seems_idle = false;
+
+    // The main backend has been asked for the primary's position, or has answered.
+    bool asks_position = false;
+    std::optional<routing::Position> primary_position;
+
+    // The keys of requests, see RequestShape.
+    std::set<std::size_t> declined;
+    std::size_t skips = 0;
+
+    Read read;
+    std::uint64_t reads = 0;
+
+    // Of the reader's transaction.
+    Transcript transcript;
+    routing::ReadTransaction block;
+    std::size_t key = 0; // of its first request
+    bool is_replaying = false;
+    bool was_given_up = false;
 };
 
 } // namespace pg_ha::router

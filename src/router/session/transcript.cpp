@@ -20,8 +20,7 @@ void Transcript::begin_request(const Request &request, const Statements &stateme
     answer_hash_ = 0;
     if (steps_.empty() && !replaces_unnamed_statement(request)) {
         put_message(request_, 'C', "S" + zero_terminated(""));
-        if (const auto unnamed = statements.all().find(""); unnamed != statements.all().end())
-            request_ += unnamed->second.message;
+        request_ += statements.unnamed().typed_message();
     }
     std::string_view bytes = request.bytes;
     for (Framer frames; const std::optional<Piece> piece = frames.next(bytes);) {

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "requests.hpp"
-#include "statements.hpp"
+#include "router/pool/statements.hpp"
 
 #include <vector>
 
@@ -26,6 +26,10 @@ public:
     void clear() { *this = {}; }
     bool is_empty() const { return steps_.empty(); }
     bool can_replay() const { return !steps_.empty() && !incomplete_; }
+
+    // True if the transaction could be lost on its way to the primary.
+    bool is_at_risk() const { return incomplete_ || (!steps_.empty() && steps_.back().answer_hash); }
+    std::size_t bytes() const { return std::min(bytes_, bytes_max); }
 
     // ---- on the primary ----
 

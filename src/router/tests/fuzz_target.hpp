@@ -23,31 +23,34 @@ inline bool survives(std::string_view input) {
         const int kind = static_cast<unsigned char>(input[0]) % 10;
         const std::string_view bytes = input.substr(2, static_cast<unsigned char>(input[1]));
         input.remove_prefix(2 + bytes.size());
+        const Place main = session.main_place();
+        const Place second = session.second_place();
         if (kind == 0)
             session.from_client(bytes);
         else if (kind == 1)
-            session.from_server(bytes);
-        else if (kind == 2 && session.wants_server())
-            session.server_connected({.nonce = "nonce"});
+            session.from_server(main, bytes);
+        else if (kind == 2 && session.wants_server(main))
+            session.server_connected(main, {.nonce = "nonce"});
         else if (kind == 3)
-            session.server_lost(bytes.empty() ? Loss::closed : Loss::silent);
+            session.server_lost(main, bytes.empty() ? Loss::closed : Loss::silent);
         else if (kind == 4)
             session.cancel();
         else if (kind == 5)
             session.leave_server();
         else if (kind == 6 && session.is_waiting())
             session.time_out({"57P03", "no server"});
-        else if (kind == 7 && session.wants_reader())
-            session.reader_connected({.nonce = "nonce"});
+        else if (kind == 7 && session.wants_server(second))
+            session.server_connected(second, {.nonce = "nonce"});
         else if (kind == 8)
-            session.from_reader(bytes);
+            session.from_server(second, bytes);
         else if (kind == 9)
-            session.drop_reader();
-        std::string_view sent = session.output.to_client;
+            session.server_lost(second, Loss::closed);
+        session.give_position({});
+        std::string_view sent = session.to_client;
         while (const std::optional<Piece> piece = client.next(sent))
             if (piece->type == routing::message_type)
                 return false;
-        session.output = {};
+        session.to_client.clear();
     }
     return !client.broken();
 }

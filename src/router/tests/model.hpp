@@ -47,6 +47,8 @@ struct Commit {
 struct Database {
     std::vector<Commit> wal;
     bool searches_outcomes = true;
+    routing::Capabilities capabilities = routing::own_capabilities;
+    bool refuses_logins = false;
 
     std::size_t copies_of(const std::string &row) const {
         std::size_t count = 0;
@@ -56,14 +58,15 @@ struct Database {
     }
 };
 
-class Backend {
+class Server {
 public:
-    explicit Backend(Database &database) : database_(database) {}
+    explicit Server(Database &database) : database_(database) {}
 
     std::string output; // all that it has ever sent
     routing::ConnectionId connection;
     std::map<std::string, std::string> statements;
     std::uint32_t signature = 7;
+    routing::Pin listed_pin = routing::Pin::none;
 
     void receive(std::string_view bytes) {
         if (!std::exchange(started_, true))
@@ -153,11 +156,24 @@ private:
         ready();
     }
 
+    void attach(routing::Attach given) {
+        if (given.drops_statements)
+            std::erase_if(statements, [](const auto &entry) { return !entry.first.empty(); });
+        for (routing::AttachedStatement each; routing::decode(given.statements, each);) {
+            statements.erase(std::string(each.name));
+            if (!each.contract.empty())
+                statements.emplace(each.name, each.text);
+        }
+        listed_pin = given.pin;
+    }
+
     void greet(std::string_view encoded) {
         routing::Request request;
         routing::decode_fields(encoded, request);
         connection = request.connection;
-        report(routing::Welcome{"cluster"});
+        report(routing::Welcome{"cluster", "", database_.capabilities});
+        if (database_.refuses_logins)
+            return put_error(output, "FATAL", {"28P01", "wrong password"});
         send('R', std::string(4, '\0'));
         send('K', "pid_key_");
         if (!request.resumes)
@@ -169,6 +185,8 @@ private:
             return greet(hello.request);
         if (routing::Resume wanted; type == routing::message_type && routing::decode_message(body, wanted))
             return resume(wanted);
+        if (routing::Attach given; type == routing::message_type && routing::decode_message(body, given))
+            return attach(given);
         const std::string first(take_string(body));
         if (type == 'S') {
             if (!std::exchange(skipping_, false) && status_ == 'I')
@@ -185,6 +203,8 @@ private:
             statements[first] = take_string(body);
             std::string encoded;
             routing::encode(encoded, signature);
+            if (database_.capabilities != 0)
+                routing::encode_fields(encoded, routing::Contract{});
             send('1', encoded);
         } else if (type == 'B' && !statements.contains(first)) {
             skipping_ = !fail("26000");
@@ -222,36 +242,48 @@ public:
     Database database;
     Counters counters;
     Session session;
-    std::optional<Backend> backend;
+    std::array<std::optional<Server>, 2> servers;
     std::uint32_t signature = 7; // of the next backend
 
-    // The backend reads all that was sent. At most this much of its output arrives. Returns false if nothing moved.
+    // The backends read all that was sent. At most this much of their output arrives. Returns false if nothing moved.
     bool step(std::size_t bytes_max = SIZE_MAX) {
-        if (session.wants_server()) {
-            backend.emplace(database).signature = signature;
-            arrived_ = 0;
-            session.server_connected({.id = {1, ++connections_}});
+        const bool has_moved = step_at(0, bytes_max);
+        return step_at(1, bytes_max) || has_moved;
+    }
+
+    bool step_at(Place place, std::size_t bytes_max) {
+        std::optional<Server> &server = servers[place];
+        if (session.wants_server(place)) {
+            server.emplace(database).signature = signature;
+            arrived_[place] = 0;
+            session.server_connected(place, {.id = {1, ++connections_}});
         }
-        if (!session.has_server() || !backend)
+        if (!server)
             return false;
-        const std::string sent = std::exchange(session.output.to_server, "");
+        const std::string sent = std::exchange(session.to_server(place), "");
         if (!sent.empty())
-            backend->receive(sent);
-        const std::string part = backend->output.substr(arrived_, bytes_max);
-        arrived_ += part.size();
-        session.from_server(part);
+            server->receive(sent);
+        const std::string part = server->output.substr(arrived_[place], bytes_max);
+        arrived_[place] += part.size();
+        session.from_server(place, part);
         return !sent.empty() || !part.empty();
     }
+
+    Server &server_at(Place place) { return *servers[place]; } // NOLINT(bugprone-unchecked-optional-access)
 
     // The types of the messages that the client gets until nothing moves, with the SQLSTATE of errors.
     std::string settle() {
         while (step()) {
         }
+        return received();
+    }
+
+    std::string received() {
         std::string types;
-        std::string_view bytes = session.output.to_client;
+        std::string_view bytes = session.to_client;
         for (Framer frames; const std::optional<Piece> piece = frames.next(bytes);)
             types += piece->type == 'E' ? "E(" + read_error(piece->body()).sqlstate + ")" : std::string{piece->type};
-        session.output.to_client.clear();
+        session.to_client.clear();
         return types;
     }
 
@@ -262,14 +294,16 @@ public:
 
     // A commit can be lost with its server only if nothing that follows it has been sent.
     void crash(bool loses_commits) {
-        while (loses_commits && session.has_server() && backend && !database.wal.empty() &&
-               database.wal.back().connection == backend->connection && database.wal.back().answered_from >= arrived_)
+        const Place place = session.main_place();
+        while (loses_commits && session.has_server(place) && !database.wal.empty() &&
+               database.wal.back().connection == server_at(place).connection &&
+               database.wal.back().answered_from >= arrived_[place])
             database.wal.pop_back();
-        session.server_lost(Loss::silent);
+        session.server_lost(place, Loss::silent);
     }
 
 private:
-    std::size_t arrived_ = 0;
+    std::array<std::size_t, 2> arrived_{};
     std::uint64_t connections_ = 0;
 };
 

@@ -8,6 +8,12 @@
 namespace pg_ha::router::model {
 namespace {
 
+std::string failure() {
+    std::string bytes;
+    put_error(bytes, "ERROR", {"22P04", "bad data"});
+    return bytes;
+}
+
 class SessionScene : public testing::Test, public Bench {
 protected:
     void SetUp() override { ASSERT_EQ(settle(), "RKZ"); }
@@ -22,19 +28,20 @@ protected:
     template <class Message> void report(const Message &content) {
         std::string bytes;
         put_routing(bytes, content);
-        session.from_server(bytes);
+        session.from_server(0, bytes);
     }
 };
 
 TEST_F(SessionScene, AnIdleSessionNeedsNoServerUntilItsNextRequest) {
     ASSERT_EQ(ask(parse("s", "WRITE 1") + message('S')), "1Z");
     crash(false);
-    EXPECT_FALSE(session.wants_server());
+    EXPECT_FALSE(session.wants_server(0));
     EXPECT_EQ(ask(run("s") + message('S')), "2CZ");
     EXPECT_EQ(counters.sessions_moved, 1U);
 }
 
-TEST_F(SessionScene, AStatementWhoseResultTypesHaveChangedIsLeftOut) {
+TEST_F(SessionScene, WithRelease1_2AStatementWhoseResultTypesHaveChangedIsLeftOut) {
+    database.capabilities = 0;
     ask(parse("s", "WRITE 1") + message('S'));
     signature++;
     crash(false);
@@ -76,19 +83,18 @@ TEST_F(SessionScene, ARequestThatWasNeverSentTimesOutWithAnError) {
 TEST_F(SessionScene, ARequestIsNotRepeatedAfterExternalEffects) {
     session.from_client(query("WRITE 1"));
     report(routing::ExternalEffects{});
-    session.server_lost(Loss::closed);
-    EXPECT_EQ(settle(), "E(40001)Z");
-    EXPECT_EQ(ask(query("WRITE 3")), "CZ");
+    session.server_lost(0, Loss::closed);
+    EXPECT_EQ(settle(), "E(08007)");
     EXPECT_EQ(database.copies_of("WRITE 1"), 0U);
 }
 
 TEST_F(SessionScene, ARequestMayCrashOnlyTwoBackends) {
     session.from_client(query("WRITE 1"));
-    session.server_lost(Loss::closed);
+    session.server_lost(0, Loss::closed);
     while (session.is_waiting())
         step();
-    session.server_lost(Loss::closed);
-    EXPECT_EQ(settle(), "E(40001)Z");
+    session.server_lost(0, Loss::closed);
+    EXPECT_EQ(settle(), "E(08007)");
 }
 
 TEST_F(SessionScene, AWaitingRequestIsCancelledInTheRouter) {
@@ -102,14 +108,14 @@ TEST_F(SessionScene, AWaitingRequestIsCancelledInTheRouter) {
 TEST_F(SessionScene, APinnedSessionStaysAndEndsWithItsServer) {
     report(routing::Mobility{routing::Pin::advisory_locks});
     session.leave_server();
-    EXPECT_TRUE(session.has_server());
+    EXPECT_FALSE(session.is_leaving());
     crash(false);
     EXPECT_EQ(settle(), "E(57P01)");
     EXPECT_EQ(counters.sessions_ended["advisory_locks"], 1U);
 }
 
 TEST_F(SessionScene, AReportOfAnUnknownKindPinsTheSession) {
-    session.from_server(message(routing::message_type, "?"));
+    session.from_server(0, message(routing::message_type, "?"));
     EXPECT_EQ(ask(query("WRITE 1")), "CZ");
     crash(false);
     EXPECT_EQ(settle(), "E(57P01)");
@@ -119,7 +125,7 @@ TEST_F(SessionScene, AReportOfAnUnknownKindPinsTheSession) {
 // The report may have forbidden it.
 TEST_F(SessionScene, ARequestIsNotRepeatedAfterAnUnreadableReport) {
     session.from_client(query("WRITE 1"));
-    session.from_server(message(routing::message_type, {&routing::Mobility::kind, 1}));
+    session.from_server(0, message(routing::message_type, {&routing::Mobility::kind, 1}));
     crash(false);
     EXPECT_EQ(settle(), "");
     EXPECT_TRUE(session.has_ended());
@@ -130,49 +136,136 @@ TEST_F(SessionScene, AnUnknownVerdictEndsTheSessionWithoutAnError) {
     lose_answer_of(query("WRITE 1"), false);
     step(0);
     report(routing::Welcome{"cluster"});
-    session.from_server(message('R', std::string(4, '\0')));
+    session.from_server(0, message('R', std::string(4, '\0')));
     report(routing::Outcome{routing::Verdict{3}});
     EXPECT_EQ(settle(), "");
     EXPECT_EQ(counters.sessions_ended["outcome_unknown"], 1U);
 }
 
-TEST(SplitSession, AReaderIsDroppedAfterAnUnreadableReport) {
-    Bench bench({.splits = true});
-    ASSERT_EQ(bench.settle(), "RKZ");
-    bench.session.from_client(query("SELECT 1"));
-    ASSERT_TRUE(bench.session.wants_reader());
-    bench.session.reader_connected({});
-    Backend standby(bench.database);
-    standby.receive(bench.session.to_reader);
-    bench.session.from_reader(standby.output);
-    ASSERT_TRUE(bench.session.has_reader());
-    bench.session.from_reader(message(routing::message_type, {&routing::ReadTransaction::kind, 1}));
-    EXPECT_FALSE(bench.session.has_reader());
-}
-
 TEST_F(SessionScene, ASyncDuringCopyHasNoAnswer) {
     session.from_client(parse("", "COPY") + run("") + message('S'));
-    session.from_server(message('1') + message('2') + message('G'));
+    session.from_server(0, message('1') + message('2') + message('G'));
     session.from_client(message('d', "1\n") + message('c') + message('S'));
-    session.from_server(message('C') + message('Z', "I"));
-    session.leave_server();
-    EXPECT_FALSE(session.has_server());
+    session.from_server(0, message('C') + message('Z', "I"));
+    EXPECT_EQ(received(), "12GCZ");
+    EXPECT_TRUE(session.export_idle());
 }
 
-TEST_F(SessionScene, AFailedCopyWithASyncInFlightPinsTheSession) {
+TEST_F(SessionScene, AFailedCopyMayOrMayNotHaveReadItsSync) {
+    for (const std::string &spare : {message('Z', "I"), std::string()}) {
+        session.from_client(parse("", "COPY") + run("") + message('S'));
+        session.from_server(0, message('1') + message('2') + message('G'));
+        session.from_client(message('c') + message('S') + query("WRITE 1"));
+        session.from_server(0, failure() + message('Z', "I") + spare);
+        received();
+        EXPECT_FALSE(session.export_idle()) << "the query has no answer yet";
+        session.from_server(0, message('C') + message('Z', "I"));
+        EXPECT_EQ(received(), "CZ");
+        EXPECT_TRUE(session.export_idle());
+    }
+}
+
+TEST_F(SessionScene, AFailedCopyInAPipelinePinsTheSession) {
     session.from_client(parse("", "COPY") + run("") + message('S'));
-    std::string error;
-    put_error(error, "ERROR", {"22P04", "bad data"});
-    session.from_server(message('1') + message('2') + message('G') + error);
+    session.from_server(0, message('1') + message('2') + message('G'));
+    session.from_client(message('c') + run("") + message('S'));
+    session.from_server(0, failure());
     EXPECT_FALSE(session.can_move());
+}
+
+TEST_F(SessionScene, AfterAnErrorAQueryEndsNoRequest) {
+    EXPECT_EQ(ask(run("absent") + query("WRITE 1") + query("WRITE 3")), "E(26000)");
+    EXPECT_EQ(ask(query("WRITE 5") + message('S')), "Z");
+    crash(false);
+    EXPECT_EQ(ask(query("WRITE 7")), "CZ");
+    EXPECT_EQ(database.wal.size(), 1U);
+}
+
+TEST_F(SessionScene, AFailedParseDropsTheUnnamedStatement) {
+    ask(parse("", "WRITE 1") + message('S'));
+    session.from_client(parse("", "nonsense") + message('S'));
+    session.from_server(0, failure() + message('Z', "I"));
+    received();
+    crash(false);
+    EXPECT_EQ(ask(run("") + message('S')), "E(26000)Z");
+}
+
+TEST_F(SessionScene, AnEffectEndsWithItsTransaction) {
+    session.from_client(query("WRITE 1"));
+    report(routing::ExternalEffects{});
+    settle();
+    lose_answer_of(query("WRITE 3"), true);
+    EXPECT_EQ(settle(), "CZ");
+}
+
+TEST_F(SessionScene, ARequestThatHasOnlyWaitedIsAlwaysSentAgain) {
+    report(routing::Mobility{.may_repeat = false});
+    session.from_client(query("WRITE 1"));
+    report(routing::Unavailable{.before_any_work = true});
+    EXPECT_EQ(settle(), "CZ");
+}
+
+TEST_F(SessionScene, AWaitingPipelineIsCancelledAsAWhole) {
+    crash(false);
+    session.from_client(query("BEGIN") + query("WRITE 1"));
+    EXPECT_FALSE(session.cancel());
+    EXPECT_EQ(settle(), "E(57014)ZE(57014)Z");
+    EXPECT_TRUE(database.wal.empty());
+}
+
+TEST_F(SessionScene, ARequestBeforeTheEndOfTheConnectionRuns) {
+    crash(false);
+    session.from_client(query("WRITE 1") + message('X'));
+    session.client_closed();
+    settle();
+    EXPECT_EQ(database.copies_of("WRITE 1"), 1U);
+    EXPECT_TRUE(session.has_ended());
+}
+
+TEST_F(SessionScene, ABackendIsLeftOnlyForOneThatHasLoggedIn) {
+    ask(parse("s", "WRITE 1") + message('S'));
+    for (const bool refuses : {true, false}) {
+        database.refuses_logins = refuses;
+        session.leave_server();
+        EXPECT_EQ(ask(run("s") + message('S')), "2CZ");
+        EXPECT_EQ(session.has_server(0), refuses);
+    }
+}
+
+TEST_F(SessionScene, TheServerLearnsOfAPinThatTheRouterFinds) {
+    ask(parse("s", std::string(routing::message_bytes_max, ' ')) + message('S'));
+    EXPECT_EQ(server_at(0).listed_pin, routing::Pin::prepared_statements);
+    ask(message('C', zero_terminated("Ss")) + message('S'));
+    EXPECT_EQ(server_at(0).listed_pin, routing::Pin::none);
+}
+
+TEST_F(SessionScene, AClientCannotSendTheRoutersMessages) {
+    EXPECT_EQ(ask(message(routing::message_type, "A")), "E(08P01)");
+}
+
+TEST_F(SessionScene, ItEndsGentlyAfterItsTransaction) {
+    ask(query("BEGIN"));
+    session.end_between_transactions({"57P01", "the router stops"});
+    EXPECT_EQ(ask(query("COMMIT")), "CZE(57P01)");
+}
+
+TEST_F(SessionScene, AnExportedSessionIsImportedWhole) {
+    report(routing::SequenceValue{9, true, 4, 9});
+    report(routing::CustomSetting{"app.tenant"});
+    ask(parse("s", "WRITE 1") + message('S'));
+    const std::string bytes = session.export_idle().value_or("");
+    EXPECT_NE(bytes.find("WRITE 1"), std::string::npos);
+    const std::optional<Session> imported = Session::import_idle(bytes, counters);
+    EXPECT_EQ(imported ? imported->export_idle() : std::nullopt, bytes);
+    EXPECT_FALSE(Session::import_idle(bytes.substr(0, bytes.size() - 1), counters));
 }
 
 TEST_F(SessionScene, ALargeAnswerIsNotHeldBack) {
     session.from_client(query("WRITE 1"));
-    session.from_server(message('D', std::string(1000, 'x')));
-    EXPECT_EQ(session.output.to_client, "");
-    session.from_server(message('D', std::string(Conversation::held_bytes_max, 'x')));
-    EXPECT_GT(session.output.to_client.size(), Conversation::held_bytes_max);
+    session.from_server(0, message('D', std::string(1000, 'x')));
+    EXPECT_EQ(session.to_client, "");
+    session.from_server(0, message('D', std::string(Conversation::held_bytes_max, 'x')));
+    EXPECT_GT(session.to_client.size(), Conversation::held_bytes_max);
 }
 
 TEST_F(SessionScene, AWaitingClientIsNotReadWithoutLimit) {
@@ -184,11 +277,63 @@ TEST_F(SessionScene, AWaitingClientIsNotReadWithoutLimit) {
 TEST_F(SessionScene, AReadWaitsUntilTheServerHasReplayedTheRequiredCommit) {
     session.require_position({1, 0, 500});
     EXPECT_EQ(ask(query("WRITE 1")), "");
-    session.probe_replay();
+    session.probe_wal();
     EXPECT_EQ(settle(), "");
-    session.probe_replay();
+    session.probe_wal();
     report(routing::Reached{{1, 0, 500}});
     EXPECT_EQ(settle(), "CZ");
+}
+
+class SplitScene : public testing::Test, public Bench {
+protected:
+    SplitScene() : Bench({.splits = true}) {}
+
+    void SetUp() override {
+        ASSERT_EQ(settle(), "RKZ");
+        ASSERT_EQ(ask(query("READ")), "CZ");
+        ASSERT_TRUE(session.is_served_by(1));
+    }
+
+    std::string read(const std::string &request) {
+        session.from_client(request);
+        session.give_position({});
+        return settle();
+    }
+};
+
+TEST_F(SplitScene, AReaderIsDroppedAfterAnUnreadableReport) {
+    session.from_server(1, message(routing::message_type, {&routing::ReadTransaction::kind, 1}));
+    EXPECT_FALSE(session.has_server(1));
+}
+
+TEST_F(SplitScene, AReadThatWaitsForThePrimarysPositionCanBeCancelled) {
+    EXPECT_EQ(ask(query("READ")), "");
+    EXPECT_FALSE(session.cancel());
+    EXPECT_EQ(settle(), "E(57014)Z");
+    EXPECT_EQ(read(query("READ")), "CZ");
+}
+
+TEST_F(SplitScene, OnlyAPrimaryWithTheLeaseGivesItsPosition) {
+    session.from_client(query("READ"));
+    for (const bool has_lease : {true, false}) {
+        ASSERT_TRUE(session.ask_primary_position());
+        put_routing(server_at(0).output, routing::Seen{{1, 0, 500}, has_lease});
+        settle();
+        EXPECT_EQ(session.take_primary_position().has_value(), has_lease);
+    }
+}
+
+TEST_F(SplitScene, TheReaderCatchesUpWithAnyNumberOfChanges) {
+    for (const int changes : {1, 100}) {
+        ask(parse("old", "READ") + message('S'));
+        read(query("READ"));
+        ASSERT_TRUE(server_at(1).statements.contains("old"));
+        ask(message('C', zero_terminated("Sold")) + parse("kept" + std::to_string(changes), "READ") + message('S'));
+        for (int i = 0; i < changes; i++)
+            ask(parse("s", "READ") + message('C', zero_terminated("Ss")) + message('S'));
+        EXPECT_EQ(read(query("READ")), "CZ");
+        EXPECT_EQ(server_at(1).statements, server_at(0).statements);
+    }
 }
 
 } // namespace

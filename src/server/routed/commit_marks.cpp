@@ -24,7 +24,7 @@ using routing::CommitMark;
 
 // The last messages of an answer, if they have no data.
 struct AnswerTail {
-    char bytes[128];
+    char bytes[512];
     std::size_t size;
 
     void append(const char *data, std::size_t count) {
@@ -40,6 +40,9 @@ struct AnswerTail {
         return true;
     }
 };
+
+// The tag of the statement that commits must always fit.
+constexpr std::size_t tail_bytes_before_tag_max = sizeof(AnswerTail::bytes) - 80;
 
 struct AnswerSoFar {
     uint32 messages;
@@ -79,17 +82,25 @@ bool add_tag(AnswerTail *tail, CommandTag tag, uint64 rows) {
 
 } // namespace
 
-void begin_answer() { answer_so_far = {}; }
+void begin_answer() {
+    AnswerSoFar &answer = answer_so_far;
+    answer.messages = answer.messages_before_tail = 0;
+    answer.tail.size = 0;
+    answer.unsent_tag = CMDTAG_UNKNOWN;
+}
 
 void note_message_sent(char type, std::string_view body) {
     AnswerSoFar &answer = answer_so_far;
-    if (type == 'N' || type == 'A')
+    const bool is_report = type == routing::message_type;
+    if (type == 'N' || type == 'A' || (is_report && routed.attaches && routing::is_asynchronous_report(body)))
         return;
     answer.messages++;
     if (type == 'C' || type == 'E')
         answer.unsent_tag = CMDTAG_UNKNOWN;
-    const bool has_data = type != '1' && type != '2' && type != '3' && type != 'n' && type != 'C';
-    if (has_data || !answer.tail.add(type, body)) {
+    const bool is_state =
+        is_report && (body[0] == routing::SequenceValue::kind || body[0] == routing::CustomSetting::kind);
+    const bool has_data = !is_state && type != '1' && type != '2' && type != '3' && type != 'n' && type != 'C';
+    if (has_data || answer.tail.size + body.size() > tail_bytes_before_tag_max || !answer.tail.add(type, body)) {
         answer.messages_before_tail = answer.messages;
         answer.tail.size = 0;
     }
@@ -133,5 +144,7 @@ void mark_external_effects() {
 }
 
 bool has_external_effects() { return external_effects_are_marked; }
+
+void end_external_effects() { external_effects_are_marked = external_effects_are_marked && !routed.attaches; }
 
 } // namespace pg_ha

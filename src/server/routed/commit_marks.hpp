@@ -24,8 +24,9 @@ void note_statement_finished(CommandTag tag, uint64 rows, bool ends_query);
 void mark_commit();
 void mark_two_phase(); // before PREPARE TRANSACTION, COMMIT PREPARED and ROLLBACK PREPARED
 
-// Before anything with an effect outside the database. The first call in a session waits for the quorum.
+// Before anything with an effect outside the database. The first call in a transaction waits for the quorum.
 void mark_external_effects();
 bool has_external_effects();
+void end_external_effects(); // when the session is idle
 
 } // namespace pg_ha

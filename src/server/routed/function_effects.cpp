@@ -6,6 +6,8 @@
 #include "session/statements.hpp"
 #include "session_state.hpp"
 #include "shared/compat.hpp"
+#include "shared/drain.hpp"
+#include "shared/guc.hpp"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -16,6 +18,7 @@ extern "C" {
 #include "commands/proclang.h"
 #include "utils/builtins.h"
 #include "utils/syscache.h"
+#include "utils/varlena.h"
 }
 
 #include <utility>
@@ -25,33 +28,74 @@ namespace pg_ha {
 namespace {
 
 bool transaction_notifies = false;
+bool has_used_interpreter = false;
 
-// Their volatile functions only generate random values, and many tables use them as defaults.
-bool is_in_harmless_library(HeapTuple function) {
+// Returns the name without its directory and suffix, such as "postgis-3".
+std::string_view library_of(HeapTuple function) {
     bool is_null = false;
     const Datum library = SysCacheGetAttr(PROCOID, function, Anum_pg_proc_probin, &is_null);
-    if (is_null)
-        return false;
-    const std::string_view name = TextDatumGetCString(library);
-    return name == "$libdir/uuid-ossp" || name == "$libdir/pgcrypto";
+    std::string_view name = is_null ? "" : TextDatumGetCString(library);
+    name.remove_prefix(name.rfind('/') + 1);
+    return name.substr(0, name.rfind(DLSUFFIX));
 }
 
-// Handlers of access methods are volatile by default. The handler of a foreign data wrapper does count.
-bool c_function_may_have_effects(HeapTuple row) {
+// The entry "postgis" also stands for "postgis-3".
+bool is_repeatable_library(std::string_view library) {
+    const char *known = "autoinc,insert_username,lo,moddatetime,pg_stat_statements,pgcrypto,postgis,refint,uuid-ossp";
+    List *entries = NIL;
+    if (!SplitGUCList(psprintf("%s%s%s", known, guc_repeatable_libraries[0] != 0 ? "," : "", guc_repeatable_libraries),
+                      ',', &entries))
+        return false;
+    ListCell *cell = nullptr;
+    foreach (cell, entries)
+        if (const std::string_view entry = static_cast<const char *>(lfirst(cell));
+            library.starts_with(entry) && (library.size() == entry.size() || library[entry.size()] == '-'))
+            return true;
+    return false;
+}
+
+// The functions that implement a type, an index or a handler are often volatile only by default. SQL cannot call most
+// of them, and table_effects.hpp finds foreign tables.
+bool is_support_function(const FormData_pg_proc *function) {
+    const auto is_internal = [](Oid type) {
+        return type == INTERNALOID || type == CSTRINGOID || type == FDW_HANDLEROID || type == LANGUAGE_HANDLEROID;
+    };
+    const Oid *arguments = function->proargtypes.values;
+    return is_internal(function->prorettype) || std::any_of(arguments, arguments + function->pronargs, is_internal);
+}
+
+void before_c_function(HeapTuple row) {
     const auto *function = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row));
-    return function->provolatile == PROVOLATILE_VOLATILE && function->prorettype != INDEX_AM_HANDLEROID &&
-           function->prorettype != TABLE_AM_HANDLEROID && !is_in_harmless_library(row);
+    if (function->provolatile != PROVOLATILE_VOLATILE || has_external_effects() || is_support_function(function))
+        return;
+    const std::string_view library = library_of(row);
+    if (library == "pg_ha") {
+        // The others only report. A switchover must not wait for its own caller.
+        const std::string_view name = NameStr(function->proname);
+        if (!function->proretset && !name.starts_with("ha_transaction_") && !name.ends_with("_primary") &&
+            !name.ends_with("_check"))
+            mark_external_effects();
+    } else if (!is_repeatable_library(library)) {
+        wait_for_drain();
+        mark_external_effects();
+    }
 }
 
 } // namespace
 
 void before_builtin_function(Oid function) {
     fail_if_transaction_is_lost(); // a fast-path call is no statement
-    if (takes_session_advisory_lock(function))
+    if (takes_session_advisory_lock(function)) {
+        wait_for_drain();
         return note_session_state(routing::Pin::advisory_locks);
+    }
     switch (function) {
     case F_PG_REPLICATION_ORIGIN_SESSION_SETUP:
-        return note_session_state(routing::Pin::loaded_code);
+        return note_lasting_state(routing::Pin::loaded_code);
+    case F_SETSEED:
+        return note_lasting_state(routing::Pin::random_seed);
+    case F_PG_BACKUP_START:
+        return note_session_state(routing::Pin::backup);
     case F_PG_NOTIFY:
         return note_notification();
     case F_EMIT_MESSAGE_BYTEA:
@@ -81,13 +125,15 @@ void before_user_function(Oid function) {
     const Oid language = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row))->prolang;
     const bool has_interpreter = language != ClanguageId && language != SQLlanguageId &&
                                  language != INTERNALlanguageId && language != get_language_oid("plpgsql", true);
-    const bool has_effects =
-        has_interpreter || (language == ClanguageId && !has_external_effects() && c_function_may_have_effects(row));
+    if (language == ClanguageId)
+        before_c_function(row);
     ReleaseSysCache(row);
-    if (has_interpreter)
-        note_session_state(routing::Pin::loaded_code);
-    if (has_effects)
+    // Once the router knows of the pin, it tries nothing again.
+    if (has_interpreter && !has_used_interpreter) {
+        note_lasting_state(routing::Pin::loaded_code);
         mark_external_effects();
+        has_used_interpreter = true;
+    }
 }
 
 void note_notification() { transaction_notifies = !RecoveryInProgress(); }

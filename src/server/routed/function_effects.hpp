@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // What a function may do that a rollback does not undo. If that is not known, it counts as an effect outside the
-// database, and the session's requests are not sent again.
+// database, and the transaction is not tried again.
 #pragma once
 
 extern "C" {

@@ -174,6 +174,7 @@ bool accept_router(std::string_view negotiation) {
     if (request.purpose == routing::Purpose::status)
         stream_status();
     routed.active = true;
+    routed.attaches = (hello.capabilities & routing::attaches) != 0;
     routed.router_address = MyProcPort->remote_host;
     if (routed.proven) {
         take_client_address(request);

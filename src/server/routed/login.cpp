@@ -6,6 +6,7 @@
 
 #include "client_facts.hpp"
 #include "handshake.hpp"
+#include "login_defaults.hpp"
 #include "positions.hpp"
 #include "resume.hpp"
 #include "routed.hpp"
@@ -18,6 +19,12 @@ extern "C" {
 #include "libpq/hba.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
+#include "catalog/pg_authid.h"
+#include "access/htup_details.h"
+#include "common/hashfn.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/syscache.h"
 }
 
 namespace pg_ha {
@@ -27,6 +34,16 @@ namespace {
 ClientAuthentication_hook_type hook_before_login = nullptr;
 routing::Pin login_pin = routing::Pin::none;
 bool method_is_checked = false;
+bool login_has_password = false;
+uint64 login_hash = 0;
+
+// An expired password counts as none.
+uint64 hash_of_login(const char *role, bool has_password) {
+    const char *unused_detail = nullptr;
+    const char *secret = has_password ? get_role_password(role, &unused_detail) : nullptr;
+    const char *text = psprintf("%s %s", role, secret != nullptr ? secret : "");
+    return hash_bytes_extended(reinterpret_cast<const unsigned char *>(text), static_cast<int>(strlen(text)), 0);
+}
 
 bool passes_through_router(const HbaLine *line) {
     if (line->clientcert != clientCertOff)
@@ -72,6 +89,11 @@ void after_authentication(Port *port, int status) {
     if (!routed.active || status != STATUS_OK)
         return;
     check_method();
+    if (routed.request.resumes || routed.request.splitting == routing::Splitting::standby)
+        remember_server_values();
+    const UserAuth method = port->hba->auth_method;
+    login_has_password = method == uaSCRAM || method == uaMD5 || method == uaPassword;
+    login_hash = hash_of_login(port->user_name, login_has_password);
     const char *keys = scram_keys_of_login(port);
     if (keys != nullptr && routed.proven && !routed.request.resumes)
         send_to_router(routing::ScramSecret{keys});
@@ -81,8 +103,10 @@ void after_authentication(Port *port, int status) {
         login_pin = routing::Pin::password;
 }
 
-void release_slot(int /*code*/, Datum slot) {
-    pg_atomic_write_u32(&reinterpret_cast<SessionSlot *>(slot)->routed_pid, 0); // NOLINT(performance-no-int-to-ptr)
+void release_slot(int /*code*/, Datum argument) {
+    auto *slot = reinterpret_cast<SessionSlot *>(argument); // NOLINT(performance-no-int-to-ptr)
+    pg_atomic_write_u64(&slot->brief_state_start, 0);
+    pg_atomic_write_u32(&slot->routed_pid, 0);
 }
 
 void take_slot(std::string_view backend_key) {
@@ -92,6 +116,12 @@ void take_slot(std::string_view backend_key) {
     if (slot->cancel_key == 0 && !routing::decode(backend_key, slot->cancel_key))
         elog(FATAL, "BackendKeyData is too short");
     slot->login_role = GetAuthenticatedUserId();
+    slot->current_role = slot->login_role;
+    slot->database = MyDatabaseId;
+    slot->has_password = login_has_password;
+    slot->login_hash = login_hash;
+    slot->splitting = routed.request.splitting;
+    pg_atomic_write_u32(&slot->cancel_is_pending, 0);
     slot->read_only = routed.request.read_only;
     slot->pin = routed.reports() ? login_pin : routing::Pin::replication;
     strlcpy(slot->router_address, routed.router_address, sizeof(slot->router_address));
@@ -123,5 +153,21 @@ void before_login_message(char type, std::string_view body) {
 }
 
 routing::Pin pin_of_login() { return login_pin; }
+
+bool login_is_repeatable(const SessionSlot &slot) {
+    const Oid user = slot.login_role;
+    HeapTuple row = SearchSysCache1(AUTHOID, ObjectIdGetDatum(user));
+    if (!HeapTupleIsValid(row))
+        return false;
+    const auto *role = reinterpret_cast<Form_pg_authid>(GETSTRUCT(row));
+    const bool is_admitted =
+        role->rolcanlogin && hash_of_login(NameStr(role->rolname), slot.has_password) == slot.login_hash;
+    ReleaseSysCache(row);
+    const Oid database = slot.database;
+    return is_admitted && is_member_of_role(user, slot.current_role) &&
+           SearchSysCacheExists1(DATABASEOID, ObjectIdGetDatum(database)) &&
+           DatumGetBool(DirectFunctionCall3(has_database_privilege_id_id, ObjectIdGetDatum(user),
+                                            ObjectIdGetDatum(database), CStringGetTextDatum("CONNECT")));
+}
 
 } // namespace pg_ha

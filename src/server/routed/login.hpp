@@ -7,6 +7,8 @@
 
 namespace pg_ha {
 
+struct SessionSlot;
+
 void login_install();
 
 // For each message that is sent before the first ReadyForQuery. May end the session.
@@ -14,5 +16,8 @@ void before_login_message(char type, std::string_view body);
 
 // Pin::password if the router cannot repeat this login.
 routing::Pin pin_of_login();
+
+// False if the catalogs show that this session could not log in again, or not take its role. Needs a transaction.
+bool login_is_repeatable(const SessionSlot &slot);
 
 } // namespace pg_ha

@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "lost_transaction.hpp"
 
-extern "C" {
-#include "postgres.h"
-}
+#include "routed.hpp"
 
 namespace pg_ha {
 
@@ -11,10 +9,14 @@ namespace {
 
 enum class LostTransaction { none, expected, open };
 LostTransaction lost_transaction = LostTransaction::none;
+routing::LossText loss_text;
 
 } // namespace
 
-void expect_lost_transaction() { lost_transaction = LostTransaction::expected; }
+void expect_lost_transaction(bool has_left_standby) {
+    lost_transaction = LostTransaction::expected;
+    loss_text = routing::text_of_loss(has_left_standby);
+}
 
 void lost_transaction_at_ready(bool idle) {
     if (lost_transaction == LostTransaction::expected && !idle)
@@ -27,15 +29,14 @@ bool transaction_is_lost() { return lost_transaction == LostTransaction::open; }
 
 void fail_if_transaction_is_lost() {
     if (transaction_is_lost())
-        ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-                        errmsg("the transaction was rolled back because its server failed or was replaced")));
+        ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE), errmsg("%s", loss_text.message)));
 }
 
 std::string_view lost_transaction_error() {
-    static constexpr char body[] = "SERROR\0VERROR\0C40001\0"
-                                   "Mthe transaction was rolled back because its server failed or was replaced\0"
-                                   "HThe session continues on another backend. Retry the transaction.\0";
-    return {body, sizeof(body)};
+    Buffer body = new_buffer();
+    appendStringInfo(&body.bytes, "SERROR%cVERROR%cC40001%cM%s%cH%s%c%c", 0, 0, 0, loss_text.message, 0, loss_text.hint,
+                     0, 0);
+    return body.view();
 }
 
 } // namespace pg_ha

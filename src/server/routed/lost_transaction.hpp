@@ -9,7 +9,8 @@
 
 namespace pg_ha {
 
-void expect_lost_transaction(); // the next transaction block stands for the lost one
+// The next transaction block stands for the lost one.
+void expect_lost_transaction(bool has_left_standby);
 void lost_transaction_at_ready(bool idle);
 bool transaction_is_lost();
 

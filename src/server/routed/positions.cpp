@@ -4,6 +4,7 @@
 #include "shared/sessions.hpp"
 
 extern "C" {
+#include "access/xact.h"
 #include "access/xlog.h"
 #include "access/xlogrecovery.h"
 }
@@ -20,7 +21,28 @@ routing::Position position_on(TimeLineID timeline, XLogRecPtr lsn) {
     return {timeline, cached.timeline_start, lsn};
 }
 
+// A commit without WAL of its own, as on an unlogged table, changes nothing on a standby and is flushed late.
+void publish_commit(XactEvent event, void * /*argument*/) {
+    static bool changes_standbys = false;
+    if (event == XACT_EVENT_PRE_COMMIT)
+        changes_standbys = XactLastRecEnd != InvalidXLogRecPtr && TransactionIdIsValid(GetTopTransactionIdIfAny());
+    if (event != XACT_EVENT_COMMIT || !changes_standbys || session_table == nullptr)
+        return;
+    uint64 newest = pg_atomic_read_u64(&session_table->newest_commit);
+    while (newest < XactLastCommitEnd &&
+           !pg_atomic_compare_exchange_u64(&session_table->newest_commit, &newest, XactLastCommitEnd)) {
+    }
+}
+
 } // namespace
+
+void positions_install() { RegisterXactCallback(publish_commit, nullptr); }
+
+routing::Position visible_position() {
+    routing::Position position = current_position();
+    position.lsn = std::max<uint64>(position.lsn, pg_atomic_read_u64(&session_table->newest_commit));
+    return position;
+}
 
 routing::Position current_position() {
     TimeLineID timeline = 0;

@@ -8,6 +8,11 @@
 
 namespace pg_ha {
 
+void positions_install();
+
+// On a primary: a position at or after each commit that a client can know of, even with synchronous_commit = off.
+routing::Position visible_position();
+
 routing::Position current_position(); // flushed on a primary, replayed on a standby
 routing::Position commit_position(XLogRecPtr end, bool flushed);
 

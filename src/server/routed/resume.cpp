@@ -100,7 +100,7 @@ void resume_session() {
     ExitOnAnyError = exits_on_error;
     MemoryContextSwitchTo(caller);
     if (outcome.verdict != routing::Verdict::committed && resume.in_transaction)
-        expect_lost_transaction();
+        expect_lost_transaction(resume.has_left_standby);
 }
 
 } // namespace pg_ha

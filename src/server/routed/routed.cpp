@@ -5,6 +5,10 @@
 // original table back with its first message.
 #include "routed.hpp"
 
+#include "attach.hpp"
+#include "client_pids.hpp"
+#include "positions.hpp"
+#include "prepared_statements.hpp"
 #include "commit_marks.hpp"
 #include "handshake.hpp"
 #include "login.hpp"
@@ -79,7 +83,7 @@ int put_error(std::string_view body) {
     if (severity == "PANIC")
         return 0;
     if (is_due_to_server_state(sqlstate))
-        send_to_router(routing::Unavailable{ends_session});
+        send_to_router(routing::Unavailable{ends_session, is_held_by_drain() && !has_committed_in_request()});
     else if (!ends_session && transaction_is_lost() && sqlstate != ERRCODE_IN_FAILED_SQL_TRANSACTION)
         return put_plain('E', lost_transaction_error());
     return put_plain('E', body);
@@ -88,20 +92,26 @@ int put_error(std::string_view body) {
 int put_ready(std::string_view body) {
     const bool idle = body[0] == 'I';
     lost_transaction_at_ready(idle);
+    report_cancel();
     report_session_state(idle);
     const int result = plain_methods->putmessage('Z', body.data(), body.size());
     routed.logged_in = true;
     routed.ready_count++;
     begin_answer();
-    if (idle)
+    if (idle) {
+        end_external_effects();
         terminate_if_deferred();
+    }
     return result;
 }
 
-// The router removes the signature, and compares it when it prepares the statement on another server.
+// The router removes the body, and keeps it for the session's other backends.
 int put_parse_complete() {
     Buffer body = new_buffer();
-    routing::encode(body, take_result_signature());
+    if (is_attach_command())
+        attach_session();
+    else
+        describe_parsed_statement(&body);
     const int result = put_plain('1', body.view());
     pfree(body.bytes.data);
     return result;
@@ -127,6 +137,12 @@ int put_message(char type, const char *data, std::size_t size) {
         return routed.logged_in ? put_error(body) : put_plain(type, body);
     case 'Z':
         return put_ready(body);
+    case 'A':
+    case 'N':
+        // Either may tell the client of a commit whose request is still running.
+        if (routed.logged_in && routed.attaches && (type == 'A' || has_committed_in_request()))
+            report_seen();
+        return put_plain(type, body);
     default:
         return put_plain(type, body);
     }
@@ -144,6 +160,8 @@ void routed_install() {
     login_install();
     statement_hooks_install();
     standby_reads_install();
+    positions_install();
+    client_pids_install();
 }
 
 Buffer new_buffer() {

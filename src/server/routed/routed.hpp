@@ -24,6 +24,7 @@ struct RoutedSession {
     bool proven = false;    // which has proved its key
     bool logged_in = false; // the first ReadyForQuery has been sent
     routing::Request request{};
+    bool attaches = false; // the router has that capability
     const char *router_address = "";
     uint64 ready_count = 0; // ReadyForQuery messages so far, which is the number of the current request
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The rows of the view ha_routed_sessions.
+#include "login.hpp"
 #include "shared/sessions.hpp"
 
 extern "C" {
@@ -23,7 +24,9 @@ Datum ha_routed_session_status(PG_FUNCTION_ARGS) {
         if (pid == 0)
             continue;
         pg_read_barrier();
-        const routing::Pin pin = slot.pin;
+        routing::Pin pin = slot.pin;
+        if (pin == routing::Pin::none && !login_is_repeatable(slot))
+            pin = routing::Pin::login;
         const bool can_move = pin == routing::Pin::none;
         Datum values[] = {UInt32GetDatum(pid),
                           CStringGetTextDatum(pnstrdup(slot.router_address, sizeof(slot.router_address))),

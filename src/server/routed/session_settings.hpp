@@ -5,13 +5,28 @@
 
 #include "routed.hpp"
 
+struct config_generic;
+
 namespace pg_ha {
+
+// Returns the value that RESET gives a setting, in the current memory context.
+const char *reset_text_of(config_generic *setting);
+
+// Needs a transaction.
+bool role_may_set(Oid role, const config_generic *setting);
 
 // Appends them as they will be once the current transaction has committed, as a list of routing::NamedValue.
 // Returns false if one was left out because the session's user may not read it.
 bool encode_session_settings(Buffer *values);
 
-// Takes the body of a routing::Settings, and sets them with the session's own privileges. Needs a transaction.
+// True if restoring the session's settings needs a privilege.
+bool has_privileged_settings();
+
+// True if restore_settings() would have that privilege. Needs a transaction.
+bool may_restore_settings();
+
+// Replaces the settings by those in the body of a routing::Settings, with the session's own privileges. Needs a
+// transaction, and any error must end the session.
 void restore_settings(std::string_view body);
 
 } // namespace pg_ha

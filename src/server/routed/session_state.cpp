@@ -2,6 +2,11 @@
 #include "session_state.hpp"
 
 #include "commit_marks.hpp"
+#include "custom_settings.hpp"
+#include "login_defaults.hpp"
+#include "sequence_values.hpp"
+#include "shared/drain.hpp"
+#include "shared/refusal.hpp"
 #include "login.hpp"
 #include "positions.hpp"
 #include "routed.hpp"
@@ -15,6 +20,8 @@ extern "C" {
 #include "access/genam.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "access/xlog.h"
+#include "storage/proc.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_depend.h"
 #include "catalog/pg_namespace.h"
@@ -33,7 +40,7 @@ namespace {
 
 using routing::Pin;
 
-constexpr int settings_bytes_max = 64 * 1024;
+constexpr std::size_t settings_bytes_max = std::size_t{64} * 1024;
 
 // Sets of Pin.
 unsigned pins_to_check = 0;
@@ -47,9 +54,16 @@ Buffer current_values;
 routing::Settings reported_identity;
 routing::Mobility reported_mobility;
 routing::Position reported_position;
-routing::Position reported_as_seen;
+routing::Seen reported_as_seen;
+Pin pin_of_router = Pin::none;
+bool has_aborted = false; // since the session was last idle
+bool reported_values_can_be_set = true;
 
 constexpr unsigned bit_of(Pin pin) { return 1U << static_cast<unsigned>(pin); }
+
+// Applications often have this state only for a moment.
+constexpr unsigned brief_pins =
+    bit_of(Pin::temporary_objects) | bit_of(Pin::advisory_locks) | bit_of(Pin::held_cursors);
 
 void set_pin(Pin pin, bool present) { pins_found = present ? pins_found | bit_of(pin) : pins_found & ~bit_of(pin); }
 
@@ -94,12 +108,11 @@ bool has_held_cursors() {
 }
 
 // The client's request has been answered, so a late cancel request must not raise an error here.
-void check_pins_in_catalogs() {
+void in_own_transaction(void (*check)()) {
     MemoryContext caller = CurrentMemoryContext;
     InterruptHoldoffCount = InterruptHoldoffCount + 1; // HOLD_INTERRUPTS(), which C++20 deprecates
     StartTransactionCommand();
-    set_pin(Pin::temporary_objects, has_temporary_objects());
-    set_pin(Pin::listen, is_listening());
+    check();
     CommitTransactionCommand();
     InterruptHoldoffCount = InterruptHoldoffCount - 1;
     MemoryContextSwitchTo(caller);
@@ -108,10 +121,16 @@ void check_pins_in_catalogs() {
 // Outside a transaction, the only locks left are session-level advisory locks.
 void check_pins() {
     if ((pins_to_check & (bit_of(Pin::temporary_objects) | bit_of(Pin::listen))) != 0)
-        check_pins_in_catalogs();
+        in_own_transaction([] {
+            set_pin(Pin::temporary_objects, has_temporary_objects());
+            set_pin(Pin::listen, is_listening());
+        });
     set_pin(Pin::advisory_locks, holds_heavyweight_locks());
     set_pin(Pin::held_cursors, has_held_cursors());
+    set_pin(Pin::backup, get_backup_status() != SESSION_BACKUP_NONE);
     pins_to_check = 0;
+    if ((pins_found & brief_pins) == 0)
+        end_brief_state();
 }
 
 bool read_current_values() {
@@ -122,43 +141,63 @@ bool read_current_values() {
         MemoryContextSwitchTo(caller);
     }
     resetStringInfo(&current_values.bytes);
-    return encode_session_settings(&current_values) && current_values.bytes.len <= settings_bytes_max;
+    return encode_session_settings(&current_values) &&
+           current_values.view().size() + login_defaults().size() <= settings_bytes_max;
 }
 
-// On PostgreSQL 15, reading the settings means a scan of all of them, which a commit should not need twice.
-void report_settings() {
-    if (std::exchange(settings_are_unchanged, false) && GetSessionUserId() == reported_identity.session_user &&
-        GetUserId() == reported_identity.current_user)
-        return set_pin(Pin::settings, false);
-    const bool can_move = read_current_values();
-    set_pin(Pin::settings, !can_move);
-    const routing::Settings now = {MyDatabaseId, GetSessionUserId(), GetUserId(), current_values.view()};
-    if (!can_move || (now.values == reported_values.view() && now.session_user == reported_identity.session_user &&
-                      now.current_user == reported_identity.current_user))
-        return;
-    send_to_router(now);
-    reported_identity = now;
+// Returns false if the settings cannot move. On PostgreSQL 15, reading them means a scan of all settings, which a
+// commit should not need twice.
+bool report_settings() {
+    const bool is_same_user =
+        GetSessionUserId() == reported_identity.session_user && GetUserId() == reported_identity.current_user;
+    if (std::exchange(settings_are_unchanged, false) && is_same_user)
+        return reported_values_can_be_set;
+    if (!read_current_values())
+        return false;
+    if (is_same_user && current_values.view() == reported_values.view())
+        return reported_values_can_be_set;
+    reported_identity = {MyDatabaseId, GetSessionUserId(), GetUserId(), current_values.view(), true, login_defaults()};
+    send_to_router(reported_identity);
     std::swap(reported_values, current_values);
+    own_session_slot()->current_role = GetUserId();
+    reported_values_can_be_set = !has_privileged_settings();
+    if (!reported_values_can_be_set)
+        in_own_transaction([] { reported_values_can_be_set = may_restore_settings(); });
+    return reported_values_can_be_set;
 }
 
 // A rollback does not release a session-level advisory lock, so one that the open transaction may have taken counts.
 void report_mobility() {
-    const unsigned pins = pins_found | (pins_to_check & bit_of(Pin::advisory_locks));
+    const unsigned pins = pins_found | (pins_to_check & (bit_of(Pin::advisory_locks) | bit_of(Pin::backup)));
     const Pin pin = pins != 0 ? static_cast<Pin>(std::countr_zero(pins)) : pin_of_login();
-    const routing::Mobility now = {pin, guc_repeat_requests};
+    const routing::Mobility now = {pin, guc_repeat_requests, static_cast<uint32>(IdleSessionTimeout),
+                                   static_cast<uint32>(IdleInTransactionSessionTimeout),
+                                   routed.request.splitting != routing::Splitting::none ? hash_of_configuration() : 0};
     if (now == reported_mobility && routed.logged_in)
         return;
     send_to_router(now);
     reported_mobility = now;
-    own_session_slot()->pin = pin;
+    note_pin_of_router(pin_of_router);
 }
 
 } // namespace
 
 void note_session_state(Pin kind) {
     pins_to_check |= bit_of(kind);
-    if (kind == Pin::loaded_code)
-        set_pin(kind, true);
+    if ((bit_of(kind) & brief_pins) != 0)
+        begin_brief_state();
+}
+
+void note_lasting_state(Pin kind) {
+    pins_to_check |= bit_of(kind) & ~pins_found;
+    set_pin(kind, true);
+}
+
+void note_discard_all() { set_pin(Pin::unlogged_tables, false); }
+
+void note_pin_of_router(Pin pin) {
+    pin_of_router = pin;
+    own_session_slot()->pin = reported_mobility.pin != Pin::none ? reported_mobility.pin : pin;
 }
 
 void note_held_cursor(const char *name) {
@@ -172,6 +211,10 @@ void note_end_of_transaction() { settings_are_unchanged = false; }
 
 void note_commit() { request_has_committed = true; }
 
+void note_abort() { has_aborted = true; }
+
+bool has_committed_in_request() { return request_has_committed; }
+
 bool session_state_may_have_changed() {
     settings_are_unchanged =
         pins_to_check == 0 && read_current_values() && current_values.view() == reported_values.view();
@@ -179,9 +222,12 @@ bool session_state_may_have_changed() {
 }
 
 void report_session_state(bool idle) {
+    const bool names_can_move = report_custom_settings();
     if (idle) {
+        if (std::exchange(has_aborted, false) && has_unreported_sequence_values())
+            in_own_transaction(report_sequence_values);
         check_pins();
-        report_settings();
+        set_pin(Pin::settings, !(report_settings() && names_can_move));
         set_pin(Pin::chained_transaction, false);
     } else if (request_has_committed && session_state_may_have_changed()) {
         set_pin(Pin::chained_transaction, true); // the state can be read only between transactions
@@ -192,9 +238,18 @@ void report_session_state(bool idle) {
         report_position(current_position());
     else if (const LastCommit commit = fence_last_commit(); commit.end > reported_position.lsn)
         report_position(commit_position(commit.end, commit.flushed));
-    if (idle && routed.request.splitting == routing::Splitting::primary)
-        if (const routing::Position now = current_position(); std::exchange(reported_as_seen, now) != now)
-            send_to_router(routing::Seen{now});
+    if (idle || routed.attaches)
+        report_seen();
+}
+
+// The lease is checked second, so no other primary can have had a commit when the position was read.
+void report_seen() {
+    if (routed.request.read_only ||
+        !(routed.request.reports_seen || routed.request.splitting == routing::Splitting::primary))
+        return;
+    const routing::Seen now = {visible_position(), lease_holds()};
+    if (std::exchange(reported_as_seen, now) != now)
+        send_to_router(now);
 }
 
 void report_position(const routing::Position &position) {

@@ -14,14 +14,25 @@ namespace pg_ha {
 
 // The session may have gained or lost state of this kind.
 void note_session_state(routing::Pin kind);
+
+// The session has state that it cannot release, except that DISCARD ALL ends its use of unlogged tables.
+void note_lasting_state(routing::Pin kind);
+void note_discard_all();
+
+// The router has found this reason, or Pin::none, why the session cannot move.
+void note_pin_of_router(routing::Pin pin);
+
 void note_held_cursor(const char *name);
 void note_end_of_transaction(); // before its commit mark, if it has one
 void note_commit();
+void note_abort();
+bool has_committed_in_request();
 
 // Before a commit: whether the next report could differ from the last one.
 bool session_state_may_have_changed();
 
 void report_session_state(bool idle);
+void report_seen();
 void report_position(const routing::Position &position);
 
 } // namespace pg_ha

@@ -15,6 +15,7 @@ extern "C" {
 #include "catalog/pg_proc.h"
 #include "commands/proclang.h"
 #include "executor/executor.h"
+#include "miscadmin.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 #include "utils/builtins.h"
@@ -37,6 +38,12 @@ emit_log_hook_type log_before_reads = nullptr;
 bool in_read_only_block = false;
 bool block_keeps_results = false;
 bool is_declining = false;
+bool block_has_snapshot = false;
+int last_sqlstate = 0;
+
+// Numbers of requests.
+uint64 request_with_snapshot = 0; // the last one that has ended a block with a snapshot
+uint64 request_that_may_decline = 0;
 
 bool takes_only_reads() { return routed.logged_in && routed.request.splitting == routing::Splitting::standby; }
 
@@ -58,9 +65,14 @@ void before_log_entry(ErrorData *error) {
         log_before_reads(error);
 }
 
+void report_block() {
+    send_to_router(
+        routing::ReadTransaction{block_keeps_results, block_has_snapshot, GetCurrentTransactionStartTimestamp()});
+}
+
 void keep_results_of_block() {
     if (in_read_only_block && !std::exchange(block_keeps_results, true))
-        send_to_router(routing::ReadTransaction{true});
+        report_block();
 }
 
 // ---- queries ----
@@ -93,10 +105,24 @@ void before_read(QueryDesc *query, int flags) {
     if (takes_only_reads()) {
         if (!RecoveryInProgress() || !only_reads(query->plannedstmt) || (!in_read_only_block && has_successor(query)))
             decline();
-        if (IsolationUsesXactSnapshot())
-            keep_results_of_block();
+        // The router has not waited for WAL replay, because the request began with a snapshot.
+        if (request_with_snapshot == routed.ready_count)
+            decline();
+        if (in_read_only_block && IsolationUsesXactSnapshot() && !std::exchange(block_has_snapshot, true)) {
+            block_keeps_results = true;
+            report_block();
+        }
     }
     (executor_start_before_reads ? executor_start_before_reads : standard_ExecutorStart)(query, flags);
+}
+
+// These are stable and parallel safe, but describe the server or its running transactions.
+bool describes_server(std::string_view function) {
+    for (const std::string_view prefix : {"pg_available_", "pg_current_", "pg_get_replication_", "pg_postmaster_",
+                                          "pg_replication_", "pg_show_", "pg_stat_", "pg_tablespace_", "txid_current"})
+        if (function.starts_with(prefix))
+            return true;
+    return function == "mxid_age" || function == "version";
 }
 
 // What SQL and PL/pgSQL functions do passes these hooks too. Of other stable functions, those that depend on the state
@@ -107,11 +133,15 @@ bool function_only_reads(Oid function) {
         return false;
     const auto *entry = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row));
     const char volatility = entry->provolatile;
-    const bool is_parallel_safe = entry->proparallel == PROPARALLEL_SAFE;
+    const bool is_same_everywhere =
+        entry->proparallel == PROPARALLEL_SAFE && !describes_server(NameStr(entry->proname));
     const Oid language = entry->prolang;
     ReleaseSysCache(row);
     if (language == INTERNALlanguageId || language == ClanguageId)
-        return volatility == PROVOLATILE_IMMUTABLE || (volatility == PROVOLATILE_STABLE && is_parallel_safe);
+        return volatility == PROVOLATILE_IMMUTABLE || (volatility == PROVOLATILE_STABLE && is_same_everywhere);
+    if (function >= FirstNormalObjectId && routed.attaches &&
+        std::exchange(request_that_may_decline, routed.ready_count) != routed.ready_count)
+        send_to_router(routing::MayDecline{});
     return (volatility != PROVOLATILE_VOLATILE || in_read_only_block) &&
            (language == SQLlanguageId || language == get_language_oid("plpgsql", true));
 }
@@ -146,7 +176,7 @@ bool accept_transaction_statement(const TransactionStmt *statement) {
         if (!RecoveryInProgress() || !begins_read_only(statement))
             return false;
         in_read_only_block = true;
-        send_to_router(routing::ReadTransaction{false});
+        report_block();
         return true;
     case TRANS_STMT_PREPARE:
     case TRANS_STMT_COMMIT_PREPARED:
@@ -183,15 +213,14 @@ const char *settings_in(Node *statement) {
     return has_settings ? ExtractSetVariableArgs(set) : nullptr;
 }
 
-// The reset is that of DISCARD ALL.
+// A router of release 1.2 sends them instead of an Attach.
 void replace_settings(const char *hex) {
     const std::size_t digits = strlen(hex);
     auto *body = static_cast<char *>(palloc(digits / 2 + 1));
     const uint64 size = hex_decode(hex, digits, body);
-    SetPGVariable("session_authorization", NIL, false);
-    SetPGVariable("role", NIL, false);
-    ResetAllOptions();
+    const bool exits_on_error = std::exchange(ExitOnAnyError, true);
     restore_settings({body, size});
+    ExitOnAnyError = exits_on_error;
 }
 
 void run_reading_utility(PlannedStmt *planned, const char *text, bool read_only_tree, ProcessUtilityContext context,
@@ -211,14 +240,34 @@ void run_reading_utility(PlannedStmt *planned, const char *text, bool read_only_
 // ---- transactions ----
 
 void end_read_only_block(XactEvent event, void * /*argument*/) {
-    if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT)
-        in_read_only_block = block_keeps_results = is_declining = false;
+    if (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT)
+        return;
+    if (block_has_snapshot)
+        request_with_snapshot = routed.ready_count;
+    in_read_only_block = block_keeps_results = block_has_snapshot = is_declining = false;
 }
 
-// A function may have caught an error that only a standby raises, as for an unlogged table.
+// A function discards an error before it rolls back, so only a context callback sees the SQLSTATE. This one is the
+// outermost, and may therefore stay.
+void watch_errors() {
+    static ErrorContextCallback watcher = {nullptr, [](void *) { last_sqlstate = geterrcode(); }, nullptr};
+    ErrorContextCallback **end = &error_context_stack;
+    while (*end != nullptr && *end != &watcher)
+        end = &(*end)->previous;
+    *end = &watcher;
+}
+
+// A function may have caught an error that only a standby raises, as for an unlogged table. Without an error, the
+// client has rolled back to a savepoint.
 void after_caught_error(SubXactEvent event, SubTransactionId /*own*/, SubTransactionId /*parent*/,
                         void * /*argument*/) {
-    if (event == SUBXACT_EVENT_ABORT_SUB && takes_only_reads() && !IsAbortedTransactionBlockState())
+    if (!takes_only_reads())
+        return;
+    if (event == SUBXACT_EVENT_START_SUB)
+        watch_errors();
+    const int sqlstate = std::exchange(last_sqlstate, 0);
+    if (event == SUBXACT_EVENT_ABORT_SUB && sqlstate != 0 && !IsAbortedTransactionBlockState() &&
+        !routing::is_same_on_all_servers(unpack_sql_state(sqlstate)))
         send_to_router(routing::Declined{});
 }
 

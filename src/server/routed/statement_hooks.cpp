@@ -1,6 +1,13 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "statement_hooks.hpp"
 
+#include "attach.hpp"
+#include "client_pids.hpp"
+#include "custom_settings.hpp"
+#include "prepared_statements.hpp"
+#include "sequence_values.hpp"
+#include "shared/drain.hpp"
+#include "table_effects.hpp"
 #include "commit_marks.hpp"
 #include "function_effects.hpp"
 #include "lost_transaction.hpp"
@@ -12,12 +19,8 @@ extern "C" {
 #include "access/xlog.h"
 #include "catalog/objectaccess.h"
 #include "commands/defrem.h"
-#include "common/hashfn.h"
 #include "executor/executor.h"
 #include "fmgr.h"
-#include "mb/pg_wchar.h"
-#include "nodes/nodeFuncs.h"
-#include "parser/analyze.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 }
@@ -30,15 +33,12 @@ namespace {
 
 using routing::Pin;
 
-post_parse_analyze_hook_type next_analyze_hook = nullptr;
 ExecutorStart_hook_type next_executor_start = nullptr;
 ExecutorEnd_hook_type next_executor_end = nullptr;
 ProcessUtility_hook_type next_utility_hook = nullptr;
 object_access_hook_type next_access_hook = nullptr;
 needs_fmgr_hook_type next_function_hook = nullptr;
 fmgr_hook_type next_call_hook = nullptr;
-
-uint32 result_signature = 0;
 
 bool is_observed() { return routed.logged_in && routed.reports(); }
 
@@ -55,22 +55,10 @@ void refuse_write_of_read_only_session() {
 
 // ---- queries ----
 
-void after_analysis(ParseState *state, Query *query, JumbleState *jumble) {
-    if (next_analyze_hook)
-        next_analyze_hook(state, query, jumble);
-    if (!is_observed())
-        return;
-    result_signature = 0;
-    ListCell *cell = nullptr;
-    foreach (cell, query->commandType == CMD_SELECT ? query->targetList : query->returningList) {
-        const auto *column = static_cast<const TargetEntry *>(lfirst(cell));
-        if (!column->resjunk)
-            result_signature = hash_combine(result_signature, exprType(reinterpret_cast<Node *>(column->expr)));
-    }
-}
-
 void before_query(QueryDesc *query, int flags) {
     fail_if_transaction_is_lost();
+    if (is_observed())
+        before_tables_of_query(query->plannedstmt->rtable);
     (next_executor_start ? next_executor_start : standard_ExecutorStart)(query, flags);
 }
 
@@ -88,19 +76,6 @@ void after_query(QueryDesc *query) {
 }
 
 // ---- utility statements ----
-
-std::string_view in_client_encoding(std::string_view text) {
-    const char *converted = pg_server_to_client(text.data(), static_cast<int>(text.size()));
-    return converted == text.data() ? text : converted;
-}
-
-void report_prepared(const PlannedStmt *planned, std::string_view text) {
-    if (planned->stmt_location >= 0)
-        text = text.substr(planned->stmt_location, planned->stmt_len > 0 ? planned->stmt_len : std::string_view::npos);
-    text = in_client_encoding(text);
-    send_to_router(routing::Prepared{in_client_encoding(as<PrepareStmt>(planned->utilityStmt)->name),
-                                     text.size() < routing::message_bytes_max / 2 ? text : ""});
-}
 
 bool is_plpgsql(const DoStmt *block) {
     ListCell *cell = nullptr;
@@ -121,8 +96,18 @@ bool ends_transaction_block(const Node *statement) {
 void before_utility(const Node *statement) {
     if (!ends_transaction_block(statement))
         fail_if_transaction_is_lost();
+    before_tables_of_utility(statement);
     switch (nodeTag(statement)) {
+    case T_VariableSetStmt:
+        if (const char *name = as<VariableSetStmt>(statement)->name;
+            name != nullptr && pg_strcasecmp(name, "seed") == 0)
+            note_lasting_state(Pin::random_seed);
+        break;
+    case T_DeclareCursorStmt:
+        wait_for_drain();
+        break;
     case T_TransactionStmt:
+        restore_start_time();
         if (const TransactionStmtKind kind = as<TransactionStmt>(statement)->kind;
             (kind == TRANS_STMT_COMMIT_PREPARED || kind == TRANS_STMT_ROLLBACK_PREPARED) && !RecoveryInProgress()) {
             refuse_write_of_read_only_session();
@@ -141,17 +126,19 @@ void before_utility(const Node *statement) {
             break;
         [[fallthrough]];
     case T_LoadStmt:
-        note_session_state(Pin::loaded_code);
+        note_lasting_state(Pin::loaded_code);
         mark_external_effects();
         break;
     case T_CopyStmt:
-        if (as<CopyStmt>(statement)->filename != nullptr)
-            mark_external_effects();
-        break;
-    case T_AlterSystemStmt:
+        if (as<CopyStmt>(statement)->filename == nullptr)
+            break;
+        [[fallthrough]];
     case T_AlterSubscriptionStmt:
     case T_CreateSubscriptionStmt:
     case T_DropSubscriptionStmt:
+        wait_for_drain();
+        [[fallthrough]];
+    case T_AlterSystemStmt:
         mark_external_effects();
         break;
     default:
@@ -165,15 +152,15 @@ void after_utility(NodeTag kind, const Node *statement, const PlannedStmt *plann
     case T_PrepareStmt:
         report_prepared(planned, text);
         break;
-    case T_DeallocateStmt: {
-        const char *name = as<DeallocateStmt>(statement)->name;
-        send_to_router(routing::Deallocated{name != nullptr ? in_client_encoding(name) : ""});
+    case T_DeallocateStmt:
+        report_deallocated(as<DeallocateStmt>(statement)->name);
         break;
-    }
     case T_DiscardStmt:
         note_session_state(Pin::temporary_objects);
-        if (as<DiscardStmt>(statement)->target == DISCARD_ALL)
-            send_to_router(routing::Deallocated{});
+        if (as<DiscardStmt>(statement)->target == DISCARD_ALL) {
+            report_deallocated(nullptr);
+            note_discard_all();
+        }
         break;
     case T_DeclareCursorStmt:
         if ((as<DeclareCursorStmt>(statement)->options & CURSOR_OPT_HOLD) != 0)
@@ -217,6 +204,8 @@ void before_access(ObjectAccessType access, Oid catalog, Oid object, int sub_obj
         next_access_hook(access, catalog, object, sub_object, argument);
     if (access == OAT_FUNCTION_EXECUTE && is_observed())
         before_builtin_function(object);
+    else if (access == OAT_TRUNCATE && is_observed())
+        before_truncate(object);
 }
 
 // PostgreSQL asks this whenever it looks up a function that is not built in, also for triggers and foreign tables.
@@ -241,15 +230,21 @@ void at_transaction_event(XactEvent event, void * /*argument*/) {
         note_end_of_transaction();
     if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_PREPARE)
         note_commit();
-    if (event == XACT_EVENT_ABORT)
+    if (event == XACT_EVENT_ABORT) {
+        note_abort();
         (void)take_notification();
+    }
     if (event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE)
         return;
     fail_if_transaction_is_lost();
+    report_cancel();
+    report_sequence_values();
     // NOTIFY takes its transaction ID only after this callback.
     if (!take_notification() && !TransactionIdIsValid(GetTopTransactionIdIfAny()) && event == XACT_EVENT_PRE_COMMIT)
         return;
     refuse_write_of_read_only_session();
+    if (!report_custom_settings())
+        note_session_state(Pin::settings);
     if ((MyXactFlags & XACT_FLAGS_ACCESSEDTEMPNAMESPACE) != 0)
         note_session_state(Pin::temporary_objects);
     if (event == XACT_EVENT_PRE_COMMIT)
@@ -269,7 +264,6 @@ bool is_last_statement(const PlannedStmt *planned, const char *text) {
 }
 
 void statement_hooks_install() {
-    next_analyze_hook = std::exchange(post_parse_analyze_hook, after_analysis);
     next_executor_start = std::exchange(ExecutorStart_hook, before_query);
     next_executor_end = std::exchange(ExecutorEnd_hook, after_query);
     next_utility_hook = std::exchange(ProcessUtility_hook, run_utility);
@@ -278,7 +272,5 @@ void statement_hooks_install() {
     next_call_hook = std::exchange(fmgr_hook, around_function_call);
     RegisterXactCallback(at_transaction_event, nullptr);
 }
-
-std::uint32_t take_result_signature() { return std::exchange(result_signature, 0); }
 
 } // namespace pg_ha

@@ -3,8 +3,6 @@
 // Observes what a routed session runs, at any depth of functions and triggers. Other sessions pass with one test.
 #pragma once
 
-#include <cstdint>
-
 struct PlannedStmt;
 
 namespace pg_ha {
@@ -13,8 +11,5 @@ void statement_hooks_install();
 
 // Of a query string that may have several.
 bool is_last_statement(const PlannedStmt *planned, const char *text);
-
-// A hash of the result types of the statement that was just parsed.
-std::uint32_t take_result_signature();
 
 } // namespace pg_ha

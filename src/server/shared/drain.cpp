@@ -17,6 +17,7 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
+#include <algorithm>
 #include <csignal>
 #include <ctime>
 
@@ -30,6 +31,15 @@ constexpr uint64 hold_after_drain_ms = 5000;
 volatile sig_atomic_t transaction_is_marked = 0;
 volatile sig_atomic_t termination_is_deferred = 0;
 uint64 deferred_until_ns = 0; // used by the signal handler only
+bool transaction_is_held = false;
+volatile sig_atomic_t has_brief_state = 0;
+
+bool brief_state_is_younger_than(int64 milliseconds) {
+    if (!has_brief_state)
+        return false;
+    const auto start = static_cast<TimestampTz>(pg_atomic_read_u64(&own_session_slot()->brief_state_start));
+    return GetCurrentTimestamp() - start < milliseconds * 1000;
+}
 
 bool is_routed(SessionSlot *slot) { return pg_atomic_read_u32(&slot->routed_pid) != 0; }
 
@@ -39,6 +49,7 @@ void mark_transaction(TimestampTz start) {
 }
 
 void unmark_at_transaction_end(XactEvent event, void * /*argument*/) {
+    transaction_is_held = false;
     if (transaction_is_marked &&
         (event == XACT_EVENT_COMMIT || event == XACT_EVENT_PREPARE || event == XACT_EVENT_ABORT))
         mark_transaction(0);
@@ -67,9 +78,11 @@ bool drain_waits(Drained sessions, int64 since) {
     const int64 timeout_us = static_cast<int64>(guc_drain_timeout_ms) * 1000;
     if (GetCurrentTimestamp() - since >= timeout_us)
         return false;
-    const SessionSlot *own = transaction_is_marked ? own_session_slot() : nullptr;
+    const SessionSlot *own = transaction_is_marked || has_brief_state ? own_session_slot() : nullptr;
     for (SessionSlot &slot : session_slots()) {
-        const auto start = static_cast<TimestampTz>(pg_atomic_read_u64(&slot.transaction_start));
+        const uint64 transaction = pg_atomic_read_u64(&slot.transaction_start);
+        pg_read_barrier();
+        const auto start = static_cast<TimestampTz>(std::max(transaction, pg_atomic_read_u64(&slot.brief_state_start)));
         if (start > since - timeout_us && &slot != own && (sessions == Drained::all_sessions || is_routed(&slot)))
             return true;
     }
@@ -79,10 +92,12 @@ bool drain_waits(Drained sessions, int64 since) {
 void wait_for_drain() {
     if (transaction_is_marked || MyBackendType != B_BACKEND || !IsTransactionState())
         return;
+    transaction_is_held = true;
     for (;;) {
         mark_transaction(GetCurrentTransactionStartTimestamp());
         pg_memory_barrier();
-        if (!is_draining())
+        // The drain may be waiting for this session to release its state.
+        if (!is_draining() || brief_state_is_younger_than(int64{2} * guc_drain_timeout_ms))
             break;
         mark_transaction(0);
         while (is_draining())
@@ -91,12 +106,28 @@ void wait_for_drain() {
     // Its router can still send the request to another server. After BEGIN has been answered, it could not.
     if (is_routed(own_session_slot()) && !RecoveryInProgress())
         refuse_without_lease("begin a transaction", ERROR, ERRCODE_READ_ONLY_SQL_TRANSACTION);
+    transaction_is_held = false;
+}
+
+bool is_held_by_drain() { return transaction_is_held; }
+
+void begin_brief_state() {
+    if (has_brief_state)
+        return;
+    pg_atomic_write_u64(&own_session_slot()->brief_state_start, static_cast<uint64>(GetCurrentTimestamp()));
+    has_brief_state = 1;
+}
+
+void end_brief_state() {
+    if (has_brief_state)
+        pg_atomic_write_u64(&own_session_slot()->brief_state_start, 0);
+    has_brief_state = 0;
 }
 
 // The kernel repeats the signal, so the shutdown depends on no other process. Both timer functions are plain system
 // calls for SIGEV_SIGNAL.
 bool defer_termination() {
-    if (!transaction_is_marked || !is_routed(own_session_slot()))
+    if (!(transaction_is_marked || brief_state_is_younger_than(guc_drain_timeout_ms)) || !is_routed(own_session_slot()))
         return false;
     if (termination_is_deferred) // the postmaster signals both the process and its group
         return boot_now_ns() < deferred_until_ns;
@@ -117,7 +148,7 @@ bool defer_termination() {
 }
 
 void terminate_if_deferred() {
-    if (termination_is_deferred)
+    if (termination_is_deferred && !brief_state_is_younger_than(guc_drain_timeout_ms))
         raise(SIGTERM);
 }
 

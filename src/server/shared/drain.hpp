@@ -29,6 +29,13 @@ bool drain_waits(Drained sessions, int64 since);
 // Before a statement that begins a transaction block, or uses a table. May raise an error.
 void wait_for_drain();
 
+// True while the transaction has not got past wait_for_drain().
+bool is_held_by_drain();
+
+// A drain waits for a routed session's new cursors, locks and temporary objects as it does for a transaction.
+void begin_brief_state();
+void end_brief_state();
+
 // In the handler of SIGTERM, during a fast shutdown: true if this routed session may finish its transaction first.
 bool defer_termination();
 void terminate_if_deferred(); // when the transaction has ended

@@ -66,6 +66,7 @@ int guc_max_routers = 0;
 char *guc_router_key_file = nullptr;
 int guc_drain_timeout_ms = 0;
 bool guc_repeat_requests = true;
+char *guc_repeatable_libraries = nullptr;
 char *guc_hook_command = nullptr;
 char *guc_promotion_command = nullptr;
 int guc_promotion_command_timeout_s = 0;
@@ -358,7 +359,10 @@ void define_routing() {
                             "New transactions wait meanwhile. 0 disables the wait.", &guc_drain_timeout_ms, 1000, 0, 5000, PGC_SIGHUP, GUC_UNIT_MS,
                             nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.repeat_requests", "Lets pg_ha_router send a request again that a failover has rolled back.",
-                             "If off, the client gets SQLSTATE 40001 instead.", &guc_repeat_requests, true, PGC_USERSET, 0, nullptr, nullptr, nullptr);
+                             "If off, the session ends with SQLSTATE 08007.", &guc_repeat_requests, true, PGC_USERSET, 0, nullptr, nullptr, nullptr);
+    DefineCustomStringVariable("pg_ha.repeatable_libraries", "Lists further libraries whose volatile functions have no effect outside the database.",
+                               "pg_ha_router may send a request that calls them again.", &guc_repeatable_libraries, "", PGC_SUSET, GUC_LIST_INPUT, nullptr,
+                               nullptr, nullptr);
 }
 
 void define_hooks() {

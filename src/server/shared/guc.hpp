@@ -53,6 +53,7 @@ extern int guc_max_routers;                 // sighup
 extern char *guc_router_key_file;           // sighup; empty: derived from the secret, in the state directory
 extern int guc_drain_timeout_ms;            // sighup; 0: no drain
 extern bool guc_repeat_requests;            // user
+extern char *guc_repeatable_libraries;      // superuser
 extern char *guc_hook_command;              // sighup; for the shell, once for each event
 extern char *guc_promotion_command;         // sighup; for the shell, before this server is promoted
 extern int guc_promotion_command_timeout_s; // sighup

@@ -16,6 +16,12 @@ struct alignas(PG_CACHE_LINE_SIZE) SessionSlot {
     // The start of the open transaction (TimestampTz), if a drain would wait for it; 0: there is none.
     pg_atomic_uint64 transaction_start;
 
+    // Since when the session has state that ends it in a switchover, and that it may soon release; 0: it has none.
+    pg_atomic_uint64 brief_state_start;
+
+    // Not 0 if the backend has yet to tell its router of a pg_cancel_backend(). Writer: also the caller's backend.
+    pg_atomic_uint32 cancel_is_pending;
+
     // 0 unless the session came through a router. It is written after the fields below, and cleared after the session's
     // last commit.
     pg_atomic_uint32 routed_pid;
@@ -23,6 +29,11 @@ struct alignas(PG_CACHE_LINE_SIZE) SessionSlot {
     uint64 cancel_key;
     uint8 cancel_tail[routing::cancel_tail_bytes]; // zeros for protocol 3.0
     Oid login_role;
+    Oid database;
+    volatile Oid current_role;
+    bool has_password;
+    uint64 login_hash; // of the role's name and password
+    routing::Splitting splitting;
     bool read_only;
     volatile routing::Pin pin;
     char router_address[48];
@@ -35,6 +46,9 @@ struct SessionTable {
 
     // New transactions wait until then (BOOTTIME). Writer: whoever drains.
     pg_atomic_uint64 drain_until_ns;
+
+    // The end of the newest commit record, which may not be flushed. Writer: each backend, before it answers.
+    pg_atomic_uint64 newest_commit;
 
     // A futex that status connections wait on. Writer: node worker, after each snapshot.
     pg_atomic_uint32 snapshots;

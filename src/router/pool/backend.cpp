@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A backend's login, and the messages from its server.
+#include "backend.hpp"
+
+#include <utility>
+
+namespace pg_ha::router {
+
+namespace {
+
+constexpr std::size_t login_messages_bytes_max = 65536;
+
+bool announces_end(const Piece &piece) {
+    const std::string_view sqlstate = piece.whole() ? error_field(piece.body(), 'C') : "";
+    return sqlstate == "57P01" || sqlstate == "57P02";
+}
+
+} // namespace
+
+Backend::Backend(std::string_view parameters, const routing::Request &request, Login login)
+    : to_server(greeting(parameters, request, login.channel)), stage_(Stage::greeting), id_(login.channel.id),
+      login_(std::make_unique<Login>(std::move(login))), is_reader_(request.splitting == routing::Splitting::standby),
+      awaits_outcome_(request.resumes), applied_{.settings = login_->settings_version, .sequences = request.read_only} {
+    login_->authentication->begin_attempt(login_->channel);
+}
+
+Backend::Event Backend::receive(const Piece &piece, std::string &to_client) {
+    if (piece.type == 'N' && announces_end(piece)) {
+        reports_.announced_end = true;
+        return Event::none;
+    }
+    if (stage_ != Stage::logged_in)
+        return login_piece(piece, to_client);
+    if (piece.type == routing::message_type)
+        return take_report(piece);
+    if (piece.type == 'Z')
+        note_ready(piece);
+    return steps_.empty() ? Event::answer : step_piece(piece);
+}
+
+Backend::Event Backend::fail(Error error) {
+    error_ = std::make_unique<Error>(std::move(error));
+    return Event::failed;
+}
+
+Backend::Event Backend::take_report(const Piece &piece) {
+    const std::string_view body = piece.whole() ? piece.body() : "";
+    if (routing::Reached reached; routing::decode_message(body, reached))
+        reports_.reached = reached.position;
+    else if (routing::Seen seen; routing::decode_message(body, seen))
+        reports_.seen = seen;
+    else if (is_unreadable_report(piece))
+        reports_.has_unreadable = true;
+    else if (routing::Mobility mobility; routing::decode_message(body, mobility))
+        reports_.mobility = mobility;
+    else if (routing::Started started; routing::decode_message(body, started))
+        search_from_ = started.position;
+    else if (body.starts_with(routing::ExternalEffects::kind))
+        reports_.external_effects = true;
+    else if (body.starts_with(routing::Unavailable::kind))
+        return Event::unavailable;
+    else if (body.starts_with(routing::Cancelled::kind))
+        return Event::cancelled;
+    else if (body.starts_with(routing::Settings::kind) && is_reader_ &&
+             (steps_.empty() || steps_.front().kind == Step::Kind::discarded))
+        applied_.settings = 0;
+    return steps_.empty() && !(takes_attach_ && routing::is_asynchronous_report(body)) ? Event::answer : Event::none;
+}
+
+void Backend::note_ready(const Piece &piece) {
+    ready_count_++;
+    in_transaction_ = !piece.whole() || piece.body() != "I";
+    if (!in_transaction_ && takes_attach_)
+        reports_.external_effects = false;
+    note_flushed(reports_.reached.timeline, reports_.reached.lsn);
+}
+
+void Backend::note_flushed(std::uint32_t timeline, std::uint64_t lsn) {
+    if (timeline == search_from_.timeline)
+        search_from_.lsn = std::max(search_from_.lsn, lsn);
+}
+
+Backend::Event Backend::login_piece(const Piece &piece, std::string &to_client) {
+    if (!piece.whole() || announcements.size() > login_messages_bytes_max)
+        return fail({"08P01", "the server has sent too much during the login"});
+    Authentication &authentication = *login_->authentication;
+    if (stage_ == Stage::greeting) {
+        const Welcomed welcomed = read_welcome(piece, login_->channel);
+        if (welcomed.error)
+            return fail(*welcomed.error);
+        cluster_ = welcomed.cluster;
+        takes_attach_ = (welcomed.capabilities & routing::attaches) != 0;
+        stage_ = Stage::login;
+    } else if (piece.type == 'E') {
+        return fail(read_error(piece.body()));
+    } else if (piece.type == 'R') {
+        Output output;
+        if (const std::optional<Error> error = authentication.from_server(piece.body(), output))
+            return fail(*error);
+        to_client += output.to_client;
+        to_server += output.to_server;
+        if (authentication.succeeded()) {
+            to_server += login_->resume;
+            announcements.insert(0, piece.bytes);
+        }
+    } else if (piece.type == 'Z') {
+        if (!authentication.succeeded() || awaits_outcome_)
+            return fail({"08P01", "the server has ended the login early"});
+        ready_count_ = 1;
+        stage_ = Stage::logged_in;
+        login_.reset();
+        return Event::logged_in;
+    } else if (piece.type != routing::message_type) {
+        announcements += piece.bytes;
+    } else if (routing::ScramSecret secret; routing::decode_message(piece.body(), secret)) {
+        authentication.take_secret(secret.keys);
+    } else if (!authentication.succeeded()) {
+        return fail({"08P01", "the server has sent a report before the authentication"});
+    } else {
+        take_report(piece);
+        awaits_outcome_ = awaits_outcome_ && !routing::is_message_of<routing::Outcome>(piece.body());
+        return Event::login_report;
+    }
+    return Event::none;
+}
+
+// ---- the router's own exchanges ----
+
+Backend::Event Backend::step_piece(const Piece &piece) {
+    if (!piece.first)
+        return Event::none;
+    const Step &step = steps_.front();
+    const bool prepares = step.kind == Step::Kind::preparation;
+    if (piece.type == 'E') {
+        const Error error = read_error(piece.body());
+        if (is_fatal(piece.body()) || step.kind == Step::Kind::required || (prepares && is_transient(error.sqlstate)))
+            return fail(error);
+        if (prepares)
+            refused_statements_.insert(step.name);
+    } else if (piece.type == '1' && prepares && !piece.body().starts_with(step.signature)) {
+        refused_statements_.insert(step.name);
+        prepare_again(step.name, nullptr);
+    } else if ((piece.type == 'S' || piece.type == 'A') && piece.whole()) {
+        announcements += piece.bytes;
+    } else if (piece.type == 'Z') {
+        steps_.pop_front();
+        if (rolls_back_)
+            roll_back();
+        return steps_.empty() ? Event::ready : Event::none;
+    }
+    return Event::none;
+}
+
+void Backend::send_query(std::string_view sql) {
+    put_message(to_server, 'Q', zero_terminated(sql));
+    steps_.emplace_back();
+    applied_.unnamed.reset();
+}
+
+void Backend::probe() {
+    put_message(to_server, 'S', "");
+    steps_.emplace_back();
+}
+
+void Backend::discard_answer(StatementNames changed) {
+    changed.erase("");
+    applied_.doubtful.merge(changed);
+    applied_.unnamed.reset();
+    steps_.push_back({Step::Kind::discarded});
+}
+
+void Backend::roll_back() {
+    rolls_back_ = !steps_.empty();
+    if (is_ready() && in_transaction_)
+        send_query("ROLLBACK");
+}
+
+// During a login, the server would log a failure.
+void Backend::log_out() {
+    if (is_logged_in())
+        put_message(to_server, 'X', "");
+    close();
+}
+
+void Backend::close() {
+    stage_ = Stage::closed;
+    login_.reset();
+}
+
+} // namespace pg_ha::router

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "statements.hpp"
+
+#include <algorithm>
+
+namespace pg_ha::router {
+
+namespace {
+
+constexpr std::size_t statement_name_bytes_max = 63; // PostgreSQL ignores the rest
+constexpr std::size_t statement_overhead_bytes = 200;
+constexpr std::size_t removals_max = 64;
+
+std::size_t size_of(const Statement &statement) {
+    return statement_overhead_bytes + statement.message.size() + statement.description.size();
+}
+
+} // namespace
+
+std::string_view Statement::text() const {
+    std::string_view body = std::string_view(message).substr(std::min(header_bytes, message.size()));
+    if (message.starts_with('P'))
+        take_string(body);
+    return take_string(body);
+}
+
+std::string_view Statement::signature() const {
+    return std::string_view(description).substr(0, Statements::signature_bytes);
+}
+
+std::string_view Statement::contract() const { return std::string_view(description).substr(signature().size()); }
+
+std::string Statement::typed_message() const {
+    if (needs_contract)
+        return "";
+    routing::Contract fixed;
+    if (!message.starts_with('P') || !routing::decode_fields(contract(), fixed))
+        return message;
+    std::string_view rest = std::string_view(message).substr(std::min(header_bytes, message.size()));
+    std::string body = zero_terminated(take_string(rest)) + zero_terminated(text());
+    routing::encode(body, static_cast<std::uint16_t>(fixed.parameter_types.size() / sizeof(std::uint32_t)));
+    std::string typed;
+    put_message(typed, 'P', body.append(fixed.parameter_types));
+    return typed;
+}
+
+void Statements::add(std::string_view name, Statement statement) {
+    if (name.empty()) {
+        statement.version = unnamed_.version + 1;
+        std::swap(unnamed_, statement);
+        return;
+    }
+    remove(name);
+    if (bytes_ + statement_overhead_bytes > bytes_max) {
+        overflowed_ = true;
+        return;
+    }
+    Statement &kept = named_[std::string(name.substr(0, statement_name_bytes_max))];
+    if (bytes_ + size_of(statement) <= bytes_max)
+        kept = std::move(statement);
+    kept.version = ++version_;
+    bytes_ += size_of(kept);
+    lost_ += kept.can_be_restored() ? 0 : 1;
+}
+
+void Statements::remove(std::string_view name) {
+    if (name.empty())
+        return unnamed_.description.empty() && unnamed_.message.empty() ? void() : add(name, {});
+    const auto found = named_.find(name.substr(0, statement_name_bytes_max));
+    if (found == named_.end())
+        return;
+    if (removals_.size() == removals_max) {
+        forgotten_ = removals_.front().first;
+        removals_.erase(removals_.begin());
+    }
+    removals_.emplace_back(++version_, found->first);
+    bytes_ -= size_of(found->second);
+    lost_ -= found->second.can_be_restored() ? 0 : 1;
+    named_.erase(found);
+}
+
+void Statements::remove_named() {
+    while (!named_.empty())
+        remove(named_.begin()->first);
+    overflowed_ = false;
+}
+
+void Statements::note_new_meaning_of(bool (*is_affected)(char)) {
+    unnamed_.needs_contract = unnamed_.needs_contract || std::ranges::any_of(unnamed_.text(), is_affected);
+    for (auto &[name, statement] : named_) {
+        if (!statement.can_be_restored() || std::ranges::none_of(name + std::string(statement.text()), is_affected))
+            continue;
+        statement.needs_contract = true;
+        lost_ += statement.can_be_restored() ? 0 : 1;
+    }
+}
+
+const Statement *Statements::find(std::string_view name) const {
+    if (name.empty())
+        return unnamed_.can_be_restored() ? &unnamed_ : nullptr;
+    const auto found = named_.find(name.substr(0, statement_name_bytes_max));
+    return found != named_.end() && found->second.can_be_restored() ? &found->second : nullptr;
+}
+
+std::optional<StatementNames> Statements::changed_since(Version version) const {
+    if (version != 0 && version < forgotten_)
+        return std::nullopt;
+    StatementNames names;
+    if (version == version_)
+        return names;
+    for (const auto &[name, statement] : named_)
+        if (statement.version > version)
+            names.insert(name);
+    for (const auto &[removed_in, name] : removals_)
+        if (version != 0 && removed_in > version)
+            names.insert(name);
+    return names;
+}
+
+} // namespace pg_ha::router

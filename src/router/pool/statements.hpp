@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The prepared statements of a session, and what the client was told about each. The router does not read their SQL.
+#pragma once
+
+#include "router/protocol/wire.hpp"
+
+#include <map>
+#include <set>
+#include <vector>
+
+namespace pg_ha::router {
+
+using StatementNames = std::set<std::string>;
+
+// Each change of a session's state has a higher number than those before. Zero is the state of a new backend.
+using Version = std::uint64_t;
+
+struct Statement {
+    // A Parse, or a Query with PREPARE. It is empty if the router could not keep it.
+    std::string message{};
+
+    // The body of ParseComplete: a signature, and from release 1.3 a routing::Contract.
+    std::string description{};
+
+    Version version = 0;
+
+    // A setting has changed the meaning of the text, so the message must not be sent as it is.
+    bool needs_contract = false;
+
+    [[nodiscard]] std::string_view text() const;
+    [[nodiscard]] std::string_view signature() const;
+    [[nodiscard]] std::string_view contract() const;
+    [[nodiscard]] bool can_be_restored() const { return !message.empty() && !(needs_contract && contract().empty()); }
+
+    // Returns the message, with the parameter types of the contract. It is empty if it must not be sent.
+    [[nodiscard]] std::string typed_message() const;
+};
+
+class Statements {
+public:
+    static constexpr std::size_t bytes_max = std::size_t{4} * 1024 * 1024;
+    static constexpr std::size_t signature_bytes = 4;
+    using ByName = std::map<std::string, Statement, std::less<>>;
+
+    // The unnamed statement has the empty name.
+    void add(std::string_view name, Statement statement);
+    void remove(std::string_view name);
+    void remove_named();
+
+    // A setting has changed that decides what bytes above 127, or backslashes, mean in SQL text.
+    void note_new_meaning_of(bool (*is_affected)(char));
+
+    // Returns null unless the statement exists and can be restored.
+    [[nodiscard]] const Statement *find(std::string_view name) const;
+
+    [[nodiscard]] const ByName &named() const { return named_; }
+    [[nodiscard]] const Statement &unnamed() const { return unnamed_; }
+    [[nodiscard]] std::size_t bytes() const { return bytes_; }
+
+    // Few clients use the unnamed statement after the request that parsed it, and those get an error if it is missing.
+    [[nodiscard]] bool can_be_restored() const { return !overflowed_ && lost_ == 0; }
+
+    // These concern the named statements. The second returns nothing if the changes are no longer known.
+    [[nodiscard]] Version version() const { return version_; }
+    [[nodiscard]] std::optional<StatementNames> changed_since(Version version) const;
+
+private:
+    ByName named_;
+    Statement unnamed_;
+    Version version_ = 0;
+
+    // All removals after the version `forgotten_`.
+    std::vector<std::pair<Version, std::string>> removals_;
+    Version forgotten_ = 0;
+
+    std::size_t bytes_ = 0;
+    std::size_t lost_ = 0;    // statements that cannot be restored
+    bool overflowed_ = false; // not even the name of a statement was kept
+};
+
+} // namespace pg_ha::router

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "backend_internals.hpp"
+
+extern "C" {
+#include "utils/memutils.h"
+}
+
+namespace pg_ha {
+
+namespace {
+
+// hash_create() gives each table a memory context, whose identifier is stored right after the table's header.
+HTAB *table_of(MemoryContext context) {
+    HASHCTL options = {};
+    options.keysize = options.entrysize = sizeof(Oid);
+    HTAB *sample = hash_create("pg_ha sample", 1, &options, HASH_ELEM | HASH_BLOBS);
+    const std::ptrdiff_t header_bytes = GetMemoryChunkContext(sample)->ident - reinterpret_cast<char *>(sample);
+    hash_destroy(sample);
+    return reinterpret_cast<HTAB *>(const_cast<char *>(context->ident) - header_bytes);
+}
+
+PrivateTable find_table(MemoryContext parent, const char *name) {
+    for (MemoryContext child = parent->firstchild; child != nullptr; child = child->nextchild)
+        if (child->ident != nullptr && child->ident[0] == name[0] && strcmp(child->ident, name) == 0 &&
+            strcmp(child->name, "dynahash") == 0)
+            return {table_of(child), child};
+    return {};
+}
+
+#if PG_VERSION_NUM >= 160000
+HTAB *settings_table() {
+    static HTAB *table = nullptr;
+    if (table == nullptr)
+        table = find_table(GetMemoryChunkContext(find_setting("pg_ha.routers")), "GUC hash table").table;
+    if (table == nullptr)
+        elog(FATAL, "pg_ha: could not find the table of settings");
+    return table;
+}
+#endif
+
+} // namespace
+
+// SaveCachedPlan() appends to a circular list, so the node after the last statement is the head of that list.
+CachedPlanSource *newest_saved_statement() {
+    static const dlist_node *head = nullptr;
+    if (head == nullptr) {
+        CachedPlanSource *sample = CreateCachedPlan(nullptr, "", CMDTAG_UNKNOWN);
+        sample->is_complete = true;
+        SaveCachedPlan(sample);
+        head = sample->node.next;
+        DropCachedPlan(sample);
+    }
+    return reinterpret_cast<CachedPlanSource *>(reinterpret_cast<char *>(head->prev) -
+                                                offsetof(CachedPlanSource, node));
+}
+
+PrivateTable find_sequence_table() { return find_table(TopMemoryContext, "Sequence values"); }
+
+int64 count_settings() {
+#if PG_VERSION_NUM >= 160000
+    return hash_get_num_entries(settings_table());
+#else
+    return GetNumConfigOptions();
+#endif
+}
+
+void remove_custom_setting(config_generic *setting) {
+#if PG_VERSION_NUM >= 160000
+    (void)hash_search(settings_table(), static_cast<const void *>(&setting->name), HASH_REMOVE, nullptr);
+    if (setting->source != PGC_S_DEFAULT)
+        dlist_delete(&setting->nondef_link);
+#else
+    // The sorted array cannot shrink. This name is invalid, and keeps the order.
+    setting->name = MemoryContextStrdup(TopMemoryContext, psprintf("%s\1", setting->name));
+    setting->flags &= ~GUC_CUSTOM_PLACEHOLDER;
+#endif
+    setting->source = setting->reset_source = PGC_S_DEFAULT;
+}
+
+} // namespace pg_ha

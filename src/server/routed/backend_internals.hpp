@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Session state for which PostgreSQL exports no function. Only this file knows where PostgreSQL keeps it.
+// t/router/state.pl uses each function, and must pass on each major version.
+#pragma once
+
+#include "shared/compat.hpp"
+
+extern "C" {
+#include "utils/hsearch.h"
+#include "utils/plancache.h"
+}
+
+namespace pg_ha {
+
+// Returns the statement that was saved last. At ParseComplete, that is the one of the Parse, even if it is unnamed.
+CachedPlanSource *newest_saved_statement();
+
+// A copy of SeqTableData in sequence.c.
+struct SequenceEntry {
+    Oid sequence;
+    Oid file;
+    LocalTransactionId used_in;
+    bool has_value;
+    int64 value;
+    int64 cached;
+    int64 increment;
+};
+
+struct PrivateTable {
+    HTAB *table = nullptr;
+    MemoryContext context = nullptr;
+};
+
+// Returns the table of SequenceEntry, which exists once the session has used a sequence.
+PrivateTable find_sequence_table();
+
+// Returns the number of settings, including custom ones, in constant time.
+int64 count_settings();
+
+// Makes a custom setting undefined again.
+void remove_custom_setting(config_generic *setting);
+
+} // namespace pg_ha

@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// No hook sees the arguments of a built-in function. So its address is replaced in the expressions of a started query.
+#include "client_pids.hpp"
+
+#include "routed.hpp"
+#include "shared/compat.hpp"
+#include "shared/sessions.hpp"
+
+extern "C" {
+#include "catalog/objectaccess.h"
+#include "executor/execExpr.h"
+#include "executor/executor.h"
+#undef ENABLE_GSS // libpq/libpq.h would need the Kerberos headers for one pointer that is not used here
+#include "libpq/libpq.h"
+#include "miscadmin.h"
+#include "nodes/nodeFuncs.h"
+#include "storage/procarray.h"
+#include "storage/procsignal.h"
+#include "utils/builtins.h"
+}
+
+#include <utility>
+
+namespace pg_ha {
+
+namespace {
+
+ExecutorStart_hook_type executor_start_before_pids = nullptr;
+object_access_hook_type access_before_pids = nullptr;
+bool query_signals_backends = false;
+
+bool signals_backend(Oid function) { return function == F_PG_CANCEL_BACKEND || function == F_PG_TERMINATE_BACKEND; }
+
+pid_t backend_in(SessionSlot *slot) {
+    const auto pid = static_cast<pid_t>(pg_atomic_read_u32(&slot->routed_pid));
+    pg_read_barrier();
+    return pid;
+}
+
+// Process IDs from different hosts can be equal. For a direct session, one of this host always has its usual meaning.
+// A client chooses its own key, so only the sessions of the caller's login role can make an ID ambiguous.
+pid_t backend_meant_by(pid_t given) {
+    const bool is_local = BackendPidGetProc(given) != nullptr;
+    pid_t found = is_local ? given : 0;
+    for (SessionSlot &slot : session_slots()) {
+        const pid_t pid = backend_in(&slot);
+        if (pid == 0 || pid == given || static_cast<pid_t>(slot.cancel_key >> 32) != given ||
+            slot.splitting == routing::Splitting::standby)
+            continue;
+        const bool is_of_caller = slot.login_role == GetAuthenticatedUserId();
+        if (is_local ? !(routed.active && is_of_caller) : !(is_of_caller || superuser()))
+            continue;
+        if (std::exchange(found, pid) != 0)
+            ereport(ERROR,
+                    (errcode(ERRCODE_AMBIGUOUS_PARAMETER), errmsg("process ID %d is ambiguous", given),
+                     errdetail("A session that pg_ha_router has moved here had the same ID on its first server."),
+                     errhint("Connect to this server directly, and use the ID that pg_stat_activity shows.")));
+    }
+    return found != 0 ? found : given;
+}
+
+// An idle backend ignores SIGINT. But it runs a transaction to catch up with invalidations, and so calls
+// report_cancel().
+void pass_cancel_to_router(pid_t pid) {
+    constexpr int any_backend = -1;
+    for (SessionSlot &slot : session_slots()) {
+        if (backend_in(&slot) != pid || slot.splitting != routing::Splitting::primary)
+            continue;
+        pg_atomic_write_u32(&slot.cancel_is_pending, 1);
+        (void)SendProcSignal(pid, PROCSIG_CATCHUP_INTERRUPT, any_backend);
+    }
+}
+
+Datum signal_session(PG_FUNCTION_ARGS) {
+    const pid_t pid = backend_meant_by(PG_GETARG_INT32(0));
+    if (fcinfo->flinfo->fn_oid == F_PG_TERMINATE_BACKEND)
+        return DirectFunctionCall2(pg_terminate_backend, Int32GetDatum(pid), PG_GETARG_DATUM(1));
+    const Datum is_sent = DirectFunctionCall1(pg_cancel_backend, Int32GetDatum(pid));
+    if (DatumGetBool(is_sent))
+        pass_cancel_to_router(pid);
+    return is_sent;
+}
+
+void redirect_calls(ExprState *expression) {
+    for (int i = 0; expression != nullptr && i < expression->steps_len; i++) {
+        ExprEvalStep *step = &expression->steps[i];
+        const ExprEvalOp operation = ExecEvalStepOp(expression, step);
+        if (operation >= EEOP_FUNCEXPR && operation <= EEOP_FUNCEXPR_STRICT_FUSAGE &&
+            signals_backend(step->d.func.finfo->fn_oid))
+            step->d.func.fn_addr = signal_session;
+    }
+}
+
+bool redirect_in_plan(PlanState *node, void * /*context*/) {
+    redirect_calls(node->qual);
+    if (node->ps_ProjInfo != nullptr)
+        redirect_calls(&node->ps_ProjInfo->pi_state);
+#if PG_VERSION_NUM >= 160000
+    return planstate_tree_walker(node, redirect_in_plan, nullptr);
+#else
+    return planstate_tree_walker(node, reinterpret_cast<bool (*)()>(reinterpret_cast<void (*)()>(redirect_in_plan)),
+                                 nullptr);
+#endif
+}
+
+void note_signal_function(ObjectAccessType access, Oid catalog, Oid object, int sub_object, void *argument) {
+    if (access == OAT_FUNCTION_EXECUTE && signals_backend(object))
+        query_signals_backends = true;
+    if (access_before_pids)
+        access_before_pids(access, catalog, object, sub_object, argument);
+}
+
+void start_with_client_pids(QueryDesc *query, int flags) {
+    (executor_start_before_pids ? executor_start_before_pids : standard_ExecutorStart)(query, flags);
+    if (std::exchange(query_signals_backends, false) && query->planstate != nullptr)
+        (void)redirect_in_plan(query->planstate, nullptr);
+}
+
+} // namespace
+
+void client_pids_install() {
+    executor_start_before_pids = std::exchange(ExecutorStart_hook, start_with_client_pids);
+    access_before_pids = std::exchange(object_access_hook, note_signal_function);
+}
+
+void report_cancel() {
+    if (routed.request.splitting != routing::Splitting::primary || !routed.attaches ||
+        pg_atomic_exchange_u32(&own_session_slot()->cancel_is_pending, 0) == 0)
+        return;
+    send_to_router(routing::Cancelled{});
+    pq_flush();
+}
+
+} // namespace pg_ha

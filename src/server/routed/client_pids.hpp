@@ -1,0 +1,14 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A routed client knows the process ID of its first backend. pg_cancel_backend() and pg_terminate_backend() accept that
+// ID wherever the session is now, and PostgreSQL checks the caller's privileges as always.
+#pragma once
+
+namespace pg_ha {
+
+void client_pids_install();
+
+// On the split port, the query that was to be cancelled may run on a standby. This tells the router.
+void report_cancel();
+
+} // namespace pg_ha

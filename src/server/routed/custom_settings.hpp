@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A custom setting such as app.tenant is undefined until a session first sets it. Afterwards it reads as empty, even if
+// the SET was local or rolled back. Policies tell the two apart, so the names are session state.
+#pragma once
+
+#include "routed.hpp"
+
+namespace pg_ha {
+
+// Reports the new names. Returns false if there are too many to move.
+bool report_custom_settings();
+
+// Takes a list of routing::CustomSetting.
+void define_custom_settings(std::string_view names);
+
+} // namespace pg_ha

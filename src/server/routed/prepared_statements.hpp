@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A prepared statement keeps its parameter types and its result columns on every backend of its session.
+//
+// A restored statement is like one whose tables have changed. PostgreSQL analyzes it at its next use, with the settings
+// of that moment, and raises its own error if the columns differ. So restoring takes no lock and needs no privilege.
+#pragma once
+
+#include "routed.hpp"
+
+struct CachedPlanSource;
+struct PlannedStmt;
+
+namespace pg_ha {
+
+// Appends the body of ParseComplete: the signature of release 1.2, and the routing::Contract.
+void describe_parsed_statement(Buffer *body);
+
+// For the SQL commands. A null name means all statements.
+void report_prepared(const PlannedStmt *planned, std::string_view text);
+void report_deallocated(const char *name);
+
+// Takes a list of routing::AttachedStatement. `unnamed` is an empty unnamed statement. Any error must end the session.
+void restore_statements(std::string_view statements, CachedPlanSource *unnamed);
+
+} // namespace pg_ha

@@ -1,0 +1,225 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "sequence_values.hpp"
+
+#include "backend_internals.hpp"
+#include "session_state.hpp"
+
+extern "C" {
+#include "access/xact.h"
+#include "catalog/pg_authid.h"
+#include "commands/sequence.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "utils/acl.h"
+#include "utils/builtins.h"
+#include "utils/lsyscache.h"
+#include "utils/resowner.h"
+}
+
+#include <optional>
+#include <utility>
+
+namespace pg_ha {
+
+namespace {
+
+// PostgreSQL's entry, and its content at the last report.
+struct WatchedSequence {
+    const SequenceEntry *entry;
+    LocalTransactionId used_in;
+    int64 value;
+    bool is_new;
+    bool is_readable;
+
+    [[nodiscard]] bool was_used() const {
+        return entry->has_value && (is_new || entry->used_in != used_in || entry->value != value);
+    }
+};
+
+// It lives in the memory context of PostgreSQL's table, which DISCARD SEQUENCES deletes.
+struct SequenceWatch {
+    PrivateTable of_postgres{};
+    std::span<WatchedSequence> sequences{};
+    const SequenceEntry *last_used = nullptr;
+    bool has_too_many = false;
+};
+
+SequenceWatch sequence_watch;
+bool discard_is_unreported = false;
+
+void forget_sequences(void * /*argument*/) {
+    sequence_watch = {};
+    discard_is_unreported = true;
+}
+
+void watch_new_sequences(std::size_t count) {
+    SequenceWatch &watch = sequence_watch;
+    auto *all =
+        static_cast<WatchedSequence *>(MemoryContextAlloc(watch.of_postgres.context, count * sizeof(WatchedSequence)));
+    WatchedSequence *end = std::ranges::copy(watch.sequences, all).out;
+    HASH_SEQ_STATUS scan;
+    hash_seq_init(&scan, watch.of_postgres.table);
+    while (const auto *entry = static_cast<const SequenceEntry *>(hash_seq_search(&scan)))
+        if (!std::ranges::binary_search(watch.sequences, entry, {}, &WatchedSequence::entry))
+            *end++ = {entry, InvalidLocalTransactionId, 0, true, false};
+    if (!watch.sequences.empty())
+        pfree(watch.sequences.data());
+    watch.sequences = {all, end};
+    std::ranges::sort(watch.sequences, {}, &WatchedSequence::entry);
+}
+
+void update_watch() {
+    SequenceWatch &watch = sequence_watch;
+    if (watch.of_postgres.table == nullptr) {
+        watch.of_postgres = find_sequence_table();
+        if (watch.of_postgres.table == nullptr)
+            return;
+        static MemoryContextCallback at_discard = {forget_sequences, nullptr, nullptr};
+        MemoryContextRegisterResetCallback(watch.of_postgres.context, &at_discard);
+    }
+    const auto count = static_cast<std::size_t>(hash_get_num_entries(watch.of_postgres.table));
+    if (count == watch.sequences.size() || watch.has_too_many)
+        return;
+    if (count <= routing::sequences_max)
+        return watch_new_sequences(count);
+    watch = {.of_postgres = watch.of_postgres, .has_too_many = true};
+    discard_is_unreported = true;
+}
+
+bool session_may_read(Oid sequence) {
+    bool is_dropped = false;
+    for (const Oid role : {GetUserId(), GetSessionUserId()})
+        if (pg_class_aclcheck_ext(sequence, role, ACL_SELECT | ACL_USAGE, &is_dropped) == ACLCHECK_OK)
+            return true;
+    return false;
+}
+
+// Calls currval() or lastval() without their check of privileges. Returns nothing if the value is not defined. The
+// function then holds no resource, so its error needs no rollback.
+std::optional<int64> call_unchecked(PGFunction function, Oid sequence) {
+    Oid user = InvalidOid;
+    int restrictions = 0;
+    GetUserIdAndSecContext(&user, &restrictions);
+    SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, restrictions | SECURITY_LOCAL_USERID_CHANGE);
+    MemoryContext caller = CurrentMemoryContext;
+    const uint32 holdoffs = InterruptHoldoffCount;
+    volatile int64 value = 0;
+    volatile bool is_defined = true;
+    PG_TRY();
+    { value = DatumGetInt64(DirectFunctionCall1(function, ObjectIdGetDatum(sequence))); }
+    PG_CATCH();
+    {
+        if (geterrcode() != ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
+            PG_RE_THROW();
+        MemoryContextSwitchTo(caller);
+        FlushErrorState();
+        InterruptHoldoffCount = holdoffs;
+        is_defined = false;
+    }
+    PG_END_TRY();
+    SetUserIdAndSecContext(user, restrictions);
+    return is_defined ? std::optional<int64>(+value) : std::nullopt;
+}
+
+// lastval() belongs to the same sequence as before, or to one that was used since. It locks that sequence, and the
+// session must not wait for that.
+const SequenceEntry *find_last_used() {
+    const SequenceWatch &watch = sequence_watch;
+    if (std::ranges::none_of(watch.sequences, [](const WatchedSequence &each) {
+            return each.was_used() && each.entry != sequence_watch.last_used;
+        }))
+        return watch.last_used;
+    for (const WatchedSequence &each : watch.sequences)
+        if ((each.was_used() || each.entry == watch.last_used) &&
+            !ConditionalLockRelationOid(each.entry->sequence, RowExclusiveLock))
+            return nullptr;
+    const std::optional<int64> value = call_unchecked(lastval, InvalidOid);
+    for (const WatchedSequence &each : watch.sequences)
+        if (each.was_used() && value == each.entry->value)
+            return each.entry;
+    return watch.last_used != nullptr && value == watch.last_used->value ? watch.last_used : nullptr;
+}
+
+// Only nextval() sets the sequence of lastval(). With one value in the session's cache, it leaves the sequence alone.
+void make_last_used(SequenceEntry *entry) {
+    if (!ConditionalLockRelationOid(entry->sequence, RowExclusiveLock) ||
+        get_rel_relkind(entry->sequence) != RELKIND_SEQUENCE)
+        return;
+    (void)call_unchecked(currval_oid, entry->sequence); // which would empty the cache if it came later
+    entry->increment = entry->value > 0 ? 1 : -1;
+    entry->value -= entry->increment;
+    const bool read_only = std::exchange(XactReadOnly, false);
+    (void)nextval_internal(entry->sequence, false);
+    XactReadOnly = read_only;
+    sequence_watch.last_used = entry;
+}
+
+} // namespace
+
+bool has_unreported_sequence_values() {
+    if (!routed.attaches || routed.request.read_only)
+        return false;
+    update_watch();
+    return discard_is_unreported || std::ranges::any_of(sequence_watch.sequences, &WatchedSequence::was_used);
+}
+
+void report_sequence_values() {
+    if (!has_unreported_sequence_values())
+        return;
+    if (std::exchange(discard_is_unreported, false))
+        send_to_router(routing::SequencesDiscarded{});
+    const SequenceEntry *last_used = sequence_watch.last_used = find_last_used();
+    for (WatchedSequence &each : sequence_watch.sequences) {
+        if (!each.was_used())
+            continue;
+        const SequenceEntry *entry = each.entry;
+        if (each.is_new && get_rel_relkind(entry->sequence) == RELKIND_SEQUENCE &&
+            get_rel_persistence(entry->sequence) == RELPERSISTENCE_UNLOGGED)
+            note_lasting_state(routing::Pin::unlogged_tables);
+        each = {entry, entry->used_in, entry->value, false, each.is_readable || session_may_read(entry->sequence)};
+        send_to_router(routing::SequenceValue{entry->sequence, each.is_readable, each.is_readable ? entry->value : 0,
+                                              last_used != nullptr ? last_used->sequence : InvalidOid});
+    }
+}
+
+// currval() creates the table before it finds that there is no such sequence. A real one could be locked.
+void create_sequence_table() {
+    MemoryContext caller = CurrentMemoryContext;
+    ResourceOwner owner = CurrentResourceOwner;
+    BeginInternalSubTransaction(nullptr);
+    PG_TRY();
+    { (void)DirectFunctionCall1(currval_oid, ObjectIdGetDatum(InvalidOid)); }
+    PG_CATCH();
+    {
+        MemoryContextSwitchTo(caller);
+        FlushErrorState();
+    }
+    PG_END_TRY();
+    RollbackAndReleaseCurrentSubTransaction();
+    MemoryContextSwitchTo(caller);
+    CurrentResourceOwner = owner;
+    update_watch();
+}
+
+// The router has these values, so they count as reported.
+void restore_sequence_values(std::string_view values) {
+    HTAB *table = sequence_watch.of_postgres.table;
+    if (table == nullptr || values.empty() || routed.request.read_only)
+        return;
+    for (routing::SequenceValue each; routing::decode(values, each);) {
+        if (get_rel_relkind(each.sequence) != RELKIND_SEQUENCE || !session_may_read(each.sequence))
+            continue;
+        bool exists = false;
+        auto *entry = static_cast<SequenceEntry *>(hash_search(table, &each.sequence, HASH_ENTER, &exists));
+        if (exists)
+            continue;
+        *entry = {each.sequence, InvalidOid, InvalidLocalTransactionId, true, each.value, each.value, 0};
+        if (each.sequence == each.last_used)
+            make_last_used(entry);
+    }
+    update_watch();
+    for (WatchedSequence &each : sequence_watch.sequences)
+        each = {each.entry, each.entry->used_in, each.entry->value, false, false};
+}
+
+} // namespace pg_ha

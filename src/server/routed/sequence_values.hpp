@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The values of currval() and lastval() move with a session. A value that cannot move must raise PostgreSQL's error at
+// its next use, and never be an older one. A router learns only the values that the session's roles may read.
+#pragma once
+
+#include "routed.hpp"
+
+namespace pg_ha {
+
+bool has_unreported_sequence_values();
+
+// Needs a transaction. Before a commit mark, the reports become part of the mark.
+void report_sequence_values();
+
+// The second takes a list of routing::SequenceValue, and needs the first. Any error in it must end the session.
+void create_sequence_table();
+void restore_sequence_values(std::string_view values);
+
+} // namespace pg_ha
