@@ -14,9 +14,10 @@ Release:       1%{?dist}
 Summary:       High availability inside PostgreSQL %{pgmajor}
 License:       PostgreSQL%{?dygraphs: AND MIT}
 Source0:       pg_ha-%{version}.tar.gz
-BuildRequires: boost-devel cmake gcc-c++ gtest-devel json-devel libcurl-devel libidn-devel libpq-devel make ninja-build openssl-devel
+BuildRequires: boost-devel cmake gcc-c++ gtest-devel json-devel libarchive-devel libcurl-devel libidn-devel libpq-devel make ninja-build openssl-devel
 BuildRequires: postgresql%{pgmajor}-devel protobuf-compiler protobuf-devel protobuf-lite-devel systemd-rpm-macros
-Requires:      postgresql%{pgmajor}-server >= %(case %{pgmajor} in (15) echo 15.13;; (16) echo 16.9;; (17) echo 17.7;; (*) echo %{pgmajor}.1;; esac)
+# An older minor release may lack a symbol that these headers use.
+Requires:      postgresql%{pgmajor}-server >= %(%{pginstdir}/bin/pg_config --version 2>/dev/null | cut -d ' ' -f 2 | grep . || echo %{pgmajor})
 Recommends:    pg_ha_router pgbackrest
 Suggests:      curl
 Suggests:      pgbackrest

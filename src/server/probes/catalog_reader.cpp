@@ -47,7 +47,8 @@ template <class Form> Form *form_of(HeapTuple row) { return static_cast<Form *>(
 
 void add_text_column(RequirementList &list, Requirement kind, HeapTuple row, TupleDesc columns, int column) {
     bool is_null = true;
-    const Datum value = heap_getattr(row, column, columns, &is_null);
+    // The heap_getattr() of newer minor releases calls a function that older servers lack.
+    const Datum value = fastgetattr(row, column, columns, &is_null);
     if (!is_null)
         add_requirement(list, kind, TextDatumGetCString(value)); // NOLINT(performance-no-int-to-ptr)
 }
