@@ -129,6 +129,29 @@ subtest 'leave is refused' => sub {
     $primary = $cluster->wait_whole;
 };
 
+subtest 'a primary that has left joins again' => sub {
+    my $former = $primary;
+    $ctl->comes_to_say(0, qr{would switch over}, 'it can leave', on($former, 'leave', '--dry-run'));
+    PgHaCluster::write_file("$dir/invitation", $ctl->says(0, qr{secret}, 'an invitation', on($former, 'invite')));
+    # With a slow archive, its recovery after the switchover outlasts the election.
+    $cluster->sql($former, $_) for q{ALTER SYSTEM SET restore_command = 'sleep 0.5; false'}, 'SELECT pg_reload_conf()';
+    $ctl->says(0, qr{is not a member}, 'leave', on($former, 'leave', '--yes'));
+    $primary = $cluster->wait_primary(grep { $_ ne $former } @servers);
+    $ctl->says(0, qr{install the cluster's secret}, 'join keeps its data',
+        on($former, 'join', $cluster->addresses($primary), '--invitation', "$dir/invitation"),
+        $ctl->own_settings($former), qw(--advertise-address 127.0.0.1 -c pg_ha.listen_addresses=127.0.0.1),
+        '-c', 'restore_command=false');
+    $cluster->adopt($former);
+    $primary = $cluster->wait_whole;
+};
+
+subtest 'commands find the server through PGDATA' => sub {
+    local $ENV{PGDATA} = $cluster->data($primary);
+    PgHaCluster::write_file("$ENV{PGDATA}.lock", '');    # as pg_hactl run leaves it
+    $ctl->says(0, qr{.}, "@{$_}", @{$_}) for ['invite'], [qw(diverged list)];
+    unlink "$ENV{PGDATA}.lock";
+};
+
 subtest 'the primary leaves' => sub {
     my $former = $primary;
     $ctl->comes_to_say(0, qr{would switch over}, 'it would switch over', on($former, 'leave', '--dry-run'));

@@ -2,6 +2,7 @@
 #include "local_server.hpp"
 
 #include "account.hpp"
+#include "cli/command/command_line.hpp"
 #include "client/failure.hpp"
 #include "driver/repository_file.hpp"
 #include "driver/state_file.hpp"
@@ -139,6 +140,24 @@ std::string debian_name_of(const std::string &directory) {
     return file.empty() ? "" : file.substr(root.size(), file.size() - root.size() - tail.size());
 }
 
+std::string default_cluster() {
+    const char *chosen = std::getenv("PGCLUSTER");
+    return chosen ? chosen : std::to_string(local_version() / 10000) + "/main";
+}
+
+// PGDATA, if "pg_hactl run" uses it or Debian's cluster does not exist.  The container image has Debian's tools, too.
+std::string directory_from_environment() {
+    const char *data = std::getenv("PGDATA");
+    if (data == nullptr || data[0] == '\0')
+        return "";
+    std::string directory = absolute(data);
+    const bool is_of_container = os::exists(directory + ".lock") && std::getenv("PGCLUSTER") == nullptr;
+    if (is_of_container || !os::exists(debian_tools))
+        return directory;
+    const bool has_cluster = std::getenv("PGCLUSTER") != nullptr || os::exists("/etc/postgresql/" + default_cluster());
+    return !has_cluster && os::exists(directory + "/PG_VERSION") ? directory : "";
+}
+
 } // namespace
 
 bool LocalServer::exists() const { return os::exists(config_file); }
@@ -192,13 +211,13 @@ Conninfo LocalServer::conninfo() const {
 }
 
 LocalServer find_local_server(const std::string &named) {
-    const std::string directory = named.empty() ? "" : as_server_spells(named);
-    const char *chosen = std::getenv("PGCLUSTER");
+    const std::string wanted = named.empty() ? directory_from_environment() : named;
+    const std::string directory = wanted.empty() ? "" : as_server_spells(wanted);
     if (!directory.empty())
         if (const std::string name = debian_name_of(directory); !name.empty())
             return debian_server(name);
     if (directory.empty() && os::exists(debian_tools))
-        return debian_server(chosen ? chosen : std::to_string(local_version() / 10000) + "/main");
+        return debian_server(default_cluster());
     if (directory.empty())
         throw Failure("no data directory was given (-D)", "", exit_misused);
     if (os::is_root())

@@ -29,9 +29,9 @@ struct LocalServer {
 };
 
 // The help for an option -D whose value goes to find_local_server().
-inline constexpr const char *local_directory_help = "data directory of the server (default: that of Debian's cluster)";
+inline constexpr const char *local_directory_help = "data directory of the server (default: that of Debian's cluster, or $PGDATA)";
 
-// directory: empty for Debian's cluster, the one that pg_wrapper has chosen.  From then on root works as the server's user.
+// directory: empty for Debian's cluster, the one that pg_wrapper has chosen, or else for PGDATA.  From then on root works as the server's user.
 // Throws Failure.
 LocalServer find_local_server(const std::string &directory);
 

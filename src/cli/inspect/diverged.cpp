@@ -272,7 +272,7 @@ Action diverged_command(CommandLine &line) {
     std::string what, conninfo;
     line.operand("what", what);
     line.operand("name", diverged.name);
-    line.option("pgdata,D", "DIRECTORY", diverged.data_directory, "data directory of the server; the state directory is DIRECTORY.pg_ha");
+    line.option("pgdata,D", "DIRECTORY", diverged.data_directory, "data directory of the server (default: $PGDATA); the state directory is DIRECTORY.pg_ha");
     line.option("state-directory", "DIRECTORY", diverged.state_directory, "state directory, if pg_ha.state_directory is set");
     line.option("dbname,d", "CONNINFO", conninfo, "server on which to look up table names");
     line.flag("records", diverged.records, "print every WAL record, as pg_waldump does");
@@ -294,6 +294,8 @@ Action diverged_command(CommandLine &line) {
     if (diverged.records && diverged.json)
         line.misuse("--records and --json cannot be used together");
     if (diverged.state_directory.empty()) {
+        if (const char *data = std::getenv("PGDATA"); data != nullptr && diverged.data_directory.empty())
+            diverged.data_directory = data;
         if (diverged.data_directory.empty())
             line.misuse("no server was given (-D or --state-directory)");
         diverged.state_directory = absolute(diverged.data_directory) + ".pg_ha";

@@ -27,6 +27,7 @@ namespace pg_ha::cli {
 namespace {
 
 constexpr std::chrono::seconds removal_timeout{60};
+constexpr std::chrono::seconds recovery_timeout{60};
 
 struct LeaveOptions {
     std::string directory;
@@ -155,6 +156,23 @@ bool is_acting_primary(const LocalServer &server) {
     }
 }
 
+// A demoted primary restarts with crash recovery. If it is stopped before that is done, join cannot keep its data.
+void wait_for_recovery(const LocalServer &server, bool was_primary) {
+    const auto deadline = std::chrono::steady_clock::now() + recovery_timeout;
+    for (bool said = false; has_postmaster(server) && std::chrono::steady_clock::now() < deadline;
+         os::wait_a_second()) {
+        try {
+            if (Session(server.conninfo()).value("SELECT pg_catalog.pg_is_in_recovery()") == "t" || !was_primary)
+                return;
+        } catch (const Failure &failure) {
+            if (!was_primary && failure.sqlstate() != sqlstate::cannot_connect_now)
+                return;
+        }
+        if (!std::exchange(said, true))
+            std::cout << "  waiting until it has finished its recovery" << std::endl;
+    }
+}
+
 void leave_as_standby(const LocalServer &server, const std::optional<HostMember> &member, const LeaveOptions &options) {
     const bool tells_cluster = member && !options.local_only;
     const auto check = [&] {
@@ -169,12 +187,15 @@ void leave_as_standby(const LocalServer &server, const std::optional<HostMember>
     options.consent.require("Leave the cluster?");
 
     const Steps steps(options.consent.dry_run);
-    if (check().is_primary) // the member may have been elected, or another one lost, during the prompt
+    // The member may have been elected, or another one lost, during the prompt.
+    const bool is_primary = check().is_primary;
+    if (is_primary)
         steps.take("switch over to another member", [&] {
             Cluster cluster(server.conninfo());
             switch_over(cluster, "");
         });
     steps.take("stop " + server.name(), [&] {
+        wait_for_recovery(server, is_primary);
         stop_host_server(server);
         make_standby(server);
     });
