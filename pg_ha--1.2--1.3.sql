@@ -20,6 +20,12 @@ CREATE FUNCTION ha_clear_damage() RETURNS boolean
 COMMENT ON FUNCTION ha_clear_damage() IS 'Clears the defect data_damaged of this member; false if it had none';
 REVOKE ALL ON FUNCTION ha_report_damage(text), ha_clear_damage() FROM PUBLIC;
 
+CREATE FUNCTION ha_config_record(name text, old_value text, new_value text) RETURNS bigint
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE;
+COMMENT ON FUNCTION ha_config_record(text, text, text) IS
+    'For pg_hactl config set: adds a change by ha_set() to the history, so that ha_config_undo() reverts it';
+REVOKE ALL ON FUNCTION ha_config_record(text, text, text) FROM PUBLIC;
+
 CREATE FUNCTION ha_data_files(OUT tablespace oid, OUT database oid, OUT filenode oid, OUT blocks bigint)
     RETURNS SETOF record AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_data_files() IS 'For pg_hactl verify: the files of all logged relations in all databases';

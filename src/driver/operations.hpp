@@ -52,6 +52,12 @@ inline constexpr Operation operations[] = {
     {"config_replace", "SELECT @ha_config_replace($1::text, $2::text, $3::text, $4::text) AS result",
      Privilege::superuser},
     {"config_undo", "SELECT @ha_config_undo($1::bigint) AS result", Privilege::superuser},
+    {"config_record", "SELECT @ha_config_record($1::text, $2::text, $3::text)", Privilege::superuser},
+    {"config_rules",
+     "SELECT (SELECT pg_catalog.json_strip_nulls(pg_catalog.json_agg(r)) FROM pg_catalog.pg_hba_file_rules r"
+     " WHERE error IS NULL) AS hba, (SELECT pg_catalog.json_agg(m) FROM pg_catalog.pg_ident_file_mappings m"
+     " WHERE error IS NULL) AS ident",
+     Privilege::superuser},
     {"config_current", "SELECT * FROM @ha_config_current", Privilege::superuser},
     {"config_at",
      "SELECT settings FROM @ha_config_history WHERE changed_at <= pg_catalog.to_timestamp($1::float8)"

@@ -90,4 +90,21 @@ bool is_network(const std::string &text) {
     return !bits.empty() && bits.size() <= 3 && bits.find_first_not_of("0123456789") == std::string::npos && std::stoi(bits) <= most;
 }
 
+bool network_contains(const std::string &outer, const std::string &inner) {
+    const auto prefix_of = [](const std::string &network) {
+        const std::size_t slash = network.find('/');
+        const bool ipv6 = network.find(':') != std::string::npos;
+        unsigned char bytes[16] = {};
+        ::inet_pton(ipv6 ? AF_INET6 : AF_INET, network.substr(0, slash).c_str(), bytes);
+        std::vector<bool> bits = {ipv6};
+        for (int bit = 0, count = std::stoi(network.substr(slash + 1)); bit < count; bit++)
+            bits.push_back((bytes[bit / 8] >> (7 - bit % 8) & 1) != 0);
+        return bits;
+    };
+    if (!is_network(outer) || !is_network(inner))
+        return false;
+    const std::vector<bool> wide = prefix_of(outer), narrow = prefix_of(inner);
+    return wide.size() <= narrow.size() && std::equal(wide.begin(), wide.end(), narrow.begin());
+}
+
 } // namespace pg_ha

@@ -19,4 +19,7 @@ std::vector<std::string> split_list(const std::string &text);
 
 bool is_network(const std::string &text); // "10.0.0.0/16", "fd00::/8"
 
+// False unless both are networks of one family.
+bool network_contains(const std::string &outer, const std::string &inner);
+
 } // namespace pg_ha

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The subcommands that call one SQL function on the primary: switchover, pause, resume, fence, unfence, remove and set.
+#include "cli/host/assignment.hpp"
 #include "connection_option.hpp"
 #include "operator.hpp"
 
@@ -104,6 +105,11 @@ Action set_command(CommandLine &line) {
     const std::string conninfo = parse_order(line, description, " [NAME=VALUE]");
     if (!order.name.empty() && order.name.find('=') == std::string::npos)
         line.misuse("write NAME=VALUE, such as lease_duration=3s");
+    if (!order.name.empty()) {
+        const Assignment setting = parse_assignment(order.name);
+        order.name = setting.name.substr(setting.name.starts_with("pg_ha.") ? setting.name.find('.') + 1 : 0) + "=" +
+                     setting.value;
+    }
     return with_members(run_order, order, conninfo);
 }
 

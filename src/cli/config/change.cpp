@@ -44,10 +44,11 @@ std::set<std::string> members_behind(const Answer &members, const std::string &v
 struct Outcome {
     Answer members;  // ha_config_members
     Answer settings; // ha_config
+    ConfigParts parts;
 };
 
 // A failover meanwhile only delays the answer.
-Outcome wait_until_loaded(Cluster &cluster, const std::string &version) {
+Outcome wait_until_loaded(Cluster &cluster, const std::string &version, bool with_parts = false) {
     const Clock::time_point start = Clock::now();
     for (std::string obstacle, reported;; usleep(poll_interval_us)) {
         os::leave_if_stopped();
@@ -56,7 +57,8 @@ Outcome wait_until_loaded(Cluster &cluster, const std::string &version) {
             Answer members = primary.session.ask("SELECT * FROM " + primary.schema + "ha_config_members");
             const std::set<std::string> behind = members_behind(members, version);
             if (behind.empty())
-                return {std::move(members), primary.session.ask("SELECT * FROM " + primary.schema + "ha_config")};
+                return {std::move(members), primary.session.ask("SELECT * FROM " + primary.schema + "ha_config"),
+                        with_parts ? current_config(cluster).parts : ConfigParts{}};
             obstacle = "it is not yet in effect on " + comma_list(behind);
         } catch (const Failure &failure) {
             obstacle = failure.what();
@@ -70,19 +72,11 @@ Outcome wait_until_loaded(Cluster &cluster, const std::string &version) {
     }
 }
 
-void print_members(const Answer &members, const std::string &heading) {
-    std::set<std::string> loaded;
-    std::string others;
-    for (std::size_t row = 0; row < members.rows(); row++) {
-        const std::string name = members.text(row, "member");
-        if (members.is_true(row, "up_to_date"))
-            loaded.insert(name);
-        else if (members.is_true(row, "reachable"))
-            others += "  " + name + " will apply the change when its replay catches up\n";
-        else
-            others += "  " + name + " is not reachable, and will apply the change when it returns\n";
-    }
-    std::cout << heading << " is in effect on " << comma_list(loaded) << "\n" << others;
+Intent intent_between(const ConfigParts &before, const ConfigParts &after) {
+    return {changed_settings(before.settings.value_or(""), after.settings.value_or("")),
+            rules_only_in(after.hba.value_or(""), before.hba.value_or("")),
+            rules_only_in(before.hba.value_or(""), after.hba.value_or("")),
+            rules_only_in(before.ident.value_or(""), after.ident.value_or(""))};
 }
 
 std::string pending_restarts(const Answer &settings) {
@@ -98,6 +92,36 @@ std::string pending_restarts(const Answer &settings) {
         return "";
     return "A restart is pending on " + comma_list(members) + " for " + comma_list(names) +
            ". Run: pg_hactl restart --rolling\n";
+}
+
+int print_effect(Cluster &cluster, const Outcome &outcome, const Intent &intent, const std::string &heading) {
+    const Answer &members = outcome.members;
+    std::set<std::string> loaded;
+    std::string others;
+    for (std::size_t row = 0; row < members.rows(); row++) {
+        const std::string name = members.text(row, "member");
+        if (members.is_true(row, "up_to_date"))
+            loaded.insert(name);
+        else if (members.is_true(row, "reachable"))
+            others += "  " + name + " will apply the change when its replay catches up\n";
+        else
+            others += "  " + name + " is not reachable, and will apply the change when it returns\n";
+    }
+    others += pending_restarts(outcome.settings);
+    const Effect effect = examine_effect(cluster, intent, outcome.settings, loaded);
+    for (const auto &[remark, where] : effect.remarks)
+        std::cout << "  " << (where.empty() ? "" : comma_list(where) + ": ") << remark << "\n";
+    for (const std::string &hint : effect.hints)
+        std::cout << "  HINT:  " << hint << "\n";
+    if (!effect.overridden_on.empty()) {
+        std::cout << others << heading << " is stored, but overridden on " << comma_list(effect.overridden_on)
+                  << std::endl;
+        return exit_failed;
+    }
+    const bool has_effect = !effect.needs_restart && effect.unchecked_on.empty();
+    std::cout << heading << (has_effect ? " is in effect on " : " is stored on ") << comma_list(loaded) << "\n"
+              << others << std::flush;
+    return exit_done;
 }
 
 // The change is done, so it is no failure if the member that is asked does not have the version, or has gone.
@@ -140,17 +164,17 @@ std::string replace_config(Cluster &cluster, const ConfigVersion &base, const Co
     return store_config(cluster, "config_replace", {parts.settings, parts.hba, parts.ident, base.id});
 }
 
-int report_change(Cluster &cluster, const ConfigVersion &before, const std::string &version) {
+int report_change(Cluster &cluster, const ConfigVersion &before, const std::string &version,
+                  const std::optional<Intent> &intent) {
     if (version == "0") {
         std::cout << "nothing changed: the cluster has no configuration" << std::endl;
         return exit_done;
     }
-    const Outcome outcome = wait_until_loaded(cluster, version);
+    const Outcome outcome = wait_until_loaded(cluster, version, !intent);
     if (version != before.number)
         print_changes(cluster, version);
-    print_members(outcome.members, (version == before.number ? "nothing changed: version " : "version ") + version);
-    std::cout << pending_restarts(outcome.settings) << std::flush;
-    return exit_done;
+    return print_effect(cluster, outcome, intent ? *intent : intent_between(before.parts, outcome.parts),
+                        (version == before.number ? "nothing changed: version " : "version ") + version);
 }
 
 void wait_for_config(Cluster &cluster) { wait_until_loaded(cluster, "0"); }

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // What the subcommands that change the cluster's configuration have in common. They must never report a change as
-// being in effect on a member that has not loaded it.
+// being in effect on a member that has not loaded it, or that overrides it.
 #pragma once
 
 #include "cli/cluster/cluster.hpp"
+#include "effect.hpp"
 
 #include <optional>
 #include <string>
@@ -41,7 +42,9 @@ std::string store_config(Cluster &cluster, const std::string &operation, const P
 std::string replace_config(Cluster &cluster, const ConfigVersion &base, const ConfigParts &parts);
 
 // Waits until every live member has loaded `version`, and prints the outcome and the pending restarts.
-int report_change(Cluster &cluster, const ConfigVersion &before, const std::string &version);
+// Without an `intent`, it checks the effect of all that differs from `before`.
+int report_change(Cluster &cluster, const ConfigVersion &before, const std::string &version,
+                  const std::optional<Intent> &intent = std::nullopt);
 
 // Waits until every live member has loaded the newest version.
 void wait_for_config(Cluster &cluster);

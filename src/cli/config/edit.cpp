@@ -7,16 +7,16 @@
 #include "cli/host/account.hpp"
 #include "cli/host/programs.hpp"
 #include "client/failure.hpp"
-#include "os/descriptor.hpp"
 #include "os/files.hpp"
+#include "os/user_text.hpp"
 
 #include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
-#include <fcntl.h>
 #include <iostream>
+#include <system_error>
 #include <unistd.h>
 
 namespace pg_ha::cli {
@@ -42,20 +42,20 @@ constexpr std::array<Part, 3> parts = {{
 // "-" is the standard input.
 std::string read_input(const std::string &path) {
     const std::string name = path == "-" ? "the standard input" : "file \"" + path + "\"";
-    const Fd file(path == "-" ? dup(STDIN_FILENO) : open(path.c_str(), O_RDONLY | O_CLOEXEC));
-    std::string text(text_size_max + 1, '\0');
-    std::size_t size = 0;
-    for (ssize_t count = 1; count > 0 && size < text.size(); size += static_cast<std::size_t>(count)) {
-        count = file.get() < 0 ? -1 : read(file.get(), text.data() + size, text.size() - size);
-        if (count < 0)
-            throw Failure("could not read " + name + ": " + std::strerror(errno));
+    try {
+        const std::string bytes =
+            path == "-" ? os::read_limited(STDIN_FILENO, path, text_size_max) : os::read_limited(path, text_size_max);
+        if (bytes.size() > text_size_max)
+            throw Failure(name + " is larger than 256 kB");
+        std::string text;
+        for (const std::string &line : os::text_lines(bytes, text_size_max))
+            text += line + "\n";
+        return text;
+    } catch (const std::system_error &error) {
+        throw Failure("could not read " + name + ": " + error.code().message());
+    } catch (const os::TextError &error) {
+        throw Failure(name + " " + error.what());
     }
-    text.resize(size);
-    if (size > text_size_max)
-        throw Failure(name + " is larger than 256 kB");
-    if (text.find('\0') != std::string::npos)
-        throw Failure(name + " contains a zero byte", "Save it as plain text in UTF-8, not UTF-16.");
-    return text;
 }
 
 std::string store_part(Cluster &cluster, const ConfigVersion &base, const Part &part, const std::string &text) {

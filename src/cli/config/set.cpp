@@ -3,7 +3,9 @@
 // pg_hactl config set, reset and undo. Each command is one change, which is stored whole or not at all.
 #include "change.hpp"
 #include "cli/cluster/connection_option.hpp"
+#include "cli/host/assignment.hpp"
 #include "client/failure.hpp"
+#include "os/user_text.hpp"
 #include "text.hpp"
 
 #include <algorithm>
@@ -14,6 +16,7 @@ namespace pg_ha::cli {
 namespace {
 
 constexpr int attempts_beside_other_changes = 5;
+constexpr std::chrono::seconds record_timeout{20};
 
 struct SetOptions {
     Conninfo conninfo;
@@ -45,16 +48,31 @@ int set_protocol_setting(Cluster &cluster, const SetOptions &options, const std:
         throw Failure("pg_ha." + name + " cannot be changed together with other settings",
                       "Set it with a command of its own. Nothing has been changed.");
     Connection primary = cluster.primary();
-    std::cout << cluster.call(primary, "set", {name, options.settings.front().value}).text(0, "result") << std::endl;
+    const std::string query = "SELECT coalesce(value, own) FROM " + primary.schema + "ha_settings WHERE name = $1";
+    const std::string before = primary.session.value(query, {name});
+    const std::string result = cluster.call(primary, "set", {name, options.settings.front().value}).text(0, "result");
+    // The change comes first and needs no commit, because it may be what unblocks commits.
+    try {
+        primary.session.set_answer_timeout(record_timeout);
+        if (const std::string after = primary.session.value(query, {name}); after != before)
+            cluster.call(primary, "config_record", {name, before, after});
+    } catch (const Failure &failure) {
+        std::cerr << "WARNING:  the change may be missing from the history: " << failure.what()
+                  << "\nHINT:  Instead of \"config undo\", revert it with: pg_hactl set " << name << "=" << before
+                  << "\n";
+    }
+    std::cout << result << std::endl;
     return exit_done;
 }
 
 int change_settings(const SetOptions &options) {
     Cluster cluster(options.conninfo);
     Parameters items;
+    Intent intent;
     for (const Assignment &setting : options.settings) {
         if (const std::string name = name_in_ha_settings(cluster, setting.name); !name.empty())
             return set_protocol_setting(cluster, options, name);
+        intent.settings.insert(folded_name(setting.name));
         items.emplace_back(setting.name);
         if (!options.resets)
             items.emplace_back(setting.value);
@@ -62,7 +80,7 @@ int change_settings(const SetOptions &options) {
     const ConfigVersion before = current_config(cluster);
     const std::string version =
         store_config(cluster, options.resets ? "config_reset" : "config_set", {text_array(items)});
-    return report_change(cluster, before, version);
+    return report_change(cluster, before, version, intent);
 }
 
 // ---- lines of pg_hba.conf and pg_ident.conf ----
@@ -85,13 +103,16 @@ std::string changed_rules(std::string rules, const std::vector<std::string> &lin
 
 int change_rules(const SetOptions &options) {
     Cluster cluster(options.conninfo);
+    const Intent intent = options.resets
+                              ? Intent{.removed_hba = options.hba, .removed_ident = options.ident, .revokes = true}
+                              : Intent{.added_hba = options.hba};
     for (int attempt = 1;; attempt++) {
         const ConfigVersion before = current_config(cluster);
         const ConfigParts parts{
             .hba = changed_rules(before.parts.hba.value_or(""), options.hba, options, "pg_hba.conf"),
             .ident = changed_rules(before.parts.ident.value_or(""), options.ident, options, "pg_ident.conf")};
         try {
-            return report_change(cluster, before, replace_config(cluster, before, parts));
+            return report_change(cluster, before, replace_config(cluster, before, parts), intent);
         } catch (const Failure &failure) {
             if (failure.sqlstate() != sqlstate::serialization_failure || attempt == attempts_beside_other_changes)
                 throw;
@@ -106,10 +127,12 @@ Action checked_change(const CommandLine &line, SetOptions options, const std::st
                               : "name a setting, or give --hba or --ident");
     if (options.first && !has_rules)
         line.misuse("--first needs --hba or --ident");
-    for (const auto *rules : {&options.hba, &options.ident})
-        for (const std::string &rule : *rules)
-            if (normalized_rule(rule).empty() || rule.find('\n') < rule.find_last_not_of("\r\n"))
+    for (auto *rules : {&options.hba, &options.ident})
+        for (std::string &rule : *rules) {
+            rule = std::string(os::trim_blanks(rule.substr(0, rule.find_last_not_of("\r\n") + 1)));
+            if (normalized_rule(rule).empty() || rule.find_first_of("\r\n") != std::string::npos)
                 line.misuse("--hba and --ident each take one line that is not a comment");
+        }
     options.conninfo = Conninfo(conninfo);
     return [options = std::move(options), has_rules] {
         return has_rules ? change_rules(options) : change_settings(options);
@@ -134,12 +157,8 @@ Action config_set_command(CommandLine &line) {
         .usage = {"NAME=VALUE... [-d CONNINFO]", "--hba 'host app app 10.0.0.0/24 scram-sha-256' [--first]"},
         .exit_status = change_exit_status,
     });
-    for (const std::string &text : assignments) {
-        const std::optional<Assignment> assignment = parse_assignment(text);
-        if (!assignment)
-            line.misuse("\"" + text + "\" is not of the form NAME=VALUE, such as work_mem=64MB");
-        options.settings.push_back(*assignment);
-    }
+    for (const std::string &text : assignments)
+        options.settings.push_back(parse_assignment(text));
     return checked_change(line, std::move(options), conninfo);
 }
 
@@ -162,7 +181,7 @@ Action config_reset_command(CommandLine &line) {
     for (const std::string &name : names) {
         if (name.find('=') != std::string::npos)
             line.misuse("give only the name, without a value: \"" + name + "\"");
-        options.settings.push_back({name, ""});
+        options.settings.push_back({std::string(os::trim_blanks(name)), ""});
     }
     return checked_change(line, std::move(options), conninfo);
 }

@@ -6,6 +6,8 @@
 #include "cli/output/json.hpp"
 #include "cli/output/table.hpp"
 #include "client/failure.hpp"
+#include "os/process.hpp"
+#include "text.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -48,6 +50,57 @@ Connection member_with_config(Cluster &cluster) {
 
 // ---- show ----
 
+// A row like those of ha_config, for a setting that the view lacks. It is empty if the member does not know the name.
+Json own_setting(Cluster &cluster, const Address &address, const std::string &name) {
+    Connection member = cluster.connect(address);
+    const Answer found =
+        member.session.ask("SELECT pg_catalog.current_setting($1, true) AS value, source,"
+                           " CASE WHEN sourcefile LIKE '%/postgresql.auto.conf' THEN 'ALTER SYSTEM'"
+                           " ELSE coalesce(sourcefile || ':' || sourceline, source) END AS place"
+                           " FROM (SELECT) one LEFT JOIN pg_catalog.pg_settings ON pg_catalog.lower(name) = $1",
+                           {name});
+    if (!found.get(0, "value"))
+        return Json::object();
+    // This session's own value says nothing about the server's.
+    static const std::set<std::string> of_session = {"client", "session", "user", "database", "database user"};
+    if (of_session.contains(found.text(0, "source")))
+        return {{"source", "hidden by the session of pg_hactl"}};
+    return {{"value", found.text(0, "value")}, {"source", found.get(0, "place").value_or("unknown")}};
+}
+
+void add_own_settings(Cluster &cluster, const Answer &members, const std::string &name, Json &config) {
+    if (std::ranges::any_of(config["pg_ha"],
+                            [&](const Json &row) { return row["name"] == name || row["name"] == "pg_ha." + name; }))
+        return;
+    bool is_known = false;
+    bool is_missing = false;
+    for (std::size_t i = 0; i < members.rows(); i++) {
+        const Address address = address_of(members, i);
+        if (std::ranges::any_of(config["settings"], [&](const Json &row) {
+                return row["name"] == name && row["member"] == address.name;
+            })) {
+            is_known = true;
+            continue;
+        }
+        Json row = {{"member", address.name}, {"name", name}};
+        for (const char *key :
+             {"cluster_value", "value", "configured_value", "source", "pending_restart", "overridden"})
+            row[key] = nullptr;
+        try {
+            const Json own = own_setting(cluster, address, name);
+            (own.empty() ? is_missing : is_known) = true;
+            row.update(own);
+        } catch (const Failure &failure) {
+            os::leave_if_stopped();
+            std::cerr << "WARNING:  could not read " << name << " on " << address.name << ": " << failure.what()
+                      << "\n";
+        }
+        config["settings"].push_back(row);
+    }
+    if (is_missing && !is_known)
+        throw Failure("unrecognized configuration parameter \"" + name + "\"", "The view pg_settings lists the names.");
+}
+
 Json read_config(const ShowOptions &options) {
     Cluster cluster(options.conninfo);
     Connection member = member_with_config(cluster);
@@ -68,6 +121,10 @@ Json read_config(const ShowOptions &options) {
                               "ha_settings WHERE " + named("name") + " OR " + named("'pg_ha.' || name"),
                           names)},
     };
+    const Answer members =
+        member.session.ask("SELECT * FROM " + schema + "ha_members WHERE kind = 'data' ORDER BY name");
+    for (const std::string &name : options.names)
+        add_own_settings(cluster, members, folded_name(name), config);
     // Only superusers may read the lines.
     const std::optional<Answer> current =
         member.session.try_ask("SELECT hba, ident FROM " + schema + "ha_config_current");
@@ -145,9 +202,6 @@ void print_named(const Json &config) {
                         row["pending_restart"] == true ? "pending" : ""});
     for (const Json &row : config["pg_ha"])
         rows.push_back({cell(row["name"]), "all", cell(row["value"]), cell(row["value"]), "cluster", ""});
-    if (rows.size() == 1)
-        throw Failure("the cluster's configuration sets none of these names",
-                      "Each member uses the value in its own files, which SHOW prints there.");
     std::cout << format_table(rows);
 }
 

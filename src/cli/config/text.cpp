@@ -15,19 +15,6 @@ std::string trimmed(const std::string &text) {
     return start == std::string::npos ? "" : text.substr(start, text.find_last_not_of(blanks) + 1 - start);
 }
 
-// Absent unless the whole text is one string in single quotes, in which a doubled quote stands for one.
-std::optional<std::string> unquoted(const std::string &text) {
-    if (text.size() < 2 || text.front() != '\'' || text.back() != '\'')
-        return std::nullopt;
-    std::string value;
-    for (std::size_t at = 1; at + 1 < text.size(); at++) {
-        if (text[at] == '\'' && (at + 2 == text.size() || text[++at] != '\''))
-            return std::nullopt;
-        value += text[at];
-    }
-    return value;
-}
-
 // A line that ends in a backslash continues on the next one. Each entry ends in a newline.
 std::vector<std::string> entries_of(const std::string &text) {
     std::vector<std::string> entries;
@@ -49,16 +36,6 @@ template <class Keep> std::string entries_where(const std::string &text, const K
 }
 
 } // namespace
-
-std::optional<Assignment> parse_assignment(const std::string &text) {
-    const std::size_t sign = text.find('=');
-    const std::string name = trimmed(text.substr(0, sign));
-    if (sign == std::string::npos || name.empty())
-        return std::nullopt;
-    const std::string value = text.substr(sign + 1);
-    const bool is_spaced = text[sign - 1] == ' ' || text[sign - 1] == '\t'; // otherwise blanks belong to the value
-    return Assignment{name, unquoted(trimmed(value)).value_or(is_spaced ? trimmed(value) : value)};
-}
 
 std::string normalized_rule(const std::string &line) {
     std::string rule;
@@ -94,6 +71,32 @@ std::optional<std::string> without_rule(const std::string &rules, const std::str
     if (std::ranges::all_of(entries_of(rules), is_other))
         return std::nullopt;
     return entries_where(rules, is_other);
+}
+
+std::vector<std::string> rules_only_in(const std::string &text, const std::string &other) {
+    std::set<std::string> known = {""};
+    for (const std::string &entry : entries_of(other))
+        known.insert(normalized_rule(entry));
+    std::vector<std::string> rules;
+    for (const std::string &entry : entries_of(text))
+        if (const auto [rule, is_new] = known.insert(normalized_rule(entry)); is_new)
+            rules.push_back(*rule);
+    return rules;
+}
+
+std::set<std::string> changed_settings(const std::string &before, const std::string &after) {
+    const std::vector<std::string> entries = entries_of(before + after);
+    std::set<std::string> names;
+    for (const std::string &entry : entries)
+        if (std::ranges::count(entries, entry) == 1)
+            names.insert(entry.substr(0, entry.find(' ')));
+    return names;
+}
+
+std::string folded_name(std::string name) {
+    for (char &c : name)
+        c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+    return name;
 }
 
 std::string with_setting_of(const std::string &earlier, const std::string &current, const std::string &name) {

@@ -4,20 +4,11 @@
 #pragma once
 
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 namespace pg_ha::cli {
-
-struct Assignment {
-    std::string name;
-    std::string value;
-
-    bool operator==(const Assignment &) const = default;
-};
-
-// Reads NAME=VALUE, also as pasted from postgresql.conf: NAME = 'VALUE'. Absent if there is no name or no equal sign.
-std::optional<Assignment> parse_assignment(const std::string &text);
 
 // Two lines of pg_hba.conf or pg_ident.conf are the same rule if they differ only in spacing and comments.
 // Returns the rule with single spaces, or an empty string for a comment.
@@ -28,6 +19,15 @@ std::string with_rules(const std::string &rules, const std::vector<std::string> 
 
 // Absent if `rules` does not have that rule.
 std::optional<std::string> without_rule(const std::string &rules, const std::string &line);
+
+// The rules of `text` that `other` lacks, normalized.
+std::vector<std::string> rules_only_in(const std::string &text, const std::string &other);
+
+// The settings that were added, removed or changed. Both texts are as ha_config_history stores them.
+std::set<std::string> changed_settings(const std::string &before, const std::string &after);
+
+// PostgreSQL ignores the case of ASCII letters in the name of a setting.
+std::string folded_name(std::string name);
 
 // Both texts are as ha_config_history stores them. Returns `current`, in which `name` is set or unset as in `earlier`.
 std::string with_setting_of(const std::string &earlier, const std::string &current, const std::string &name);

@@ -15,14 +15,6 @@
 
 namespace pg_ha::cli {
 
-namespace {
-
-// A comma-separated list.
-using HbaField = std::vector<std::string>;
-
-constexpr int include_depth_max = 10;
-constexpr const char *default_method = "scram-sha-256";
-
 std::vector<HbaField> hba_fields(const std::string &line) {
     std::vector<HbaField> fields;
     bool in_quotes = false;
@@ -48,7 +40,6 @@ std::vector<HbaField> hba_fields(const std::string &line) {
     return fields;
 }
 
-// 10.0.0.0 and 255.255.0.0 give 10.0.0.0/16.
 std::string in_cidr_notation(const std::string &address, const std::string &mask) {
     const bool ipv6 = mask.find(':') != std::string::npos;
     std::istringstream groups(mask);
@@ -58,18 +49,27 @@ std::string in_cidr_notation(const std::string &address, const std::string &mask
     return address + "/" + std::to_string(bits);
 }
 
-void add_hba_rule(HbaRules &rules, std::vector<HbaField> fields) {
+std::optional<HbaRule> parse_hba_rule(const std::string &line) {
+    std::vector<HbaField> fields = hba_fields(line);
+    const bool is_local = fields.size() > 3 && fields[0][0] == "local";
+    if (is_local)
+        fields.insert(fields.begin() + 3, HbaField{""});
     if (fields.size() > 5 && is_network(fields[3][0] + "/0")) {
         fields[3][0] = in_cidr_notation(fields[3][0], fields[4][0]);
         fields.erase(fields.begin() + 4);
     }
-    if (fields.size() < 5 || !fields[0][0].starts_with("host"))
-        return;
+    if (fields.size() < 5 || !(is_local || fields[0][0].starts_with("host")))
+        return std::nullopt;
     HbaRule rule{fields[0][0], fields[1], fields[2], fields[3][0], fields[4][0], {}};
     for (std::size_t i = 5; i < fields.size(); i++)
         rule.options.insert(rule.options.end(), fields[i].begin(), fields[i].end());
-    rules.push_back(rule);
+    return rule;
 }
+
+namespace {
+
+constexpr int include_depth_max = 10;
+constexpr const char *default_method = "scram-sha-256";
 
 // The files that a line includes, in PostgreSQL 16 and later.
 std::vector<std::string> included_by(const std::vector<HbaField> &fields, const std::string &file) {
@@ -94,8 +94,9 @@ void add_hba_file(HbaRules &rules, const std::string &file, int depth) {
             whole.pop_back();
             continue;
         }
+        if (const std::optional<HbaRule> rule = parse_hba_rule(whole); rule && rule->type != "local")
+            rules.push_back(*rule);
         const std::vector<HbaField> fields = hba_fields(std::exchange(whole, ""));
-        add_hba_rule(rules, fields);
         if (depth < include_depth_max)
             for (const std::string &included : included_by(fields, file))
                 add_hba_file(rules, included, depth + 1);

@@ -13,7 +13,7 @@
 
 namespace pg_ha::cli {
 
-// A line for TCP connections.
+// A line of pg_hba.conf.
 struct HbaRule {
     std::string type; // host, hostssl, ...
     std::vector<std::string> databases;
@@ -24,7 +24,17 @@ struct HbaRule {
 };
 using HbaRules = std::vector<HbaRule>;
 
-// With the files that it includes. Lines that are not understood are left out.
+// A comma-separated list.
+using HbaField = std::vector<std::string>;
+std::vector<HbaField> hba_fields(const std::string &line);
+
+// Absent if the line is not a rule. A rule for the Unix socket has an empty address.
+std::optional<HbaRule> parse_hba_rule(const std::string &line);
+
+// 10.0.0.0 and 255.255.0.0 give 10.0.0.0/16.
+std::string in_cidr_notation(const std::string &address, const std::string &mask);
+
+// The lines for TCP, with those of included files. Lines that are not understood are left out.
 HbaRules read_hba_rules(const std::string &file);
 
 // The lines of another member that name `role` and let it replicate. Empty if the session may not see them.

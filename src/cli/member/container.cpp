@@ -11,6 +11,7 @@
 #include "newcomer.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
+#include "os/user_text.hpp"
 #include "member/running.hpp"
 #include "server_options.hpp"
 #include "server_settings.hpp"
@@ -20,9 +21,8 @@
 #include <cstdlib>
 #include <cstring>
 #include <fcntl.h>
-#include <fstream>
 #include <iostream>
-#include <sstream>
+#include <system_error>
 #include <utility>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -264,16 +264,20 @@ std::string environment(const char *name) {
 
 // As initdb reads it: the first line, without its end.  Many a secret was made by "echo".
 std::string password_from_environment(const CommandLine &line) {
-    std::string password;
-    std::istringstream text(environment("POSTGRES_PASSWORD"));
-    std::getline(text, password);
-    if (const std::string file = environment("POSTGRES_PASSWORD_FILE"); !file.empty()) {
-        std::ifstream in(file);
-        if (!std::getline(in, password))
-            throw Failure("could not read the password from \"" + file + "\"", "POSTGRES_PASSWORD_FILE names that file.", exit_misused);
+    constexpr std::size_t bytes_max = 65536;
+    const std::string file = environment("POSTGRES_PASSWORD_FILE");
+    std::vector<std::string> lines;
+    try {
+        lines = os::text_lines(file.empty() ? environment("POSTGRES_PASSWORD") : os::read_limited(file, bytes_max), bytes_max);
+    } catch (const std::system_error &error) {
+        throw Failure("could not read the password from \"" + file + "\": " + error.code().message(),
+                      "POSTGRES_PASSWORD_FILE names that file. User ID " + std::to_string(::geteuid()) + " must be able to read it.", exit_misused);
+    } catch (const os::TextError &error) {
+        throw Failure(std::string("the password ") + error.what(), "", exit_misused);
     }
-    while (password.ends_with('\r'))
-        password.pop_back();
+    const std::string password = lines.empty() ? "" : lines.front();
+    if (password.empty() && !file.empty())
+        throw Failure("the first line of \"" + file + "\" is empty", "Put the password there.", exit_misused);
     if (password.empty())
         line.misuse("no password was given (POSTGRES_PASSWORD or POSTGRES_PASSWORD_FILE)");
     return password;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "server_options.hpp"
 
+#include "cli/host/assignment.hpp"
 #include "net/addresses.hpp"
 
 #include <algorithm>
@@ -31,7 +32,8 @@ std::pair<std::string, std::string> split_pair(const CommandLine &line, const st
 
 void add_settings(const CommandLine &line, const std::vector<std::string> &assignments, Settings &settings) {
     for (const std::string &text : assignments) {
-        auto [name, value] = split_pair(line, text, "-c");
+        split_pair(line, text, "-c"); // an empty value needs quotes
+        auto [name, value] = parse_assignment(text);
         // PostgreSQL ignores the case of a name.
         std::ranges::transform(name, name.begin(), [](unsigned char c) { return std::tolower(c); });
         if (!settings.emplace(name, value).second)

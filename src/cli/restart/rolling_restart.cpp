@@ -13,6 +13,7 @@
 #include "cli/config/change.hpp"
 #include "cli/host/account.hpp"
 #include "os/process.hpp"
+#include "own_values.hpp"
 #include "survey.hpp"
 
 #include <algorithm>
@@ -417,6 +418,8 @@ int RollingRestart::run() {
                       "restart the primary last. "
                       "Writes stop until it is back. To lower a limit, begin with SELECT ha_restart(lower_limits => "
                       "true) on the primary.");
+    const std::optional<Step> last = step_of_primary(survey.servers, forced_);
+    const OwnValues own = last && last->kind == StepKind::restart ? warn_of_own_values(cluster_, survey) : OwnValues{};
     if (options_.dry_run)
         return exit_done;
     for (survey = wait_for_step(); const std::optional<Step> step = step_in(survey); survey = wait_for_step()) {
@@ -424,7 +427,8 @@ int RollingRestart::run() {
         if (step->kind == StepKind::lower_limits || !survey.server(step->name).primary || !relieve_primary(survey))
             take(survey, *step);
     }
-    std::cout << "done: " << restarted_.size() << " restarted" << std::endl;
+    const std::string left_behind = values_left_behind(cluster_, survey, own);
+    std::cout << "done: " << restarted_.size() << " restarted" << left_behind << std::endl;
     require_configured_limits(survey.servers);
     return exit_done;
 }

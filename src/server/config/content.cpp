@@ -2,8 +2,45 @@
 #include "content.hpp"
 
 #include <charconv>
+#include <sstream>
 
 namespace pg_ha::config {
+
+namespace {
+
+// The lines that are not comments, with single spaces.
+Names rule_lines(const std::string &text) {
+    Names rules;
+    std::istringstream lines(text);
+    for (std::string line; std::getline(lines, line);) {
+        std::istringstream words(line);
+        std::string rule;
+        for (std::string word; words >> word;)
+            rule.append(rule.empty() ? "" : " ").append(word);
+        if (!rule.empty() && !rule.starts_with('#'))
+            rules.insert(rule);
+    }
+    return rules;
+}
+
+std::string describe_lines(const std::string &before, const std::string &after) {
+    constexpr std::size_t listed_max = 10;
+    const Names old_rules = rule_lines(before), new_rules = rule_lines(after);
+    Fields changes;
+    for (const std::string &rule : old_rules)
+        if (!new_rules.contains(rule))
+            changes.push_back("removed " + in_quotes(rule));
+    for (const std::string &rule : new_rules)
+        if (!old_rules.contains(rule))
+            changes.push_back("added " + in_quotes(rule));
+    if (const std::size_t count = changes.size(); count > listed_max) {
+        changes.resize(listed_max);
+        changes.push_back("and " + std::to_string(count - listed_max) + " more");
+    }
+    return " (" + (changes.empty() ? "order, spacing or comments" : joined(changes)) + ")";
+}
+
+} // namespace
 
 std::string in_quotes(const std::string &text) { return "\"" + text + "\""; }
 
@@ -59,9 +96,9 @@ std::string describe_change(const Content &before, const Content &after) {
         }
     }
     if (before.hba != after.hba)
-        parts.emplace_back("changed pg_hba.conf");
+        parts.push_back("changed pg_hba.conf" + describe_lines(before.hba, after.hba));
     if (before.ident != after.ident)
-        parts.emplace_back("changed pg_ident.conf");
+        parts.push_back("changed pg_ident.conf" + describe_lines(before.ident, after.ident));
     return joined(parts);
 }
 

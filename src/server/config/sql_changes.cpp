@@ -16,11 +16,15 @@ extern "C" {
 #include "miscadmin.h"
 #include "replication/syncrep.h"
 #include "tcop/utility.h"
+#include "utils/builtins.h"
+
+PGDLLEXPORT Datum ha_set(PG_FUNCTION_ARGS);
 
 PG_FUNCTION_INFO_V1(ha_config_set);
 PG_FUNCTION_INFO_V1(ha_config_reset);
 PG_FUNCTION_INFO_V1(ha_config_replace);
 PG_FUNCTION_INFO_V1(ha_config_undo);
+PG_FUNCTION_INFO_V1(ha_config_record);
 PG_FUNCTION_INFO_V1(ha_config_apply);
 }
 
@@ -76,11 +80,11 @@ void announce_restart(const Names &changed) {
         emit(NOTICE, "a restart is needed for " + joined(names), "", "Run \"pg_hactl restart --rolling\".");
 }
 
-struct Draft {
-    const StoredVersion &newest;
-    Content content;
-    int64 undo_to;
-};
+// No rollback takes this back.
+void set_protocol(const std::string &name, const std::string &value) {
+    guarded(
+        [&] { DirectFunctionCall2(ha_set, CStringGetTextDatum(name.c_str()), CStringGetTextDatum(value.c_str())); });
+}
 
 // edit(Draft &) makes the change. Returns the number of the newest version.
 template <class Edit> Datum change_configuration(FunctionCallInfo fcinfo, const Edit &edit) {
@@ -95,15 +99,17 @@ template <class Edit> Datum change_configuration(FunctionCallInfo fcinfo, const 
         Draft draft{newest, newest.version.content, newest.version.number};
         edit(draft);
         number = newest.version.number;
-        if (draft.content == newest.version.content)
+        if (draft.content == newest.version.content && draft.protocol.empty())
             return;
         clean_text(settings_text(draft.content.settings), "the settings"); // for its limit
         if (data_members().empty())
             throw Refusal("this server does not know the cluster's members yet", "", "Try again.",
                           ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
-        validate_everywhere(newest.version.content, draft.content);
+        // The first version creates files on each member, even if it is empty.
+        if (draft.content != newest.version.content || number == 0)
+            validate_everywhere(newest.version.content, draft.content);
         guarded([] { note_change(); });
-        number = store_version(newest.version, draft.content, draft.undo_to);
+        number = store_version(draft);
         announce_restart(changed_names(newest.version.content.settings, draft.content.settings));
     });
     return Int64GetDatum(number);
@@ -182,10 +188,29 @@ Datum ha_config_undo(PG_FUNCTION_ARGS) {
         draft.content = restored.version.content;
         if (!PG_ARGISNULL(0))
             return;
-        if (draft.content == draft.newest.version.content)
+        draft.protocol = draft.newest.undo_protocol;
+        if (draft.content == draft.newest.version.content && draft.protocol.empty())
             throw Refusal("there is no change to undo", "", "The view ha_config_history lists the versions.",
                           ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
         draft.undo_to = restored.undo_to;
+        draft.undo_protocol = restored.undo_protocol;
+        for (const auto &[name, value] : draft.protocol) {
+            if (IsTransactionBlock())
+                throw Refusal("the change of pg_ha." + name + " cannot be undone inside a transaction block", "",
+                              "Call ha_config_undo() on its own.", ERRCODE_ACTIVE_SQL_TRANSACTION);
+            set_protocol(name, value);
+        }
+    });
+}
+
+Datum ha_config_record(PG_FUNCTION_ARGS) {
+    using namespace pg_ha::config;
+    return change_configuration(fcinfo, [fcinfo](Draft &draft) {
+        const std::string name = text_argument(fcinfo, 0).value_or("");
+        if (setting_named("pg_ha." + name) == nullptr)
+            throw Refusal("the cluster has no setting " + in_quotes(name), "", "The view ha_settings lists them.");
+        draft.undo_protocol[name] = text_argument(fcinfo, 1).value_or("");
+        draft.protocol[name] = text_argument(fcinfo, 2).value_or("");
     });
 }
 

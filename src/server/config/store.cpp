@@ -29,6 +29,9 @@ namespace {
 
 constexpr int64 versions_kept = 1000;
 
+// Begins the column of settings if the version has undo_protocol. Release 1.2 skips that line as a comment.
+constexpr std::string_view undo_comment = "#undo ";
+
 enum StoreColumn {
     number_column,
     id_column,
@@ -135,6 +138,9 @@ std::vector<StoredVersion> versions_from(int64 first) {
     std::vector<StoredVersion> versions;
     for (auto &[number, row] : rows) {
         row.first.version.content.settings = parse_settings(row.second);
+        if (row.second.starts_with(undo_comment))
+            row.first.undo_protocol =
+                parse_settings(row.second.substr(0, row.second.find('\n')).substr(undo_comment.size()));
         versions.push_back(std::move(row.first));
     }
     return versions;
@@ -190,10 +196,16 @@ void lock_store() {
     guarded([store] { LockRelationOid(store, ExclusiveLock); });
 }
 
-int64 store_version(const Version &newest, const Content &content, int64 undo_to) {
-    const int64 number = newest.number + 1;
-    const std::string settings = settings_text(content.settings);
-    const std::string changes = describe_change(newest.content, content);
+int64 store_version(const Draft &draft) {
+    const Content &content = draft.content;
+    const int64 number = draft.newest.version.number + 1;
+    std::string settings = settings_text(content.settings);
+    for (const auto &[name, value] : draft.undo_protocol)
+        settings.insert(0, std::string(undo_comment) + setting_line(name, value));
+    Content described = content;
+    for (const auto &[name, value] : draft.protocol)
+        described.settings["pg_ha." + name] = value;
+    const std::string changes = describe_change(draft.newest.version.content, described);
     const Oid store = store_relation();
     scan_store([number](Relation relation, HeapTuple tuple, const Datum *values) {
         if (DatumGetInt64(values[number_column]) <= number - versions_kept)
@@ -207,7 +219,7 @@ int64 store_version(const Version &newest, const Content &content, int64 undo_to
         bool nulls[store_columns] = {};
         values[number_column] = Int64GetDatum(number);
         values[id_column] = CStringGetTextDatum(psprintf("%08x%08x", random[0], random[1]));
-        values[undo_to_column] = Int64GetDatum(undo_to);
+        values[undo_to_column] = Int64GetDatum(draft.undo_to);
         values[changed_at_column] = TimestampTzGetDatum(GetCurrentTimestamp());
         values[changed_by_column] = CStringGetTextDatum(requesting_user());
         values[changes_column] = CStringGetTextDatum(changes.c_str());

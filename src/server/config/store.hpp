@@ -16,6 +16,9 @@ struct StoredVersion {
     int64 undo_to = 0;    // the version that an undo of this one restores
     int64 changed_at = 0; // TimestampTz
     std::string changed_by, changes;
+
+    // The protocol setting that an undo of this version restores with ha_set(), if any.
+    Settings undo_protocol;
 };
 
 // The extension's materialized view that has this column. InvalidOid if this database has no pg_ha, or one before 1.2.
@@ -35,7 +38,19 @@ std::vector<StoredVersion> stored_versions();
 
 // Keeps other changes out until the end of the transaction.
 void lock_store();
-// Adds the version after `newest`, and returns its number.
-int64 store_version(const Version &newest, const Content &content, int64 undo_to);
+
+// The version after `newest`.
+struct Draft {
+    const StoredVersion &newest;
+    Content content;
+    int64 undo_to;
+    Settings undo_protocol{};
+
+    // The protocol setting that this change has set, for the history.
+    Settings protocol{};
+};
+
+// Returns the number of the new version.
+int64 store_version(const Draft &draft);
 
 } // namespace pg_ha::config

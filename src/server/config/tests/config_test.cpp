@@ -36,7 +36,7 @@ TEST(ConfigContent, AValueStaysOnItsLine) { EXPECT_EQ(setting_line("a", "'\\\nb 
 
 TEST(ConfigContent, AChangeIsDescribedInOneLine) {
     EXPECT_EQ(describe_change({{{"a", "1"}, {"b", "1"}, {"c", "1"}}, "", ""}, {{{"a", "2"}, {"c", "1"}}, "x\n", ""}),
-              "set a = '2', reset b, changed pg_hba.conf");
+              "set a = '2', reset b, changed pg_hba.conf (added \"x\")");
 }
 
 TEST(ConfigBlocks, RemovingABlockRestoresTheFile) {
