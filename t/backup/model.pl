@@ -61,7 +61,8 @@ sub restore_cluster {
 sub copy_repository {
     my $salt = pick(1 .. 1000);
     $host = 'second_site';
-    $cluster->add_spare($host, $cluster->copy_repository(sub { time - 3600 + unpack('n', md5("$salt @_")) % 7200 }));
+    my $time_of = sub { time - 3600 + unpack('n', md5($salt . $_[0] =~ s{.*/|-.*}{}gr)) % 7200 };
+    $cluster->add_spare($host, $cluster->copy_repository($time_of));
     return run_plan({ to => ['latest'], rows => "@rows" });
 }
 
