@@ -70,6 +70,12 @@ install -d -o pg_ha_witness -g pg_ha_witness -m 0700 /var/lib/pg_ha_witness
 %pre -n pg_ha_router
 getent passwd pg_ha_router >/dev/null || useradd --system --user-group --no-create-home --home-dir / --shell /sbin/nologin pg_ha_router
 
+# At a reload, a running router passes its ports and sessions to the new program.
+%post -n pg_ha_router
+if [ "$1" -gt 1 ] && [ -d /run/systemd/system ]; then
+    systemctl daemon-reload && systemctl try-reload-or-restart pg_ha_router.service 'pg_ha_router@*.service' || :
+fi
+
 %files
 %license LICENSE
 %doc README.md docs contrib

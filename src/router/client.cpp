@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "client.hpp"
 
+#include "os/log.hpp"
+
 namespace pg_ha::router {
 
 namespace {
@@ -9,31 +11,73 @@ constexpr std::chrono::milliseconds short_timeout{2000};
 constexpr std::size_t broadcasts_max = 16; // at a time: each costs every member a process
 constexpr int negotiations_max = 2;        // one for GSSAPI, one for TLS
 
+// The content of Handover::Kind::session.
+struct HandedSession {
+    std::string_view session{};
+    std::string_view unread{};
+    static auto fields(auto &self) { return std::tie(self.session, self.unread); }
+};
+
 } // namespace
 
-Client::Client(ClientContext &context, Socket socket, Port port, bool beyond_limit, std::function<void()> ended)
-    : context_(context), beyond_limit_(beyond_limit), ended_(std::move(ended)),
-      login_timer_(context.cluster.dial_settings().io) {
+Relay *ClientContext::session_to_cancel(std::string_view request) {
+    const StartupPacket packet = parse_startup(request);
+    const auto known = by_cancel_key.find(packet.cancel_key);
+    Relay *relay = known != by_cancel_key.end() ? known->second->relay() : nullptr;
+    if (relay != nullptr && routing::same_secret(relay->session().options().cancel_tail, packet.cancel_tail))
+        return relay;
+    if (predecessor)
+        predecessor->send(Handover::Kind::cancel, request);
+    return nullptr;
+}
+
+Client::Client(ClientContext &context, Socket socket, std::function<void()> ended)
+    : context_(context), ended_(std::move(ended)), login_timer_(context.cluster.dial_settings().io) {
     boost::system::error_code ignored; // the first read then fails
-    const Address peer = socket.remote_endpoint(ignored);
-    const std::string address = peer.address().to_string();
-    options_ = {.has_key = !context.options.key_file.empty(),
-                .keep_passwords = context.options.keep_passwords,
-                .read_only = port == Port::read,
-                .splits = port == Port::split,
-                .client_address = address.substr(0, address.find('%')),
-                .client_port = peer.port()};
+    peer_ = socket.remote_endpoint(ignored);
     stream_.reset(std::make_shared<Stream>(std::move(socket)));
-    stream_->start(
-        {.received = [this](std::string_view bytes) { relay_ ? relay_->from_client(bytes) : read_startup(bytes); },
-         .closed = [this](const std::string &) { relay_ ? relay_->client_closed() : end(); },
-         .drained =
-             [this] {
-                 if (relay_)
-                     relay_->client_drained();
-             }});
-    login_timer_.start(beyond_limit ? short_timeout : context.options.login_timeout, [this] {
-        refuse("login_timeout", {"08P01", "the login has taken too long", "", "See --login-timeout of pg_ha_router."});
+}
+
+Stream::Handlers Client::stream_handlers() {
+    const auto received = [this](std::string_view bytes) {
+        if (!relay_)
+            read_startup(bytes);
+        else if (!hand_over(bytes))
+            relay_->from_client(bytes);
+    };
+    const auto drained = [this] {
+        if (relay_)
+            relay_->client_drained();
+    };
+    return {received, [this](const std::string &) { relay_ ? relay_->client_closed() : end(); }, drained};
+}
+
+Relay::Handlers Client::relay_handlers() {
+    const auto logged_in = [this] {
+        login_timer_.stop();
+        if (Relay *own = relay())
+            context_.by_cancel_key[own->session().cancel_key()] = this;
+    };
+    return {logged_in, [this] { end(); }};
+}
+
+// ---- a new connection ----
+
+void Client::expect_startup(Port port, std::optional<Refusal> refusal) {
+    port_ = port;
+    if (refusal)
+        refusal_ = std::make_unique<Refusal>(std::move(*refusal));
+    Stream::Handlers handlers = stream_handlers();
+    handlers.begins_with_tls = [this] { start_tls(); };
+    // Without a request for TLS, only the handshake shows that the client has meant PostgreSQL.
+    handlers.secured = [this] {
+        if (negotiations_ == 0 && !has_named_protocol(stream_->tls()))
+            refuse("invalid_input", std::nullopt);
+    };
+    stream_->start(std::move(handlers));
+    login_timer_.start(refusal_ ? short_timeout : context_.options.login_timeout, [this] {
+        const Error error{"08P01", "the login has taken too long", "", "See --login-timeout of pg_ha_router."};
+        refuse("login_timeout", relay_ ? std::optional(error) : std::nullopt);
     });
 }
 
@@ -43,13 +87,15 @@ void Client::read_startup(std::string_view bytes) {
     switch (packet.kind) {
     case StartupPacket::Kind::incomplete:
         return;
+    case StartupPacket::Kind::garbage:
+        return refuse("invalid_input", std::nullopt);
     case StartupPacket::Kind::invalid:
         return refuse("invalid_input", packet.error);
     case StartupPacket::Kind::tls_request:
     case StartupPacket::Kind::gss_request:
         return negotiate(packet);
     case StartupPacket::Kind::cancel:
-        return cancel(packet.cancel_key);
+        return cancel(packet);
     case StartupPacket::Kind::login:
         return begin_session(packet);
     }
@@ -57,44 +103,60 @@ void Client::read_startup(std::string_view bytes) {
 
 // Bytes that follow the request are not encrypted, and must not pass for ones that are.
 void Client::negotiate(const StartupPacket &packet) {
-    if (std::exchange(startup_, "").size() > packet.size || ++negotiations_ > negotiations_max || stream_->tls())
-        return refuse("invalid_input", {"08P01", "unexpected data during the negotiation of encryption"});
-    const bool accepts = packet.kind == StartupPacket::Kind::tls_request && context_.tls;
+    if (std::exchange(startup_, "").size() > packet.size || ++negotiations_ > negotiations_max)
+        return refuse("invalid_input", Error{"08P01", "unexpected data during the negotiation of encryption"});
+    const bool accepts = packet.kind == StartupPacket::Kind::tls_request && context_.tls && !stream_->tls();
     std::string answer = accepts ? "S" : "N";
     stream_->send(answer);
     if (accepts)
-        stream_->start_tls(context_.tls);
+        start_tls();
+}
+
+void Client::start_tls() {
+    if (!context_.tls)
+        return refuse("invalid_input", std::nullopt);
+    if (apply_rules(stream_->start_tls(context_.tls), context_.cluster.topology().tls_rules()))
+        return;
+    write_log(LogLevel::warning, "",
+              "could not apply the server's TLS settings: " + last_tls_error() +
+                  "\nHINT: Allow a cipher in ssl_ciphers that the router's OpenSSL has too.");
+    end();
 }
 
 void Client::begin_session(const StartupPacket &packet) {
-    if (beyond_limit_)
-        return refuse("too_many_clients",
-                      {"53300", "sorry, too many clients already", "", "See --max-connections of pg_ha_router."});
-    SessionOptions options = options_;
+    if (refusal_)
+        return refuse(refusal_->reason, refusal_->error);
+    const std::string address = peer_.address().to_string();
+    SessionOptions options{.has_key = !context_.options.key_file.empty(),
+                           .keep_passwords = context_.options.keep_passwords,
+                           .read_only = port_ == Port::read,
+                           .splits = port_ == Port::split,
+                           .client_address = address.substr(0, address.find('%')),
+                           .client_port = peer_.port()};
     if (SSL *tls = stream_->tls()) {
         options.client_uses_tls = true;
         options.certificate = own_certificate(tls);
     }
-    const auto logged_in = [this] {
-        login_timer_.stop();
-        if (Relay *own = relay())
-            context_.by_cancel_key[own->session().cancel_key()] = own;
-    };
+    if (packet.takes_long_key)
+        options.cancel_tail = random_bytes(routing::cancel_tail_bytes);
+    options.client_facts = client_facts(stream_->tls(), options.cancel_tail);
     const std::string rest = startup_.substr(packet.size);
     startup_ = std::string();
-    relay_
-        .emplace(context_.cluster, context_.counters, *stream_.stream, packet, options,
-                 Relay::Handlers{logged_in, [this] { end(); }})
+    relay_.emplace(context_.cluster, context_.counters, *stream_.stream, packet, options, relay_handlers())
         .from_client(rest);
 }
 
 // The client waits for the end of this connection before it sends its next request. A key that is not known here may
 // belong to a session of another router.
-void Client::cancel(std::uint64_t key) {
+void Client::cancel(const StartupPacket &packet) {
     stream_->set_reading(false);
+    const auto done = [this] {
+        if (--cancellations_left_ == 0)
+            end();
+    };
     std::vector<ServerPointer> servers = context_.cluster.topology().servers();
-    if (const auto known = context_.by_cancel_key.find(key); known != context_.by_cancel_key.end())
-        servers = {known->second->cancel()};
+    if (Relay *known = context_.session_to_cancel(startup_))
+        servers = {known->cancel()};
     else if (static_cast<std::size_t>(context_.broadcasts.use_count()) > broadcasts_max)
         servers.clear();
     else
@@ -104,18 +166,67 @@ void Client::cancel(std::uint64_t key) {
         if (!address || address->port() == 0)
             continue;
         cancellations_left_++;
-        cancellations_.emplace_back(context_.cluster.dial_settings(), *address, server->address.host, key, [this] {
-            if (--cancellations_left_ == 0)
-                end();
-        });
+        cancellations_.emplace_back(context_.cluster.dial_settings(), *address, server->address.host, packet.cancel_key,
+                                    packet.cancel_tail, done);
     }
     login_timer_.start(cancellations_left_ > 0 ? short_timeout : std::chrono::milliseconds(), [this] { end(); });
 }
 
-void Client::refuse(const char *reason, const Error &error) {
+// ---- updates ----
+
+bool Client::hand_over(std::string_view unread) {
+    if (context_.successor == nullptr || !relay_ || !ended_ || stream_->tls() != nullptr)
+        return false;
+    const std::optional<std::string> session = relay_->export_idle();
+    if (!session)
+        return false;
+    std::string handed;
+    routing::encode_fields(handed, HandedSession{*session, unread});
+    if (!context_.successor->send(Handover::Kind::session, handed, stream_->descriptor()))
+        return false;
+    stream_->close();
+    relay_->leave();
+    end();
+    return true;
+}
+
+void Client::continue_session(std::string_view handed) {
+    stream_->start(stream_handlers());
+    HandedSession parts;
+    std::optional<Session> session =
+        routing::decode_fields(handed, parts) ? Session::import_idle(parts.session, context_.counters) : std::nullopt;
+    if (!session)
+        return refuse("invalid_input",
+                      Error{"57P01", "terminating connection because pg_ha_router was updated", "", "Reconnect."});
+    port_ = session->options().read_only ? Port::read : session->options().splits ? Port::split : Port::write;
+    relay_.emplace(context_.cluster, *stream_.stream, std::move(*session), relay_handlers()).from_client(parts.unread);
+}
+
+// ---- the end ----
+
+std::size_t Client::memory_bytes() { return relay() != nullptr ? relay()->memory_bytes() : 0; }
+
+// A client that has not sent its startup packet expects no message yet.
+void Client::end_between_transactions(const Error &error) {
+    if (Relay *own = relay()) {
+        own->end_between_transactions(error);
+    } else if (!relay_ && !refusal_) {
+        refusal_ = std::make_unique<Refusal>(Refusal{"no_server", {"57P03", "pg_ha_router is shutting down"}});
+        login_timer_.start(short_timeout, [this] { end(); });
+    }
+}
+
+void Client::end_now(const Error &error) {
+    if (Relay *own = relay())
+        own->end_now(error);
+    end();
+}
+
+void Client::refuse(const char *reason, const std::optional<Error> &error) {
     context_.counters.refused[reason]++;
     std::string message;
-    put_error(message, "FATAL", error);
+    if (error)
+        put_error(message, "FATAL", *error);
     stream_->send(message);
     end();
 }
@@ -131,7 +242,7 @@ void Client::forget_cancel_key() {
     if (!relay_)
         return;
     const auto entry = context_.by_cancel_key.find(relay_->session().cancel_key());
-    if (entry != context_.by_cancel_key.end() && entry->second == &*relay_)
+    if (entry != context_.by_cancel_key.end() && entry->second == this)
         context_.by_cancel_key.erase(entry);
 }
 

@@ -4,6 +4,8 @@
 #pragma once
 
 #include "router/io/cancellation.hpp"
+#include "router/io/handover.hpp"
+#include "router/io/listener.hpp"
 #include "relay.hpp"
 
 #include <list>
@@ -11,7 +13,7 @@
 
 namespace pg_ha::router {
 
-enum class Port { write, read, split };
+class Client;
 
 // What the connections of one router share.
 struct ClientContext {
@@ -19,34 +21,61 @@ struct ClientContext {
     Cluster &cluster;
     Counters &counters;
     TlsContext tls{};
-    std::unordered_map<std::uint64_t, Relay *> by_cancel_key{};
+    std::unordered_map<std::uint64_t, Client *> by_cancel_key{};
     std::shared_ptr<int> broadcasts = std::make_shared<int>(); // each cancel request to all members holds a copy
+
+    // After an update: the earlier program while it has sessions, and the later one once it takes them.
+    std::optional<Handover> predecessor{};
+    Handover *successor = nullptr;
+
+    // Returns the session that a cancel request names. If there is none, it passes the request to the predecessor.
+    Relay *session_to_cancel(std::string_view request);
+};
+
+struct Refusal {
+    const char *reason; // for the metrics
+    Error error;
 };
 
 class Client {
 public:
-    // A client beyond the limit may only cancel. `ended` is called once, and must not destroy the client at once.
-    Client(ClientContext &context, Socket socket, Port port, bool beyond_limit, std::function<void()> ended);
+    // `ended` is called once, and must not destroy the client at once.
+    Client(ClientContext &context, Socket socket, std::function<void()> ended);
     Client(const Client &) = delete;
     Client &operator=(const Client &) = delete;
     ~Client() { forget_cancel_key(); }
 
+    // One of these two follows the construction. A client with a refusal may only cancel.
+    void expect_startup(Port port, std::optional<Refusal> refusal);
+    void continue_session(std::string_view handed);
+
+    // Gives an idle session without TLS to the successor, with bytes that the session has not seen yet. Returns false
+    // if the session stays.
+    bool hand_over(std::string_view unread = {});
+
+    void end_between_transactions(const Error &error);
+    void end_now(const Error &error);
+
     Relay *relay() { return relay_ && ended_ ? &*relay_ : nullptr; }
-    bool is_read_only() const { return options_.read_only; }
-    bool splits() const { return options_.splits; }
+    Port port() const { return port_; }
+    std::size_t memory_bytes();
 
 private:
+    Stream::Handlers stream_handlers();
+    Relay::Handlers relay_handlers();
     void read_startup(std::string_view bytes);
     void negotiate(const StartupPacket &packet);
+    void start_tls();
     void begin_session(const StartupPacket &packet);
-    void cancel(std::uint64_t key);
-    void refuse(const char *reason, const Error &error);
+    void cancel(const StartupPacket &packet);
+    void refuse(const char *reason, const std::optional<Error> &error);
     void end();
     void forget_cancel_key();
 
     ClientContext &context_;
-    SessionOptions options_;
-    bool beyond_limit_;
+    Address peer_;
+    Port port_ = Port::write;
+    std::unique_ptr<Refusal> refusal_;
     std::function<void()> ended_; // empty once it has been called
     CloseStream stream_;
     Timer login_timer_;

@@ -39,7 +39,15 @@ void Link::dialed(Dialer::Result result, const Handlers &handlers) {
     handlers.changed();
 }
 
+void Link::derive_keys(const std::shared_ptr<Derivation> &derivation, std::function<void()> done) {
+    if (job_)
+        return;
+    job_ = std::make_shared<Workers::Job>(Workers::Job{[derivation] { derivation->compute(); }, std::move(done)});
+    cluster_.workers().start(job_);
+}
+
 void Link::close() {
+    job_.reset();
     dialer_.reset();
     stream_.reset();
     if (const ServerPointer server = std::exchange(server_, nullptr))

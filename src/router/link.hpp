@@ -4,6 +4,7 @@
 #pragma once
 
 #include "router/cluster/cluster.hpp"
+#include "router/protocol/scram.hpp"
 
 namespace pg_ha::router {
 
@@ -26,6 +27,9 @@ public:
     bool open(const ServerPointer &server, Handlers handlers);
     void close();
 
+    // Computes the SCRAM keys of this connection's login in another thread, unless that has begun. close() cancels it.
+    void derive_keys(const std::shared_ptr<Derivation> &derivation, std::function<void()> done);
+
     const ServerPointer &server() const { return server_; }
     bool is_dialing() const { return dialer_ != nullptr; }
     Stream *stream() const { return stream_.stream.get(); }
@@ -38,6 +42,7 @@ private:
     ServerPointer server_;
     std::unique_ptr<Dialer> dialer_;
     CloseStream stream_;
+    std::shared_ptr<Workers::Job> job_;
 };
 
 } // namespace pg_ha::router

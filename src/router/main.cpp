@@ -17,8 +17,9 @@ int main(int argc, char **argv) {
     open_log(false);
     try {
         std::string text;
-        if (const std::optional<router::Options> options = router::parse_options({argv + 1, argv + argc}, text))
-            router::run_router(*options);
+        const std::vector<std::string> arguments(argv + 1, argv + argc);
+        if (const std::optional<router::Options> options = router::parse_options(arguments, text))
+            router::run_router(*options, arguments);
         std::cout << text;
         return 0;
     } catch (const router::UsageError &error) {

@@ -3,12 +3,15 @@
 
 #include "core/version.hpp"
 #include "net/addresses.hpp"
+#include "options_file.hpp"
 #include "os/user_text.hpp"
 
+#include <boost/algorithm/string/case_conv.hpp>
 #include <boost/asio/ip/address.hpp>
 #include <boost/program_options.hpp>
 
 #include <charconv>
+#include <filesystem>
 #include <set>
 #include <sstream>
 
@@ -22,12 +25,21 @@ constexpr std::uint16_t postgres_port = 5432;
 constexpr int port_max = 65535;
 constexpr int seconds_max = 3600;
 
+struct GivenOptions : program::variables_map {
+    std::map<std::string, std::string> places; // of those from the file
+
+    std::string name_in_message(const std::string &name) const {
+        return places.contains(name) ? name + " in " + places.at(name) : "--" + name;
+    }
+};
+
 program::options_description known_options() {
     const auto text = [](const char *name, const char *preset = "") {
         return program::value<std::string>()->value_name(name)->default_value(preset);
     };
     program::options_description known("Options", 100);
     auto add = known.add_options();
+    add("config", text("FILE"), "a file with lines \"option = value\", which SIGHUP reads again");
     add("hosts", text("HOST[:PORT],..."), "some or all members (required); the others are discovered");
     add("listen", text("ADDRESS,...", "localhost"), "addresses to listen on, or *; all but loopback need --key-file");
     add("port", text("PORT", "6432"), "the port that leads to the primary");
@@ -44,33 +56,40 @@ program::options_description known_options() {
     add("tag", program::value<std::vector<std::string>>()->value_name("NAME[=VALUE]"),
         "reads use only standbys with this tag; may be repeated");
     add("read-your-writes", "a transaction on the read port sees all earlier commits through this router");
+    add("split-consistency", text("SCOPE", "cluster"),
+        "cluster or router; router saves a round trip to the primary, but a read on the split port may miss commits "
+        "made through other routers or directly");
     add("keep-passwords", "keep passwords in memory, so that sessions without SCRAM can move");
     add("wait-timeout", text("SECONDS", "10"), "how long a client waits for a server");
     add("login-timeout", text("SECONDS", "60"), "how long a client may take to log in");
+    add("shutdown-timeout", text("SECONDS", "10"), "how long transactions may continue after SIGTERM");
     add("max-connections", text("NUMBER", "10000"), "further clients are refused");
+    add("max-memory", text("MB"), "the limit of all memory; by default half of the host's");
+    add("check", "check the options and certificates, and exit");
     add("help", "show this text");
     add("version", "show the version");
     return known;
 }
 
-std::string text_of(const program::variables_map &given, const char *name) { return given[name].as<std::string>(); }
+std::string text_of(const GivenOptions &given, const char *name) { return given[name].as<std::string>(); }
 
 // 0 if an option without a default is not given.
-int number_of(const program::variables_map &given, const char *name, int most) {
+int number_of(const GivenOptions &given, const char *name, int most, int least = 1) {
     const std::string text = text_of(given, name);
     if (text.empty() && given[name].defaulted())
         return 0;
     int number = 0;
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-    if (error != std::errc() || end != text.data() + text.size() || number < 1 || number > most)
-        throw UsageError("invalid value \"" + os::excerpt(text) + "\" for --" + name,
-                         "Give a whole number from 1 to " + std::to_string(most) + ", without a unit.");
+    if (error != std::errc() || end != text.data() + text.size() || number < least || number > most)
+        throw UsageError("invalid value \"" + os::excerpt(text) + "\" for " + given.name_in_message(name),
+                         "Give a whole number from " + std::to_string(least) + " to " + std::to_string(most) +
+                             ", without a unit.");
     return number;
 }
 
-std::vector<std::string> listen_addresses(const std::string &list, bool has_key) {
+std::vector<std::string> listen_addresses(const GivenOptions &given, bool has_key) {
     std::vector<std::string> addresses;
-    for (const std::string &entry : split_list(list)) {
+    for (const std::string &entry : split_list(text_of(given, "listen"))) {
         if (entry == "localhost")
             addresses.insert(addresses.end(), {"127.0.0.1", "::1"});
         else if (entry == "*")
@@ -79,12 +98,12 @@ std::vector<std::string> listen_addresses(const std::string &list, bool has_key)
             addresses.push_back(entry);
     }
     if (addresses.empty())
-        throw UsageError("--listen is empty", "Give numeric addresses, localhost or *.");
+        throw UsageError(given.name_in_message("listen") + " is empty", "Give numeric addresses, localhost or *.");
     for (const std::string &address : addresses) {
         boost::system::error_code error;
         const bool is_loopback = boost::asio::ip::make_address(address, error).is_loopback();
         if (error)
-            throw UsageError("invalid address \"" + os::excerpt(address) + "\" for --listen",
+            throw UsageError("invalid address \"" + os::excerpt(address) + "\" for " + given.name_in_message("listen"),
                              "Give numeric addresses, localhost or *.");
         if (!is_loopback && !has_key)
             throw UsageError(
@@ -94,7 +113,7 @@ std::vector<std::string> listen_addresses(const std::string &list, bool has_key)
     return addresses;
 }
 
-void read_tls_options(const program::variables_map &given, Options &options) {
+void read_tls_options(const GivenOptions &given, Options &options) {
     const std::map<std::string, SslMode> modes = {{"disable", SslMode::disable},
                                                   {"prefer", SslMode::prefer},
                                                   {"require", SslMode::require},
@@ -102,7 +121,8 @@ void read_tls_options(const program::variables_map &given, Options &options) {
                                                   {"verify-full", SslMode::verify_full}};
     const auto mode = modes.find(text_of(given, "sslmode"));
     if (mode == modes.end())
-        throw UsageError("invalid value for --sslmode", "Give disable, prefer, require, verify-ca or verify-full.");
+        throw UsageError("invalid value for " + given.name_in_message("sslmode"),
+                         "Give disable, prefer, require, verify-ca or verify-full.");
     const bool has_key = !options.key_file.empty();
     if (has_key && mode->second == SslMode::disable)
         throw UsageError("--key-file needs TLS to the servers", "Remove --sslmode disable.");
@@ -119,10 +139,14 @@ void read_tls_options(const program::variables_map &given, Options &options) {
         throw UsageError("TLS for clients needs --key-file", "Clients on loopback need no TLS.");
 }
 
-void read_balancing_options(const program::variables_map &given, Options &options) {
+void read_balancing_options(const GivenOptions &given, Options &options) {
     options.reads.zone = text_of(given, "zone");
     options.reads.lag_bytes_max = std::int64_t{number_of(given, "max-lag", 1 << 30)} << 20;
     options.read_your_writes = given.count("read-your-writes") > 0;
+    const std::string consistency = text_of(given, "split-consistency");
+    if (consistency != "cluster" && consistency != "router")
+        throw UsageError("invalid value for " + given.name_in_message("split-consistency"), "Give cluster or router.");
+    options.split_asks_primary = consistency == "cluster";
     if (given.count("tag") > 0) {
         for (const std::string &tag : given["tag"].as<std::vector<std::string>>()) {
             const std::size_t equals = tag.find('=');
@@ -131,17 +155,18 @@ void read_balancing_options(const program::variables_map &given, Options &option
     }
     for (const char *name : {"zone", "max-lag", "tag", "read-your-writes"})
         if (options.read_port == 0 && options.split_port == 0 && given.count(name) > 0 && !given[name].defaulted())
-            throw UsageError(std::string("--") + name + " applies to reads on standbys only",
+            throw UsageError(given.name_in_message(name) + " applies to reads on standbys only",
                              "Give --read-port or --split-port too.");
 }
 
-Options options_from(const program::variables_map &given) {
+Options options_from(const GivenOptions &given) {
     Options options;
     options.hosts = parse_peers(text_of(given, "hosts"), postgres_port).value_or(std::vector<Endpoint>());
     if (options.hosts.empty())
-        throw UsageError("--hosts is missing or invalid", "Give a list such as db1:5432,db2:5432,[2001:db8::3]:5432.");
+        throw UsageError(given.name_in_message("hosts") + " is missing or invalid",
+                         "Give a list such as db1:5432,db2:5432,[2001:db8::3]:5432.");
     options.key_file = text_of(given, "key-file");
-    options.listen = listen_addresses(text_of(given, "listen"), !options.key_file.empty());
+    options.listen = listen_addresses(given, !options.key_file.empty());
     options.port = static_cast<std::uint16_t>(number_of(given, "port", port_max));
     options.read_port = static_cast<std::uint16_t>(number_of(given, "read-port", port_max));
     options.metrics_port = static_cast<std::uint16_t>(number_of(given, "metrics-port", port_max));
@@ -156,7 +181,41 @@ Options options_from(const program::variables_map &given) {
     options.wait_timeout = std::chrono::seconds(number_of(given, "wait-timeout", seconds_max));
     options.login_timeout = std::chrono::seconds(number_of(given, "login-timeout", seconds_max));
     options.connections_max = static_cast<std::size_t>(number_of(given, "max-connections", 1000000));
+    options.shutdown_timeout = std::chrono::seconds(number_of(given, "shutdown-timeout", seconds_max, 0));
+    options.memory_bytes_max = static_cast<std::size_t>(number_of(given, "max-memory", 1 << 30, 16)) << 20;
+    options.only_checks = given.count("check") > 0;
     return options;
+}
+
+bool is_switched_on(const OptionLine &line) {
+    const std::string word = boost::to_lower_copy(line.value);
+    const bool is_on = word == "on" || word == "true" || word == "yes" || word == "1";
+    if (!is_on && word != "off" && word != "false" && word != "no" && word != "0")
+        throw UsageError("invalid value for " + line.name + " in " + line.place, "Give on or off.");
+    return is_on;
+}
+
+// The command line wins over the file. A relative path in the file begins in the file's directory.
+void add_options_of_file(const program::options_description &known, GivenOptions &given) {
+    const std::filesystem::path path = text_of(given, "config");
+    const std::set<std::string> not_in_file = {"config", "check", "help", "version"};
+    program::parsed_options parsed(&known);
+    for (const OptionLine &line : read_options_file(path)) {
+        const program::option_description *option = known.find_nothrow(line.name, false);
+        if (option == nullptr || not_in_file.contains(line.name))
+            throw UsageError("unrecognized option \"" + os::excerpt(line.name) + "\" in " + line.place,
+                             "Try \"pg_ha_router --help\".");
+        if (given.count(line.name) > 0 && !given[line.name].defaulted())
+            continue;
+        if (!given.places.emplace(line.name, line.place).second && line.name != "tag")
+            throw UsageError(given.name_in_message(line.name) + " is set again in " + line.place, "Remove one line.");
+        const bool is_path = option->format_parameter().starts_with("FILE") && !line.value.empty();
+        if (option->semantic()->max_tokens() > 0)
+            parsed.options.push_back({line.name, {is_path ? (path.parent_path() / line.value).string() : line.value}});
+        else if (is_switched_on(line))
+            parsed.options.push_back({line.name, {}});
+    }
+    program::store(parsed, given);
 }
 
 } // namespace
@@ -164,7 +223,7 @@ Options options_from(const program::variables_map &given) {
 std::optional<Options> parse_options(const std::vector<std::string> &arguments, std::string &text) {
     const program::options_description known = known_options();
     const int style = program::command_line_style::default_style & ~program::command_line_style::allow_guessing;
-    program::variables_map given;
+    GivenOptions given;
     try {
         program::store(program::command_line_parser(arguments).options(known).positional({}).style(style).run(), given);
     } catch (const program::error &error) {
@@ -177,6 +236,8 @@ std::optional<Options> parse_options(const std::vector<std::string> &arguments, 
             << known;
     else if (given.count("version") > 0)
         out << "pg_ha_router (pg_ha) " << library_version << "\n";
+    else if (!given["config"].defaulted())
+        add_options_of_file(known, given);
     text = out.str();
     return text.empty() ? std::optional(options_from(given)) : std::nullopt;
 }

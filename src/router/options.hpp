@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The command line of pg_ha_router. All of it is checked before a port is opened.
+// The options of pg_ha_router, from its command line and its file. All are checked before one takes effect.
 #pragma once
 
 #include "core/configuration.hpp"
@@ -40,7 +40,10 @@ struct Options {
     bool keep_passwords = false;
     std::chrono::seconds wait_timeout{};
     std::chrono::seconds login_timeout{};
+    std::chrono::seconds shutdown_timeout{};
     std::size_t connections_max = 0;
+    std::size_t memory_bytes_max = 0; // 0: it depends on the host
+    bool only_checks = false;
 };
 
 // what() has a line "HINT: ...".

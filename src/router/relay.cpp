@@ -102,7 +102,7 @@ void Relay::cancel_for_server() {
     const ServerPointer server = place ? links_[*place].server() : nullptr;
     if (const std::optional<Address> address = server ? cluster_.address_of(server) : std::nullopt)
         cancellation_ = std::make_unique<Cancellation>(cluster_.dial_settings(), *address, server->address.host,
-                                                       session_.cancel_key(), [] {});
+                                                       session_.cancel_key(), session_.options().cancel_tail, [] {});
 }
 
 void Relay::end_between_transactions(const Error &error) {
@@ -180,6 +180,11 @@ void Relay::send_to_servers() {
         }
         if (std::string &bytes = session_.to_server(place); !bytes.empty())
             stream->send(bytes);
+        if (const std::shared_ptr<Derivation> derivation = session_.derivation(place))
+            link.derive_keys(derivation, [this, place] {
+                session_.keys_derived(place);
+                advance();
+            });
         // The end of a client's last request may still be on its way.
         if (session_.has_server(place) || (client_has_closed_ && session_.has_ended() && stream->backlog() > 0))
             continue;

@@ -1,23 +1,22 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "router.hpp"
 
-#include "client.hpp"
-#include "router/io/listener.hpp"
-#include "metrics.hpp"
+#include "clients.hpp"
+#include "memory.hpp"
 #include "net/notify.hpp"
 #include "os/log.hpp"
+#include "succession.hpp"
 
-#include <boost/asio/post.hpp>
 #include <boost/asio/signal_set.hpp>
 
 #include <sys/resource.h>
+#include <sys/wait.h>
 
 namespace pg_ha::router {
 
 namespace {
 
-// Clients beyond --max-connections get an error message, or may cancel. Beyond these, they are just disconnected.
-constexpr std::size_t spare_clients = 128;
+constexpr std::chrono::milliseconds tick_interval{100};
 constexpr std::size_t http_clients_max = 32;
 constexpr std::size_t http_request_bytes_max = 8192;
 constexpr std::size_t spare_descriptors = 512;
@@ -37,28 +36,37 @@ std::size_t fit_descriptor_limit(std::size_t connections, std::size_t descriptor
     return std::min(possible, connections);
 }
 
+Options fitted_to_host(Options options) {
+    options.connections_max = fit_descriptor_limit(options.connections_max, options.split_port != 0 ? 3 : 2);
+    if (options.memory_bytes_max == 0)
+        options.memory_bytes_max = default_memory_limit();
+    return options;
+}
+
+Error shutdown_error() {
+    return {"57P01", "terminating connection because pg_ha_router is shutting down", "", "Reconnect."};
+}
+
 class Router {
 public:
-    explicit Router(const Options &options)
-        : cluster_(io_, options, [this] { follow_topology(); }), context_{.options = options,
-                                                                          .cluster = cluster_,
-                                                                          .counters = counters_,
-                                                                          .tls = context_for_clients(options)} {
-        listen(options.port, Port::write);
-        listen(options.read_port, Port::read);
-        listen(options.split_port, Port::split);
-        if (options.read_port != 0 || options.split_port != 0)
-            balance();
-        if (options.metrics_port != 0)
-            listeners_.emplace_back(io_, options.listen, options.metrics_port,
-                                    [this](Socket s) { accept_http(std::move(s)); });
+    Router(const Options &options, const std::vector<std::string> &arguments)
+        : program_(arguments), options_(fitted_to_host(options)) {
+        context_.tls = context_for_clients(options_);
+        if (const std::optional<Inheritance> inheritance = take_inheritance())
+            succeed(*inheritance);
+        else
+            listeners_.take_options(options_);
     }
 
     void run() {
+        signals_.add(SIGCHLD);
+        sigset_t none;
+        sigemptyset(&none);
+        sigprocmask(SIG_SETMASK, &none, nullptr); // a predecessor has blocked them
         wait_for_signal();
+        tick();
         notify_systemd("READY=1");
         io_.run();
-        notify_systemd("STOPPING=1");
     }
 
 private:
@@ -71,72 +79,140 @@ private:
 
     void wait_for_signal() {
         signals_.async_wait([this](const boost::system::error_code &, int number) {
-            if (number != SIGHUP)
-                return io_.stop();
-            try {
-                context_.tls = context_for_clients(context_.options);
-                cluster_.reload_tls();
-                write_log(LogLevel::info, "", "the certificates were reloaded");
-            } catch (const UsageError &error) {
-                write_log(LogLevel::warning, "", std::string("the certificates were not reloaded: ") + error.what());
-            }
+            if (number == SIGHUP && !is_replaced_ && !is_stopping_)
+                reload();
+            else if (number == SIGTERM || number == SIGINT)
+                shut_down(number == SIGTERM ? options_.shutdown_timeout : std::chrono::seconds());
+            while (waitpid(-1, nullptr, WNOHANG) > 0) // predecessors
+                continue;
             wait_for_signal();
         });
     }
 
-    void listen(std::uint16_t number, Port port) {
-        if (number != 0)
-            listeners_.emplace_back(io_, context_.options.listen, number,
-                                    [this, port](Socket socket) { accept(std::move(socket), port); });
-    }
-
-    void accept(Socket socket, Port port) {
-        const std::size_t limit = context_.options.connections_max;
-        if (clients_.size() >= limit + spare_clients) {
-            counters_.refused["too_many_clients"]++;
-            return;
-        }
-        const bool beyond_limit = clients_.size() >= limit;
-        const auto place = clients_.emplace(clients_.end());
-        *place = std::make_unique<Client>(context_, std::move(socket), port, beyond_limit, [this, place] {
-            boost::asio::post(io_, [this, place] { clients_.erase(place); });
-        });
+    void tick() {
+        tick_timer_.start(tick_interval, [this] { tick(); });
+        clients_.limit_memory();
+        if (++ticks_ % (std::chrono::seconds(1) / tick_interval) == 0)
+            clients_.balance();
+        if (context_.successor != nullptr)
+            clients_.for_each([](Client &client) { client.hand_over(); });
+        if (is_stopping_)
+            end_sessions();
+        if ((is_stopping_ || is_replaced_) && clients_.empty() && !context_.predecessor)
+            io_.stop();
     }
 
     void follow_topology() {
-        for (const std::unique_ptr<Client> &client : clients_)
-            if (Relay *relay = client->relay())
+        clients_.for_each([](Client &client) {
+            if (Relay *relay = client.relay())
                 relay->follow_topology();
+        });
     }
 
-    // Sessions last long, so a standby that returns would get few. Each second a tenth of the excess moves.
-    void balance() {
-        balance_timer_.start(std::chrono::seconds(1), [this] { balance(); });
-        const Topology &topology = cluster_.topology();
-        if (topology.read_servers().empty())
-            return;
-        const auto [least, most] = std::ranges::minmax(topology.read_servers(), {}, &Server::read_sessions);
-        std::size_t moves = ((most->read_sessions - least->read_sessions) / 2 + 9) / 10;
-        for (const std::unique_ptr<Client> &client : clients_) {
-            Relay *relay = client->relay();
-            const ServerPointer server = relay != nullptr ? relay->read_server() : nullptr;
-            if (!server || !relay->session().can_move())
-                continue;
-            const bool is_excess = moves > 0 && server == most;
-            if (is_excess || topology.advice(*server, true) != Advice::stay)
-                relay->leave_read_server();
-            moves -= is_excess ? 1 : 0;
+    void accept(Socket socket, Port port) {
+        port == Port::metrics ? accept_http(std::move(socket)) : clients_.accept(std::move(socket), port);
+    }
+
+    // ---- reload ----
+
+    void reload() {
+        const char *failure = "the options and certificates were not reloaded: ";
+        try {
+            std::string unused;
+            take_options(fitted_to_host(parse_options(program_.arguments(), unused).value_or(options_)));
+            write_log(LogLevel::info, "", "the options and certificates were reloaded");
+            failure = "the new program was not started: ";
+            if (program_.is_replaced())
+                start_successor();
+        } catch (const std::runtime_error &error) {
+            write_log(LogLevel::warning, "", failure + std::string(error.what()));
         }
     }
 
-    ClientCounts count_clients() {
-        ClientCounts counts;
-        for (const std::unique_ptr<Client> &client : clients_) {
-            (client->is_read_only() ? counts.read : client->splits() ? counts.split : counts.write)++;
-            counts.waiting += client->relay() != nullptr && client->relay()->session().is_waiting() ? 1 : 0;
-        }
-        return counts;
+    // Either all of them take effect, or none.
+    void take_options(Options next) {
+        if (next.key_file.empty() != options_.key_file.empty())
+            throw UsageError("open sessions could not log in again if --key-file were added or removed",
+                             "Restart the router instead.");
+        TlsContext for_clients = context_for_clients(next);
+        TlsContext for_servers = context_for_servers(next);
+        listeners_.take_options(next);
+        options_ = std::move(next);
+        context_.tls = std::move(for_clients);
+        cluster_.take_options(std::move(for_servers));
     }
+
+    // ---- update ----
+
+    void start_successor() {
+        cluster_.workers().join();
+        const int descriptor = program_.start_successor(io_, listeners_.descriptors());
+        is_replaced_ = true;
+        listeners_.close();
+        write_log(LogLevel::info, "", "the previous program continues as process " + std::to_string(getpid()));
+        const auto received = [this](Handover::Kind kind, std::string_view content, Fd & /*socket*/) {
+            from_successor(kind, content);
+        };
+        successor_ = std::make_unique<Handover>(
+            io_, descriptor, Handover::Handlers{received, [this] { shut_down(options_.shutdown_timeout); }});
+    }
+
+    // The successor sends a cancel request to the servers itself.
+    void from_successor(Handover::Kind kind, std::string_view content) {
+        std::uint32_t seconds = 0;
+        if (kind == Handover::Kind::takes_sessions)
+            context_.successor = successor_.get();
+        else if (kind == Handover::Kind::shut_down && routing::decode(content, seconds))
+            shut_down(std::chrono::seconds(seconds));
+        else if (Relay *relay = kind == Handover::Kind::cancel ? context_.session_to_cancel(content) : nullptr)
+            relay->cancel();
+    }
+
+    // The predecessor has just applied the same options, so its listeners are the right ones.
+    void succeed(const Inheritance &inheritance) {
+        for (const auto &[descriptor, port] : inheritance.listeners)
+            listeners_.adopt(descriptor, port);
+        const auto received = [this](Handover::Kind kind, std::string_view content, Fd &socket) {
+            if (kind != Handover::Kind::session || socket.get() < 0)
+                return;
+            const auto protocol = protocol_of(socket.get());
+            clients_.adopt(Socket(io_, protocol, socket.release()), content);
+        };
+        context_.predecessor
+            .emplace(io_, inheritance.handover, Handover::Handlers{received, [this] { context_.predecessor.reset(); }})
+            .send(Handover::Kind::takes_sessions);
+        write_log(LogLevel::info, "", "the new program has taken over the ports");
+    }
+
+    // ---- shutdown ----
+
+    void shut_down(std::chrono::seconds timeout) {
+        stop_at_ = std::min(stop_at_, std::chrono::steady_clock::now() + timeout);
+        listeners_.close();
+        context_.successor = nullptr;
+        std::string seconds;
+        routing::encode(seconds, static_cast<std::uint32_t>(timeout.count()));
+        if (context_.predecessor)
+            context_.predecessor->send(Handover::Kind::shut_down, seconds);
+        if (!std::exchange(is_stopping_, true) && !is_replaced_) {
+            write_log(LogLevel::info, "", "shutting down; transactions have " + std::to_string(timeout.count()) + " s");
+            const std::chrono::microseconds needed = timeout + std::chrono::seconds(5);
+            notify_systemd(("STOPPING=1\nEXTEND_TIMEOUT_USEC=" + std::to_string(needed.count())).c_str());
+        }
+        tick();
+    }
+
+    // It runs at each tick, because a session may still arrive from the predecessor.
+    void end_sessions() {
+        const auto now = std::chrono::steady_clock::now();
+        const Error error = shutdown_error();
+        clients_.for_each(
+            [&](Client &client) { now < stop_at_ ? client.end_between_transactions(error) : client.end_now(error); });
+        if (now > stop_at_ + std::chrono::seconds(2)) // the predecessor hangs
+            io_.stop();
+    }
+
+    // ---- the metrics port ----
 
     void accept_http(Socket socket) {
         if (http_clients_.size() >= http_clients_max)
@@ -148,7 +224,7 @@ private:
             if (request.find("\r\n\r\n") == std::string::npos && request.find("\n\n") == std::string::npos)
                 return request.size() > http_request_bytes_max ? end() : void();
             std::string response = http_response(request.substr(0, request.find_first_of("\r\n")), cluster_.topology(),
-                                                 counters_, count_clients());
+                                                 counters_, clients_.counts());
             client->stream->set_reading(false);
             client->stream->send(response);
             if (client->stream->backlog() == 0)
@@ -159,22 +235,33 @@ private:
         client->stream->start({received, [end](const std::string &) { end(); }, end});
     }
 
+    Program program_;
+    Options options_;
     boost::asio::io_context io_{1};
     boost::asio::signal_set signals_{io_, SIGTERM, SIGINT, SIGHUP};
-    Cluster cluster_;
+    Cluster cluster_{io_, options_, [this] { follow_topology(); }};
     Counters counters_;
-    ClientContext context_;
-    std::list<std::unique_ptr<Client>> clients_;
+    ClientContext context_{options_, cluster_, counters_};
+    Clients clients_{context_};
     std::list<HttpClient> http_clients_;
-    std::list<Listener> listeners_;
-    Timer balance_timer_{io_};
+    Listeners listeners_{io_, [this](Socket socket, Port port) { accept(std::move(socket), port); }};
+    Timer tick_timer_{io_};
+    std::int64_t ticks_ = 0;
+
+    // A replaced router has no ports, and exits with its last session.
+    bool is_replaced_ = false;
+    std::unique_ptr<Handover> successor_;
+    bool is_stopping_ = false;
+    std::chrono::steady_clock::time_point stop_at_ = std::chrono::steady_clock::time_point::max();
 };
 
 } // namespace
 
-void run_router(Options options) {
-    options.connections_max = fit_descriptor_limit(options.connections_max, options.split_port != 0 ? 3 : 2);
-    Router(options).run();
+void run_router(const Options &options, const std::vector<std::string> &arguments) {
+    if (!options.only_checks)
+        return Router(options, arguments).run();
+    context_for_clients(options);
+    context_for_servers(options);
 }
 
 } // namespace pg_ha::router

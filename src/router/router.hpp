@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The router as a whole: its ports and clients, in one thread.
+// The router as a whole: its ports and clients in one thread, and its reload, update and shutdown.
 #pragma once
 
 #include "options.hpp"
@@ -8,6 +8,7 @@
 namespace pg_ha::router {
 
 // Returns after SIGTERM or SIGINT. Throws UsageError for unusable files, and std::runtime_error for other failures.
-void run_router(Options options);
+// A reload parses the arguments again.
+void run_router(const Options &options, const std::vector<std::string> &arguments);
 
 } // namespace pg_ha::router

@@ -218,7 +218,10 @@ struct Status {
     // A router that loses this server waits so much longer between attempts, so that not all return at once.
     std::uint32_t retry_delay_ms = 0;
 
-    static auto appended(auto &self) { return std::tie(self.tls, self.retry_delay_ms); }
+    // The end of the last commit on this server, which `flushed_lsn` may not include yet.
+    std::uint64_t newest_commit = 0;
+
+    static auto appended(auto &self) { return std::tie(self.tls, self.retry_delay_ms, self.newest_commit); }
     static auto fields(auto &self) {
         return std::tie(self.name, self.term, self.takes_writes, self.takes_reads, self.timeline, self.flushed_lsn,
                         self.zone, self.tags, self.members);

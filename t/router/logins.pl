@@ -174,12 +174,13 @@ my %garbage = (
     'protocol 2' => pack('N N', 8, 2 << 16),
     'a parameter without a value' => message('', pack('N', 3 << 16) . "user\0"),
 );
-is(PgHaWire->dial($keyless->port)->request($garbage{$_}), 'FATAL 08P01; closed', "$_ is refused")
+my %answer = ('protocol 2' => 'FATAL 0A000; closed', map { $_ => 'closed' } 'a huge length', 'a length of zero', 'HTTP');
+is(PgHaWire->dial($keyless->port)->request($garbage{$_}), $answer{$_} // 'FATAL 08P01; closed', "$_ is refused")
     for sort keys %garbage;
 is(PgHaWire->new($keyless->port, user => 'app')->request(message('Q', "SELECT 1\0")), 'FATAL 08P01; closed',
     'so is a query in place of the password');
 is(PgHaWire->new($keyless->port)->request("Q\0\0\0\1"), 'FATAL 08P01; closed', 'and an invalid length in a session');
-is(PgHaWire->dial($keyed->port, $remote)->request(greeting(address => '127.0.0.1')), 'v; FATAL 08P01; closed',
+is(PgHaWire->dial($keyed->port, $remote)->request(greeting(address => '127.0.0.1')), 'v; FATAL 28000; closed',
     "a client's own Hello does not pass through a router");
 
 # -- which logins move

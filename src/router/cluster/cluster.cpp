@@ -18,6 +18,12 @@ Cluster::Cluster(boost::asio::io_context &io, const Options &options, std::funct
     schedule_update();
 }
 
+void Cluster::take_options(TlsContext tls) {
+    dial_settings_.tls = std::move(tls);
+    topology_.take_options(dial_settings_.options);
+    schedule_update();
+}
+
 // Not at once, because an update may remove the watcher that asks for it.
 void Cluster::schedule_update() {
     if (!update_timer_.is_running())
@@ -26,6 +32,7 @@ void Cluster::schedule_update() {
 
 void Cluster::update() {
     const bool advice_changed = topology_.update();
+    begin_with_commits_of_primary();
     const std::vector<ServerPointer> &servers = topology_.servers();
     std::erase_if(watchers_, [&servers](const auto &entry) { return std::ranges::count(servers, entry.first) == 0; });
     for (const ServerPointer &server : servers) {
@@ -40,6 +47,15 @@ void Cluster::update() {
         write_log(LogLevel::info, "", primary.empty() ? "no primary is known" : "the primary is \"" + primary + "\"");
     if (advice_changed)
         changed_();
+}
+
+// A position means nothing in another cluster, such as one after pg_upgrade.
+void Cluster::begin_with_commits_of_primary() {
+    if (cluster_of_commit_ == topology_.cluster())
+        return;
+    const ServerPointer &primary = topology_.primary();
+    newest_commit_ = primary ? routing::Position{primary->timeline, 0, primary->visible_lsn} : routing::Position();
+    cluster_of_commit_ = primary ? topology_.cluster() : "";
 }
 
 std::optional<Address> Cluster::address_of(const ServerPointer &server) const {

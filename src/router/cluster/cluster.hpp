@@ -4,6 +4,7 @@
 #pragma once
 
 #include "position_rounds.hpp"
+#include "router/io/workers.hpp"
 #include "watcher.hpp"
 
 namespace pg_ha::router {
@@ -15,7 +16,10 @@ public:
 
     const Topology &topology() const { return topology_; }
     const DialSettings &dial_settings() const { return dial_settings_; }
-    void reload_tls() { dial_settings_.tls = context_for_servers(dial_settings_.options); }
+    Workers &workers() { return workers_; }
+
+    // After a reload has changed the options. Open connections keep their TLS.
+    void take_options(TlsContext tls);
 
     // Nothing if the server is no longer a member.
     std::optional<Address> address_of(const ServerPointer &server) const;
@@ -25,7 +29,7 @@ public:
 
     std::string describe_problems() const;
 
-    // The newest commit that a client of this router has been told of.
+    // The newest commit that a client of this router has been told of, also before its start.
     const routing::Position &newest_commit() const { return newest_commit_; }
     void note_commit(const routing::Position &position);
 
@@ -34,14 +38,17 @@ public:
 private:
     void schedule_update();
     void update();
+    void begin_with_commits_of_primary();
 
     DialSettings dial_settings_;
+    Workers workers_{dial_settings_.io};
     Topology topology_;
     std::function<void()> changed_;
     std::map<ServerPointer, Watcher> watchers_;
     std::set<std::string> foreign_clusters_; // that have been logged
     std::string logged_primary_;
     routing::Position newest_commit_;
+    std::string cluster_of_commit_; // empty: no primary has supplied it
     Timer update_timer_;
     Timer avoid_timer_;
     PositionRounds position_rounds_{dial_settings_.io};

@@ -23,9 +23,22 @@ bool is_alive_for(const Server &reporter, const Server &other) {
 
 } // namespace
 
-Topology::Topology(const Options &options) : policy_(options.reads) {
+void Topology::take_options(const Options &options) {
+    policy_ = options.reads;
+    reads_need_commits_ = options.read_your_writes;
     for (const Endpoint &address : options.hosts)
-        servers_.push_back(std::make_shared<Server>(Server{address, true}));
+        if (std::ranges::count(servers_, address, &Server::address) == 0)
+            servers_.push_back(std::make_shared<Server>(Server{address}));
+    for (const ServerPointer &server : servers_)
+        server->is_listed = std::ranges::count(options.hosts, server->address) > 0;
+}
+
+routing::TlsRules Topology::tls_rules() const {
+    routing::TlsRules rules;
+    for (const ServerPointer &server : servers_)
+        if (primary_ ? server == primary_ : server->cluster == cluster_)
+            routing::decode_fields(server->tls_rules, rules);
+    return rules;
 }
 
 void Topology::take_status(Server &server, std::string_view cluster, const routing::Status &status) const {
@@ -44,6 +57,9 @@ void Topology::take_status(Server &server, std::string_view cluster, const routi
     server.in_own_zone = !policy_.zone.empty() && status.zone == policy_.zone;
     server.timeline = status.timeline;
     server.flushed_lsn = status.flushed_lsn;
+    server.visible_lsn = std::max(status.flushed_lsn, status.newest_commit);
+    server.tls_rules.clear();
+    routing::encode_fields(server.tls_rules, status.tls);
     server.peers.clear();
     rest = status.members;
     for (routing::ListedMember each; server.peers.size() < peers_max && routing::decode(rest, each);)
@@ -112,6 +128,11 @@ std::vector<ServerPointer> Topology::fit_standbys() {
     return fit;
 }
 
+bool Topology::expects_first_primary() const {
+    const auto is_untried = [](const ServerPointer &server) { return server->name.empty() && !server->has_failed; };
+    return !primary_ && primary_term_ == 0 && std::ranges::any_of(servers_, is_untried);
+}
+
 // A short silence may be this router's own overload.
 bool Topology::is_dead(const Server &server) const {
     if (server.contact == Contact::long_silent)
@@ -135,6 +156,9 @@ bool Topology::update() {
     }
     bool changed = std::exchange(primary_, primary) != primary;
     std::vector<ServerPointer> readers = fit_standbys();
+    // A router that has just started learns the newest commit from the primary.
+    if (reads_need_commits_ && expects_first_primary())
+        readers.clear();
     if (readers.empty() && primary_)
         readers.push_back(primary_);
     std::map<const Server *, Contact> dead;

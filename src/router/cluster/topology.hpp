@@ -27,6 +27,9 @@ struct Server {
     bool in_own_zone = false;
     std::uint32_t timeline = 0;
     std::uint64_t flushed_lsn = 0;
+    std::uint64_t visible_lsn = 0; // no client knows of a later commit
+    bool has_failed = false;       // at least once
+    std::string tls_rules{};       // the fields of a TlsRules
 
     struct Peer {
         Endpoint address;
@@ -46,7 +49,13 @@ enum class Advice { stay, leave, abandon };
 
 class Topology {
 public:
-    explicit Topology(const Options &options);
+    explicit Topology(const Options &options) { take_options(options); }
+
+    // A server that --hosts no longer names counts as discovered, so it stays while it is a member.
+    void take_options(const Options &options);
+
+    // Those of the primary, or else of any member that has answered. They are valid until the next status.
+    routing::TlsRules tls_rules() const;
 
     void take_status(Server &server, std::string_view cluster, const routing::Status &status) const;
 
@@ -66,10 +75,12 @@ private:
     bool counts(const Server &server) const { return server.contact == Contact::answers && server.cluster == cluster_; }
     void choose_cluster();
     void discover();
+    bool expects_first_primary() const;
     std::vector<ServerPointer> fit_standbys();
     bool is_dead(const Server &server) const;
 
     ReadPolicy policy_;
+    bool reads_need_commits_ = false;
     std::vector<ServerPointer> servers_;
     std::string cluster_;
     std::uint32_t primary_term_ = 0; // the highest that a primary has had

@@ -9,6 +9,7 @@ namespace pg_ha::router {
 namespace {
 
 constexpr std::chrono::milliseconds silence_timeout{3000};
+constexpr std::chrono::milliseconds extra_delay_max{3000};
 
 // A server that restarts is back soon. One that stays away should not have its log filled.
 std::chrono::milliseconds retry_delay(int failures) {
@@ -97,6 +98,8 @@ void Watcher::receive(std::string_view bytes) {
                         Contact::none);
         } else if (piece->type == routing::message_type && routing::decode_message(piece->body(), status)) {
             topology_.take_status(*server_, cluster_, status);
+            // The delay must leave a waiting client time to reach a server that has returned.
+            extra_delay_ = std::chrono::milliseconds(status.retry_delay_ms) % extra_delay_max;
             if (statuses_ = std::min(statuses_ + 1, 2); statuses_ > 1) {
                 failures_ = 0;
                 untried_.clear();
@@ -117,6 +120,7 @@ void Watcher::fail(const std::string &reason, Contact contact) {
     stream_.reset();
     dialer_.reset();
     lookup_.reset();
+    server_->has_failed = true;
     // A host that was silent stays so until it answers, even if its network now reports it as unreachable.
     if (server_->contact < Contact::silent)
         server_->contact = contact;
@@ -131,7 +135,7 @@ void Watcher::fail(const std::string &reason, Contact contact) {
         if (std::exchange(problem_, reason) != reason)
             write_log(LogLevel::warning, address_text(server_->address), "not available: " + reason);
         failures_ = std::min(failures_ + 1, 1000);
-        timer_.start(retry_delay(failures_), [this] { look_up(); });
+        timer_.start(retry_delay(failures_) + extra_delay_, [this] { look_up(); });
     }
     changed_();
 }

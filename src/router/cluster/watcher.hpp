@@ -41,8 +41,9 @@ private:
     Framer frames_;
     std::string cluster_; // empty: the server has not welcomed this connection yet
     std::chrono::steady_clock::time_point answered_at_;
-    int statuses_ = 0; // on this connection
-    int failures_ = 0; // since a connection last lasted
+    std::chrono::milliseconds extra_delay_{}; // between attempts, as the server has asked
+    int statuses_ = 0;                        // on this connection
+    int failures_ = 0;                        // since a connection last lasted
     std::string problem_ = "it has not answered yet";
 };
 

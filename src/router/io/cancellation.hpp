@@ -12,14 +12,15 @@ class Cancellation {
 public:
     // `done` is called when the server has acted, or cannot be reached.
     Cancellation(const DialSettings &settings, const Address &address, const std::string &host, std::uint64_t key,
-                 const std::function<void()> &done)
-        : dialer_(settings, address, host, [this, key, done](Dialer::Result result) {
+                 const std::string &tail, const std::function<void()> &done)
+        : dialer_(settings, address, host, [this, key, tail, done](Dialer::Result result) {
               if (!result.stream)
                   return done();
               stream_.reset(std::move(result.stream));
               stream_->start({.received = [](std::string_view) {}, .closed = [done](const std::string &) { done(); }});
-              std::string hello =
-                  greeting("", {.purpose = routing::Purpose::cancel, .cancel_key = key}, result.channel);
+              const std::string facts = client_facts(nullptr, tail);
+              std::string hello = greeting(
+                  "", {.purpose = routing::Purpose::cancel, .cancel_key = key, .client_facts = facts}, result.channel);
               stream_->send(hello);
           }) {}
 

@@ -3,20 +3,7 @@
 
 #include "router/protocol/scram.hpp"
 
-#include <openssl/rand.h>
-
 namespace pg_ha::router {
-
-namespace {
-
-template <class Value> Value random_value() {
-    Value value{};
-    if (RAND_bytes(reinterpret_cast<unsigned char *>(&value), sizeof(value)) != 1)
-        throw std::runtime_error("could not generate random numbers");
-    return value;
-}
-
-} // namespace
 
 Dialer::Dialer(const DialSettings &settings, const Address &address, std::string host, std::function<void(Result)> done)
     : settings_(settings), host_(std::move(host)), done_(std::move(done)), socket_(settings.io) {
@@ -39,7 +26,9 @@ void Dialer::connected() {
 
 // Anything after the one byte was sent before the encryption, by anyone.
 void Dialer::tls_answered(std::string_view answer) {
-    if (answer == "S")
+    if (!settings_.tls)
+        fail("a reload has turned TLS off");
+    else if (answer == "S")
         expect_host(stream_->start_tls(settings_.tls), host_, settings_.options.ssl_mode);
     else if (answer != "N")
         fail("it has not answered the request for TLS as PostgreSQL does");
@@ -65,9 +54,8 @@ void Dialer::finish() {
             return fail(error.what());
         }
     }
-    result.channel.id = random_value<routing::ConnectionId>();
-    const auto nonce = random_value<std::array<char, 18>>();
-    result.channel.nonce = to_base64({nonce.data(), nonce.size()});
+    routing::decode_fields(random_bytes(sizeof(routing::ConnectionId)), result.channel.id);
+    result.channel.nonce = to_base64(random_bytes(18));
     result.stream = std::exchange(stream_.stream, nullptr);
     std::exchange(done_, nullptr)(std::move(result));
 }

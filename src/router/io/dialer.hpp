@@ -10,8 +10,6 @@
 
 namespace pg_ha::router {
 
-using Address = boost::asio::ip::tcp::endpoint;
-
 // What all connections to members have in common.
 struct DialSettings {
     boost::asio::io_context &io;

@@ -1,32 +1,51 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Accepts connections on one port, at all addresses of --listen.
+// The router's listening sockets. One that is still wanted stays open through a reload or an update, so no client is
+// refused meanwhile.
 #pragma once
 
 #include "stream.hpp"
 #include "timer.hpp"
 
-#include <list>
-
 namespace pg_ha::router {
 
-class Listener {
+// A successor of another release reads these numbers.
+enum class Port : std::uint8_t { write, read, split, metrics };
+
+class Listeners {
 public:
-    // Throws std::runtime_error if an address cannot be used, unless the host just lacks IPv6.
-    Listener(boost::asio::io_context &io, const std::vector<std::string> &addresses, std::uint16_t port,
-             std::function<void(Socket)> accepted);
+    Listeners(boost::asio::io_context &io, std::function<void(Socket, Port)> accepted)
+        : io_(io), accepted_(std::move(accepted)) {}
+
+    // Opens and closes sockets as the options say. If an address cannot be used, it keeps the previous ones and throws
+    // std::runtime_error, unless the host just lacks IPv6.
+    void take_options(const Options &options);
+
+    void adopt(int descriptor, Port port);
+    std::map<int, Port> descriptors();
+    void close() { open_.clear(); }
 
 private:
-    struct Port {
-        explicit Port(boost::asio::io_context &io) : acceptor(io), pause(io) {}
+    using Wanted = std::map<Address, Port>;
+
+    struct Listener {
+        Listener(boost::asio::io_context &io, Port kind) : acceptor(io), pause(io), port(kind) {}
+        Listener(const Listener &) = delete;
+        Listener &operator=(const Listener &) = delete;
+        ~Listener() { close_shared(acceptor); }
+
         boost::asio::ip::tcp::acceptor acceptor;
         Timer pause;
+        Port port;
     };
 
-    void accept(Port &port);
+    void listen_at(const Wanted &wanted);
+    void open(const Address &address, Port port);
+    void accept(const std::shared_ptr<Listener> &listener);
 
-    std::function<void(Socket)> accepted_;
-    std::list<Port> ports_;
+    boost::asio::io_context &io_;
+    std::function<void(Socket, Port)> accepted_;
+    std::map<Address, std::shared_ptr<Listener>> open_;
 };
 
 } // namespace pg_ha::router

@@ -28,6 +28,13 @@ void set_socket_options(int descriptor) {
 
 } // namespace
 
+boost::asio::ip::tcp protocol_of(int descriptor) {
+    int family = AF_INET;
+    socklen_t size = sizeof(family);
+    getsockopt(descriptor, SOL_SOCKET, SO_DOMAIN, &family, &size);
+    return family == AF_INET6 ? boost::asio::ip::tcp::v6() : boost::asio::ip::tcp::v4();
+}
+
 Stream::Stream(Socket socket) : socket_(std::move(socket)) {
     boost::system::error_code ignored;
     socket_.non_blocking(true, ignored);
@@ -55,8 +62,7 @@ void Stream::close() {
         ERR_clear_error();
     }
     handlers_.reset();
-    boost::system::error_code ignored;
-    socket_.close(ignored);
+    close_shared(socket_);
 }
 
 // ---- waiting ----
@@ -129,9 +135,22 @@ Stream::Outcome Stream::write_some(std::string_view &bytes) {
     return outcome;
 }
 
+// False while no byte has arrived, and if the first one belongs to TLS.
+bool Stream::has_plain_start(const Handlers &handlers) {
+    char first = 0;
+    if (recv(socket_.native_handle(), &first, 1, MSG_PEEK) < 0 && (errno == EAGAIN || errno == EINTR)) {
+        wait_for_input();
+        return false;
+    }
+    has_first_byte_ = true;
+    if (first == SSL3_RT_HANDSHAKE)
+        handlers.begins_with_tls();
+    return first != SSL3_RT_HANDSHAKE;
+}
+
 void Stream::read() {
     const std::shared_ptr<Handlers> handlers = handlers_; // a handler may replace them
-    if (!handlers || !reading_)
+    if (!handlers || !reading_ || (!has_first_byte_ && handlers->begins_with_tls && !has_plain_start(*handlers)))
         return;
     std::size_t count = 0;
     errno = 0;

@@ -13,6 +13,16 @@
 namespace pg_ha::router {
 
 using Socket = boost::asio::ip::tcp::socket;
+using Address = boost::asio::ip::tcp::endpoint;
+
+boost::asio::ip::tcp protocol_of(int descriptor);
+
+// Closes a socket that another process may have too. After Asio's own close(), it would stay in the epoll set.
+void close_shared(auto &socket) {
+    boost::system::error_code ignored;
+    if (socket.is_open())
+        ::close(socket.release(ignored));
+}
 
 class Stream : public std::enable_shared_from_this<Stream> {
 public:
@@ -22,6 +32,9 @@ public:
         std::function<void(const std::string &reason)> closed;
         std::function<void()> drained = [] {}; // the backlog has been sent
         std::function<void()> secured = [] {};
+
+        // If set, it is called when the peer's very first byte begins a TLS handshake. That byte stays unread.
+        std::function<void()> begins_with_tls{};
     };
 
     explicit Stream(Socket socket);
@@ -39,12 +52,15 @@ public:
     void set_reading(bool reading);
     void close();
 
+    int descriptor() { return socket_.native_handle(); }
+
 private:
     enum class Outcome { progress, wants_read, wants_write, failed };
     Outcome tls_outcome(int result);
     Outcome read_some(std::size_t &count);
     Outcome write_some(std::string_view &bytes);
 
+    bool has_plain_start(const Handlers &handlers);
     void wait_for_input();
     void wait_for_room();
     void resume();
@@ -56,6 +72,7 @@ private:
     std::shared_ptr<Handlers> handlers_;
     std::string unsent_;
     std::string failure_;
+    bool has_first_byte_ = false;
     bool shaking_hands_ = false;
     bool reading_ = true;
     bool waits_for_input_ = false;

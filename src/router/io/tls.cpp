@@ -4,6 +4,7 @@
 #include "routing/messages.hpp"
 
 #include <openssl/err.h>
+#include <openssl/rand.h>
 #include <openssl/x509v3.h>
 
 #include <cstring>
@@ -29,12 +30,21 @@ TlsContext new_context(const SSL_METHOD *method) {
     return context;
 }
 
+int select_protocol(SSL * /*connection*/, const unsigned char **chosen, unsigned char *chosen_size,
+                    const unsigned char *offered, unsigned offered_size, void * /*argument*/) {
+    static constexpr unsigned char own[] = "\012postgresql";
+    const int result = SSL_select_next_proto(const_cast<unsigned char **>(chosen), chosen_size, own, sizeof(own) - 1,
+                                             offered, offered_size);
+    return result == OPENSSL_NPN_NEGOTIATED ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL;
+}
+
 } // namespace
 
 TlsContext context_for_clients(const Options &options) {
     if (options.certificate_file.empty())
         return nullptr;
     TlsContext context = new_context(TLS_server_method());
+    SSL_CTX_set_alpn_select_cb(context.get(), select_protocol, nullptr);
     SSL_CTX_set_default_passwd_cb(context.get(), [](char *, int, int, void *) { return 0; });
     if (SSL_CTX_use_certificate_chain_file(context.get(), options.certificate_file.c_str()) != 1)
         throw UsageError("could not load certificate file \"" + options.certificate_file + "\": " + last_tls_error(),
@@ -67,6 +77,42 @@ TlsContext context_for_servers(const Options &options) {
 void expect_host(SSL *connection, const std::string &host, SslMode mode) {
     if (mode == SslMode::verify_full && SSL_set1_host(connection, host.c_str()) != 1)
         throw std::runtime_error("could not set the host name for TLS: " + last_tls_error());
+}
+
+bool apply_rules(SSL *connection, const routing::TlsRules &rules) {
+    const std::string ciphers(rules.ciphers);
+    const std::string tls13_ciphers(rules.tls13_ciphers);
+    return SSL_set_min_proto_version(connection, std::max<int>(rules.min_version, TLS1_2_VERSION)) == 1 &&
+           SSL_set_max_proto_version(connection, rules.max_version) == 1 &&
+           (ciphers.empty() || SSL_set_cipher_list(connection, ciphers.c_str()) == 1) &&
+           (tls13_ciphers.empty() || SSL_set_ciphersuites(connection, tls13_ciphers.c_str()) == 1);
+}
+
+bool has_named_protocol(SSL *connection) {
+    const unsigned char *name = nullptr;
+    unsigned size = 0;
+    SSL_get0_alpn_selected(connection, &name, &size);
+    return size > 0;
+}
+
+std::string client_facts(SSL *connection, std::string_view cancel_tail) {
+    routing::ClientFacts facts{.cancel_tail = cancel_tail};
+    if (connection != nullptr) {
+        facts.tls_version = static_cast<std::uint16_t>(SSL_version(connection));
+        facts.tls_version_name = SSL_get_version(connection);
+        facts.cipher = SSL_get_cipher_name(connection);
+        facts.cipher_bits = static_cast<std::uint16_t>(SSL_get_cipher_bits(connection, nullptr));
+    }
+    std::string encoded;
+    routing::encode_fields(encoded, facts);
+    return encoded;
+}
+
+std::string random_bytes(std::size_t count) {
+    std::string bytes(count, '\0');
+    if (RAND_bytes(reinterpret_cast<unsigned char *>(bytes.data()), static_cast<int>(count)) != 1)
+        throw std::runtime_error("could not generate random numbers");
+    return bytes;
 }
 
 std::string own_certificate(SSL *connection) {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "router/options.hpp"
+#include "routing/client_facts.hpp"
 
 #include <openssl/ssl.h>
 
@@ -19,6 +20,16 @@ TlsContext context_for_servers(const Options &options);
 
 void expect_host(SSL *connection, const std::string &host, SslMode mode);
 
+// Before the handshake with a client. No rule allows less than TLS 1.2. False if OpenSSL cannot follow the rules.
+bool apply_rules(SSL *connection, const routing::TlsRules &rules);
+
+// True if the client has named PostgreSQL's protocol in the handshake (ALPN).
+bool has_named_protocol(SSL *connection);
+
+// The content of Request::client_facts. The connection is null for a client without TLS.
+std::string client_facts(SSL *connection, std::string_view cancel_tail);
+
+std::string random_bytes(std::size_t count);
 std::string own_certificate(SSL *connection);       // in DER
 std::string peer_certificate_hash(SSL *connection); // for tls-server-end-point (RFC 5929); empty: there is none
 std::string last_tls_error();

@@ -125,6 +125,14 @@ Backend::Event Backend::login_piece(const Piece &piece, std::string &to_client) 
     return Event::none;
 }
 
+Backend::Event Backend::keys_derived() {
+    Output output;
+    if (const std::optional<Error> error = login_->authentication->keys_derived(output))
+        return fail(*error);
+    to_server += output.to_server;
+    return Event::none;
+}
+
 // ---- the router's own exchanges ----
 
 Backend::Event Backend::step_piece(const Piece &piece) {

@@ -77,6 +77,12 @@ public:
     // `to_client` gets the authentication requests of a first login.
     Event receive(const Piece &piece, std::string &to_client);
 
+    // See Authentication.
+    [[nodiscard]] std::shared_ptr<Derivation> derivation() const {
+        return stage_ == Stage::login ? login_->authentication->derivation() : nullptr;
+    }
+    Event keys_derived();
+
     // Sends what the backend lacks of the state. Returns false if that is nothing; otherwise the event `ready` follows.
     bool attach(const SessionState &state, const AttachOptions &options);
 

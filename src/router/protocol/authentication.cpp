@@ -44,7 +44,9 @@ void Authentication::begin_attempt(const Channel &channel) {
     succeeded_ = false;
     scram_ = Scram::unused;
     deferred_request_.clear();
-    exchange_ = {};
+    derivation_.reset();
+    if (!offered_secret_)
+        exchange_ = {};
     nonce_ = channel.nonce;
     certificate_hash_ = channel.certificate_hash;
 }
@@ -70,22 +72,39 @@ std::optional<Error> Authentication::from_server(std::string_view request, Outpu
     if (finished_ || may_relay_)
         return password_not_kept();
     deferred_request_ = request;
-    if (!std::exchange(client_was_asked_, true)) {
-        put_request(out.to_client, auth_password, "");
-        awaits_client_ = true;
-    }
+    if (!client_was_asked_)
+        ask_client(auth_password, "", out);
     return std::nullopt;
 }
 
 std::optional<Error> Authentication::relay(std::uint32_t code, std::string_view data, Output &out) {
     if (code != auth_password && code != auth_md5 && (code < auth_sasl || code > auth_sasl_final))
         return unsupported_method();
+    ask_client(code, data, out);
+    return std::nullopt;
+}
+
+void Authentication::ask_client(std::uint32_t code, std::string_view data, Output &out) {
     if (code == auth_sasl_continue)
         exchange_.server_first = data;
     put_request(out.to_client, code, data);
     last_code_ = code;
     client_was_asked_ = true;
     awaits_client_ = code != auth_sasl_final;
+}
+
+std::optional<Error> Authentication::serve_scram(std::string_view secret, std::string_view response, Output &out) {
+    record_response(response);
+    if (last_code_ == auth_sasl) {
+        ask_client(auth_sasl_continue, challenge_for(secret, exchange_.client_first, nonce_), out);
+        return std::nullopt;
+    }
+    const std::optional<ScramKeys> keys = keys_from_exchange(exchange_, secret.substr(secret.rfind('$') + 1));
+    if (!keys)
+        return Error{"28P01", "password authentication failed for user \"" + user_ + "\"",
+                     "The client has sent a SCRAM secret as its password."};
+    ask_client(auth_sasl_final, server_final(exchange_, keys_.emplace(*keys)), out);
+    offered_secret_.reset();
     return std::nullopt;
 }
 
@@ -113,7 +132,15 @@ std::optional<Error> Authentication::from_client(const Piece &piece, Output &out
         return std::nullopt;
     }
     std::string_view body = piece.body();
-    password_.emplace(take_string(body));
+    if (offered_secret_) {
+        if (std::optional<Error> error = serve_scram(offered_secret_->text(), body, out))
+            return error;
+    } else if (const std::string_view password = take_string(body); is_scram_secret(password)) {
+        offered_secret_.emplace(password);
+        ask_client(auth_sasl, zero_terminated(scram_mechanism) + '\0', out);
+    } else {
+        password_.emplace(password);
+    }
     const std::string request = std::exchange(deferred_request_, "");
     return request.empty() ? std::nullopt : from_server(request, out);
 }
@@ -163,11 +190,21 @@ std::optional<Error> Authentication::begin_scram(std::string_view mechanisms, Ou
 
 std::optional<Error> Authentication::continue_scram(std::string_view server_first, Output &out) {
     exchange_.server_first = server_first;
-    if (password_) {
-        keys_.reset();
-        if (const std::optional<ScramKeys> keys = keys_from_password(password_->text(), server_first))
-            keys_.emplace(*keys);
-    }
+    if (!password_)
+        return prove_keys(out);
+    scram_ = Scram::deriving;
+    derivation_ = std::make_shared<Derivation>(Derivation{*password_, exchange_.server_first});
+    return std::nullopt;
+}
+
+std::optional<Error> Authentication::keys_derived(Output &out) {
+    keys_.reset();
+    if (const std::shared_ptr<Derivation> done = std::exchange(derivation_, nullptr); done->keys)
+        keys_.emplace(*done->keys);
+    return prove_keys(out);
+}
+
+std::optional<Error> Authentication::prove_keys(Output &out) {
     if (!keys_ || !answer_challenge(exchange_, *keys_, binding_))
         return unexpected_request();
     put_message(out.to_server, 'p', exchange_.client_final);

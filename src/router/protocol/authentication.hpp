@@ -4,10 +4,15 @@
 //
 // A router with a key relays the client's first exchange. A router without a key serves only its own host, and asks the
 // client for the password. Either then repeats the login with the SCRAM keys, and forgets the password.
+//
+// PgBouncer may know only the role's SCRAM secret and its client's key, and sends the secret as the password. The
+// router then runs the server's side of SCRAM with it, which reveals that key.
 #pragma once
 
 #include "scram.hpp"
 #include "startup.hpp"
+
+#include <memory>
 
 namespace pg_ha::router {
 
@@ -37,6 +42,10 @@ public:
     std::optional<Error> from_client(const Piece &piece, Output &out);
     void take_secret(std::string_view keys);
 
+    // Not null while the login waits for SCRAM keys. The caller computes them, and then calls keys_derived().
+    const std::shared_ptr<Derivation> &derivation() const { return derivation_; }
+    std::optional<Error> keys_derived(Output &out);
+
     bool succeeded() const { return succeeded_; }
     bool awaits_client() const { return awaits_client_; }
     bool can_repeat() const; // on another server, without the client
@@ -53,6 +62,9 @@ private:
     std::optional<Error> answer(std::uint32_t code, std::string_view data, Output &out);
     std::optional<Error> begin_scram(std::string_view mechanisms, Output &out);
     std::optional<Error> continue_scram(std::string_view server_first, Output &out);
+    std::optional<Error> prove_keys(Output &out);
+    std::optional<Error> serve_scram(std::string_view secret, std::string_view response, Output &out);
+    void ask_client(std::uint32_t code, std::string_view data, Output &out);
     void record_response(std::string_view body);
 
     std::string user_;
@@ -62,9 +74,10 @@ private:
     bool finished_ = false;
     std::optional<Secret> password_;
     std::optional<ScramKeys> keys_;
+    std::optional<Secret> offered_secret_;
 
     // Of the current attempt.
-    enum class Scram { unused, begun, answered, verified };
+    enum class Scram { unused, begun, deriving, answered, verified };
     bool relaying_ = false;
     bool succeeded_ = false;
     Scram scram_ = Scram::unused;
@@ -74,6 +87,7 @@ private:
     std::string certificate_hash_;
     std::string binding_;
     ScramExchange exchange_;
+    std::shared_ptr<Derivation> derivation_;
 };
 
 } // namespace pg_ha::router

@@ -17,7 +17,7 @@ namespace pg_ha::router {
 namespace {
 
 constexpr std::size_t key_bytes = 32;
-constexpr int iterations_max = 1000000; // the derivation blocks all sessions
+constexpr int iterations_max = 10000000; // other logins wait for the derivation
 
 const unsigned char *bytes_of(std::string_view text) { return reinterpret_cast<const unsigned char *>(text.data()); }
 unsigned char *room_in(std::string &text) { return reinterpret_cast<unsigned char *>(text.data()); }
@@ -115,6 +115,30 @@ std::optional<ScramKeys> keys_from_password(std::string_view password, std::stri
     return ScramKeys{hmac(salted.text(), "Client Key"), hmac(salted.text(), "Server Key")};
 }
 
+void Derivation::compute() {
+    if (const std::optional<ScramKeys> derived = keys_from_password(password.text(), server_first))
+        keys.emplace(*derived);
+}
+
+bool is_scram_secret(std::string_view text) {
+    std::string separators(text);
+    std::erase_if(separators, [](char c) { return c != '$' && c != ':'; });
+    return text.starts_with("SCRAM-SHA-256$") && separators == "$:$:" &&
+           from_base64(text.substr(text.rfind(':') + 1)).size() == key_bytes;
+}
+
+std::string challenge_for(std::string_view secret, std::string_view client_first, std::string_view nonce) {
+    const std::string_view cost = secret.substr(0, secret.rfind('$')).substr(secret.find('$') + 1);
+    std::string challenge = "r=";
+    challenge.append(attribute(client_first, 'r')).append(nonce);
+    challenge.append(",s=").append(cost.substr(cost.find(':') + 1));
+    return challenge.append(",i=").append(cost.substr(0, cost.find(':')));
+}
+
+std::string server_final(const ScramExchange &exchange, const ScramKeys &keys) {
+    return "v=" + to_base64(hmac(keys.server_key.text(), auth_message(exchange)).text());
+}
+
 std::optional<ScramKeys> keys_from_exchange(const ScramExchange &exchange, std::string_view secret) {
     const std::size_t colon = secret.find(':');
     if (colon == std::string_view::npos)
@@ -144,6 +168,9 @@ bool server_is_genuine(const ScramExchange &exchange, const ScramKeys &keys, std
 }
 
 std::string md5_response(std::string_view password, std::string_view user, std::string_view salt) {
+    if (password.size() == 35 && password.starts_with("md5") &&
+        password.find_first_not_of("0123456789abcdef", 3) == std::string_view::npos)
+        return "md5" + md5_text(std::string(password.substr(3)).append(salt));
     std::string salted(password);
     salted += user;
     return "md5" + md5_text(md5_text(take_secret(salted).text()) + std::string(salt));

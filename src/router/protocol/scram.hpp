@@ -39,6 +39,21 @@ struct ScramExchange {
 // Nothing if the server's message is malformed, or asks for too many iterations.
 std::optional<ScramKeys> keys_from_password(std::string_view password, std::string_view server_first);
 
+// The arguments and the result of keys_from_password(), which can take a second.
+struct Derivation {
+    Secret password;
+    std::string server_first;
+    std::optional<ScramKeys> keys{};
+    void compute();
+};
+
+// A role's secret in pg_authid is "SCRAM-SHA-256$iterations:salt$StoredKey:ServerKey".
+bool is_scram_secret(std::string_view text);
+
+// The server's side of an exchange.
+std::string challenge_for(std::string_view secret, std::string_view client_first, std::string_view nonce);
+std::string server_final(const ScramExchange &exchange, const ScramKeys &keys);
+
 // `secret` is "StoredKey:ServerKey". Nothing if the exchange does not belong to it.
 std::optional<ScramKeys> keys_from_exchange(const ScramExchange &exchange, std::string_view secret);
 
@@ -46,6 +61,7 @@ std::optional<ScramKeys> keys_from_exchange(const ScramExchange &exchange, std::
 bool answer_challenge(ScramExchange &exchange, const ScramKeys &keys, std::string_view binding);
 bool server_is_genuine(const ScramExchange &exchange, const ScramKeys &keys, std::string_view server_final);
 
+// `password` may also be the role's MD5 hash.
 std::string md5_response(std::string_view password, std::string_view user, std::string_view salt);
 std::string to_base64(std::string_view bytes);
 

@@ -8,6 +8,8 @@ namespace pg_ha::router {
 namespace {
 
 constexpr std::uint32_t protocol_3_0 = 0x30000;
+constexpr std::uint32_t protocol_3_2 = 0x30002;
+constexpr std::size_t postgres_startup_bytes_max = 10004;
 constexpr std::uint32_t cancel_code = 80877102;
 constexpr std::uint32_t tls_code = 80877103;
 constexpr std::uint32_t gss_code = 80877104;
@@ -47,9 +49,11 @@ StartupPacket parse_login(std::uint32_t version, std::string_view rest) {
         else if (name == "replication")
             packet.replication = !means_false(value);
     }
-    if (version != protocol_3_0 || unknown_count > 0) {
+    packet.takes_long_key = version >= protocol_3_2;
+    const std::uint32_t spoken = packet.takes_long_key ? protocol_3_2 : protocol_3_0;
+    if (version != spoken || unknown_count > 0) {
         std::string body;
-        routing::encode(body, protocol_3_0);
+        routing::encode(body, spoken);
         routing::encode(body, unknown_count);
         put_message(packet.negotiation, 'v', body + unknown_options);
     }
@@ -63,10 +67,14 @@ StartupPacket parse_packet_body(std::string_view body) {
         return {.kind = StartupPacket::Kind::tls_request};
     if (code == gss_code && body.empty())
         return {.kind = StartupPacket::Kind::gss_request};
-    if (std::uint64_t key = 0; code == cancel_code && routing::decode(body, key) && body.empty())
-        return {.kind = StartupPacket::Kind::cancel, .cancel_key = key};
+    if (std::uint64_t key = 0; code == cancel_code) {
+        if (!routing::decode(body, key) || !routing::ClientFacts{body}.is_understood())
+            return {.kind = StartupPacket::Kind::garbage};
+        return {.kind = StartupPacket::Kind::cancel, .cancel_key = key, .cancel_tail = std::string(body)};
+    }
     if (code >> 16 != protocol_3_0 >> 16)
-        return invalid_packet("unsupported frontend protocol", "pg_ha_router supports protocol 3.");
+        return {.kind = StartupPacket::Kind::invalid,
+                .error = {"0A000", "unsupported frontend protocol", "", "pg_ha_router supports 3.0 and 3.2."}};
     return parse_login(code, body);
 }
 
@@ -76,10 +84,11 @@ StartupPacket parse_startup(std::string_view bytes) {
     std::uint32_t size = 0;
     if (!routing::decode(bytes, size))
         return {};
-    if (size < 2 * sizeof(size) || size > startup_bytes_max)
+    if (size < 2 * sizeof(size) || size > postgres_startup_bytes_max)
+        return {.kind = StartupPacket::Kind::garbage};
+    if (size > startup_bytes_max)
         return invalid_packet("invalid length of startup packet",
-                              "The limit is " + std::to_string(startup_bytes_max) +
-                                  " bytes. pg_ha_router does not support sslnegotiation=direct.");
+                              "The limit of pg_ha_router is " + std::to_string(startup_bytes_max) + " bytes.");
     if (bytes.size() < size - sizeof(size))
         return {};
     StartupPacket packet = parse_packet_body(bytes.substr(0, size - sizeof(size)));

@@ -12,15 +12,18 @@ namespace pg_ha::router {
 inline constexpr std::size_t startup_bytes_max = 9000;
 
 struct StartupPacket {
-    enum class Kind { incomplete, invalid, tls_request, gss_request, cancel, login };
+    // PostgreSQL answers an invalid packet with an error, and garbage with nothing.
+    enum class Kind { incomplete, garbage, invalid, tls_request, gss_request, cancel, login };
     Kind kind = Kind::incomplete;
     std::size_t size = 0;
     Error error{};                // of an invalid one
     std::uint64_t cancel_key = 0; // process ID and secret
+    std::string cancel_tail{};    // the rest of a longer secret
     std::string parameters{};     // names and values, without protocol options
     std::string user{};
     bool replication = false;
-    std::string negotiation{}; // NegotiateProtocolVersion, if the client asks for more than protocol 3.0
+    bool takes_long_key = false; // the client speaks protocol 3.2
+    std::string negotiation{};   // NegotiateProtocolVersion, if the client asks for something else than 3.0 or 3.2
 };
 
 StartupPacket parse_startup(std::string_view bytes);

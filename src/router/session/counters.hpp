@@ -17,7 +17,8 @@ struct Counters {
     ByLabel interrupted_requests{{"committed", 0}, {"failed", 0}, {"repeated", 0}};
     ByLabel split_transactions{{"answered", 0}, {"behind", 0},  {"declined", 0},
                                {"failed", 0},   {"skipped", 0}, {"unavailable", 0}};
-    ByLabel refused{{"invalid_input", 0}, {"login_timeout", 0}, {"no_server", 0}, {"too_many_clients", 0}};
+    ByLabel refused{
+        {"invalid_input", 0}, {"login_timeout", 0}, {"no_server", 0}, {"out_of_memory", 0}, {"too_many_clients", 0}};
 };
 
 } // namespace pg_ha::router

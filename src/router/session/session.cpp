@@ -36,6 +36,10 @@ Session::Session(const StartupPacket &startup, SessionOptions options, Counters 
 
 void Session::from_client(std::string_view bytes) {
     while (!has_ended_ && !client_has_terminated_) {
+        if (!logged_in_ && !authentication_->awaits_client()) {
+            early_input_ += bytes;
+            break;
+        }
         const std::optional<Piece> piece =
             client_frames_.next(bytes, logged_in_ ? routing::message_bytes_max : login_message_bytes_max);
         if (!piece)
@@ -83,6 +87,8 @@ void Session::client_piece(const Piece &piece) {
 }
 
 bool Session::takes_client_data() const {
+    if (!early_input_.empty())
+        return false;
     const Requests &requests = conversation_.requests();
     if (forwards_ || conversation_.is_skipping())
         return requests.queue().size() < Requests::count_max;
@@ -113,7 +119,7 @@ void Session::from_server(Place place, std::string_view bytes) {
     }
     if (backend.frames.broken())
         server_lost(place, Loss::silent);
-    advance();
+    early_input_.empty() ? advance() : from_client(std::exchange(early_input_, {}));
 }
 
 void Session::main_event(Backend::Event event, const Piece &piece) {

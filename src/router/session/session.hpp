@@ -75,6 +75,10 @@ public:
     void server_lost(Place place, Loss loss);
     std::string &to_server(Place place) { return backends_[place].to_server; }
 
+    // Not null while this login waits for SCRAM keys. The caller computes them, and then calls keys_derived().
+    std::shared_ptr<Derivation> derivation(Place place) const { return backends_[place].derivation(); }
+    void keys_derived(Place place);
+
     // True while the session uses this connection. Once it is false, the caller must close that connection.
     bool has_server(Place place) const { return backends_[place].is_open(); }
     bool is_served_by(Place place) const { return backends_[place].is_logged_in(); }
@@ -227,6 +231,7 @@ private:
     std::shared_ptr<Authentication> authentication_;
     Conversation conversation_;
     Framer client_frames_;
+    std::string early_input_; // what the client has sent during the login without being asked
     bool logged_in_ = false;
     bool has_ended_ = false;
     bool client_has_terminated_ = false;

@@ -48,6 +48,13 @@ routing::Request Session::login_request(const Channel &channel, bool of_reader) 
     return request;
 }
 
+void Session::keys_derived(Place place) {
+    if (backends_[place].keys_derived() != Backend::Event::failed)
+        return;
+    place == main_ ? login_failed({}) : server_lost(place, Loss::closed);
+    advance();
+}
+
 // For a new main backend. A standby's transaction is not lost while it continues there, or can be replayed.
 bool Session::has_lost_transaction() const {
     return conversation_.in_transaction() && route_ == Route::main && !(split_ && !split_->transcript.is_empty());

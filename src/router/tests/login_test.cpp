@@ -28,6 +28,14 @@ TEST(Startup, AnOversizedPacketIsRefusedByItsLength) {
     EXPECT_EQ(parse_startup(login_packet(std::string(startup_bytes_max, 'x')).substr(0, 4)).kind, Kind::invalid);
 }
 
+TEST(Startup, Protocol3_2NeedsNoNegotiation) {
+    for (const std::uint32_t minor : {0, 1, 2, 3}) {
+        const StartupPacket packet = parse_startup(login_packet("", 0x30000 + minor));
+        EXPECT_EQ(packet.takes_long_key, minor >= 2);
+        EXPECT_EQ(packet.negotiation.empty(), minor == 0 || minor == 2);
+    }
+}
+
 TEST(Capabilities, TheRouterAnnouncesItsOwn) {
     const std::string sent = greeting("", {}, {});
     routing::Hello hello;
@@ -100,6 +108,21 @@ TEST(Authentication, AServerThatBreaksOffScramIsNotBelieved) {
     ASSERT_FALSE(login.from_client({'p', true, true, message('p', zero_terminated("pencil"))}, out));
     EXPECT_EQ(out.to_server.find("pencil"), std::string::npos);
     EXPECT_TRUE(login.from_server(authentication_request(0), out));
+}
+
+TEST(Authentication, TheCallerDerivesTheKeys) {
+    Authentication login("app", false);
+    Output out;
+    login.begin_attempt({.nonce = "rOprNGfwEbeRWgbNEkqO"});
+    login.from_server(authentication_request(10, zero_terminated("SCRAM-SHA-256")), out);
+    login.from_client({'p', true, true, message('p', zero_terminated("pencil"))}, out);
+    ASSERT_FALSE(login.from_server(authentication_request(11, example_exchange().server_first), out));
+    ASSERT_TRUE(login.derivation());
+    EXPECT_EQ(out.to_server.find(",p="), std::string::npos);
+    EXPECT_TRUE(Authentication(login).from_server(authentication_request(0), out));
+    login.derivation()->compute();
+    EXPECT_FALSE(login.keys_derived(out));
+    EXPECT_NE(out.to_server.find(",p="), std::string::npos);
 }
 
 TEST(Authentication, APasswordIsForgottenUnlessItShallBeKept) {

@@ -73,6 +73,7 @@ std::string encoded_status(const HttpView &view, const routing::TlsRules &tls) {
                                                            member.liveness != "unreachable", member.replay_lag_bytes});
     routing::Status status{.name = view.node_name, .term = view.term, .tags = tags, .members = members};
     status.tls = tls;
+    status.newest_commit = pg_atomic_read_u64(&session_table->newest_commit);
     status.retry_delay_ms = reconnect_delay_ms();
     status.takes_writes = server_takes_writes(view);
     status.takes_reads = view.known && health({"/replica", {}}, view).value_or(false);

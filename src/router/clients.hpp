@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// All clients of a router, and the rules that concern them together: the limits on their number and on memory, and
+// their balance over the standbys.
+#pragma once
+
+#include "client.hpp"
+#include "metrics.hpp"
+
+namespace pg_ha::router {
+
+class Clients {
+public:
+    explicit Clients(ClientContext &context) : context_(context) {}
+
+    void accept(Socket socket, Port port);
+
+    // Continues a session that a predecessor has handed over.
+    void adopt(Socket socket, std::string_view handed);
+
+    void for_each(const std::function<void(Client &)> &visit);
+    bool empty() const { return all_.empty(); }
+    ClientCounts counts();
+
+    // Sessions last long, so a standby that returns would get few. Each call moves a tenth of the excess.
+    void balance();
+
+    // Near --max-memory, new clients are refused. Beyond it, the largest sessions end.
+    void limit_memory();
+
+private:
+    Client &add(Socket socket);
+    void end_largest(std::size_t excess_bytes);
+
+    ClientContext &context_;
+    std::list<std::unique_ptr<Client>> all_;
+    bool lacks_memory_ = false;
+};
+
+} // namespace pg_ha::router
