@@ -146,6 +146,17 @@ prepare() {
     export PG_HA_BINDIR=$dir/stage$pg_bindir PG_HA_TMP=$dir/run PG_HA_TREE=$dir/tree PG_HA_PORT=${opt[port]}
 }
 
+# Unlike stage_release, it builds with the same optimization as this tree.
+build_earlier_router() {
+    local tree=$build/old/router-$1
+    mkdir -p "$tree" "$dir/earlier"
+    git -C "$root" archive "$1" | tar x -C "$tree" || die 2 "this clone does not have commit $1"
+    run_logged earlier-configure cmake -S "$tree" -B "$tree/build" -G Ninja || die 1 "the build of $1 failed"
+    run_logged earlier-router cmake --build "$tree/build" --target router || die 1 "the build of $1 failed"
+    cp "$tree/build/pg_ha_router" "$dir/earlier/"
+    export PG_HA_EARLIER_BINDIR=$dir/earlier
+}
+
 finish() {
     local status=$?
     if [[ $status = 0 && -z $keep ]]; then

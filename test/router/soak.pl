@@ -10,6 +10,7 @@ use Figures qw(row thousands);
 use File::Spec;
 use Getopt::Long;
 use List::Util qw(sum0);
+use MigratingClients;
 use PgHaCluster;
 use PgHaCtl;
 use PgHaHaproxy;
@@ -21,14 +22,14 @@ use Test::More;
 use Time::HiRes qw(time sleep);
 
 GetOptions('rounds=i' => \my $rounds, 'through=s' => \my $through, 'fault=s' => \my @faults, 'key' => \my $key,
-    'split' => \my $split) or exit 2;
+    'split' => \my $split, 'migrate' => \my $migrate) or exit 2;
 Test::More->builder->output(File::Spec->devnull);
 STDOUT->autoflush(1);
 
 my $needs_network = grep { $_ eq 'partition' } @faults;
 my $no_network = $needs_network && PgHaNetwork->unavailable;
 die "--fault partition is not possible: $no_network\n" if $no_network;
-my $cluster = ($needs_network ? 'PgHaNetwork' : 'PgHaCluster')->new(limit => 86_400, http => 1, more_ports => 2,
+my $cluster = ($needs_network ? 'PgHaNetwork' : 'PgHaCluster')->new(limit => 86_400, http => 1, more_ports => 3,
     settings => "pg_ha.fence_wait = -1\nlog_checkpoints = off\n");    # -1 is the product's default
 my $dir = $cluster->dir;
 $ENV{PGPASSWORD} = $ScramUser::password;
@@ -69,7 +70,7 @@ sub start_cluster {
 # Returns the clients' port, and the router if it is one.
 sub start_proxy {
     if ($through eq 'haproxy') {
-        PgHaHaproxy::start($cluster, 'haproxy', PgHaHaproxy::printed($cluster), @{ $cluster->{more_ports} });
+        PgHaHaproxy::start($cluster, 'haproxy', PgHaHaproxy::printed($cluster), @{ $cluster->{more_ports} }[ 0, 1 ]);
         $cluster->poll('haproxy', 'SELECT bool_and(ha_is_primary()) FROM pg_sleep(1)', 't', 'HAProxy has the primary');
         return $cluster->node('haproxy')->{port};
     }
@@ -134,11 +135,14 @@ start_cluster();
 my ($port, $router) = start_proxy();
 my $clients = SoakClients->start($cluster, $port, @faults ? 100 : 1, $split ? 1 : 0);
 my $primary = wait_whole();
+my $twins = $migrate && MigratingClients->start($cluster, $primary, $port, $cluster->{more_ports}[2]);
 $clients->wait_for_writes($primary);
 my ($began, $first_term) = (time, $cluster->sql($primary, 'SELECT term FROM ha_cluster'));
 for my $round (1 .. $rounds + !@faults) {
+    $twins->migrate($primary, $round) if $twins;
     $round > $rounds ? restart_rolling() : change_primary($primary, @faults && $faults[ ($round - 1) % @faults ]);
     $primary = wait_whole();
+    $twins->compare($round) if $twins;
     $clients->wait_for_writes($primary);
     printf STDERR "%d of %d rounds after %.0f s\n", $round, $rounds, time - $began if $round % 10 == 0;
 }
@@ -147,6 +151,8 @@ printf "%d %s through %s in %.0f s; the term rose by %d\n", $rounds,
     @faults ? 'failovers (' . join(', ', @faults) . ')' : 'switchovers and a rolling restart', $through, time - $began,
     $cluster->sql($primary, 'SELECT term FROM ha_cluster') - $first_term;
 my $sum = report($clients, $primary);
+$sum->{differences} = $twins->finish($primary) if $twins;
+$sum->{ended_sessions} = sum0 $router->metrics =~ /^pg_ha_router_sessions_ended_total\S+ (\d+)/mg if $twins;
 print grep { /^pg_ha_router_(?:sessions|interrupted|split)_/ } split /^/, $router->metrics if $router;
 
 if ($ENV{PG_HA_PLANTED_BUG}) { ok($sum->{doubled}, 'the control doubles rows'); }
