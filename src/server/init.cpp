@@ -16,6 +16,7 @@
 #include "session/cancelled_wait.hpp"
 #include "session/fence.hpp"
 #include "stream/gate.hpp"
+#include "session/restart_notice.hpp"
 #include "session/rewind_source.hpp"
 #include "shared/control_file.hpp"
 #include "shared/damage.hpp"
@@ -24,6 +25,7 @@
 #include "shared/planted_module.hpp"
 #include "start/early_workers.hpp"
 #include "start/layout_check.hpp"
+#include "start/library_guard.hpp"
 #include "start/promotion_guard.hpp"
 #include "start/recovery_limits.hpp"
 #include "start/rejoin.hpp"
@@ -131,6 +133,8 @@ bool only_observes() {
 
 void _PG_init(void) {
     using namespace pg_ha;
+    if (process_shared_preload_libraries_in_progress && (IsBinaryUpgrade || !IsPostmasterEnvironment))
+        suspend_library_guard();
     if (IsBinaryUpgrade)
         return;
     if (!process_shared_preload_libraries_in_progress)
@@ -184,5 +188,6 @@ void _PG_init(void) {
     replay_waits_install();
     config::install();
     backup::install();
+    restart_notice_install();
     register_workers();
 }

@@ -177,6 +177,7 @@ $ledger->verify($last);
 # -- PostgreSQL alone answers in each of these cases
 $cluster->power_off;
 $cluster->write_node_settings($last, shared_preload_libraries => "''");
+rmdir for glob $cluster->data($last) . '/pg_replslot/pg_ha_member.*';
 $cluster->start($last);
 my @means = (
     [ 'an emptied file', sub {

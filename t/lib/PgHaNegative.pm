@@ -57,6 +57,7 @@ sub one_run {
     $ledger->stop;
     $cluster->kill_everything($_) for grep { PgHaCluster::is_running($cluster->postmaster($_)) } $cluster->names;
     $cluster->write_node_settings($primary, shared_preload_libraries => "''");
+    rmdir for glob $cluster->data($primary) . '/pg_replslot/pg_ha_member.*';
     $cluster->start($primary);
     my (undef, $found, $err) = $ledger->count($primary);
     note("planted: $bugs; lost $found->{lost}, double $found->{double_acks} of $found->{acknowledged}\n$err");

@@ -11,6 +11,7 @@
 #include "os/room.hpp"
 #include "member/hiding.hpp"
 #include "member/kept_data.hpp"
+#include "member/library_guard.hpp"
 #include "member/replacement.hpp"
 #include "member/running.hpp"
 #include "member/wal_files.hpp"
@@ -80,6 +81,7 @@ void configure_old_data(const LocalServer &server, const std::string &old) {
         settings[name] = server.setting(name).value_or("");
     settings["unix_socket_directories"] = server.setting("unix_socket_directories").value_or("");
     os::write_file(old + "/standby.signal", "");
+    os::remove_tree(old + "/" + library_guard_path);
     os::write_file(old + "/postgresql.conf", edit_settings("", settings));
     os::write_file(old + "/pg_hba.conf", "local all all peer\n");
     os::write_file(old + "/pg_ident.conf", "");

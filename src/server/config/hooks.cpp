@@ -9,6 +9,7 @@
 #include "logins.hpp"
 #include "member_files.hpp"
 #include "peers.hpp"
+#include "preload.hpp"
 #include "rules.hpp"
 #include "shared/compat.hpp"
 #include "store.hpp"
@@ -106,6 +107,9 @@ void around_utility(PlannedStmt *planned, const char *query, bool read_only_tree
                     ParamListInfo parameters, QueryEnvironment *environment, DestReceiver *destination,
                     QueryCompletion *completion) {
     const ::Node *statement = planned->utilityStmt;
+    if (IsA(statement, AlterSystemStmt) && pg_atomic_read_u32(&shared->armed) != 0)
+        raise_on_failure(
+            [statement] { keep_library_preloaded(reinterpret_cast<const AlterSystemStmt *>(statement)->setstmt); });
     const VariableSetStmt *change = nullptr;
     if (IsA(statement, AlterSystemStmt) && is_in_use())
         change = reinterpret_cast<const AlterSystemStmt *>(statement)->setstmt;

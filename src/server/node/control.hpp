@@ -50,6 +50,7 @@ public:
     PrimaryLoss take_primary_lost() { return std::exchange(primary_lost_, {}); }
     void postmaster_is_stopping() { stops_ = true; }
     void update_probes(const Status &status) { prober_.update(status, stops_); }
+    bool promotion_is_triggered() const { return promotion_.triggered(); }
     void now_fresh() { fresh_ = true; }                                    // see LocalState
     void set_missing_wal(const std::string &text) { missing_wal_ = text; } // what follows from it; empty: none is missing
     // True once after something that status readers should see at once.

@@ -27,6 +27,7 @@
 #include "removal.hpp"
 #include "router_key_file.hpp"
 #include "snapshot.hpp"
+#include "start/library_guard.hpp"
 #include "start/recovery_limits.hpp"
 #include "start/start_gate.hpp"
 
@@ -84,6 +85,12 @@ bool promotion_is_over() { return find_process(B_WAL_WRITER) != nullptr; }
 void fence_now() {
     end_lease();
     pg_atomic_write_u32(&shared->gate_term, 0);
+}
+
+[[noreturn]] void exit_for_restart() {
+    exchange_library_guard();
+    pg_atomic_write_u32(&shared->planned_restart, 1);
+    _exit(exit_crash);
 }
 
 void throw_invariant(const char *text) { throw std::logic_error(std::string("broken invariant: ") + text); }
@@ -225,6 +232,8 @@ void NodeWorker::work() {
     if (const DurableState &state = node.durable(); state.voted_for != NodeId::none && state.voted_for != state.self)
         membership_->control.gate().voted_for_another(state.term);
     membership_->control.gate().expect_primary(node.node().winner(), node.durable().term);
+    if (membership_->control.promotion_is_triggered() || !RecoveryInProgress())
+        keep_library_guard(node.durable().configuration.members.size() > 1);
     keep_network_current();
     if (bootstrap_)
         finish_bootstrap();
@@ -389,7 +398,7 @@ bool NodeWorker::must_skip_shutdown_checkpoint() {
 // Tells the peers.  A clean stop lets the server end the WAL stream itself, after the last byte.
 void NodeWorker::shut_down(bool clean) {
     if (!driver())
-        return;
+        return exchange_library_guard();
     const bool sends_wal = clean && !RecoveryInProgress() && !driver()->node().fitness().has(Defect::disk_hangs);
     const XLogRecPtr wal_end = sends_wal ? end_of_last_record() : InvalidXLogRecPtr;
     driver()->handle(ShuttingDown{clean, clean && is_lowering_limits(), static_cast<Lsn>(wal_end)});
@@ -402,6 +411,9 @@ void NodeWorker::shut_down(bool clean) {
         (void)write_standby_signal(); // somebody may start it without pg_ha, when another server leads
     if (sends_wal)
         guarded([wal_end] { XLogFlush(wal_end); }); // the standbys wait for it, and the shutdown checkpoint may be far
+    if (!clean)
+        runtime_.close(); // the election must not wait for the flushes below
+    exchange_library_guard();
 }
 
 // A smart stop refuses new clients at once and then waits, for hours perhaps, for those that are there.  So that
@@ -484,14 +496,14 @@ void NodeWorker::demote_if_asked() {
     }
     ereport(LOG, (errmsg("pg_ha: restarting as a standby: %s", membership_->control.demotion().c_str()),
                   restart_after_crash ? 0 : errhint("restart_after_crash is off, so this server shuts down now. Start it again, and it becomes a standby.")));
-    _exit(exit_crash);
+    exit_for_restart();
 }
 
 // The postmaster takes this exit for a crash, and restarts all processes.
 void NodeWorker::restart_in_place() {
     fence_now();
     runtime_.flush(last_words);
-    _exit(exit_crash);
+    exit_for_restart();
 }
 
 } // namespace pg_ha

@@ -18,6 +18,7 @@
 #include "net/runtime.hpp"
 
 #include "early_stop.hpp"
+#include "library_guard.hpp"
 #include "manager/archive.hpp"
 #include "shared/damage.hpp"
 #include "shared/entry.hpp"
@@ -66,6 +67,8 @@ bool sync_path(const char *path, int flags) {
     errno = error;
     return done;
 }
+
+bool is_marked_as_standby() { return access(STANDBY_SIGNAL_FILE, F_OK) == 0 && !has_provisional_standby_signal(); }
 
 // Null: this server alone is the cluster and may start as it is.  Otherwise why it must not.
 const char *why_standby() {
@@ -177,7 +180,7 @@ bool starts_as_standby() {
     const char *reason = nullptr;
     const Standing found = standing();
     return (found == Standing::member || found == Standing::cut_off) &&
-           (access(STANDBY_SIGNAL_FILE, F_OK) == 0 || run_cpp([&reason] { reason = why_standby(); }).failed || reason != nullptr);
+           (is_marked_as_standby() || run_cpp([&reason] { reason = why_standby(); }).failed || reason != nullptr);
 }
 
 // postmaster.pid names a process, and in two containers with one volume both may have the same number, as a rule 1.  This
@@ -201,7 +204,7 @@ void start_gate_lock_directory() {
 }
 
 const char *write_standby_signal() {
-    const int fd = open(STANDBY_SIGNAL_FILE, O_WRONLY | O_CREAT, pg_file_create_mode);
+    const int fd = open(STANDBY_SIGNAL_FILE, O_WRONLY | O_CREAT | (has_provisional_standby_signal() ? O_TRUNC : 0), pg_file_create_mode);
     if (fd < 0)
         return "could not create standby.signal";
     close(fd);
@@ -268,7 +271,7 @@ void start_gate() {
         return;
     const char *reason = nullptr;
     const Failure failure = run_cpp([&reason] { reason = why_standby(); });
-    if (!failure.failed && reason == nullptr && access(STANDBY_SIGNAL_FILE, F_OK) != 0 && crashed_with_damaged_wal())
+    if (!failure.failed && reason == nullptr && !is_marked_as_standby() && crashed_with_damaged_wal())
         reason = "its WAL is damaged, and crash recovery would drop acknowledged commits";
     if (!failure.failed && reason == nullptr)
         return;
@@ -278,7 +281,7 @@ void start_gate() {
         pg_atomic_write_u32(&shared->fenced, 0); // what is wrong with its state the node worker says
     archive_at_start();
     slots_at_start();
-    const bool was_standby = access(STANDBY_SIGNAL_FILE, F_OK) == 0;
+    const bool was_standby = is_marked_as_standby();
     const char *error = write_standby_signal();
     if (error != nullptr)
         ereport(FATAL, (errcode_for_file_access(), errmsg("%s: %m", error),
@@ -308,12 +311,13 @@ void before_recovery() {
     load_events();
     watermark_load();
     if (!is_member())
-        return;
+        return lift_library_guard();
     if (cycles > 1)
         early_stop_watch();
     pg_atomic_write_u32(&shared->armed, 1);
     rejoin_require_finished();
     start_gate();
+    lift_library_guard();
 }
 
 } // namespace pg_ha

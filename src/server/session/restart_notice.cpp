@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "restart_notice.hpp"
+
+#include "shared/shmem.hpp"
+
+extern "C" {
+#undef ENABLE_GSS // libpq/auth.h would need the Kerberos headers for one pointer that is not used here
+#include "libpq/auth.h"
+#include "libpq/pqsignal.h"
+#include "miscadmin.h"
+#include "postmaster/postmaster.h"
+#include "tcop/tcopprot.h"
+}
+
+#include <unistd.h>
+#include <utility>
+
+namespace pg_ha {
+
+namespace {
+
+ClientAuthentication_hook_type earlier_hook = nullptr;
+
+// It replaces quickdie(), because no log hook sees a message that is only for the client. If the message blocks, the
+// postmaster kills this process, as it does with quickdie().
+void quit_with_reason(int signal) {
+    if (pg_atomic_read_u32(&shared->planned_restart) == 0 || ClientAuthInProgress)
+        quickdie(signal);
+    sigprocmask(SIG_BLOCK, &BlockSig, nullptr);
+    InterruptHoldoffCount = InterruptHoldoffCount + 1;
+    error_context_stack = nullptr;
+    ereport(WARNING_CLIENT_ONLY,
+            (errcode(ERRCODE_CRASH_SHUTDOWN),
+             errmsg("terminating connection because pg_ha restarts this server as a standby"),
+             errhint("Connect again. If a commit was in progress, check its outcome on the primary.")));
+    _exit(2);
+}
+
+void replace_quit_handler(Port *port, int status) {
+    if (earlier_hook != nullptr)
+        earlier_hook(port, status);
+    if (MyBackendType == B_BACKEND)
+        pqsignal(SIGQUIT, quit_with_reason);
+}
+
+} // namespace
+
+void restart_notice_install() { earlier_hook = std::exchange(ClientAuthentication_hook, replace_quit_handler); }
+
+} // namespace pg_ha
