@@ -14,6 +14,7 @@
 #include "own_address.hpp"
 #include "server_options.hpp"
 #include "server_settings.hpp"
+#include "shared_config.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -300,6 +301,8 @@ int run_create(CreateOptions options) {
     if (const auto port = port_from_environment(server))
         options.settings.emplace("port", *port);
     const bool waits = create_cluster(options, server);
+    if (!options.keeps_config_local)
+        share_configuration(Steps(options.dry_run), server);
     set_up_router(Steps(options.dry_run), server, options);
     if (options.dry_run)
         return exit_done;
@@ -315,6 +318,7 @@ Action create_command(CommandLine &line) {
     CreateOptions create;
     SetupArguments setup(line, create);
     line.option("cluster-name", "NAME", create.cluster_name, "name of the cluster in metrics, alerts and webhooks");
+    line.flag("keep-config-local", create.keeps_config_local, "do not copy this server's settings and login rules into the cluster-wide configuration");
     line.parse({
         .description = "pg_hactl create makes the server on this host the first member of a new cluster. An\n"
                        "existing server keeps all its data; the command adds a replication role and the extension\n"

@@ -24,6 +24,7 @@
 #include "cli/cluster/status.hpp"
 #include "server_options.hpp"
 #include "set_aside.hpp"
+#include "shared_config.hpp"
 #include "unattended.hpp"
 
 #include <algorithm>
@@ -425,6 +426,7 @@ void start_and_wait(const LocalServer &server) {
 // They are not copied: what PostgreSQL tells of a line lacks its quotes, without which it may mean something else.
 void tell_missing_clients(const Join &join) {
     Session here(login_to_watch(join.server));
+    wait_for_shared_configuration(here);
     const std::vector<std::string> missing = missing_rules(join.clients, client_rules(here, join.invitation.role));
     if (missing.empty())
         return;
@@ -434,10 +436,24 @@ void tell_missing_clients(const Join &join) {
     std::cout << "Copy them to " << join.server.setting("hba_file").value_or("pg_hba.conf") << " and reload, or these clients cannot log in after a failover.\n";
 }
 
+// A template may have replaced pg_hba.conf.  Lines that admit the role in another way are left alone.
+void restore_member_rules(const Steps &steps, const LocalServer &server, const JoinOptions &options) {
+    const Conninfo login(server.setting("pg_ha.replication_conninfo").value_or(""));
+    if (login.get("user") != members_role)
+        return;
+    const HbaChange change = plan_hba_change(settings_of(server), {login.get("user"), options.networks, {}, login});
+    Undo undo;
+    undo.on_failure_of([&] { take_hba_change(steps, change, undo); });
+    if (!change.rules.empty() && is_running(server))
+        steps.take("reload " + server.name(), [&] { control(server, "reload"); });
+}
+
 void start_member(const LocalServer &server, const JoinOptions &options) {
     const Steps steps(options.dry_run);
     std::cout << server.name() << " is a member of a cluster already\n";
     check_router(server, options, settings_of(server));
+    if (!options.unattended)
+        restore_member_rules(steps, server, options);
     if (was_cloned(server) && !options.dry_run) // the copy is complete, since it has PG_VERSION
         CloneTarget(server.directory).finish();
     see_to_unit(steps, server);

@@ -177,6 +177,10 @@ void start_router(const LocalServer &server, unsigned port) {
     must_systemctl({"daemon-reload"}, unit);
     must_systemctl({"enable", unit}, unit);
     must_systemctl({"reload-or-restart", unit}, unit);
+
+    // The server's readiness checks connect to this address.
+    const std::string host = path_entries(router_listen_addresses(settings_of(server))).front();
+    os::write_file(directory + "/address", (host == "*" ? "localhost" : host) + " " + std::to_string(port) + "\n");
 }
 
 } // namespace
@@ -217,6 +221,12 @@ void set_up_router(const Steps &steps, const LocalServer &server, const SetupOpt
                [&] { start_router(server, port); });
 }
 
+std::string stopped_router_unit(const LocalServer &server) {
+    const bool has_router = !server.unit().empty() && os::exists(router_drop_in(server));
+    constexpr int not_running = 3; // other statuses mean that systemd could not be asked
+    return has_router && systemctl({"is-active", router_unit(server)}).status == not_running ? router_unit(server) : "";
+}
+
 // The drop-in goes last, so an interrupted removal can be repeated.
 void remove_router(const Steps &steps, const LocalServer &server) {
     if (server.unit().empty() || installed_drop_in(server).empty())
@@ -226,6 +236,7 @@ void remove_router(const Steps &steps, const LocalServer &server) {
         if (router_is_installed(unit))
             must_systemctl({"disable", "--now", unit}, unit);
         const std::string directory = router_directory(server);
+        os::remove_tree(directory + "/address");
         os::remove_tree(directory + "/server.crt");
         os::remove_tree(directory + "/server.key");
         if (os::exists(directory) && ::chmod(directory.c_str(), S_IRWXU) != 0)

@@ -17,6 +17,9 @@ void check_router(const LocalServer &server, const SetupOptions &options, const 
 // Starts, changes or removes the router as `options` ask. The server must be a running member.
 void set_up_router(const Steps &steps, const LocalServer &server, const SetupOptions &options);
 
+// The unit of this member's router if it does not run. Otherwise empty.
+std::string stopped_router_unit(const LocalServer &server);
+
 // Does nothing if this member has no router.
 void remove_router(const Steps &steps, const LocalServer &server);
 

@@ -223,6 +223,9 @@ void NewSettings::read_from_source() {
     if (options_.prefers_backup)
         needed += ", 'restore_command'";
     cluster_wide_ = settings_where(source_, "name IN (" + needed + ") AND sourcefile LIKE '%/" + cluster_conf_name + "'");
+    for (const auto &setting : settings_where(source_, std::string("context = 'postmaster' AND sourcefile LIKE '%/") + cluster_conf_name + "'"))
+        if (!options_.settings.contains(setting.first)) // or the new server would need a restart at once
+            cluster_wide_.insert(setting);
     if (options_.restored)
         return;
     copied_ = values_in(edit_settings(auto_conf_of(source_), {}));

@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "shared_config.hpp"
+
+#include "client/failure.hpp"
+#include "member_traces.hpp"
+#include "os/files.hpp"
+#include "os/process.hpp"
+#include "server_settings.hpp"
+
+#include <iostream>
+#include <regex>
+#include <sstream>
+#include <thread>
+
+namespace pg_ha::cli {
+
+namespace {
+
+// Leaves out defaults, what describes one host, what pg_ha manages, and what join takes over itself: the limits, the
+// libraries and postgresql.auto.conf.
+constexpr const char *shareable_settings =
+    "SELECT f.name, f.setting FROM (SELECT DISTINCT ON (1) lower(name) AS name, setting, sourcefile"
+    "  FROM pg_file_settings WHERE name IS NOT NULL ORDER BY 1, seqno DESC) f"
+    " LEFT JOIN pg_settings s ON lower(s.name) = f.name"
+    " WHERE f.sourcefile NOT LIKE '%/postgresql.auto.conf' AND (s.reset_val = s.boot_val) IS NOT TRUE"
+    " AND f.name !~ '^(pg_ha[.]|unix_socket_|primary_|recovery_target|bonjour|huge_page|ssl_passphrase|syslog_ident)'"
+    " AND f.name !~ '^[^.]*(file|_dir|_directory)$'"
+    " AND f.name NOT IN ('listen_addresses', 'port', 'cluster_name', 'ssl', 'lc_messages',"
+    "  'dynamic_shared_memory_type', 'recovery_min_apply_delay', 'synchronous_standby_names',"
+    "  'synchronized_standby_slots', 'shared_preload_libraries', 'max_connections', 'max_worker_processes',"
+    "  'max_wal_senders', 'max_prepared_transactions', 'max_locks_per_transaction')";
+
+struct SharedContent {
+    Settings settings{};
+    std::string hba{};
+    std::string ident{};
+};
+
+void warn_of_unshared(const std::string &what, const std::string &why) {
+    std::cerr << "WARNING:  the other members will not get " << what << ": " << why
+              << "\nHINT:  Put that into each member's own files.\n";
+}
+
+// Without blank lines and comments, and with continued lines joined.
+std::vector<std::string> rule_lines(const std::string &text) {
+    std::istringstream in(std::regex_replace(text, std::regex(R"(\\\r?\n|\r)"), ""));
+    std::vector<std::string> lines;
+    for (std::string line; std::getline(in, line);) {
+        bool quoted = false;
+        std::size_t end = 0;
+        for (; end < line.size() && (quoted || line[end] != '#'); end++)
+            quoted = quoted != (line[end] == '"');
+        line.erase(end);
+        if (const std::size_t first = line.find_first_not_of(" \t"); first != std::string::npos)
+            lines.push_back(line.substr(first, line.find_last_not_of(" \t") + 1 - first));
+    }
+    return lines;
+}
+
+// The lines go above the server's own. So they are all its lines for TCP, or another one might match first.
+void read_rules(const LocalServer &server, SharedContent &content) {
+    const auto lines_of = [&server](const char *setting) {
+        return rule_lines(without_member_rules(os::read_for_edit(server.setting(setting).value_or(""))));
+    };
+    std::string hba;
+    std::string ident;
+    for (const std::string &line : lines_of("hba_file"))
+        if (!line.starts_with("local"))
+            hba += line + "\n";
+    if (hba.find("map=") != std::string::npos)
+        for (const std::string &line : lines_of("ident_file"))
+            ident += line + "\n";
+    if (std::regex_search("\n" + hba + ident, std::regex(R"(\ninclude(_dir|_if_exists)?\s|[\s,]@)")))
+        return warn_of_unshared("the lines of pg_hba.conf", "they include other files");
+    content.hba = hba;
+    content.ident = ident;
+}
+
+// Returns the reason for a refusal, or an empty text.
+std::string store_content(Session &session, const SharedContent &content, bool only_validate) {
+    const std::string call = "SELECT " + session.required_schema() + "ha_config_replace($1, $2, $3)";
+    std::string refusal;
+    session.ask("BEGIN");
+    try {
+        session.ask(call, {edit_settings("", content.settings), content.hba, content.ident});
+    } catch (const Failure &failure) {
+        if (failure.status() == exit_unreachable)
+            throw;
+        refusal = failure.what();
+    }
+    session.ask(only_validate || !refusal.empty() ? "ROLLBACK" : "COMMIT");
+    return refusal;
+}
+
+SharedContent acceptable_part(Session &session, const SharedContent &content) {
+    SharedContent accepted;
+    std::map<std::string, std::string> refused; // by reason
+    const auto accepts = [&](const std::string &what, const SharedContent &part) {
+        const std::string refusal = store_content(session, part, true);
+        if (!refusal.empty())
+            refused[refusal] += (refused[refusal].empty() ? "" : ", ") + what;
+        return refusal.empty();
+    };
+    if (!content.hba.empty() && accepts("the lines of pg_hba.conf", {{}, content.hba, content.ident}))
+        accepted = {{}, content.hba, content.ident};
+    for (const auto &setting : content.settings)
+        if (accepts(setting.first, {{setting}}))
+            accepted.settings.insert(setting);
+    for (const auto &[why, what] : refused)
+        warn_of_unshared(what, why);
+    return accepted;
+}
+
+void copy_configuration(const LocalServer &server) {
+    Session session = superuser_session(server);
+    SharedContent content;
+    const Answer settings = session.ask(shareable_settings);
+    for (std::size_t row = 0; row < settings.rows(); row++)
+        content.settings[settings.text(row, "name")] = settings.text(row, "setting");
+    if (const ClientRules rules = client_rules(session, members_role); rules && !rules->empty())
+        read_rules(server, content);
+    if (!store_content(session, content, false).empty()) {
+        content = acceptable_part(session, content);
+        if (const std::string refusal = store_content(session, content, false); !refusal.empty())
+            return warn_of_unshared("this server's configuration", refusal);
+    }
+    std::string names = content.hba.empty() ? "" : "the TCP lines of pg_hba.conf";
+    for (const auto &[name, value] : content.settings)
+        names += (names.empty() ? "" : ", ") + name;
+    if (!names.empty())
+        std::cout << "  from now on, change these with \"pg_hactl config\": " << names << "\n";
+    wait_for_shared_configuration(session);
+}
+
+// An older extension has no cluster-wide configuration.
+bool is_alone_and_unconfigured(Session &member) {
+    const std::string schema = member.required_schema();
+    const auto found = member.try_ask("SELECT FROM " + schema + "ha_cluster WHERE members = 1 AND NOT EXISTS (" +
+                                      "SELECT FROM " + schema + "ha_config_history WHERE version > 0)");
+    return found && found->rows() == 1;
+}
+
+} // namespace
+
+void share_configuration(const Steps &steps, const LocalServer &server) {
+    const std::string inside = server.directory + "/";
+    if (server.config_file.starts_with(inside) && server.setting("hba_file").value_or(inside).starts_with(inside))
+        return;
+    if (is_running(server))
+        if (Session session = superuser_session(server); is_member(session) && !is_alone_and_unconfigured(session))
+            return;
+    steps.take("copy its settings and login rules into the cluster-wide configuration",
+               [&server] { copy_configuration(server); });
+}
+
+void wait_for_shared_configuration(Session &member) {
+    const std::string query = "SELECT FROM " + member.required_schema() +
+                              "ha_config_members WHERE member = current_setting('pg_ha.node_name')"
+                              " AND NOT up_to_date AND NOT delayed AND problem IS NULL";
+    const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(30);
+    while (std::chrono::steady_clock::now() < end) {
+        os::leave_if_stopped();
+        if (const auto waiting = member.try_ask(query); !waiting || waiting->rows() == 0)
+            return;
+        std::this_thread::sleep_for(std::chrono::milliseconds(100));
+    }
+}
+
+} // namespace pg_ha::cli

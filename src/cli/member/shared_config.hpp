@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A clone brings the configuration files along only if they are in the data directory. Otherwise, as on Debian,
+// pg_hactl create copies the first server's settings and login rules into the cluster-wide configuration.
+//
+// Must never change what the first server does, nor replace a configuration that the cluster has.
+#pragma once
+
+#include "setup.hpp"
+
+namespace pg_ha::cli {
+
+// The server is a running member, except in a dry run. What the cluster refuses is left out, with a warning.
+void share_configuration(const Steps &steps, const LocalServer &server);
+
+// Waits a while for a member to load the cluster's version.
+void wait_for_shared_configuration(Session &member);
+
+} // namespace pg_ha::cli
