@@ -104,6 +104,8 @@ sub three_servers {
     $primary = $cluster->wait_whole(120);
 
     look($primary, 'would take over');
+    $cluster->sql($primary, 'SET synchronous_commit = off; CREATE TABLE weak ()');
+    shows('sessions commit with synchronous_commit below on');
     $browser->console;    # the port of the rewound server has refused connections while it restarted
     $cluster->power_off(grep { $_ ne $primary } $cluster->names);
     shows('Clients cannot write here');

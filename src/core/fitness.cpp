@@ -42,8 +42,15 @@ constexpr std::array rules = {
     Rule{Defect::missing_locale, "missing_locale", false, Candidacy::last_resort},
     Rule{Defect::not_ready, "not_ready", true, Candidacy::impossible},
     Rule{Defect::promotion_failed, "promotion_failed", true, Candidacy::last_resort},
+    Rule{Defect::refuses_members, "refuses_members", true, Candidacy::last_resort},
     Rule{Defect::replay_paused, "replay_paused", true, Candidacy::fit},
     Rule{Defect::replay_slow, "replay_slow", true, Candidacy::fit},
+    Rule{Defect::cannot_log_in, "cannot_log_in", true, Candidacy::fit},
+    Rule{Defect::would_not_start, "would_not_start", true, Candidacy::fit},
+    Rule{Defect::routers_fail, "routers_fail", true, Candidacy::fit},
+    Rule{Defect::rules_not_loaded, "rules_not_loaded", true, Candidacy::fit},
+    Rule{Defect::config_differs, "config_differs", true, Candidacy::fit},
+    Rule{Defect::weak_commits, "weak_commits", true, Candidacy::fit},
 };
 
 // One peer that gets through proves that the address works, and a host may be unable to reach its own public address.
@@ -107,9 +114,18 @@ Fitness assess(const FitnessEvidence &evidence) {
     return fitness;
 }
 
-bool lacks_only_software(const Fitness &fitness) {
-    constexpr std::uint32_t software = bit_of(Defect::missing_extension) | bit_of(Defect::missing_locale);
-    return fitness.defects != 0 && (fitness.defects & ~software) == 0;
+bool would_serve_most_clients(const Fitness &fitness) {
+    std::uint32_t minor = bit_of(Defect::missing_extension) | bit_of(Defect::missing_locale);
+    for (const Rule &rule : rules)
+        minor |= is_of_readiness(rule.defect) ? bit_of(rule.defect) : 0;
+    return fitness.defects != 0 && (fitness.defects & ~minor) == 0;
+}
+
+std::optional<Defect> defect_with_code(const std::string &code) {
+    for (const Rule &rule : rules)
+        if (code == rule.code)
+            return rule.defect;
+    return std::nullopt;
 }
 
 std::string defect_codes(const Fitness &fitness) {

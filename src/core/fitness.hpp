@@ -32,6 +32,13 @@ enum class Defect : std::uint8_t {
     replay_paused,
     data_damaged,
     logins_fail,
+    refuses_members,
+    cannot_log_in,
+    would_not_start,
+    routers_fail,
+    rules_not_loaded,
+    config_differs,
+    weak_commits,
 };
 
 constexpr std::uint32_t bit_of(Defect defect) { return 1U << static_cast<unsigned>(defect); }
@@ -57,8 +64,8 @@ inline constexpr std::size_t connection_probes_max = 8;
 
 // What the server's probes have measured.
 struct Probes {
-    // postmaster_hangs, write_failed, disk_hangs, disk_full, missing_extension, missing_locale, data_damaged and
-    // logins_fail.
+    // postmaster_hangs, write_failed, disk_hangs, disk_full, missing_extension, missing_locale, data_damaged,
+    // logins_fail, and those of the readiness checks.
     std::vector<Finding> findings{};
 
     // To this member itself and to other data nodes. A member without a result yet is absent.
@@ -143,8 +150,16 @@ struct Fitness {
 
 Fitness assess(const FitnessEvidence &evidence);
 
-// True if it would open, and fail only the clients that need an extension or a locale.
-bool lacks_only_software(const Fitness &fitness);
+// True if it would open, and fail only its standbys or the clients that need an extension or a locale.
+bool would_serve_most_clients(const Fitness &fitness);
+
+// Nothing for an unknown code.
+std::optional<Defect> defect_with_code(const std::string &code);
+
+// True for the defects that the readiness checks find: they would do harm only at the next failover or start.
+constexpr bool is_of_readiness(Defect defect) {
+    return defect >= Defect::refuses_members && defect <= Defect::weak_commits;
+}
 
 // The codes of its defects, most serious first, separated by commas.
 std::string defect_codes(const Fitness &fitness);

@@ -72,7 +72,7 @@ std::string Node::Impl::cannot_succeed(const Member &member, Instant at) const {
     if (!theirs.promotable)
         return "has not reached a consistent state";
     const bool serves_no_clients = !health.own.can_serve || !local.promotable; // the latter during a smart stop
-    if (const Fitness fitness = fitness_of(member.id); !fitness.can_be_promoted() && !(serves_no_clients && lacks_only_software(fitness)))
+    if (const Fitness fitness = fitness_of(member.id); !fitness.can_be_promoted() && !(serves_no_clients && would_serve_most_clients(fitness)))
         return fitness.detail;
     if (configuration().synchronous && !contains(configuration().sync.set, member.id))
         return "is not in the sync set yet";

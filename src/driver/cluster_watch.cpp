@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "cluster_watch.hpp"
 
+#include "outside.hpp"
+
 namespace pg_ha {
 
 namespace {
@@ -8,7 +10,7 @@ namespace {
 // Known to the elected server only: where its WAL ended.  `old` was the primary before, as far as it knows, and ended because of `why`.
 std::string what_is_at_risk(const Status &status, const std::string &old, const PrimaryLoss &why) {
     Lsn here = Lsn::none, there = Lsn::none;
-    bool again = false;
+    bool again = false, weak_commits = false;
     for (const MemberStatus &member : status.members) {
         const bool led = member.member.name == old;
         if (member.self)
@@ -16,12 +18,14 @@ std::string what_is_at_risk(const Status &status, const std::string &old, const 
         else if (led)
             there = member.report.local.position.lsn;
         again |= member.self && led;
+        weak_commits |= led && !member.self && outside_board().said_by(member.member.id).readiness.weak_commits;
     }
     if (old.empty())
         return "";
     const bool forced = !again && status.configuration.voter_count() == 1; // nobody else could have elected it
+    const bool sent_all = why.cause == LossCause::switchover || why.cause == LossCause::clean_stop;
     if (!status.configuration.sync.set.empty() && !forced)
-        return "nothing: commits had waited for standbys";
+        return weak_commits && !sent_all ? "the newest commits with synchronous_commit below on" : "nothing: commits had waited for standbys";
     if (again)
         return "nothing as far as it knows: it was the previous primary";
     if (why.cause == LossCause::switchover)

@@ -95,6 +95,11 @@ template <typename Wire> void put_outside(Wire &heartbeat) {
     out.set_resources_age_s(own.resources.age_s);
     for (const RequestDigest &digest : own.authorizations)
         out.add_authorizations(digest.data(), digest.size());
+    for (const NodeId member : own.readiness.refused_by)
+        out.add_refused_by(raw(member));
+    out.mutable_profile()->Add(own.readiness.profile.begin(), own.readiness.profile.end());
+    out.set_profile_round(own.readiness.round);
+    out.set_weak_commits(own.readiness.weak_commits);
     if (own.switchover) {
         wire::RelayedSwitchover &switchover = *out.mutable_switchover();
         switchover.set_id(own.switchover->id);
@@ -124,6 +129,12 @@ bool get(const wire::Outside &in, Outside &out) {
     for (const std::string &digest : in.authorizations())
         if (digest.size() == sizeof(RequestDigest) && out.authorizations.size() < authorizations_max)
             std::copy(digest.begin(), digest.end(), out.authorizations.emplace_back().begin());
+    for (const std::uint64_t member : in.refused_by())
+        if (out.readiness.refused_by.size() < readiness_entries_max)
+            out.readiness.refused_by.push_back(static_cast<NodeId>(member));
+    out.readiness.profile.assign(in.profile().begin(), in.profile().begin() + std::min<int>(in.profile_size(), readiness_entries_max));
+    out.readiness.round = in.profile_round();
+    out.readiness.weak_commits = in.weak_commits();
     if (const wire::RelayedSwitchover &switchover = in.switchover(); in.has_switchover()) {
         out.switchover = {switchover.id(), static_cast<Term>(switchover.term()), static_cast<NodeId>(switchover.target())};
         if (switchover.has_refusal())

@@ -29,6 +29,23 @@ struct RelayedSwitchover {
     bool operator==(const RelayedSwitchover &) const = default;
 };
 
+inline constexpr std::size_t readiness_entries_max = 128;
+
+// What the other members need of a member's readiness checks (server/probes/readiness_watch.hpp).
+struct SharedReadiness {
+    // The members that refuse this member's login.
+    std::vector<NodeId> refused_by{};
+
+    // Primary only: its client profile, and the number of the check that has taken it.
+    std::vector<std::uint16_t> profile{};
+    std::uint32_t round = 0;
+
+    // Primary only: it acknowledges commits that do not wait for the write quorum.
+    bool weak_commits = false;
+
+    bool operator==(const SharedReadiness &) const = default;
+};
+
 struct Outside {
     // All WAL before it is in the archive, by what this member's own archiver has done.  It writes, or was a primary
     // when it went down.  Timeline none: it says nothing.
@@ -45,6 +62,8 @@ struct Outside {
     std::vector<RequestDigest> authorizations{};
 
     std::optional<RelayedSwitchover> switchover{};
+
+    SharedReadiness readiness{};
 
     bool operator==(const Outside &) const = default;
 };

@@ -280,6 +280,7 @@ std::string overview_document(const HttpView &view, const std::vector<ServerEven
     json["primary"] = view.primary_name;
     json["paused"] = view.paused;
     json["synchronous"] = view.synchronous;
+    json["weak_commits"] = view.weak_commits;
     json["write_quorum"] = view.write_quorum;
     json["silence_ms"] = view.silence_ms;
     json["age_ms"] = view.age_ms;

@@ -111,6 +111,7 @@ struct HttpView {
     std::uint64_t system_identifier = 0;
     std::uint32_t term = 0;
     bool quorum = false, synchronous = false, paused = false, failover_possible = false;
+    bool weak_commits = false;     // the primary acknowledges commits that do not wait for the write quorum
     std::int64_t failover_ms = -1; // expected write downtime if the primary's host failed now; -1: no failover is possible
     std::uint32_t voters = 0, write_quorum = 0;
     int commit_zones = 0;         // 0: not known

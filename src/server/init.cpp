@@ -8,6 +8,7 @@
 // With pg_ha.mode = observe there are settings and one worker, and nothing of all the rest.
 #include "backup/backup.hpp"
 #include "config/config.hpp"
+#include "readiness/readiness.hpp"
 #include "repository/repository.hpp"
 #include "routed/routed.hpp"
 #include "session/admission.hpp"
@@ -149,6 +150,7 @@ void _PG_init(void) {
     backup::define_settings();
     config::define_setting();
     define_removal_timeout();
+    readiness::define_setting();
     repository_define_setting();
     run_settings_trial_if_requested(register_workers);
     guc_define();
@@ -189,5 +191,6 @@ void _PG_init(void) {
     config::install();
     backup::install();
     restart_notice_install();
+    readiness::install();
     register_workers();
 }

@@ -116,7 +116,10 @@ my $primary = $cluster->wait_whole;
 my ($asks, $closed) = grep { $_ ne $primary } $cluster->names;
 my $hba = $cluster->data($closed) . '/pg_hba.conf';
 my $client = "host all app 10.1.2.0/24 scram-sha-256\n";
-sub let_in { PgHaCluster::append($cluster->data($_) . '/pg_hba.conf', $client) for @_; }
+sub let_in {
+    PgHaCluster::append($cluster->data($_) . '/pg_hba.conf', $client) for @_;
+    kill 'HUP', map { $cluster->postmaster($_) } @_;
+}
 sub put_first {
     my ($line) = @_;
     my $rules = PgHaCluster::read_file($hba);

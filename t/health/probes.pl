@@ -72,7 +72,10 @@ $cluster->wait_log('paris', qr/the tablespace in "\Q$location\E": Read-only file
     'paris: write_failed for a read-only tablespace');
 $cluster->wait_log('rome', qr/has less than 2 MB free for pg_wal \(disk_full\)/, 'rome: disk_full');
 $cluster->until_true(60, 'a probe has connected to london', sub { exited_backends() != $backends });
-is($cluster->log_text('london', $log_offset), '', 'at max_connections the probes log nothing and find nothing');
+my $peers = join '|', map { quotemeta $cluster->host_of($_) } qw(paris rome);
+my $test_login = qr/^.*connection (?:received: host=(?:$peers) |authenticated: ).*\n/m;
+is($cluster->log_text('london', $log_offset) =~ s/$test_login//gr, '',
+    'at max_connections the probes find nothing, and only test logins are logged');
 kill 'INT', @sleepers;
 
 # ---- disks ----

@@ -8,7 +8,9 @@
 #include "cli/output/json.hpp"
 #include "net/addresses.hpp"
 #include "routed_sessions.hpp"
+#include "verdicts.hpp"
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <cstdio>
@@ -113,6 +115,23 @@ void request_checkpoint(Cluster &cluster, Connection &primary) {
     primary.session.value("SELECT pg_catalog.set_config('statement_timeout', '300s', false)");
 }
 
+// Prints and returns what the readiness checks have found.  Without a `successor`, any standby may take over.
+std::vector<std::string> warn_of_readiness(Connection &server, const std::string &successor) {
+    std::vector<std::string> warnings;
+    const auto cluster = server.session.try_ask("SELECT * FROM " + server.schema + "ha_cluster");
+    if (!cluster)
+        return warnings;
+    for (const DefectiveMember &member : defective_members(read_verdicts(server.session, server.schema, *cluster))) {
+        const auto code = std::ranges::find_if(member.codes, is_readiness_code);
+        const bool stays_standby = !successor.empty() && member.name != successor && member.name != server.name;
+        if (code == member.codes.end() || (stays_standby && std::ranges::count(member.codes, "cannot_log_in") == 0))
+            continue;
+        warnings.push_back(member.name + " " + member.text);
+        std::cerr << "WARNING:  " << warnings.back() << "\nHINT:  " << hint_for_defect(*code) << "\n";
+    }
+    return warnings;
+}
+
 // ---- what a switchover would do: the primary says who and why not, as it would for the order ----------------------
 
 // The same facts for people and for programs.
@@ -191,6 +210,7 @@ int foresee_switchover(Cluster &cluster, Connection &primary, const OrderOptions
     forecast.text << successor << " would become the primary instead of " << name << "; nothing has been changed\n"
                   << "  WAL that " << successor << " lacks: " << format_bytes(lag)
                   << "; commits would wait until it has replayed all WAL, and if that took 3 s, " << name << " would remain the primary\n";
+    forecast.json["warnings"] = warn_of_readiness(primary, successor);
     tell_sessions(primary, forecast);
     tell_prepared(session, successor, forecast);
     tell_backups(name, session, forecast);
@@ -277,6 +297,7 @@ void switch_over(Cluster &cluster, const std::string &to) {
         no_login = std::current_exception();
     }
     const std::vector<Address> servers = live_servers(*asked);
+    warn_of_readiness(*asked, to);
     if (!no_login)
         request_checkpoint(cluster, *asked);
     const Successor before{asked->name, term_of(asked->session, asked->schema)};

@@ -7,8 +7,8 @@
 namespace pg_ha::cli {
 
 std::string obstacle_in(const View &view) {
-    if (const Health health = judge(view); !health.problems.empty())
-        return health.problems.front();
+    if (const Health health = judge(view); !health.obstacles.empty())
+        return health.obstacles.front();
     for (std::size_t row = 0; row < view.members.rows(); row++)
         if (view.cluster.is_true(0, "synchronous") && view.members.text(row, "kind") != "witness" &&
             view.members.is_true(row, "voter") && !view.members.is_true(row, "in_sync_set") && !only_reads(view.members, row))

@@ -116,6 +116,19 @@ std::string format_troubles(const View &view) {
     return text;
 }
 
+// A member that cannot log in would not stream again.  A restart has its own trial start.
+bool forbids_restarts(const std::string &code) { return !is_readiness_code(code) || code == "refuses_members" || code == "cannot_log_in"; }
+
+std::string format_fixes(const Verdicts &verdicts) {
+    std::set<std::string> seen;
+    std::string text;
+    for (const DefectiveMember &member : defective_members(verdicts))
+        for (const std::string &code : member.codes)
+            if (is_readiness_code(code) && seen.insert(code).second)
+                text += "  to fix " + code + ": " + hint_for_defect(code) + "\n";
+    return text;
+}
+
 std::string format_details(const Answer &members) {
     std::string text;
     for (std::size_t row = 0; row < members.rows(); row++) {
@@ -186,12 +199,15 @@ void pause(double seconds) {
 
 Health judge(const View &view) {
     Health health;
-    const auto degraded = [&health](const std::string &problem) {
+    const auto degraded = [&health](const std::string &problem, bool is_obstacle = true) {
+        if (is_obstacle)
+            health.obstacles.push_back(problem);
         health.problems.push_back(problem);
         health.status = std::max(health.status, exit_failed);
     };
     const auto headless = [&health](const std::string &problem) {
         health.problems.push_back(problem);
+        health.obstacles.push_back(problem);
         health.status = exit_no_primary;
     };
     const Answer &cluster = view.cluster, &members = view.members;
@@ -206,7 +222,7 @@ Health judge(const View &view) {
             degraded(name + " does not stream");
     }
     for (const DefectiveMember &member : defective_members(view.verdicts))
-        degraded(member.name + " " + member.text);
+        degraded(member.name + " " + member.text, std::ranges::any_of(member.codes, forbids_restarts));
     if (const std::string winner = elected_as(members, "promoting"); !winner.empty())
         headless(winner + " is elected, but its promotion is not complete");
     else if (elected_as(members, "primary").empty())
@@ -238,6 +254,7 @@ std::string format_status(const View &view, const Health &health) {
     std::string text = format_summary(view, health);
     for (const std::string &problem : health.problems)
         text += "  ! " + problem + "\n";
+    text += format_fixes(view.verdicts);
     if (const std::string time = expected_failover_time(view.verdicts); !time.empty())
         text += "  expected failover time: " + time + "\n";
     text += format_backup_summary(view.backups);

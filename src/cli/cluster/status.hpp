@@ -30,6 +30,9 @@ struct View {
 struct Health {
     ExitStatus status = exit_done; // exit_done, exit_failed (degraded) or exit_no_primary
     std::vector<std::string> problems;
+
+    // Those that forbid a restart or a switchover.  A restart may be the fix for the others.
+    std::vector<std::string> obstacles;
 };
 Health judge(const View &view);
 const char *word_for(ExitStatus health);                 // "healthy"

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "verdicts.hpp"
 
+#include "core/fitness.hpp"
 #include "net/addresses.hpp"
 #include "cli/output/table.hpp"
 
@@ -36,6 +37,16 @@ constexpr DefectHint defect_hints[] = {
     {"promotion_failed", "Its log says why. Check pg_ha.promotion_command there, if that is set."},
     {"replay_slow", "Check its disk and CPU load, queries that delay replay, and recovery_min_apply_delay."},
     {"replay_paused", "Run SELECT pg_wal_replay_resume() there."},
+    {"refuses_members", "Its log says why. To restore the members' lines in pg_hba.conf, repeat pg_hactl create or "
+                        "join there. The members' role needs LOGIN, REPLICATION and its password."},
+    {"cannot_log_in", "Check pg_ha.replication_conninfo and its password file there, and pg_hba.conf on the member "
+                      "that refuses it."},
+    {"would_not_start", "Correct its files, or install what is missing. Its log has the details."},
+    {"routers_fail", "Set ssl and pg_ha.routers to on there, check its router key, and start its pg_ha_router unit."},
+    {"rules_not_loaded", "Check the file, and run SELECT pg_reload_conf() there."},
+    {"config_differs", "Make the change on all members with \"pg_hactl config set\"; \"pg_hactl doctor\" shows the "
+                       "values. Name a deliberate difference in pg_ha.ignored_checks."},
+    {"weak_commits", "Set synchronous_commit = on, or add weak_commits to pg_ha.ignored_checks."},
 };
 
 std::string consequence_of(const Answer &rows, std::size_t row) {
@@ -80,6 +91,11 @@ std::vector<DefectiveMember> defective_members(const Verdicts &verdicts) {
         members.push_back({rows.text(row, "name"), split_list(codes), text});
     }
     return members;
+}
+
+bool is_readiness_code(const std::string &code) {
+    const std::optional<Defect> defect = defect_with_code(code);
+    return defect && is_of_readiness(*defect);
 }
 
 std::string replay_lag_of(const Verdicts &verdicts, const std::string &member) {

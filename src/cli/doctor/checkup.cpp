@@ -247,24 +247,30 @@ void check_libraries(const std::vector<ServerFacts> &servers, Report &report) {
     }
 }
 
+std::string differences(const ServerFacts &server, const ServerFacts &model) {
+    std::string differs;
+    for (const auto &[name, value] : server.chosen)
+        if (const auto there = model.chosen.find(name); there != model.chosen.end() && there->second != value)
+            differs += "\n    " + name + " is " + value + " on " + server.name + ", and " + there->second + " on " + model.name;
+    return differs;
+}
+
 // Hosts may differ on purpose, so nothing has to be mended.
 void note_differences(const std::vector<ServerFacts> &servers, Report &report) {
     const auto primary = std::find_if(servers.begin(), servers.end(), [](const ServerFacts &server) { return server.primary; });
     const ServerFacts &model = primary == servers.end() ? servers.front() : *primary;
     for (const ServerFacts &server : servers) {
-        std::string differs;
-        for (const auto &[name, value] : server.chosen)
-            if (const auto there = model.chosen.find(name); there != model.chosen.end() && there->second != value)
-                differs += "\n    " + name + " is " + value + " on " + server.name + ", and " + there->second + " on " + model.name;
-        if (!differs.empty())
+        if (const std::string differs = differences(server, model); !differs.empty())
             report.note("The settings of " + server.name + " differ from those of " + model.name + ":" + differs);
     }
 }
 
+bool ignores_rules(const ServerFacts &server) { return std::ranges::count(split_list(setting_of(server, "pg_ha.ignored_checks")), "pg_hba.conf") > 0; }
+
 void check_clients(const std::vector<ServerFacts> &servers, Report &report) {
     const auto primary = std::find_if(servers.begin(), servers.end(), [](const ServerFacts &server) { return server.primary; });
     for (const ServerFacts &server : servers) {
-        if (primary == servers.end() || !may_lead(server))
+        if (primary == servers.end() || !may_lead(server) || ignores_rules(server) || ignores_rules(*primary))
             continue;
         std::string admitting, rejecting;
         for (const std::string &rule : missing_rules(primary->clients, server.clients)) {
@@ -277,6 +283,12 @@ void check_clients(const std::vector<ServerFacts> &servers, Report &report) {
             report.find("clients", server.name, text + admitting, "These clients might be refused after a failover." + fix);
         if (!rejecting.empty())
             report.find("clients", server.name, text + rejecting, "These clients might be let in after a failover." + fix);
+        std::string extra;
+        for (const std::string &rule : missing_rules(server.clients, primary->clients))
+            extra += (extra.empty() ? "" : "; ") + rule;
+        if (!extra.empty())
+            report.find("clients", server.name, "its pg_hba.conf has lines that the primary " + primary->name + " lacks: " + extra,
+                        "Remove them if they are obsolete. Otherwise these clients work only while one of the two is the primary." + fix);
     }
 }
 
@@ -388,7 +400,8 @@ void check_verdicts(const Verdicts &verdicts, Report &report) {
 void check_servers(const std::vector<ServerFacts> &servers, Report &report) {
     if (servers.empty())
         return;
-    report.look("settings", "safe, and the same on all members");
+    const bool agree = std::ranges::all_of(servers, [&](const ServerFacts &server) { return differences(server, servers.front()).empty(); });
+    report.look("settings", agree ? "safe, and the same on all members" : "safe; the notes below list the differences between members");
     report.look("libraries", "every server loads what the others load");
     report.look("clients", "every server that may be promoted accepts the same clients");
     report.look("limits", "max_connections and the other limits of recovery are equal");

@@ -6,6 +6,9 @@
 #include "cli/command/command_line.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/member/clone_source.hpp"
+#include "cli/member/host_member.hpp"
+#include "cli/member/member_router.hpp"
+#include "net/addresses.hpp"
 #include "client/failure.hpp"
 #include "core/address_text.hpp"
 #include "host_checks.hpp"
@@ -20,6 +23,7 @@
 #include "cli/output/table.hpp"
 
 #include <iostream>
+#include <utility>
 
 namespace pg_ha::cli {
 
@@ -62,7 +66,25 @@ std::string lags_in(const View &view) {
     return lags;
 }
 
-void check_cluster(const View &view, Report &report) {
+std::string how_to_enable_failover(const View &view, bool has_lockout) {
+    if (view.cluster.is_true(0, "paused"))
+        return "When the maintenance is over, run: pg_hactl resume.";
+    if (has_lockout)
+        return "Fix the secret or certificate, as the check \"ports\" says.";
+    if (std::string hint = view.cluster.text(0, "hint"); !hint.empty())
+        return hint;
+    bool is_one_missing = false;
+    for (std::size_t row = 0; row < view.members.rows(); row++) {
+        if (view.members.is_true(row, "is_primary") && number(view.cluster.text(0, "voters")) < 3) // a server can join only through a primary
+            return "On another host: " + join_command_for(view.members.text(row, "postgres_host"), view.members.text(row, "postgres_port")) + "; or run a witness.";
+        is_one_missing = is_one_missing || view.members.text(row, "liveness") != "alive";
+    }
+    if (!defective_members(view.verdicts).empty())
+        return is_one_missing ? "Fix the defects above, and start any member that is down." : "Fix the defects above.";
+    return std::string(is_one_missing ? "Start the missing members" : "Fix the other findings") + "; docs/reference/messages.md explains this text.";
+}
+
+void check_cluster(const View &view, bool has_lockout, Report &report) {
     const std::string time = expected_failover_time(view.verdicts);
     check_verdicts(view.verdicts, report);
     report.look("streaming", "every standby receives WAL" + lags_in(view));
@@ -86,17 +108,33 @@ void check_cluster(const View &view, Report &report) {
     check_zones(placed, report);
     if (view.cluster.is_true(0, "failover_possible"))
         return;
-    const std::string reason = view.cluster.text(0, "failover_reason"), hint = view.cluster.text(0, "hint");
-    std::string join; // a server can join only through a primary
-    for (std::size_t row = 0; row < view.members.rows(); row++)
-        if (view.members.is_true(row, "is_primary"))
-            join = join_command_for(view.members.text(row, "postgres_host"), view.members.text(row, "postgres_port"));
-    const bool needs_voter = !join.empty() && number(view.cluster.text(0, "voters")) < 3;
-    report.find("failover", "", "not possible: " + reason,
-                !hint.empty()                               ? hint
-                : needs_voter                               ? "On another host: " + join + "; or run a witness."
-                : !defective_members(view.verdicts).empty() ? "Fix the defects above, and start any member that is down."
-                                                            : "Start the missing members; docs/reference/messages.md explains this text.");
+    report.find("failover", "", "not possible: " + view.cluster.text(0, "failover_reason"), how_to_enable_failover(view, has_lockout));
+}
+
+// The members that run, but do not accept this member's secret or certificate.
+std::set<std::string> members_that_refuse(const LocalServer &server, const View &view, Report &report) {
+    std::set<std::string> names;
+    try {
+        const std::optional<HostMember> self = find_host_member(server);
+        for (const MemberInfo &member : members_of(view.members))
+            if (self && member.gone && why_unreachable(member.peer).empty() &&
+                send_request(self->credentials(), member.peer, {RequestKind::check_secret, member.name, ""}).status == ReplyStatus::not_authenticated)
+                names.insert(member.name);
+    } catch (const Failure &) {
+        return {}; // the host's checks report a secret that cannot be read
+    }
+    for (const std::string &name : names)
+        report.find("ports", name, "its port is open, but it and this member do not accept each other's secret or certificate",
+                    "If a rotation has left one of them out, run pg_hactl rotate --invitation FILE there, with the output of pg_hactl invite on the primary.");
+    return names;
+}
+
+// Their missing heartbeats are explained already.
+void omit_from_unheard(std::vector<ServerFacts> &servers, const std::set<std::string> &refusing) {
+    for (ServerFacts &server : servers)
+        for (const std::string &name : split_list(std::exchange(server.unheard, "")))
+            if (refusing.contains(name) == refusing.contains(server.name))
+                server.unheard += (server.unheard.empty() ? "" : ", ") + name;
 }
 
 void check_running(const LocalServer &server, Report &report) {
@@ -114,14 +152,18 @@ void check_running(const LocalServer &server, Report &report) {
         return report.find("cluster", "", why, "Run pg_hactl create for a new cluster, or pg_hactl join HOST to join one.");
     }
     const View view = look(server.conninfo());
-    check_cluster(view, report);
+    const std::set<std::string> refusing = members_that_refuse(server, view, report);
+    check_cluster(view, !refusing.empty(), report);
     const Conninfo login(here.ask_verbatim("SELECT pg_catalog.current_setting('pg_ha.replication_conninfo') AS login").text(0, "login"));
     std::vector<ServerFacts> servers = {read_server_facts(view.asked, here, login.get("user"))};
     visit_members(view.members, login, servers, report);
+    omit_from_unheard(servers, refusing);
     check_servers(servers, report);
     check_backup_repository(here, view.members, report);
     check_routers(servers, report);
     check_router_key(servers.front(), server.directory, report);
+    if (const std::string unit = stopped_router_unit(server); !unit.empty())
+        report.find("routers", view.asked, "its router does not run", "Run: systemctl start " + shell_argument(unit) + ".");
 }
 
 } // namespace

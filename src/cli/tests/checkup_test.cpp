@@ -57,6 +57,10 @@ TEST(Checkup, ComparesWhatTheNextPrimaryNeeds) {
     standby.clients = {"host  all  web  samenet  md5", "host  all  reports  samenet  md5", app};
     reader.clients.emplace(); // its libraries cannot be seen
     reader.settings["pg_ha.voter"] = "off";
+    Report one_more;
+    check_servers({standby, primary, reader}, one_more);
+    EXPECT_EQ(one_more.findings().size(), 1u) << one_more.for_people();
+    primary.clients = standby.clients;
     Report fine;
     check_servers({standby, primary, reader}, fine);
     EXPECT_TRUE(fine.findings().empty()) << fine.for_people();

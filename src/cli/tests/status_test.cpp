@@ -88,6 +88,12 @@ TEST(Judge, AnyDefectDegrades) {
               "db2 is ill (disk_hangs,disk_full); it cannot serve clients and is unfit for promotion");
 }
 
+TEST(Judge, ADifferenceDegradesButAllowsTheRestartThatFixesIt) {
+    EXPECT_EQ(judge(with_defects("config_differs", "t", "t")).status, exit_failed);
+    EXPECT_EQ(obstacle_in(with_defects("config_differs", "t", "t")), "");
+    EXPECT_NE(obstacle_in(with_defects("cannot_log_in,config_differs", "t", "t")), "");
+}
+
 TEST(Judge, AWinnerIsNoPrimaryUntilItIsPromoted) {
     View view = healthy();
     view.members = with(view.members, 0, "role", "promoting");

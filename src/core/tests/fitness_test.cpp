@@ -25,10 +25,11 @@ TEST(Fitness, TheMostSeriousDefectComesFirstAndDecides) {
 }
 
 TEST(Fitness, EveryDefectHasACodeAndALaterReleasesIsNamedOther) {
-    for (unsigned bit = 0; bit <= static_cast<unsigned>(Defect::replay_paused); bit++) {
+    for (unsigned bit = 0; bit <= static_cast<unsigned>(Defect::weak_commits); bit++) {
         const std::string code = defect_codes({.defects = 1U << bit});
         EXPECT_NE(code, "");
         EXPECT_NE(code, "other");
+        EXPECT_EQ(defect_with_code(code), static_cast<Defect>(bit));
     }
     EXPECT_EQ(defect_codes({.defects = 1U << 31}), "other");
 }

@@ -443,6 +443,9 @@ TEST(Codec, WhatAMemberTellsOfItsSurroundingsIsKept) {
         needs.requirements = std::string(size, 'e');
         EXPECT_EQ(heard(needs).requirements, size <= requirements_bytes_max ? needs.requirements : std::nullopt);
     }
+    Outside checked;
+    checked.readiness = {{london}, {0, 1, 65535}, 7, true};
+    EXPECT_EQ(heard(checked).readiness, checked.readiness);
     Outside authorizing;
     authorizing.authorizations = {RequestDigest{1, 0, 2}, RequestDigest{3}};
     EXPECT_EQ(heard(authorizing).authorizations, authorizing.authorizations);

@@ -103,6 +103,7 @@
  * @property {boolean} quorum
  * @property {boolean} paused
  * @property {boolean} synchronous
+ * @property {boolean} weak_commits
  * @property {number} write_quorum
  * @property {boolean} failover_possible
  * @property {string} failover_reason

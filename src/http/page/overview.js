@@ -62,10 +62,15 @@ function summarize(state) {
   if (!state.failover_possible) {
     return { tone: 'warn', title, headline: `${condition}, no standby would take over`, text: sentence(whyNot) };
   }
+  const headline = `${condition}, ${successors(state)} would take over`;
+  if (state.synchronous && state.weak_commits) {
+    const text = 'The newest commits could be lost, because sessions commit with synchronous_commit below on.';
+    return { tone: 'warn', title, headline, text };
+  }
   const text = state.synchronous
     ? 'No acknowledged commit would be lost.'
     : 'The newest commits could be lost, because replication is asynchronous.';
-  return { tone: 'good', title, headline: `${condition}, ${successors(state)} would take over`, text };
+  return { tone: 'good', title, headline, text };
 }
 
 /**

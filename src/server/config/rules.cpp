@@ -160,6 +160,7 @@ const Names &examined_settings() {
                      "pre_auth_delay",
                      "post_auth_delay",
                      "ssl",
+                     "pg_ha.routers",
                      "huge_pages",
                      "logging_collector",
                      "log_directory",
@@ -186,6 +187,10 @@ void check_values(const Settings &values, const Names &changed, const Needs &nee
     for (const char *name : {"pre_auth_delay", "post_auth_delay"})
         settings.refuse_if(settings.number(name) > 0, name, "It would delay every login.",
                            "For debugging, set it on one member with ALTER SYSTEM.");
+    for (const char *name : {"ssl", "pg_ha.routers"})
+        settings.refuse_if(needs.has_routers && settings.text(name) == "off", name,
+                           "Routers use this member, and could no longer connect.",
+                           "Stop the routers first. Remove a member's router with --router-port 0.");
     check_limits(settings, needs);
 }
 

@@ -18,6 +18,7 @@ struct Needs {
     long data_members = 1;
     long slots = 0, logical_slots = 0;
     long prepared_transactions = 0;
+    bool has_routers = false; // that prove the router key, which needs TLS
 };
 
 // The settings that check_values() and the trial's other checks read.

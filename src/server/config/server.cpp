@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "server.hpp"
 
+#include "os/files.hpp"
 #include "shared/compat.hpp"
+#include "shared/guc.hpp"
 
 extern "C" {
 #include "catalog/pg_authid.h"
@@ -111,6 +113,12 @@ std::vector<MemberRow> data_members() {
 }
 
 bool is_alive(const MemberRow &member) { return member.self || strcmp(member.liveness, "unreachable") != 0; }
+
+bool is_used_by_routers(uint64 within_ns) {
+    const uint64 seen_ns = pg_atomic_read_u64(&shared->router_seen_ns);
+    return (seen_ns != 0 && boot_now_ns() - seen_ns < within_ns) ||
+           os::exists(std::string(state_directory()) + "/router/server.crt");
+}
 
 int64 newest_reported_version(const pg_ha::Snapshot &snapshot) {
     int64 newest = 0;

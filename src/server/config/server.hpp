@@ -61,6 +61,9 @@ std::unique_ptr<pg_ha::Snapshot> cluster_snapshot();
 std::vector<MemberRow> data_members();
 bool is_alive(const MemberRow &member);
 
+// True if pg_hactl has set up a router on this member, or a router with the key was connected within this time.
+bool is_used_by_routers(uint64 within_ns);
+
 // The newest version that any member reports.
 int64 newest_reported_version(const pg_ha::Snapshot &snapshot);
 

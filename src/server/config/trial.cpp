@@ -152,8 +152,8 @@ public:
         int status = 0;
         for (const uint64 end = boot_now_ns() + trial_timeout_ns; waitpid(child_, &status, WNOHANG) == 0; pause_ms(2))
             if (boot_now_ns() > end)
-                throw Refusal("a trial start of the server did not end within 20 s", "",
-                              "Check the load of the host, and whether a library or a command waits for input.");
+                throw TrialTimeout("a trial start of the server did not end within 20 s", "",
+                                   "Check the load of the host, and whether a library or a command waits for input.");
         child_ = 0;
         return WIFEXITED(status) && WEXITSTATUS(status) == 0;
     }
@@ -211,7 +211,8 @@ Needs member_needs() {
                                       "(SELECT pg_catalog.count(*) FROM pg_catalog.pg_prepared_xacts) "
                                       "FROM pg_catalog.pg_replication_slots")
                            .at(0);
-    return {static_cast<long>(data_members().size()), std::stol(row[0]), std::stol(row[1]), std::stol(row[2])};
+    return {static_cast<long>(data_members().size()), std::stol(row[0]), std::stol(row[1]), std::stol(row[2]),
+            is_used_by_routers(5 * second_ns)};
 }
 
 std::string running_value(const char *name) {
@@ -275,14 +276,23 @@ TrialResult try_settings(const Lines &lines, const Names &changed) {
                       "Correct the value, or install what it needs on every member first.");
     const Settings values = trial.values();
     if (values.empty())
-        throw Refusal("shared_preload_libraries would lack pg_ha",
-                      "A member without the library can become a second primary.", "Add pg_ha to the list.");
+        throw Refusal("shared_preload_libraries would lack pg_ha", "A member accepts no writes without the library.",
+                      "Add pg_ha to the list.");
     check_values(values, changed, member_needs());
     check_shared_memory(trial.shared_memory_mb(), values.at("huge_pages") == "on");
     if (values.at("logging_collector") == "on" &&
         any_changed(changed, {"logging_collector", "log_directory", "log_filename"}))
         check_log_file(values);
     return {!with_ssl || values.at("ssl") == "on", std::stol(values.at(missing_workers_key))};
+}
+
+void try_start(const Lines &lines) {
+    Names examined = {"hot_standby", "logging_collector", "max_prepared_transactions", "max_replication_slots",
+                      "wal_level"};
+    if (running_value("ssl_passphrase_command").empty())
+        examined.insert("ssl_key_file");
+    const FilesLock lock;
+    try_settings(lines, examined);
 }
 
 } // namespace pg_ha::config

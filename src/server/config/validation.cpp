@@ -257,15 +257,9 @@ void validate_unless_done(const Content &content) {
 void require_startable() {
     require_cluster();
     const bool is_superuser = superuser();
-    const bool key_needs_passphrase = GetConfigOption("ssl_passphrase_command", false, false)[0] != '\0';
     raise_on_failure([=] {
-        Names examined = {"hot_standby", "logging_collector", "max_prepared_transactions", "max_replication_slots",
-                          "wal_level"};
-        if (!key_needs_passphrase)
-            examined.insert("ssl");
         try {
-            const FilesLock lock;
-            try_settings(read_lines(), examined);
+            try_start(read_lines());
             check_rules_load();
         } catch (Refusal &refusal) {
             if (!is_superuser) // it may quote the member's files

@@ -190,6 +190,7 @@ void ServerView::copy_cluster() {
     view_.replayed_at = seconds_of(from.replayed_at);
     view_.promotions = pg_atomic_read_u64(&shared->promotions);
     view_.unprotected_commits = pg_atomic_read_u64(&shared->unprotected_commits);
+    view_.weak_commits = pg_atomic_read_u32(&shared->weak_commits) != 0;
     view_.confirmed_commits = pg_atomic_read_u64(&shared->confirmed_commits);
     view_.confirmed_commit_seconds = static_cast<double>(pg_atomic_read_u64(&shared->confirmed_commits_ns)) / 1e9;
     for (int cause = 0; cause < ha_failover_causes; cause++)

@@ -74,6 +74,7 @@ void publish_outside(const Prober &prober) {
     if (!RecoveryInProgress())
         seen.requirements = prober.requirements_met();
     seen.resources = own_resources();
+    seen.readiness = prober.readiness();
     seen.authorizations = own_authorizations();
     OuterSlotTable table;
     if (!RecoveryInProgress() && shared->outer_slots.read(&table) && table.known) {

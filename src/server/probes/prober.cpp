@@ -50,6 +50,7 @@ void Prober::update(const Status &status, bool stopping) {
     const Duration elapsed = std::min(now - std::exchange(updated_, now), longest_update_gap);
     const uint64 flush = wal_flush_in_progress();
     flushes_.observe(flush != 0 ? std::optional(flush) : std::nullopt, now);
+    readiness_.update(status, now);
     if (stopping || (RecoveryInProgress() && !HotStandbyActive())) {
         files_.reset();
         postmaster_.reset();
@@ -115,6 +116,7 @@ Probes Prober::results(bool standby) const {
             {Defect::data_damaged, std::string("has damaged data, and needs pg_hactl reinit: ") + damage});
     if (logins_fail())
         probes.findings.push_back({Defect::logins_fail, "fails every login: check the server log"});
+    std::ranges::copy(readiness_.findings(), std::back_inserter(probes.findings));
     probes.flush_time = flushes_.finished();
     const PostmasterHealth health = postmaster_ ? postmaster_->health() : PostmasterHealth::normal;
     if (health == PostmasterHealth::hangs)

@@ -9,6 +9,7 @@
 #include "file_probes.hpp"
 #include "flush_meter.hpp"
 #include "listen_overflows.hpp"
+#include "readiness_watch.hpp"
 
 #include <list>
 
@@ -23,6 +24,8 @@ public:
 
     // What the databases need and this host has. A primary sends it to the standbys.
     std::optional<std::string> requirements_met() const;
+
+    const SharedReadiness &readiness() const { return readiness_.for_peers(); }
 
 private:
     struct AddressEntry {
@@ -39,6 +42,7 @@ private:
     std::list<AddressEntry> addresses_;
     ListenOverflows overflows_;
     FlushMeter flushes_;
+    ReadinessWatch readiness_;
 
     // The newest list from a primary, which may be this server. It is kept while there is no primary.
     std::optional<std::string> requirements_;

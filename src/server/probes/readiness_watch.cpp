@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "readiness_watch.hpp"
+
+#include "client_profile.hpp"
+#include "shared/guc.hpp"
+#include "shared/shmem.hpp"
+
+extern "C" {
+#include "access/xact.h"
+#include "access/xlog.h"
+}
+
+#include <algorithm>
+
+namespace pg_ha {
+
+namespace {
+
+// Without a free worker slot there is no new report, and an old finding must not outlive its fix for long.
+constexpr Duration report_lifetime = std::chrono::minutes(2);
+constexpr Duration weak_commit_memory = std::chrono::minutes(1);
+
+bool may_become_primary() { return guc_voter && guc_failover_priority > 0; }
+
+bool commits_are_weak_by_default() {
+    return synchronous_commit < SYNCHRONOUS_COMMIT_REMOTE_FLUSH && !guc_require_synchronous_commit;
+}
+
+std::string differing_entries(const ClientProfile &own, const std::vector<std::uint16_t> &theirs) {
+    std::string names;
+    for (std::size_t i = 0; i < std::min(client_profile_entries.size(), theirs.size()); i++)
+        if (own[i] != 0 && theirs[i] != 0 && own[i] != theirs[i])
+            names.append(names.empty() ? "" : ", ").append(client_profile_entries[i]);
+    return names;
+}
+
+} // namespace
+
+// Nothing here can raise: the calls into PostgreSQL read shared memory.
+void ReadinessWatch::update(const Status &status, Instant now) {
+    if (ReadinessReport fresh; shared->readiness.version() % 2 == 0 && shared->readiness.read(&fresh) != 0)
+        report_ = fresh;
+    if (now - Instant{std::chrono::nanoseconds(report_.taken_ns)} > report_lifetime)
+        report_ = {};
+    findings_.clear();
+    for (int i = 0; i < report_.count; i++)
+        findings_.push_back({static_cast<Defect>(report_.findings[i].defect), report_.findings[i].detail});
+    for_peers_ = {};
+    for (const std::uint64_t member : report_.refused_by)
+        if (member != 0)
+            for_peers_.refused_by.push_back(static_cast<NodeId>(member));
+
+    const bool is_standby = RecoveryInProgress();
+    if (!is_standby) {
+        for_peers_.profile.assign(report_.profile.begin(), report_.profile.begin() + client_profile_entries.size());
+        for_peers_.round = report_.round;
+        for_peers_.weak_commits = has_weak_commits(now);
+    }
+    pg_atomic_write_u32(&shared->weak_commits, is_standby
+                                                   ? outside_board().said_by(status.primary).readiness.weak_commits
+                                                   : for_peers_.weak_commits);
+    if (report_.round != 0 && may_become_primary()) {
+        count_refusals(status);
+        if (is_standby)
+            compare_with_primary(status);
+        if (commits_are_weak_by_default() && !status.configuration.sync.set.empty())
+            findings_.push_back(
+                {Defect::weak_commits, "has synchronous_commit below on, so a failover can lose commits"});
+    }
+    std::erase_if(findings_, [this](const Finding &found) { return (report_.ignored & bit_of(found.defect)) != 0; });
+}
+
+// Two peers try to log in to each member. If one gets in, the fault is with the other.
+void ReadinessWatch::count_refusals(const Status &status) {
+    const auto self = std::ranges::find_if(status.members, &MemberStatus::self);
+    if (self == status.members.end())
+        return;
+    long peers = 0;
+    long refused = 0;
+    for (const MemberStatus &row : status.members) {
+        if (row.self || row.member.kind != MemberKind::data || row.liveness != Liveness::alive)
+            continue;
+        peers++;
+        refused += std::ranges::count(outside_board().said_by(row.member.id).readiness.refused_by, self->member.id);
+    }
+    if (refused > 0 && refused >= std::min(peers, 2L))
+        findings_.push_back(
+            {Defect::refuses_members, "refuses the other members' login, so none could stream from it"});
+}
+
+void ReadinessWatch::compare_with_primary(const Status &status) {
+    const Member *primary = status.configuration.find(status.primary);
+    const SharedReadiness theirs = outside_board().said_by(status.primary).readiness;
+    const std::string names = differing_entries(report_.profile, theirs.profile);
+    if (primary == nullptr || names.empty())
+        return difference_.reset();
+    if (!difference_ || difference_->primary != status.primary)
+        difference_ = {status.primary, report_.round, theirs.round};
+    if (difference_->own_round != report_.round && difference_->primary_round != theirs.round)
+        findings_.push_back({Defect::config_differs, "differs from " + primary->name + " in " + names});
+}
+
+// A role, a database or a session may have its own synchronous_commit, which shows only in its commits.
+bool ReadinessWatch::has_weak_commits(Instant now) {
+    const std::uint64_t count = pg_atomic_read_u64(&shared->unprotected_commits);
+    if (std::exchange(unprotected_commits_, count) != count)
+        weak_until_ = now + weak_commit_memory;
+    return commits_are_weak_by_default() || now < weak_until_;
+}
+
+} // namespace pg_ha

@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The readiness checks (docs/health.md) test what only the next failover or start would need. A short-lived worker runs
+// them, so they may block and fail.
+//
+// Must never report a timeout or an overloaded server as a defect.
+#pragma once
+
+namespace pg_ha::readiness {
+
+// From _PG_init. install() comes after all other login hooks.
+void define_setting();
+void install();
+
+// In the manager worker: starts the worker when a check is due. Returns the time until the next call, in ms.
+long schedule_checks();
+
+} // namespace pg_ha::readiness

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "report.hpp"
+
+#include "net/addresses.hpp"
+
+#include "config/server.hpp"
+#include "probes/client_profile.hpp"
+#include "readiness.hpp"
+
+extern "C" {
+#include "utils/guc.h"
+}
+
+#include <algorithm>
+
+namespace pg_ha::readiness {
+
+namespace {
+
+char *ignored_checks = nullptr;
+
+std::vector<std::string> names_in(const char *list) { return split_list(config::lower_case(list)); }
+
+bool is_name_of_check(const std::string &name) {
+    if (const std::optional<Defect> defect = defect_with_code(name))
+        return is_of_readiness(*defect);
+    return std::ranges::count(client_profile_entries, name, config::lower_case) > 0 ||
+           name.find('.') != std::string::npos; // a custom setting
+}
+
+bool check_ignored_checks(char **value, void **, GucSource) {
+    const Failure failure = run_cpp([value] {
+        for (const std::string &name : names_in(*value))
+            if (!is_name_of_check(name))
+                throw std::runtime_error(name);
+    });
+    if (failure.failed) {
+        GUC_check_errdetail("\"%s\" is neither a readiness check nor a setting that members compare.", failure.text);
+        GUC_check_errhint("Use a name that \"pg_hactl status\" shows, such as weak_commits or search_path.");
+    }
+    return !failure.failed;
+}
+
+} // namespace
+
+void define_setting() {
+    DefineCustomStringVariable("pg_ha.ignored_checks", "Lists readiness checks and differences that are not reported.",
+                               nullptr, &ignored_checks, "", PGC_SIGHUP, GUC_LIST_INPUT, check_ignored_checks, nullptr,
+                               nullptr);
+}
+
+bool is_ignored(const std::string &name) {
+    return std::ranges::count(names_in(ignored_checks), config::lower_case(name)) > 0;
+}
+
+ReadinessReport newest_report() {
+    ReadinessReport report = {};
+    return shared->readiness.read(&report) != 0 ? report : ReadinessReport{};
+}
+
+Round::Round() : previous_(newest_report()) {
+    report.round = previous_.round + 1;
+    report.startable_files = previous_.startable_files;
+    report.loaded_rules = previous_.loaded_rules;
+    for (const std::string &name : names_in(ignored_checks))
+        if (const std::optional<Defect> defect = defect_with_code(name))
+            report.ignored |= bit_of(*defect);
+}
+
+bool Round::add(Defect defect, const std::string &detail, const std::string &explanation) {
+    if (ignores(defect))
+        return false;
+    const bool is_first = (report.suspected & bit_of(defect)) == 0;
+    const bool is_confirmed = (previous_.suspected & bit_of(defect)) != 0;
+    report.suspected |= bit_of(defect);
+    if (!is_first || !is_confirmed)
+        return is_confirmed;
+    ReadinessFinding &finding = report.findings.at(report.count++);
+    finding.defect = static_cast<std::uint8_t>(defect);
+    strlcpy(finding.detail, detail.c_str(), sizeof(finding.detail));
+    if (!explanation.empty() && std::ranges::count(previous_.findings, finding.defect, &ReadinessFinding::defect) == 0)
+        config::emit(LOG, "pg_ha: this server " + detail, explanation);
+    return true;
+}
+
+void Round::publish() {
+    report.taken_ns = boot_now_ns();
+    shared->readiness.write(report);
+}
+
+} // namespace pg_ha::readiness

@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Schedules the checks, and runs them.
+#include "readiness.hpp"
+
+#include "connections.hpp"
+#include "login_answer.hpp"
+#include "next_start.hpp"
+#include "profile.hpp"
+
+#include "config/server.hpp"
+#include "shared/compat.hpp"
+#include "shared/workers.hpp"
+
+extern "C" {
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "postmaster/bgworker.h"
+#include "postmaster/interrupt.h"
+#include "storage/ipc.h"
+#include "tcop/tcopprot.h"
+#include "utils/timestamp.h"
+
+PGDLLEXPORT void pg_ha_readiness_main(Datum);
+}
+
+#include <dlfcn.h>
+#include <unistd.h>
+
+namespace pg_ha::readiness {
+
+namespace {
+
+constexpr long scheduler_tick_ms = 500;
+constexpr uint64 usual_interval_ns = 10 * config::second_ns;
+
+// After a start, a reload or a finding. A failover causes reloads, and is over before this time has passed.
+constexpr uint64 short_interval_ns = 3 * config::second_ns;
+
+// The worker has failed, and has logged why.
+constexpr uint64 interval_after_failure_ns = 60 * config::second_ns;
+
+bool library_is_removed() {
+    Dl_info library = {};
+    return dladdr(reinterpret_cast<void *>(pg_ha_readiness_main), &library) != 0 &&
+           access(library.dli_fname, F_OK) != 0 && errno == ENOENT;
+}
+
+// No worker can start without the library's file.
+void report_removed_library() {
+    Round round;
+    round.add(Defect::would_not_start, "would not start again: the library pg_ha is no longer installed");
+    round.publish();
+}
+
+// Returns false if no worker slot is free.
+bool launch_checks(BackgroundWorkerHandle **handle) {
+    BackgroundWorker worker = {};
+    strlcpy(worker.bgw_name, "pg_ha readiness", BGW_MAXLEN);
+    strlcpy(worker.bgw_type, "pg_ha readiness", BGW_MAXLEN);
+    strlcpy(worker.bgw_library_name, "pg_ha", BGW_MAXLEN);
+    strlcpy(worker.bgw_function_name, "pg_ha_readiness_main", BGW_MAXLEN);
+    worker.bgw_flags = BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION;
+    worker.bgw_start_time = BgWorkerStart_ConsistentState;
+    worker.bgw_restart_time = BGW_NEVER_RESTART;
+    return RegisterDynamicBackgroundWorker(&worker, handle);
+}
+
+// The settings are those of the files, since a failover reloads them. They are read before a database can add its own.
+void run_checks() {
+    const TimestampTz reloaded_at = PgReloadTime;
+    {
+        const config::Swapped quiet(log_min_messages, FATAL);
+        guarded([] { ProcessConfigFile(PGC_SIGHUP); });
+    }
+    Round round;
+    profile_settings(round);
+    check_member_logins(round);
+    check_routers(round);
+    guarded([] {
+        BackgroundWorkerInitializeConnection(config::home_database, nullptr, BGWORKER_BYPASS_ALLOWCONN);
+        SetConfigOption("default_transaction_isolation", "read committed", PGC_SUSET, PGC_S_OVERRIDE);
+        SetConfigOption("search_path", "pg_catalog", PGC_SUSET, PGC_S_OVERRIDE);
+        SetConfigOption("lock_timeout", "0", PGC_SUSET, PGC_S_OVERRIDE);
+        SetConfigOption("max_parallel_workers_per_gather", "0", PGC_SUSET, PGC_S_OVERRIDE);
+        lift_transaction_timeout();
+        SetCurrentStatementStartTimestamp();
+        StartTransactionCommand();
+    });
+    check_login_rules(round, timestamptz_to_time_t(reloaded_at) * USECS_PER_SEC + reloaded_at % USECS_PER_SEC);
+    check_next_start(round);
+    round.publish();
+}
+
+} // namespace
+
+void install() {
+    note_files_of_start();
+    login_answer_install();
+}
+
+long schedule_checks() {
+    static BackgroundWorkerHandle *handle = nullptr;
+    static uint64 due_ns = UINT64_MAX;
+    static uint64 launched_ns = 0;
+    static TimestampTz reloaded_at = 0;
+    static int failures = 0;
+    if (pg_atomic_read_u32(&shared->armed) == 0)
+        return scheduler_tick_ms;
+    if (handle != nullptr) {
+        if (pid_t pid = 0; GetBackgroundWorkerPid(handle, &pid) != BGWH_STOPPED)
+            return scheduler_tick_ms;
+        pfree(std::exchange(handle, nullptr));
+        const ReadinessReport report = newest_report();
+        failures = report.taken_ns < launched_ns ? failures + 1 : 0;
+        if (failures > 1)
+            due_ns = launched_ns + interval_after_failure_ns;
+        else
+            due_ns = launched_ns + (report.suspected != 0 ? short_interval_ns : usual_interval_ns);
+    }
+    const uint64 now = boot_now_ns();
+    if (std::exchange(reloaded_at, PgReloadTime) != PgReloadTime)
+        due_ns = std::min(due_ns, now + short_interval_ns);
+    if (now < due_ns)
+        return scheduler_tick_ms;
+    if (library_is_removed()) {
+        (void)run_cpp(report_removed_library);
+        due_ns = now + short_interval_ns;
+    } else if (launch_checks(&handle)) {
+        launched_ns = now;
+    }
+    return scheduler_tick_ms;
+}
+
+} // namespace pg_ha::readiness
+
+void pg_ha_readiness_main(Datum) {
+    using namespace pg_ha;
+    pqsignal(SIGTERM, SignalHandlerForShutdownRequest);
+    BackgroundWorkerUnblockSignals();
+    const Failure failure = run_cpp(readiness::run_checks);
+    if (failure.failed && !ShutdownRequestPending)
+        ereport(LOG, (errmsg("pg_ha: could not finish the readiness checks: %s", failure.text)));
+    proc_exit(0); // aborts the transaction
+}
