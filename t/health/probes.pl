@@ -73,8 +73,9 @@ $cluster->wait_log('paris', qr/the tablespace in "\Q$location\E": Read-only file
 $cluster->wait_log('rome', qr/has less than 2 MB free for pg_wal \(disk_full\)/, 'rome: disk_full');
 $cluster->until_true(60, 'a probe has connected to london', sub { exited_backends() != $backends });
 my $peers = join '|', map { quotemeta $cluster->host_of($_) } qw(paris rome);
-my $test_login = qr/^.*connection (?:received: host=(?:$peers) |authenticated: ).*\n/m;
-is($cluster->log_text('london', $log_offset) =~ s/$test_login//gr, '',
+my $logged = $cluster->log_text('london', $log_offset);
+my $test_logins = join '|', $cluster->log_text('london') =~ /\[(\d+)\] .*connection received: host=(?:$peers) /g;
+is($logged =~ s/^.*\[(?:$test_logins)\] .*\n//mgr, '',
     'at max_connections the probes find nothing, and only test logins are logged');
 kill 'INT', @sleepers;
 
