@@ -204,6 +204,8 @@ is($slow->answer, 'ERROR 57014; ready I', 'so does pg_cancel_backend() on the pr
 # -- standbys that are behind
 sub while_replay_is_paused {
     my ($check) = @_;
+    my $end = $cluster->sql('london', 'SELECT pg_current_wal_flush_lsn()');
+    $cluster->poll($_, "SELECT pg_last_wal_replay_lsn() >= '$end'", 't', "$_ has caught up") for @standbys;
     $cluster->sql($_, 'SELECT pg_wal_replay_pause()') for @standbys;
     $cluster->poll($_, 'SELECT pg_get_wal_replay_pause_state()', 'paused', "$_ has paused its replay") for @standbys;
     $check->();
@@ -233,6 +235,31 @@ my $newest = 'SELECT max(v), place() FROM t';
         is($cursor->query('COMMIT'), 'COMMIT; ready I', 'a COMMIT needs no current standby');
     });
 }
+# -- a router that does not ask the primary
+{
+    my $alone = PgHaRouter->new($cluster, split => 1, options => [qw(--split-consistency router)]);
+    my $direct = PgHaWire->new($cluster->node('london')->{port})->must('SELECT pg_advisory_lock(1)');
+    my ($listener, $job) = (PgHaWire->new($alone->port)->must('LISTEN jobs'), PgHaWire->new($alone->port));
+    my ($session, $worker) = map { PgHaWire->new($alone->split_port) } 1, 2;
+    reach_standby($_) for $session, $worker;
+    while_replay_is_paused(sub {
+        $writer->must('INSERT INTO t VALUES (102)');
+        is($session->value($newest), '101|standby', 'control: such a router misses the commit of another router');
+        is($session->value('SELECT max(v) FROM t, u'), 'ERROR 42702; ready I', 'a request goes to the primary');
+        is($session->value($newest), '102|primary', 'what it could see there stays visible');
+    });
+    reach_standby($worker);
+    while_replay_is_paused(sub {
+        $job->put(simple(
+            q{DO 'BEGIN INSERT INTO t VALUES (103); NOTIFY jobs; COMMIT; PERFORM pg_advisory_xact_lock(1); END'}));
+        is(($listener->next_message)[0], 'A', 'a request commits, notifies and continues');
+        is($worker->value($newest), '103|primary', 'a read sees that commit');
+    });
+    undef $direct;
+    $job->answer;
+    $alone->stop;
+}
+
 # -- failures
 my ($orphan, $lost) = start_slow_read();
 my @open = map { session()->must('BEGIN READ ONLY', 'SET LOCAL app.x = 3') } 1 .. 3;

@@ -133,6 +133,12 @@ for my $case (@cases) {
     push @moving, [ $name, $routed, $after, $expected ];
 }
 
+{
+    my (undef, $before, undef, $after) = @{ $cases[0] };
+    like(answers(session(), @$before, @$after), qr/2.08e-322; INSERT/,
+        'control: a backend that only gets the same Parse again stores another value');
+}
+
 # -- sessions that cannot move: the reason, the steps, and startup parameters
 my @pinned = (
     [ unlogged_tables => ['INSERT INTO staging VALUES (1)'] ],
@@ -154,7 +160,7 @@ for my $case (@pinned) {
     answers(my $session = session(@startup), @$steps);
     @$case = ($reason, $session);
 }
-my $banned_reader = reach_standby(PgHaWire->new($router->split_port, user => 'banned'));
+my @banned_readers = map { reach_standby(PgHaWire->new($router->split_port, user => 'banned')) } 1 .. 3;
 $cluster->sql($primary, 'ALTER ROLE banned NOLOGIN');
 my %reasons = split /[|\n]/, $cluster->sql($primary, q{SELECT pid, coalesce(reason_code, '-') FROM ha_routed_sessions});
 is_deeply([ map { $reasons{ client_pid($_->[1]) } } @pinned, @moving ], [ (map { $_->[0] } @pinned), ('-') x @moving ],
@@ -180,7 +186,8 @@ for my $case (@pinned) {
         "a session with the reason $case->[0] ends");
 }
 is($cluster->sql($primary, 'SELECT count(*) FROM goods'), 1, 'none has acted on the empty unlogged table');
-is($banned_reader->query('SELECT 1'), 'FATAL 28000; closed', 'a role that may not log in cannot continue to read');
+is($_->query('SELECT 1'), 'FATAL 28000; closed', 'a role that may not log in cannot continue to read')
+    for @banned_readers;
 
 {
     my $migration = PgHaWire->new(direct_port())->must('BEGIN', 'LOCK locked', 'ALTER SEQUENCE locked_v_seq CACHE 2');
