@@ -21,7 +21,7 @@ std::optional<std::uint16_t> parse_port(const std::string &text) {
 }
 
 bool plain_host(const std::string &host) {
-    return !host.empty() && host.size() <= 127 && host.find_first_of(" \t'\"[]/,=") == std::string::npos;
+    return !host.empty() && host.size() <= 127 && host.find_first_of(" \t\r\n'\"[]/,=") == std::string::npos;
 }
 
 std::optional<Endpoint> parse_endpoint(const std::string &text, std::uint16_t default_port) {
@@ -58,9 +58,9 @@ std::vector<std::string> split_list(const std::string &text) {
     std::size_t from = 0;
     while (from <= text.size()) {
         const std::size_t comma = std::min(text.find(',', from), text.size());
-        const std::size_t first = text.find_first_not_of(" \t\n", from);
+        const std::size_t first = text.find_first_not_of(" \t\r\n", from);
         if (first < comma) {
-            const std::size_t last = text.find_last_not_of(" \t\n", comma - 1);
+            const std::size_t last = text.find_last_not_of(" \t\r\n", comma - 1);
             parts.push_back(text.substr(first, last - first + 1));
         }
         from = comma + 1;

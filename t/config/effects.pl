@@ -91,19 +91,25 @@ subtest 'lines without effect' => sub {
     PgHaCluster::append($cluster->etc('rome') . '/pg_ident.conf', "staff ann app\n");
     config(0, $everywhere, 'a mapping', qw(set --ident), 'staff ann app');
     config(1, qr{overridden on rome\n\z}, 'remains likewise', qw(reset --ident), 'staff ann app');
+    for my $file ($cluster->etc('paris') . '/pg_hba.conf', $cluster->etc('rome') . '/pg_ident.conf') {
+        PgHaCluster::write_file($file, PgHaCluster::read_file($file) =~ s/.*\n\z//r);
+    }
 };
 
 subtest 'pasted lines' => sub {
     my @cases = (
         [ q{ = 'cp %p /wal/%f'  # command to use}, 'cp %p /wal/%f' ], [ qq{ = '%m # '\t\t# it's 'x'}, '%m # ' ],
         [ q{ = 'a\\\\b\\'c'}, q{a\\b'c} ], [ q{='it''s'}, q{it's} ], [ q{=''}, '' ],
-        (map { [ $_, '8MB' ] } ' = 8MB', q{='8MB'}, "\t= '8MB'\r", '=8MB # min 64kB', "\xC2\xA0=\xC2\xA08MB"),
+        (map { [ $_, '8MB' ] } ' = 8MB', q{='8MB'}, "\t= '8MB'\r\n ", '=8MB # min 64kB', "\xC2\xA0=\xC2\xA08MB"),
         (map { [ "=$_", $_ ] } q{'a' && echo 'b'}, q{'}, q{'a''}, '%m # '));
     config(0, $everywhere, 'are accepted', 'set', map { " app.v$_$cases[$_][0]" } keys @cases);
     is($cluster->sql('paris', "SELECT current_setting('app.v$_') || '|'"), "$cases[$_][1]|", "case $_") for keys @cases;
     config(4, qr{HINT}, 'an invalid line is refused', 'set', $_)
         for q{app.x = 'a}, q{app.x = 'a';}, q{app.x='a';}, q{app.x = "a"}, q{#app.x = 1}, "app.x = 1\napp.y = 2",
         "app.x = \xE2\x80\x98a\xE2\x80\x99";
+    config(1, qr{no-break space}, 'an invisible cause is named', qw(set --hba), $admit =~ s/ /\xC2\xA0/r);
+    PgHaCluster::write_file("$dir/map", "#\xC2\xA0\n\e[32mstaff ann app\e[0m\n");
+    config(1, qr{line 2 .* escape code}, 'also in a file', qw(edit ident --file), "$dir/map");
     $ctl->says(0, qr{^retention_time = 2h}, "also by @{$_}", @{$_}, q{pg_ha.retention_time = '2h' # short})
         for ['set'], [qw(config set)];
 };

@@ -5,6 +5,7 @@
 #include "change.hpp"
 #include "cli/cluster/connection_option.hpp"
 #include "cli/host/account.hpp"
+#include "cli/host/assignment.hpp"
 #include "cli/host/programs.hpp"
 #include "client/failure.hpp"
 #include "os/files.hpp"
@@ -48,8 +49,10 @@ std::string read_input(const std::string &path) {
         if (bytes.size() > text_size_max)
             throw Failure(name + " is larger than 256 kB");
         std::string text;
-        for (const std::string &line : os::text_lines(bytes, text_size_max))
+        for (int count = 0; const std::string &line : os::text_lines(bytes, text_size_max)) {
+            refuse_invisible_characters(line, "line " + std::to_string(++count) + " of " += name);
             text += line + "\n";
+        }
         return text;
     } catch (const std::system_error &error) {
         throw Failure("could not read " + name + ": " + error.code().message());

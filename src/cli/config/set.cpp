@@ -129,7 +129,9 @@ Action checked_change(const CommandLine &line, SetOptions options, const std::st
         line.misuse("--first needs --hba or --ident");
     for (auto *rules : {&options.hba, &options.ident})
         for (std::string &rule : *rules) {
-            rule = std::string(os::trim_blanks(rule.substr(0, rule.find_last_not_of("\r\n") + 1)));
+            rule = std::string(os::trim_blanks(without_line_end(rule)));
+            if (!options.resets)
+                refuse_invisible_characters(rule, "the line");
             if (normalized_rule(rule).empty() || rule.find_first_of("\r\n") != std::string::npos)
                 line.misuse("--hba and --ident each take one line that is not a comment");
         }

@@ -39,8 +39,28 @@ bool starts_with_typographic_quote(std::string_view value) {
 
 } // namespace
 
+std::string without_line_end(const std::string &text) {
+    return text.substr(0, text.find_first_of("\r\n", text.find_last_not_of(" \t\r\n") + 1));
+}
+
+void refuse_invisible_characters(const std::string &line, const std::string &place) {
+    char quote = 0;
+    for (std::size_t at = 0; at < line.size() && (quote != 0 || line[at] != '#'); at++) {
+        if (quote == '\'' && line[at] == '\\')
+            at++;
+        else if (quote != 0)
+            quote = line[at] == quote ? '\0' : quote;
+        else if (line[at] == '\'' || line[at] == '"')
+            quote = line[at];
+        else if (line[at] == '\x1b' || line.compare(at, 2, "\u00a0") == 0)
+            throw Failure(place + " has " + (line[at] == '\x1b' ? "an escape code" : "a no-break space") + " at byte " +
+                              std::to_string(at + 1),
+                          "Web pages and terminals add these. Type that part again.");
+    }
+}
+
 Assignment parse_assignment(const std::string &text) {
-    const std::string line = text.substr(0, text.find_last_not_of("\r\n") + 1);
+    const std::string line = without_line_end(text);
     const std::size_t sign = line.find('=');
     const std::string before = line.substr(0, sign);
     const std::string name(os::trim_blanks(before));
@@ -64,11 +84,12 @@ Assignment parse_assignment(const std::string &text) {
     if (is_pasted || is_quoted || has_comment || !literal.starts_with(value))
         if (const std::optional<std::string> parsed = value_in_postgresql_conf(value))
             return {name, *parsed};
-    if (is_pasted)
-        throw Failure("the line for " + name + " is not valid in postgresql.conf",
-                      "Write " + name + " = 'VALUE' without a semicolon, and double each quote inside the value.",
-                      exit_misused);
-    return {name, literal};
+    if (!is_pasted)
+        return {name, literal};
+    refuse_invisible_characters(line, "the line for " + name);
+    throw Failure("the line for " + name + " is not valid in postgresql.conf",
+                  "Write " + name + " = 'VALUE' without a semicolon, and double each quote inside the value.",
+                  exit_misused);
 }
 
 } // namespace pg_ha::cli

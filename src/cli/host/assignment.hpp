@@ -15,7 +15,14 @@ struct Assignment {
     bool operator==(const Assignment &) const = default;
 };
 
-// Throws Failure with exit_misused. Call it before root becomes the server's user.
+// Pasted text without its line ending and any blank lines after that.
+std::string without_line_end(const std::string &text);
+
+// Throws Failure if a line has a no-break space or a terminal's escape code outside of quotes and comments.
+// PostgreSQL would take it for part of a word, and its error would look like one about a valid line.
+void refuse_invisible_characters(const std::string &line, const std::string &place);
+
+// Throws Failure. Call it before root becomes the server's user.
 Assignment parse_assignment(const std::string &text);
 
 } // namespace pg_ha::cli

@@ -8,7 +8,7 @@
 using namespace pg_ha;
 
 TEST(Addresses, NamesPortsAndIpv6AreTakenApart) {
-    const auto peers = parse_peers(" alpha:7000, [::1]:7001 ,beta,, [fe80::2] ", 7432);
+    const auto peers = parse_peers(" alpha:7000, [::1]:7001 ,beta,, [fe80::2] \r", 7432);
     ASSERT_TRUE(peers);
     EXPECT_EQ(*peers, (std::vector<Endpoint>{{"alpha", 7000}, {"::1", 7001}, {"beta", 7432}, {"fe80::2", 7432}}));
     EXPECT_EQ(parse_peers("", 7432), std::vector<Endpoint>{});
