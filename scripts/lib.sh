@@ -156,13 +156,14 @@ take_node_postgres() {
 # unpack_from_debian RELEASE DIRECTORY ARGUMENT...: unpacks what this apt-get command downloads from another release of
 # Debian. It installs nothing, and the system's lists of packages stay as they are.
 unpack_from_debian() {
-    local here status=0
+    local here mirror status=0
     here=$(mktemp -d)
-    local apt=(timeout 300 apt-get -q -y -o Dir::Etc::sourcelist="$here/sources" -o Dir::Etc::sourceparts=/dev/null
+    mirror=$(apt-get indextargets --format "\$(REPO_URI)" 'Label: Debian' | sed -n 1p)
+    local get=(timeout 300 apt-get -q -y -o Dir::Etc::sourcelist="$here/sources" -o Dir::Etc::sourceparts=/dev/null
         -o Dir::State="$here" -o Dir::State::status=/dev/null -o Dir::Cache="$here/cache" -o Acquire::Check-Valid-Until=false)
     mkdir -p "$here/lists/partial" "$here/cache/archives/partial" "$2"
-    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian $1 main" >"$here/sources"
-    (cd "$here" && chmod -R a+rwX . && "${apt[@]}" update && "${apt[@]}" "${@:3}" &&
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $1 main" >"$here/sources"
+    (cd "$here" && chmod -R a+rwX . && "${get[@]}" update && "${get[@]}" "${@:3}" &&
         find . -name '*.deb' -print0 | xargs -0 -I{} dpkg -x {} "$2") || status=1
     rm -rf "$here"
     return $status

@@ -13,6 +13,7 @@ use Test::More;
 plan(skip_all => 'needs SeaweedFS and sshd from conda-forge') unless $ENV{PG_HA_WEED} && $ENV{PG_HA_SSHD};
 
 my $cluster = PgHaBackup->new(limit => 900, more_ports => 9, settings => "archive_mode = on\n");
+$cluster->{settings} .= "pg_ha.backup_retention = 0\n";    # backups expire by their count
 my $dir = $cluster->dir;
 my ($ssh_port, $s3_port, @weed_ports) = @{ $cluster->{more_ports} };
 my %secrets = (first => 'first/Secret+key', second => 'second/Secret+key');
@@ -109,8 +110,9 @@ $cluster->wait_standby_of('paris', 'london');
 my @s3 = (qw(backup setup --repository s3://backups/shop --s3-endpoint), "localhost:$s3_port",
     '-o', "repo1-storage-ca-file=$dir/s3.crt", '--secrets', "$dir/keys");
 PgHaCluster::write_file("$dir/keys", "s3-key=first\ns3-key-secret=wrong\n");
-$cluster->hactl_says('paris', 1, qr/cannot write to s3:.*403.*Nothing has been changed/s,
+$cluster->hactl_says('paris', 1, qr/cannot read s3:.*403.*Nothing has been changed/s,
     'a wrong key is refused', @s3);
+PgHaCluster::write_file("$dir/keys", "s3-key=first\ns3-key-secret=$secrets{first}\n");
 $cluster->sql('paris', $_) for q{ALTER SYSTEM SET restore_command = 'false'}, 'SELECT pg_reload_conf()';
 $cluster->poll('paris', 'SHOW restore_command', 'false', 'paris has its own restore_command');
 $cluster->hactl_says('london', 1, qr/paris has its own value for restore_command/, 'so is an override', @s3,
@@ -152,6 +154,7 @@ $cluster->wait_ready($primary);
 # -- the primary dies in the middle of the copy, which is held up by its unread list of files
 write_program("$dir/bin/pgbackrest", <<"END");
 PATH='$ENV{PATH}'
+case " \$* " in *' backup '*) ;; *) exec pgbackrest "\$@";; esac
 pgbackrest "\$@" | {
     while read -r line; do case \$line in *'%)'*) break;; esac; done
     touch $dir/copying; until [ -e $dir/killed ]; do sleep 0.1; done; cat

@@ -10,7 +10,8 @@ use PgHaBackup;
 use Test::More;
 
 # Standbys that get no WAL stay in the sync set, so one of them can take over. Backups expire by their count.
-my $cluster = PgHaBackup->new(limit => 900, settings => "pg_ha.min_sync_standbys = 1\npg_ha.backup_retention = 0\n");
+my $cluster = PgHaBackup->new(limit => 900,
+    settings => "pg_ha.min_sync_standbys = 1\nwal_sender_timeout = 10min\npg_ha.backup_retention = 0\n");
 my ($dir, $repository) = ($cluster->dir, $cluster->repository);
 
 # The servers and pg_hactl find this program first. It runs the file "before", if there is one.
