@@ -85,8 +85,10 @@ sub lines {
 
 sub outcome {
     my ($messages) = @_;
-    return join ' ',
-        map { $_->[0] eq 'E' ? $_->[1] =~ /\0C(\w{5})\0/ : $_->[0] eq 'Z' ? $_->[1] : $_->[0] =~ /^(\w\w+)/ } @$messages;
+    return join ' ', map {
+        my ($type, $body) = @$_;
+        $type eq 'E' ? $body =~ /\0C(\w{5})\0/ : $type eq 'Z' ? $body : $type =~ /^(closed|timeout)/;
+    } @$messages;
 }
 
 # ---- one conversation on one port ----

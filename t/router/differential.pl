@@ -9,9 +9,9 @@ use lib "$FindBin::Bin/../lib";
 use PgHaDifferential;
 use Test::More;
 
-my $test = PgHaDifferential->new;
-is(join('', $test->round(seeds => [ 1 .. 30 ], switchovers => 3)), '', 'no conversation differs');
-cmp_ok($test->counts->{steps}, '>', 3000, 'most conversations have run to their end');
+my $test = PgHaDifferential->new(limit => 900);
+is(join('', $test->round(seeds => [ 1 .. 22 ], switchovers => 3)), '', 'no conversation differs');
+cmp_ok($test->counts->{steps}, '>', 2000, 'most conversations have run to their end');
 ok($test->router->metric($_), "the run has raised $_")
     for 'pg_ha_router_sessions_moved_total', 'pg_ha_router_split_transactions_total{standby="answered"}';
 

@@ -174,7 +174,8 @@ my %garbage = (
     'protocol 2' => pack('N N', 8, 2 << 16),
     'a parameter without a value' => message('', pack('N', 3 << 16) . "user\0"),
 );
-my %answer = ('protocol 2' => 'FATAL 0A000; closed', map { $_ => 'closed' } 'a huge length', 'a length of zero', 'HTTP');
+my %answer = ('protocol 2' => 'FATAL 0A000; closed',
+    map { $_ => 'closed' } 'a huge length', 'a length of zero', 'HTTP');
 is(PgHaWire->dial($keyless->port)->request($garbage{$_}), $answer{$_} // 'FATAL 08P01; closed', "$_ is refused")
     for sort keys %garbage;
 is(PgHaWire->new($keyless->port, user => 'app')->request(message('Q', "SELECT 1\0")), 'FATAL 08P01; closed',

@@ -75,7 +75,7 @@ my $session = PgHaWire->new($router->port);
 is($session->member, 'london', 'a real router takes the place that has become free');
 $cluster->switch_over('london', 'paris');
 is($session->must('INSERT INTO ledger VALUES (1)')->member, 'paris', 'and follows a switchover');
-$cluster->until_true(60, 'the restart of the old primary ends its connections', sub { all { has_closed($_) } @routers });
+$cluster->until_true(60, 'the old primary ends its connections', sub { all { has_closed($_) } @routers });
 
 $cluster->wait_standby_of('london', 'paris');
 keep_connected(25, 'a standby takes routers too');

@@ -123,8 +123,8 @@ is($_->ask('SELECT current_user', 60), 'app', 'a session logs in with SCRAM') fo
 my $open = PgHaWire->new($router->port)->must('BEGIN', 'INSERT INTO ledger VALUES (5)');
 my $pinned = PgHaWire->new($router->port)->must('CREATE TEMP TABLE scratch AS SELECT 7');
 PgHaCluster::write_file("$dir/insert.sql", 'INSERT INTO t VALUES (1)');
-my @writers = map { $cluster->start_program('pgbench', "$cluster->{bindir}/pgbench", qw(-n -T 600 -f), "$dir/insert.sql",
-    @$_, $router->conninfo . ' sslmode=disable') } [qw(-M prepared)], [qw(--connect --rate 30)];
+my @writers = map { $cluster->start_program('pgbench', "$cluster->{bindir}/pgbench", qw(-n -T 600 -f),
+    "$dir/insert.sql", @$_, $router->conninfo . ' sslmode=disable') } [qw(-M prepared)], [qw(--connect --rate 30)];
 
 sub wait_for_rows {
     my $rows = $admin->value('SELECT count(*) FROM t');
