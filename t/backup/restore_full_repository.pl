@@ -25,7 +25,9 @@ $cluster->write_rows('london', 2);
 $cluster->archive_all('london');
 PgHaCluster::run_command(60, qw(dd if=/dev/zero bs=4k), "of=$filler");
 $cluster->write_rows('london', 3);
-$cluster->poll($_, 'SELECT max(id) FROM ledger', 3, "$_ has the last row") for $cluster->names;
+$cluster->switch_over('london', 'rome');
+$cluster->write_rows($cluster->wait_whole, 5);
+$cluster->poll($_, 'SELECT max(id) FROM ledger', 5, "$_ has the last row") for $cluster->names;
 
 $cluster->hactl_says('paris', 0, qr{This restores.*WARNING: .*not enough space in the repository}s,
     'the checks do not wait for an archiver that cannot write', $cluster->restore_arguments($time, '--dry-run'));
@@ -42,6 +44,7 @@ $cluster->hactl_says('london', 1, qr{is unfinished}, 'the old data stays while o
     qw(restore cleanup --yes), $cluster->member_command);
 
 unlink $filler or die "unlink: $!\n";
+$cluster->archive_all('paris');    # with a placeholder for the history file of the switchover
 $cluster->hactl_says('london', 1, qr{started on paris is unfinished}, 'the way back is refused without that WAL',
     $cluster->restore_arguments(qw(latest --timeline 1)));
 my $postmasters = $cluster->postmasters;
@@ -53,5 +56,5 @@ $cluster->all_have_rows('1 4', 'keeps the new row');
 $cluster->hactl_says('paris', 0, qr{is done}, 'the restored cluster takes a backup', qw(backup now));
 
 $cluster->must_restore('london', 'the way back', 'latest', '--timeline', $result->{old_timeline});
-$cluster->all_have_rows('1 2 3', 'has the row that was archived late');
+$cluster->all_have_rows('1 2 3 5', 'has the rows that were archived late');
 done_testing();

@@ -59,7 +59,8 @@ for my $name (qw(london paris)) {
 # The WAL after the only backup names a directory that no member has. The new host has disks of its own.
 SKIP: {
     my @own_disks = (qw(unshare --map-current-user --keep-caps --mount sh -ec),
-        qq{for d in london_empty london.tablespaces; do mount -t tmpfs -o mode=700 none $dir/\$d; done; exec "\$@"}, 'sh');
+        qq{for d in london_empty london.tablespaces; do mount -t tmpfs -o mode=700 none $dir/\$d; done; exec "\$@"},
+        'sh');
     skip('needs user namespaces', 1) if (PgHaCluster::run_command(60, @own_disks, 'true'))[0] != 0;
     my ($status, @output) =
         PgHaCluster::run_command(180, @own_disks, $cluster->join_command('rome', 'london', '--unattended'));

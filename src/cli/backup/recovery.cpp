@@ -296,6 +296,8 @@ void restore_files(const Repository &repository, const RestorePlan &plan, const 
     if (options.is_copy)
         call.arguments.insert(call.arguments.end(), {"--reset-link-map", "--reset-tablespace-map", "--no-link-all",
                                                      "--tablespace-map-all=" + server.directory() + "/tablespaces"});
+    if (repository.option("process-max").empty())
+        call.arguments.push_back("--process-max=" + std::to_string(options.processes));
     // Newer versions would refuse the whole backup for one damaged page, which may only be that of an index.
     if (pgbackrest_has_option("restore", "checksum-page-error"))
         call.arguments.emplace_back("--no-checksum-page-error");

@@ -20,6 +20,7 @@ struct RecoveryOptions {
     bool is_copy = true;
 
     ServerSettings settings{};        // they override those of the PrivateServer
+    unsigned processes = 1;           // of pgBackRest, unless the repository has process-max
     std::uint32_t timeline_floor = 0; // the new timeline is above this one, too
     bool shows_progress = true;
 

@@ -7,6 +7,7 @@
 #include "os/process.hpp"
 
 #include <array>
+#include <map>
 #include <regex>
 #include <sys/wait.h>
 
@@ -18,12 +19,20 @@ constexpr std::array client_variables = {
     "PGAPPNAME", "PGCLIENTENCODING", "PGDATABASE", "PGDATESTYLE", "PGGEQO", "PGHOST", "PGHOSTADDR",
     "PGOPTIONS", "PGPASSWORD",       "PGPORT",     "PGSERVICE",   "PGTZ",   "PGUSER", "PGTARGETSESSIONATTRS"};
 
+thread_local int settings_caches = 0;
+thread_local std::map<std::vector<std::string>, os::Ran> shown_settings;
+
 os::Ran show_setting(const std::string &config_file, const std::string &name, const std::string &log_level,
                      std::vector<std::string> variables = {}) {
     const std::string directory = config_file.substr(0, config_file.rfind('/'));
     variables.insert(variables.end(), {program_directory() + "/postgres", "-C", name, "-D", directory, "-c",
                                        "config_file=" + config_file, "-c", "log_min_messages=" + log_level});
-    return os::run(without_client_variables(variables), os::Echo::off);
+    if (const auto shown = shown_settings.find(variables); shown != shown_settings.end())
+        return shown->second;
+    os::Ran ran = os::run(without_client_variables(variables), os::Echo::off);
+    if (settings_caches > 0)
+        shown_settings[variables] = ran;
+    return ran;
 }
 
 int read_local_version() {
@@ -106,6 +115,13 @@ std::optional<std::string> read_setting(const std::string &config_file, const st
     const bool has_mark = (os::read_text(config_file) + output).find(byte_order_mark) != std::string::npos;
     throw Failure("could not read configuration file \"" + config_file + "\": " + os::last_lines(output),
                   has_mark ? "The file has an invisible byte order mark. Save it as UTF-8 without one." : "");
+}
+
+SettingsCache::SettingsCache() { settings_caches++; }
+
+SettingsCache::~SettingsCache() {
+    if (--settings_caches == 0)
+        shown_settings.clear();
 }
 
 bool sets_port(const std::string &config_file) {

@@ -38,6 +38,18 @@ std::string start_command(const std::string &data_directory, const std::string &
 // Throws Failure, with the file and line of the error, if PostgreSQL cannot read the configuration.
 std::optional<std::string> read_setting(const std::string &config_file, const std::string &name);
 
+// While one exists, read_setting() on this thread starts PostgreSQL only once for each setting. It is for code that
+// reads many settings, and changes none.
+class SettingsCache {
+public:
+    SettingsCache();
+    ~SettingsCache();
+    SettingsCache(const SettingsCache &) = delete;
+    SettingsCache &operator=(const SettingsCache &) = delete;
+    SettingsCache(SettingsCache &&) = delete;
+    SettingsCache &operator=(SettingsCache &&) = delete;
+};
+
 // Whether the configuration names a port, which then overrides PGPORT.
 bool sets_port(const std::string &config_file);
 

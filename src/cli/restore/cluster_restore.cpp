@@ -4,6 +4,7 @@
 #include "cluster_restore.hpp"
 
 #include "cli/backup/check.hpp"
+#include "cli/backup/restore_point.hpp"
 #include "cli/backup/writer.hpp"
 #include "cli/cluster/status.hpp"
 #include "cli/host/programs.hpp"
@@ -173,6 +174,7 @@ void ClusterRestore::reach(Stage stage) {
 
 // A dry run takes no lock, so that it does not stand in the way of a real run.
 std::vector<ProcedureStep> ClusterRestore::open() {
+    const SettingsCache settings;
     check_has_data_directory(server_);
     if (options_.dry_run)
         restore_files_of(server_).check_no_command_runs();
@@ -266,6 +268,7 @@ void ClusterRestore::check_archiving() {
 }
 
 void ClusterRestore::check_primary() const {
+    const SettingsCache settings;
     const std::string refusal = journal_.leader + " cannot become the primary, because ";
     const char *hint = "Run the command on another member.";
     if (server_.setting("pg_ha.failover_priority") == "0" || !is_on(server_.setting("pg_ha.voter").value_or("on")))
@@ -359,7 +362,7 @@ void ClusterRestore::start_primary() {
     start_new_primary(server_);
     hand_over();
     apply_former_config(server_, copy_->repository(), journal_.config);
-    journal_.next_transaction = next_transaction(server_);
+    journal_.next_transaction = next_transaction(server_).value_or(0);
 }
 
 void ClusterRestore::start_standby(const std::string &name) const {
@@ -393,6 +396,10 @@ void ClusterRestore::archive_late() {
     write_journal(server_, journal_);
     try {
         archive();
+        // Until the new primary has archived WAL, one of its placeholders can still overwrite a history file.
+        Cluster cluster(server_.conninfo());
+        archive_restore_point_if_possible(cluster, copy_->repository());
+        archive();
     } catch (const Failure &failure) {
         throw Failure(
             std::string("the restored cluster runs, but the old cluster's last WAL is not archived: ") + failure.what(),
@@ -408,7 +415,7 @@ void ClusterRestore::finish() {
     }
     if (journal_.lacks_last_wal)
         archive_late();
-    // The status is a table, but recording it changes none of the user's data.
+    // Recording the status takes a transaction, but changes none of the user's data.
     const bool is_unchanged = next_transaction(server_) == journal_.next_transaction;
     refresh_backup_status(server_.directory);
     if (is_unchanged && next_transaction(server_) == journal_.next_transaction + 1)

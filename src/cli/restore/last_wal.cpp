@@ -145,6 +145,14 @@ std::uint32_t archive_last_wal(const Repository &repository, const std::string &
     return std::max(newest, last);
 }
 
+void replace_history_placeholders(const Repository &repository, const std::string &data_directory) {
+    const std::string wal = data_directory + "/pg_wal/";
+    const Lineage lineage = lineage_in(wal, raw(end_of_wal(data_directory).timeline));
+    for (const TimelineFork &fork : lineage.forks)
+        if (const std::string name = history_file_name(lineage.child_of(fork)); !os::read_text(wal + name).empty())
+            push_wal_file(repository, wal, name);
+}
+
 void detach_from_tablespaces(const std::string &data_directory) {
     Lsn redo = Lsn::none;
     try {

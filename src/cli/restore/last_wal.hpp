@@ -20,6 +20,10 @@ std::string last_wal_problem(const Repository &repository, const std::string &da
 // Returns the highest timeline that the archive has afterwards.
 std::uint32_t archive_last_wal(const Repository &repository, const std::string &data_directory);
 
+// The restored cluster archives a placeholder for each history file that the archive lacks. This replaces them by
+// the files that the old data's WAL needs.
+void replace_history_placeholders(const Repository &repository, const std::string &data_directory);
+
 // A server that replayed CREATE TABLESPACE on the old data would write into the member's tablespace. This changes
 // the WAL as the replay of a restored copy does, so archive it first if possible.
 void detach_from_tablespaces(const std::string &data_directory);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "member_checks.hpp"
 
+#include "cli/host/programs.hpp"
 #include "cli/member/host_software.hpp"
 #include "cli/member/server_settings.hpp"
 #include "cli/member/setup.hpp"
@@ -128,6 +129,7 @@ Repository member_repository(const LocalServer &server, const std::string &state
 }
 
 StepReply check_member(const LocalServer &server, const StepRequest &request) {
+    const SettingsCache settings;
     const HostMember member = requested_member(server, request);
     refuse_to_stop_container(server, "Follow docs/manual-restore.md instead.");
     check_has_no_rival(server, request);

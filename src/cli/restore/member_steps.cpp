@@ -42,6 +42,7 @@ MemberJournal claim_member(const LocalServer &server, const StepRequest &request
 }
 
 StepReply retire_member(const LocalServer &server, const StepRequest &request) {
+    const SettingsCache settings;
     MemberJournal journal = claim_member(server, request);
     if (journal.stage == MemberStage::retiring) {
         stop_host_server(server);
@@ -67,8 +68,11 @@ MemberJournal retired_member(const LocalServer &server, const StepRequest &reque
 }
 
 StepReply archive_member_wal(const LocalServer &server, const StepRequest &request) {
-    const std::string old = old_data_directory(server.directory, retired_member(server, request).restore_id);
+    const MemberJournal journal = retired_member(server, request);
+    const std::string old = old_data_directory(server.directory, journal.restore_id);
     const Repository repository = member_repository(server, server.state_directory(), request.repository_id);
+    if (journal.stage == MemberStage::installed)
+        replace_history_placeholders(repository, old);
     return {.newest_timeline = archive_last_wal(repository, old)};
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "new_primary.hpp"
 
+#include "cli/host/programs.hpp"
 #include "cli/member/setup.hpp"
 #include "driver/password_file.hpp"
 #include "member_steps.hpp"
@@ -44,6 +45,7 @@ void keep_old_keys(const std::string &secret_file, Session &session) {
 } // namespace
 
 void start_new_primary(const LocalServer &server) {
+    const SettingsCache settings;
     const std::string secret_file = server.secret_file();
     if (read_member_journal(server).stage != MemberStage::installed) {
         check_is_vacant(server.directory, restored_copy_directory(server));

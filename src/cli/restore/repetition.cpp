@@ -89,22 +89,21 @@ RestoreJournal journal_for(const LocalServer &server, const ClusterRestoreOption
     return with_choices(journal, server, options);
 }
 
-std::uint64_t next_transaction(const LocalServer &server) {
-    Connection primary = Cluster(server.conninfo()).primary();
-    return number(primary.session.value("SELECT pg_catalog.pg_snapshot_xmax(pg_catalog.pg_current_snapshot())"));
+std::optional<std::uint64_t> next_transaction(const LocalServer &server) {
+    try {
+        Connection primary = Cluster(server.conninfo()).primary();
+        return number(primary.session.value("SELECT pg_catalog.pg_snapshot_xmax(pg_catalog.pg_current_snapshot())"));
+    } catch (const Failure &) {
+        return std::nullopt;
+    }
 }
 
 void check_is_unchanged(const LocalServer &server, const RestoreJournal &journal) {
-    std::string change = "the data may have changed since";
-    try {
-        if (journal.next_transaction != 0) {
-            if (next_transaction(server) == journal.next_transaction)
-                return;
-            change = "the cluster has written since";
-        }
-    } catch (const Failure &failure) {
-        change.append(": ").append(failure.what());
-    }
+    const std::optional<std::uint64_t> next = next_transaction(server);
+    if (next == journal.next_transaction)
+        return;
+    const char *change =
+        next && journal.next_transaction != 0 ? "the cluster has written since" : "the data may have changed since";
     throw Failure("the restore to " + journal.time + " was finished earlier, and " + change,
                   "Nothing has been restored now. To go back to that time once more, write --again --to '" +
                       journal.time + "'.");

@@ -13,8 +13,8 @@ inline constexpr const char *latest_time = "latest";
 // The stored journal, or a new one. It writes nothing. Throws Failure if another restore has to be finished first.
 RestoreJournal journal_for(const LocalServer &server, const ClusterRestoreOptions &options);
 
-// The lowest transaction ID above all that have ended on the primary. Throws Failure.
-std::uint64_t next_transaction(const LocalServer &server);
+// The lowest transaction ID above all that have ended on the primary. Nothing if no primary answers.
+std::optional<std::uint64_t> next_transaction(const LocalServer &server);
 
 // Throws Failure unless the cluster is known to have the data with which that finished restore has left it.
 void check_is_unchanged(const LocalServer &server, const RestoreJournal &journal);

@@ -13,6 +13,7 @@
 
 #include <algorithm>
 #include <iostream>
+#include <thread>
 
 namespace pg_ha::cli {
 
@@ -20,6 +21,9 @@ namespace {
 
 // Failovers that the old cluster may have between the replay and its stop, without making a second replay necessary.
 constexpr std::uint32_t spare_timelines = 8;
+
+// Unlike a restore test, this restore ends an outage.
+constexpr unsigned restore_processes_max = 4;
 
 // The other files of the server that replays.
 std::string recovery_directory(const LocalServer &server) { return restore_directory(server) + "/recovery"; }
@@ -65,16 +69,18 @@ RestoredCopy make_restored_copy(const LocalServer &server, const Repository &rep
     const std::string copy = restored_copy_directory(server);
     std::cout << "restore backup " << plan.backup.label << " into " << copy << ", and replay the WAL" << std::endl;
     PrivateServer recovery(recovery_directory(server), copy);
-    const Recovered recovered = recover(repository, plan, recovery,
-                                        {.is_copy = options.is_beside_member,
-                                         .settings = {{"wal_keep_size", "64MB"}},
-                                         .timeline_floor = options.newest_timeline + spare_timelines,
-                                         .host = &server});
+    const Recovered recovered =
+        recover(repository, plan, recovery,
+                {.is_copy = options.is_beside_member,
+                 .settings = {{"wal_keep_size", "64MB"}, {"fsync", "off"}},
+                 .processes = std::clamp(std::thread::hardware_concurrency(), 1U, restore_processes_max),
+                 .timeline_floor = options.newest_timeline + spare_timelines,
+                 .host = &server});
     if (options.is_beside_member)
         check_can_be_member(recovery, options.role);
     recovery.discard();
     recovery.restore_auto_conf();
-    os::sync_trees(directories_of(copy));
+    os::sync_trees(directories_of(copy)); // the server has flushed nothing
     return {prepare_for_archiving(copy), recovered.reached_end_of_archive, recovered.backup.label};
 }
 
