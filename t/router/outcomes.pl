@@ -48,6 +48,12 @@ CREATE SERVER files FOREIGN DATA WRAPPER file_fdw;
 CREATE FOREIGN TABLE outside (v text) SERVER files OPTIONS (filename '/dev/null')
 END
     $router = PgHaRouter->new($cluster, options => [qw(--wait-timeout 60)]);
+    $cluster->sql($primary, sprintf <<'END', $router->port);
+CREATE EXTENSION postgres_fdw;
+CREATE SERVER routed FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '127.0.0.1', port '%d', dbname 'postgres');
+CREATE USER MAPPING FOR CURRENT_USER SERVER routed;
+CREATE FOREIGN TABLE remote (v text DEFAULT current_setting('application_name')) SERVER routed OPTIONS (table_name 't')
+END
     return;
 }
 
@@ -121,6 +127,8 @@ my @running = (
     [ 'volatile index function', [], simple("$blocked WHERE NOT EXISTS (SELECT FROM shapes WHERE v && '1')"),
         $inserted, 1, start => 'SET enable_seqscan = off' ],
     [ 'foreign table', ['TABLE outside'], simple("TABLE outside; $blocked"), $unknown, 0 ],
+    [ 'commit through postgres_fdw', [], simple("BEGIN; INSERT INTO remote DEFAULT VALUES; COMMIT; $blocked"),
+        $unknown, 1 ],
     [ 'random bytes', ['SELECT gen_random_bytes(1)'], simple($blocked), $inserted, 1 ],
     [ 'running pipeline', [], simple($blocked) . extended($insert) . sync, $inserted, 2, then => [ undef, $inserted ] ],
 );
