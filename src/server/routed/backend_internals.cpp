@@ -5,6 +5,10 @@ extern "C" {
 #include "utils/memutils.h"
 }
 
+#if PG_VERSION_NUM >= 190000
+#error "compare this file and SequenceEntry with dynahash.c, guc.c, plancache.c and sequence.c of this PostgreSQL"
+#endif
+
 namespace pg_ha {
 
 namespace {
@@ -15,6 +19,8 @@ HTAB *table_of(MemoryContext context) {
     options.keysize = options.entrysize = sizeof(Oid);
     HTAB *sample = hash_create("pg_ha sample", 1, &options, HASH_ELEM | HASH_BLOBS);
     const std::ptrdiff_t header_bytes = GetMemoryChunkContext(sample)->ident - reinterpret_cast<char *>(sample);
+    if (header_bytes <= 0 || static_cast<Size>(header_bytes) >= GetMemoryChunkSpace(sample))
+        elog(FATAL, "pg_ha: the hash tables of this PostgreSQL have an unknown layout");
     hash_destroy(sample);
     return reinterpret_cast<HTAB *>(const_cast<char *>(context->ident) - header_bytes);
 }
