@@ -28,6 +28,9 @@ CREATE ROLE actor LOGIN IN ROLE anon; CREATE ROLE secretive LOGIN PASSWORD 'secr
 ALTER ROLE shop SET search_path = v1; ALTER ROLE shop SET app.kept = 1; ALTER ROLE actor SET role = anon;
 GRANT USAGE ON SCHEMA v1, v2 TO shop; GRANT SELECT ON v1.orders, v2.orders TO shop;
 CREATE SEQUENCE a; CREATE SEQUENCE b; CREATE TABLE numbered (v int GENERATED ALWAYS AS IDENTITY);
+CREATE TYPE mood AS ENUM (); CREATE TABLE moods (v mood);
+CREATE SEQUENCE tenant; GRANT SELECT ON tenant TO shop; CREATE SEQUENCE ticket; GRANT USAGE ON ticket TO shop;
+CREATE FUNCTION enter_tenant() RETURNS bigint SECURITY DEFINER RETURN setval('tenant', 7);
 CREATE UNLOGGED TABLE staging (id int); CREATE TABLE goods AS SELECT 1 AS id; CREATE UNLOGGED SEQUENCE fleeting;
 CREATE TABLE parted (v int) PARTITION BY LIST (v); CREATE UNLOGGED TABLE part PARTITION OF parted DEFAULT
 END
@@ -90,6 +93,10 @@ my @cases = (
     [ 'commands can be prepared too',
         [ prepare('b', 'BEGIN'), prepare('r', 'ROLLBACK'), prepare('e', ''), prepare('x', 'EXPLAIN SELECT') ], '',
         [ run('e'), run('x'), run('b'), 'SELECT 1 / 0', run('r') ], 'ROLLBACK; ready I' ],
+    [ 'a parsed EXECUTE keeps its columns', [ 'PREPARE z AS SELECT 7', prepare('a', 'EXECUTE z') ], '', ['EXECUTE a'],
+        '7; SELECT 1' ],
+    [ 'a statement outlives the type of its column', ['PREPARE s AS TABLE moods'],
+        'ALTER TABLE moods ALTER v TYPE text; DROP TYPE mood', ['EXECUTE s'], $changed_result ],
     [ 'the defaults of the role stay', ['SET app.kept = 5'],
         join(';', map { "ALTER ROLE shop $_" }
                 'SET search_path = v2', q{SET timezone = 'Asia/Tokyo'}, 'RESET app.kept', 'SET app.new = 2'),
@@ -168,6 +175,7 @@ is_deeply([ map { $reasons{ client_pid($_->[1]) } } @pinned, @moving ], [ (map {
 
 my ($unblocked, $leaving, $cancelled, $idle, $iterating, $held) = map { session() } 1 .. 6;
 answers($unblocked, prepare('s', 'TABLE locked'), 'INSERT INTO locked DEFAULT VALUES');
+my $tenant = session(user => 'shop')->must(q{SELECT public.enter_tenant(), nextval('public.ticket')});
 
 # -- the switchover waits for a cursor
 $iterating->must('DECLARE c CURSOR WITH HOLD FOR TABLE goods');
@@ -195,6 +203,9 @@ is($_->query('SELECT 1'), 'FATAL 28000; closed', 'a role that may not log in can
 }
 is($unblocked->value(q{SELECT currval('locked_v_seq'), nextval('locked_v_seq') > 1}), '1|t',
     'nextval() does not repeat a restored value');
+is($tenant->value(q{SELECT currval('public.ticket')}), 1, 'currval() moves for a user who may call nextval()');
+is($tenant->query(q{SELECT currval('public.tenant')}), 'ERROR 55000; ready I',
+    'a router without a key cannot set a currval() that the user may only read');
 
 is($leaving->request(simple('INSERT INTO keyed VALUES (5)'), message('X')), 'INSERT 0 1; ready I',
     'a request before Terminate runs');

@@ -13,7 +13,7 @@ extern "C" {
 #include "parser/parser.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
-#include "utils/syscache.h"
+#include "utils/lsyscache.h"
 }
 
 #include <utility>
@@ -96,11 +96,15 @@ TupleDesc columns_of(const routing::Contract &contract) {
     TupleDesc columns = CreateTemplateTupleDesc(count);
     std::string_view rest = contract.columns;
     for (AttrNumber number = 1; routing::decode(rest, column); number++) {
-        const bool type_exists = SearchSysCacheExists1(TYPEOID, ObjectIdGetDatum(column.type));
+        const bool type_exists = get_typisdefined(column.type);
         TupleDescInitEntry(columns, number, c_string(column.name), type_exists ? column.type : TEXTOID, column.modifier,
                            0);
         TupleDescInitEntryCollation(columns, number, column.collation);
         TupleDescAttr(columns, number - 1)->atttypid = column.type;
+        // Such columns must match no result, even if the type appears later. From 17 on, PostgreSQL does not compare
+        // their storage, and EXECUTE would read the values as text.
+        if (!type_exists)
+            columns->tdtypeid = InvalidOid;
     }
     return columns;
 }
@@ -145,6 +149,29 @@ void define_statement(CachedPlanSource *statement, const routing::AttachedStatem
     MemoryContextSwitchTo(caller);
 }
 
+void restore_statement(const routing::AttachedStatement &given, CachedPlanSource *&unnamed) {
+    routing::Contract contract{.encoding = static_cast<uint8>(pg_get_client_encoding())};
+    if (!given.contract.empty() &&
+        !(routing::decode_fields(given.contract, contract) && PG_VALID_ENCODING(int{contract.encoding})))
+        reject_router_message();
+    if (given.name.empty()) {
+        // Dropping a named statement could have freed it, if the router has given it a name.
+        if (unnamed == nullptr)
+            reject_router_message();
+        return define_statement(std::exchange(unnamed, nullptr), given, contract);
+    }
+    const char *name = in_server_encoding(given.name, contract.encoding);
+    if (const PreparedStatement *old = FetchPreparedStatement(name, false);
+        old != nullptr && old->plansource == unnamed)
+        unnamed = nullptr;
+    DropPreparedStatement(name, false);
+    if (given.contract.empty())
+        return;
+    CachedPlanSource *statement = CreateCachedPlan(nullptr, "", CMDTAG_UNKNOWN);
+    define_statement(statement, given, contract);
+    StorePreparedStatement(name, statement, given.from_sql);
+}
+
 } // namespace
 
 void describe_parsed_statement(Buffer *body) {
@@ -168,30 +195,13 @@ void report_deallocated(const char *name) {
     send_to_router(routing::Deallocated{name != nullptr ? in_client_encoding(name) : ""});
 }
 
+// Those of PREPARE come first, because a parsed EXECUTE takes its columns from one of them.
 void restore_statements(std::string_view statements, CachedPlanSource *unnamed) {
-    for (routing::AttachedStatement given; routing::decode(statements, given);) {
-        routing::Contract contract{.encoding = static_cast<uint8>(pg_get_client_encoding())};
-        if (!given.contract.empty() &&
-            !(routing::decode_fields(given.contract, contract) && PG_VALID_ENCODING(int{contract.encoding})))
-            reject_router_message();
-        if (given.name.empty()) {
-            // Dropping a named statement could have freed it, if the router has given it a name.
-            if (unnamed == nullptr)
-                reject_router_message();
-            define_statement(std::exchange(unnamed, nullptr), given, contract);
-            continue;
-        }
-        const char *name = in_server_encoding(given.name, contract.encoding);
-        if (const PreparedStatement *old = FetchPreparedStatement(name, false);
-            old != nullptr && old->plansource == unnamed)
-            unnamed = nullptr;
-        DropPreparedStatement(name, false);
-        if (given.contract.empty())
-            continue;
-        CachedPlanSource *statement = CreateCachedPlan(nullptr, "", CMDTAG_UNKNOWN);
-        define_statement(statement, given, contract);
-        StorePreparedStatement(name, statement, given.from_sql);
-    }
+    routing::AttachedStatement given;
+    for (const bool from_sql : {true, false})
+        for (std::string_view rest = statements; routing::decode(rest, given);)
+            if (given.from_sql == from_sql)
+                restore_statement(given, unnamed);
 }
 
 } // namespace pg_ha

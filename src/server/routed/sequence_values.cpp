@@ -86,12 +86,19 @@ void update_watch() {
     discard_is_unreported = true;
 }
 
-bool session_may_read(Oid sequence) {
+bool session_has_any(AclMode privileges, Oid sequence) {
     bool is_dropped = false;
     for (const Oid role : {GetUserId(), GetSessionUserId()})
-        if (pg_class_aclcheck_ext(sequence, role, ACL_SELECT | ACL_USAGE, &is_dropped) == ACLCHECK_OK)
+        if (pg_class_aclcheck_ext(sequence, role, privileges, &is_dropped) == ACLCHECK_OK)
             return true;
     return false;
+}
+
+bool session_may_read(Oid sequence) { return session_has_any(ACL_SELECT | ACL_USAGE, sequence); }
+
+// Any client can act as a router without a key, and a policy may trust a currval() that the user cannot change.
+bool session_may_restore(Oid sequence) {
+    return session_may_read(sequence) && (routed.proven || session_has_any(ACL_USAGE | ACL_UPDATE, sequence));
 }
 
 // Calls currval() or lastval() without their check of privileges. Returns nothing if the value is not defined. The
@@ -207,7 +214,7 @@ void restore_sequence_values(std::string_view values) {
     if (table == nullptr || values.empty() || routed.request.read_only)
         return;
     for (routing::SequenceValue each; routing::decode(values, each);) {
-        if (get_rel_relkind(each.sequence) != RELKIND_SEQUENCE || !session_may_read(each.sequence))
+        if (get_rel_relkind(each.sequence) != RELKIND_SEQUENCE || !session_may_restore(each.sequence))
             continue;
         bool exists = false;
         auto *entry = static_cast<SequenceEntry *>(hash_search(table, &each.sequence, HASH_ENTER, &exists));
