@@ -38,8 +38,6 @@ void confirm_and_delete(const ExpireOptions &options, const Repository &reposito
                         const std::vector<std::string> &unfinished, const std::string &consequence) {
     if (backups.empty() && unfinished.empty()) {
         std::cout << "No backup has expired. To delete one earlier, add --backup LABEL.\n";
-        if (!options.consent.dry_run) // an interrupted run may have left the WAL of its backups
-            delete_backups(repository, {});
         return;
     }
     for (const std::string &label : unfinished)
@@ -78,16 +76,14 @@ void expire_on_primary(const ExpireOptions &options) {
                                             : "The times from " + time_text(left.since) + " on stay restorable.\n");
 }
 
-// For a cluster that is down because its repository is full.
+// For a cluster that is down because its repository is full. Without the primary's lock, an unfinished backup may still
+// be running, so it stays.
 void expire_by_force(const ExpireOptions &options) {
     const LocalServer server = find_local_server(options.directory);
     const Repository repository = host_repository(server);
     require_writer(repository, cluster_id_of(server));
     const RepositoryInfo info = read_stanza(repository);
-    std::vector<std::string> unfinished = unfinished_backups(repository, info);
-    if (std::ranges::count(unfinished, options.label) > 0)
-        return confirm_and_delete(options, repository, {}, unfinished, "");
-    confirm_and_delete(options, repository, named_backups(info, options.label), unfinished,
+    confirm_and_delete(options, repository, named_backups(info, options.label), {},
                        "With --force, pg_hactl does not check whether a restore needs them.\n");
 }
 
