@@ -198,7 +198,7 @@ take_pgbackrest() {
 # ---- which PostgreSQL -----------------------------------------------------------------------------
 
 oldest_postgres=15
-newest_postgres=19
+newest_postgres=18
 
 # The major versions that pg_ha knows, rising, of those whose servers' packages are named on standard input.
 known_majors() {
