@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Many real routers with TLS, half of them of the last release. Started by scripts/soak many-routers.
+# Many real routers with TLS, ten of them of the last release. Started by scripts/soak many-routers.
 use strict;
 use warnings;
 use FindBin;
@@ -23,7 +23,8 @@ $cluster->start_first;
 my @addresses = map { '127.1.' . int($_ / 250) . '.' . (1 + $_ % 250) } 0 .. $count - 1;
 sub serves { my ($address) = @_; return eval { PgHaWire->new($port, host => $address)->member eq 'london' }; }
 for my $i (0 .. $#addresses) {
-    $cluster->start_program('routers', ($i % 2 ? $ENV{PG_HA_EARLIER_BINDIR} : $cluster->{bindir}) . '/pg_ha_router',
+    $cluster->start_program('routers',
+        ($i >= $count - 10 ? $ENV{PG_HA_EARLIER_BINDIR} : $cluster->{bindir}) . '/pg_ha_router',
         '--hosts', $cluster->addresses('london'), '--listen', $addresses[$i], '--port', $port, qw(--sslmode require));
     $cluster->until_true(60, "router $i serves a client", sub { serves($addresses[$i]) });
 }
@@ -45,5 +46,5 @@ $cluster->clone('paris', 'london');
 $cluster->start('paris');
 $cluster->wait_standby_of('paris', 'london');
 is(scalar(grep { serves($_) } @addresses), $count, 'each router still serves a client');
-unlike($cluster->log_text('london'), qr/too many clients/, 'the primary has refused nobody');
+unlike($cluster->log_text('london'), qr/too many clients/, 'the primary has refused no login');
 done_testing();

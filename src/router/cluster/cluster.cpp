@@ -36,7 +36,8 @@ void Cluster::update() {
     const std::vector<ServerPointer> &servers = topology_.servers();
     std::erase_if(watchers_, [&servers](const auto &entry) { return std::ranges::count(servers, entry.first) == 0; });
     for (const ServerPointer &server : servers) {
-        watchers_.try_emplace(server, dial_settings_, topology_, server, [this] { schedule_update(); });
+        watchers_.try_emplace(server, dial_settings_, topology_, server, extra_retry_delay_,
+                              [this] { schedule_update(); });
         if (server->contact == Contact::answers && server->cluster != topology_.cluster() &&
             foreign_clusters_.size() < servers.size() && foreign_clusters_.insert(server->cluster).second)
             write_log(LogLevel::warning, address_text(server->address),

@@ -44,6 +44,7 @@ private:
     Workers workers_{dial_settings_.io};
     Topology topology_;
     std::function<void()> changed_;
+    std::chrono::milliseconds extra_retry_delay_{};
     std::map<ServerPointer, Watcher> watchers_;
     std::set<std::string> foreign_clusters_; // that have been logged
     std::string logged_primary_;

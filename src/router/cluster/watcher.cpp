@@ -20,10 +20,10 @@ std::chrono::milliseconds retry_delay(int failures) {
 } // namespace
 
 Watcher::Watcher(const DialSettings &settings, const Topology &topology, ServerPointer server,
-                 std::function<void()> changed)
+                 std::chrono::milliseconds &extra_delay, std::function<void()> changed)
     : settings_(settings), topology_(topology), server_(std::move(server)), changed_(std::move(changed)),
-      resolver_(settings.io), timer_(settings.io) {
-    look_up();
+      resolver_(settings.io), timer_(settings.io), extra_delay_(extra_delay) {
+    timer_.start(extra_delay_, [this] { look_up(); });
 }
 
 void Watcher::expect_answer() {

@@ -12,9 +12,10 @@ namespace pg_ha::router {
 
 class Watcher {
 public:
-    // `changed` must not destroy the watcher.
+    // `changed` must not destroy the watcher. All watchers share `extra_delay`, which a server with many routers asks
+    // for. A member that is starting for the first time would otherwise get the retries of all routers at full rate.
     Watcher(const DialSettings &settings, const Topology &topology, ServerPointer server,
-            std::function<void()> changed);
+            std::chrono::milliseconds &extra_delay, std::function<void()> changed);
 
     const Address &address() const { return address_; } // at which it has last answered
 
@@ -41,9 +42,9 @@ private:
     Framer frames_;
     std::string cluster_; // empty: the server has not welcomed this connection yet
     std::chrono::steady_clock::time_point answered_at_;
-    std::chrono::milliseconds extra_delay_{}; // between attempts, as the server has asked
-    int statuses_ = 0;                        // on this connection
-    int failures_ = 0;                        // since a connection last lasted
+    std::chrono::milliseconds &extra_delay_; // between attempts
+    int statuses_ = 0;                       // on this connection
+    int failures_ = 0;                       // since a connection last lasted
     std::string problem_ = "it has not answered yet";
 };
 
