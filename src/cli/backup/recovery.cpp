@@ -6,7 +6,6 @@
 #include "pgbackrest.hpp"
 #include "member/clone_places.hpp"
 #include "member/wal_files.hpp"
-#include "replay.hpp"
 #include "resource_managers.hpp"
 
 #include <iostream>

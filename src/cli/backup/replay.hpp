@@ -3,9 +3,31 @@
 // Replays the archive on a restored backup. Lost or damaged WAL must never pass for the end of the archive.
 #pragma once
 
-#include "recovery.hpp"
+#include "private_server.hpp"
+#include "restore_plan.hpp"
+
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
 
 namespace pg_ha::cli {
+
+struct RecoveryOptions {
+    // True: tablespaces and linked directories are restored below the server's own directories, including the
+    // tablespaces that the WAL creates. False: tablespaces go to their original paths.
+    bool is_copy = true;
+
+    ServerSettings settings{};        // they override those of the PrivateServer
+    unsigned processes = 1;           // of pgBackRest, unless the repository has process-max
+    std::uint32_t timeline_floor = 0; // the new timeline is above this one, too
+    bool shows_progress = true;
+
+    // Called once if the archive has no commit after the target time. It may archive more WAL and return a new plan.
+    std::function<std::optional<RestorePlan>()> extend{};
+
+    const LocalServer *host = nullptr; // its preloaded libraries may be newer than the backup
+};
 
 // Another backup may not have this failure.
 class BackupFailure : public Failure {
