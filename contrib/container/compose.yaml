@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # Three servers and a router on one machine, to try it.  In the root of the tree:
-#     echo "a password" >contrib/container/password && docker compose -f contrib/container/compose.yaml up
+#     echo "a password" >contrib/container/password && docker compose -f contrib/container/compose.yaml up --wait
 # Writes:  psql postgresql://postgres@localhost:6432/postgres
 # Reads:   psql postgresql://postgres@localhost:6433/postgres
 x-image: &image
   image: pg_ha:1.3
-  build: {context: ../.., dockerfile: contrib/container/Dockerfile}
+  build: {context: ../.., dockerfile: contrib/container/Dockerfile, args: {PG_MAJOR: "${PG_MAJOR:-17}"}}
 
 x-server: &server
   <<: *image
@@ -15,17 +15,28 @@ x-server: &server
   depends_on: {keys: {condition: service_completed_successfully}}
   environment:
     PG_HA_HOSTS: db1,db2,db3
-    POSTGRES_PASSWORD_FILE: /run/secrets/password
-  secrets: [password]
+    POSTGRES_PASSWORD_FILE: /etc/pg_ha_password/password
   init: true  # or PostgreSQL inherits whatever a health check leaves behind
   restart: unless-stopped
   stop_grace_period: 2m
   shm_size: 1gb  # for parallel queries; 64 MB is the default
 
 services:
-  db1: {<<: *server, hostname: db1, ports: ["127.0.0.1:5001:5432"], volumes: ["db1:/var/lib/postgresql/data", "keys:/etc/pg_ha:ro"]}
-  db2: {<<: *server, hostname: db2, ports: ["127.0.0.1:5002:5432"], volumes: ["db2:/var/lib/postgresql/data", "keys:/etc/pg_ha:ro"]}
-  db3: {<<: *server, hostname: db3, ports: ["127.0.0.1:5003:5432"], volumes: ["db3:/var/lib/postgresql/data", "keys:/etc/pg_ha:ro"]}
+  db1:
+    <<: *server
+    hostname: db1
+    ports: ["127.0.0.1:5001:5432"]
+    volumes: ["db1:/var/lib/postgresql/data", "keys:/etc/pg_ha:ro", "password:/etc/pg_ha_password:ro"]
+  db2:
+    <<: *server
+    hostname: db2
+    ports: ["127.0.0.1:5002:5432"]
+    volumes: ["db2:/var/lib/postgresql/data", "keys:/etc/pg_ha:ro", "password:/etc/pg_ha_password:ro"]
+  db3:
+    <<: *server
+    hostname: db3
+    ports: ["127.0.0.1:5003:5432"]
+    volumes: ["db3:/var/lib/postgresql/data", "keys:/etc/pg_ha:ro", "password:/etc/pg_ha_password:ro"]
 
   router:
     <<: *image
@@ -37,20 +48,27 @@ services:
     volumes: ["keys:/etc/pg_ha:ro"]
     restart: unless-stopped
     stop_signal: SIGTERM
+    healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1, -p, "6432"], interval: 5s, start_period: 1h}  # it reaches a primary
 
-  # Creates a self-signed certificate and the router key, once.
+  # Creates a self-signed certificate and the router key, once.  Copies the password, whose file keeps the host's owner and mode.
   keys:
     <<: *image
+    user: root
+    healthcheck: {disable: true}
+    secrets: [password]
     entrypoint: [sh, -ec]
     command:
       - |
+        install -o postgres -m 0400 /run/secrets/password /etc/pg_ha_password/
         cd /etc/pg_ha
         [ ! -s router.key ] || exit 0
         umask 077
         openssl req -x509 -newkey rsa:2048 -nodes -days 3650 -subj /CN=localhost -keyout tls.key -out tls.crt
-        openssl rand -hex 32 >router.key
-    volumes: ["keys:/etc/pg_ha"]
+        openssl rand -hex 32 >router.new
+        chown postgres: tls.key tls.crt router.new
+        mv router.new router.key
+    volumes: ["keys:/etc/pg_ha", "password:/etc/pg_ha_password"]
 
-volumes: {db1: , db2: , db3: , keys: }
+volumes: {db1: , db2: , db3: , keys: , password: }
 secrets:
   password: {file: ./password}

@@ -9,6 +9,11 @@
 # Reads:   postgresql://app@db-read/app
 # That role and that database you make yourself: docs/deployment.md, "Containers".
 apiVersion: v1
+kind: ConfigMap
+metadata: {name: db}
+data: {hosts: "db-0.db,db-1.db,db-2.db"}  # not in the pod template, where a longer list would restart all servers
+---
+apiVersion: v1
 kind: Service
 metadata: {name: db}
 spec:
@@ -50,7 +55,7 @@ spec:
     metadata: {labels: {app: db-router}}
     spec:
       automountServiceAccountToken: false
-      securityContext: {runAsUser: 999, runAsGroup: 999, fsGroup: 999}
+      securityContext: {runAsUser: 999, runAsGroup: 999, fsGroup: 999, runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
       topologySpreadConstraints:
         - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: db-router}}}
       containers:
@@ -63,8 +68,8 @@ spec:
           args: [--hosts, "db-0.db,db-1.db,db-2.db", --listen, "*", --port, "6432", --read-port, "6433", --metrics-port, "6434",
                  --key-file, /etc/pg_ha/router.key, --ssl-cert-file, /etc/pg_ha/tls.crt, --ssl-key-file, /etc/pg_ha/tls.key]
           ports: [{name: write, containerPort: 6432}, {name: read, containerPort: 6433}, {name: metrics, containerPort: 6434}]
-          # Not /health: without a primary it fails on all routers, which still serve reads and let writes wait.
-          readinessProbe: {httpGet: {path: /metrics, port: metrics}, periodSeconds: 2}
+          # Ready if it reaches a member.  Not /health: without a primary it fails on all routers, which still serve reads and let writes wait.
+          readinessProbe: {exec: {command: [pg_isready, -h, 127.0.0.1, -p, "6433"]}, periodSeconds: 5, timeoutSeconds: 5}
           volumeMounts: [{name: keys, mountPath: /etc/pg_ha, readOnly: true}]
       volumes:
         - {name: keys, secret: {secretName: db-keys, defaultMode: 0440}}
@@ -89,7 +94,9 @@ spec:
     spec:
       shareProcessNamespace: true  # or PostgreSQL inherits whatever a health check leaves behind
       terminationGracePeriodSeconds: 120
-      securityContext: {runAsUser: 999, runAsGroup: 999, fsGroup: 999, fsGroupChangePolicy: OnRootMismatch}  # "Always" opens private files to the group
+      automountServiceAccountToken: false
+      securityContext: {runAsUser: 999, runAsGroup: 999, runAsNonRoot: true, seccompProfile: {type: RuntimeDefault},
+                        fsGroup: 999, fsGroupChangePolicy: OnRootMismatch}  # "Always" opens private files to the group
       affinity:
         podAntiAffinity:
           # A node with two servers would take the majority with it.  To try this on a single node, remove "affinity".
@@ -101,10 +108,11 @@ spec:
           imagePullPolicy: IfNotPresent  # uses an image that was loaded into kind or minikube
           # Without requests a pod gets the least CPU time and is evicted first.  A CPU limit would delay heartbeats.
           resources: {requests: {cpu: "1", memory: 2Gi}}
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           args: [-c, pg_ha.http_port=8008, -c, pg_ha.router_key_file=/etc/pg_ha/router.key,
                  -c, ssl=on, -c, ssl_cert_file=/etc/pg_ha/tls.crt, -c, ssl_key_file=/etc/pg_ha/tls.key]
           env:
-            - {name: PG_HA_HOSTS, value: "db-0.db,db-1.db,db-2.db"}
+            - {name: PG_HA_HOSTS, valueFrom: {configMapKeyRef: {name: db, key: hosts}}}
             - {name: POSTGRES_PASSWORD, valueFrom: {secretKeyRef: {name: db, key: password}}}
           ports: [{name: postgres, containerPort: 5432}, {name: pg-ha, containerPort: 7432}, {name: http, containerPort: 8008}]
           # No liveness probe is needed: a server that dies ends its container.  Whoever must have one asks /liveness.

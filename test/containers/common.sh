@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: PostgreSQL
+# shellcheck shell=bash
+# shellcheck disable=SC2154,SC2031  # scripts/check-containers and lib.sh set the variables
+#
+# Prepares the namespaces of one step of scripts/check-containers, and removes its containers at the end.
+
+# shellcheck source=scripts/lib.sh
+source "$(dirname "${BASH_SOURCE[0]}")/../../scripts/lib.sh"
+# shellcheck source=test/packages/checks.sh
+source "$root/test/packages/checks.sh"
+
+# It is not put first, because conda's OpenSSL and other programs would replace the system's.
+PATH=$PATH:$dir/tools/bin
+work=${dir:?run scripts/check-containers}/work
+export PGPASSWORD="it's a password" HOME=$work
+daemons=()
+
+# daemon NAME COMMAND...
+daemon() {
+    "${@:2}" >"$logs/$1.log" 2>&1 </dev/null &
+    daemons+=($!)
+}
+
+remove_containers() {
+    local name
+    set +e
+    rm -f "$dir/writing"
+    kill -KILL "${daemons[@]}"
+    [ ${#daemons[@]} = 0 ] || wait "${daemons[@]}"
+    for name in $(podman ps -a --format '{{.Names}}'); do podman logs "$name" >"$logs/container-$name.log" 2>&1; done
+    podman rm -afv -t 0
+    podman volume rm -af
+    podman network prune -f
+} >/dev/null 2>&1
+
+sql_in() { podman exec "$1" psql -XAtqc "$2"; }
+is_healthy() { podman exec "$1" pg_hactl status | grep '^healthy.* 3 voters'; }
+has_other_primary() { sql_in "$1" "SELECT name FROM ha_primary() WHERE name <> '$2'" | grep .; }
+
+rm -rf "$work"
+mkdir "$work"
+cd "$work" || exit
+mount -t tmpfs none /run
+mount --bind /dev/null /etc/resolv.conf
+ip link set lo up
+trap remove_containers EXIT

@@ -1,0 +1,88 @@
+# SPDX-License-Identifier: PostgreSQL
+# shellcheck shell=bash
+# shellcheck disable=SC2154,SC2031  # scripts/check-containers and lib.sh set the variables
+#
+# Docker Compose runs the unchanged Compose file on podman: one command, a failover under a writing client, pg_hactl
+# inside the containers, and a restart of everything.
+
+# shellcheck source=test/containers/common.sh
+source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+
+export DOCKER_HOST=unix:///run/pg_ha-podman.sock PG_MAJOR=$major
+program=$(find "$dir/tools" -name docker-compose ! -type d -print -quit)
+compose() { run_logged compose timeout 600 "$program" -f contrib/container/compose.yaml "$@" </dev/null; }
+container() { echo "container-$1-1"; }
+client=(psql postgresql://postgres@localhost:6432/postgres)
+
+# Without systemd, podman has no timer for them.
+run_health_checks() {
+    local id
+    while sleep 5; do
+        for id in $(podman ps -q --filter health=starting); do podman healthcheck run "$id" || true; done
+    done
+}
+
+# ctl MEMBER STATUS PATTERN ARGUMENT...
+ctl() {
+    local status=0
+    podman exec "$(container "$1")" pg_hactl "${@:4}" >"$dir/step.log" 2>&1 || status=$?
+    # shellcheck disable=SC2053  # STATUS is a pattern
+    [[ $status = $2 ]] && grep -q "$3" "$dir/step.log" && return
+    show_log "$dir/step.log"
+    bad "pg_hactl ${*:4} exits with $2, not $status, and prints: $3"
+}
+whole() { wait_for 180 "the cluster is healthy $1" is_healthy "$(container db1)"; }
+
+mkdir contrib
+cp -r "$root/contrib/container" contrib/
+(umask 077 && printf '\xEF\xBB\xBF%s\r\n' "$PGPASSWORD" >contrib/container/password) # private, and as Notepad saves it
+daemon podman podman system service --time 0 "$DOCKER_HOST"
+daemon health run_health_checks
+wait_for 30 "podman listens" test -S "${DOCKER_HOST#unix://}"
+
+begun=$SECONDS
+compose up --wait || bad "docker compose up --wait"
+[ "$("${client[@]}" -XAtc "SELECT current_setting('server_version_num')::int / 10000, members FROM ha_cluster")" = \
+    "$major|3" ] || bad "the cluster is complete when the command returns"
+good "one command has started three servers of PostgreSQL $major and a router, in $((SECONDS - begun)) s"
+[ "$(psql postgresql://postgres@localhost:6433/postgres -XAtc 'SHOW transaction_read_only')" = on ] || bad "read port"
+
+whole "at first"
+start_writer "${client[@]}"
+old=$("${client[@]}" -XAtc 'SELECT name FROM ha_primary()')
+other=$("${client[@]}" -XAtc 'SELECT min(name) FROM ha_members WHERE NOT is_primary')
+podman kill "$(container "$old")" >/dev/null
+wait_for 60 "another primary is elected" has_other_primary "$(container "$other")" "$old"
+good "$old was killed, and $(cat "$dir/last") is the primary"
+writer_continues "after the failover"
+podman start "$(container "$old")" >/dev/null
+whole "with $old"
+
+# shellcheck disable=SC2086
+for command in status 'watch --count 1' events uri haproxy invite 'diverged list' set pause resume \
+    'config set shared_buffers=32MB' 'config show' 'config history'; do
+    ctl "$old" 0 . $command
+done
+# shellcheck disable=SC2086
+for command in verify rotate 'reinit --yes' 'restart --rolling' switchover; do
+    whole "before $command"
+    ctl "$old" 0 . $command
+done
+whole "after the switchover"
+ctl db1 '[01]' '"routers"' doctor --json
+ctl db1 1 'remove -c ssl_key_file' config set ssl_key_file=/etc/pg_ha/./tls.key
+ctl db1 0 'reset ssl_key_file' config undo
+ctl db1 1 'Remove the container' leave --yes
+good "pg_hactl works inside a container without -D"
+stop_writer
+
+podman stop "$(container db2)" "$(container db3)" >/dev/null
+is_unhealthy() { ! podman healthcheck run "$(container "$1")"; }
+for name in db1 router; do wait_for 60 "$name is unhealthy without a majority" is_unhealthy $name; done
+good "the health checks fail without a majority"
+
+compose down || bad "docker compose down"
+podman volume rm container_db1 >/dev/null
+compose up --wait || bad "docker compose up, again"
+[ "$(lost_rows)" = 1 ] || bad "the rows survive"
+good "the data survives down and up, also without the first server's volume"

@@ -1,0 +1,156 @@
+# SPDX-License-Identifier: PostgreSQL
+# shellcheck shell=bash
+# shellcheck disable=SC2154,SC2031  # scripts/check-containers and lib.sh set the variables
+#
+# A real API server and its controllers create the manifest's pods, at the Pod Security level "restricted".  Podman then
+# runs each pod's container with its arguments, environment, user and mounts, and this script runs its readiness probe.
+# A shared volume is added for the backup commands.
+
+# shellcheck source=test/containers/common.sh
+source "$(dirname "${BASH_SOURCE[0]}")/common.sh"
+
+manifest=$root/contrib/container/kubernetes.yaml
+export KUBECONFIG=$work/kubeconfig
+kubectl() { "$dir/tools/bin/kubectl" "$@"; }
+has_pods() { [ "$(kubectl get pods -o name | wc -l)" = "$1" ]; }
+
+start_control_plane() {
+    local token
+    token=$(openssl rand -hex 16)
+    say "$token,admin,1,system:masters" >tokens.csv
+    openssl genrsa -out accounts.key 2048
+    ip addr add 10.200.0.1/32 dev lo # the API server advertises no loopback address
+    daemon etcd "$dir/tools/bin/etcd" --data-dir etcd --unsafe-no-fsync
+    daemon kube-apiserver kube-apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=certs \
+        --advertise-address=10.200.0.1 --token-auth-file=tokens.csv --service-account-key-file=accounts.key \
+        --service-account-signing-key-file=accounts.key --service-account-issuer=test \
+        --service-cluster-ip-range=10.96.0.0/24
+    {
+        kubectl config set-cluster test --server=https://10.200.0.1:6443 --certificate-authority=certs/apiserver.crt
+        kubectl config set-credentials admin --token="$token"
+        kubectl config set-context test --cluster=test --user=admin
+        kubectl config use-context test
+    } >/dev/null
+    wait_for 180 "the API server is ready" kubectl get --raw /readyz
+    daemon kube-controller-manager kube-controller-manager --kubeconfig="$KUBECONFIG" --leader-elect=false \
+        --secure-port=0 --flex-volume-plugin-dir="$work/plugins" \
+        --controllers=statefulset,deployment,replicaset,serviceaccount
+    wait_for 120 "the controllers run" kubectl get serviceaccount default
+    kubectl label namespace default pod-security.kubernetes.io/{enforce,warn}=restricted >/dev/null
+}
+
+apply_manifest() {
+    local apply=(kubectl apply --validate=strict --warnings-as-errors -f)
+    # shellcheck disable=SC2016
+    run_logged secrets eval "$(sed -n 's/^#     //p' "$manifest" | sed 's/=\.\.\./="$PGPASSWORD"/')"
+    if sed 's/runAsNonRoot: true,//' "$manifest" | "${apply[@]}" - --dry-run=server >"$dir/step.log" 2>&1 ||
+        ! grep -q runAsNonRoot "$dir/step.log"; then
+        bad "negative control: the level refuses a pod that may run as root"
+    fi
+    run_logged manifest "${apply[@]}" "$manifest" || bad "the API server accepts the manifest"
+    wait_for 120 "five pods are admitted" has_pods 5
+    good "Kubernetes $(kubectl version -o json | jq -r .serverVersion.gitVersion) admits all pods as \"restricted\""
+    kubectl get pods,secrets,configmaps,services -o json >objects.json
+}
+
+# query POD FILTER: $pod is its specification, and the input is its container.
+query() {
+    jq -r --arg name "$1" --arg work "$work" '.items as $all |
+        def object($kind; $name): $all[] | select(.kind == $kind and .metadata.name == $name);
+        object("Pod"; $name).spec as $pod | $pod.containers[0] | '"$2" objects.json
+}
+
+# As a kubelet leaves them: root owns each volume, and fsGroup may use it.
+# shellcheck disable=SC2016
+make_volumes() {
+    local path mode content
+    query "$1" '"\($name)/\($pod.volumes[].name)"' | xargs install -d -m 2775
+    query "$1" '$pod.volumes[] | select(.secret) as $v | object("Secret"; .secret.secretName).data | to_entries[] |
+        "\($name)/\($v.name)/\(.key) \($v.secret.defaultMode) \(.value)"' | while read -r path mode content; do
+        base64 -d <<<"$content" >"$path"
+        chmod "$(printf %o "$mode")" "$path"
+    done
+    chgrp -R "$(query "$1" '$pod.securityContext.fsGroup')" "$1"
+}
+
+# shellcheck disable=SC2016
+run_pod() {
+    local arguments
+    make_volumes "$1"
+    mapfile -t arguments < <(query "$1" '
+        "--user=\($pod.securityContext | "\(.runAsUser):\(.runAsGroup)")",
+        ($pod | select(.subdomain) | "--hostname=\(.hostname)", "--network-alias=\(.hostname).\(.subdomain)"),
+        (select($pod.shareProcessNamespace) | "--init"),
+        (.securityContext | "--cap-drop=\(.capabilities.drop[])",
+            (select(.allowPrivilegeEscalation == false) | "--security-opt=no-new-privileges"),
+            (select(.readOnlyRootFilesystem) | "--read-only", "--read-only-tmpfs=false")),
+        (.env[]? | "--env=\(.name)=" + (.value //
+            (.valueFrom.secretKeyRef | values | .key as $key | object("Secret"; .name).data[$key] | @base64d) //
+            (.valueFrom.configMapKeyRef | .key as $key | object("ConfigMap"; .name).data[$key]))),
+        (.volumeMounts[] | "--volume=\($work)/\($name)/\(.name):\(.mountPath):\(if .readOnly then "ro" else "rw" end)"),
+        (.command | values | "--entrypoint=\(tojson)"), .image, .args[]')
+    podman run -d --pull=never --no-healthcheck --name "$1" --network pods -v "$work/backups:/mnt/backups" \
+        "${arguments[@]}" >/dev/null
+}
+
+address_of() { podman inspect -f '{{.NetworkSettings.Networks.pods.IPAddress}}' "$1"; }
+
+# shellcheck disable=SC2016
+is_ready() {
+    local command
+    mapfile -t command < <(query "$1" '.readinessProbe.exec.command[]?')
+    if [ ${#command[@]} -gt 0 ]; then
+        podman exec "$1" "${command[@]}"
+    else
+        curl -fsS --noproxy '*' -m 5 "http://$(address_of "$1"):$(query "$1" \
+            '.readinessProbe.httpGet as $get | .ports[] | select(.name == $get.port) |
+            "\(.containerPort)\($get.path)"')"
+    fi
+}
+
+# service NAME: where it leads on the first router.
+service() {
+    echo "host=$(address_of "${routers[0]}") user=app port=$(query "${routers[0]}" \
+        ".ports[] | select(.name == object(\"Service\"; \"$1\").spec.ports[0].targetPort).containerPort")"
+}
+in_pod() { run_logged in-pod podman exec "$@" || bad "$*"; }
+listens() { (exec 3<>"/dev/tcp/$(address_of "$1")/6433"); }
+
+start_control_plane
+apply_manifest
+mapfile -t routers < <(kubectl get pods -l app=db-router -o name | cut -d / -f 2)
+{ kill -KILL "${daemons[@]}" && wait; } 2>/dev/null # the control plane has done its part
+daemons=()
+podman network create pods >/dev/null
+mkdir -m 1777 backups
+for pod in "${routers[@]}"; do run_pod "$pod"; done
+wait_for 60 "a router listens" listens "${routers[0]}"
+! is_ready "${routers[0]}" >/dev/null || bad "a router that reaches no member is not ready"
+for pod in db-0 db-1 db-2; do run_pod "$pod"; done
+for pod in db-0 db-1 db-2 "${routers[@]}"; do wait_for 300 "$pod is ready" is_ready "$pod"; done
+wait_for 120 "the cluster is healthy" is_healthy db-0
+good "podman runs the five containers, and their readiness probes pass"
+
+# The manual's command, on a standby.
+# shellcheck disable=SC2016
+in_pod db-1 sh -c 'PGPASSWORD=$POSTGRES_PASSWORD psql "$@"' - -h "$(address_of "${routers[0]}")" -p 6432 \
+    -c "CREATE ROLE app LOGIN PASSWORD \$\$$PGPASSWORD\$\$" -c 'CREATE DATABASE app OWNER app'
+start_writer psql "$(service db-write)"
+[ "$(psql "$(service db-read)" -XAtc 'SHOW transaction_read_only')" = on ] || bad "db-read is read-only"
+old=$(sql_in db-1 'SELECT name FROM ha_primary()')
+other=$(sql_in db-1 'SELECT min(name) FROM ha_members WHERE NOT is_primary')
+podman rm -f -t 0 "$(podman kill "$old")" >/dev/null
+wait_for 60 "another primary is elected" has_other_primary "$other" "$old"
+writer_continues "after the failover"
+run_pod "$old"
+wait_for 180 "$old is back" is_healthy "$old"
+good "$old was killed and replaced, and has rejoined from a new address"
+
+in_pod db-0 pg_hactl backup setup --repository /mnt/backups
+primary=$(sql_in db-1 'SELECT name FROM ha_primary()')
+for command in 'backup '{now,list,check,verify} 'restore --to latest' 'restore --remove'; do
+    # shellcheck disable=SC2086
+    in_pod "$primary" pg_hactl $command
+done
+good "backups and a scratch restore work inside a container"
+stop_writer
