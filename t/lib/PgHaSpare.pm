@@ -18,10 +18,11 @@ sub add_spare {
     return $self->must($name, qw(backup setup --attach --repository), $repository);
 }
 
-# The first of the further ports stays unused.
+# The first of the further ports stays unused. Only the test ends a WAL file, so it knows which one is the last.
 sub new {
     my ($class, %options) = @_;
-    return $class->SUPER::new(more_ports => 3, %options);
+    return $class->SUPER::new(more_ports => 3, %options,
+        settings => "archive_timeout = 1h\n" . ($options{settings} // ''));
 }
 
 sub must { my ($self, @arguments) = @_; return $self->must_run($self->hactl_command(@arguments)); }

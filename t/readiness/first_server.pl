@@ -71,7 +71,8 @@ is(psql('port=5433', q{SELECT current_setting('shared_buffers'), current_setting
 local $ENV{PGCLUSTER} = "$major/db3";
 PgHaCluster::write_file("$etc/db3/pg_hba.conf", $template);
 psql('port=5434', 'SELECT pg_reload_conf()');
-$ctl->comes_to_say(1, qr/db3 refuses the other members.*repeat pg_hactl create or join/s, 'status reports it', 'status');
+$ctl->comes_to_say(1, qr/db3 refuses the other members.*repeat pg_hactl create or join/s, 'status reports it',
+    'status');
 $ctl->says(0, qr/allow connections from the other members/, 'join restores the lines', join_command(3));
 psql('port=5434', 'SELECT public.ha_config_apply()');
 $ctl->comes_to_say(0, qr/^healthy/, 'healthy again', 'status');

@@ -158,7 +158,7 @@ private:
             return;
         plan_.skipped.push_back("backup " + plan_.backup.label + " has pages with wrong checksums");
         std::swap(plan_.backup, *sound);
-        std::ranges::stable_partition(plan_.fallbacks, std::not_fn(&Backup::has_page_errors));
+        std::stable_partition(plan_.fallbacks.begin(), plan_.fallbacks.end(), std::not_fn(&Backup::has_page_errors));
     }
 
     void find_end() {
