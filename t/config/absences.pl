@@ -125,5 +125,5 @@ is(first_answer('rome'), '8MB', 'a member that starts alone admits clients');
 $cluster->stop('rome');
 is($cluster->must_run("$cluster->{bindir}/postgres", '-D', $cluster->data('paris'), qw(-c shared_preload_libraries= -C
     work_mem)), "8192\n", 'PostgreSQL alone reads the files');
-isnt($cluster->opens_without_pg_ha('paris'), 'refused', 'and starts');
+isnt($cluster->opens_without_pg_ha('rome'), 'refused', 'and starts a standby');
 done_testing();

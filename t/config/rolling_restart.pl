@@ -96,7 +96,7 @@ subtest 'a change with which the first standby does not start is rolled back' =>
     for my $command ([], ['--command', "sh $dir/restart"]) {
         # A member that overrides the setting has no pending restart, but has not tried the new value either.
         alter_system($other, 'SET logging_collector = off') if @{$command};
-        $ctl->says(0, qr{is stored}, 'it passes the validation',
+        $ctl->says(@{$command} ? 1 : 0, qr{is stored}, 'it passes the validation',
             qw(config set logging_collector=on log_filename=server.log), on($other));
         $ctl->says(0, qr{in effect}, 'another change follows', qw(config set work_mem=7MB), on($other));
         my $cause = @{$command} ? qr{could not start server|the server is not running} : qr{could not open log file};
