@@ -13,7 +13,7 @@ use Test::More;
 
 my $major = PgHaHost::install_as_package();
 my $root = PgHaRoot->new(sub { });
-my $cluster = PgHaCluster->new(nodes => [qw(one two)], bindir => "/usr/lib/postgresql/$major/bin");
+my $cluster = PgHaCluster->new(limit => 600, nodes => [qw(one two)], bindir => "/usr/lib/postgresql/$major/bin");
 my $ctl = PgHaCtl->new($cluster);
 my $dir = $cluster->dir;
 my $etc = "/etc/postgresql/$major/two";

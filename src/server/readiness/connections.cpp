@@ -106,7 +106,7 @@ std::string why_login_is_refused(const MemberRow &member) {
 // No member ever streams from a read replica.
 std::vector<MemberRow> login_targets(std::size_t most) {
     std::vector<MemberRow> members = config::data_members();
-    std::ranges::rotate(members, std::ranges::find_if(members, &MemberRow::self));
+    std::rotate(members.begin(), std::ranges::find_if(members, &MemberRow::self), members.end());
     std::erase_if(members,
                   [](const MemberRow &member) { return member.self || strcmp(member.liveness, "alive") != 0; });
     members.resize(std::min(members.size(), most));
