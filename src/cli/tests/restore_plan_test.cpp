@@ -143,8 +143,9 @@ TEST_F(RestorePlanTest, FallsBackToAnOlderBackupUnlessOneIsNamed) {
 
 TEST_F(RestorePlanTest, OnlyTheArchiveSaysThatATimeIsInTheFuture) {
     const RestorePoint point{"p", 1, 0x9000100};
-    EXPECT_NO_THROW(plan({.time = parse_target_time("1970-01-01 00:14:00Z", 0), .point = point}));
-    EXPECT_THROW(plan({.time = parse_target_time("1970-01-01 00:16:00Z", 0), .point = point}), Failure);
+    EXPECT_NO_THROW(plan({.time = TargetTime{840 * one_second, false, true}, .point = point}));
+    EXPECT_THROW(plan({.time = TargetTime{960 * one_second, false, true}, .point = point}), Failure);
+    EXPECT_TRUE(parse_target_time("2200-01-01 12:00Z", current_instant()).is_future);
 }
 
 TEST_F(RestorePlanTest, TheSpanBeginsAfterTheLastGapAndSkipsAbandonedBackups) {
