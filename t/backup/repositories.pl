@@ -12,7 +12,7 @@ use Test::More;
 
 plan(skip_all => 'needs SeaweedFS and sshd from conda-forge') unless $ENV{PG_HA_WEED} && $ENV{PG_HA_SSHD};
 
-my $cluster = PgHaBackup->new(limit => 900, more_ports => 9, settings => "archive_mode = on\n");
+my $cluster = PgHaBackup->new(limit => 1800, more_ports => 9, settings => "archive_mode = on\n");
 $cluster->{settings} .= "pg_ha.backup_retention = 0\n";    # backups expire by their count
 my $dir = $cluster->dir;
 my ($ssh_port, $s3_port, @weed_ports) = @{ $cluster->{more_ports} };

@@ -85,7 +85,9 @@ sub run_section {
 # Returns the label, once the present can be restored from that backup.
 sub backup_now {
     my ($self, $name, @arguments) = @_;
-    my $backup = decode_json($self->must_run($self->hactl_command($name, qw(backup now --json), @arguments)));
+    my ($status, $out, $err) = $self->hactl($name, qw(backup now --json), @arguments);
+    $self->give_up("the backup on $name ended with status $status:\n$out$err") if $status != 0;
+    my $backup = decode_json($out);
     $self->until_true(10, 'the backup is in the past', sub { time >= $backup->{stop} + 1 });
     return $backup->{label};
 }
