@@ -299,11 +299,14 @@ make_module() {
     make -C "$root" BUILD="$build" PG_CONFIG="$pg_bindir/pg_config" -j "$(jobs_for_build)" "${compilers[@]}" "$@"
 }
 
-# build_targets TARGET...: CMake targets, then the server module.
+# build_targets TARGET...: CMake targets, then the server module.  Parallel runs in one tree take turns.
 build_targets() {
-    run_logged cmake configure "$build" &&
-        run_logged build cmake --build "$build" -j "$(jobs_for_build)" --target "$@" &&
-        run_logged module make_module
+    mkdir -p "$build"
+    {
+        flock 8 && run_logged cmake configure "$build" &&
+            run_logged build cmake --build "$build" -j "$(jobs_for_build)" --target "$@" &&
+            run_logged module make_module
+    } 8>"$build/build.lock"
 }
 
 # ---- outcomes of tests ----------------------------------------------------------------------------
