@@ -11,7 +11,9 @@
 #include "readiness/readiness.hpp"
 #include "repository/repository.hpp"
 #include "routed/routed.hpp"
+#include "routed/upgrade_notes.hpp"
 #include "session/admission.hpp"
+#include "session/upgrade_hold.hpp"
 #include "shared/compat.hpp"
 #include "stream/failover_slots.hpp"
 #include "session/cancelled_wait.hpp"
@@ -175,7 +177,9 @@ void _PG_init(void) {
     statements_install();
     drain_install();
     routed_install();
+    upgrade_notes_install();
     admission_install();
+    upgrade_hold_install();
     rewind_source_install();
     waiting_commits_install();
     sync_rule_install();

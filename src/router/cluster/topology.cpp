@@ -171,6 +171,12 @@ bool Topology::update() {
     return changed;
 }
 
+bool Topology::has_planned_outage(std::chrono::steady_clock::time_point now) const {
+    return std::ranges::any_of(servers_, [&](const ServerPointer &server) {
+        return server->cluster == cluster_ && now < server->outage_until;
+    });
+}
+
 ServerPointer Topology::choose(bool read_only, const std::set<const Server *> &refused) const {
     ServerPointer best;
     if (read_only)

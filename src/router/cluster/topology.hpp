@@ -38,6 +38,9 @@ struct Server {
     };
     std::map<std::string, Peer, std::less<>> peers{}; // all members as it sees them, with itself
 
+    // The latest end of an outage that it has announced.
+    std::chrono::steady_clock::time_point outage_until{};
+
     bool lags = false;
     bool is_avoided = false; // a read has waited too long for its replay
     std::size_t write_sessions = 0;
@@ -66,6 +69,9 @@ public:
     const std::string &cluster() const { return cluster_; }
     const ServerPointer &primary() const { return primary_; } // null: none is known
     const std::vector<ServerPointer> &read_servers() const { return read_servers_; }
+
+    // True during a major upgrade, when clients wait beyond --wait-timeout.
+    bool has_planned_outage(std::chrono::steady_clock::time_point now) const;
 
     // Null if there is none. `refused` have turned this session away.
     ServerPointer choose(bool read_only, const std::set<const Server *> &refused) const;

@@ -11,6 +11,7 @@
 // operator's mistake that a wrong identity would make worse.
 #include "os/descriptor.hpp"
 #include "member/flush.hpp"
+#include "member/upgrade_marks.hpp"
 #include "os/files.hpp"
 #include "os/room.hpp"
 #include "driver/state_file.hpp"
@@ -88,7 +89,9 @@ const char *why_standby() {
         configuration.system_identifier != GetSystemIdentifier() || view.state.node_name != guc_node_name)
         return "its state belongs to another cluster, server or node name";
     const bool elected = configuration.version.term == view.state.term && configuration.recorded_by == view.state.self;
-    if (!configuration.is_voter(view.state.self) || configuration.voter_count() > 1 || !elected)
+    // After a major upgrade, the primary has all of its WAL. As after a restart of its worker, it has no lease before a majority answers.
+    const bool needs_votes = configuration.voter_count() > 1 && access(upgrade_resume_file, F_OK) != 0;
+    if (!configuration.is_voter(view.state.self) || needs_votes || !elected)
         return "a member waits for its election";
     return nullptr;
 }
@@ -252,6 +255,18 @@ void prefer_syncfs() {
     SetConfigOption("recovery_init_sync_method", method, PGC_POSTMASTER, PGC_S_DYNAMIC_DEFAULT);
 }
 
+// A crash can lose WAL that a standby has, so only one start may skip the election.
+void use_up_upgrade_resume() {
+    if (unlink(upgrade_resume_file) == 0 ? !sync_path(".", O_RDONLY) : errno != ENOENT)
+        ereport(FATAL, (errcode_for_file_access(), errmsg("could not remove file \"%s\": %m", upgrade_resume_file)));
+}
+
+void refuse_start_during_upgrade() {
+    if (access(upgrade_stop_file, F_OK) == 0)
+        ereport(FATAL, (errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE), errmsg("pg_ha: this server was stopped for a major upgrade"),
+                        errhint("If \"pg_hactl upgrade\" was interrupted, run it again, or run \"pg_hactl upgrade --rollback\".")));
+}
+
 void start_gate() {
     require_readable_state_directory();
     damage_at_start();
@@ -271,6 +286,7 @@ void start_gate() {
         return;
     const char *reason = nullptr;
     const Failure failure = run_cpp([&reason] { reason = why_standby(); });
+    use_up_upgrade_resume();
     if (!failure.failed && reason == nullptr && !is_marked_as_standby() && crashed_with_damaged_wal())
         reason = "its WAL is damaged, and crash recovery would drop acknowledged commits";
     if (!failure.failed && reason == nullptr)
@@ -307,6 +323,7 @@ void start_gate() {
 void before_recovery() {
     static int cycles = 0;
     ++cycles;
+    refuse_start_during_upgrade();
     rejoin_register_callback();
     load_events();
     watermark_load();

@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "upgrade_hold.hpp"
+
+#include "member/upgrade_marks.hpp"
+#include "shared/refusal.hpp"
+
+extern "C" {
+#include "access/parallel.h"
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "tcop/tcopprot.h"
+#include "utils/guc.h"
+}
+
+#include <csignal>
+#include <unistd.h>
+#include <utility>
+
+namespace pg_ha {
+
+namespace {
+
+// A waiting client occupies a connection slot, and should get the reason before its own timeout.
+constexpr uint64 held_client_timeout_ns = UINT64CONST(3000000000);
+
+bool is_held_for_upgrade() { return access(upgrade_hold_file, F_OK) == 0; }
+
+// PostgreSQL has no hook for all processes that open a database, but each ends InitPostgres() with a commit.
+void wait_for_upgrade(XactEvent event, void * /*argument*/) {
+    static bool has_passed = false;
+    if (event != XACT_EVENT_PRE_COMMIT || !OidIsValid(MyDatabaseId) || std::exchange(has_passed, true) ||
+        IsParallelWorker() || !is_held_for_upgrade())
+        return;
+    const bool is_client = MyProcPort != nullptr;
+    if (is_client && strcmp(application_name, upgrade_application_name) == 0 && superuser())
+        return;
+    // A worker's own handler may only set a flag for its main loop, and would block a shutdown.
+    struct sigaction own_handler = {};
+    sigaction(SIGTERM, nullptr, &own_handler);
+    struct sigaction terminate = {};
+    terminate.sa_handler = die;
+    sigaction(SIGTERM, &terminate, nullptr);
+    for (const uint64 deadline = boot_now_ns() + held_client_timeout_ns; is_held_for_upgrade(); nap())
+        if (is_client && boot_now_ns() >= deadline)
+            ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
+                            errmsg("sessions are not accepted now: a major upgrade is in progress"),
+                            errhint("If \"pg_hactl upgrade\" was interrupted, run it again.")));
+    sigaction(SIGTERM, &own_handler, nullptr);
+}
+
+} // namespace
+
+void upgrade_hold_install() { RegisterXactCallback(wait_for_upgrade, nullptr); }
+
+} // namespace pg_ha
