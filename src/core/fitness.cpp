@@ -51,6 +51,7 @@ constexpr std::array rules = {
     Rule{Defect::rules_not_loaded, "rules_not_loaded", true, Candidacy::fit},
     Rule{Defect::config_differs, "config_differs", true, Candidacy::fit},
     Rule{Defect::weak_commits, "weak_commits", true, Candidacy::fit},
+    Rule{Defect::not_checked, "not_checked", true, Candidacy::fit},
 };
 
 // One peer that gets through proves that the address works, and a host may be unable to reach its own public address.

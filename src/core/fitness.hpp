@@ -39,6 +39,7 @@ enum class Defect : std::uint8_t {
     rules_not_loaded,
     config_differs,
     weak_commits,
+    not_checked,
 };
 
 constexpr std::uint32_t bit_of(Defect defect) { return 1U << static_cast<unsigned>(defect); }
@@ -158,7 +159,7 @@ std::optional<Defect> defect_with_code(const std::string &code);
 
 // True for the defects that the readiness checks find: they would do harm only at the next failover or start.
 constexpr bool is_of_readiness(Defect defect) {
-    return defect >= Defect::refuses_members && defect <= Defect::weak_commits;
+    return defect >= Defect::refuses_members && defect <= Defect::not_checked;
 }
 
 // The codes of its defects, most serious first, separated by commas.

@@ -47,6 +47,8 @@ constexpr DefectHint defect_hints[] = {
     {"config_differs", "Make the change on all members with \"pg_hactl config set\"; \"pg_hactl doctor\" shows the "
                        "values. Name a deliberate difference in pg_ha.ignored_checks."},
     {"weak_commits", "Set synchronous_commit = on, or add weak_commits to pg_ha.ignored_checks."},
+    {"not_checked", "If no worker slot is free, raise max_worker_processes on all members, and run \"pg_hactl restart "
+                    "--rolling\". Otherwise its log says why."},
 };
 
 std::string consequence_of(const Answer &rows, std::size_t row) {

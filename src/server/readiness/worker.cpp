@@ -18,6 +18,7 @@ extern "C" {
 #include "postmaster/bgworker.h"
 #include "postmaster/interrupt.h"
 #include "storage/ipc.h"
+#include "storage/proc.h"
 #include "tcop/tcopprot.h"
 #include "utils/timestamp.h"
 
@@ -40,6 +41,10 @@ constexpr uint64 short_interval_ns = 3 * config::second_ns;
 // The worker has failed, and has logged why.
 constexpr uint64 interval_after_failure_ns = 60 * config::second_ns;
 
+// How long checks may be missing before that is a defect. Parallel queries and errors usually end by themselves.
+constexpr uint64 slot_timeout_ns = 10 * config::second_ns;
+constexpr uint64 transient_timeout_ns = 600 * config::second_ns;
+
 bool library_is_removed() {
     Dl_info library = {};
     return dladdr(reinterpret_cast<void *>(pg_ha_readiness_main), &library) != 0 &&
@@ -51,6 +56,33 @@ void report_removed_library() {
     Round round;
     round.add(Defect::would_not_start, "would not start again: the library pg_ha is no longer installed");
     round.publish();
+}
+
+// It reads without a lock, because a wrong answer only delays a report.
+bool has_parallel_worker() {
+    for (uint32 i = 0; i < ProcGlobal->allProcCount; i++)
+        if (const PGPROC &proc = ProcGlobal->allProcs[i]; proc.lockGroupLeader && proc.lockGroupLeader != &proc)
+            return true;
+    return false;
+}
+
+// The second round confirms the first at once, so the member never looks healthy in between.
+void report_missing_checks(const char *reason) {
+    (void)run_cpp([reason] {
+        for (int i = 0; i < 2; i++) {
+            Round round;
+            round.add(Defect::not_checked, std::string("cannot run its readiness checks: ") + reason);
+            round.publish();
+        }
+    });
+}
+
+void note_missing_slot(uint64 since_ns, uint64 now) {
+    static uint64 parallel_seen_ns = 0;
+    if (has_parallel_worker())
+        parallel_seen_ns = now;
+    if (now - since_ns > (parallel_seen_ns >= since_ns ? transient_timeout_ns : slot_timeout_ns))
+        report_missing_checks("max_worker_processes has no free slot");
 }
 
 // Returns false if no worker slot is free.
@@ -103,6 +135,7 @@ long schedule_checks() {
     static BackgroundWorkerHandle *handle = nullptr;
     static uint64 due_ns = UINT64_MAX;
     static uint64 launched_ns = 0;
+    static uint64 no_slot_since_ns = UINT64_MAX;
     static TimestampTz reloaded_at = 0;
     static int failures = 0;
     if (pg_atomic_read_u32(&shared->armed) == 0)
@@ -113,6 +146,8 @@ long schedule_checks() {
         pfree(std::exchange(handle, nullptr));
         const ReadinessReport report = newest_report();
         failures = report.taken_ns < launched_ns ? failures + 1 : 0;
+        if (failures * interval_after_failure_ns > transient_timeout_ns)
+            report_missing_checks("their worker fails");
         if (failures > 1)
             due_ns = launched_ns + interval_after_failure_ns;
         else
@@ -128,6 +163,10 @@ long schedule_checks() {
         due_ns = now + short_interval_ns;
     } else if (launch_checks(&handle)) {
         launched_ns = now;
+        no_slot_since_ns = UINT64_MAX;
+    } else {
+        no_slot_since_ns = std::min(no_slot_since_ns, now);
+        note_missing_slot(no_slot_since_ns, now);
     }
     return scheduler_tick_ms;
 }
