@@ -169,6 +169,8 @@ void leave_if_stopped() {
         throw std::runtime_error(reason);
 }
 
+void forget_stop() { stop_asked = 0; }
+
 void wait_a_second() {
     for (int i = 0; i < 1000 / look_every_ms; i++) {
         leave_if_stopped();

@@ -17,6 +17,7 @@ struct Stopped {}; // thrown when somebody wants the server to stop
 
 void listen_for_stop();  // SIGTERM, SIGINT, SIGQUIT
 void leave_if_stopped(); // throws Stopped
+void forget_stop();      // lets a cleanup run programs, until the next signal
 void wait_a_second();    // throws Stopped
 
 void say(const std::string &line); // to the server's log

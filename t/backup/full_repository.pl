@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# A backup that does not fit leaves the repository as it was, and backups can be deleted from a full one.
+# An interrupted backup, and one that does not fit, leave the repository as it was. Backups can be deleted from a full
+# repository.
 use strict;
 use warnings;
 use FindBin;
@@ -27,6 +28,19 @@ my @labels = map { $cluster->backup_now('london') } 1 .. 3;
 $cluster->archive_all('london');
 my $files = "find $repository/backup -type f | sort";
 my $before = $cluster->shell($files);
+
+# The backup cannot end while the archiver is stopped.
+my $archiver = $cluster->sql('london', q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'archiver'});
+my $backup = $cluster->start_program('interrupted', $cluster->hactl_command('london', qw(backup now)));
+$cluster->until_true(120, 'a backup has begun', sub { @labels < (() = glob "$repository/backup/main/2*") });
+kill 'STOP', $archiver;
+$cluster->until_true(120, 'it has written files', sub { $cluster->shell($files) ne $before });
+kill 'INT', $backup;
+$cluster->until_true(120, 'Ctrl-C ends it', sub { !PgHaCluster::is_running($backup) });
+kill 'CONT', $archiver;
+is($cluster->shell($files), $before, 'an interrupted backup leaves no file');
+
+$cluster->archive_all('london');
 leave_free('1M');
 says(1, qr/unable to write.*backup expire/s, 'a backup does not fit', qw(backup now));
 is($cluster->shell($files), $before, 'and leaves no file');

@@ -9,6 +9,7 @@
 #include "cli/output/table.hpp"
 #include "expiry.hpp"
 #include "label_zone.hpp"
+#include "os/process.hpp"
 #include "pgbackrest.hpp"
 #include "primary_host.hpp"
 #include "record.hpp"
@@ -111,7 +112,23 @@ private:
         } catch (const PgBackRestError &error) {
             remove_own_files(earlier);
             throw Failure(error.what(), "If the repository is full, \"pg_hactl backup expire\" frees space.");
+        } catch (const os::Stopped &) {
+            clean_up_interruption(earlier);
+            throw;
         }
+    }
+
+    // A stopping server must not wait for the repository, and pgBackRest on a repository host may still be writing.
+    void clean_up_interruption(const std::vector<std::string> &earlier) {
+        if (options_.scheduled)
+            return;
+        if (!repository_.option("repo1-host").empty()) {
+            std::cerr << "the next backup, or \"pg_hactl backup expire\", removes the files of this backup\n";
+            return;
+        }
+        std::cerr << "removing the files of this backup; interrupt again to leave that to the next backup\n";
+        os::forget_stop();
+        remove_own_files(earlier);
     }
 
     // They may fill the disk, which stops WAL archiving. After a failover, new files may be those of the next primary.
