@@ -45,7 +45,8 @@ sub messages {
 }
 
 # -- PgBouncer on rome's host, etcd, Consul
-PgHaCluster::write_file("$dir/databases.ini", "[databases]\napp = host=nowhere.invalid port=1 dbname=postgres\n");
+PgHaCluster::write_file("$dir/databases.ini", # without a port, and with a value that looks like a parameter
+    "[databases]\r\napp = host = 'nowhere.invalid' dbname=postgres connect_query='SET app.host=1'\r\n");
 PgHaCluster::write_file("$dir/users", qq{"postgres" ""\n});
 PgHaCluster::write_file("$dir/pgbouncer.ini", <<"END");
 %include $dir/databases.ini
