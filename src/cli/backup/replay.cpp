@@ -180,11 +180,12 @@ private:
 
     // PostgreSQL promotes to the first timeline that has no history file. It also demands that of the target
     // timeline, which a backup on that timeline does not need.
-    [[nodiscard]] bool reserve_timeline(const std::string &name, const std::string &path) const {
+    bool serve_history(const std::string &name, const std::string &path) {
         const std::uint64_t timeline = std::strtoul(name.c_str(), nullptr, 16);
         if (timeline < plan_.lineage.timeline || timeline > std::max(plan_.lineage.timeline, options_.timeline_floor))
-            return false;
-        os::write_file(path, "");
+            return fetch(name, path);
+        if (timeline != plan_.lineage.timeline || !fetch(name, path))
+            os::write_file(path, "");
         return true;
     }
 
@@ -217,7 +218,7 @@ private:
     bool serve(const std::string &name, const std::string &path) {
         const std::optional<Segment> segment = parse_segment(name, plan_.segment_bytes);
         if (!segment)
-            return fetch(name, path) || reserve_timeline(name, path);
+            return serve_history(name, path);
         // In place of a missing file, PostgreSQL would take the parent timeline's, with WAL that the cluster abandoned.
         if (name != name_of(segment->number))
             return false;
