@@ -69,12 +69,13 @@ RestorePlan ClusterCopy::plan() {
     return journal_.stage < RestoreStage::stopping ? plan_before_stop(goal) : plan_after_stop(goal);
 }
 
-void ClusterCopy::make(const RestorePlan &plan) {
+void ClusterCopy::make(const RestorePlan &plan, bool reuses_copy) {
     journal_.copy_timeline = 0;
     write_journal(server_, journal_);
     const std::string role = HostMember{server_, repository_.state_directory, {}}.login().get("user");
     const RestoredCopy copy =
-        make_restored_copy(server_, source_, plan, {.newest_timeline = journal_.newest_timeline, .role = role});
+        make_restored_copy(server_, source_, plan,
+                           {.newest_timeline = journal_.newest_timeline, .role = role, .reuses_copy = reuses_copy});
     journal_.copy_timeline = copy.timeline;
     journal_.backup = copy.backup;
     journal_.replayed_archive = {};
@@ -90,7 +91,7 @@ bool ClusterCopy::needs_last_wal() const {
 
 void ClusterCopy::add_last_wal() {
     if (const RestorePlan longer = plan(); end_of_archive(longer) != journal_.replayed_archive)
-        make(longer);
+        make(longer, longer.backup.label == journal_.backup);
 }
 
 } // namespace pg_ha::cli

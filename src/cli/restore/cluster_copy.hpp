@@ -21,7 +21,7 @@ public:
     // Also archives the primary's WAL up to now, unless the repository would refuse it.
     RestorePlan plan();
 
-    void make(const RestorePlan &plan);
+    void make(const RestorePlan &plan, bool reuses_copy = false);
 
     // True if the copy is missing, or if the old cluster has reached its timeline since.
     [[nodiscard]] bool is_obsolete() const { return journal_.copy_timeline <= journal_.newest_timeline; }

@@ -65,7 +65,8 @@ std::string restored_copy_directory(const LocalServer &server) { return restore_
 
 RestoredCopy make_restored_copy(const LocalServer &server, const Repository &repository, const RestorePlan &plan,
                                 const RestoredCopyOptions &options) {
-    remove_restored_copy(server);
+    if (!options.reuses_copy)
+        remove_restored_copy(server);
     const std::string copy = restored_copy_directory(server);
     std::cout << "restore backup " << plan.backup.label << " into " << copy << ", and replay the WAL" << std::endl;
     PrivateServer recovery(recovery_directory(server), copy);

@@ -16,6 +16,9 @@ struct RestoredCopyOptions {
 
     // The role with which the members log in.
     std::string role{};
+
+    // There is a finished copy. pgBackRest then restores only the files whose checksums differ from the backup's.
+    bool reuses_copy = false;
 };
 
 struct RestoredCopy {
