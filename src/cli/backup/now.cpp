@@ -6,6 +6,7 @@
 // reported as done nor allowed to expire others before a later commit on the same server has been confirmed.
 #include "backup_json.hpp"
 #include "cli/command/command_line.hpp"
+#include "cli/host/programs.hpp"
 #include "cli/output/table.hpp"
 #include "expiry.hpp"
 #include "label_zone.hpp"
@@ -210,6 +211,7 @@ private:
 };
 
 int run_backup_now(const BackupNow &options) {
+    const SettingsCache settings;
     PrimaryHost host(options.directory);
     if (!host.lock(options.scheduled))
         return exit_done;
