@@ -144,6 +144,6 @@ main_process() { on "$1" systemctl show -P MainPID "$unit"; }
 main_processes() { for host in "${servers[@]}"; do main_process "$host"; done | xargs; }
 is_active() { on "$1" systemctl is-active "$2"; }
 has_member() { sql "$1" "SELECT kind FROM ha_members WHERE name = '$2' AND liveness = 'alive'" | grep .; }
-healthy() { on "$1" sudo -u postgres pg_hactl status | grep -E "^healthy"; }
+healthy() { on "$1" sudo -u postgres pg_hactl status | awk '{ print } /^healthy/ { ok = 1 } END { exit !ok }'; }
 has_voters() { [ "$(sql "$1" 'SELECT voters FROM ha_cluster')" = "$2" ] && healthy "$1"; }
 elected_without() { sql "$1" "SELECT name FROM ha_primary() WHERE name <> '$2'" | grep .; }
