@@ -221,6 +221,8 @@ bool Node::Impl::puts_off(const Configuration &shown) const {
 
 void Node::Impl::adopt_configuration(const Configuration &next, bool store) {
     durable.configuration = next;
+    if (settings.system_identifier != 0) // a witness may pass on a record from the other side of a major upgrade
+        durable.configuration.system_identifier = settings.system_identifier;
     peers.stored_versions[durable.self] = next.version;
     out.push_back(SetPeers{next.members});
     if (store)

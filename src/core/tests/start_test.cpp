@@ -48,6 +48,22 @@ protected:
     Node make() { return Node(settings, disk, local, 1, now); }
 };
 
+TEST_F(Alone, AWitnessCannotPassOnTheSystemIdentifierOfAnotherVersion) {
+    constexpr NodeId witness{2};
+    settings.system_identifier = disk.configuration.system_identifier = 15;
+    disk.configuration.members.push_back({witness, "w", MemberKind::witness, true, {"h", 3}, {}, 0});
+    local.in_recovery = true;
+    VoteReply reply;
+    reply.configuration = disk.configuration;
+    reply.configuration->version.index++;
+    reply.configuration->system_identifier = 17;
+    Node node = make();
+    node.start(now);
+    node.step(Received{{settings.cluster, witness, self, Incarnation{1}, Term{3}, reply}}, now);
+    EXPECT_EQ(node.durable().configuration.version, reply.configuration->version);
+    EXPECT_EQ(node.durable().configuration.system_identifier, 15u);
+}
+
 TEST_F(Alone, ResumesItsTerm) {
     Node node = make();
     node.start(now);
