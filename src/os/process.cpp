@@ -28,9 +28,9 @@ bool must_stop() { return stop_asked || !Interruption::reason().empty(); }
 
 [[noreturn]] void fail(const char *what) { throw std::system_error(errno, std::generic_category(), what); }
 
-[[noreturn]] void become(const std::vector<std::string> &command, int output) {
+[[noreturn]] void become(const std::vector<std::string> &command, int given_input, int output) {
     ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-    const int input = ::open("/dev/null", O_RDONLY);
+    const int input = given_input >= 0 ? given_input : ::open("/dev/null", O_RDONLY);
     if (input < 0 || ::dup2(input, 0) < 0 || ::dup2(output, 1) < 0 || ::dup2(output, 2) < 0)
         ::_exit(126);
     std::vector<char *> arguments;
@@ -42,7 +42,7 @@ bool must_stop() { return stop_asked || !Interruption::reason().empty(); }
 }
 
 // A process between us and the program, which leads their group and outlives neither of the two.
-[[noreturn]] void keep_group(const std::vector<std::string> &command, int output, pid_t parent) {
+[[noreturn]] void keep_group(const std::vector<std::string> &command, int input, int output, pid_t parent) {
     if (::setpgid(0, 0) != 0)
         ::_exit(126); // from here on kill(0, ...) means this group only
     std::signal(SIGTERM, [](int) { ::kill(0, SIGKILL); });
@@ -53,7 +53,7 @@ bool must_stop() { return stop_asked || !Interruption::reason().empty(); }
     const pid_t child = ::fork();
     if (child == 0) {
         std::signal(SIGTERM, SIG_DFL);
-        become(command, output);
+        become(command, input, output);
     }
     ::close(output);
     int status = 126 << 8;
@@ -191,7 +191,7 @@ void say(const std::string &line) {
 }
 
 Ran run(const std::vector<std::string> &command, Echo echo, const Hear &hear, Family family,
-        std::chrono::seconds limit) {
+        std::chrono::seconds limit, int input) {
     leave_if_stopped();
     int ends[2];
     if (::pipe2(ends, O_CLOEXEC) != 0)
@@ -200,9 +200,9 @@ Ran run(const std::vector<std::string> &command, Echo echo, const Hear &hear, Fa
     if (child < 0)
         fail("could not fork");
     if (child == 0 && family == Family::group)
-        keep_group(command, ends[1], self);
+        keep_group(command, input, ends[1], self);
     if (child == 0)
-        become(command, ends[1]);
+        become(command, input, ends[1]);
     ::close(ends[1]);
     if (family == Family::group)
         ::setpgid(child, child); // whoever of us comes first

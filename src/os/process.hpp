@@ -38,10 +38,10 @@ using Hear = std::function<Heard(const std::string &line)>;
 // whatever way, none of them stays behind.
 enum class Family { single,
                     group };
-// Standard input is empty; what it says goes to the server's log as well.  After `limit` it is ended, which is a
+// Standard input is empty, or the descriptor `input`; what it says goes to the server's log as well.  After `limit` it is ended, which is a
 // failure.
 Ran run(const std::vector<std::string> &command, Echo echo = Echo::on, const Hear &hear = {},
-        Family family = Family::single, std::chrono::seconds limit = std::chrono::hours(24 * 365));
+        Family family = Family::single, std::chrono::seconds limit = std::chrono::hours(24 * 365), int input = -1);
 std::string last_lines(const std::string &output); // for messages
 
 } // namespace pg_ha::os

@@ -67,9 +67,9 @@ void work_as(uid_t user) {
         throw Failure("could not become user \"" + std::string(found->pw_name) + "\"");
 }
 
-os::Ran run_as_caller(const std::string &command, std::chrono::seconds limit, const os::Hear &hear) {
+os::Ran run_as_caller(const std::string &command, std::chrono::seconds limit, const os::Hear &hear, int input) {
     const AsRoot root;
-    return os::run(callers_shell(command), os::Echo::off, hear, os::Family::single, limit);
+    return os::run(callers_shell(command), os::Echo::off, hear, os::Family::single, limit, input);
 }
 
 // The terminal sends SIGINT and SIGQUIT to both processes, and an editor may use their keys.

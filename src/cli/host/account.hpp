@@ -16,7 +16,7 @@ void work_as(uid_t user);                  // root only; throws Failure
 uid_t user_named(const std::string &name); // throws Failure
 
 // Runs a shell command of the user's as if work_as() had not been called: as root, with its home and working directory.
-os::Ran run_as_caller(const std::string &command, std::chrono::seconds limit, const os::Hear &hear = {});
+os::Ran run_as_caller(const std::string &command, std::chrono::seconds limit, const os::Hear &hear = {}, int input = -1);
 // The same with this process's input and output, as for an editor.  True if it has succeeded.
 bool run_on_terminal_as_caller(const std::string &command);
 

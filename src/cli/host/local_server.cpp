@@ -55,6 +55,9 @@ LocalServer debian_server(const std::string &cluster) {
     LocalServer server;
     server.debian = cluster;
     server.config_file = "/etc/postgresql/" + cluster + "/postgresql.conf";
+    const Installation of_cluster = {"/usr/lib/postgresql/" + cluster.substr(0, cluster.find('/')) + "/bin"};
+    if (program_directory().starts_with("/usr/lib/postgresql/") && os::exists(of_cluster.program("postgres")))
+        server.installation = of_cluster;
     if (os::is_root())
         work_as(user_of(cluster));
     server.directory = server.setting("data_directory").value_or("/var/lib/postgresql/" + cluster);
@@ -121,7 +124,7 @@ std::vector<std::string> control_command(const LocalServer &server, const std::s
     for (char **variable = environ; *variable != nullptr; variable++)
         if (const std::string text = *variable; step == "start" && text.starts_with("PGBACKREST_") && !server.setting(repository_setting).value_or("").empty())
             command.insert(command.end(), {"-u", text.substr(0, text.find('='))});
-    command.insert(command.end(), {program_directory() + "/pg_ctl", "-D", server.directory, "-l", server.log_file(), "-w", "-t", "3600", "-m", "fast", step});
+    command.insert(command.end(), {server.installation.program("pg_ctl"), "-D", server.directory, "-l", server.log_file(), "-w", "-t", "3600", "-m", "fast", step});
     return command;
 }
 
@@ -178,7 +181,7 @@ std::string LocalServer::unit() const {
 }
 
 std::optional<std::string> LocalServer::setting(const std::string &name) const {
-    return exists() ? read_setting(config_file, name) : std::nullopt;
+    return exists() ? read_setting(config_file, name, installation) : std::nullopt;
 }
 
 std::string LocalServer::state_directory() const {
@@ -257,7 +260,7 @@ void make_server(const LocalServer &server, const std::string &password_file) {
     const std::string what = "could not create " + server.name();
     const std::vector<std::string> texts = options_for_texts(std::getenv("LANG"));
     if (server.debian.empty()) {
-        std::vector<std::string> command = {program_directory() + "/initdb", "-D", server.directory, "--auth-local=peer",
+        std::vector<std::string> command = {server.installation.program("initdb"), "-D", server.directory, "--auth-local=peer",
                                             "--auth-host=scram-sha-256", "--data-checksums"};
         command.insert(command.end(), texts.begin(), texts.end());
         if (!password_file.empty())
@@ -298,7 +301,7 @@ bool holds_data(const LocalServer &server) {
 
 bool is_running(const LocalServer &server) {
     return os::exists(server.directory + "/PG_VERSION") &&
-           os::run({program_directory() + "/pg_ctl", "-D", server.directory, "status"}, os::Echo::off).status == 0;
+           os::run({server.installation.program("pg_ctl"), "-D", server.directory, "status"}, os::Echo::off).status == 0;
 }
 
 std::string end_of_log(const LocalServer &server) {
@@ -324,6 +327,26 @@ void control(const LocalServer &server, const std::string &action) {
         const std::string end = end_of_log(server);
         throw Failure("could not " + step + " " + server.name() + ":\n" + os::last_lines(end.empty() ? ran.output : end),
                       "These are the last lines of \"" + log + "\".");
+    }
+}
+
+void start_without_delay(const LocalServer &server) {
+    if (server.debian.empty())
+        return control(server, "start");
+    std::vector<std::string> command = control_command(server, "start");
+    command.insert(command.begin(), {"/bin/sh", "-c", "\"$@\" >/dev/null 2>&1 &", "sh"});
+    if (!server.unit().empty())
+        command = {"/usr/bin/systemctl", "start", "--no-block", server.unit()};
+    {
+        const AsRoot root;
+        must(command, "could not start " + server.name());
+    }
+    const auto begun = std::chrono::steady_clock::now();
+    for (std::string lock; !(lock = os::read_text(server.directory + "/postmaster.pid")).ends_with("\nready   \n"); ::usleep(10000)) {
+        os::leave_if_stopped();
+        if (std::chrono::steady_clock::now() - begun > std::chrono::seconds(lock.empty() ? 20 : 300))
+            throw Failure("could not start " + server.name() + ":\n" + os::last_lines(end_of_log(server)),
+                          "These are the last lines of \"" + server.log_file() + "\".");
     }
 }
 

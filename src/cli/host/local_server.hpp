@@ -7,6 +7,7 @@
 #pragma once
 
 #include "client/conninfo.hpp"
+#include "programs.hpp"
 
 #include <optional>
 #include <string>
@@ -17,6 +18,7 @@ struct LocalServer {
     std::string directory;   // its data
     std::string config_file; // postgresql.conf; missing if the server does not exist
     std::string debian;      // "15/main": one of Debian's clusters
+    Installation installation{};
 
     bool exists() const;
     std::string name() const;                                          // for people
@@ -54,5 +56,8 @@ bool comes_back(const LocalServer &server);                         // systemd s
 void let_come_back(const LocalServer &server);
 bool has_restart_drop_in(const LocalServer &server); // as let_come_back() has written it
 void remove_restart_drop_in(const LocalServer &server);
+
+// Starts a member that was shut down cleanly, without the seconds for which pg_ctlcluster tries to log in to it.
+void start_without_delay(const LocalServer &server);
 
 } // namespace pg_ha::cli

@@ -22,10 +22,10 @@ constexpr std::array client_variables = {
 thread_local int settings_caches = 0;
 thread_local std::map<std::vector<std::string>, os::Ran> shown_settings;
 
-os::Ran show_setting(const std::string &config_file, const std::string &name, const std::string &log_level,
-                     std::vector<std::string> variables = {}) {
+os::Ran show_setting(const Installation &installation, const std::string &config_file, const std::string &name,
+                     const std::string &log_level, std::vector<std::string> variables = {}) {
     const std::string directory = config_file.substr(0, config_file.rfind('/'));
-    variables.insert(variables.end(), {program_directory() + "/postgres", "-C", name, "-D", directory, "-c",
+    variables.insert(variables.end(), {installation.program("postgres"), "-C", name, "-D", directory, "-c",
                                        "config_file=" + config_file, "-c", "log_min_messages=" + log_level});
     if (const auto shown = shown_settings.find(variables); shown != shown_settings.end())
         return shown->second;
@@ -35,19 +35,18 @@ os::Ran show_setting(const std::string &config_file, const std::string &name, co
     return ran;
 }
 
-int read_local_version() {
-    const std::string program = program_directory() + "/postgres";
-    if (os::exists(program)) {
-        const os::Ran ran = os::run({program, "--version"}, os::Echo::off);
+} // namespace
+
+int Installation::version() const {
+    if (os::exists(program("postgres"))) {
+        const os::Ran ran = os::run({program("postgres"), "--version"}, os::Echo::off);
         std::smatch parts;
         if (std::regex_search(ran.output, parts, std::regex(R"(\(PostgreSQL\) (\d+)(\.(\d+))?)")))
             return std::stoi(parts[1]) * 10000 + (parts[3].matched ? std::stoi(parts[3]) : 0);
     }
-    throw Failure("PostgreSQL's programs are not in \"" + program_directory() + "\"",
+    throw Failure("PostgreSQL's programs are not in \"" + directory + "\"",
                   "pg_hactl uses the programs in its own directory. Install PostgreSQL and pg_ha on this host.");
 }
-
-} // namespace
 
 std::string program_directory() {
     const std::string self = os::link_target("/proc/self/exe");
@@ -63,7 +62,7 @@ std::vector<std::string> without_client_variables(const std::vector<std::string>
 }
 
 int local_version() {
-    static const int version = read_local_version();
+    static const int version = Installation().version();
     return version;
 }
 
@@ -100,14 +99,15 @@ std::string start_command(const std::string &data_directory, const std::string &
            shell_word(data_directory + ".log") + (config_file.empty() ? "" : " -o " + shell_word(option)) + " start";
 }
 
-std::optional<std::string> read_setting(const std::string &config_file, const std::string &name) {
+std::optional<std::string> read_setting(const std::string &config_file, const std::string &name,
+                                        const Installation &installation) {
     // Log messages, such as the one about a missing postgresql.auto.conf, must not become part of the value.
-    const os::Ran ran = show_setting(config_file, name, "fatal");
+    const os::Ran ran = show_setting(installation, config_file, name, "fatal");
     if (ran.status == 0)
         return ran.output.substr(0, ran.output.find_last_not_of('\n') + 1);
     // PostgreSQL exits with status 1 both for an unknown setting and for an invalid file. A built-in setting
     // distinguishes the two, and this time the log shows where the error is.
-    const os::Ran check = show_setting(config_file, "port", "log");
+    const os::Ran check = show_setting(installation, config_file, "port", "log");
     if (check.status == 0 && WIFEXITED(ran.status))
         return std::nullopt;
     const std::string &output = check.status == 0 ? ran.output : check.output;
@@ -125,7 +125,7 @@ SettingsCache::~SettingsCache() {
 }
 
 bool sets_port(const std::string &config_file) {
-    return show_setting(config_file, "port", "fatal", {"PGPORT=1"}).output != "1\n";
+    return show_setting({}, config_file, "port", "fatal", {"PGPORT=1"}).output != "1\n";
 }
 
 } // namespace pg_ha::cli

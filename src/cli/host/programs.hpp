@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// PostgreSQL's programs on this host, which are installed in the same directory as pg_hactl.
+// PostgreSQL's programs on this host, which are installed in the same directory as pg_hactl. Only a major upgrade
+// uses a second installation.
 #pragma once
 
 #include <optional>
@@ -11,12 +12,21 @@ namespace pg_ha::cli {
 
 std::string program_directory();
 
+struct Installation {
+    std::string directory = program_directory();
+
+    [[nodiscard]] std::string program(const std::string &name) const { return directory + "/" + name; }
+
+    // Such as 150020. Throws Failure if the programs are missing.
+    [[nodiscard]] int version() const;
+};
+
 // The command without the variables by which the caller has chosen a server, a role or session settings for clients.
 // For every command that runs a PostgreSQL server, which would take those for its own defaults and connections.
 // Variables for TLS and for credential files stay. The command may begin with options and assignments for env(1).
 std::vector<std::string> without_client_variables(const std::vector<std::string> &command);
 
-// The version of these programs, such as 150020. Throws Failure if they are missing.
+// The version() of pg_hactl's own installation.
 int local_version();
 
 // Debian's configuration file for a data directory in Debian's layout, or empty for any other.
@@ -36,7 +46,8 @@ std::string start_command(const std::string &data_directory, const std::string &
 
 // The value of a setting according to a configuration file, or nothing for a custom setting that is not in it.
 // Throws Failure, with the file and line of the error, if PostgreSQL cannot read the configuration.
-std::optional<std::string> read_setting(const std::string &config_file, const std::string &name);
+std::optional<std::string> read_setting(const std::string &config_file, const std::string &name,
+                                        const Installation &installation = {});
 
 // While one exists, read_setting() on this thread starts PostgreSQL only once for each setting. It is for code that
 // reads many settings, and changes none.

@@ -51,13 +51,13 @@ private:
 };
 
 // pg_resetwal fills an empty control file with defaults.
-void make_control_file(const TrialDirectory &directory) {
+void make_control_file(const Installation &installation, const TrialDirectory &directory) {
     for (const char *name : {"/global", "/pg_wal/archive_status", "/pg_wal/summaries"})
         std::filesystem::create_directories(directory.path() + name);
-    directory.write("PG_VERSION", std::to_string(local_version() / 10000) + "\n");
+    directory.write("PG_VERSION", std::to_string(installation.version() / 10000) + "\n");
     directory.write("global/pg_control", "");
     const os::Ran ran = os::run(
-        {program_directory() + "/pg_resetwal", "--force", "--wal-segsize=1", "-D", directory.path()}, os::Echo::off);
+        {installation.program("pg_resetwal"), "--force", "--wal-segsize=1", "-D", directory.path()}, os::Echo::off);
     if (ran.status != 0)
         throw Failure("could not prepare a directory to check the settings in: " + os::last_lines(ran.output));
 }
@@ -82,7 +82,7 @@ void run_trial(const Trial &trial, const TrialDirectory &directory, std::vector<
 
 void try_postgres_settings(const Trial &trial) {
     const TrialDirectory directory(trial.data_directory);
-    run_trial(trial, directory, {program_directory() + "/postgres", "-C", "port"});
+    run_trial(trial, directory, {trial.installation.program("postgres"), "-C", "port"});
 }
 
 // Other libraries are not loaded: they may expect a real data directory.
@@ -92,10 +92,10 @@ void try_all_settings(const Trial &trial, const std::string &libraries) {
         if (library_name(entry) == "pg_ha")
             module = entry;
     const TrialDirectory directory(trial.data_directory);
-    make_control_file(directory);
+    make_control_file(trial.installation, directory);
     run_trial(trial, directory,
-              {"PG_HA_TRIAL_FOR=" + trial.data_directory, program_directory() + "/postgres", "-C", "shared_memory_size",
-               "-c", "shared_preload_libraries=" + with_library("", module)});
+              {"PG_HA_TRIAL_FOR=" + trial.data_directory, trial.installation.program("postgres"), "-C",
+               "shared_memory_size", "-c", "shared_preload_libraries=" + with_library("", module)});
 }
 
 } // namespace pg_ha::cli

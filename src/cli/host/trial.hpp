@@ -4,6 +4,8 @@
 // also works while the server runs, and before the server exists.
 #pragma once
 
+#include "programs.hpp"
+
 #include <string>
 
 namespace pg_ha::cli {
@@ -16,6 +18,8 @@ struct Trial {
 
     // The future content of postgresql.auto.conf.
     std::string auto_conf;
+
+    Installation installation{};
 };
 
 // Throws Failure if PostgreSQL would not start with these files.

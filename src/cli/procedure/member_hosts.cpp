@@ -56,10 +56,10 @@ int send_error(const std::string &error, const std::string &hint) {
 }
 
 // The step continues if the connection to the coordinating host breaks.
-int serve_step(const std::string &directory, const StepService::Task &task) {
+int serve_step(const StepService &service, const std::string &directory, const StepService::Task &task) {
     (void)std::signal(SIGPIPE, [](int) {});
     try {
-        return send_reply({{"result", task(find_local_server(directory))}});
+        return send_reply({{"result", task(service.locate(directory))}});
     } catch (const Failure &failure) {
         return send_error(failure.what(), failure.hint());
     } catch (const std::runtime_error &error) {
@@ -87,16 +87,17 @@ MemberHosts::MemberHosts(StepService service, LocalServer server, std::string ow
     if (command.empty() && !directory.empty())
         command_ += " -D " + quoted_for_ssh(directory);
     else if (command.empty())
-        command_.insert(command_.find("pg_hactl"), "env PGCLUSTER=" + quoted_for_ssh(server_.debian) + " ");
+        command_.replace(command_.find("pg_hactl"), std::string_view("pg_hactl").size(),
+                         "env PGCLUSTER=" + quoted_for_ssh(server_.debian) + " " + service_.debian_program);
 }
 
-void MemberHosts::exchange(const Address &member, const nlohmann::json &request, bool only_checks,
+void MemberHosts::exchange(const Address &member, const nlohmann::json &request, bool only_checks, int input,
                            const ReadReply &read) const {
     try {
         if (member.name == own_name_)
             read(service_.accept(request)(server_));
         else
-            exchange_remotely(member, request, only_checks, read);
+            exchange_remotely(member, request, only_checks, input, read);
     } catch (const Failure &failure) {
         throw Failure(member.name + ": " + failure.what(), failure.hint(), failure.status());
     } catch (const std::runtime_error &error) {
@@ -104,7 +105,7 @@ void MemberHosts::exchange(const Address &member, const nlohmann::json &request,
     }
 }
 
-void MemberHosts::exchange_remotely(const Address &member, const nlohmann::json &request, bool only_checks,
+void MemberHosts::exchange_remotely(const Address &member, const nlohmann::json &request, bool only_checks, int input,
                                     const ReadReply &read) const {
     std::string command = fill_in(command_, member.name, member.host, member.port);
     command.replace(command.find(arguments_placeholder), arguments_placeholder.size(),
@@ -114,10 +115,10 @@ void MemberHosts::exchange_remotely(const Address &member, const nlohmann::json 
         if (line.starts_with(reply_prefix))
             encoded = line.substr(reply_prefix.size());
         else if (!only_checks && !line.empty())
-            std::cout << "  " << member.name << ": " << line << std::flush;
+            std::cout << "  " + member.name + ": " + line << std::flush;
         return os::Heard::a_line;
     };
-    const os::Ran ran = run_as_caller(command, only_checks ? check_timeout : no_step_timeout, hear);
+    const os::Ran ran = run_as_caller(command, only_checks ? check_timeout : no_step_timeout, hear, input);
     try {
         const nlohmann::json reply = decode_message(encoded);
         if (reply.contains("error"))
@@ -149,7 +150,8 @@ Action step_command(CommandLine &line, const StepService &service, const char *d
     });
     try {
         const StepService::Task task = service.accept(decode_message(encoded));
-        return [directory = absolute_if_given(directory), task] { return serve_step(directory, task); };
+        return
+            [directory = absolute_if_given(directory), service, task] { return serve_step(service, directory, task); };
     } catch (const FromLaterRelease &unknown) {
         return [what = std::string(unknown.what())] {
             return send_error("the request has " + what + ", which this member's release cannot read",

@@ -22,6 +22,12 @@ struct StepService {
 
     // Reads a request, and throws what read_record() does. The task returns the reply.
     std::function<Task(const nlohmann::json &request)> accept;
+
+    // Finds the member's server by the option -D.
+    LocalServer (*locate)(const std::string &directory) = find_local_server;
+
+    // What the default command runs on a host with Debian's layout.
+    std::string debian_program = "pg_hactl";
 };
 
 template <StoredRecord Request, StoredRecord Reply>
@@ -43,11 +49,11 @@ public:
                 const std::string &directory);
 
     // A request that only_checks() has a timeout, and its output is not shown. Throws Failure with the member's name,
-    // and with exit_unreachable if the command brings no reply.
+    // and with exit_unreachable if the command brings no reply. `input` becomes the standard input of another host.
     template <StoredRecord Reply, StoredRecord Request>
-    [[nodiscard]] Reply take(const Address &member, const Request &request) const {
+    [[nodiscard]] Reply take(const Address &member, const Request &request, int input = -1) const {
         Reply reply;
-        exchange(member, write_record(request), request.only_checks(),
+        exchange(member, write_record(request), request.only_checks(), input,
                  [&reply](const nlohmann::json &map) { reply = read_record<Reply>(map); });
         return reply;
     }
@@ -55,8 +61,9 @@ public:
 private:
     using ReadReply = std::function<void(const nlohmann::json &)>;
 
-    void exchange(const Address &member, const nlohmann::json &request, bool only_checks, const ReadReply &read) const;
-    void exchange_remotely(const Address &member, const nlohmann::json &request, bool only_checks,
+    void exchange(const Address &member, const nlohmann::json &request, bool only_checks, int input,
+                  const ReadReply &read) const;
+    void exchange_remotely(const Address &member, const nlohmann::json &request, bool only_checks, int input,
                            const ReadReply &read) const;
 
     StepService service_;

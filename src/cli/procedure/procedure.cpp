@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <future>
 #include <iostream>
 
 namespace pg_ha::cli {
@@ -30,6 +31,23 @@ private:
     std::streambuf *original_;
 };
 
+std::string host_list(const ProcedureStep &step) {
+    std::string hosts;
+    for (const std::string &host : step.hosts)
+        hosts += (hosts.empty() ? "" : ", ") + host;
+    return hosts.empty() ? "no host" : hosts;
+}
+
+// The destructor of each future waits for its thread.
+void on_all_hosts(const std::vector<std::string> &hosts, const ProcedureStep::Work &work) {
+    std::vector<std::future<void>> results;
+    results.reserve(hosts.size());
+    for (const std::string &host : hosts)
+        results.push_back(std::async(std::launch::async, work, host));
+    for (std::future<void> &result : results)
+        result.get();
+}
+
 } // namespace
 
 void Procedure::warn(const std::string &text) {
@@ -40,7 +58,8 @@ void Procedure::warn(const std::string &text) {
 }
 
 std::size_t Procedure::point_of_no_return() const {
-    return std::ranges::find_if(steps_, [](const Step &step) { return !step.undo; }) - steps_.begin();
+    return std::ranges::find_if(steps_, [](const Step &step) { return !step.undo && !step.is_reversible; }) -
+           steps_.begin();
 }
 
 bool Procedure::is_irreversible() const {
@@ -77,12 +96,9 @@ void Procedure::check_remaining() const {
 void Procedure::show_plan() const {
     for (std::size_t index = 0; index < steps_.size(); index++) {
         const Step &step = steps_[index];
-        if (index == point_of_no_return())
+        if (index > 0 && index == point_of_no_return())
             std::cout << "  From here on, the " << noun_ << " has to be finished:\n";
-        std::string hosts;
-        for (const std::string &host : step.hosts)
-            hosts += (hosts.empty() ? "" : ", ") + host;
-        std::cout << "  " << index + 1 << ". " << (hosts.empty() ? "no host" : hosts) << ": " << step.text
+        std::cout << "  " << index + 1 << ". " << host_list(step) << ": " << step.text
                   << (is_done(step) ? " (done)\n" : "\n");
     }
     std::cout << std::flush;
@@ -90,15 +106,26 @@ void Procedure::show_plan() const {
 
 // The stage falls first, so that a half-undone step is not taken for done.
 void Procedure::undo_through(std::size_t last) {
-    try {
-        for (std::size_t index = last + 1; index-- > 0;) {
-            const Step &step = steps_[index];
-            if (stage() != step.begun)
-                reach(step.begun);
-            std::for_each(step.hosts.rbegin(), step.hosts.rend(), step.undo);
-        }
-    } catch (const std::exception &error) {
-        warn("could not undo the " + noun_ + ": " + error.what());
+    for (std::size_t index = last + 1; index-- > 0;) {
+        const Step &step = steps_[index];
+        if (stage() != step.begun)
+            reach(step.begun);
+        std::for_each(step.hosts.rbegin(), step.hosts.rend(), step.undo);
+    }
+}
+
+void Procedure::act(std::size_t index) const {
+    const Step &step = steps_[index];
+    const auto show = [&](const std::string &hosts) {
+        std::cout << "[" << index + 1 << "/" << steps_.size() << "] " << hosts << ": " << step.text << std::endl;
+    };
+    if (step.is_parallel) {
+        show(host_list(step));
+        return on_all_hosts(step.hosts, step.action);
+    }
+    for (const std::string &host : step.hosts) {
+        show(host);
+        step.action(host);
     }
 }
 
@@ -109,13 +136,14 @@ void Procedure::take(std::size_t index) {
     if (stage() != step.begun)
         reach(step.begun);
     try {
-        for (const std::string &host : step.hosts) {
-            std::cout << "[" << index + 1 << "/" << steps_.size() << "] " << host << ": " << step.text << std::endl;
-            step.action(host);
-        }
+        act(index);
     } catch (const std::exception &) {
-        if (!is_irreversible())
-            undo_through(index);
+        try {
+            if (!is_irreversible())
+                undo_through(index);
+        } catch (const std::exception &error) {
+            warn("could not undo the " + noun_ + ": " + error.what());
+        }
         throw;
     }
     if (index + 1 == steps_.size() || steps_[index + 1].done != step.done)
@@ -124,7 +152,7 @@ void Procedure::take(std::size_t index) {
 }
 
 // Returns the outcome.
-const char *Procedure::run_steps(bool dry_run) {
+const char *Procedure::run_steps(const ProcedureOptions &options) {
     steps_ = open();
     seconds_.assign(steps_.size(), 0);
     prepare();
@@ -136,8 +164,9 @@ const char *Procedure::run_steps(bool dry_run) {
     if (!is_irreversible())
         check_remaining();
     announce();
-    show_plan();
-    if (dry_run)
+    if (options.shows_plan)
+        show_plan();
+    if (options.dry_run)
         return "checked";
     confirm();
     for (std::size_t index = 0; index < steps_.size(); index++) {
@@ -150,9 +179,9 @@ const char *Procedure::run_steps(bool dry_run) {
     return "done";
 }
 
-const char *Procedure::run_or_explain(bool dry_run) {
+const char *Procedure::run_or_explain(const ProcedureOptions &options) {
     try {
-        return run_steps(dry_run);
+        return run_steps(options);
     } catch (const Failure &failure) {
         const char *space = failure.hint().empty() || state_hint().empty() ? "" : " ";
         throw Failure(failure.what(), failure.hint() + space + state_hint(), failure.status());
@@ -165,14 +194,14 @@ const char *Procedure::run_or_explain(bool dry_run) {
 
 void Procedure::run(const ProcedureOptions &options) {
     if (!options.json) {
-        run_or_explain(options.dry_run);
+        run_or_explain(options);
         return;
     }
     const OutputToStandardError output;
     try {
-        output.print(summary(run_or_explain(options.dry_run)));
+        output.print(summary(run_or_explain(options)));
     } catch (const Failure &failure) {
-        Json result = summary(is_irreversible() && !is_done(steps_.back()) ? "unfinished" : "refused");
+        Json result = summary(is_unfinished() ? "unfinished" : "refused");
         result["error"] = failure.what();
         result["hint"] = text_or_null(failure.hint());
         output.print(result);

@@ -38,6 +38,12 @@ struct ProcedureStep {
 
     // Reverts any part of the action. The first step without one is the point of no return.
     Work undo{};
+
+    // For a procedure that overrides undo_through(), in place of an undo.
+    bool is_reversible = false;
+
+    // The action runs for all hosts at once, each in a thread. A failure is reported when all of them have ended.
+    bool is_parallel = false;
 };
 
 struct ProcedureOptions {
@@ -45,6 +51,9 @@ struct ProcedureOptions {
 
     // Standard output gets one JSON object, also after a failure, and all other output goes to standard error.
     bool json = false;
+
+    // False for a procedure that is a part of another.
+    bool shows_plan = true;
 };
 
 class Procedure {
@@ -87,6 +96,15 @@ protected:
     // The procedure's own keys for --json, as far as they are known.
     [[nodiscard]] virtual Json details() const = 0;
 
+    // After a failure of step `last`, before the point of no return. By default, it calls each undo in reverse order.
+    virtual void undo_through(std::size_t last);
+
+    // For the hint of any failure: what state the cluster is in, and how to go on.
+    [[nodiscard]] virtual std::string state_hint() const;
+
+    // For --json after a failure. By default, that is so from the point of no return on.
+    [[nodiscard]] virtual bool is_unfinished() const { return is_irreversible() && !is_done(steps_.back()); }
+
     // Prints each text once.
     void warn(const std::string &text);
 
@@ -94,15 +112,14 @@ private:
     [[nodiscard]] bool is_done(const Step &step) const { return stage() >= step.done; }
     [[nodiscard]] std::size_t point_of_no_return() const;
     [[nodiscard]] bool is_irreversible() const;
-    [[nodiscard]] std::string state_hint() const;
     [[nodiscard]] Json summary(const char *outcome) const;
 
     void check_remaining() const;
     void show_plan() const;
+    void act(std::size_t index) const;
     void take(std::size_t index);
-    void undo_through(std::size_t last);
-    const char *run_steps(bool dry_run);
-    const char *run_or_explain(bool dry_run);
+    const char *run_steps(const ProcedureOptions &options);
+    const char *run_or_explain(const ProcedureOptions &options);
 
     std::string noun_;
     std::vector<Step> steps_;
