@@ -211,7 +211,7 @@ installed_majors() { dpkg-query -W -f='${db:Status-Abbrev}${Package}\n' 'postgre
 available_majors() { apt-cache search --names-only '^postgresql-[0-9]+$' | known_majors; }
 
 # A version that Debian does not have comes from conda-forge, where micromamba is installed.
-conda_postgres() { [ -z "$conda" ] || micromamba create -y -q -p "$1" -c conda-forge --override-channels "postgresql=$conda" >>"$logs/conda.log" 2>&1; }
+conda_postgres() { [ -z "$conda" ] || micromamba create -y -q -p "$1" -c conda-forge --override-channels "postgresql=$conda" "${@:2}" >>"$logs/conda.log" 2>&1; }
 take_from_conda() {
     conda=$1
     pg_bindir=$build/postgresql-$conda/bin
@@ -382,7 +382,7 @@ stage_postgres() {
     lib=$("$pg_bindir/pg_config" --pkglibdir)
     share=$("$pg_bindir/pg_config" --sharedir)
     rm -rf "$stage"
-    conda_postgres "$stage${pg_bindir%/bin}" || return 1 # its programs know their directory by name: each tree is installed anew
+    conda_postgres "$stage${pg_bindir%/bin}" ${PG_HA_POSTGIS:+postgis} || return 1 # its programs know their directory by name: each tree is installed anew
     mkdir -p "$stage$pg_bindir" "$stage$lib" "$stage$share/extension"
     for program in postgres initdb pg_ctl pg_basebackup pg_rewind; do
         [ -e "$stage$pg_bindir/$program" ] || cp "$pg_bindir/$program" "$stage$pg_bindir/"

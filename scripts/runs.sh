@@ -146,6 +146,22 @@ prepare() {
     export PG_HA_BINDIR=$dir/stage$pg_bindir PG_HA_TMP=$dir/run PG_HA_TREE=$dir/tree PG_HA_PORT=${opt[port]}
 }
 
+# prepare_upgrade: as prepare, for the versions --from and --to. With --postgis, both have that extension.
+prepare_upgrade() {
+    [ "${opt[from]}" -lt "${opt[to]}" ] || die 2 "--from must be a version before --to"
+    export PG_HA_POSTGIS=${opt[postgis]}
+    packages+=(pgbackrest patchelf)
+    [ -z "$PG_HA_POSTGIS" ] || mapfile -t -O ${#packages[@]} packages < <(
+        available postgresql-{"${opt[from]}","${opt[to]}"}-postgis-3{,-scripts})
+    postgres=${opt[from]}
+    prepare router witness crash_point boot_id
+    stage_postgres "$dir/stage-old"
+    export PG_HA_OLD_BINDIR=$dir/stage-old$pg_bindir
+    postgres=${opt[to]}
+    prepare
+    [ -z "$conda" ] || take_pgbackrest trixie >&2 || die 2 "there is no pgBackRest for PostgreSQL $conda"
+}
+
 # Unlike stage_release, it builds with the same optimization as this tree.
 build_earlier_router() {
     local tree=$build/old/router-$1

@@ -129,6 +129,10 @@ void move_entry(const std::string &name, const std::string &from, const std::str
         move_entries(std::array{name}, from, to);
 }
 
+void move_named_entries(const std::vector<std::string> &names, const std::string &from, const std::string &to) {
+    move_entries(names, from, to);
+}
+
 void take_out(const std::string &data, const std::string &place, ControlFile control_file) {
     make_directory_like(data, place);
     move_entry("pg_wal", data, place);

@@ -25,6 +25,9 @@ inline constexpr std::array data_subdirectories = {"base",         "pg_commit_ts
 // A relative link keeps its destination.
 void move_entry(const std::string &name, const std::string &from, const std::string &to);
 
+// The same for several entries, with one flush of the two directories.
+void move_named_entries(const std::vector<std::string> &names, const std::string &from, const std::string &to);
+
 // Whether a copy of the control file stays behind. A postmaster needs it to get as far as loading pg_ha.
 enum class ControlFile : std::uint8_t { leaves, stays };
 

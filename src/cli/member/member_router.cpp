@@ -24,9 +24,15 @@ namespace {
 
 constexpr const char *router_group = "pg_ha_router";
 
-// Like the server's unit, "postgresql@15-main".
+// Like the server's unit, "postgresql@15-main". A router runs through a major upgrade, and so keeps its name.
 std::string router_unit(const LocalServer &server) {
     const std::string unit = server.unit();
+    const std::string name = server.debian.substr(server.debian.find('/') + 1);
+    for (std::uint64_t major = number(server.debian); major-- > 0;)
+        if (std::string earlier = "pg_ha_router@" + std::to_string(major) + "-" + name;
+            os::exists("/etc/systemd/system/" + earlier + ".service.d/pg_hactl.conf") &&
+            !os::exists("/etc/postgresql/" + std::to_string(major) + "/" + name))
+            return earlier;
     return "pg_ha_router" + unit.substr(unit.find('@'));
 }
 

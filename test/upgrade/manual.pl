@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# A cluster of three goes to another major version by pg_upgrade, step by step as docs/upgrades.md says: nothing is lost,
+# A cluster of three goes to another major version by pg_upgrade, step by step as docs/major-upgrade.md says: nothing is lost,
 # and afterwards a failover works.  Started by scripts/soak major-upgrade, which has pg_ha built for both versions.
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../t/lib";
+use lib "$FindBin::Bin/../../t/lib";
 use PgHaCluster;
+use PgHaUpgrade;
 use Test::More;
 use Time::HiRes qw(time);
 
@@ -18,6 +19,7 @@ $cluster->start_all;
 $cluster->ledger->start;
 $cluster->ledger->wait(200, 'on the old version');
 $cluster->ledger->stop;
+PgHaUpgrade::drop_column_versions($cluster, 'london');
 my $sum = 'SELECT count(*), md5(string_agg(id::text, \' \' ORDER BY id)) FROM ledger';
 my $before = $cluster->sql('london', $sum);
 

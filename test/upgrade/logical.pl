@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# A cluster of three goes to another major version by logical replication, as docs/upgrades.md says: people write until
+# A cluster of three goes to another major version by logical replication, as docs/major-upgrade.md says: people write until
 # the last step, and nothing is lost.  Started by scripts/soak major-upgrade, which has pg_ha built for both versions.
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../t/lib";
+use lib "$FindBin::Bin/../../t/lib";
 use PgHaCluster;
 use Test::More;
 use Time::HiRes qw(time);

@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "cluster_check.hpp"
+
+#include "cli/backup/writer.hpp"
+#include "cli/member/host_member.hpp"
+#include "cli/member/setup.hpp"
+#include "os/files.hpp"
+
+#include <algorithm>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr unsigned first_major_that_keeps_slots = 17;
+constexpr std::chrono::seconds settle_timeout{15};
+
+void check_replication_state(Session &session, const UpgradePlan &plan, const UpgradeOptions &options,
+                             std::vector<std::string> &warnings) {
+    // pg_upgrade demands that a slot has consumed all WAL, but can check that only after the shutdown.
+    const auto idle =
+        first_column(session, "SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT active");
+    if (plan.from >= first_major_that_keeps_slots && !idle.empty())
+        throw Failure("logical slot \"" + idle.front() + "\" has no consumer, so it would lag behind",
+                      "Start its consumer, or drop the slot.");
+    const std::string lost =
+        session.value("SELECT coalesce(string_agg(what, ', ' ORDER BY what), '') FROM ("
+                      "SELECT format('%s slot \"%s\"', slot_type, slot_name) FROM pg_replication_slots"
+                      " WHERE NOT temporary AND NOT starts_with(slot_name, 'pg_ha_') AND (slot_type = 'physical' OR $1)"
+                      " UNION ALL SELECT format('the position of subscription \"%s\"', subname) FROM pg_subscription "
+                      "WHERE $1) l(what)",
+                      {plan.from < first_major_that_keeps_slots ? "true" : "false"});
+    if (lost.empty())
+        return;
+    if (!options.accepts_slot_loss)
+        throw Failure("the upgrade would lose " + lost,
+                      "Drop them, or add --accept-slot-loss and set them up again afterwards.");
+    warnings.push_back("the upgrade loses " + lost);
+}
+
+void check_members(Session &session, const UpgradePlan &plan) {
+    const std::string schema = session.required_schema();
+    wait_for_none([&] { return streaming_obstacle(session, plan); }, settle_timeout,
+                  "Repair that member, or stop it and leave it out with --without.");
+    const Answer members =
+        session.ask("SELECT name, liveness = 'unreachable' AS is_down FROM " + schema + "ha_members");
+    for (std::size_t row = 0; row < members.rows(); row++)
+        if (const std::string name = members.text(row, "name");
+            std::ranges::count(plan.left_out, name) > 0 && !members.is_true(row, "is_down"))
+            throw Failure(name + " is running, so it cannot be left out", "Stop it first.");
+}
+
+// ha_routed_sessions may be missing before ALTER EXTENSION pg_ha UPDATE.
+void warn_of_connections(Session &session, std::vector<std::string> &warnings) {
+    const std::string schema = session.required_schema();
+    for (const std::string &name :
+         first_column(session, "SELECT application_name FROM pg_stat_replication JOIN (SELECT pid FROM pg_stat_activity"
+                               " WHERE datid IS NULL) a USING (pid) EXCEPT SELECT name FROM " +
+                                   schema + "ha_members"))
+        warnings.push_back("\"" + name + "\" streams WAL but is no member, and needs a new base backup afterwards");
+    const auto ending = session.try_ask("SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend'"
+                                        " AND application_name !~ '^pg_ha' AND pid NOT IN (SELECT pid FROM " +
+                                        schema + "ha_routed_sessions WHERE can_move)");
+    if (ending && ending->text(0, "count") != "0")
+        warnings.push_back(
+            "sessions on the primary that no router can move will end (now: " + ending->text(0, "count") + ")");
+}
+
+} // namespace
+
+UpgradePlan plan_upgrade(const LocalServer &server, const UpgradeOptions &options) {
+    const std::optional<HostMember> own = find_host_member(server);
+    if (!own)
+        throw Failure(server.name() + " is not a member of a cluster", "Run the command on the primary's host.");
+    Session session = superuser_session(server);
+    const Answer cluster = session.ask("SELECT * FROM " + session.required_schema() + "ha_cluster");
+    UpgradePlan plan;
+    plan.from = static_cast<unsigned>(session.version() / 10000);
+    plan.to = options.to;
+    if (plan.to <= plan.from)
+        throw Failure("the cluster already runs PostgreSQL " + std::to_string(plan.from),
+                      "--to needs a later major version.");
+    if (cluster.text(0, "role") != "primary")
+        throw Failure(own->name() + " is not the primary",
+                      "Run the command on " +
+                          cluster.get(0, "primary_name").value_or("the primary, once there is one") + ".");
+    plan.id = session.value("SELECT gen_random_uuid()");
+    plan.cluster = to_string(own->state.configuration.cluster);
+    plan.new_bindir = options.new_bindir;
+    plan.primary = own->name();
+    plan.left_out = options.without;
+    plan.copies = options.copies;
+    plan.was_paused = cluster.is_true(0, "paused");
+    plan.has_repository = !repository_id_of(session).empty();
+    plan.timeline = static_cast<std::uint32_t>(number(cluster.text(0, "term")));
+    for (const std::string &name : options.without)
+        if (const Member *member = own->state.configuration.find(name);
+            member == nullptr || member->kind != MemberKind::data)
+            throw Failure("the cluster has no data member \"" + name + "\"", R"("pg_hactl status" lists the members.)");
+    std::vector<std::string> included;
+    for (const Member &member : own->members())
+        if (member.kind == MemberKind::data && std::ranges::count(options.without, member.name) == 0) {
+            plan.members.push_back({member.name, member.peer.host, std::to_string(member.postgres.port)});
+            included.push_back(member.name);
+        }
+    std::ranges::sort(plan.members, {}, &UpgradeMember::name);
+    check_left_out(own->state.configuration, included);
+    return plan;
+}
+
+void check_left_out(const Configuration &cluster, const std::vector<std::string> &included) {
+    std::size_t votes = 0;
+    bool has_candidate = false;
+    for (const Member &member : cluster.members)
+        if (member.voter && std::ranges::count(included, member.name) == 0) {
+            votes++;
+            has_candidate = has_candidate || member.kind == MemberKind::data;
+        }
+    if (has_candidate && 2 * votes > cluster.voter_count())
+        throw Failure("the members that are left out, with the witnesses, are a majority of the voters",
+                      R"(They could elect a primary of the other version. Repair them, or run "pg_hactl remove".)");
+}
+
+ClusterFindings check_cluster(const LocalServer &server, const UpgradePlan &plan, const UpgradeOptions &options) {
+    ClusterFindings findings;
+    Session session = upgrade_session(server);
+    if (const auto prepared = first_column(session, "SELECT gid FROM pg_prepared_xacts"); !prepared.empty())
+        throw Failure("transaction \"" + prepared.front() + "\" is prepared, and pg_upgrade cannot keep it",
+                      "Commit or roll back each transaction in pg_prepared_xacts.");
+    check_replication_state(session, plan, options, findings.warnings);
+    check_members(session, plan);
+    warn_of_connections(session, findings.warnings);
+    if (archives_wal(session)) {
+        const std::string file = unarchived_file(server);
+        wait_for_none(
+            [&] {
+                return file.empty() || unarchived_file(server) != file ? "" : "WAL file " + file + " is not archived";
+            },
+            settle_timeout, "The new version cannot archive the old WAL. Repair the archiving first.");
+        if (!plan.has_repository)
+            findings.warnings.emplace_back("pg_ha does not manage the WAL archive: prepare it for the new version, and "
+                                           "take a base backup afterwards");
+    }
+    if (plan.has_repository) {
+        const Repository repository = host_repository(server);
+        require_writer(repository, plan.cluster);
+        findings.has_backup = !read_stanza(repository).backups.empty();
+    }
+    return findings;
+}
+
+std::string streaming_obstacle(Session &primary, const UpgradePlan &plan) {
+    const std::vector<std::string> streaming = first_column(
+        primary,
+        "SELECT application_name FROM pg_stat_replication WHERE state = 'streaming' AND flush_lsn IS NOT NULL");
+    for (const UpgradeMember &member : plan.members)
+        if (member.name != plan.primary && std::ranges::count(streaming, member.name) == 0)
+            return member.name + " does not stream from the primary";
+    return "";
+}
+
+bool archives_wal(Session &session) {
+    return session.value("SELECT current_setting('archive_mode') <> 'off'"
+                         " AND current_setting('archive_command') || current_setting('archive_library') <> ''") == "t";
+}
+
+std::string unarchived_file(const LocalServer &server) {
+    for (const std::string &name : os::entries(server.directory + "/pg_wal/archive_status"))
+        if (name.ends_with(".ready"))
+            return name.substr(0, name.rfind('.'));
+    return "";
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,239 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "host_check.hpp"
+
+#include "cli/backup/pgbackrest.hpp"
+#include "cli/host/libraries.hpp"
+#include "cli/host/trial.hpp"
+#include "cli/member/host_member.hpp"
+#include "cli/member/host_software.hpp"
+#include "cli/member/setup.hpp"
+#include "cli/output/table.hpp"
+#include "core/version.hpp"
+#include "debian_move.hpp"
+#include "member/kept_data.hpp"
+#include "member/replacement.hpp"
+#include "new_cluster.hpp"
+#include "os/files.hpp"
+#include "os/room.hpp"
+
+#include <filesystem>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr const char *manual_upgrade_hint = R"(See "Upgrading manually" in docs/major-upgrade.md.)";
+constexpr std::uint64_t upgrade_wal_bytes = std::uint64_t{64} << 20;
+
+// The new catalogs, their WAL or dump, and the package for the standbys.
+constexpr std::uint64_t catalog_copies = 3;
+
+constexpr const char *collation_versions =
+    "SELECT 'the default collation' AS name, pg_database_collation_actual_version(oid) AS version FROM pg_database"
+    " WHERE datname = current_database() UNION ALL"
+    " SELECT 'collation ' || oid::regcollation, pg_collation_actual_version(oid) FROM pg_collation"
+    " WHERE collprovider <> 'd' AND oid IN (SELECT unnest(indcollation) FROM pg_index)";
+
+// What all databases need of an installation.
+struct DatabaseNeeds {
+    std::set<std::string> extensions, libraries;
+    std::uint64_t catalog_bytes = 0;
+};
+
+DatabaseNeeds database_needs(const LocalServer &server) {
+    DatabaseNeeds needs;
+    for (const std::string &database : database_names(server)) {
+        Session session = upgrade_session(server, database);
+        for (const std::string &name : first_column(session, "SELECT extname FROM pg_extension"))
+            needs.extensions.insert(name);
+        for (const std::string &name :
+             first_column(session, "SELECT DISTINCT probin FROM pg_proc WHERE oid >= 16384 AND probin IS NOT NULL"))
+            needs.libraries.insert(name);
+        needs.catalog_bytes +=
+            number(session.value("SELECT sum(pg_total_relation_size(oid)) FROM pg_class"
+                                 " WHERE oid < 16384 AND relkind = 'r' AND relname <> 'pg_largeobject'"));
+    }
+    for (const std::string &name : path_entries(server.setting("session_preload_libraries").value_or("")))
+        needs.libraries.insert(name);
+    return needs;
+}
+
+void check_installation(const Installation &installation, unsigned major) {
+    const std::string version = std::to_string(major);
+    const std::string hint = "Install PostgreSQL " + version + " with pg_ha " + library_version +
+                             " on this host (postgresql-" + version + "-pg-ha)";
+    for (const char *name : {"postgres", "pg_upgrade", "pg_hactl"})
+        if (!os::exists(installation.program(name)))
+            throw Failure("\"" + installation.program(name) + "\" does not exist", hint + ", or check --new-bindir.");
+    if (static_cast<unsigned>(installation.version() / 10000) != major)
+        throw Failure("\"" + installation.directory + "\" does not have PostgreSQL " + version,
+                      "Check --to and --new-bindir.");
+    if (!run_or_fail({installation.program("pg_hactl"), "--version"}, "pg_hactl does not run")
+             .ends_with(std::string(" ") + library_version + "\n"))
+        throw Failure("\"" + installation.directory + "\" has another release of pg_ha", hint + ".");
+}
+
+void check_running_server(const LocalServer &server, bool is_primary) {
+    refuse_to_stop_container(server, manual_upgrade_hint);
+    check_may_control(server);
+    check_log_file(server);
+    check_would_start(server);
+    check_command_line(server, {});
+    check_needed_files(settings_of(server), server.directory);
+    Session session = upgrade_session(server);
+    if (session.value("SELECT current_setting('pg_ha.replaced_files', true) = '' AND NOT bool_or(pending_restart) FROM "
+                      "pg_settings") != "t")
+        throw Failure("the server needs a restart, for updated programs or a changed setting",
+                      R"(Run "pg_hactl restart --rolling" first.)");
+    if (!is_primary &&
+        session.value("SELECT current_setting('recovery_min_apply_delay') <> '0' OR pg_is_wal_replay_paused()") == "t")
+        throw Failure("its WAL replay is delayed or paused",
+                      "Let it catch up first, or stop it and leave it out with --without.");
+    if (is_primary && !server.conninfo().get("host").starts_with('/'))
+        throw Failure("the server has no Unix socket, which pg_upgrade needs", "Set unix_socket_directories.");
+}
+
+void check_directories(const UpgradeHost &host, std::uint64_t catalog_bytes) {
+    const std::string data = os::real_path(host.journal.old_directory);
+    if (const std::string path = find_inner_mount_point(data); !path.empty())
+        throw Failure("\"" + path + "\" is a mount point, so its old data cannot be set aside", manual_upgrade_hint);
+    for (const auto &link : std::filesystem::directory_iterator(data + "/pg_tblspc"))
+        if (!os::link_target(link.path()).starts_with('/') || os::real_path(link.path()).starts_with(data + "/"))
+            throw Failure("tablespace \"" + link.path().string() +
+                              "\" is inside the data directory, or has a relative link",
+                          "Give it an absolute location outside the data directory.");
+    const bool copies = host.journal.plan.copies;
+    os::RoomNeeded room;
+    room.add(data, catalog_copies * catalog_bytes + upgrade_wal_bytes + (copies ? os::tree_bytes(data + "/base") : 0));
+    for (const auto &[name, directory] : host.journal.outer) {
+        for (const std::string &kept : {host.old_data().beside(directory), host.new_data().beside(directory)})
+            if (os::exists(kept))
+                throw Failure("\"" + kept + "\" exists", "Move it away.");
+        if (!directories_of_version(directory, host.journal.plan.to).empty())
+            throw Failure("tablespace \"" + directory + "\" already has a directory of the new version",
+                          "Move that directory away.");
+        room.add(directory,
+                 name == "pg_wal" ? upgrade_wal_bytes : catalog_bytes + (copies ? os::tree_bytes(directory) : 0));
+    }
+    if (const auto shortage = room.shortage(5))
+        throw Failure("not enough space in \"" + shortage->place + "\": " + format_bytes(shortage->needed) +
+                          " needed, " + format_bytes(shortage->free) + " free",
+                      "Free disk space there.");
+}
+
+void check_new_settings(const LocalServer &server, const Installation &installation) try {
+    try_all_settings({server.directory, server.config_file,
+                      os::read_for_edit(server.directory + "/postgresql.auto.conf"), installation},
+                     server.setting("shared_preload_libraries").value_or(""));
+} catch (const Failure &failure) {
+    throw Failure(std::string("in the new version, ") + failure.what(),
+                  R"(Remove the setting from that file, or with "pg_hactl config reset".)");
+}
+
+void check_software(const NewCluster &trial, const DatabaseNeeds &needs) {
+    const char *hint = "Install its package for the new version on this host, or drop what uses it.";
+    Session session(trial.conninfo("postgres"));
+    const std::vector<std::string> available = first_column(session, "SELECT name FROM pg_available_extensions");
+    for (const std::string &name : needs.extensions)
+        if (std::ranges::count(available, name) == 0)
+            throw Failure("the new version lacks extension \"" + name + "\"", hint);
+    // A transform needs the libraries of its type and its language, whose names are shorter.
+    std::vector<std::string> libraries(needs.libraries.begin(), needs.libraries.end());
+    std::ranges::stable_sort(libraries, {}, &std::string::size);
+    try {
+        for (const std::string &name : libraries)
+            session.ask(session.value("SELECT format('LOAD %L', $1::text)", {name}));
+    } catch (const Failure &failure) {
+        throw Failure(std::string("the new version cannot load a library: ") + failure.what(), hint);
+    }
+}
+
+// An index in another sort order gives wrong results without any error.
+void check_collations(const LocalServer &server, const NewCluster &trial) {
+    const std::string query = std::string("SELECT name || ' in version ' || version FROM (") + collation_versions +
+                              ") c WHERE version IS NOT NULL";
+    for (const std::string &database : database_names(server)) {
+        Session old_session = upgrade_session(server, database);
+        Session new_session(trial.conninfo(database));
+        const std::vector<std::string> present = first_column(new_session, query);
+        for (const std::string &collation : first_column(old_session, query))
+            if (std::ranges::count(present, collation) == 0)
+                throw Failure(("database \"" + database + "\" uses ")
+                                  .append(collation)
+                                  .append(", which the new installation lacks"),
+                              "Its indexes could give wrong results. Install a build with the same ICU and C library, "
+                              "or upgrade with logical replication.");
+    }
+}
+
+// Returns the seconds of the work that pg_upgrade will repeat.
+double rehearse(const UpgradeHost &host, const std::string &directory, const DatabaseNeeds &needs, bool is_primary) {
+    const LocalServer server = host.old_server();
+    const NewCluster trial(host, directory);
+    std::filesystem::create_hard_link(server.directory + "/base/" + os::entries(server.directory + "/base").at(0) +
+                                          "/PG_VERSION",
+                                      directory + "/link");
+    trial.start("-c hba_file=" + shell_word(server.setting("hba_file").value_or("")));
+    trial.stop();
+    trial.start();
+    check_software(trial, needs);
+    if (!is_primary)
+        return 0;
+    trial.stop();
+    const auto start = std::chrono::steady_clock::now();
+    trial.check();
+    trial.start();
+    trial.restore_schema();
+    const std::chrono::duration<double> took = std::chrono::steady_clock::now() - start;
+    check_collations(server, trial);
+    return took.count();
+}
+
+} // namespace
+
+UpgradeReply check_upgrade_host(const UpgradeHost &host, bool is_primary) {
+    const SettingsCache settings;
+    const UpgradePlan &plan = host.journal.plan;
+    const LocalServer server = host.old_server();
+    const Installation installation = host.new_server().installation;
+    check_installation(server.installation, plan.from);
+    check_installation(installation, plan.to);
+    check_running_server(server, is_primary);
+    check_new_settings(server, installation);
+    if (plan.has_repository)
+        if (const std::string problem = version_problem(pgbackrest_version(), static_cast<int>(plan.to));
+            !problem.empty())
+            throw Failure(problem, "Update pgBackRest on all hosts.");
+    const DatabaseNeeds needs = database_needs(server);
+    check_directories(host, needs.catalog_bytes);
+    UpgradeReply reply;
+    if (check_can_rename(server, host.new_server()))
+        reply.notes.push_back(host.new_server().name() + " has no tables, and will be dropped");
+    if (host.new_server().directory != server.directory)
+        for (const std::string &suffix : kept_suffixes(server.directory, ".before_"))
+            reply.notes.push_back("\"" + kept_directory(server.directory, suffix) + "\" stays where it is");
+
+    const JournalFiles scratch = {host.files.data_directory, "upgrade_check", ""};
+    const Fd lock = scratch.lock_command();
+    const std::string directory = scratch.directory() + "/data";
+    stop_in_directory(installation, directory, "immediate"); // of a command that was killed
+    os::remove_tree(directory);
+    const auto clear = [&] {
+        stop_in_directory(installation, directory, "immediate");
+        remove_kept_directory(scratch.directory());
+        os::sync_directory(os::existing_part_of(scratch.directory()));
+    };
+    try {
+        reply.rehearsal_seconds = rehearse(host, directory, needs, is_primary);
+        clear();
+    } catch (const std::exception &) {
+        clear();
+        throw;
+    } catch (const os::Stopped &) {
+        remove_kept_directory(scratch.directory()); // a server ends within a minute once its lock file is gone
+        throw;
+    }
+    return reply;
+}
+
+} // namespace pg_ha::cli

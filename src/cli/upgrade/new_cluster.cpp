@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "new_cluster.hpp"
+
+#include "cli/member/server_settings.hpp"
+#include "client/failure.hpp"
+#include "member/control_data.hpp"
+#include "member/wal_files.hpp"
+#include "os/files.hpp"
+#include "os/process.hpp"
+
+#include <algorithm>
+#include <filesystem>
+#include <sstream>
+#include <thread>
+
+namespace pg_ha::cli {
+
+namespace {
+
+constexpr const char *private_port = "50432";
+constexpr unsigned first_major_with_default_checksums = 18;
+constexpr unsigned pg_upgrade_jobs_max = 8;
+
+// What the schema needs, and what the control file records for the standbys.
+constexpr const char *inherited_settings =
+    "SELECT name, setting FROM pg_settings WHERE name IN ('shared_preload_libraries', 'dynamic_library_path',"
+    " 'wal_level', 'wal_log_hints', 'track_commit_timestamp', 'max_connections',"
+    " 'max_wal_senders', 'max_replication_slots', 'max_prepared_transactions', 'max_locks_per_transaction',"
+    " 'dynamic_shared_memory_type', 'output_plugin_libraries') AND source <> 'default'";
+
+// A job or a login trigger could write to a table of which the standbys have their own copy.
+std::string without_user_code(const std::string &data) {
+    return std::string("-c max_worker_processes=0") + (has_login_triggers(data) ? " -c event_triggers=off" : "");
+}
+
+// pg_upgrade names the file with the details, which is about to be removed.
+std::string with_named_reports(const std::string &output, const std::string &directory) {
+    std::string text = os::last_lines(output);
+    std::error_code missing;
+    for (const auto &entry : std::filesystem::recursive_directory_iterator(directory + "/pg_upgrade_output.d", missing))
+        if (const std::string name = entry.path().filename();
+            entry.is_regular_file() && output.find(name) != std::string::npos)
+            text.append("\n" + name + ":\n").append(os::last_lines(os::read_text(entry.path())));
+    return text;
+}
+
+// The statement that follows pg_restore's error can be long, and begins with calls that only preserve OIDs.
+std::string first_error(const std::string &output) {
+    constexpr int lines_max = 8;
+    std::istringstream lines(output);
+    std::string text;
+    int count = 0;
+    for (std::string line; count < lines_max && std::getline(lines, line);)
+        if (!line.empty() && !line.starts_with("--") && !line.starts_with("SELECT pg_catalog.binary_upgrade_"))
+            text.append(count++ == 0 ? "" : "\n").append(line);
+    return text;
+}
+
+} // namespace
+
+// pg_upgrade takes the encoding and the locale from the old cluster by itself.
+NewCluster::NewCluster(const UpgradeHost &host, std::string directory)
+    : old_(host.old_server()), installation_{host.journal.new_bindir}, directory_(std::move(directory)) {
+    Session session = upgrade_session(old_);
+    superuser_ = session.value("SELECT rolname FROM pg_roles WHERE oid = 10");
+    const ControlData control = read_control_data(old_.installation.directory, old_.directory);
+    std::vector<std::string> initdb = {installation_.program("initdb"), "--pgdata=" + directory_,
+                                       "--username=" + superuser_};
+    initdb.insert(initdb.end(), {"--auth=trust", "--no-sync", "--no-locale", "--encoding=UTF8"});
+    initdb.push_back("--wal-segsize=" + std::to_string(control.segment_bytes >> 20));
+    if (control.checksums != "0")
+        initdb.emplace_back("--data-checksums");
+    else if (host.journal.plan.to >= first_major_with_default_checksums)
+        initdb.emplace_back("--no-data-checksums");
+    if (session.value("SHOW data_directory_mode") != "0700")
+        initdb.emplace_back("--allow-group-access");
+    run_or_fail(without_client_variables(initdb), "initdb has failed");
+
+    // pg_upgrade asks pg_resetwal for timeline 1, but pg_resetwal never lowers a timeline.
+    const std::string first_wal =
+        segment_name({static_cast<Timeline>(host.journal.plan.timeline), 1}, control.segment_bytes);
+    run_or_fail({installation_.program("pg_resetwal"), "-l", first_wal, directory_}, "pg_resetwal has failed");
+
+    Settings settings = {{"listen_addresses", ""}, {"fsync", "off"}, {"port", private_port}};
+    const Answer inherited = session.ask(inherited_settings);
+    for (std::size_t row = 0; row < inherited.rows(); row++)
+        settings[inherited.text(row, "name")] = inherited.text(row, "setting");
+    os::write_file(directory_ + "/postgresql.auto.conf", edit_settings("", settings));
+    sockets_ = "/tmp/pg_hactl.XXXXXX"; // the path of a socket must be short
+    if (::mkdtemp(sockets_.data()) == nullptr)
+        fail("create a temporary directory such as", sockets_);
+}
+
+NewCluster::~NewCluster() {
+    std::error_code ignored;
+    std::filesystem::remove_all(sockets_, ignored);
+}
+
+// The old server keeps its WAL for the archive, in case of a rollback. The check logs in with the caller's password.
+void NewCluster::run_pg_upgrade(const std::vector<std::string> &options) const {
+    std::vector<std::string> command = {"/usr/bin/env", "--chdir=" + directory_};
+    for (const char *variable : {"PGHOST", "PGHOSTADDR", "PGSERVICE", "PGOPTIONS", "PGTARGETSESSIONATTRS"})
+        command.insert(command.end(), {"-u", variable});
+    command.insert(command.end(),
+                   {installation_.program("pg_upgrade"), "--link", "--no-sync", "--username=" + superuser_});
+    command.insert(command.end(), {"-b", old_.installation.directory, "-d", old_.directory});
+    command.insert(command.end(), {"-B", installation_.directory, "-D", directory_, "--socketdir=" + sockets_});
+    command.push_back("--old-options=-c archive_command= -c archive_library= -c ssl=off -c config_file=" +
+                      shell_word(old_.config_file) + " -c hba_file=" + shell_word(directory_ + "/pg_hba.conf"));
+    command.insert(command.end(), {"-o", without_user_code(old_.directory), "-O", without_user_code(directory_)});
+    command.insert(command.end(), options.begin(), options.end());
+    if (const os::Ran ran = os::run(command, os::Echo::off); ran.status != 0)
+        throw Failure("pg_upgrade has failed:\n" + with_named_reports(ran.output, directory_));
+}
+
+void NewCluster::check() const { run_pg_upgrade({"--check", "--old-port=" + old_.conninfo().get("port")}); }
+
+void NewCluster::upgrade() const {
+    run_pg_upgrade(
+        {"--jobs=" + std::to_string(std::clamp(std::thread::hardware_concurrency(), 1U, pg_upgrade_jobs_max))});
+}
+
+void NewCluster::start(const std::string &options) const {
+    const std::string log = directory_ + "/server.log";
+    const std::string all = without_user_code(directory_) + " -b -k " + sockets_ + " " + options;
+    const std::vector<std::string> command = {
+        installation_.program("pg_ctl"), "start", "-D", directory_, "-l", log, "-o", all};
+    if (os::run(without_client_variables(command), os::Echo::off).status != 0)
+        throw Failure("the new version does not start:\n" + os::last_lines(os::read_text(log)),
+                      "Install each preloaded library for the new version, or correct the file that the log names.");
+}
+
+void NewCluster::stop() const { stop_in_directory(installation_, directory_, "fast"); }
+
+Conninfo NewCluster::conninfo(const std::string &database) const {
+    Conninfo conninfo;
+    conninfo.set_server(sockets_, private_port);
+    conninfo.set("user", superuser_);
+    conninfo.set("dbname", database);
+    return conninfo;
+}
+
+void NewCluster::restore_schema() const {
+    const std::string file = directory_ + "/schema";
+    const auto dump = [&](const char *program, const std::string &database, std::vector<std::string> command) {
+        Conninfo source = old_.conninfo();
+        source.set("user", superuser_);
+        source.set("dbname", database);
+        command.insert(command.begin(),
+                       {installation_.program(program), "--binary-upgrade", "--quote-all-identifiers"});
+        command.insert(command.end(), {"--no-tablespaces", "--no-sync", "-w", "-d", source.text(), "-f", file});
+        run_or_fail(command, "could not dump the schema of database \"" + database + "\"");
+    };
+    const char *hint =
+        "Install the latest minor release of the new version. If it is installed, change or drop that object.";
+    dump("pg_dumpall", "postgres", {"--globals-only"});
+    run_or_fail(without_client_variables({installation_.program("psql"), "-Xq", "-vON_ERROR_STOP=1", "-o/dev/null",
+                                          "-f", file, conninfo("postgres").text()}),
+                "the new version cannot restore the roles", hint);
+    for (const std::string &database : database_names(old_)) {
+        dump("pg_dump", database, {"--schema-only", "--format=custom"});
+        std::vector<std::string> restore = {installation_.program("pg_restore"), "--create", "--exit-on-error"};
+        if (database == "postgres" || database == "template1")
+            restore.emplace_back("--clean");
+        restore.insert(restore.end(), {"--no-tablespaces", "-d",
+                                       conninfo(database == "template1" ? "postgres" : "template1").text(), file});
+        if (const os::Ran ran = os::run(without_client_variables(restore), os::Echo::off); ran.status != 0)
+            throw Failure("the new version cannot restore the schema of database \"" + database + "\":\n" +
+                              first_error(ran.output),
+                          hint);
+    }
+}
+
+} // namespace pg_ha::cli

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The new version's data directory before it belongs to a member: initdb and pg_upgrade, for the rehearsal and for the
+// upgrade. Its server reads none of the member's files, and listens only on a private socket.
+#pragma once
+
+#include "upgrade_host.hpp"
+
+namespace pg_ha::cli {
+
+// All methods throw Failure.
+class NewCluster {
+public:
+    // Runs initdb in `directory`, to match the old server, which must be running.
+    NewCluster(const UpgradeHost &host, std::string directory);
+    ~NewCluster();
+    NewCluster(const NewCluster &) = delete;
+    NewCluster &operator=(const NewCluster &) = delete;
+    NewCluster(NewCluster &&) = delete;
+    NewCluster &operator=(NewCluster &&) = delete;
+
+    // While the old server runs.
+    void check() const;
+
+    // After its clean shutdown. Flushes nothing.
+    void upgrade() const;
+
+    // In binary upgrade mode, with further options for a shell.
+    void start(const std::string &options = "") const;
+    void stop() const;
+    [[nodiscard]] Conninfo conninfo(const std::string &database) const;
+
+    // Copies the old server's schema into the started server, as pg_upgrade does.
+    void restore_schema() const;
+
+private:
+    void run_pg_upgrade(const std::vector<std::string> &options) const;
+
+    LocalServer old_;
+    Installation installation_;
+    std::string directory_;
+    std::string superuser_;
+    std::string sockets_;
+};
+
+} // namespace pg_ha::cli

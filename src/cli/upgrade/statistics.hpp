@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Carries the planner's statistics to a version before 18, whose pg_upgrade drops them. Unlike ANALYZE, this reads no
+// table, so its time does not depend on the data, and the shared files stay unchanged.
+#pragma once
+
+#include "client/session.hpp"
+
+namespace pg_ha::cli {
+
+inline constexpr unsigned first_major_that_keeps_statistics = 18;
+
+// Of one database, as JSON arrays.
+struct PlannerStatistics {
+    std::vector<std::string> relations, columns;
+};
+
+// Both throw Failure. Sample values are carried only for built-in types and enums.
+PlannerStatistics export_statistics(Session &session);
+void import_statistics(Session &session, const PlannerStatistics &statistics);
+
+} // namespace pg_ha::cli

@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "upgrade_host.hpp"
+
+#include "cli/member/setup.hpp"
+#include "client/failure.hpp"
+#include "debian_move.hpp"
+#include "member/upgrade_marks.hpp"
+#include "os/files.hpp"
+#include "os/process.hpp"
+
+#include <thread>
+
+namespace pg_ha::cli {
+
+namespace {
+
+// For /usr/lib/postgresql/15/bin and /usr/pgsql-15/bin.
+std::string sibling_bindir(const std::string &bindir, const UpgradePlan &plan) {
+    const std::string end = std::to_string(plan.from) + "/bin";
+    if (!bindir.ends_with(end))
+        throw Failure("could not derive the directory of the new programs from \"" + bindir + "\"",
+                      "Name it with --new-bindir.");
+    return bindir.substr(0, bindir.size() - end.size()) + std::to_string(plan.to) + "/bin";
+}
+
+} // namespace
+
+UpgradeHost::UpgradeHost(LocalServer server)
+    : files{versionless_path(server), "upgrade", "docs/major-upgrade.md"},
+      journal(files.read<UpgradeMemberJournal>("member")), found_(std::move(server)) {}
+
+void UpgradeHost::begin(const UpgradePlan &plan) {
+    journal.plan = plan;
+    journal.old_bindir = superuser_session(found_).value("SELECT setting FROM pg_config WHERE name = 'BINDIR'");
+    journal.new_bindir = plan.new_bindir.empty() ? sibling_bindir(journal.old_bindir, plan) : plan.new_bindir;
+    journal.old_directory = found_.directory;
+    journal.outer = outer_places(found_.directory);
+}
+
+void UpgradeHost::enter(UpgradePhase phase) {
+    journal.phase = phase;
+    store();
+}
+
+// The state directory is named after the path with which the old server was started.
+LocalServer UpgradeHost::old_server() const {
+    LocalServer server = server_of_version(found_, journal.plan.from, {journal.old_bindir});
+    server.directory = journal.old_directory;
+    return server;
+}
+
+LocalServer UpgradeHost::new_server() const {
+    return server_of_version(old_server(), journal.plan.to, {journal.new_bindir});
+}
+
+LocalServer UpgradeHost::server() const {
+    if (journal.phase == UpgradePhase::none)
+        return found_;
+    return journal.phase == UpgradePhase::installed ? new_server() : old_server();
+}
+
+ClonePlaces outer_places(const std::string &data) {
+    ClonePlaces outer = tablespaces_here(data);
+    if (!os::link_target(data + "/pg_wal").empty())
+        outer["pg_wal"] = os::real_path(data + "/pg_wal");
+    return outer;
+}
+
+bool has_login_triggers(const std::string &data) { return number(os::read_text(data + "/PG_VERSION")) >= 17; }
+
+Session upgrade_session(const LocalServer &server, const std::string &database) {
+    Conninfo conninfo = server.conninfo();
+    conninfo.set("dbname", database);
+    conninfo.set("application_name", upgrade_application_name);
+    if (has_login_triggers(server.directory))
+        conninfo.set("options", "-c event_triggers=off");
+    return Session(conninfo);
+}
+
+std::vector<std::string> first_column(Session &session, const std::string &query) {
+    const Answer answer = session.ask(query);
+    std::vector<std::string> values(answer.rows());
+    for (std::size_t row = 0; row < values.size(); row++)
+        values[row] = answer.text(row, answer.columns().front());
+    return values;
+}
+
+// A connection names its database by the stored bytes.
+std::vector<std::string> database_names(const LocalServer &server) {
+    Session session = upgrade_session(server);
+    session.ask("SET client_encoding = 'SQL_ASCII'");
+    return first_column(session,
+                        "SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY oid");
+}
+
+std::string run_or_fail(const std::vector<std::string> &command, const std::string &what, const std::string &hint) {
+    const os::Ran ran = os::run(command, os::Echo::off);
+    if (ran.status != 0)
+        throw Failure(what + ":\n" + os::last_lines(ran.output), hint);
+    return ran.output;
+}
+
+std::string run_hactl(const Installation &installation, const LocalServer &server,
+                      const std::vector<std::string> &arguments) {
+    std::vector<std::string> command = {installation.program("pg_hactl")};
+    command.insert(command.end(), arguments.begin(), arguments.end());
+    if (server.debian.empty())
+        command.insert(command.end(), {"-D", server.directory});
+    else
+        command.insert(command.begin(), {"/usr/bin/env", "PGCLUSTER=" + server.debian});
+    return run_or_fail(command, "\"pg_hactl " + arguments.front() + "\" has failed");
+}
+
+// After a reboot, the process ID in the lock file may belong to another program.
+void stop_in_directory(const Installation &installation, const std::string &data, const char *mode) {
+    const auto runs = [&data] {
+        const std::uint64_t pid = number(os::read_text(data + "/postmaster.pid"));
+        return pid != 0 &&
+               os::run({"/usr/bin/test", "/proc/" + std::to_string(pid) + "/cwd", "-ef", data}, os::Echo::off).status ==
+                   0;
+    };
+    if (!runs())
+        return;
+    const os::Ran ran =
+        os::run({installation.program("pg_ctl"), "-D", data, "-m", mode, "-t", "3600", "stop"}, os::Echo::off);
+    if (runs())
+        throw Failure("could not stop the server in \"" + data + "\": " + os::last_lines(ran.output));
+}
+
+void wait_for_none(const std::function<std::string()> &obstacle, std::chrono::seconds timeout,
+                   const std::string &hint) {
+    const auto start = std::chrono::steady_clock::now();
+    for (std::string reason;; os::leave_if_stopped()) {
+        try {
+            reason = obstacle();
+        } catch (const Failure &failure) {
+            reason = failure.what();
+        }
+        if (reason.empty())
+            return;
+        const auto waited = std::chrono::steady_clock::now() - start;
+        if (waited >= timeout)
+            throw Failure(reason, hint);
+        std::this_thread::sleep_for(std::chrono::milliseconds(waited < std::chrono::seconds(2) ? 10 : 200));
+    }
+}
+
+} // namespace pg_ha::cli

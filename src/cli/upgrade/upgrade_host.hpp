@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A member's host during a major upgrade: its journal, and its server under either version.
+#pragma once
+
+#include "cli/host/local_server.hpp"
+#include "cli/procedure/journal_files.hpp"
+#include "client/session.hpp"
+#include "journal.hpp"
+#include "member/version_swap.hpp"
+
+namespace pg_ha::cli {
+
+class UpgradeHost {
+public:
+    // Reads the journal, which may be missing.
+    explicit UpgradeHost(LocalServer server);
+
+    // Fills the journal from the running old server, and stores nothing.
+    void begin(const UpgradePlan &plan);
+
+    void store() const { files.write("member", journal); }
+    void enter(UpgradePhase phase);
+
+    [[nodiscard]] LocalServer old_server() const;
+    [[nodiscard]] LocalServer new_server() const;
+
+    // The one that runs, or is to run.
+    [[nodiscard]] LocalServer server() const;
+
+    [[nodiscard]] KeptVersion old_data() const { return {path("old"), journal.plan.from, journal.outer}; }
+    [[nodiscard]] KeptVersion new_data() const { return {path("new"), journal.plan.to, journal.outer}; }
+    [[nodiscard]] std::string path(const std::string &name) const { return files.directory() + "/" + name; }
+
+    JournalFiles files;
+    UpgradeMemberJournal journal;
+
+private:
+    LocalServer found_;
+};
+
+// The WAL directory, if it is outside the data directory, and the tablespaces.
+ClonePlaces outer_places(const std::string &data);
+
+// True if the version of this data directory has them, and the setting event_triggers.
+bool has_login_triggers(const std::string &data);
+
+// A superuser's session that the new version accepts before it admits clients. It must then read no user's table.
+Session upgrade_session(const LocalServer &server, const std::string &database = "postgres");
+
+// The first column of each row.
+std::vector<std::string> first_column(Session &session, const std::string &query);
+
+// Those that accept connections.
+std::vector<std::string> database_names(const LocalServer &server);
+
+// Returns the output, or throws Failure with `what` and the output's end.
+std::string run_or_fail(const std::vector<std::string> &command, const std::string &what, const std::string &hint = "");
+
+// Runs the pg_hactl of an installation for this server.
+std::string run_hactl(const Installation &installation, const LocalServer &server,
+                      const std::vector<std::string> &arguments);
+
+// Stops a server that runs in this directory, whichever program has started it.
+void stop_in_directory(const Installation &installation, const std::string &data, const char *mode);
+
+// Repeats `obstacle` until it returns an empty text and no Failure. Otherwise throws Failure with the last reason.
+void wait_for_none(const std::function<std::string()> &obstacle, std::chrono::seconds timeout, const std::string &hint);
+
+} // namespace pg_ha::cli
