@@ -86,6 +86,10 @@ sub lose_primary_after {
 my ($lost, $standby) = lose_primary_after('install');
 $cluster->hactl_says($standby, 1, qr/unfinished/, 'a cleanup is refused', qw(upgrade cleanup --yes),
     $cluster->member_command);
+utime undef, undef, "$dir/$standby/$table" or die "utime: $!\n";
+$cluster->upgrade_says($standby, 1, qr/no way back/, 'the old version does not start on a file that has been written',
+    qw(--rollback --without), $lost);
+utime 1, 1, "$dir/$standby/$table" or die "utime: $!\n";
 $cluster->must_upgrade($standby, 'a standby rolls back without the primary', qw(--rollback --without), $lost);
 $cluster->write_rows($cluster->runs('old', grep { $_ ne $lost } $cluster->names), 2);
 $cluster->boot($lost);

@@ -180,9 +180,13 @@ std::vector<ProcedureStep> ClusterUpgrade::open() {
 }
 
 void ClusterUpgrade::prepare() {
-    if (journal_.stage >= UpgradeStage::serving && is_unfinished() && !options_.consent.dry_run)
+    // This starts a server that has lost power, and reaches one that an earlier run has left out.
+    if (journal_.stage >= UpgradeStage::serving && !options_.consent.dry_run)
         for (const std::string &name : hosts_->names())
-            hosts_->take(name, UpgradeStep::admit); // starts a server that has lost power
+            if (is_unfinished() || hosts_->take(name, UpgradeStep::inspect).is_unfinished) {
+                std::cout << name << ": admit clients" << std::endl;
+                hosts_->take(name, UpgradeStep::admit);
+            }
     if (is_past_admission())
         return;
     const ClusterFindings findings = check_cluster(server_, plan_, options_);
@@ -389,6 +393,10 @@ void ClusterUpgrade::report() const {
         std::cout << "- " << name
                   << " is locked out. Move its data and state directories away, and run the new version's\n  "
                      "\"pg_hactl join\" there.\n";
+    for (const UpgradeMember &member : plan_.members)
+        if (std::ranges::count(hosts_->names(), member.name) == 0)
+            std::cout << "- If " << member.name << " returns, run the upgrade on " << plan_.primary
+                      << " again, without --without.\n";
     for (const std::string &task : tasks_)
         std::cout << "- " << task << "\n";
     if (plan_.copies || plan_.has_repository)

@@ -162,7 +162,7 @@ struct UpgradeReply {
     std::vector<std::string> notes{}; // warnings of a check, or tasks for the operator
     double rehearsal_seconds = 0;
 
-    // Of inspect.
+    // Of inspect. check_rollback reports only has_admitted.
     std::vector<std::string> kept_data{};
     bool has_admitted = false;
     bool is_unfinished = false;

@@ -81,16 +81,15 @@ void build_new_data(const UpgradeHost &host, bool is_primary) {
     host.new_data().adopt_wal_directory();
 }
 
-// The standbys would lack that change. A time in the future is from before a correction of the clock.
-void check_are_unchanged(const std::filesystem::path &data, const SharedRelations &shared,
-                         std::filesystem::file_time_type stopped) {
+// One of the old version's shared files, or empty. A time in the future is from before a correction of the clock.
+std::string file_written_after(std::filesystem::file_time_type time, const SharedRelations &shared,
+                               const KeptVersion &old) {
     for (const auto &[directory, relations] : shared)
-        for (const auto &file : std::filesystem::directory_iterator(data / directory))
-            if (file.hard_link_count() > 1 && file.last_write_time() > stopped &&
+        for (const auto &file : std::filesystem::directory_iterator(old.path_of(relations.old_directory)))
+            if (relations.has(file.path().filename()) && file.last_write_time() > time &&
                 file.last_write_time() <= std::filesystem::file_time_type::clock::now())
-                throw Failure("file \"" + (relations.old_directory / file.path().filename()).string() +
-                                  "\" was written while pg_upgrade ran",
-                              "Disable the preloaded library or the program that writes to this table.");
+                return file.path();
+    return "";
 }
 
 bool needs_old_tables(const UpgradeMemberJournal &journal) {
@@ -143,7 +142,10 @@ void pack_new_version(const UpgradeHost &host, std::filesystem::file_time_type s
         throw Failure("the new WAL, at " + to_string(control.redo) + ", does not continue the old WAL");
     SharedRelations shared;
     std::vector<std::string> paths = find_shared_relations(data, old, shared);
-    check_are_unchanged(data, shared, stopped);
+    // The standbys would lack that change.
+    if (const std::string file = file_written_after(stopped, shared, {old, host.journal.plan.from, {}}); !file.empty())
+        throw Failure("file \"" + file + "\" was written while pg_upgrade ran",
+                      "Disable the preloaded library or the program that writes to this table.");
     paths.emplace_back("pg_wal");
     for (const std::string &name : os::entries(old / "pg_wal"))
         if (is_history_file(name) && name <= history_name(control.redo.timeline))
@@ -188,6 +190,16 @@ void admit_clients(UpgradeHost &host) {
     start_if_down(host.new_server());
 }
 
+// A member that has missed the admission still replays the clients' WAL.
+bool has_used_new_version(const UpgradeHost &host) {
+    if (host.journal.has_admitted || host.journal.phase != UpgradePhase::installed)
+        return host.journal.has_admitted;
+    const std::string hold = host.new_server().directory + "/" + upgrade_hold_file;
+    return !os::exists(hold) ||
+           !file_written_after(std::filesystem::last_write_time(hold), shared_relations_of(host), host.old_data())
+                .empty();
+}
+
 void check_old_version(const UpgradeHost &host) {
     if (host.journal.phase != UpgradePhase::installed)
         return;
@@ -212,6 +224,8 @@ void check_old_version(const UpgradeHost &host) {
 
 // The old catalogs and WAL are unchanged. A scratch server at the end of the old archive has the tables that fit them.
 void restore_old_tables(UpgradeHost &host) {
+    // Clients of any member may have changed this member's files.
+    host.journal.has_admitted = host.journal.has_admitted || host.journal.phase == UpgradePhase::installed;
     if (!needs_old_tables(host.journal))
         return;
     const UpgradePlan &plan = host.journal.plan;

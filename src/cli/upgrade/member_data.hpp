@@ -24,6 +24,9 @@ std::string package_file(const UpgradeHost &host);
 void install_new_version(UpgradeHost &host, bool is_primary);
 void admit_clients(UpgradeHost &host);
 
+// True if a rollback would lose commits, or the old tables have changed.
+bool has_used_new_version(const UpgradeHost &host);
+
 void check_old_version(const UpgradeHost &host);
 void restore_old_tables(UpgradeHost &host);
 void stop_new_version(UpgradeHost &host);

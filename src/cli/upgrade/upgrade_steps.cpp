@@ -194,8 +194,9 @@ UpgradeReply take_upgrade_step(const LocalServer &server, const UpgradeRequest &
     if (request.kind == check_rollback) {
         check_may_control(host.server());
         check_old_version(host);
+        return {.has_admitted = has_used_new_version(host)};
     }
-    if (request.only_checks())
+    if (request.kind == inspect)
         return inspect_member(host);
     if (request.kind == analyze)
         return analyze_databases(host.server());
