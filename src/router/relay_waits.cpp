@@ -101,6 +101,8 @@ void Relay::update_idle_timer() {
 }
 
 void Relay::time_out() {
+    if (cluster_.topology().has_planned_outage(Clock::now()))
+        return deadline_.start(std::chrono::seconds(1), [this] { time_out(); });
     const std::optional<Error> &refusal = session_.last_refusal();
     const std::string last_failure = refusal ? refusal->message : dial_failure_;
     session_.time_out(

@@ -221,7 +221,12 @@ struct Status {
     // The end of the last commit on this server, which `flushed_lsn` may not include yet.
     std::uint64_t newest_commit = 0;
 
-    static auto appended(auto &self) { return std::tie(self.tls, self.retry_delay_ms, self.newest_commit); }
+    // A planned outage may last so much longer. Until then, clients wait beyond --wait-timeout.
+    std::uint32_t outage_seconds = 0;
+
+    static auto appended(auto &self) {
+        return std::tie(self.tls, self.retry_delay_ms, self.newest_commit, self.outage_seconds);
+    }
     static auto fields(auto &self) {
         return std::tie(self.name, self.term, self.takes_writes, self.takes_reads, self.timeline, self.flushed_lsn,
                         self.zone, self.tags, self.members);

@@ -11,6 +11,9 @@ namespace {
 constexpr std::chrono::milliseconds silence_timeout{3000};
 constexpr std::chrono::milliseconds extra_delay_max{3000};
 
+// When a planned outage ends, the waiting sessions still have to log in.
+constexpr std::chrono::seconds logins_after_outage{10};
+
 // A server that restarts is back soon. One that stays away should not have its log filled.
 std::chrono::milliseconds retry_delay(int failures) {
     constexpr int quick_retries = 200;
@@ -108,6 +111,9 @@ void Watcher::receive(std::string_view bytes) {
                               "member \"" + server_->name + "\" answers");
             }
             answered_at_ = std::chrono::steady_clock::now();
+            server_->outage_until = status.outage_seconds > 0
+                                        ? answered_at_ + std::chrono::seconds(status.outage_seconds)
+                                        : std::min(server_->outage_until, answered_at_ + logins_after_outage);
             expect_answer();
             changed_();
         }

@@ -5,6 +5,7 @@
 #include "routing/commit_mark.hpp"
 #include "session/outcome.hpp"
 #include "session_state.hpp"
+#include "upgrade_notes.hpp"
 
 extern "C" {
 #include "access/xact.h"
@@ -60,6 +61,7 @@ bool external_effects_are_marked = false;
 void insert_mark(CommitMark mark) {
     mark.connection = routed.request.connection;
     mark.request = routed.ready_count;
+    note_marked_request(mark.request);
     Buffer payload = new_buffer();
     routing::encode_fields(payload, mark);
     const XLogRecPtr own_wal_end = XactLastRecEnd;

@@ -5,6 +5,7 @@
 #include "routed.hpp"
 #include "routing/commit_mark.hpp"
 #include "session/outcome.hpp"
+#include "upgrade_notes.hpp"
 
 extern "C" {
 #include "access/timeline.h"
@@ -81,6 +82,8 @@ void apply_mark(const CommitMark &mark, routing::Outcome *outcome) {
 
 routing::Outcome search_outcome(const routing::ConnectionId &connection, std::uint64_t first_request,
                                 const routing::Position &from) {
+    if (const auto verdict = verdict_before_upgrade(connection, first_request))
+        return {*verdict};
     const routing::Position now = current_position();
     if (from.timeline > now.timeline)
         ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),

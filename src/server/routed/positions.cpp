@@ -2,6 +2,7 @@
 #include "positions.hpp"
 
 #include "shared/sessions.hpp"
+#include "upgrade_notes.hpp"
 
 extern "C" {
 #include "access/xact.h"
@@ -61,7 +62,9 @@ Place place_of(const routing::Position &position) {
         return Place::here;
     const routing::Position now = current_position();
     if (position.server_start != 0 && position.timeline == now.timeline)
-        return position.server_start == session_table->server_start ? Place::here : Place::nowhere;
+        return position.server_start == session_table->server_start || was_stopped_by_upgrade(position.server_start)
+                   ? Place::here
+                   : Place::nowhere;
     const Token token = {position.timeline, position.timeline_start, 0, position.lsn};
     return place_of(&token, now.timeline, now.lsn);
 }

@@ -11,10 +11,12 @@
 #include "client_facts.hpp"
 #include "http/health.hpp"
 #include "httpd/http_view.hpp"
+#include "member/upgrade_marks.hpp"
 #include "routed.hpp"
 #include "shared/entry.hpp"
 #include "shared/guc.hpp"
 #include "shared/sessions.hpp"
+#include "shared/wal_files.hpp"
 
 extern "C" {
 #undef ENABLE_GSS // libpq/libpq.h would need the Kerberos headers for one pointer that is not used here
@@ -26,6 +28,7 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
+#include <algorithm>
 #include <csignal>
 #include <poll.h>
 #include <unistd.h>
@@ -62,6 +65,13 @@ int reconnect_delay_ms() { return Max(0, status_place - status_children()) * sta
 
 bool server_takes_writes(const HttpView &view) { return health({"/primary", {}}, view).value_or(false); }
 
+uint32 planned_outage_seconds() {
+    char until[24] = "";
+    if (read_start_of(upgrade_notice_file, until, sizeof(until) - 1) <= 0)
+        return 0;
+    return static_cast<uint32>(std::clamp<int64>(strtoll(until, nullptr, 10) - time(nullptr), 0, PG_INT32_MAX));
+}
+
 std::string encoded_status(const HttpView &view, const routing::TlsRules &tls) {
     std::string tags;
     for (const Tag &tag : view.tags)
@@ -75,6 +85,7 @@ std::string encoded_status(const HttpView &view, const routing::TlsRules &tls) {
     status.tls = tls;
     status.newest_commit = pg_atomic_read_u64(&session_table->newest_commit);
     status.retry_delay_ms = reconnect_delay_ms();
+    status.outage_seconds = planned_outage_seconds();
     status.takes_writes = server_takes_writes(view);
     status.takes_reads = view.known && health({"/replica", {}}, view).value_or(false);
     if (const HttpMember *self = view.first(&HttpMember::self)) {
