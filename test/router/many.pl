@@ -46,5 +46,6 @@ $cluster->clone('paris', 'london');
 $cluster->start('paris');
 $cluster->wait_standby_of('paris', 'london');
 is(scalar(grep { serves($_) } @addresses), $count, 'each router still serves a client');
-unlike($cluster->log_text('london'), qr/too many clients/, 'the primary has refused no login');
+is(scalar(() = $cluster->log_text('london') =~ /$_/g), 0, "the primary has logged no \"$_\"")
+    for 'too many clients', 'PANIC';
 done_testing();

@@ -46,6 +46,9 @@ constexpr uint64 status_place_ns = uint64{5} * 1000 * 1000 * 1000;
 // Routers reconnect this far apart, which is more than a TLS handshake takes.
 constexpr int status_spacing_ms = 10;
 
+// Reconnections after a reload are not urgent. On a busy host they would pile up, and take the places of clients.
+constexpr int reload_slowdown = 5;
+
 // After a crash, the node worker needs a moment to exit. Until then this process cannot tell that it should exit too.
 constexpr int first_wait_ms = 10;
 
@@ -105,7 +108,7 @@ bool settings_are_stale() {
         if (reloaded_at <= MyStartTimestamp)
             reloaded_at = static_cast<TimestampTz>(pg_atomic_read_u64(&session_table->reloaded_at));
         return reloaded_at > MyStartTimestamp &&
-               TimestampDifferenceExceeds(reloaded_at, GetCurrentTimestamp(), reconnect_delay_ms());
+               TimestampDifferenceExceeds(reloaded_at, GetCurrentTimestamp(), reload_slowdown * reconnect_delay_ms());
     }
     sigset_t pending;
     return sigpending(&pending) == 0 && sigismember(&pending, SIGHUP) == 1;
@@ -170,6 +173,7 @@ void stream_status() {
     // proc_exit() would end the TLS session. If fork() fails, the router tries again.
     if (status_is_detached() && fork() != 0)
         _exit(0);
+    MyProcPid = getpid(); // or proc_exit() would PANIC in the new process
     init_ps_display(psprintf("status for router %s", MyProcPort->remote_host));
     const routing::TlsRules tls = tls_rules_of_server();
     (void)run_cpp([&tls] { report_until_end(tls); });
