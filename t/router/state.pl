@@ -155,6 +155,7 @@ my @pinned = (
     [ unlogged_tables => [q{SELECT nextval('fleeting')}] ],
     [ random_seed => ['SELECT setseed(0.5)'] ],
     [ random_seed => ['SET seed = 0.5'] ],
+    [ random_seed => [q{SELECT set_config('seed', '0.5', true)}] ],
     [ backup => [q{SELECT pg_backup_start('test', true)}] ],
     [ settings => ['SET ROLE boss; SET session_replication_role = replica; RESET ROLE'], user => 'deputy' ],
     [ prepared_statements => [ prepare('s', 'SELECT 1' . ' ' x 300_000), 'SELECT 1' ] ],

@@ -2,7 +2,6 @@
 #include "session_settings.hpp"
 
 #include "login_defaults.hpp"
-#include "session_state.hpp"
 #include "shared/compat.hpp"
 
 extern "C" {
@@ -148,8 +147,6 @@ bool encode_session_settings(Buffer *values) {
     bool complete = true;
     for_each_setting_of_session([&](config_generic *setting) {
         config_var_val value = {};
-        if (strcmp(setting->name, "seed") == 0)
-            note_lasting_state(routing::Pin::random_seed);
         if (is_transient(setting) || !session_value(setting, &value))
             return;
         if ((setting->flags & GUC_SUPERUSER_ONLY) != 0 &&

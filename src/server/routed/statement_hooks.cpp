@@ -6,6 +6,7 @@
 #include "custom_settings.hpp"
 #include "prepared_statements.hpp"
 #include "sequence_values.hpp"
+#include "shared/compat.hpp"
 #include "shared/drain.hpp"
 #include "table_effects.hpp"
 #include "commit_marks.hpp"
@@ -39,6 +40,7 @@ ProcessUtility_hook_type next_utility_hook = nullptr;
 object_access_hook_type next_access_hook = nullptr;
 needs_fmgr_hook_type next_function_hook = nullptr;
 fmgr_hook_type next_call_hook = nullptr;
+GucRealCheckHook next_seed_check = nullptr;
 
 bool is_observed() { return routed.logged_in && routed.reports(); }
 
@@ -98,11 +100,6 @@ void before_utility(const Node *statement) {
         fail_if_transaction_is_lost();
     before_tables_of_utility(statement);
     switch (nodeTag(statement)) {
-    case T_VariableSetStmt:
-        if (const char *name = as<VariableSetStmt>(statement)->name;
-            name != nullptr && pg_strcasecmp(name, "seed") == 0)
-            note_lasting_state(Pin::random_seed);
-        break;
     case T_DeclareCursorStmt:
         wait_for_drain();
         break;
@@ -223,6 +220,13 @@ void around_function_call(FmgrHookEventType event, FmgrInfo *function, Datum *st
         next_call_hook(event, function, state);
 }
 
+// The seed outlasts a local setting, a function's SET clause and a rollback.
+bool before_new_seed(double *value, void **extra, GucSource source) {
+    if (source == PGC_S_SESSION && routed.reports())
+        note_lasting_state(Pin::random_seed);
+    return next_seed_check(value, extra, source);
+}
+
 void at_transaction_event(XactEvent event, void * /*argument*/) {
     if (!is_observed())
         return;
@@ -270,6 +274,7 @@ void statement_hooks_install() {
     next_access_hook = std::exchange(object_access_hook, before_access);
     next_function_hook = std::exchange(needs_fmgr_hook, before_function_lookup);
     next_call_hook = std::exchange(fmgr_hook, around_function_call);
+    next_seed_check = std::exchange(as_real(find_setting("seed"))->check_hook, before_new_seed);
     RegisterXactCallback(at_transaction_event, nullptr);
 }
 
