@@ -93,11 +93,15 @@ pg_createcluster $new paris -- --no-sync
 echo 'BindReadOnlyPaths=/var/lib/postgresql/$old/paris.pg_ha/router:/run/%N/member' | install -D /dev/fd/0 $drop_in
 END
 
+says(0, qr/\A/, 'rome has a private key that belongs to root',
+    "install -g postgres -m 640 /dev/null /etc/postgresql/$old/rome/server.key");
+
 # On one host, the clusters differ by their names.
 my $options = "--yes --command 'PGCLUSTER=$old/{name} /usr/lib/postgresql/$old/bin/pg_hactl {arguments}'";
 says(0, qr/The cluster runs PostgreSQL $new.*will be dropped/s, 'the upgrade works, with copies',
     "pg_hactl --cluster $old/london upgrade --to $new --copy $options");
 $cluster->sql(all_run($new, 1), 'INSERT INTO ledger VALUES (2)');
+says(0, qr/^postgres 600$/, 'PostgreSQL would accept its copy', "stat -c '%U %a' /etc/postgresql/$new/rome/server.key");
 says(0, qr/runs PostgreSQL $old again/, 'so does a late rollback',
     "pg_hactl --cluster $new/paris upgrade --rollback --accept-data-loss $options");
 my $primary = all_run($old, 1);

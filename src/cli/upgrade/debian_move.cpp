@@ -6,11 +6,13 @@
 #include "cli/member/server_settings.hpp"
 #include "client/failure.hpp"
 #include "member/replacement.hpp"
+#include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "os/room.hpp"
 
 #include <filesystem>
 #include <fnmatch.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 namespace pg_ha::cli {
@@ -39,6 +41,15 @@ void replace_name(std::string &text, const std::string &from, const std::string 
             text.replace(at, from.size(), to);
 }
 
+// The copy belongs to the server's user, and PostgreSQL accepts group access to a private key only if root owns it.
+fs::perms mode_for_copy_of(const fs::path &source) {
+    struct stat status = {};
+    if (::stat(source.c_str(), &status) != 0)
+        fail("stat file", source);
+    const bool is_private = status.st_uid != ::geteuid() && (status.st_mode & S_IROTH) == 0;
+    return static_cast<fs::perms>(is_private ? (status.st_mode & S_IRWXU) | S_IRUSR : status.st_mode & ACCESSPERMS);
+}
+
 // A link stays a link unless its file needs a change.
 void copy_with_new_paths(const fs::path &source, const fs::path &target, const LocalServer &from,
                          const LocalServer &to) {
@@ -49,7 +60,7 @@ void copy_with_new_paths(const fs::path &source, const fs::path &target, const L
         return os::make_link(with_paths_of(os::link_target(source), from, to), target);
     const std::string unfinished = target.string() + ".new";
     os::write_file(unfinished, changed);
-    fs::permissions(unfinished, fs::status(source).permissions());
+    fs::permissions(unfinished, mode_for_copy_of(source));
     os::move(unfinished, target);
 }
 
