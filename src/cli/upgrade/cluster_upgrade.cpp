@@ -399,7 +399,8 @@ void ClusterUpgrade::report() const {
                       << " again, without --without.\n";
     for (const std::string &task : tasks_)
         std::cout << "- " << task << "\n";
-    if (plan_.copies || plan_.has_repository)
+    // A resumed run has not looked for a backup.
+    if (plan_.copies || (stopped_at_ ? has_backup_ : plan_.has_repository))
         std::cout << "- To go back: pg_hactl upgrade --rollback --accept-data-loss" << options_.repeated() << "\n";
     std::cout << "- To remove the old data: pg_hactl upgrade cleanup" << options_.repeated() << "\n";
 }

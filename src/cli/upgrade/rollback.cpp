@@ -3,14 +3,23 @@
 
 #include "cli/member/host_member.hpp"
 #include "cli/procedure/procedure.hpp"
+#include "client/conninfo.hpp"
 #include "cluster_check.hpp"
 
 #include <algorithm>
 #include <iostream>
+#include <libpq-fe.h>
 
 namespace pg_ha::cli {
 
 namespace {
+
+bool answers_ping(const UpgradeMember &member) {
+    Conninfo address;
+    address.set_server(member.host, member.port);
+    address.set("connect_timeout", "3");
+    return PQping(address.text().c_str()) != PQPING_NO_RESPONSE;
+}
 
 class Rollback : public Procedure {
 public:
@@ -86,6 +95,9 @@ std::vector<ProcedureStep> Rollback::open() {
 
 // Before the admission, a member that keeps the new version accepts no client.
 void Rollback::check_other_members() const {
+    for (const UpgradeMember &member : plan().members)
+        if (std::ranges::count(options_.without, member.name) > 0 && answers_ping(member))
+            throw Failure(member.name + " is running, so it cannot be left out", "Stop it first.");
     const std::optional<HostMember> own = find_host_member(host_.server());
     if (!own)
         return;
