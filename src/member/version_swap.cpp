@@ -81,14 +81,18 @@ void KeptVersion::put_into(const std::string &data) const {
 }
 
 void KeptVersion::remove() const {
-    for (const auto &[name, directory] : outer) {
+    for (const auto &[name, directory] : outer)
         remove_kept_directory(beside(directory));
+    os::remove_tree(place);
+}
+
+void KeptVersion::remove_from_tablespaces() const {
+    for (const auto &[name, directory] : outer) {
         for (const std::string &version : directories_of_version(directory, major)) {
             os::remove_tree(std::filesystem::path(directory) / version);
             os::sync_directory(directory);
         }
     }
-    os::remove_tree(place);
 }
 
 } // namespace member_files

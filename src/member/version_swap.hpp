@@ -30,8 +30,10 @@ struct KeptVersion {
     // The data directory must have no other version's data.
     void put_into(const std::string &data) const;
 
-    // Includes this version's directories in the tablespaces, so it must not be the version in use.
     void remove() const;
+
+    // For what pg_upgrade has built inside the tablespaces. This must not be the version in use.
+    void remove_from_tablespaces() const;
 };
 
 // The entries of a tablespace's directory that belong to a major version: "PG_15_202209061".

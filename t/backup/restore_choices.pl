@@ -48,6 +48,11 @@ $cluster->hactl_says('london', 0, qr{"outcome": "ok"}, 'the restored cluster has
 $cluster->must_restore('london', 'the way back', 'latest', '--timeline', $result->{old_timeline});
 $cluster->all_have_rows('1 2 3', 'has all rows again');
 is(decode_json(PgHaCluster::read_file($record))->{released_timeline}, 0, 'the backups for going back are kept');
+my $notes = $cluster->data('london') . '.restore/notes';
+PgHaCluster::write_file($notes, '');
+$cluster->hactl_says('london', 1, qr{did not create}, "a cleanup refuses an operator's file",
+    qw(restore cleanup --yes));
+ok(unlink($notes), 'and leaves it');
 must(qw(restore cleanup --yes));
 cmp_ok(decode_json(PgHaCluster::read_file($record))->{released_timeline}, '>', $result->{timeline},
     'until the cleanup');

@@ -30,6 +30,13 @@ $cluster->hactl_says('london', 1, qr/does not exist.*Install/s, 'and installed',
 $cluster->upgrade_says('paris', 1, qr/Run the command on london/, 'a standby names the primary');
 $cluster->upgrade_says('london', 1, qr/no upgrade to roll back/, 'there is nothing to roll back', '--rollback');
 $cluster->upgrade_says('london', 1, qr/rome is running/, 'a running member is not left out', qw(--without rome));
+for my $name (qw(london rome)) {
+    my $other = $cluster->data($name) . '.upgrade';
+    $cluster->must_run(qw(mkdir -p), "$other/base");
+    $cluster->upgrade_says('london', 1, qr/did not create/, "an operator's directory on $name is refused");
+    safety(ok(-d "$other/base", 'and stays'));
+    $cluster->must_run(qw(rm -r), $other);
+}
 refuses('london', q{BEGIN; PREPARE TRANSACTION 'open'}, '"open" is prepared', q{ROLLBACK PREPARED 'open'});
 refuses('london', q{SELECT pg_create_physical_replication_slot('outer')}, 'lose physical slot "outer"',
     q{SELECT pg_drop_replication_slot('outer')});
@@ -101,9 +108,14 @@ $cluster->is_sound($cluster->runs('old'), '1 2');
 $cluster->must_upgrade($standby, 'after the admission, a standby finishes the upgrade', '--without', $lost);
 $cluster->must_upgrade($lost, 'and so does the former primary when it returns');
 $cluster->write_rows($cluster->runs('new'), 3);
+$cluster->upgrade_says($standby, 1, qr/$lost is running/, 'a late rollback leaves no running member out',
+    qw(--rollback --accept-data-loss --without), $lost);
 $cluster->must_upgrade($standby, 'after --copy, a late rollback needs no backup', qw(--rollback --accept-data-loss));
 $cluster->is_sound($cluster->runs('old'), '1 2');
+my $later_data = $cluster->space($standby) . "/PG_${new}_1";
+$cluster->must_run('mkdir', $later_data);
 $cluster->clean_up($standby);
+safety(ok(rmdir($later_data), 'a cleanup leaves what has come into a tablespace since'));
 
 # The member that is down has last run as the primary.
 $lost = $cluster->wait_whole;

@@ -6,6 +6,7 @@
 #include "os/files.hpp"
 #include "os/process.hpp"
 
+#include <algorithm>
 #include <fcntl.h>
 #include <iostream>
 #include <sys/file.h>
@@ -59,6 +60,15 @@ void JournalFiles::write_map(const std::string &name, const nlohmann::json &map)
     std::string bytes;
     nlohmann::json::to_cbor(map, bytes);
     os::write_file(directory() + "/" + name, bytes);
+}
+
+void JournalFiles::check_has_only(const std::vector<std::string> &prefixes) const {
+    if (!os::exists(directory()))
+        return;
+    for (const std::string &name : os::entries(directory()))
+        if (std::ranges::none_of(prefixes, [&name](const std::string &prefix) { return name.starts_with(prefix); }))
+            throw Failure("pg_hactl did not create \"" + directory() + "/" + name + "\"",
+                          "Move your files out of that directory, which pg_hactl uses and then removes.");
 }
 
 Fd JournalFiles::lock_command() const {

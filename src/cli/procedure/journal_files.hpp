@@ -29,6 +29,10 @@ struct JournalFiles {
         write_map(name, write_record(record));
     }
 
+    // Throws Failure unless each name in the directory begins with one of these. A procedure removes the directory, and
+    // an operator may have used its name for other data.
+    void check_has_only(const std::vector<std::string> &prefixes) const;
+
     // Held by the command on the coordinating host. Throws Failure if another command holds it.
     [[nodiscard]] Fd lock_command() const;
 

@@ -104,6 +104,7 @@ void FirstServerRestore::prepare() {
                              {.time = time, .chosen_timeline = options_.timeline, .overrides = options_.overrides});
         os::make_directory(server_.directory, 0700);
     }
+    check_can_remove_restore_directory(server_);
     lock_.emplace(restore_files_of(server_).lock_command().release());
 }
 

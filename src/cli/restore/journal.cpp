@@ -11,6 +11,10 @@ JournalFiles restore_files_of(const LocalServer &server) {
 
 std::string restore_directory(const LocalServer &server) { return restore_files_of(server).directory(); }
 
+void check_can_remove_restore_directory(const LocalServer &server) {
+    restore_files_of(server).check_has_only({"journal", "member", "copy", "clone", "recovery", "former_configuration"});
+}
+
 MemberJournal read_member_journal(const LocalServer &server) {
     return restore_files_of(server).read<MemberJournal>("member");
 }

@@ -168,6 +168,9 @@ JournalFiles restore_files_of(const LocalServer &server);
 // Creates nothing.
 std::string restore_directory(const LocalServer &server);
 
+// Throws Failure if that directory has an operator's files.
+void check_can_remove_restore_directory(const LocalServer &server);
+
 // A missing journal has the stage none. Both throw Failure for a damaged one, and for one of a later format.
 MemberJournal read_member_journal(const LocalServer &server);
 RestoreJournal read_restore_journal(const LocalServer &server);

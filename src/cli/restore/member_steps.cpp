@@ -154,6 +154,7 @@ StepReply list_member_old_data(const LocalServer &server, const StepRequest &req
     requested_member(server, request);
     if (const RestoreJournal journal = read_restore_journal(server); journal.must_be_finished())
         throw Failure("the restore to " + journal.time + " is unfinished", "Run that command again on this member.");
+    check_can_remove_restore_directory(server);
     StepReply reply = {.old_data = old_data_directories(server.directory)};
     for (const std::string &directory : reply.old_data)
         if (is_running({directory, "", ""}))

@@ -322,7 +322,11 @@ KeptVersion unused_version(const UpgradeHost &host) {
 void discard_unused_version(UpgradeHost &host) {
     host.journal.is_discarding = true;
     host.store();
-    unused_version(host).remove();
+    // A journal may be outdated: the member can have been restored or re-cloned with the other version since.
+    const KeptVersion unused = unused_version(host);
+    if (host.journal.phase != UpgradePhase::installed && !host.journal.has_admitted)
+        unused.remove_from_tablespaces();
+    unused.remove();
     const std::string directory = host.files.directory();
     for (const std::string &name : os::entries(directory))
         if (name != "member")

@@ -27,7 +27,10 @@ std::string sibling_bindir(const std::string &bindir, const UpgradePlan &plan) {
 
 UpgradeHost::UpgradeHost(LocalServer server)
     : files{versionless_path(server), "upgrade", "docs/major-upgrade.md"},
-      journal(files.read<UpgradeMemberJournal>("member")), found_(std::move(server)) {}
+      journal(files.read<UpgradeMemberJournal>("member")), found_(std::move(server)) {
+    if (journal.phase == UpgradePhase::none)
+        files.check_has_only({"journal", "member"});
+}
 
 void UpgradeHost::begin(const UpgradePlan &plan) {
     journal.plan = plan;
