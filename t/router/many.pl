@@ -83,5 +83,6 @@ $cluster->kill_postmaster('london');
 $cluster->until_true(60, 'no process outlives a killed postmaster', sub { !status_processes() });
 $cluster->start('london');
 $cluster->wait_standby_of('london', 'paris');
+unlike($cluster->log_text('london'), qr/PANIC/, 'no status process has ended with a PANIC');
 
 done_testing();
