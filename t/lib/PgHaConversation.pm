@@ -40,6 +40,7 @@ sub new {
 }
 
 sub name { return $_[0]{name}; }
+sub user { return $_[0]{user} // $_[0]{name}; }    # a role that several conversations share, or its own
 sub status { return $_[0]{status}; }
 sub below { my ($self, $limit) = @_; return unpack('N', md5("$self->{seed} " . $self->{draws}++)) % $limit; }
 sub pick { my ($self, @choices) = @_; return $choices[ $self->below(scalar @choices) ]; }
@@ -58,10 +59,10 @@ END
 }
 
 sub setup {
-    my $name = $_[0]{name};
-    return "CREATE ROLE $name LOGIN IN ROLE reporter; ALTER ROLE $name SET search_path = ${name}_a;"
-        . join('', map { "CREATE SCHEMA $_ AUTHORIZATION $name;" } "${name}_a", "${name}_b")
-        . "SET LOCAL ROLE $name; CREATE TABLE ${name}_b.only_b AS SELECT 7 AS v;"
+    my ($name, $user) = ($_[0]->name, $_[0]->user);
+    return "CREATE ROLE $name LOGIN IN ROLE reporter; ALTER ROLE $name SET search_path = ${name}_a;" x ($name eq $user)
+        . join('', map { "CREATE SCHEMA $_ AUTHORIZATION $user;" } "${name}_a", "${name}_b")
+        . "SET LOCAL ROLE $user; CREATE TABLE ${name}_b.only_b AS SELECT 7 AS v;"
         . "CREATE TABLE ${name}_a.ticket (id serial); CREATE UNLOGGED TABLE ${name}_a.staging (v int);"
         . join '', map { <<"END" } qw(a b);
 CREATE TABLE ${name}_$_.item (id int PRIMARY KEY, amount bigint, email varchar(20), name varchar(20));
@@ -224,6 +225,7 @@ sub transaction {
 sub assignment {
     my ($self, $name, $value) = @_;
     my $text = $self->pick(("SET $name = '$value'") x 2, "SET LOCAL $name = '$value'", "RESET $name",
+        (map { "DO \$\$ BEGIN PERFORM set_config('$name', '$value', false); ASSERT $_; END \$\$" } qw(true false)),
         map { "SELECT set_config('$name', '$value', $_)" } qw(true false));
     return $self->either_protocol($text, snapshot => scalar $text =~ /set_config/);
 }
@@ -243,7 +245,7 @@ sub role { return $_[0]->assignment(role => $_[0]->pick(qw(reporter none))); }
 sub role_default {
     my ($self) = @_;
     my ($name, $value) = $self->below(2) ? $self->some_setting : (search_path => "$self->{name}_b");
-    return elsewhere("ALTER ROLE $self->{name} " . $self->pick(("SET $name = '$value'") x 3, "RESET $name"));
+    return elsewhere("ALTER ROLE ${\$self->user} " . $self->pick(("SET $name = '$value'") x 3, "RESET $name"));
 }
 
 # A migration would wait for the session's transaction.
@@ -304,7 +306,7 @@ sub pin {
     my ($self) = @_;
     my $staging = "$self->{name}_a.staging";
     $self->{pin} //= $self->pick([ 'CREATE TEMP TABLE scratch AS SELECT 1', 'TABLE scratch' ],
-        [ map { "SELECT pg_advisory_$_(hashtextextended(session_user, 0))" } qw(lock unlock) ],
+        [ map { "SELECT pg_advisory_$_(hashtextextended('$self->{name}', 0))" } qw(lock unlock) ],
         [ 'DECLARE held CURSOR WITH HOLD FOR SELECT generate_series(1, 9)', 'FETCH held' ],
         [ "LISTEN $self->{name}", 'SELECT pg_listening_channels()' ],
         [ "INSERT INTO $staging VALUES (1)", "SELECT count(*) FROM $staging" ]);

@@ -28,13 +28,15 @@ sub new {
     $cluster->start_all;
     $self->{server} = PgHaReference->new($cluster, $cluster->{more_ports}[0]);
     $self->{reference} = $self->{server}->session;
-    $self->{router} = PgHaRouter->new($cluster, split => 1, options => [qw(--wait-timeout 60)]);
+    $self->{router} = PgHaRouter->new($cluster, split => 1,
+        options => [ qw(--wait-timeout 60), @{ $options{router_options} // [] } ]);
     $self->find_primary;
     $_->must(PgHaConversation::shared_objects()) for @$self{qw(admin reference)};
     return $self;
 }
 
 sub router { return $_[0]{router}; }
+sub routed_port { return $_[1] eq 'split' ? $_[0]->router->split_port : $_[0]->router->port; }
 sub stop { return $_[0]{server}->stop; }
 sub counts { return $_[0]{counts}; }
 
@@ -96,12 +98,12 @@ sub outcome {
 sub begin {
     my ($self, $seed, $port, @kinds) = @_;
     my $conversation = PgHaConversation->new($seed, "$port$seed", @kinds);
+    $conversation->{user} = $self->{user};
     $_->must($conversation->setup) for @$self{qw(admin reference)};
-    my %number = (direct => $self->{server}->port,
-        routed => $port eq 'split' ? $self->router->split_port : $self->router->port);
+    my %number = (direct => $self->{server}->port, routed => $self->routed_port($port));
     $self->{counts}{conversations}++;
     return { conversation => $conversation, seed => $seed, port => $port, log => [],
-        map { $_ => PgHaWire->new($number{$_}, user => $conversation->name) } keys %number };
+        map { $_ => PgHaWire->new($number{$_}, user => $conversation->user) } keys %number };
 }
 
 sub compare {
@@ -172,6 +174,29 @@ sub end {
 
 # ---- rounds ----
 
+sub converse {
+    my ($self, @pairs) = @_;
+    for my $pair (@pairs) {
+        my $conversation = $pair->{conversation};
+        $self->run_step($pair, $conversation->next_step) for 0 .. $conversation->below(40);
+    }
+    return;
+}
+
+sub may_be_in_flight { return $_[1]{single}; }
+
+# `send_requests` takes the unit of its random pauses, in seconds.
+sub change_primary {
+    my ($self, $send_requests) = @_;
+    my ($cluster, $old) = @$self{qw(cluster primary)};
+    $self->{admin}->put(simple('SELECT ha_switchover()'));
+    $send_requests->(0.001);
+    $cluster->switch_over($old) if $self->{admin}->answer =~ /HA008/;
+    $self->find_primary(grep { $_ ne $old } $cluster->names);
+    $self->{counts}{switchovers}++;
+    return;
+}
+
 # Half of the idle sessions send a request while the primary drains.
 sub switch_over {
     my ($self, @pairs) = @_;
@@ -183,24 +208,23 @@ sub switch_over {
         push @{ $pair->{log} }, 'SWITCHOVER';
         next if $pair->{pins} || $conversation->status ne 'I' || $conversation->below(2);
         my $step = $conversation->next_step;
-        push @in_flight, [ $pair, $step ] if $step->{single};
+        push @in_flight, [ $pair, $step ] if $self->may_be_in_flight($step, @pairs);
     }
-    $self->{admin}->put(simple('SELECT ha_switchover()'));
-    for (@in_flight) {
-        my ($pair, $step) = @$_;
-        $step->{text} = "meanwhile: $step->{text}";
-        sleep $pair->{conversation}->below(20) / 1000;
-        $pair->{routed}->put($step->{bytes});
-    }
-    $cluster->switch_over($old) if $self->{admin}->answer =~ /HA008/;
-    $self->find_primary(grep { $_ ne $old } $cluster->names);
+    $self->change_primary(sub {
+        my ($unit) = @_;
+        for (@in_flight) {
+            my ($pair, $step) = @$_;
+            $step->{text} = "meanwhile: $step->{text}";
+            sleep $unit * $pair->{conversation}->below(20);
+            $pair->{routed}->put($step->{bytes});
+        }
+    });
     $self->finish_step(@$_) for @in_flight;
     $cluster->until_true(120, "$old is a standby", sub { $cluster->streams($old, $self->{primary}) });
     for my $pair (grep { $_->{conversation}->status ne 'I' } @pairs) {
         $self->run_step($pair, $_) for PgHaConversation::sql('SELECT 1', after_loss => 1),
             PgHaConversation::sql('ROLLBACK');
     }
-    $self->{counts}{switchovers}++;
     return;
 }
 
@@ -215,10 +239,7 @@ sub round {
     $given{tamper}->($self->{admin}, @pairs) if $given{tamper};
     for my $switchovers (0 .. $given{switchovers}) {
         $self->switch_over(grep { !$_->{is_over} } @pairs) if $switchovers;
-        for my $pair (@pairs) {
-            my $conversation = $pair->{conversation};
-            $self->run_step($pair, $conversation->next_step) for 0 .. $conversation->below(40);
-        }
+        $self->converse(@pairs);
     }
     $self->end($_) for @pairs;
     return @{ $self->{differences} };

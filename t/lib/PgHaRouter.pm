@@ -24,13 +24,14 @@ sub free_ports {
 }
 
 # options: further arguments. hosts: the members to name, by default all. wait => 0: it need not find a primary.
-# split => 1: it has a split port, which is a fourth port.
+# split => 1: it has a split port, which is a fourth port. program: a command instead of the staged router.
 sub new {
     my ($class, $cluster, %given) = @_;
     my $self = bless { cluster => $cluster, name => 'router' . ++$started }, $class;
     my @ports = (qw(port read_port metrics_port), $given{split} ? 'split_port' : ());
     @$self{@ports} = free_ports($cluster, scalar @ports);
-    $self->{pid} = $cluster->start_program($self->{name}, PgHaCluster::default_bindir() . '/pg_ha_router',
+    $self->{pid} = $cluster->start_program($self->{name},
+        @{ $given{program} // [ PgHaCluster::default_bindir() . '/pg_ha_router' ] },
         '--hosts', $cluster->addresses($given{hosts} ? @{ $given{hosts} } : $cluster->names),
         (map { ('--' . tr/_/-/r, $self->{$_}) } @ports), @{ $given{options} // [] });
     $cluster->until_true(60, "$self->{name} is ready", sub {

@@ -7,7 +7,6 @@ package PgHaWire;
 use strict;
 use warnings;
 use Exporter qw(import);
-use IO::Select;
 use IO::Socket::INET;
 
 our @EXPORT_OK = qw(message startup_packet simple parse run_prepared extended sync);
@@ -62,18 +61,23 @@ sub put {
     return $self;
 }
 
-sub has_input {
+# IO::Select would loop over all lower descriptors, of which a test can have thousands.
+sub is_readable {
     my ($self, $seconds) = @_;
-    return $self->{input} ne '' || scalar IO::Select->new($self->{socket})->can_read($seconds);
+    vec(my $socket = '', fileno $self->{socket}, 1) = 1;
+    return select($socket, undef, undef, $seconds) > 0;
 }
+
+sub has_input { return $_[0]{input} ne '' || $_[0]->is_readable($_[1]); }
 
 # Returns the type and the body, or 'closed' or 'timeout'.
 sub next_message {
     my ($self) = @_;
     my $input = \$self->{input};
     while (length $$input < 5 || length $$input <= unpack 'N', substr $$input, 1, 4) {
-        return 'timeout' unless IO::Select->new($self->{socket})->can_read($timeout);
-        return 'closed' unless sysread $self->{socket}, $$input, 1 << 18, length $$input;
+        return 'timeout' unless $self->is_readable($timeout);
+        return 'closed' unless sysread $self->{socket}, my $bytes, 1 << 18;
+        $$input .= $bytes;
     }
     my ($type, $size) = unpack 'a N', substr $$input, 0, 5, '';
     return ($type, substr $$input, 0, $size - 4, '');
