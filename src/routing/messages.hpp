@@ -104,8 +104,9 @@ struct Hello {
     std::string_view request{}; // the fields of a Request
     std::string_view proof{};   // empty: the router has no key
     Capabilities capabilities = 0;
+    std::string_view answer_key{}; // see encrypted_answer.hpp; empty: no commit mark may have rows
     static auto fields(auto &self) { return std::tie(self.request, self.proof); }
-    static auto appended(auto &self) { return std::tie(self.capabilities); }
+    static auto appended(auto &self) { return std::tie(self.capabilities, self.answer_key); }
 };
 
 struct NamedValue {

@@ -58,7 +58,7 @@ sub write_rows {
 }
 
 sub writer_answers { return PgHaCluster::read_file($_[0]->file('log')) =~ /^(.*?)\t(.*)\n/mg; }
-sub is_acknowledged { return $_[0] eq $inserted || $_[0] eq $committed; }
+sub is_acknowledged { return $_[0] =~ /^(?:7; )?\Q$inserted\E\z/ || $_[0] eq $committed; }
 
 sub wait_for_rows {
     my ($self, $what) = @_;
@@ -80,9 +80,9 @@ sub send_commits {
     my ($self, $primary, $answer_to_commit) = @_;
     my @ids = map { "$self->{table} request " . ++$self->{requests} } 1, 2;
     my ($single, $block) = map { PgHaWire->new($self->{router}->port, application_name => $_) } @ids;
-    $single->put(simple($self->insert($ids[0])));
+    $single->put(simple($self->insert($ids[0]) . ' RETURNING 7'));
     $block->must('BEGIN', $self->insert($ids[1]))->put(extended('COMMIT') . sync);
-    push @{ $self->{in_flight} }, [ $ids[0], $single, $inserted ], [ $ids[1], $block, $answer_to_commit ];
+    push @{ $self->{in_flight} }, [ $ids[0], $single, "7; $inserted" ], [ $ids[1], $block, $answer_to_commit ];
     my $query = "SELECT pid FROM pg_stat_activity WHERE application_name IN ('$ids[0]', '$ids[1]')"
         . " AND wait_event_type = 'IPC' AND wait_event = 'SyncRep'";
     my @backends;

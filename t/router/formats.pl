@@ -41,7 +41,7 @@ sub capabilities_after {
 my $status = $of_1_2{'Request.status'};
 my $added_in_1_3 = "\0" x 5;
 is(capabilities_after($status, ''), 0, 'a router of release 1.2 is welcome, without capabilities');
-is(capabilities_after("$status${added_in_1_3}more", pack('Q>', 1 << 63 | 1) . 'more'), 1,
+is(capabilities_after("$status${added_in_1_3}more", pack('Q> N', 1 << 63 | 1, 0) . 'more'), 1,
     'a later router with more fields gets the capabilities that both sides have');
 my %offsets = (purpose => 0, splitting => 28);
 for my $field (sort keys %offsets) {
@@ -83,6 +83,15 @@ sub change_last_mark {
 
 $cluster->sql($primary, q{CREATE TABLE t (v text DEFAULT current_setting('application_name'))});
 my $router = PgHaRouter->new($cluster, options => [qw(--wait-timeout 60)]);
+
+{
+    my $segment = $cluster->sql($primary, 'SELECT pg_walfile_name(pg_current_wal_insert_lsn()) FROM pg_switch_wal()');
+    PgHaWire->new($router->port)->must(q{INSERT INTO t VALUES ('is stored') RETURNING 'only returned' AS only_named});
+    my $wal = PgHaCluster::read_file($cluster->data($primary) . "/pg_wal/$segment");
+    my ($sent, $messages) = unpack 'x37 N N/a*', substr $wal, index $wal, 'haM1';
+    ok($sent == 0 && length $messages > 80, 'the mark has all of a small answer');
+    is(join(',', $wal =~ /is stored|only.(?:returned|named)/g), 'is stored', 'but its rows cannot be read in the WAL');
+}
 
 # Each session commits, in this order, and loses its answer with the primary. The standbys have another last mark.
 sub fail_over_with_mark {

@@ -87,6 +87,8 @@ my @committed = (
         then => [ 'TABLE made' => '1; SELECT 1; ready I' ] ],
     [ 'COPY', [], simple('COPY t FROM STDIN') . message('d', "copied\n") . message('c'), 'copy', 0,
         then => [ undef, 'COPY 1; ready I' ] ],
+    (map { [ "RETURNING of $_ bytes", [], simple("$insert RETURNING repeat('x', $_)"), 'x' x $_ . "; $inserted", 1 ] }
+        900, 1000),
     [ 'large RETURNING', [], simple("$insert RETURNING repeat('x', 70000)"), "70000 bytes; $inserted", 1 ],
     [ 'SET LOCAL', [ 'BEGIN', 'SET LOCAL app.tenant = 7', $insert ], simple('COMMIT'), 'COMMIT; ready I', 1 ],
     [ 'nextval', [q{SELECT setval('s', 6)}], simple(q{INSERT INTO t SELECT FROM nextval('s')}), $inserted, 1,

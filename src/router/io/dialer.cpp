@@ -2,6 +2,7 @@
 #include "dialer.hpp"
 
 #include "router/protocol/scram.hpp"
+#include "routing/encrypted_answer.hpp"
 
 namespace pg_ha::router {
 
@@ -56,6 +57,7 @@ void Dialer::finish() {
     }
     routing::decode_fields(random_bytes(sizeof(routing::ConnectionId)), result.channel.id);
     result.channel.nonce = to_base64(random_bytes(18));
+    result.channel.answer_key = random_bytes(routing::answer_key_bytes);
     result.stream = std::exchange(stream_.stream, nullptr);
     std::exchange(done_, nullptr)(std::move(result));
 }

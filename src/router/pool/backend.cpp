@@ -20,7 +20,8 @@ bool announces_end(const Piece &piece) {
 
 Backend::Backend(std::string_view parameters, const routing::Request &request, Login login)
     : to_server(greeting(parameters, request, login.channel)), stage_(Stage::greeting), id_(login.channel.id),
-      login_(std::make_unique<Login>(std::move(login))), is_reader_(request.splitting == routing::Splitting::standby),
+      answer_key_(login.channel.answer_key), login_(std::make_unique<Login>(std::move(login))),
+      is_reader_(request.splitting == routing::Splitting::standby),
       awaits_outcome_(request.resumes), applied_{.settings = login_->settings_version, .sequences = request.read_only} {
     login_->authentication->begin_attempt(login_->channel);
 }

@@ -118,6 +118,7 @@ public:
     }
     [[nodiscard]] routing::Pin listed_pin() const { return applied_.pin; }
     [[nodiscard]] const routing::ConnectionId &id() const { return id_; }
+    [[nodiscard]] const std::string &answer_key() const { return answer_key_; }
     [[nodiscard]] const std::string &cluster() const { return cluster_; }
     [[nodiscard]] const Reports &reports() const { return reports_; }
     [[nodiscard]] const Error &error() const { return *error_; }
@@ -165,6 +166,7 @@ private:
 
     Stage stage_ = Stage::closed;
     routing::ConnectionId id_;
+    std::string answer_key_;
     std::string cluster_;
     std::unique_ptr<Login> login_;
     std::unique_ptr<Error> error_;

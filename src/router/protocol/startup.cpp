@@ -112,7 +112,7 @@ std::string greeting(std::string_view parameters, const routing::Request &reques
     std::string encoded;
     routing::encode_fields(encoded, request);
     const std::string proof = channel.key ? routing::router_proof(*channel.key, channel.binding, encoded) : "";
-    put_routing(out, routing::Hello{encoded, proof, routing::own_capabilities});
+    put_routing(out, routing::Hello{encoded, proof, routing::own_capabilities, channel.answer_key});
     return out;
 }
 

@@ -38,6 +38,7 @@ struct Channel {
     std::string cluster{};      // that the server must belong to; empty: any
     routing::ConnectionId id{}; // random
     std::string nonce{};        // random and printable
+    std::string answer_key{};   // random
 };
 
 // The startup packet and the Hello.

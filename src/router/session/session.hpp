@@ -161,6 +161,7 @@ private:
     struct Unresolved {
         std::uint64_t first_request;
         routing::Position search_from;
+        std::string answer_key;
     };
 
     // Of the first unanswered request.

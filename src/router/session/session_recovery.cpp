@@ -4,6 +4,8 @@
 // as a table.
 #include "session.hpp"
 
+#include "routing/encrypted_answer.hpp"
+
 namespace pg_ha::router {
 
 namespace {
@@ -81,7 +83,7 @@ void Session::lose_main(Loss loss, std::optional<routing::Unavailable> announced
     if (was_serving && client_has_terminated_ && !announced)
         return end(std::nullopt);
     if (was_serving && has_request()) {
-        unresolved_ = Unresolved{main().request_number(), main().search_from()};
+        unresolved_ = Unresolved{main().request_number(), main().search_from(), main().answer_key()};
         attempts_.interruptions++;
         attempts_.crashes += loss == Loss::closed && !announced && !reports.announced_end ? 1 : 0;
         const bool has_only_waited =
@@ -105,8 +107,11 @@ void Session::resolve(const routing::Outcome &outcome) {
     // The effects may be those of a later request in a pipeline.
     const bool may_have_effects = attempts_.may_have_effects || outcome.external_effects;
     if (outcome.verdict != routing::Verdict::not_committed) {
+        routing::AnswerEnd answer = outcome.answer;
+        const std::optional<std::string> messages = routing::decrypt_answer(unresolved_->answer_key, answer.messages);
+        answer.messages = messages ? *messages : std::string_view();
         if (outcome.verdict != routing::Verdict::committed || outcome.request != unresolved_->first_request ||
-            !conversation_.complete(outcome.answer, to_client))
+            !messages || !conversation_.complete(answer, to_client))
             return end_moving("outcome_unknown", std::nullopt);
         counters_.interrupted_requests["committed"]++;
         attempts_ = {};

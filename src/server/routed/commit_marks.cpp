@@ -3,6 +3,7 @@
 
 #include "routed.hpp"
 #include "routing/commit_mark.hpp"
+#include "routing/encrypted_answer.hpp"
 #include "session/outcome.hpp"
 #include "session_state.hpp"
 #include "upgrade_notes.hpp"
@@ -17,16 +18,19 @@ extern "C" {
 #include "tcop/pquery.h"
 }
 
+#include <utility>
+
 namespace pg_ha {
 
 namespace {
 
 using routing::CommitMark;
 
-// The last messages of an answer, if they have no data.
+// The last messages of an answer. They have rows only while they are the whole answer, which then needs no flush.
 struct AnswerTail {
-    char bytes[512];
+    char bytes[1024];
     std::size_t size;
+    bool has_rows;
 
     void append(const char *data, std::size_t count) {
         memcpy(bytes + size, data, count);
@@ -55,7 +59,15 @@ struct AnswerSoFar {
 };
 
 AnswerSoFar answer_so_far;
+routing::AnswerCipher answer_cipher;
 bool external_effects_are_marked = false;
+
+void restart_tail() {
+    AnswerSoFar &answer = answer_so_far;
+    answer.messages_before_tail = answer.messages;
+    answer.tail.size = 0;
+    answer.tail.has_rows = false;
+}
 
 // The mark must not turn a transaction without WAL, such as one on unlogged tables, into one that waits for a flush.
 void insert_mark(CommitMark mark) {
@@ -86,8 +98,8 @@ bool add_tag(AnswerTail *tail, CommandTag tag, uint64 rows) {
 
 void begin_answer() {
     AnswerSoFar &answer = answer_so_far;
-    answer.messages = answer.messages_before_tail = 0;
-    answer.tail.size = 0;
+    answer.messages = 0;
+    restart_tail();
     answer.unsent_tag = CMDTAG_UNKNOWN;
 }
 
@@ -102,10 +114,12 @@ void note_message_sent(char type, std::string_view body) {
     const bool is_state =
         is_report && (body[0] == routing::SequenceValue::kind || body[0] == routing::CustomSetting::kind);
     const bool has_data = !is_state && type != '1' && type != '2' && type != '3' && type != 'n' && type != 'C';
-    if (has_data || answer.tail.size + body.size() > tail_bytes_before_tag_max || !answer.tail.add(type, body)) {
-        answer.messages_before_tail = answer.messages;
-        answer.tail.size = 0;
-    }
+    const bool can_encrypt =
+        (type == 'D' || type == 'T' || type == 't') && answer.messages_before_tail == 0 && !routed.answer_key.empty();
+    answer.tail.has_rows = answer.tail.has_rows || has_data;
+    if ((has_data && !can_encrypt) || answer.tail.size + body.size() > tail_bytes_before_tag_max ||
+        !answer.tail.add(type, body))
+        restart_tail();
 }
 
 void note_statement_started() { answer_so_far.unsent_tag = CMDTAG_UNKNOWN; }
@@ -118,15 +132,22 @@ void note_statement_finished(CommandTag tag, uint64 rows, bool ends_query) {
 }
 
 void mark_commit() {
-    const AnswerSoFar &answer = answer_so_far;
+    AnswerSoFar &answer = answer_so_far;
     if (answer.messages_before_tail > 0)
         pq_flush();
-    AnswerTail tail = answer.tail;
+    AnswerTail &tail = answer.tail;
+    const std::size_t size_without_tag = tail.size;
     const bool has_tag = answer.unsent_tag != CMDTAG_UNKNOWN && add_tag(&tail, answer.unsent_tag, answer.rows);
+    std::string_view messages(tail.bytes, std::exchange(tail.size, size_without_tag));
+    char encrypted[sizeof(tail.bytes) + routing::AnswerCipher::added_bytes];
+    if (tail.has_rows) {
+        if (!answer_cipher.encrypt(routed.answer_key, messages, encrypted))
+            ereport(ERROR, (errcode(ERRCODE_INTERNAL_ERROR), errmsg("could not encrypt the rows of a commit mark"),
+                            errhint("Check that OpenSSL's configuration allows AES-256-GCM.")));
+        messages = {encrypted, messages.size() + routing::AnswerCipher::added_bytes};
+    }
     insert_mark({.xid = U64FromFullTransactionId(GetTopFullTransactionId()),
-                 .answer = {answer.messages_before_tail,
-                            {tail.bytes, tail.size},
-                            has_tag && answer.ends_query,
+                 .answer = {answer.messages_before_tail, messages, has_tag && answer.ends_query,
                             session_state_may_have_changed()}});
 }
 

@@ -2,7 +2,7 @@
 //
 // Before a routed transaction commits, its backend writes a mark to the WAL: which request this is, and the rest of its
 // answer. The mark precedes the commit record, so a server that has the commit has the mark. It needs no flush of its
-// own. It never contains a result row. routing/commit_mark.hpp has its format.
+// own. Result rows in it are always encrypted. routing/commit_mark.hpp has its format.
 #pragma once
 
 #include "routing/messages.hpp"

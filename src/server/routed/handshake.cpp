@@ -175,6 +175,7 @@ bool accept_router(std::string_view negotiation) {
         stream_status();
     routed.active = true;
     routed.attaches = (hello.capabilities & routing::attaches) != 0;
+    routed.answer_key = hello.answer_key;
     routed.router_address = MyProcPort->remote_host;
     if (routed.proven) {
         take_client_address(request);

@@ -25,6 +25,7 @@ struct RoutedSession {
     bool logged_in = false; // the first ReadyForQuery has been sent
     routing::Request request{};
     bool attaches = false; // the router has that capability
+    std::string_view answer_key{};
     const char *router_address = "";
     uint64 ready_count = 0; // ReadyForQuery messages so far, which is the number of the current request
 
