@@ -78,7 +78,7 @@ fi
 
 %files
 %license LICENSE
-%doc README.md docs contrib
+%doc README.md CHANGELOG.md SECURITY.md docs contrib
 %{pginstdir}/bin/pg_hactl
 %{pginstdir}/bin/pg_ha_rejoin
 %{pginstdir}/bin/pg_ha_webhook

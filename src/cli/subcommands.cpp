@@ -57,7 +57,7 @@ std::span<const Subcommand> subcommands() {
         {"upgrade", COMMAND(upgrade_command), "Upgrade all members to another major version of PostgreSQL"},
         {"upgrade cleanup", COMMAND(upgrade_cleanup_command), "Remove the old data that an upgrade has kept"},
         {"upgrade step", COMMAND(upgrade_step_command), "Used by upgrade on the other hosts"},
-        {"set", COMMAND(set_command), "Show or change pg_ha's cluster-wide settings"},
+        {"set", COMMAND(set_command), "Show or change pg_ha's protocol settings"},
         {"invite", COMMAND(invite_command), "Print the invitation that join needs"},
         {"clone", COMMAND(clone_command), "Create the data directory of a new standby"},
         {"haproxy", COMMAND(haproxy_command), "Print a configuration for HAProxy"},

@@ -6,6 +6,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
+use PgHaManual;
 use PgHaRestore;
 use Test::More;
 
@@ -19,7 +20,7 @@ sub must_run_documented {
     my ($name, $command, $target) = @_;
     my ($status, $output) = $cluster->run_documented($name, $command, $target);
     is($status, 0, $command) or $cluster->give_up($output);
-    return;
+    return $output;
 }
 
 is(keys %{ $cluster->members_with_other_rows($until_then) }, 3,
@@ -28,7 +29,7 @@ is(keys %{ $cluster->members_with_other_rows($until_then) }, 3,
 my $secret = PgHaCluster::read_file($cluster->secret('paris'));
 my $postmasters = $cluster->postmasters;
 my ($dry_run, $restore) = $cluster->documented_commands('Restoring the cluster');
-must_run_documented('paris', $dry_run, $time);
+manual_shows('docs/restore.md', qr/later commits/, must_run_documented('paris', $dry_run, $time));
 is($cluster->postmasters, $postmasters, 'the dry run has stopped no server');
 
 my ($killed) = $cluster->with_step_replaced('rome', 'retire', 'kill -KILL $RESTORE',

@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use JSON::PP qw(decode_json);
 use PgHaBackup;
+use PgHaManual;
 use PgHaSafety;
 use Test::More;
 
@@ -90,6 +91,7 @@ ok(rmdir($long) && !-e $socket, 'nothing of it is left');
 $cluster->sql($third, 'DROP TABLE orders');
 my $output = $cluster->hactl_says($standby, 0, qr/as of/, 'the command prints instructions', qw(restore --to),
     $after_last_commit);
+manual_shows('docs/restore.md', qr/scratch server/, $output);
 my %words = (DATABASE => 'postgres', TABLE => 'orders', PRIMARY => "$dir -p " . $cluster->node($third)->{port});
 shell(s/\b(DATABASE|TABLE|PRIMARY)\b/$words{$1}/gr) for $output =~ /^  (.*)$/mg;
 safety(is($cluster->sql($third, 'SELECT sum(n) FROM orders'), 28, 'they bring a dropped table back'));

@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use JSON::PP qw(decode_json);
 use PgHaBackup;
+use PgHaManual;
 use Test::More;
 
 my $cluster = PgHaBackup->new(limit => 600,
@@ -32,7 +33,7 @@ sub section_says {
     my ($name, $heading, $pattern) = @_;
     my ($status, $output) = $cluster->run_section($name, $heading, '/mnt/backups' => $repository);
     ok($status == 0 && $output =~ $pattern, "the commands of \"$heading\" work") or diag("status $status:\n$output");
-    return;
+    return $output;
 }
 
 sub current_primary { return $cluster->sql('london', 'SELECT name FROM ha_primary()'); }
@@ -69,7 +70,8 @@ my $version = $cluster->sql($primary, 'SELECT version FROM ha_config_current');
 section_says($standby, 'Setting up', qr/backups are set up/);
 is($cluster->sql($primary, 'SELECT version FROM ha_config_current'), $version, 'a repeated setup changes nothing');
 $cluster->hactl_says($standby, 1, qr/on the primary, which is $primary/, 'a standby names the primary', qw(backup now));
-section_says($primary, 'Taking and listing backups', qr/encrypted.*^\S+F +full .*backing up: 100 %/ms);
+manual_shows('docs/backups.md', qr/^label/m,
+    section_says($primary, 'Taking and listing backups', qr/encrypted.*^\S+F +full .*backing up: 100 %/ms));
 PgHaCluster::write_file("$dir/wrong", "cipher-pass=another\n");
 $cluster->hactl_says($standby, 1, qr/Nothing has been changed.*--stanza/, 'another passphrase is refused',
     qw(backup setup --secrets), "$dir/wrong");

@@ -9,6 +9,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCtl;
+use PgHaManual;
 use PgHaRoot;
 use PgHaSession;
 use Test::More;
@@ -53,7 +54,7 @@ sub says {
         : PgHaCluster::run_command(200, @command, @arguments);
     ok($got == $status && "$out$err" =~ $pattern, "$where: @arguments")
         or diag("status $got, expected $status and $pattern:\n$out$err");
-    return;
+    return $out;
 }
 
 sub set_up {
@@ -183,7 +184,8 @@ $_->end for $late, map { $_->[0] } values %refused;
 # -- switchovers end the sessions, also the one with the local server
 $ctl->says(0, qr{passed: nothing was lost}, 'a member of ha_operator can run a drill', 'drill', @alice);
 wait_healthy();
-says('root on paris', 0, qr{^rome is the primary of term \d+, after london}, qw(switchover --to rome));
+manual_shows('docs/administration.md', qr/switchover/,
+    says('root on paris', 0, qr{^rome is the primary of term \d+, after london}, qw(switchover --to rome)));
 wait_healthy();
 says('root on paris', 0, qr{passed: nothing was lost}, 'drill', '--kill',
     "id -u >caller; PGHOST=$dir PGPORT={port} $pg_hactl switchover --to london");

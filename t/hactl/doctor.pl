@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCtl;
+use PgHaManual;
 use Test::More;
 
 # A state directory in memory would be one of the things to mend.  Ports are shared with all others.
@@ -39,10 +40,12 @@ sub mended {
     my ($name, $cure, @broken) = @_;
     $_->[1]->() for @broken;
     my ($what, $named) = (join(', ', map { $_->[0] } @broken), join '', map { "(?=.*$_->[2])" } @broken);
-    my @told = grep { /^MEND/ } split /\n/, $ctl->comes_to_say(1, qr{\A$named}s, $what, doctor($name));
+    my $output = $ctl->comes_to_say(1, qr{\A$named}s, $what, doctor($name));
+    my @told = grep { /^MEND/ } split /\n/, $output;
     note("$name\$ pg_hactl doctor\n", map { s/ +$//r . "\n" } @told);
     $cure->("@told");
     well('... and the cure works', $name);
+    return $output;
 }
 sub restart { my ($name) = @_; $cluster->stop($name); $cluster->start($name); }
 sub set {
@@ -67,7 +70,7 @@ sub settings {
     }
     restart($_) for grep { $restart{$_} } qw(rome paris london);    # the primary at last
 }
-mended('london', \&settings,
+my $findings = mended('london', \&settings,
     [ 'restart_after_crash',
         sub { set('paris', 'restart_after_crash = off', 'max_connections = 120', 'shared_preload_libraries = pg_ha, auto_explain'); restart('paris') },
         qr{^MEND +crash +paris: restart_after_crash is off}m ],
@@ -76,6 +79,7 @@ mended('london', \&settings,
     [ 'synchronous_commit', sub { set('london', 'synchronous_commit = off') }, qr{^MEND +settings +london: synchronous_commit is off}m ],
     [ 'wal_log_hints', sub { set('rome', 'wal_log_hints = off', 'max_replication_slots = 3'); restart('rome') }, qr{^MEND +rewind +rome: wal_log_hints is off}m ],
     [ 'slots', sub { }, qr{^MEND +slots +rome: all replication slots are in use}m ]);
+manual_shows('docs/troubleshooting.md', qr/MEND/, $findings);
 $cluster->wait_whole;
 
 # -- files of paris

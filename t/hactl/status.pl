@@ -10,6 +10,7 @@ use JSON::PP;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCtl;
+use PgHaManual;
 use Test::More;
 
 my $completion = PgHaCluster::from_tree('contrib/completion/pg_hactl.bash');
@@ -36,6 +37,8 @@ $cluster->poll('london', 'SELECT failover_possible, voters FROM ha_cluster', 't|
 $cluster->until_true(60, 'status says healthy from each of them', sub { !grep { ($ctl->run('status', '-d', $ctl->conninfo($_)))[0] } @three });
 $ctl->comes_to_say(0, qr{^healthy: primary london, term \d+, 3 voters.*^NAME .*^london .* primary .*^paris .* standby .*^rome .* standby }ms,
     'three are healthy', 'status', '-d', $all);
+my $settled = $ctl->comes_to_say(0, qr{(?:voter, sync.*){3}}s, 'all are in the sync set', 'status', '-d', $all);
+manual_shows($_, qr/^healthy/, $settled) for qw(README.md docs/administration.md);
 my $json = decode_json($ctl->comes_to_say(0, qr{^\{.*\}$}s, '--json', 'status', '--json', '-d', $all));
 is($json->{health}, 'healthy', '... says so');
 is_deeply([ sort map { $_->{name} } @{ $json->{members} } ], [ sort @three ], '... and names the members');

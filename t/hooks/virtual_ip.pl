@@ -95,7 +95,7 @@ follows($third, 'after all');
 SKIP: {
     skip('there is no keepalived', 1) unless -x '/usr/sbin/keepalived';
     $address = '192.0.2.101';
-    my ($documented) = PgHaCluster::from_tree('docs/clients.md') =~ /^(global_defs \{.*?)^```/ms;
+    my ($documented) = PgHaCluster::from_tree('docs/proxies.md') =~ /^(global_defs \{.*?)^```/ms;
     for my $name ($cluster->names) {
         my $file = "$cluster->{dir}/keepalived-$name";
         my $url = $cluster->host_of($name) . ":$first->{http_port}";

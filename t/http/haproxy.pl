@@ -32,7 +32,7 @@ $cluster->start_all;
 # -- three configurations
 
 my $ours = PgHaHaproxy::printed($cluster);
-# As docs/clients.md says: PgBouncer's port instead of PostgreSQL's, and the same checks.  Only that here it is not on the server's host.
+# As docs/proxies.md says: PgBouncer's port instead of PostgreSQL's, and the same checks.  Only that here it is not on the server's host.
 my $pooled = $ours =~ s{( server (\w+)) (\S+):\d+ check}{$1 127.0.0.1:$port{$2} check addr $3}gr;
 
 PgHaCluster::write_file("$dir/users", qq{"postgres" ""\n});

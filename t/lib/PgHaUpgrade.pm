@@ -9,6 +9,7 @@ use warnings;
 use parent 'PgHaRestore';
 use JSON::PP qw(decode_json);
 use PgHaCtl;
+use PgHaManual;
 use PgHaSafety;
 use Test::More;
 
@@ -177,7 +178,7 @@ sub boot {
 # The text block of docs/major-upgrade.md that has this pattern is the output, apart from names, paths and numbers.
 sub is_as_documented {
     my ($self, $output, $pattern, $primary) = @_;
-    my ($sample) = grep { /$pattern/ } PgHaCluster::from_tree('docs/major-upgrade.md') =~ /^```text\n(.*?)^```/msg;
+    my $sample = PgHaManual::sample('docs/major-upgrade.md', $pattern);
     my $number = 0;
     for my $name ($primary, grep { $_ ne $primary } $self->names) {
         my $letter = chr(ord('A') + $number++);

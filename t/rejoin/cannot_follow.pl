@@ -112,7 +112,7 @@ $cluster->poll($new, "SELECT count(*) FROM ha_members WHERE reason LIKE '%follow
 $cluster->ledger->verify($new);
 $cluster->compare_data($new, [ $cluster->names ], qw(ledger filler));
 
-# -- lower limits keep nobody from starting; for good they come with the primary's WAL, as docs/upgrades.md says
+# -- lower limits keep nobody from starting; for good they come with the primary's WAL, as docs/configuration.md says
 $log = $cluster->log_size($old);
 $cluster->write_node_settings($_, max_connections => 80) for $cluster->names;
 $cluster->stop($old);

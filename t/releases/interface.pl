@@ -17,7 +17,7 @@ use PgHaRouter;
 use PgHaWire qw(message);
 use Test::More;
 
-# Each is an upgrade step in docs/upgrades.md.
+# Each is an upgrade step in CHANGELOG.md.
 my %changed_since = (
     '1.0' => [
         'setting pg_ha.fence_wait default 5000',

@@ -84,7 +84,7 @@ sub table {
 
 pgbench scale $rounds[0]{scale}, $rounds[0]{buffers} MB of buffers, 8 clients, $acknowledged acknowledged transactions.
 Cells show the median and the range; rows lost and rewinds are sums. Ratios compare medians, except
-"to bound", which is taken in each round. docs/testing.md defines the measures.
+"to bound", which is taken in each round. "scripts/bench busy --help" defines the measures.
 
 - The floor is PostgreSQL alone. The script that ends its primary promotes a standby at once.
 - kill -9 ends all of PostgreSQL's processes. Patroni's agent survives, so the failover does not wait

@@ -100,7 +100,7 @@ Action set_command(CommandLine &line) {
     order.order = Order::set;
     line.operand("name", order.name);
     const std::string description =
-        "pg_hactl set changes a cluster-wide setting of pg_ha, such as lease_duration=3s. Without\n"
+        "pg_hactl set changes a protocol setting of pg_ha, such as lease_duration=3s. Without\n"
         "an argument it shows all of these settings.";
     const std::string conninfo = parse_order(line, description, " [NAME=VALUE]");
     if (!order.name.empty() && order.name.find('=') == std::string::npos)

@@ -4,6 +4,14 @@
 // elements of an array of such structs, and whatever follows an embedded one: pg_ha would take wrong spinlocks and
 // signal wrong processes. A single struct may grow without harm, and must not be refused: a refusal is an outage.
 //
+// These layouts need no check:
+// - WalReceiverFunctions: pg_ha changes entries in place, so appended entries keep working.
+// - RmgrTable: RM_XLOG_ID is the first element, and extensions register this struct, which fixes its size.
+// - Latch.maybe_sleeping, and a PGPROC found from its latch: only the offsets of existing fields matter.
+// - LocalPgBackendStatus: PostgreSQL returns a pointer to each element.
+// - Headers of WAL pages and records: the on-disk format is fixed within a major version.
+// - Exported variables and functions: a missing symbol stops the library from loading.
+//
 // Runs in the postmaster. No object here has a destructor.
 #include "layout_check.hpp"
 
