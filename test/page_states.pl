@@ -127,12 +127,12 @@ sub slow_link {
 
 # Members that send heartbeats and are not well.
 sub gray_failures {
-    begin(http => 1, settings => "pg_ha.tags = 'scope=orders'\narchive_mode = on\narchive_command = 'true'\n");
+    begin(http => 1, nodes => [qw(db1 db2 db3)], settings => "pg_ha.tags = 'scope=orders'\narchive_mode = on\narchive_command = 'true'\n");
     $cluster->start_all;
     $cluster->ledger->start;
-    $cluster->switch_over('london');
+    $cluster->switch_over('db1');
     my $primary = $cluster->wait_whole(120);
-    my ($standby) = grep { $_ ne $primary && $_ ne 'london' } $cluster->names;
+    my ($standby) = grep { $_ ne $primary && $_ ne 'db1' } $cluster->names;
     look($primary, 'would take over');
     keep('healthy', 25);
 
@@ -145,7 +145,7 @@ sub gray_failures {
     kill 'STOP', $startup;
     $cluster->sql($primary, 'CREATE TABLE backlog AS SELECT generate_series(1, 200000)');
     shows('replay does not advance');
-    shows("If $primary failed now, london would take over");
+    shows("If $primary failed now, db1 would take over");
     keep('replay-stalled');
     my $brake = $cluster->start_program('brake', sub {    # replay runs for a fraction of a millisecond in each 100 ms
         while (kill 'CONT', $startup) {
@@ -160,7 +160,7 @@ sub gray_failures {
     $cluster->until_true(10, 'the brake has ended', sub { !PgHaCluster::is_running($brake) });
     kill 'CONT', $startup;
 
-    look($standby, "london or $standby would take over", 'dark');
+    look($standby, "db1 or $standby would take over", 'dark');
     kill 'STOP', $cluster->postmaster($primary);
     shows("$primary cannot serve clients");
     keep('primary-hangs');
