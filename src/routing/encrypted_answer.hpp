@@ -16,21 +16,22 @@ namespace pg_ha::routing {
 
 inline constexpr std::size_t answer_key_bytes = 32;
 
-// AES-256-GCM. It has no destructor and throws nothing, so a backend can keep one until it exits.
+// AES-256-CTR, with one key stream for all answers. It authenticates nothing: the WAL has a checksum, and whoever can
+// write it can forge the commit itself. It has no destructor and throws nothing, so a backend can keep one until it
+// exits.
 class AnswerCipher {
 public:
-    // A marker that is the type of no message, a counter as the nonce, and the authentication tag.
-    static constexpr std::size_t added_bytes = 1 + 8 + 16;
+    static constexpr std::size_t added_bytes = 17;
 
     // Writes messages.size() + added_bytes to `out`. All calls must have the same key. False if OpenSSL fails.
     bool encrypt(std::string_view key, std::string_view messages, char *out);
 
 private:
     evp_cipher_ctx_st *context_ = nullptr;
-    std::uint64_t count_ = 0;
+    std::uint64_t position_ = 0;
 };
 
-// Returns unencrypted messages as they are, and nothing if the key is wrong or the bytes are damaged.
+// Returns unencrypted messages as they are, and nothing if the key is wrong.
 std::optional<std::string> decrypt_answer(std::string_view key, std::string_view stored);
 
 } // namespace pg_ha::routing

@@ -25,8 +25,8 @@ HTAB *table_of(MemoryContext context) {
     return reinterpret_cast<HTAB *>(const_cast<char *>(context->ident) - header_bytes);
 }
 
-PrivateTable find_table(MemoryContext parent, const char *name) {
-    for (MemoryContext child = parent->firstchild; child != nullptr; child = child->nextchild)
+PrivateTable find_table(MemoryContext parent, const char *name, MemoryContext end = nullptr) {
+    for (MemoryContext child = parent->firstchild; child != end; child = child->nextchild)
         if (child->ident != nullptr && child->ident[0] == name[0] && strcmp(child->ident, name) == 0 &&
             strcmp(child->name, "dynahash") == 0)
             return {table_of(child), child};
@@ -60,7 +60,18 @@ CachedPlanSource *newest_saved_statement() {
                                                 offsetof(CachedPlanSource, node));
 }
 
-PrivateTable find_sequence_table() { return find_table(TopMemoryContext, "Sequence values"); }
+// This runs at each commit. A new context becomes its parent's first child, so those after the bookmark are known.
+PrivateTable find_sequence_table() {
+    static MemoryContext bookmark = nullptr;
+    const PrivateTable found = find_table(TopMemoryContext, "Sequence values", bookmark);
+    if (found.table != nullptr || TopMemoryContext->firstchild == bookmark)
+        return found;
+    if (bookmark == nullptr)
+        bookmark = AllocSetContextCreateInternal(TopMemoryContext, "pg_ha bookmark", 0, 1024, 1024);
+    MemoryContextSetParent(bookmark, nullptr);
+    MemoryContextSetParent(bookmark, TopMemoryContext);
+    return {};
+}
 
 int64 count_settings() {
 #if PG_VERSION_NUM >= 160000

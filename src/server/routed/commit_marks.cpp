@@ -143,7 +143,7 @@ void mark_commit() {
     if (tail.has_rows) {
         if (!answer_cipher.encrypt(routed.answer_key, messages, encrypted))
             ereport(ERROR, (errcode(ERRCODE_INTERNAL_ERROR), errmsg("could not encrypt the rows of a commit mark"),
-                            errhint("Check that OpenSSL's configuration allows AES-256-GCM.")));
+                            errhint("Check that OpenSSL's configuration allows AES-256-CTR.")));
         messages = {encrypted, messages.size() + routing::AnswerCipher::added_bytes};
     }
     insert_mark({.xid = U64FromFullTransactionId(GetTopFullTransactionId()),
