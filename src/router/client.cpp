@@ -31,11 +31,10 @@ Relay *ClientContext::session_to_cancel(std::string_view request) {
     return nullptr;
 }
 
-Client::Client(ClientContext &context, Socket socket, std::function<void()> ended)
+Client::Client(ClientContext &context, std::shared_ptr<Stream> socket, std::function<void()> ended)
     : context_(context), ended_(std::move(ended)), login_timer_(context.cluster.dial_settings().io) {
-    boost::system::error_code ignored; // the first read then fails
-    peer_ = socket.remote_endpoint(ignored);
-    stream_.reset(std::make_shared<Stream>(std::move(socket)));
+    peer_ = socket->peer();
+    stream_.reset(std::move(socket));
 }
 
 Stream::Handlers Client::stream_handlers() {
@@ -68,7 +67,8 @@ void Client::expect_startup(Port port, std::optional<Refusal> refusal) {
     if (refusal)
         refusal_ = std::make_unique<Refusal>(std::move(*refusal));
     Stream::Handlers handlers = stream_handlers();
-    handlers.begins_with_tls = [this] { start_tls(); };
+    if (context_.tls)
+        handlers.begins_with_tls = [this] { start_tls(); };
     // Without a request for TLS, only the handshake shows that the client has meant PostgreSQL.
     handlers.secured = [this] {
         if (negotiations_ == 0 && !has_named_protocol(stream_->tls()))
@@ -177,14 +177,14 @@ void Client::cancel(const StartupPacket &packet) {
 bool Client::hand_over(std::string_view unread) {
     if (context_.successor == nullptr || !relay_ || !ended_ || stream_->tls() != nullptr)
         return false;
-    const std::optional<std::string> session = relay_->export_idle();
+    const std::optional<std::string> session = relay_->session().export_idle();
     if (!session)
         return false;
     std::string handed;
     routing::encode_fields(handed, HandedSession{*session, unread});
-    if (!context_.successor->send(Handover::Kind::session, handed, stream_->descriptor()))
+    if (!stream_->give_away(
+            [&](int socket) { return context_.successor->send(Handover::Kind::session, handed, socket); }))
         return false;
-    stream_->close();
     relay_->leave();
     end();
     return true;

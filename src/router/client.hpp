@@ -40,7 +40,7 @@ struct Refusal {
 class Client {
 public:
     // `ended` is called once, and must not destroy the client at once.
-    Client(ClientContext &context, Socket socket, std::function<void()> ended);
+    Client(ClientContext &context, std::shared_ptr<Stream> socket, std::function<void()> ended);
     Client(const Client &) = delete;
     Client &operator=(const Client &) = delete;
     ~Client() { forget_cancel_key(); }

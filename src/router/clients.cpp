@@ -4,8 +4,6 @@
 #include "memory.hpp"
 #include "os/log.hpp"
 
-#include <boost/asio/post.hpp>
-
 #include <malloc.h>
 
 namespace pg_ha::router {
@@ -24,15 +22,15 @@ Error out_of_memory(const char *message) {
 
 } // namespace
 
-Client &Clients::add(Socket socket) {
+Client &Clients::add(std::shared_ptr<Stream> socket) {
     const auto place = all_.emplace(all_.end());
     *place = std::make_unique<Client>(context_, std::move(socket), [this, place] {
-        boost::asio::post(context_.cluster.dial_settings().io, [this, place] { all_.erase(place); });
+        context_.cluster.dial_settings().io.defer([this, place] { all_.erase(place); });
     });
     return **place;
 }
 
-void Clients::accept(Socket socket, Port port) {
+void Clients::accept(std::shared_ptr<Stream> socket, Port port) {
     const std::size_t limit = context_.options.connections_max;
     std::optional<Refusal> refusal;
     if (all_.size() >= limit + spare_clients) {
@@ -47,7 +45,9 @@ void Clients::accept(Socket socket, Port port) {
     add(std::move(socket)).expect_startup(port, std::move(refusal));
 }
 
-void Clients::adopt(Socket socket, std::string_view handed) { add(std::move(socket)).continue_session(handed); }
+void Clients::adopt(std::shared_ptr<Stream> socket, std::string_view handed) {
+    add(std::move(socket)).continue_session(handed);
+}
 
 void Clients::for_each(const std::function<void(Client &)> &visit) {
     for (const std::unique_ptr<Client> &client : all_)

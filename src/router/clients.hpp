@@ -13,10 +13,10 @@ class Clients {
 public:
     explicit Clients(ClientContext &context) : context_(context) {}
 
-    void accept(Socket socket, Port port);
+    void accept(std::shared_ptr<Stream> socket, Port port);
 
     // Continues a session that a predecessor has handed over.
-    void adopt(Socket socket, std::string_view handed);
+    void adopt(std::shared_ptr<Stream> socket, std::string_view handed);
 
     void for_each(const std::function<void(Client &)> &visit);
     bool empty() const { return all_.empty(); }
@@ -29,7 +29,7 @@ public:
     void limit_memory();
 
 private:
-    Client &add(Socket socket);
+    Client &add(std::shared_ptr<Stream> socket);
     void end_largest(std::size_t excess_bytes);
 
     ClientContext &context_;

@@ -65,6 +65,7 @@ program::options_description known_options() {
     add("shutdown-timeout", text("SECONDS", "10"), "how long transactions may continue after SIGTERM");
     add("max-connections", text("NUMBER", "10000"), "further clients are refused");
     add("max-memory", text("MB"), "the limit of all memory; by default half of the host's");
+    add("threads", text("NUMBER", "1"), "threads for sockets and TLS");
     add("check", "check the options and certificates, and exit");
     add("help", "show this text");
     add("version", "show the version");
@@ -183,6 +184,7 @@ Options options_from(const GivenOptions &given) {
     options.connections_max = static_cast<std::size_t>(number_of(given, "max-connections", 1000000));
     options.shutdown_timeout = std::chrono::seconds(number_of(given, "shutdown-timeout", seconds_max, 0));
     options.memory_bytes_max = static_cast<std::size_t>(number_of(given, "max-memory", 1 << 30, 16)) << 20;
+    options.threads = static_cast<std::size_t>(number_of(given, "threads", 64));
     options.only_checks = given.count("check") > 0;
     return options;
 }

@@ -43,6 +43,7 @@ struct Options {
     std::chrono::seconds shutdown_timeout{};
     std::size_t connections_max = 0;
     std::size_t memory_bytes_max = 0; // 0: it depends on the host
+    std::size_t threads = 1;
     bool only_checks = false;
 };
 

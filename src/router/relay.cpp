@@ -115,10 +115,6 @@ void Relay::end_now(const std::optional<Error> &error) {
     advance();
 }
 
-std::optional<std::string> Relay::export_idle() const {
-    return client_.backlog() == 0 ? session_.export_idle() : std::nullopt;
-}
-
 std::size_t Relay::memory_bytes() const {
     std::size_t bytes = session_.memory_bytes() + client_.backlog();
     for (const Link &link : links_)
@@ -159,7 +155,7 @@ void Relay::advance() {
             stream->set_reading(for_client < backlog_bytes_max);
     update_deadline();
     update_idle_timer();
-    if (session_.has_ended() && for_client == 0 && for_server == 0)
+    if (session_.has_ended() && main_link().stream() == nullptr && (client_has_closed_ || client_.drain()))
         handlers_.ended();
 }
 
@@ -186,7 +182,7 @@ void Relay::send_to_servers() {
                 advance();
             });
         // The end of a client's last request may still be on its way.
-        if (session_.has_server(place) || (client_has_closed_ && session_.has_ended() && stream->backlog() > 0))
+        if (session_.has_server(place) || (client_has_closed_ && session_.has_ended() && !stream->drain()))
             continue;
         link.close();
         if (place == session_.second_place() && !has_moved)

@@ -46,7 +46,6 @@ public:
     void end_between_transactions(const Error &error);
     void end_now(const std::optional<Error> &error);
     void leave() { end_now(std::nullopt); }
-    std::optional<std::string> export_idle() const;
     std::size_t memory_bytes() const;
 
     const Session &session() const { return session_; }

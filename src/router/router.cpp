@@ -66,19 +66,19 @@ public:
         wait_for_signal();
         tick();
         notify_systemd("READY=1");
-        io_.run();
+        io_.run_all();
     }
 
 private:
     struct HttpClient {
-        explicit HttpClient(boost::asio::io_context &io) : timeout(io) {}
+        explicit HttpClient(Loop &io) : timeout(io) {}
         CloseStream stream;
         Timer timeout;
         std::string request;
     };
 
     void wait_for_signal() {
-        signals_.async_wait([this](const boost::system::error_code &, int number) {
+        signals_.async_wait(io_.locked([this](const boost::system::error_code &, int number) {
             if (number == SIGHUP && !is_replaced_ && !is_stopping_)
                 reload();
             else if (number == SIGTERM || number == SIGINT)
@@ -86,7 +86,7 @@ private:
             while (waitpid(-1, nullptr, WNOHANG) > 0) // predecessors
                 continue;
             wait_for_signal();
-        });
+        }));
     }
 
     void tick() {
@@ -109,7 +109,7 @@ private:
         });
     }
 
-    void accept(Socket socket, Port port) {
+    void accept(std::shared_ptr<Stream> socket, Port port) {
         port == Port::metrics ? accept_http(std::move(socket)) : clients_.accept(std::move(socket), port);
     }
 
@@ -123,7 +123,7 @@ private:
             write_log(LogLevel::info, "", "the options and certificates were reloaded");
             failure = "the new program was not started: ";
             if (program_.is_replaced())
-                start_successor();
+                io_.without_threads([this] { start_successor(); });
         } catch (const std::runtime_error &error) {
             write_log(LogLevel::warning, "", failure + std::string(error.what()));
         }
@@ -134,6 +134,8 @@ private:
         if (next.key_file.empty() != options_.key_file.empty())
             throw UsageError("open sessions could not log in again if --key-file were added or removed",
                              "Restart the router instead.");
+        if (next.threads != options_.threads)
+            throw UsageError("--threads cannot change while the router runs", "Restart the router instead.");
         TlsContext for_clients = context_for_clients(next);
         TlsContext for_servers = context_for_servers(next);
         listeners_.take_options(next);
@@ -173,10 +175,8 @@ private:
         for (const auto &[descriptor, port] : inheritance.listeners)
             listeners_.adopt(descriptor, port);
         const auto received = [this](Handover::Kind kind, std::string_view content, Fd &socket) {
-            if (kind != Handover::Kind::session || socket.get() < 0)
-                return;
-            const auto protocol = protocol_of(socket.get());
-            clients_.adopt(Socket(io_, protocol, socket.release()), content);
+            if (kind == Handover::Kind::session && socket.get() >= 0)
+                clients_.adopt(std::make_shared<Stream>(io_, socket.release()), content);
         };
         context_.predecessor
             .emplace(io_, inheritance.handover, Handover::Handlers{received, [this] { context_.predecessor.reset(); }})
@@ -214,7 +214,7 @@ private:
 
     // ---- the metrics port ----
 
-    void accept_http(Socket socket) {
+    void accept_http(std::shared_ptr<Stream> socket) {
         if (http_clients_.size() >= http_clients_max)
             return;
         const auto client = http_clients_.emplace(http_clients_.end(), io_);
@@ -227,24 +227,24 @@ private:
                                                  counters_, clients_.counts());
             client->stream->set_reading(false);
             client->stream->send(response);
-            if (client->stream->backlog() == 0)
+            if (client->stream->drain())
                 end();
         };
         client->timeout.start(std::chrono::seconds(5), end);
-        client->stream.reset(std::make_shared<Stream>(std::move(socket)));
+        client->stream.reset(std::move(socket));
         client->stream->start({received, [end](const std::string &) { end(); }, end});
     }
 
     Program program_;
     Options options_;
-    boost::asio::io_context io_{1};
+    Loop io_{options_.threads};
     boost::asio::signal_set signals_{io_, SIGTERM, SIGINT, SIGHUP};
     Cluster cluster_{io_, options_, [this] { follow_topology(); }};
     Counters counters_;
     ClientContext context_{options_, cluster_, counters_};
     Clients clients_{context_};
     std::list<HttpClient> http_clients_;
-    Listeners listeners_{io_, [this](Socket socket, Port port) { accept(std::move(socket), port); }};
+    Listeners listeners_{io_, [this](std::shared_ptr<Stream> socket, Port port) { accept(std::move(socket), port); }};
     Timer tick_timer_{io_};
     std::int64_t ticks_ = 0;
 

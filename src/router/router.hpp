@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The router as a whole: its ports and clients in one thread, and its reload, update and shutdown.
+// The router as a whole: its ports and clients, and its reload, update and shutdown.
 #pragma once
 
 #include "options.hpp"

@@ -12,7 +12,7 @@ namespace pg_ha::router {
 class Cluster {
 public:
     // `changed` is called when an advice of the topology may have changed.
-    Cluster(boost::asio::io_context &io, const Options &options, std::function<void()> changed);
+    Cluster(Loop &io, const Options &options, std::function<void()> changed);
 
     const Topology &topology() const { return topology_; }
     const DialSettings &dial_settings() const { return dial_settings_; }

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "position_rounds.hpp"
 
-#include <boost/asio/post.hpp>
-
 namespace pg_ha::router {
 
 namespace {
@@ -28,7 +26,7 @@ void PositionRounds::answer(std::uint64_t round, const routing::Position &positi
 
 void PositionRounds::schedule() {
     if (!std::exchange(is_scheduled_, true))
-        boost::asio::post(io_, [this] { serve(); });
+        io_.defer([this] { serve(); });
 }
 
 void PositionRounds::serve() {

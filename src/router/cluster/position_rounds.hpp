@@ -20,7 +20,7 @@ public:
         std::function<void(const routing::Position &)> give;
     };
 
-    explicit PositionRounds(boost::asio::io_context &io) : io_(io), watchdog_(io) {}
+    explicit PositionRounds(Loop &io) : io_(io), watchdog_(io) {}
 
     // Destroying the waiter ends its wait. Neither function calls a waiter at once.
     void wait(const std::shared_ptr<Waiter> &waiter);
@@ -37,7 +37,7 @@ private:
     void begin_round();
     void watch();
 
-    boost::asio::io_context &io_;
+    Loop &io_;
     std::deque<Entry> waiting_;
     std::uint64_t begun_ = 0;
     std::uint64_t answered_ = 0;

@@ -43,16 +43,16 @@ void Watcher::look_up() {
         untried_ = {address_};
     expect_answer();
     lookup_ = std::make_shared<bool>();
-    resolver_.async_resolve(server_->address.host, std::to_string(server_->address.port),
-                            boost::asio::ip::tcp::resolver::numeric_service,
-                            [this, alive = std::weak_ptr(lookup_)](const boost::system::error_code &error, auto found) {
-                                if (alive.expired())
-                                    return;
-                                if (error || found.empty())
-                                    return fail("its name could not be resolved: " + error.message(), Contact::none);
-                                untried_.assign(std::next(found.begin()), found.end());
-                                dial(*found.begin());
-                            });
+    resolver_.async_resolve(
+        server_->address.host, std::to_string(server_->address.port), boost::asio::ip::tcp::resolver::numeric_service,
+        settings_.io.locked([this, alive = std::weak_ptr(lookup_)](const boost::system::error_code &error, auto found) {
+            if (alive.expired())
+                return;
+            if (error || found.empty())
+                return fail("its name could not be resolved: " + error.message(), Contact::none);
+            untried_.assign(std::next(found.begin()), found.end());
+            dial(*found.begin());
+        }));
 }
 
 void Watcher::dial(const Address &address) {

@@ -8,14 +8,17 @@ namespace pg_ha::router {
 
 Dialer::Dialer(const DialSettings &settings, const Address &address, std::string host, std::function<void(Result)> done)
     : settings_(settings), host_(std::move(host)), done_(std::move(done)), socket_(settings.io) {
-    socket_.async_connect(address, [alive = std::weak_ptr(self_), this](const boost::system::error_code &error) {
-        if (!alive.expired())
-            error ? fail(error.message()) : connected();
-    });
+    socket_.async_connect(
+        address, settings.io.locked([alive = std::weak_ptr(self_), this](const boost::system::error_code &error) {
+            if (!alive.expired())
+                error ? fail(error.message()) : connected();
+        }));
 }
 
 void Dialer::connected() {
-    stream_.reset(std::make_shared<Stream>(std::move(socket_)));
+    set_socket_options(socket_.native_handle());
+    socket_.native_non_blocking(true);
+    stream_.reset(std::make_shared<Stream>(settings_.io, socket_.release()));
     if (!settings_.tls)
         return finish();
     stream_->start({.received = [this](std::string_view answer) { tls_answered(answer); },

@@ -6,13 +6,11 @@
 #include "router/protocol/startup.hpp"
 #include "stream.hpp"
 
-#include <boost/asio/io_context.hpp>
-
 namespace pg_ha::router {
 
 // What all connections to members have in common.
 struct DialSettings {
-    boost::asio::io_context &io;
+    Loop &io;
     const Options &options;
     TlsContext tls;
 };
@@ -38,7 +36,7 @@ private:
     const DialSettings &settings_;
     std::string host_;
     std::function<void(Result)> done_;
-    Socket socket_;
+    boost::asio::ip::tcp::socket socket_;
     CloseStream stream_;
     std::shared_ptr<Dialer *> self_ = std::make_shared<Dialer *>(this); // handlers hold a weak pointer
 };

@@ -23,8 +23,8 @@ struct HandoverPacket {
 
 } // namespace
 
-Handover::Handover(boost::asio::io_context &io, int descriptor, Handlers handlers)
-    : channel_(io, descriptor), handlers_(std::move(handlers)) {
+Handover::Handover(Loop &io, int descriptor, Handlers handlers)
+    : io_(io), channel_(io, descriptor), handlers_(std::move(handlers)) {
     wait();
 }
 
@@ -44,10 +44,11 @@ bool Handover::send(Kind kind, std::string_view content, int socket) {
 }
 
 void Handover::wait() {
-    channel_.async_wait(boost::asio::posix::descriptor_base::wait_read, [this](const boost::system::error_code &error) {
-        if (!error)
-            receive();
-    });
+    channel_.async_wait(boost::asio::posix::descriptor_base::wait_read,
+                        io_.locked([this](const boost::system::error_code &error) {
+                            if (!error)
+                                receive();
+                        }));
 }
 
 void Handover::receive() {

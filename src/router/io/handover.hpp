@@ -3,9 +3,8 @@
 // The connection between a router and the successor that has replaced it. Each message arrives whole, with its socket.
 #pragma once
 
-#include "os/descriptor.hpp"
+#include "loop.hpp"
 
-#include <boost/asio/io_context.hpp>
 #include <boost/asio/posix/stream_descriptor.hpp>
 
 #include <functional>
@@ -29,7 +28,7 @@ public:
     };
 
     // Takes one end of a pair of SOCK_SEQPACKET sockets.
-    Handover(boost::asio::io_context &io, int descriptor, Handlers handlers);
+    Handover(Loop &io, int descriptor, Handlers handlers);
 
     // False if the other side takes no message at the moment.
     bool send(Kind kind, std::string_view content = {}, int socket = -1);
@@ -38,6 +37,7 @@ private:
     void wait();
     void receive();
 
+    Loop &io_;
     boost::asio::posix::stream_descriptor channel_;
     Handlers handlers_;
 };

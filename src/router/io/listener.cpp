@@ -6,6 +6,9 @@
 
 #include <boost/asio/ip/v6_only.hpp>
 
+#include <fcntl.h>
+#include <sys/epoll.h>
+
 namespace pg_ha::router {
 
 void Listeners::take_options(const Options &options) {
@@ -30,6 +33,13 @@ void Listeners::take_options(const Options &options) {
 
 // The old sockets close first, because one address and all addresses cannot have the same port.
 void Listeners::listen_at(const Wanted &wanted) {
+    for (const auto &[address, listener] : open_) {
+        if (wanted.contains(address))
+            continue;
+        listener->pause.stop();
+        io_.remove(*listener, listener->socket.get());
+        ::close(listener->socket.release());
+    }
     std::erase_if(open_, [&wanted](const auto &entry) { return !wanted.contains(entry.first); });
     for (const auto &[address, port] : wanted) {
         if (open_.contains(address))
@@ -42,10 +52,10 @@ void Listeners::listen_at(const Wanted &wanted) {
 void Listeners::open(const Address &address, Port port) {
     const std::string host = address.address().to_string();
     const std::string name = address_text(Endpoint{host, address.port()});
-    const auto listener = std::make_shared<Listener>(io_, port);
+    boost::asio::ip::tcp::acceptor acceptor(io_);
     try {
-        auto &acceptor = listener->acceptor;
         acceptor.open(address.protocol());
+        set_socket_options(acceptor.native_handle());
         acceptor.set_option(boost::asio::socket_base::reuse_address(true));
         if (address.address().is_v6())
             acceptor.set_option(boost::asio::ip::v6_only(true));
@@ -59,36 +69,34 @@ void Listeners::open(const Address &address, Port port) {
                                  "\nHINT: Choose another port or address, or stop the program that uses it.");
     }
     write_log(LogLevel::info, "", "listening on " + name);
-    accept(open_[address] = listener);
+    adopt(acceptor.release(), port);
 }
 
 void Listeners::adopt(int descriptor, Port port) {
-    const auto listener = std::make_shared<Listener>(io_, port);
-    listener->acceptor.assign(protocol_of(descriptor), descriptor);
-    accept(open_[listener->acceptor.local_endpoint()] = listener);
+    fcntl(descriptor, F_SETFL, O_NONBLOCK);
+    const auto listener = std::make_shared<Listener>(*this, descriptor, port);
+    open_[address_of_socket(descriptor, getsockname)] = listener;
+    io_.add(*listener);
+    io_.poll_for(*listener, descriptor, EPOLLIN);
 }
 
 std::map<int, Port> Listeners::descriptors() {
     std::map<int, Port> all;
     for (const auto &[address, listener] : open_)
-        all[listener->acceptor.native_handle()] = listener->port;
+        all[listener->socket.get()] = listener->port;
     return all;
 }
 
 // A lack of descriptors or memory may pass, and must not cost a processor meanwhile.
-void Listeners::accept(const std::shared_ptr<Listener> &listener) {
-    listener->acceptor.async_accept([this, weak = std::weak_ptr(listener),
-                                     port = listener->port](const boost::system::error_code &error, Socket socket) {
-        const std::shared_ptr<Listener> own = weak.lock();
-        if (own && error) {
-            write_log(LogLevel::warning, "", "could not accept a connection: " + error.message());
-            own->pause.start(std::chrono::milliseconds(500), [this, weak] { accept(weak.lock()); });
-        } else if (own) {
-            accept(own);
-        }
-        if (!error)
-            accepted_(std::move(socket), own ? own->port : port);
-    });
+void Listeners::Listener::deliver(std::string_view /*bytes*/) {
+    Loop &io = owner.io_;
+    if (const int client = accept4(socket.get(), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC); client >= 0)
+        return owner.accepted_(std::make_shared<Stream>(io, client), port);
+    if (errno == EAGAIN || errno == ECONNABORTED || errno == EPROTO || socket.get() < 0)
+        return;
+    write_log(LogLevel::warning, "", "could not accept a connection: " + std::generic_category().message(errno));
+    io.poll_for(*this, socket.get(), 0);
+    pause.start(std::chrono::milliseconds(500), [this, &io] { io.poll_for(*this, socket.get(), EPOLLIN); });
 }
 
 } // namespace pg_ha::router

@@ -14,8 +14,9 @@ enum class Port : std::uint8_t { write, read, split, metrics };
 
 class Listeners {
 public:
-    Listeners(boost::asio::io_context &io, std::function<void(Socket, Port)> accepted)
-        : io_(io), accepted_(std::move(accepted)) {}
+    using Accepted = std::function<void(std::shared_ptr<Stream>, Port)>;
+
+    Listeners(Loop &io, Accepted accepted) : io_(io), accepted_(std::move(accepted)) {}
 
     // Opens and closes sockets as the options say. If an address cannot be used, it keeps the previous ones and throws
     // std::runtime_error, unless the host just lacks IPv6.
@@ -23,28 +24,27 @@ public:
 
     void adopt(int descriptor, Port port);
     std::map<int, Port> descriptors();
-    void close() { open_.clear(); }
+    void close() { listen_at({}); }
 
 private:
     using Wanted = std::map<Address, Port>;
 
-    struct Listener {
-        Listener(boost::asio::io_context &io, Port kind) : acceptor(io), pause(io), port(kind) {}
-        Listener(const Listener &) = delete;
-        Listener &operator=(const Listener &) = delete;
-        ~Listener() { close_shared(acceptor); }
+    struct Listener : Polled {
+        Listener(Listeners &all, int descriptor, Port kind)
+            : owner(all), socket(descriptor), pause(all.io_), port(kind) {}
+        void deliver(std::string_view /*bytes*/) override;
 
-        boost::asio::ip::tcp::acceptor acceptor;
+        Listeners &owner;
+        Fd socket;
         Timer pause;
         Port port;
     };
 
     void listen_at(const Wanted &wanted);
     void open(const Address &address, Port port);
-    void accept(const std::shared_ptr<Listener> &listener);
 
-    boost::asio::io_context &io_;
-    std::function<void(Socket, Port)> accepted_;
+    Loop &io_;
+    Accepted accepted_;
     std::map<Address, std::shared_ptr<Listener>> open_;
 };
 

@@ -3,18 +3,18 @@
 
 #include "router/protocol/wire.hpp"
 
-#include <boost/asio/post.hpp>
 #include <openssl/err.h>
 
-#include <array>
-#include <cstring>
 #include <netinet/tcp.h>
+#include <sys/epoll.h>
 
 namespace pg_ha::router {
 
 namespace {
 
-std::array<char, 65536> read_buffer;
+constexpr std::size_t delayed_bytes_max = 65536;
+
+} // namespace
 
 // A peer whose host has vanished is noticed after a minute.
 void set_socket_options(int descriptor) {
@@ -26,75 +26,75 @@ void set_socket_options(int descriptor) {
         setsockopt(descriptor, level, name, &value, sizeof(value));
 }
 
-} // namespace
-
-boost::asio::ip::tcp protocol_of(int descriptor) {
-    int family = AF_INET;
-    socklen_t size = sizeof(family);
-    getsockopt(descriptor, SOL_SOCKET, SO_DOMAIN, &family, &size);
-    return family == AF_INET6 ? boost::asio::ip::tcp::v6() : boost::asio::ip::tcp::v4();
+Address address_of_socket(int descriptor, int (*get_name)(int, sockaddr *, socklen_t *)) {
+    Address address;
+    auto size = static_cast<socklen_t>(address.capacity());
+    get_name(descriptor, address.data(), &size);
+    return address;
 }
 
-Stream::Stream(Socket socket) : socket_(std::move(socket)) {
-    boost::system::error_code ignored;
-    socket_.non_blocking(true, ignored);
-    set_socket_options(socket_.native_handle());
-}
+Stream::Stream(Loop &loop, int descriptor) : loop_(loop), socket_(descriptor) { loop.add(*this); }
 
 void Stream::start(Handlers handlers) {
     handlers_ = std::make_shared<Handlers>(std::move(handlers));
-    wait_for_input();
+    const std::scoped_lock held(mutex_);
+    checks_first_byte_ = handlers_->begins_with_tls != nullptr;
+    update_events();
 }
 
 SSL *Stream::start_tls(const TlsContext &context) {
+    const std::scoped_lock held(mutex_);
+    write();
     tls_.reset(SSL_new(context.get()));
-    if (!tls_ || SSL_set_fd(tls_.get(), socket_.native_handle()) != 1)
+    if (!tls_ || SSL_set_fd(tls_.get(), socket_.get()) != 1)
         throw std::runtime_error("could not start TLS: " + last_tls_error());
     SSL_is_server(tls_.get()) == 1 ? SSL_set_accept_state(tls_.get()) : SSL_set_connect_state(tls_.get());
     shaking_hands_ = true;
-    resume();
+    loop_.resume(*this);
     return tls_.get();
 }
 
 void Stream::close() {
-    if (handlers_ && tls_ && !shaking_hands_ && failure_.empty() && unsent_.empty()) {
+    const std::scoped_lock held(mutex_);
+    close_socket();
+}
+
+void Stream::close_socket() {
+    if (socket_.get() < 0)
+        return;
+    write();
+    if (tls_ && !shaking_hands_ && failure_.empty() && unsent_.empty()) {
         SSL_shutdown(tls_.get());
         ERR_clear_error();
     }
     handlers_.reset();
-    close_shared(socket_);
+    release(unsent_);
+    backlog_ = 0;
+    loop_.remove(*this, socket_.get());
+    ::close(socket_.release());
 }
 
-// ---- waiting ----
-
-// OpenSSL may have input of which the socket knows nothing.
-void Stream::resume() {
-    boost::asio::post(socket_.get_executor(), [self = shared_from_this()] { self->read(); });
+bool Stream::give_away(const std::function<bool(int)> &give) {
+    const std::scoped_lock held(mutex_);
+    write();
+    if (!unsent_.empty() || input_ != Input::none || !give(socket_.get()))
+        return false;
+    close_socket();
+    return true;
 }
 
 void Stream::set_reading(bool reading) {
-    if (std::exchange(reading_, reading) != reading && reading)
-        resume();
+    if (reading == reading_ || !handlers_)
+        return;
+    const std::scoped_lock held(mutex_);
+    reading_ = reading;
+    update_events();
+    if (reading && tls_)
+        loop_.resume(*this);
 }
 
-void Stream::wait_for_input() {
-    if (!handlers_ || !reading_ || std::exchange(waits_for_input_, true))
-        return;
-    socket_.async_wait(Socket::wait_read, [self = shared_from_this()](const boost::system::error_code &) {
-        self->waits_for_input_ = false;
-        self->read();
-    });
-}
-
-void Stream::wait_for_room() {
-    if (std::exchange(waits_for_room_, true))
-        return;
-    socket_.async_wait(Socket::wait_write, [self = shared_from_this()](const boost::system::error_code &) {
-        self->waits_for_room_ = false;
-        self->write();
-        if (self->tls_)
-            self->read(); // which may have needed to write
-    });
+void Stream::update_events() {
+    loop_.poll_for(*this, socket_.get(), (reading_ ? +EPOLLIN : 0U) | (waits_for_room_ ? +EPOLLOUT : 0U));
 }
 
 // ---- transfers ----
@@ -109,14 +109,14 @@ Stream::Outcome Stream::tls_outcome(int result) {
     return Outcome::failed;
 }
 
-Stream::Outcome Stream::read_some(std::size_t &count) {
+Stream::Outcome Stream::read_some(char *buffer, std::size_t &count) {
     if (tls_)
-        return tls_outcome(SSL_read_ex(tls_.get(), read_buffer.data(), read_buffer.size(), &count));
-    const ssize_t result = recv(socket_.native_handle(), read_buffer.data(), read_buffer.size(), 0);
+        return tls_outcome(SSL_read_ex(tls_.get(), buffer, read_bytes_max, &count));
+    const ssize_t result = recv(socket_.get(), buffer, read_bytes_max, 0);
     count = static_cast<std::size_t>(std::max<ssize_t>(result, 0));
     if (result > 0 || (result < 0 && (errno == EAGAIN || errno == EINTR)))
         return result > 0 ? Outcome::progress : Outcome::wants_read;
-    failure_ = result == 0 ? "the connection was closed" : std::strerror(errno);
+    failure_ = result == 0 ? "the connection was closed" : std::generic_category().message(errno);
     return Outcome::failed;
 }
 
@@ -125,8 +125,7 @@ Stream::Outcome Stream::write_some(std::string_view &bytes) {
     Outcome outcome = Outcome::progress;
     if (tls_) {
         outcome = tls_outcome(SSL_write_ex(tls_.get(), bytes.data(), bytes.size(), &count));
-    } else if (const ssize_t sent = ::send(socket_.native_handle(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
-               sent >= 0) {
+    } else if (const ssize_t sent = ::send(socket_.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL); sent >= 0) {
         count = static_cast<std::size_t>(sent);
     } else {
         outcome = errno == EAGAIN || errno == EINTR ? Outcome::wants_write : Outcome::failed;
@@ -136,64 +135,103 @@ Stream::Outcome Stream::write_some(std::string_view &bytes) {
 }
 
 // False while no byte has arrived, and if the first one belongs to TLS.
-bool Stream::has_plain_start(const Handlers &handlers) {
+bool Stream::has_plain_start() {
     char first = 0;
-    if (recv(socket_.native_handle(), &first, 1, MSG_PEEK) < 0 && (errno == EAGAIN || errno == EINTR)) {
-        wait_for_input();
+    if (recv(socket_.get(), &first, 1, MSG_PEEK) < 0 && (errno == EAGAIN || errno == EINTR))
         return false;
-    }
-    has_first_byte_ = true;
+    checks_first_byte_ = false;
     if (first == SSL3_RT_HANDSHAKE)
-        handlers.begins_with_tls();
+        input_ = Input::tls_begins;
     return first != SSL3_RT_HANDSHAKE;
 }
 
-void Stream::read() {
-    const std::shared_ptr<Handlers> handlers = handlers_; // a handler may replace them
-    if (!handlers || !reading_ || (!has_first_byte_ && handlers->begins_with_tls && !has_plain_start(*handlers)))
-        return;
+std::size_t Stream::transfer(char *buffer) {
+    const std::scoped_lock held(mutex_);
+    if (socket_.get() < 0)
+        return 0;
+    if (std::exchange(waits_for_room_, false)) {
+        write();
+        has_drained_ = unsent_.empty();
+        update_events();
+    }
+    if (!reading_ || (checks_first_byte_ && !has_plain_start()))
+        return 0;
     std::size_t count = 0;
     errno = 0;
-    const Outcome outcome = shaking_hands_ ? tls_outcome(SSL_do_handshake(tls_.get())) : read_some(count);
-    if (outcome == Outcome::failed) {
+    const Outcome outcome = shaking_hands_ ? tls_outcome(SSL_do_handshake(tls_.get())) : read_some(buffer, count);
+    if (outcome == Outcome::progress) {
+        input_ = std::exchange(shaking_hands_, false) ? Input::secured : Input::bytes;
+        has_buffered_input_ = tls_ && SSL_has_pending(tls_.get()) == 1;
+    } else if (outcome == Outcome::failed) {
         peer_has_closed_ = errno == 0 && !write_has_failed_;
+        input_ = Input::end;
+    } else if (outcome == Outcome::wants_write) {
+        waits_for_room_ = true;
+        update_events();
+    }
+    return count;
+}
+
+void Stream::deliver(std::string_view bytes) {
+    const std::shared_ptr<Handlers> handlers = handlers_; // a handler may replace them
+    if (!handlers)
+        return;
+    if (std::exchange(has_buffered_input_, false))
+        loop_.resume(*this);
+    switch (input_.exchange(Input::none)) {
+    case Input::none:
+        break;
+    case Input::bytes:
+        handlers->received(bytes);
+        break;
+    case Input::tls_begins:
+        handlers->begins_with_tls();
+        break;
+    case Input::secured:
+        handlers->secured();
+        break;
+    case Input::end:
         close();
         return handlers->closed(failure_);
     }
-    if (outcome == Outcome::wants_write)
-        return wait_for_room();
-    if (outcome == Outcome::progress && std::exchange(shaking_hands_, false))
-        handlers->secured();
-    else if (outcome == Outcome::progress)
-        handlers->received({read_buffer.data(), count});
-    if (outcome == Outcome::progress && handlers_ && tls_ && SSL_has_pending(tls_.get()) == 1)
-        resume();
-    else
-        wait_for_input();
+    if (std::exchange(has_drained_, false) && handlers_ == handlers)
+        handlers->drained();
 }
 
-// A failed write is not reported. The peer's last messages may still be unread, and reading finds the end.
 void Stream::send(std::string &bytes) {
-    std::string_view rest = bytes;
-    Outcome outcome = unsent_.empty() ? Outcome::progress : Outcome::wants_write;
-    while (handlers_ && !write_has_failed_ && !rest.empty() && outcome == Outcome::progress)
-        outcome = write_some(rest);
-    write_has_failed_ = write_has_failed_ || outcome == Outcome::failed;
-    if (handlers_ && !write_has_failed_ && !rest.empty()) {
-        unsent_ += rest;
-        wait_for_room();
+    if (handlers_) {
+        const std::scoped_lock held(mutex_);
+        backlog_ = unsent_.append(bytes).size();
+        unsent_.size() > delayed_bytes_max ? write() : loop_.flush_later(*this);
     }
     release(bytes);
 }
 
+void Stream::flush() { drain(); }
+
+bool Stream::drain() {
+    const std::scoped_lock held(mutex_);
+    write();
+    return unsent_.empty();
+}
+
+// A failed write is not reported. The peer's last messages may still be unread, and reading finds the end.
 void Stream::write() {
-    const std::shared_ptr<Handlers> handlers = handlers_;
-    if (!handlers || unsent_.empty())
+    if (unsent_.empty() || waits_for_room_)
         return;
-    std::string bytes = std::exchange(unsent_, "");
-    send(bytes);
-    if (unsent_.empty())
-        handlers->drained();
+    std::string_view rest = unsent_;
+    Outcome outcome = write_has_failed_ ? Outcome::failed : Outcome::progress;
+    while (!rest.empty() && outcome == Outcome::progress)
+        outcome = write_some(rest);
+    write_has_failed_ = outcome == Outcome::failed;
+    if (rest.empty() || write_has_failed_) {
+        release(unsent_);
+    } else {
+        unsent_.erase(0, unsent_.size() - rest.size());
+        waits_for_room_ = true;
+        update_events();
+    }
+    backlog_ = unsent_.size();
 }
 
 } // namespace pg_ha::router

@@ -1,41 +1,46 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// A timer whose action never runs after stop() or its destruction. Asio's own may already be queued by then.
+// A timer whose action never runs after stop() or its destruction.
 #pragma once
 
-#include <boost/asio/io_context.hpp>
-#include <boost/asio/steady_timer.hpp>
-
-#include <functional>
+#include "loop.hpp"
 
 namespace pg_ha::router {
 
 class Timer {
 public:
-    explicit Timer(boost::asio::io_context &io) : timer_(io) {}
+    explicit Timer(Loop &loop) : loop_(loop) {}
+    Timer(const Timer &) = delete;
+    Timer &operator=(const Timer &) = delete;
+    ~Timer() { stop(); }
 
     // The action may destroy the timer.
-    void start(std::chrono::milliseconds delay, std::function<void()> action) {
-        action_ = std::make_shared<std::function<void()>>(std::move(action));
-        timer_.expires_after(delay);
-        timer_.async_wait([this, pending = std::weak_ptr(action_)](const boost::system::error_code &) {
-            if (const auto due = pending.lock()) {
-                action_.reset();
-                (*due)();
-            }
-        });
+    void start(Loop::Clock::duration delay, std::function<void()> action) {
+        stop();
+        action_ = std::move(action);
+        alarm_ = loop_.alarms_.emplace_hint(loop_.alarms_.end(), loop_.now() + delay, this);
+        loop_.set_alarm();
     }
 
     void stop() {
-        if (std::exchange(action_, nullptr))
-            timer_.cancel();
+        if (is_running())
+            loop_.alarms_.erase(alarm_);
+        action_ = nullptr;
     }
 
-    bool is_running() const { return action_ != nullptr; }
+    [[nodiscard]] bool is_running() const { return action_ != nullptr; }
 
 private:
-    boost::asio::steady_timer timer_;
-    std::shared_ptr<std::function<void()>> action_;
+    friend class Loop;
+
+    void ring() {
+        loop_.alarms_.erase(alarm_);
+        std::exchange(action_, nullptr)();
+    }
+
+    Loop &loop_;
+    Loop::Alarms::iterator alarm_;
+    std::function<void()> action_;
 };
 
 } // namespace pg_ha::router

@@ -32,7 +32,7 @@ void Workers::start_waiting() {
         };
         const auto work = [this, compute = std::exchange(job->compute, nullptr), finish] {
             compute();
-            boost::asio::post(io_, finish);
+            boost::asio::post(io_, io_.locked(finish));
         };
         try {
             const os::SignalsBlocked blocked;

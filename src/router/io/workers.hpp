@@ -3,7 +3,7 @@
 // Threads for computations that would stall all sessions, such as deriving SCRAM keys. None exists without work.
 #pragma once
 
-#include <boost/asio/io_context.hpp>
+#include "loop.hpp"
 
 #include <deque>
 #include <functional>
@@ -16,10 +16,10 @@ class Workers {
 public:
     struct Job {
         std::function<void()> compute; // in another thread, so it may use only what it owns; freed afterwards
-        std::function<void()> done;    // in the router's thread
+        std::function<void()> done;    // under the loop's lock
     };
 
-    explicit Workers(boost::asio::io_context &io) : io_(io) {}
+    explicit Workers(Loop &io) : io_(io) {}
 
     // Destroying the job cancels it.
     void start(const std::shared_ptr<Job> &job);
@@ -30,7 +30,7 @@ public:
 private:
     void start_waiting();
 
-    boost::asio::io_context &io_;
+    Loop &io_;
     std::deque<std::weak_ptr<Job>> waiting_;
     std::list<std::jthread> running_;
 };
