@@ -26,6 +26,29 @@ COMMENT ON FUNCTION ha_config_record(text, text, text) IS
     'For pg_hactl config set: adds a change by ha_set() to the history, so that ha_config_undo() reverts it';
 REVOKE ALL ON FUNCTION ha_config_record(text, text, text) FROM PUBLIC;
 
+CREATE FUNCTION ha_pool_status(OUT router_address text, OUT datid oid, OUT usesysid oid, OUT pool_size integer,
+    OUT clients integer, OUT waiting_clients integer, OUT active_backends integer, OUT idle_backends integer,
+    OUT kept_backends integer, OUT longest_wait interval, OUT waits bigint, OUT total_wait interval)
+    RETURNS SETOF record AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 10;
+COMMENT ON FUNCTION ha_pool_status() IS 'The rows of the view ha_pools';
+CREATE VIEW ha_pools AS
+SELECT router_address, datname, pg_catalog.pg_get_userbyid(usesysid) AS usename, pool_size, clients, waiting_clients,
+       active_backends, idle_backends, kept_backends, longest_wait, waits, total_wait
+FROM ha_pool_status() JOIN pg_catalog.pg_database ON pg_database.oid OPERATOR(pg_catalog.=) datid;
+COMMENT ON VIEW ha_pools IS 'The pools of pg_ha_router on this server, and the clients that wait for a backend';
+CREATE FUNCTION ha_pooled_backend_status(OUT pid integer, OUT router_address text, OUT client_id integer,
+    OUT kept boolean, OUT reason_code text, OUT reason text) RETURNS SETOF record
+    AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE STRICT PARALLEL RESTRICTED ROWS 100;
+COMMENT ON FUNCTION ha_pooled_backend_status() IS 'The rows of the view ha_pooled_backends';
+CREATE VIEW ha_pooled_backends AS
+SELECT pid, router_address, datname, usename, client_id, client_addr, application_name, state, kept, reason_code, reason
+FROM ha_pooled_backend_status() JOIN pg_catalog.pg_stat_activity USING (pid);
+COMMENT ON VIEW ha_pooled_backends IS 'The pooled backends on this server, and which client keeps one and why';
+REVOKE ALL ON FUNCTION ha_pool_status(), ha_pooled_backend_status() FROM PUBLIC;
+REVOKE ALL ON ha_pools, ha_pooled_backends FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION ha_pool_status(), ha_pooled_backend_status() TO pg_monitor;
+GRANT SELECT ON ha_pools, ha_pooled_backends TO pg_monitor;
+
 CREATE FUNCTION ha_data_files(OUT tablespace oid, OUT database oid, OUT filenode oid, OUT blocks bigint)
     RETURNS SETOF record AS 'MODULE_PATHNAME' LANGUAGE C VOLATILE PARALLEL UNSAFE;
 COMMENT ON FUNCTION ha_data_files() IS 'For pg_hactl verify: the files of all logged relations in all databases';

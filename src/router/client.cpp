@@ -57,7 +57,7 @@ Relay::Handlers Client::relay_handlers() {
         if (Relay *own = relay())
             context_.by_cancel_key[own->session().cancel_key()] = this;
     };
-    return {logged_in, [this] { end(); }};
+    return {logged_in, [this] { end_session(); }};
 }
 
 // ---- a new connection ----
@@ -123,7 +123,7 @@ void Client::start_tls() {
     end();
 }
 
-void Client::begin_session(const StartupPacket &packet) {
+void Client::begin_session(StartupPacket packet) {
     if (refusal_)
         return refuse(refusal_->reason, refusal_->error);
     const std::string address = peer_.address().to_string();
@@ -140,10 +140,32 @@ void Client::begin_session(const StartupPacket &packet) {
     if (packet.takes_long_key)
         options.cancel_tail = random_bytes(routing::cancel_tail_bytes);
     options.client_facts = client_facts(stream_->tls(), options.cancel_tail);
+    if (context_.options.pools.is_used() && !packet.replication) {
+        const PoolName name = pool_name_of(packet.parameters);
+        options.is_for_console = !name.database.empty() && name.database == context_.options.console_database;
+        if (options.is_for_console)
+            packet.parameters += zero_terminated("database") + zero_terminated(Console::login_database);
+        if (options.is_for_console || context_.options.pools.size_for(name) > 0)
+            options.pooled_key = context_.pooling.new_cancel_key();
+    }
     const std::string rest = startup_.substr(packet.size);
     startup_ = std::string();
-    relay_.emplace(context_.cluster, context_.counters, *stream_.stream, packet, options, relay_handlers())
+    relay_
+        .emplace(context_.cluster, context_.pooling, context_.counters, *stream_.stream, packet, options,
+                 relay_handlers())
         .from_client(rest);
+}
+
+void Client::end_session() {
+    const Relay *own = relay();
+    if (own == nullptr)
+        return;
+    const Session &session = own->session();
+    if (!session.options().is_for_console || !session.is_logged_in())
+        return end();
+    console_ = std::make_unique<Console>(context_, *stream_.stream, pool_name_of(session.parameters()).role,
+                                         session.backend(session.main_place()).reports().admitted.is_superuser,
+                                         [this] { end(); });
 }
 
 // The client waits for the end of this connection before it sends its next request. A key that is not known here may
@@ -175,6 +197,8 @@ void Client::cancel(const StartupPacket &packet) {
 // ---- updates ----
 
 bool Client::hand_over(std::string_view unread) {
+    if (context_.successor != nullptr && console_) // it would go on showing the old program
+        end();
     if (context_.successor == nullptr || !relay_ || !ended_ || stream_->tls() != nullptr)
         return false;
     const std::optional<std::string> session = relay_->session().export_idle();
@@ -199,7 +223,8 @@ void Client::continue_session(std::string_view handed) {
         return refuse("invalid_input",
                       Error{"57P01", "terminating connection because pg_ha_router was updated", "", "Reconnect."});
     port_ = session->options().read_only ? Port::read : session->options().splits ? Port::split : Port::write;
-    relay_.emplace(context_.cluster, *stream_.stream, std::move(*session), relay_handlers()).from_client(parts.unread);
+    relay_.emplace(context_.cluster, context_.pooling, *stream_.stream, std::move(*session), relay_handlers())
+        .from_client(parts.unread);
 }
 
 // ---- the end ----
@@ -210,6 +235,8 @@ std::size_t Client::memory_bytes() { return relay() != nullptr ? relay()->memory
 void Client::end_between_transactions(const Error &error) {
     if (Relay *own = relay()) {
         own->end_between_transactions(error);
+    } else if (console_) {
+        end();
     } else if (!relay_ && !refusal_) {
         refusal_ = std::make_unique<Refusal>(Refusal{"no_server", {"57P03", "pg_ha_router is shutting down"}});
         login_timer_.start(short_timeout, [this] { end(); });

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// A client's connection: the TLS handshake and the startup packet, and then a session or a cancel request.
+// A client's connection: the TLS handshake and the startup packet, and then a session, the console or a cancel
+// request.
 #pragma once
 
+#include "console.hpp"
 #include "router/io/cancellation.hpp"
 #include "router/io/handover.hpp"
 #include "router/io/listener.hpp"
@@ -19,6 +21,7 @@ class Client;
 struct ClientContext {
     const Options &options;
     Cluster &cluster;
+    Pooling &pooling;
     Counters &counters;
     TlsContext tls{};
     std::unordered_map<std::uint64_t, Client *> by_cancel_key{};
@@ -56,8 +59,10 @@ public:
     void end_between_transactions(const Error &error);
     void end_now(const Error &error);
 
-    Relay *relay() { return relay_ && ended_ ? &*relay_ : nullptr; }
+    Relay *relay() { return relay_ && ended_ && !console_ ? &*relay_ : nullptr; }
     Port port() const { return port_; }
+    Instant connected_at() const { return connected_at_; }
+    const Stream &stream() const { return *stream_.stream; }
     std::size_t memory_bytes();
 
 private:
@@ -66,7 +71,8 @@ private:
     void read_startup(std::string_view bytes);
     void negotiate(const StartupPacket &packet);
     void start_tls();
-    void begin_session(const StartupPacket &packet);
+    void begin_session(StartupPacket packet);
+    void end_session();
     void cancel(const StartupPacket &packet);
     void refuse(const char *reason, const std::optional<Error> &error);
     void end();
@@ -74,6 +80,7 @@ private:
 
     ClientContext &context_;
     Address peer_;
+    Instant connected_at_ = context_.pooling.now();
     Port port_ = Port::write;
     std::unique_ptr<Refusal> refusal_;
     std::function<void()> ended_; // empty once it has been called
@@ -82,6 +89,7 @@ private:
     std::string startup_;
     int negotiations_ = 0;
     std::optional<Relay> relay_;
+    std::unique_ptr<Console> console_;
     std::list<Cancellation> cancellations_;
     std::shared_ptr<int> broadcast_;
     std::size_t cancellations_left_ = 0;

@@ -3,40 +3,31 @@
 
 namespace pg_ha::router {
 
-bool Link::open(const ServerPointer &server, Handlers handlers) {
+void Link::exchange(std::unique_ptr<Link> &one, std::unique_ptr<Link> &other) {
+    std::swap(one->owner_, other->owner_);
+    one.swap(other);
+}
+
+bool Link::open(const ServerPointer &server) {
     const std::optional<Address> address = server ? cluster_.address_of(server) : std::nullopt;
     if (!address)
         return false;
     server_ = server;
-    (read_only_ ? server->read_sessions : server->write_sessions)++;
-    dialer_ = std::make_unique<Dialer>(
-        cluster_.dial_settings(), *address, server->address.host,
-        [this, handlers = std::move(handlers)](Dialer::Result result) { dialed(std::move(result), handlers); });
+    dialer_ = std::make_unique<Dialer>(cluster_.dial_settings(), *address, server->address.host,
+                                       [this](Dialer::Result result) { dialed(std::move(result)); });
     return true;
 }
 
-void Link::dialed(Dialer::Result result, const Handlers &handlers) {
+void Link::dialed(Dialer::Result result) {
     dialer_.reset();
-    if (!result.stream) {
-        close();
-        handlers.dial_failed(result.failure);
-        return handlers.changed();
-    }
+    if (!result.stream)
+        return owner_->link_not_connected(*this, result.failure);
     stream_.reset(std::move(result.stream));
-    stream_->start({.received =
-                        [received = handlers.received, changed = handlers.changed](std::string_view bytes) {
-                            received(bytes);
-                            changed();
-                        },
-                    .closed =
-                        [this, closed = handlers.closed, changed = handlers.changed](const std::string &) {
-                            closed(stream_->peer_has_closed());
-                            changed();
-                        },
-                    .drained = handlers.changed});
+    stream_->start({.received = [this](std::string_view bytes) { owner_->link_received(*this, bytes); },
+                    .closed = [this](const std::string &) { owner_->link_closed(*this, stream_->peer_has_closed()); },
+                    .drained = [this] { owner_->link_drained(); }});
     result.channel.cluster = cluster_.topology().cluster();
-    handlers.connected(result.channel);
-    handlers.changed();
+    owner_->link_connected(*this, result.channel);
 }
 
 void Link::derive_keys(const std::shared_ptr<Derivation> &derivation, std::function<void()> done) {
@@ -50,8 +41,7 @@ void Link::close() {
     job_.reset();
     dialer_.reset();
     stream_.reset();
-    if (const ServerPointer server = std::exchange(server_, nullptr))
-        (read_only_ ? server->read_sessions : server->write_sessions)--;
+    server_ = nullptr;
 }
 
 } // namespace pg_ha::router

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// One connection of a session to a member, from dialing to closing. It keeps the member's count of sessions.
+// One connection to a member, from dialing to closing. In a pool, it passes from one owner to the next.
 #pragma once
 
 #include "router/cluster/cluster.hpp"
@@ -10,21 +10,28 @@ namespace pg_ha::router {
 
 class Link {
 public:
-    struct Handlers {
-        std::function<void(const Channel &)> connected;
-        std::function<void(const std::string &reason)> dial_failed; // the link is closed by then
-        std::function<void(std::string_view)> received;
-        std::function<void(bool in_order)> closed;
-        std::function<void()> changed; // after each of the others, and when the backlog has been sent
+    // Each of these calls may destroy the link.
+    class Owner {
+    public:
+        virtual void link_connected(Link & /*link*/, const Channel & /*channel*/) {}
+        virtual void link_not_connected(Link & /*link*/, const std::string & /*reason*/) {}
+        virtual void link_received(Link &link, std::string_view bytes) = 0;
+        virtual void link_closed(Link &link, bool in_order) = 0;
+        virtual void link_drained() {}
+
+    protected:
+        ~Owner() = default;
     };
 
-    Link(Cluster &cluster, bool read_only) : cluster_(cluster), read_only_(read_only) {}
+    Link(Cluster &cluster, Owner &owner) : cluster_(cluster), owner_(&owner) {}
     Link(const Link &) = delete;
     Link &operator=(const Link &) = delete;
-    ~Link() { close(); }
+
+    // Each owner gets the other's link.
+    static void exchange(std::unique_ptr<Link> &one, std::unique_ptr<Link> &other);
 
     // False if the server is null, or no longer a member.
-    bool open(const ServerPointer &server, Handlers handlers);
+    bool open(const ServerPointer &server);
     void close();
 
     // Computes the SCRAM keys of this connection's login in another thread, unless that has begun. close() cancels it.
@@ -35,10 +42,10 @@ public:
     Stream *stream() const { return stream_.stream.get(); }
 
 private:
-    void dialed(Dialer::Result result, const Handlers &handlers);
+    void dialed(Dialer::Result result);
 
     Cluster &cluster_;
-    bool read_only_;
+    Owner *owner_;
     ServerPointer server_;
     std::unique_ptr<Dialer> dialer_;
     CloseStream stream_;

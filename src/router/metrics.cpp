@@ -2,6 +2,7 @@
 #include "metrics.hpp"
 
 #include "core/address_text.hpp"
+#include "pooling.hpp"
 
 namespace pg_ha::router {
 
@@ -15,7 +16,8 @@ std::string label(std::string_view name, std::string_view value) {
 }
 
 // `samples` are by their labels.
-void put_metric(std::string &out, const std::string &name, std::string_view help, const Counters::ByLabel &samples) {
+template <class Samples = Counters::ByLabel>
+void put_metric(std::string &out, const std::string &name, std::string_view help, const Samples &samples) {
     const std::string full_name = "pg_ha_router_" + name;
     out.append("# HELP ").append(full_name).append(" ").append(help).append("\n# TYPE ").append(full_name);
     out += name.ends_with("_total") ? " counter\n" : " gauge\n";
@@ -58,10 +60,53 @@ std::string metrics_text(const Topology &topology, const Counters &counters, con
     return out;
 }
 
+std::string labels_of(const PoolName &name) {
+    return label("database", name.database) + "," + label("role", name.role);
+}
+
 } // namespace
 
+std::string pool_metrics(const Pooling &pooling) {
+    Counters::ByLabel waiting;
+    Counters::ByLabel transactions;
+    std::map<std::string, double> waited;
+    std::map<std::string, double> longest;
+    for (const auto &[name, work] : pooling.work()) {
+        const std::string labels = labels_of(name);
+        transactions[labels] = work.total.transactions;
+        waited[labels] = static_cast<double>(work.total.wait_time) / 1e9;
+        waiting[labels] = 0;
+        longest[labels] = 0;
+    }
+    Counters::ByLabel backends;
+    for (const auto &[server, pools] : pooling.servers()) {
+        for (const auto &[name, pool] : pools.pools()) {
+            const std::string labels = labels_of(name);
+            const routing::PoolFigures figures = pool.figures(pooling.now());
+            waiting[labels] += figures.waiting;
+            longest[labels] = std::max(longest[labels], static_cast<double>(figures.longest_wait_us) / 1e6);
+            for (const auto &[state, count] :
+                 {std::pair("active", figures.active), {"idle", figures.idle}, {"kept", figures.kept}})
+                backends[labels + "," + label("member", server->name) + "," + label("state", state)] += count;
+        }
+    }
+    Counters::ByLabel kept;
+    pooling.for_each_backend([&kept](const Server &, const PoolName &name, const PooledBackend &backend) {
+        if (backend.reason_to_keep != nullptr)
+            kept[labels_of(name) + "," + label("reason", backend.reason_to_keep)]++;
+    });
+    std::string out;
+    put_metric(out, "pool_backends", "Backends of the pool.", backends);
+    put_metric(out, "pool_kept_backends", "Backends that a client keeps between transactions.", kept);
+    put_metric(out, "pool_waiting_clients", "Clients in the pool's queue.", waiting);
+    put_metric(out, "pool_longest_wait_seconds", "How long the first of them has waited.", longest);
+    put_metric(out, "pool_wait_seconds_total", "The time that clients have spent in the queue.", waited);
+    put_metric(out, "pool_transactions_total", "Transactions of the pool's clients.", transactions);
+    return out;
+}
+
 std::string http_response(std::string_view request_line, const Topology &topology, const Counters &counters,
-                          const ClientCounts &clients) {
+                          const ClientCounts &clients, std::string_view more_metrics) {
     const std::string_view method = request_line.substr(0, request_line.find(' '));
     std::string_view path = request_line.substr(std::min(method.size() + 1, request_line.size()));
     path = path.substr(0, path.find_first_of(" ?"));
@@ -70,7 +115,7 @@ std::string http_response(std::string_view request_line, const Topology &topolog
     if (method != "GET" && method != "HEAD") {
         status = "405 Method Not Allowed";
     } else if (path == "/metrics") {
-        body = metrics_text(topology, counters, clients);
+        body = metrics_text(topology, counters, clients).append(more_metrics);
     } else if (path != "/health") {
         status = "404 Not Found";
         body = "Try /metrics or /health.\n";

@@ -8,6 +8,8 @@
 
 namespace pg_ha::router {
 
+class Pooling;
+
 struct ClientCounts {
     std::size_t write = 0;
     std::size_t read = 0;
@@ -15,7 +17,9 @@ struct ClientCounts {
     std::size_t waiting = 0;
 };
 
+std::string pool_metrics(const Pooling &pooling);
+
 std::string http_response(std::string_view request_line, const Topology &topology, const Counters &counters,
-                          const ClientCounts &clients);
+                          const ClientCounts &clients, std::string_view more_metrics = {});
 
 } // namespace pg_ha::router

@@ -24,6 +24,8 @@ namespace program = boost::program_options;
 constexpr std::uint16_t postgres_port = 5432;
 constexpr int port_max = 65535;
 constexpr int seconds_max = 3600;
+constexpr int pool_seconds_max = 7 * 24 * 3600;
+constexpr int backends_max = 100000;
 
 struct GivenOptions : program::variables_map {
     std::map<std::string, std::string> places; // of those from the file
@@ -65,6 +67,17 @@ program::options_description known_options() {
     add("shutdown-timeout", text("SECONDS", "10"), "how long transactions may continue after SIGTERM");
     add("max-connections", text("NUMBER", "10000"), "further clients are refused");
     add("max-memory", text("MB"), "the limit of all memory; by default half of the host's");
+    add("pool-mode", text("MODE", "session"), "session, or transaction: clients share backends between transactions");
+    add("pool-size", text("NUMBER", "20"), "shared backends for each database and role, on each server");
+    add("pool", program::value<std::vector<std::string>>()->value_name("DB/ROLE=SIZE"),
+        "another size, or \"session\"; * matches any name; may be repeated");
+    add("min-pool-size", text("NUMBER", "0"), "so many idle backends of a pool stay open");
+    add("reserve-pool-size", text("NUMBER", "0"), "further backends once a client has waited 5 s");
+    add("max-backends", text("NUMBER"), "of all pools, on each server; by default 90 % of what the server allows");
+    add("queue-timeout", text("SECONDS", "120"), "how long a client waits for a free backend");
+    add("backend-idle-timeout", text("SECONDS", "600"), "an idle pooled backend then closes; 0 means never");
+    add("backend-lifetime", text("SECONDS", "3600"), "an older pooled backend closes; 0 means never");
+    add("console-database", text("NAME", "pgbouncer"), "with pools, this name leads to the console; empty: none");
     add("threads", text("NUMBER", "1"), "threads for sockets and TLS");
     add("check", "check the options and certificates, and exit");
     add("help", "show this text");
@@ -160,6 +173,50 @@ void read_balancing_options(const GivenOptions &given, Options &options) {
                              "Give --read-port or --split-port too.");
 }
 
+void read_pool_entry(const GivenOptions &given, std::string_view entry, PoolLimits &limits) {
+    const std::string_view names = entry.substr(0, entry.rfind('='));
+    const std::string_view value = os::trim_blanks(entry.substr(std::min(names.size() + 1, entry.size())));
+    const std::size_t slash = std::min(names.find('/'), names.size());
+    const PoolName name{std::string(os::trim_blanks(names.substr(0, slash))),
+                        std::string(os::trim_blanks(names.substr(std::min(slash + 1, names.size()))))};
+    std::size_t size = 0;
+    const bool is_size =
+        std::from_chars(value.data(), value.data() + value.size(), size).ptr == value.data() + value.size() &&
+        size >= 1 && size <= backends_max;
+    if (name.database.empty() || name.role.empty() || !(is_size || value == "session"))
+        throw UsageError("invalid value \"" + os::excerpt(std::string(entry)) + "\" for " +
+                             given.name_in_message("pool"),
+                         "Write DATABASE/ROLE=SIZE or DATABASE/ROLE=session, such as shop/*=50.");
+    if (!limits.sizes.emplace(name, size).second)
+        throw UsageError("the pool \"" + os::excerpt(std::string(names)) + "\" is set twice", "Remove one entry.");
+}
+
+void read_pool_options(const GivenOptions &given, Options &options) {
+    PoolLimits &limits = options.pools;
+    const std::string mode = text_of(given, "pool-mode");
+    if (mode != "session" && mode != "transaction")
+        throw UsageError("invalid value for " + given.name_in_message("pool-mode"), "Give session or transaction.");
+    limits.pools_by_default = mode == "transaction";
+    if (given.count("pool") > 0)
+        for (const std::string &entry : given["pool"].as<std::vector<std::string>>())
+            read_pool_entry(given, entry, limits);
+    const auto number = [&](const char *name, int most, int least) {
+        if (!limits.is_used() && given["pool-mode"].defaulted() && !given[name].defaulted())
+            throw UsageError(given.name_in_message(name) + " applies to pools only",
+                             "Give --pool-mode transaction too.");
+        return static_cast<std::size_t>(number_of(given, name, most, least));
+    };
+    limits.size = number("pool-size", backends_max, 1);
+    limits.min_size = number("min-pool-size", backends_max, 0);
+    limits.reserve = number("reserve-pool-size", backends_max, 0);
+    limits.backends_max = number("max-backends", backends_max, 1);
+    limits.queue_timeout = std::chrono::seconds(number("queue-timeout", pool_seconds_max, 1));
+    limits.idle_timeout = std::chrono::seconds(number("backend-idle-timeout", pool_seconds_max, 0));
+    limits.lifetime = std::chrono::seconds(number("backend-lifetime", pool_seconds_max, 0));
+    if (limits.is_used())
+        options.console_database = text_of(given, "console-database");
+}
+
 Options options_from(const GivenOptions &given) {
     Options options;
     options.hosts = parse_peers(text_of(given, "hosts"), postgres_port).value_or(std::vector<Endpoint>());
@@ -178,6 +235,7 @@ Options options_from(const GivenOptions &given) {
         throw UsageError("two of the router's ports are the same", "Give each port another number.");
     read_tls_options(given, options);
     read_balancing_options(given, options);
+    read_pool_options(given, options);
     options.keep_passwords = given.count("keep-passwords") > 0;
     options.wait_timeout = std::chrono::seconds(number_of(given, "wait-timeout", seconds_max));
     options.login_timeout = std::chrono::seconds(number_of(given, "login-timeout", seconds_max));
@@ -209,7 +267,7 @@ void add_options_of_file(const program::options_description &known, GivenOptions
                              "Try \"pg_ha_router --help\".");
         if (given.count(line.name) > 0 && !given[line.name].defaulted())
             continue;
-        if (!given.places.emplace(line.name, line.place).second && line.name != "tag")
+        if (!given.places.emplace(line.name, line.place).second && line.name != "tag" && line.name != "pool")
             throw UsageError(given.name_in_message(line.name) + " is set again in " + line.place, "Remove one line.");
         const bool is_path = option->format_parameter().starts_with("FILE") && !line.value.empty();
         if (option->semantic()->max_tokens() > 0)

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "core/configuration.hpp"
+#include "router/pool/pool_limits.hpp"
 
 #include <chrono>
 #include <map>
@@ -44,6 +45,8 @@ struct Options {
     std::size_t connections_max = 0;
     std::size_t memory_bytes_max = 0; // 0: it depends on the host
     std::size_t threads = 1;
+    PoolLimits pools;
+    std::string console_database; // empty: there is no console
     bool only_checks = false;
 };
 

@@ -10,6 +10,9 @@ namespace {
 // Probes are a millisecond apart. After this many, the router's sessions avoid the standby.
 constexpr int probes_of_standby_max = 100;
 
+// No timeout is shorter.
+constexpr std::chrono::seconds deadline_interval{1};
+
 // The more it costs a request to go elsewhere, the longer it waits.
 int probes_allowed_for(const Session &session) {
     if (session.transaction_needs_reader())
@@ -63,7 +66,7 @@ void Relay::wait_for_wal() {
     if (probe_timer_.is_running())
         return;
     if (++probes_of_standby_ % probes_of_standby_max == 0)
-        cluster_.avoid(links_[*place].server());
+        cluster_.avoid(links_[*place]->server());
     if (++probes_of_request_ % probes_allowed_for(session_) == 0)
         session_.stop_waiting_for_wal();
     session_.probe_wal();
@@ -72,9 +75,13 @@ void Relay::wait_for_wal() {
 
 void Relay::update_deadline() {
     if (session_.is_waiting()) {
-        if (!deadline_.is_running())
-            deadline_.start(cluster_.dial_settings().options.wait_timeout, [this] { time_out(); });
-    } else if (deadline_.is_running()) {
+        if (deadline_.is_running())
+            return;
+        waiting_since_ = now();
+        if (pool_)
+            pool_->queued_for = {};
+        deadline_.start(deadline_interval, [this] { time_out(); });
+    } else if (deadline_.is_running() || !refused_.empty()) {
         deadline_.stop();
         pause_.stop();
         refused_.clear();
@@ -88,27 +95,43 @@ void Relay::update_idle_timer() {
     const std::chrono::milliseconds limit(session_.idle_timeout_ms());
     if (limit.count() == 0)
         return idle_since_.reset();
-    const Clock::time_point now = Clock::now();
-    const Clock::time_point end = idle_since_.emplace(idle_since_.value_or(now)) + limit;
+    const Clock::time_point end = idle_since_.emplace(idle_since_.value_or(now())) + limit;
     if (idle_timer_.is_running() && idle_timer_ends_ <= end)
         return;
     idle_timer_ends_ = end;
-    idle_timer_.start(std::chrono::ceil<std::chrono::milliseconds>(end - now), [this] {
-        if (idle_since_ && Clock::now() - *idle_since_ >= std::chrono::milliseconds(session_.idle_timeout_ms()))
+    idle_timer_.start(end - now(), [this] {
+        if (idle_since_ && now() - *idle_since_ >= std::chrono::milliseconds(session_.idle_timeout_ms()))
             session_.time_out_idle();
         advance();
     });
 }
 
+// The time in a pool's queue counts toward --queue-timeout, and all other waiting toward --wait-timeout.
 void Relay::time_out() {
-    if (cluster_.topology().has_planned_outage(Clock::now()))
-        return deadline_.start(std::chrono::seconds(1), [this] { time_out(); });
+    const Options &options = cluster_.dial_settings().options;
+    const Clock::duration queued =
+        pool_ ? pool_->queued_for + (now() - queued_since().value_or(now())) : Clock::duration();
+    const bool queue_is_over = queued >= options.pools.queue_timeout;
+    if (cluster_.topology().has_planned_outage(now()) ||
+        (!queue_is_over && now() - waiting_since_ - queued < options.wait_timeout))
+        return deadline_.start(deadline_interval, [this] { time_out(); });
     const std::optional<Error> &refusal = session_.last_refusal();
     const std::string last_failure = refusal ? refusal->message : dial_failure_;
+    if (queue_is_over) {
+        session_.time_out(
+            {"53300",
+             "pg_ha_router had no free backend within " + std::to_string(options.pools.queue_timeout.count()) + " s",
+             pool_->pooling.is_paused(pool_->name.database) ? "The pool is paused."
+             : last_failure.empty()                         ? ""
+                                    : "The last attempt to start one failed: " + last_failure + ".",
+             "Look for long transactions in ha_pooled_backends, or raise --pool-size or --queue-timeout."},
+            "queue_timeout");
+        return advance();
+    }
     session_.time_out(
         {"57P03",
          std::string("pg_ha_router has found no ") + (is_read_only() ? "server for reads" : "primary") + " within " +
-             std::to_string(cluster_.dial_settings().options.wait_timeout.count()) + " s",
+             std::to_string(options.wait_timeout.count()) + " s",
          cluster_.describe_problems() + (last_failure.empty() ? "" : " The last attempt failed: " + last_failure + "."),
          "See the router's log, and run \"pg_hactl status\" on a member."});
     advance();

@@ -92,6 +92,7 @@ private:
     void tick() {
         tick_timer_.start(tick_interval, [this] { tick(); });
         clients_.limit_memory();
+        pooling_.tick();
         if (++ticks_ % (std::chrono::seconds(1) / tick_interval) == 0)
             clients_.balance();
         if (context_.successor != nullptr)
@@ -103,6 +104,7 @@ private:
     }
 
     void follow_topology() {
+        pooling_.follow_topology();
         clients_.for_each([](Client &client) {
             if (Relay *relay = client.relay())
                 relay->follow_topology();
@@ -224,7 +226,7 @@ private:
             if (request.find("\r\n\r\n") == std::string::npos && request.find("\n\n") == std::string::npos)
                 return request.size() > http_request_bytes_max ? end() : void();
             std::string response = http_response(request.substr(0, request.find_first_of("\r\n")), cluster_.topology(),
-                                                 counters_, clients_.counts());
+                                                 counters_, clients_.counts(), pool_metrics(pooling_));
             client->stream->set_reading(false);
             client->stream->send(response);
             if (client->stream->drain())
@@ -240,8 +242,9 @@ private:
     Loop io_{options_.threads};
     boost::asio::signal_set signals_{io_, SIGTERM, SIGINT, SIGHUP};
     Cluster cluster_{io_, options_, [this] { follow_topology(); }};
+    Pooling pooling_{cluster_};
     Counters counters_;
-    ClientContext context_{options_, cluster_, counters_};
+    ClientContext context_{options_, cluster_, pooling_, counters_};
     Clients clients_{context_};
     std::list<HttpClient> http_clients_;
     Listeners listeners_{io_, [this](std::shared_ptr<Stream> socket, Port port) { accept(std::move(socket), port); }};

@@ -9,6 +9,7 @@
 
 #include "client_facts.hpp"
 #include "encoding.hpp"
+#include "pooling.hpp"
 
 namespace pg_ha::routing {
 
@@ -89,12 +90,15 @@ struct Request {
     // The fields of a ClientFacts. Release 1.2 sends none.
     std::string_view client_facts{};
 
+    // With `attaches`: the backend may serve other clients of the same role later. It sends Admitted.
+    bool pooled = false;
+
     static auto fields(auto &self) {
         return std::tie(self.purpose, self.connection, self.cancel_key, self.read_only, self.resumes,
                         self.keeps_passwords, self.splitting, self.client_address, self.client_port,
                         self.client_uses_tls, self.certificate);
     }
-    static auto appended(auto &self) { return std::tie(self.client_facts, self.reports_seen); }
+    static auto appended(auto &self) { return std::tie(self.client_facts, self.reports_seen, self.pooled); }
     [[nodiscard]] bool is_understood() const { return purpose <= Purpose::cancel && splitting <= Splitting::standby; }
 };
 
@@ -165,6 +169,14 @@ struct Resume {
     static auto appended(auto &self) { return std::tie(self.has_left_standby); }
 };
 
+// Sent on a status connection, for ha_pools. Only the router knows the ID of that pool's backend.
+struct PoolReport {
+    static constexpr char kind = 'P';
+    ConnectionId backend{};
+    PoolFigures figures{};
+    static auto fields(auto &self) { return std::tie(self.backend, self.figures); }
+};
+
 // The texts of SQLSTATE 40001, which the router or the next backend sends for a lost transaction.
 struct LossText {
     const char *message;
@@ -225,8 +237,11 @@ struct Status {
     // A planned outage may last so much longer. Until then, clients wait beyond --wait-timeout.
     std::uint32_t outage_seconds = 0;
 
+    // A routed login has just been refused for lack of connections, so pools close their idle backends.
+    bool is_full = false;
+
     static auto appended(auto &self) {
-        return std::tie(self.tls, self.retry_delay_ms, self.newest_commit, self.outage_seconds);
+        return std::tie(self.tls, self.retry_delay_ms, self.newest_commit, self.outage_seconds, self.is_full);
     }
     static auto fields(auto &self) {
         return std::tie(self.name, self.term, self.takes_writes, self.takes_reads, self.timeline, self.flushed_lsn,
@@ -359,6 +374,13 @@ inline const PinText &text_of(Pin pin) {
     return pin_texts[index < std::extent_v<decltype(pin_texts)> ? index : 0];
 }
 
+// Why a session keeps its backend in a pool.
+inline PinText text_of_keeping(Pin pin) {
+    if (pin != Pin::none && pin != Pin::unlogged_tables)
+        return text_of(pin);
+    return {"backend_memory", "It has called a volatile C function, or created a replication slot."};
+}
+
 struct Mobility {
     static constexpr char kind = 'M';
     Pin pin = Pin::none;
@@ -371,10 +393,14 @@ struct Mobility {
     // On the split port: a hash of the server's configuration, as far as results depend on it. Zero means unknown.
     std::uint64_t configuration = 0;
 
+    // In a pool: the backend has state that no other client may get, or that no other backend would have.
+    bool keeps_backend = false;
+
     bool operator==(const Mobility &) const = default;
     static auto fields(auto &self) { return std::tie(self.pin, self.may_repeat); }
     static auto appended(auto &self) {
-        return std::tie(self.idle_timeout_ms, self.idle_in_transaction_timeout_ms, self.configuration);
+        return std::tie(self.idle_timeout_ms, self.idle_in_transaction_timeout_ms, self.configuration,
+                        self.keeps_backend);
     }
 };
 
@@ -483,31 +509,55 @@ struct Outcome {
 
 // ---- attaching a session to a backend ----
 
-// The backend reads an Attach after a Parse of this text.
-inline constexpr std::string_view attach_command = "-- pg_ha_router attaches a session";
+// The backend reads an Attach after a Close of this portal, which begins no transaction.
+inline constexpr std::string_view attach_portal = "pg_ha attach";
 
-// Without a contract, the statement is dropped. The unnamed statement takes the place of attach_command.
+// It reads an AttachedStatement after a Parse of this text, which is the only way to get an unnamed statement.
+inline constexpr std::string_view unnamed_command = "-- pg_ha_router restores the unnamed statement";
+
+// A pooled backend keeps so many statements of other clients, with their plans but without names.
+inline constexpr std::size_t parked_statements_max = 500;
+
 struct AttachedStatement {
+    static constexpr char kind = 'U';
+    enum class Action : std::uint8_t {
+        define,
+        drop,
+        park,       // it moves to `place`, and replaces the statement there
+        take,       // it returns from there, under this name
+        take_stale, // and its analysis is older than the client's Parse
+    };
+    Action action = Action::define;
     std::string_view name{};
+    std::uint16_t place = 0;
     std::string_view text{};
     bool from_sql = false; // the text is a PREPARE
     std::string_view contract{};
-    static auto fields(auto &self) { return std::tie(self.name, self.text, self.from_sql, self.contract); }
+    static auto fields(auto &self) {
+        return std::tie(self.action, self.name, self.place, self.text, self.from_sql, self.contract);
+    }
+    [[nodiscard]] bool is_understood() const { return action <= Action::take_stale && place < parked_statements_max; }
 };
 
 // What a backend lacks of a session's state. The server trusts none of it.
 struct Attach {
     static constexpr char kind = 'A';
-    std::string_view settings{};        // the body of a Settings; empty: they stay
+    std::string_view client{};   // in a pool: the fields of a PooledClient; empty: the client stays
+    std::string_view resume{};   // in a pool: the body of a Resume, or nothing
+    std::string_view settings{}; // the body of a Settings; empty: they stay
+    bool replaces_custom_settings = false;
     std::string_view custom_settings{}; // a list of CustomSetting
     bool drops_statements = false;      // all named ones, first
     std::string_view statements{};      // a list of AttachedStatement
-    std::string_view sequences{};       // a list of SequenceValue
-    Pin pin = Pin::none;                // that the router has found, for ha_routed_sessions
-    std::int64_t start_time = 0;        // of the transaction that is replayed next
+    bool replaces_sequences = false;
+    std::string_view sequences{}; // a list of SequenceValue
+    Pin pin = Pin::none;          // that the router has found, for ha_routed_sessions
+    std::int64_t start_time = 0;  // of the transaction that is replayed next
+    bool operator==(const Attach &) const = default;
     static auto fields(auto &self) {
-        return std::tie(self.settings, self.custom_settings, self.drops_statements, self.statements, self.sequences,
-                        self.pin, self.start_time);
+        return std::tie(self.client, self.resume, self.settings, self.replaces_custom_settings, self.custom_settings,
+                        self.drops_statements, self.statements, self.replaces_sequences, self.sequences, self.pin,
+                        self.start_time);
     }
     [[nodiscard]] bool is_understood() const {
         return is_list_of<CustomSetting>(custom_settings) && is_list_of<AttachedStatement>(statements) &&
@@ -524,7 +574,7 @@ template <class... Messages> bool is_message_of(std::string_view body) {
 inline bool is_readable_report(std::string_view body) {
     return is_message_of<Reached, Seen, SequenceValue, Settings, Status, ScramSecret, Started, Declined,
                          ReadTransaction, Mobility, Prepared, Deallocated, ExternalEffects, Unavailable, Outcome,
-                         MayDecline, Cancelled, CustomSetting, SequencesDiscarded>(body);
+                         MayDecline, Cancelled, CustomSetting, SequencesDiscarded, Admitted>(body);
 }
 
 } // namespace pg_ha::routing

@@ -64,6 +64,11 @@ std::optional<Address> Cluster::address_of(const ServerPointer &server) const {
     return watcher == watchers_.end() ? std::nullopt : std::optional(watcher->second.address());
 }
 
+void Cluster::send_to(const ServerPointer &server, std::string &messages) {
+    if (const auto watcher = watchers_.find(server); watcher != watchers_.end())
+        watcher->second.send(messages);
+}
+
 void Cluster::avoid(const ServerPointer &server) {
     if (std::exchange(server->is_avoided, true))
         return;

@@ -24,6 +24,9 @@ public:
     // Nothing if the server is no longer a member.
     std::optional<Address> address_of(const ServerPointer &server) const;
 
+    // On the status connection, if there is one.
+    void send_to(const ServerPointer &server, std::string &messages);
+
     // Keeps the read port away from a standby for some seconds.
     void avoid(const ServerPointer &server);
 

@@ -24,6 +24,7 @@ struct Server {
     std::uint32_t term = 0;
     bool takes_writes = false;
     bool takes_reads = false; // and has the tags
+    bool is_full = false;
     bool in_own_zone = false;
     std::uint32_t timeline = 0;
     std::uint64_t flushed_lsn = 0;

@@ -83,6 +83,11 @@ void Watcher::begin(const Address &address, Dialer::Result result) {
     stream_->send(hello);
 }
 
+void Watcher::send(std::string &messages) {
+    if (stream_ && statuses_ > 0 && stream_->backlog() == 0)
+        stream_->send(messages);
+}
+
 void Watcher::receive(std::string_view bytes) {
     while (const std::optional<Piece> piece = frames_.next(bytes)) {
         routing::Status status;

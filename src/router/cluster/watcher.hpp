@@ -19,6 +19,9 @@ public:
 
     const Address &address() const { return address_; } // at which it has last answered
 
+    // Sends whole messages, unless the server is not reading.
+    void send(std::string &messages);
+
 private:
     void look_up();
     void dial(const Address &address);

@@ -47,7 +47,7 @@ void Dialer::finish() {
     Result result;
     if (SSL *tls = stream_->tls()) {
         result.channel.binding = routing::connection_binding(tls);
-        result.channel.certificate_hash = peer_certificate_hash(tls);
+        result.channel.certificate_hash = certificate_hash(SSL_get0_peer_certificate(tls));
     }
     if (const std::string &path = settings_.options.key_file; !path.empty()) {
         if (result.channel.binding.empty())

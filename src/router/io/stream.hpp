@@ -62,6 +62,7 @@ public:
     bool give_away(const std::function<bool(int descriptor)> &give);
 
     Address peer() const { return address_of_socket(socket_.get(), getpeername); }
+    Address local() const { return address_of_socket(socket_.get(), getsockname); }
 
 private:
     enum class Outcome { progress, wants_read, wants_write, failed };

@@ -123,8 +123,7 @@ std::string own_certificate(SSL *connection) {
     return der;
 }
 
-std::string peer_certificate_hash(SSL *connection) {
-    X509 *certificate = SSL_get0_peer_certificate(connection);
+std::string certificate_hash(X509 *certificate) {
     int algorithm = NID_undef;
     if (certificate == nullptr || X509_get_signature_info(certificate, &algorithm, nullptr, nullptr, nullptr) != 1)
         return "";

@@ -30,8 +30,8 @@ bool has_named_protocol(SSL *connection);
 std::string client_facts(SSL *connection, std::string_view cancel_tail);
 
 std::string random_bytes(std::size_t count);
-std::string own_certificate(SSL *connection);       // in DER
-std::string peer_certificate_hash(SSL *connection); // for tls-server-end-point (RFC 5929); empty: there is none
+std::string own_certificate(SSL *connection);    // in DER
+std::string certificate_hash(X509 *certificate); // for tls-server-end-point (RFC 5929); empty: there is none
 std::string last_tls_error();
 
 } // namespace pg_ha::router

@@ -3,6 +3,7 @@
 // A backend's login, and the messages from its server.
 #include "backend.hpp"
 
+#include <algorithm>
 #include <utility>
 
 namespace pg_ha::router {
@@ -21,8 +22,8 @@ bool announces_end(const Piece &piece) {
 Backend::Backend(std::string_view parameters, const routing::Request &request, Login login)
     : to_server(greeting(parameters, request, login.channel)), stage_(Stage::greeting), id_(login.channel.id),
       answer_key_(login.channel.answer_key), login_(std::make_unique<Login>(std::move(login))),
-      is_reader_(request.splitting == routing::Splitting::standby),
-      awaits_outcome_(request.resumes), applied_{.settings = login_->settings_version, .sequences = request.read_only} {
+      is_reader_(request.splitting == routing::Splitting::standby), awaits_outcome_(request.resumes),
+      wants_pooling_(request.pooled), is_read_only_(request.read_only), applied_{request.cancel_key, login_->settings} {
     login_->authentication->begin_attempt(login_->channel);
 }
 
@@ -31,6 +32,8 @@ Backend::Event Backend::receive(const Piece &piece, std::string &to_client) {
         reports_.announced_end = true;
         return Event::none;
     }
+    if (piece.type == 'S' && piece.whole() && is_pooled())
+        replace_parameter(parameters_, piece);
     if (stage_ != Stage::logged_in)
         return login_piece(piece, to_client);
     if (piece.type == routing::message_type)
@@ -57,6 +60,10 @@ Backend::Event Backend::take_report(const Piece &piece) {
         reports_.mobility = mobility;
     else if (routing::Started started; routing::decode_message(body, started))
         search_from_ = started.position;
+    else if (routing::Admitted admitted; routing::decode_message(body, admitted))
+        reports_.admitted = admitted;
+    else if (body.starts_with(routing::Outcome::kind) && std::exchange(awaits_outcome_, false))
+        return Event::login_report;
     else if (body.starts_with(routing::ExternalEffects::kind))
         reports_.external_effects = true;
     else if (body.starts_with(routing::Unavailable::kind))
@@ -65,7 +72,7 @@ Backend::Event Backend::take_report(const Piece &piece) {
         return Event::cancelled;
     else if (body.starts_with(routing::Settings::kind) && is_reader_ &&
              (steps_.empty() || steps_.front().kind == Step::Kind::discarded))
-        applied_.settings = 0;
+        applied_.settings.clear();
     return steps_.empty() && !(takes_attach_ && routing::is_asynchronous_report(body)) ? Event::answer : Event::none;
 }
 
@@ -120,7 +127,6 @@ Backend::Event Backend::login_piece(const Piece &piece, std::string &to_client) 
         return fail({"08P01", "the server has sent a report before the authentication"});
     } else {
         take_report(piece);
-        awaits_outcome_ = awaits_outcome_ && !routing::is_message_of<routing::Outcome>(piece.body());
         return Event::login_report;
     }
     return Event::none;
@@ -143,17 +149,19 @@ Backend::Event Backend::step_piece(const Piece &piece) {
     const bool prepares = step.kind == Step::Kind::preparation;
     if (piece.type == 'E') {
         const Error error = read_error(piece.body());
-        if (is_fatal(piece.body()) || step.kind == Step::Kind::required || (prepares && is_transient(error.sqlstate)))
+        if (is_fatal(piece.body()) || (prepares ? is_transient(error.sqlstate) : step.kind != Step::Kind::discarded))
             return fail(error);
         if (prepares)
             refused_statements_.insert(step.name);
     } else if (piece.type == '1' && prepares && !piece.body().starts_with(step.signature)) {
         refused_statements_.insert(step.name);
-        prepare_again(step.name, nullptr);
+        prepare_again(std::string(step.name), nullptr);
     } else if ((piece.type == 'S' || piece.type == 'A') && piece.whole()) {
         announcements += piece.bytes;
-    } else if (piece.type == 'Z') {
-        steps_.pop_front();
+    } else if (piece.type == (step.kind == Step::Kind::closing ? '3' : 'Z')) {
+        steps_.erase(steps_.begin());
+        if (steps_.empty() && awaits_outcome_)
+            return fail({"08P01", "the server has not answered the request to resume"});
         if (rolls_back_)
             roll_back();
         return steps_.empty() ? Event::ready : Event::none;
@@ -172,9 +180,20 @@ void Backend::probe() {
     steps_.emplace_back();
 }
 
-void Backend::discard_answer(StatementNames changed) {
-    changed.erase("");
-    applied_.doubtful.merge(changed);
+std::uint64_t Backend::request_number() const {
+    return ready_count_ + steps_.size() -
+           static_cast<std::size_t>(std::ranges::count(steps_, Step::Kind::closing, &Step::kind));
+}
+
+bool Backend::can_be_shared() const {
+    return is_pooled() && is_ready() && !in_transaction_ && to_server.empty() && frames.is_between_messages() &&
+           !reports_.mobility.keeps_backend && !reports_.has_unreadable && !is_terminating_;
+}
+
+void Backend::discard_answer(const StatementNames &changed) {
+    for (const std::string &name : changed)
+        if (!name.empty())
+            applied_.statements.note_doubt(name);
     applied_.unnamed.reset();
     steps_.push_back({Step::Kind::discarded});
 }
@@ -185,10 +204,15 @@ void Backend::roll_back() {
         send_query("ROLLBACK");
 }
 
+void Backend::pass_terminate() {
+    put_message(to_server, 'X', "");
+    is_terminating_ = true;
+}
+
 // During a login, the server would log a failure.
 void Backend::log_out() {
     if (is_logged_in())
-        put_message(to_server, 'X', "");
+        pass_terminate();
     close();
 }
 

@@ -6,10 +6,10 @@
 // The router's own exchanges with the server end here. No client may see their answers.
 #pragma once
 
+#include "held_statements.hpp"
 #include "router/protocol/authentication.hpp"
 #include "session_state.hpp"
 
-#include <list>
 #include <memory>
 
 namespace pg_ha::router {
@@ -22,16 +22,16 @@ public:
         // A client's first login shares it, because the client takes part.
         std::shared_ptr<Authentication> authentication;
 
-        // A whole Resume message, or nothing, and the version of the settings in it.
+        // A whole Resume message, or nothing, and the settings in it.
         std::string resume{};
-        Version settings_version = 0;
+        std::string settings{};
     };
 
     // What a piece from the server means to the caller.
     enum class Event {
         none,
         answer,       // it is for the attached session
-        login_report, // it is a report during the login, such as the Outcome
+        login_report, // it is a report during the login, or the Outcome of an attach
         logged_in,
         ready,       // the router's own exchange has ended
         failed,      // the login or such an exchange has failed with error(), and the caller must close the backend
@@ -49,6 +49,11 @@ public:
         // See routing::Attach.
         routing::Pin pin = routing::Pin::none;
         std::int64_t start_time = 0;
+        routing::PooledClient client{};
+        std::string_view resume{};
+
+        // The client's request may follow at once. It does not run if the attach fails.
+        bool pipelines = false;
     };
 
     // What the server has reported on this connection.
@@ -56,6 +61,7 @@ public:
         routing::Position reached{};
         routing::Seen seen{};
         routing::Mobility mobility{};
+        routing::Admitted admitted{};
         bool external_effects = false;
         bool announced_end = false;
 
@@ -83,7 +89,7 @@ public:
     }
     Event keys_derived();
 
-    // Sends what the backend lacks of the state. Returns false if that is nothing; otherwise the event `ready` follows.
+    // Sends what the backend lacks of the state. Returns true if the caller must wait for the event `ready`.
     bool attach(const SessionState &state, const AttachOptions &options);
 
     // The backend has answered the session, so it has made the state's latest changes itself.
@@ -95,11 +101,17 @@ public:
     // Sends a Sync, which changes nothing. Its answer updates reports().
     void probe();
 
+    // In a pool. The answer updates reports().admitted.
+    void check_login();
+
     // Discards the answer to the running request, which may change these statements.
-    void discard_answer(StatementNames changed);
+    void discard_answer(const StatementNames &changed);
 
     // Rolls the open transaction back, as soon as the backend is ready.
     void roll_back();
+
+    // Sends the client's Terminate, after requests that are yet to be answered.
+    void pass_terminate();
 
     // The first sends Terminate. After either, the caller must send to_server and close the connection.
     void log_out();
@@ -113,9 +125,19 @@ public:
     [[nodiscard]] bool is_logged_in() const { return stage_ == Stage::logged_in; }
     [[nodiscard]] bool is_ready() const { return is_logged_in() && steps_.empty(); }
     [[nodiscard]] bool takes_attach() const { return takes_attach_; }
-    [[nodiscard]] bool has_settings_of(const SessionState &state) const {
-        return applied_.settings == state.settings_version;
-    }
+    [[nodiscard]] bool has_settings_of(const SessionState &state) const { return applied_.settings == state.settings; }
+    [[nodiscard]] bool is_resuming() const { return awaits_outcome_; }
+    [[nodiscard]] bool was_attached_to(std::uint64_t client) const { return !is_pooled() || applied_.client == client; }
+
+    // A server of release 1.2 cannot change its client.
+    [[nodiscard]] bool is_pooled() const { return takes_attach_ && wants_pooling_; }
+
+    // True if another client could use it now, as far as the server's side is concerned.
+    [[nodiscard]] bool can_be_shared() const;
+
+    // In a pool: the last ParameterStatus of each name.
+    [[nodiscard]] const std::string &parameters() const { return parameters_; }
+
     [[nodiscard]] routing::Pin listed_pin() const { return applied_.pin; }
     [[nodiscard]] const routing::ConnectionId &id() const { return id_; }
     [[nodiscard]] const std::string &answer_key() const { return answer_key_; }
@@ -124,15 +146,15 @@ public:
     [[nodiscard]] const Error &error() const { return *error_; }
 
     // The number of the first unanswered request, and a position before its commit mark.
-    [[nodiscard]] std::uint64_t request_number() const { return ready_count_; }
+    [[nodiscard]] std::uint64_t request_number() const;
     [[nodiscard]] const routing::Position &search_from() const { return search_from_; }
 
 private:
     enum class Stage { closed, greeting, login, logged_in };
 
-    // A request whose ReadyForQuery is yet to come, and which no session waits for.
+    // An exchange whose answer no session gets. A `closing` ends with CloseComplete, any other with ReadyForQuery.
     struct Step {
-        enum class Kind { required, preparation, discarded };
+        enum class Kind { required, closing, preparation, discarded };
         Kind kind = Kind::required;
         std::string name{};
         std::string signature{};
@@ -140,12 +162,12 @@ private:
 
     // The part of the session's state that the backend has.
     struct Applied {
-        Version settings = 0;
-        Version statements = 0;
+        std::uint64_t client = 0;
+        std::string settings{};
+        std::string custom_settings{};
+        HeldStatements statements{};
         std::optional<Version> unnamed = 0;
-        StatementNames doubtful{};
-        std::size_t custom_settings_bytes = 0;
-        bool sequences = false;
+        Version sequences = 0;
         routing::Pin pin = routing::Pin::none;
     };
 
@@ -158,10 +180,10 @@ private:
     void send_query(std::string_view sql);
 
     // backend_attach.cpp
-    [[nodiscard]] bool lacks_part_of(const SessionState &state, const AttachOptions &options) const;
-    void send_attach(const SessionState &state, const AttachOptions &options, bool drops_statements,
-                     StatementNames &names);
+    void send_attach(const SessionState &state, const AttachOptions &options, HeldStatements::Difference &difference);
     void send_without_attach(const SessionState &state, bool drops_statements);
+    void send_close(char kind, std::string_view name);
+    void restore_unnamed(const Statement *statement);
     void prepare_again(const std::string &name, const Statement *statement);
 
     Stage stage_ = Stage::closed;
@@ -173,13 +195,17 @@ private:
     bool takes_attach_ = false;
     bool is_reader_ = false;
     bool awaits_outcome_ = false;
+    bool wants_pooling_ = false;
+    bool is_read_only_ = false;
     bool in_transaction_ = false;
+    bool is_terminating_ = false;
     bool rolls_back_ = false;
     std::uint64_t ready_count_ = 0;
     routing::Position search_from_;
     Reports reports_;
     Applied applied_;
-    std::list<Step> steps_;
+    std::string parameters_;
+    std::vector<Step> steps_;
     StatementNames refused_statements_;
 };
 

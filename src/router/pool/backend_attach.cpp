@@ -3,13 +3,12 @@
 // Attaching a session to a backend: the difference between the session's state and the backend's.
 #include "backend.hpp"
 
+#include <algorithm>
 #include <utility>
 
 namespace pg_ha::router {
 
 namespace {
-
-void put_close(std::string &out, std::string_view name) { put_message(out, 'C', "S" + zero_terminated(name)); }
 
 std::string set_command(std::string_view settings) {
     constexpr std::string_view digits = "0123456789abcdef";
@@ -19,79 +18,111 @@ std::string set_command(std::string_view settings) {
     return command + "'";
 }
 
-} // namespace
-
-bool Backend::lacks_part_of(const SessionState &state, const AttachOptions &options) const {
-    if (!has_settings_of(state) || applied_.statements != state.statements.version() || !applied_.doubtful.empty())
-        return true;
-    return takes_attach_ && (applied_.custom_settings_bytes != state.custom_settings.size() ||
-                             (!applied_.sequences && !state.sequences.empty()) || applied_.pin != options.pin ||
-                             options.start_time != 0);
+routing::AttachedStatement definition_of(std::string_view name, const Statement &statement) {
+    return {.name = name,
+            .text = statement.text(),
+            .from_sql = statement.message.starts_with('Q'),
+            .contract = statement.contract()};
 }
+
+// Leaves the definitions without a contract in `steps`.
+std::string take_encoded(std::vector<HeldStatements::Step> &steps, const Statements &statements) {
+    std::string list;
+    std::erase_if(steps, [&](const HeldStatements::Step &step) {
+        const Statement *defined = step.action == HeldStatements::Action::define ? statements.find(step.name) : nullptr;
+        if (defined != nullptr && defined->contract().empty())
+            return false;
+        routing::encode(list, defined != nullptr ? definition_of(step.name, *defined)
+                                                 : routing::AttachedStatement{step.action, step.name, step.place});
+        return true;
+    });
+    return list;
+}
+
+} // namespace
 
 bool Backend::attach(const SessionState &state, const AttachOptions &options) {
     if (in_transaction_)
         return false;
     const Statements &statements = state.statements;
-    const auto lacks_unnamed = [&] {
-        return options.needs_unnamed && applied_.unnamed != statements.unnamed().version;
-    };
-    if (lacks_part_of(state, options) || (lacks_unnamed() && statements.find("") != nullptr)) {
-        const std::optional<StatementNames> changed = statements.changed_since(applied_.statements);
-        StatementNames names = changed ? *changed : statements.changed_since(0).value_or(StatementNames());
-        names.merge(applied_.doubtful);
-        if (takes_attach_)
-            send_attach(state, options, !changed, names);
-        else
-            send_without_attach(state, !changed);
-        for (const std::string &name : names)
-            prepare_again(name, statements.find(name));
-        applied_ = {state.settings_version,
-                    statements.version(),
-                    applied_.unnamed,
-                    {},
-                    state.custom_settings.size(),
-                    true,
-                    options.pin};
-    }
-    if (lacks_unnamed()) {
-        prepare_again("", statements.find(""));
+    HeldStatements::Difference difference = applied_.statements.change_to(statements, is_pooled());
+    if (takes_attach_)
+        send_attach(state, options, difference);
+    else
+        send_without_attach(state, difference.drops_all);
+    for (const HeldStatements::Step &step : difference.steps)
+        prepare_again(step.name, step.action == HeldStatements::Action::define ? statements.find(step.name) : nullptr);
+    if (options.needs_unnamed && applied_.unnamed != statements.unnamed().version) {
+        restore_unnamed(statements.find(""));
         applied_.unnamed = statements.unnamed().version;
     }
     if (options.begins_block)
         send_query("BEGIN");
+    else if (options.pipelines && std::ranges::count(steps_, Step::Kind::preparation, &Step::kind) == 0)
+        return false;
+    if (!steps_.empty() && steps_.back().kind == Step::Kind::closing)
+        probe();
     return !steps_.empty();
 }
 
-// Leaves the statements without a contract in `names`.
-void Backend::send_attach(const SessionState &state, const AttachOptions &options, bool drops_statements,
-                          StatementNames &names) {
-    std::string statements;
-    const auto add = [&](const std::string &name) {
-        const Statement *statement = state.statements.find(name);
-        if (statement == nullptr ? name.empty() : statement->contract().empty())
-            return false;
-        routing::encode(statements,
-                        statement == nullptr
-                            ? routing::AttachedStatement{name}
-                            : routing::AttachedStatement{name, statement->text(), statement->message.starts_with('Q'),
-                                                         statement->contract()});
-        return true;
-    };
-    std::erase_if(names, add);
-    const Version unnamed = state.statements.unnamed().version;
-    const bool has_unnamed = options.needs_unnamed && applied_.unnamed != unnamed && add("");
-    const std::string_view own_name = has_unnamed ? "" : routing::attach_command;
-    const std::string sequences = applied_.sequences ? "" : state.encoded_sequences();
-    put_message(to_server, 'P', zero_terminated(own_name) + zero_terminated(routing::attach_command) + '\0' + '\0');
-    put_routing(to_server,
-                routing::Attach{has_settings_of(state) ? std::string_view() : state.settings,
-                                std::string_view(state.custom_settings).substr(applied_.custom_settings_bytes),
-                                drops_statements, statements, sequences, options.pin, options.start_time});
-    if (has_unnamed)
-        applied_.unnamed = unnamed;
-    else
-        put_close(to_server, own_name);
+void Backend::send_attach(const SessionState &state, const AttachOptions &options,
+                          HeldStatements::Difference &difference) {
+    const routing::Mobility &mobility = reports_.mobility;
+    const bool changes_client =
+        !was_attached_to(options.client.cancel_key) ||
+        (is_pooled() && !mobility.keeps_backend &&
+         options.client.uses_unlogged_tables != (mobility.pin == routing::Pin::unlogged_tables));
+    const std::string statements = take_encoded(difference.steps, state.statements);
+    routing::Attach attach{.resume = options.resume,
+                           .replaces_custom_settings = applied_.custom_settings != state.custom_settings,
+                           .drops_statements = difference.drops_all,
+                           .statements = statements,
+                           .replaces_sequences =
+                               changes_client || (!is_read_only_ && applied_.sequences != state.sequences_version),
+                           .pin = options.pin,
+                           .start_time = options.start_time};
+    if (has_settings_of(state) && attach == routing::Attach{.pin = applied_.pin})
+        return;
+    std::string client;
+    if (changes_client) {
+        routing::encode_fields(client, options.client);
+        send_close('S', ""); // a request that fails early would not replace it
+        applied_.unnamed = 0;
+    }
+    const std::string sequences = attach.replaces_sequences && !is_read_only_ ? state.encoded_sequences() : "";
+    attach.client = client;
+    attach.sequences = sequences;
+    if (!has_settings_of(state) && options.resume.empty())
+        attach.settings = state.settings;
+    if (attach.replaces_custom_settings)
+        attach.custom_settings = state.custom_settings;
+    send_close('P', routing::attach_portal);
+    put_routing(to_server, attach);
+    awaits_outcome_ = !options.resume.empty();
+    applied_.client = options.client.cancel_key;
+    applied_.settings = state.settings;
+    applied_.custom_settings = state.custom_settings;
+    applied_.sequences = state.sequences_version;
+    applied_.pin = options.pin;
+}
+
+void Backend::send_close(char kind, std::string_view name) {
+    put_message(to_server, 'C', kind + zero_terminated(name));
+    steps_.push_back({Step::Kind::closing});
+}
+
+void Backend::check_login() {
+    reports_.admitted.is_repeatable = false;
+    send_close('P', routing::attach_portal);
+    put_routing(to_server, routing::CheckLogin{});
+    put_message(to_server, 'H', "");
+}
+
+void Backend::restore_unnamed(const Statement *statement) {
+    if (!takes_attach_ || statement == nullptr || statement->contract().empty())
+        return prepare_again("", statement);
+    put_message(to_server, 'P', '\0' + zero_terminated(routing::unnamed_command) + '\0' + '\0');
+    put_routing(to_server, definition_of("", *statement));
     probe();
 }
 
@@ -99,6 +130,7 @@ void Backend::send_attach(const SessionState &state, const AttachOptions &option
 void Backend::send_without_attach(const SessionState &state, bool drops_statements) {
     if (!has_settings_of(state) && is_reader_)
         send_query(set_command(state.settings));
+    applied_.settings = state.settings;
     if (drops_statements)
         send_query("DEALLOCATE ALL");
 }
@@ -107,7 +139,7 @@ void Backend::send_without_attach(const SessionState &state, bool drops_statemen
 // statement is a request of its own, so that a failure affects no other. Null only closes the statement.
 void Backend::prepare_again(const std::string &name, const Statement *statement) {
     const std::string message = statement != nullptr ? statement->typed_message() : "";
-    put_close(to_server, name);
+    put_message(to_server, 'C', "S" + zero_terminated(name));
     if (message.empty() || (is_reader_ && message.starts_with('Q')))
         return probe();
     to_server += message;
@@ -121,11 +153,11 @@ void Backend::prepare_again(const std::string &name, const Statement *statement)
 // A reader's own change of the settings never becomes the session's.
 void Backend::note_answered(const SessionState &state) {
     if (!is_reader_)
-        applied_.settings = state.settings_version;
-    applied_.statements = state.statements.version();
+        applied_.settings = state.settings;
+    applied_.statements.note_equal(state.statements);
     applied_.unnamed = state.statements.unnamed().version;
-    applied_.custom_settings_bytes = state.custom_settings.size();
-    applied_.sequences = true;
+    applied_.custom_settings = state.custom_settings;
+    applied_.sequences = state.sequences_version;
 }
 
 StatementNames Backend::take_refused_statements() { return std::exchange(refused_statements_, {}); }

@@ -17,9 +17,9 @@ void SessionState::take_report(std::string_view body) {
         take_sequence(sequence);
     } else if (body.starts_with(routing::SequencesDiscarded::kind)) {
         sequences.clear();
-    } else if (body.starts_with(routing::Settings::kind) && settings != body) {
+        sequences_version = next_version();
+    } else if (body.starts_with(routing::Settings::kind)) {
         settings = body;
-        settings_version++;
     } else if (routing::CustomSetting custom; routing::decode_message(body, custom)) {
         std::string item;
         routing::encode(item, custom);
@@ -37,6 +37,7 @@ void SessionState::take_report(std::string_view body) {
 
 void SessionState::take_sequence(const routing::SequenceValue &reported) {
     last_sequence = reported.last_used;
+    sequences_version = next_version();
     if (reported.has_value)
         sequences[reported.sequence] = reported.value;
     if (!reported.has_value || sequences.size() >= routing::sequences_max)

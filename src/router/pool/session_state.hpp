@@ -10,7 +10,6 @@ namespace pg_ha::router {
 struct SessionState {
     // The body of a routing::Settings.
     std::string settings;
-    Version settings_version = 0;
 
     // A list of routing::CustomSetting, which only grows.
     std::string custom_settings;
@@ -20,6 +19,7 @@ struct SessionState {
     // The values of currval(), and the sequence of lastval().
     std::map<std::uint32_t, std::int64_t> sequences;
     std::uint32_t last_sequence = 0;
+    Version sequences_version = 0;
 
     // Ignores the reports that do not concern this state.
     void take_report(std::string_view body);

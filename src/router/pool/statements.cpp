@@ -7,15 +7,18 @@ namespace pg_ha::router {
 
 namespace {
 
-constexpr std::size_t statement_name_bytes_max = 63; // PostgreSQL ignores the rest
 constexpr std::size_t statement_overhead_bytes = 200;
-constexpr std::size_t removals_max = 64;
 
 std::size_t size_of(const Statement &statement) {
     return statement_overhead_bytes + statement.message.size() + statement.description.size();
 }
 
 } // namespace
+
+Version next_version() {
+    static Version last = 0;
+    return ++last;
+}
 
 std::string_view Statement::text() const {
     std::string_view body = std::string_view(message).substr(std::min(header_bytes, message.size()));
@@ -46,7 +49,7 @@ std::string Statement::typed_message() const {
 
 void Statements::add(std::string_view name, Statement statement) {
     if (name.empty()) {
-        statement.version = unnamed_.version + 1;
+        statement.version = statement.message.empty() && statement.description.empty() ? 0 : next_version();
         std::swap(unnamed_, statement);
         return;
     }
@@ -55,25 +58,24 @@ void Statements::add(std::string_view name, Statement statement) {
         overflowed_ = true;
         return;
     }
-    Statement &kept = named_[std::string(name.substr(0, statement_name_bytes_max))];
+    Statement &kept = named_[std::string(name.substr(0, name_bytes_max))];
     if (bytes_ + size_of(statement) <= bytes_max)
         kept = std::move(statement);
-    kept.version = ++version_;
+    if (!kept.message.empty())
+        kept.digest = digest_of(
+            {kept.contract().empty() ? kept.message : kept.message.substr(0, 1), kept.text(), kept.description});
+    kept.version = version_ = next_version();
     bytes_ += size_of(kept);
     lost_ += kept.can_be_restored() ? 0 : 1;
 }
 
 void Statements::remove(std::string_view name) {
     if (name.empty())
-        return unnamed_.description.empty() && unnamed_.message.empty() ? void() : add(name, {});
-    const auto found = named_.find(name.substr(0, statement_name_bytes_max));
+        return unnamed_.version == 0 ? void() : add(name, {});
+    const auto found = named_.find(name.substr(0, name_bytes_max));
     if (found == named_.end())
         return;
-    if (removals_.size() == removals_max) {
-        forgotten_ = removals_.front().first;
-        removals_.erase(removals_.begin());
-    }
-    removals_.emplace_back(++version_, found->first);
+    version_ = next_version();
     bytes_ -= size_of(found->second);
     lost_ -= found->second.can_be_restored() ? 0 : 1;
     named_.erase(found);
@@ -98,23 +100,8 @@ void Statements::note_new_meaning_of(bool (*is_affected)(char)) {
 const Statement *Statements::find(std::string_view name) const {
     if (name.empty())
         return unnamed_.can_be_restored() ? &unnamed_ : nullptr;
-    const auto found = named_.find(name.substr(0, statement_name_bytes_max));
+    const auto found = named_.find(name.substr(0, name_bytes_max));
     return found != named_.end() && found->second.can_be_restored() ? &found->second : nullptr;
-}
-
-std::optional<StatementNames> Statements::changed_since(Version version) const {
-    if (version != 0 && version < forgotten_)
-        return std::nullopt;
-    StatementNames names;
-    if (version == version_)
-        return names;
-    for (const auto &[name, statement] : named_)
-        if (statement.version > version)
-            names.insert(name);
-    for (const auto &[removed_in, name] : removals_)
-        if (version != 0 && removed_in > version)
-            names.insert(name);
-    return names;
 }
 
 } // namespace pg_ha::router

@@ -3,18 +3,19 @@
 // The prepared statements of a session, and what the client was told about each. The router does not read their SQL.
 #pragma once
 
+#include "router/protocol/digest.hpp"
 #include "router/protocol/wire.hpp"
 
 #include <map>
 #include <set>
-#include <vector>
 
 namespace pg_ha::router {
 
 using StatementNames = std::set<std::string>;
 
-// Each change of a session's state has a higher number than those before. Zero is the state of a new backend.
+// Each change of any session's state has a higher number than those before. Zero is the state of a new backend.
 using Version = std::uint64_t;
+Version next_version();
 
 struct Statement {
     // A Parse, or a Query with PREPARE. It is empty if the router could not keep it.
@@ -27,6 +28,9 @@ struct Statement {
 
     // A setting has changed the meaning of the text, so the message must not be sent as it is.
     bool needs_contract = false;
+
+    // Of a named statement's text and description. It is zero without the text.
+    Digest digest{};
 
     [[nodiscard]] std::string_view text() const;
     [[nodiscard]] std::string_view signature() const;
@@ -41,6 +45,7 @@ class Statements {
 public:
     static constexpr std::size_t bytes_max = std::size_t{4} * 1024 * 1024;
     static constexpr std::size_t signature_bytes = 4;
+    static constexpr std::size_t name_bytes_max = 63; // PostgreSQL ignores the rest
     using ByName = std::map<std::string, Statement, std::less<>>;
 
     // The unnamed statement has the empty name.
@@ -61,19 +66,13 @@ public:
     // Few clients use the unnamed statement after the request that parsed it, and those get an error if it is missing.
     [[nodiscard]] bool can_be_restored() const { return !overflowed_ && lost_ == 0; }
 
-    // These concern the named statements. The second returns nothing if the changes are no longer known.
+    // Of the named statements.
     [[nodiscard]] Version version() const { return version_; }
-    [[nodiscard]] std::optional<StatementNames> changed_since(Version version) const;
 
 private:
     ByName named_;
     Statement unnamed_;
     Version version_ = 0;
-
-    // All removals after the version `forgotten_`.
-    std::vector<std::pair<Version, std::string>> removals_;
-    Version forgotten_ = 0;
-
     std::size_t bytes_ = 0;
     std::size_t lost_ = 0;    // statements that cannot be restored
     bool overflowed_ = false; // not even the name of a statement was kept

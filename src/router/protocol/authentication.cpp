@@ -42,6 +42,7 @@ void put_request(std::string &out, std::uint32_t code, std::string_view data) {
 void Authentication::begin_attempt(const Channel &channel) {
     relaying_ = relays();
     succeeded_ = false;
+    verifier_.reset();
     scram_ = Scram::unused;
     deferred_request_.clear();
     derivation_.reset();
@@ -102,7 +103,7 @@ std::optional<Error> Authentication::serve_scram(std::string_view secret, std::s
     const std::optional<ScramKeys> keys = keys_from_exchange(exchange_, secret.substr(secret.rfind('$') + 1));
     if (!keys)
         return Error{"28P01", "password authentication failed for user \"" + user_ + "\"",
-                     "The client has sent a SCRAM secret as its password."};
+                     offered_secret_ ? "The client has sent a SCRAM secret as its password." : ""};
     ask_client(auth_sasl_final, server_final(exchange_, keys_.emplace(*keys)), out);
     offered_secret_.reset();
     return std::nullopt;
@@ -132,6 +133,8 @@ std::optional<Error> Authentication::from_client(const Piece &piece, Output &out
         return std::nullopt;
     }
     std::string_view body = piece.body();
+    if (verifier_ && may_relay_)
+        return check_scram(*verifier_, body, out);
     if (offered_secret_) {
         if (std::optional<Error> error = serve_scram(offered_secret_->text(), body, out))
             return error;
@@ -140,6 +143,8 @@ std::optional<Error> Authentication::from_client(const Piece &piece, Output &out
         ask_client(auth_sasl, zero_terminated(scram_mechanism) + '\0', out);
     } else {
         password_.emplace(password);
+        if (verifier_)
+            check_password(*verifier_, password);
     }
     const std::string request = std::exchange(deferred_request_, "");
     return request.empty() ? std::nullopt : from_server(request, out);
@@ -221,6 +226,7 @@ void Authentication::finish(bool keep_password) {
     finished_ = client_was_asked_ = true;
     if (!keep_password || keys_)
         password_.reset();
+    verifier_.reset();
     exchange_ = {};
 }
 
@@ -235,6 +241,62 @@ void Authentication::finish_with(const Credentials &credentials) {
     if (!credentials.client_key.empty())
         keys_.emplace(ScramKeys{Secret(credentials.client_key), Secret(credentials.server_key)});
     finish(true);
+}
+
+// ---- repeated logins in a pool ----
+
+std::shared_ptr<const Verifier> Authentication::verifier() const {
+    if (!client_was_asked_)
+        return std::make_shared<Verifier>();
+    if (!keys_ || exchange_.server_first.empty() || !(may_relay_ || password_))
+        return nullptr;
+    return std::make_shared<Verifier>(
+        Verifier{keys_, secret_of(*keys_, exchange_.server_first),
+                 password_ ? digest_of({keys_->client_key.text(), password_->text()}) : Digest()});
+}
+
+void Authentication::begin_check(const std::shared_ptr<const Verifier> &verifier, const Channel &channel, Output &out) {
+    begin_attempt(channel);
+    relaying_ = false;
+    verifier_ = verifier;
+    const std::string bound = certificate_hash_.empty() ? "" : zero_terminated(bound_scram_mechanism);
+    if (!verifier->keys)
+        succeeded_ = true;
+    else if (may_relay_)
+        ask_client(auth_sasl, bound + zero_terminated(scram_mechanism) + '\0', out);
+    else
+        ask_client(auth_password, "", out);
+}
+
+// With "y", the client says that it could bind the channel, but has seen no such offer.
+std::optional<Error> Authentication::check_scram(const Verifier &verifier, std::string_view response, Output &out) {
+    if (last_code_ == auth_sasl) {
+        std::string_view rest = response;
+        const std::string_view mechanism = take_string(rest);
+        std::string_view first;
+        routing::decode(rest, first);
+        const bool binds = mechanism == bound_scram_mechanism && !certificate_hash_.empty();
+        binding_ = binds                                                 ? "p=tls-server-end-point,,"
+                   : certificate_hash_.empty() && first.starts_with('y') ? "y,,"
+                                                                         : "n,,";
+        if ((!binds && mechanism != scram_mechanism) || !first.starts_with(binding_ + "n="))
+            return Error{"08P01", "malformed SCRAM message, or a wrong choice of channel binding"};
+        binding_ += binds ? certificate_hash_ : "";
+        return serve_scram(verifier.secret, response, out);
+    }
+    exchange_.client_final = response;
+    if (!answers_challenge(exchange_, binding_))
+        return Error{"28000", "SCRAM channel binding check failed"};
+    std::optional<Error> error = serve_scram(verifier.secret, response, out);
+    succeeded_ = !error;
+    return error;
+}
+
+void Authentication::check_password(const Verifier &verifier, std::string_view password) {
+    if (!verifier.keys || digest_of({verifier.keys->client_key.text(), password}) != verifier.password)
+        return;
+    keys_.emplace(*verifier.keys);
+    succeeded_ = true;
 }
 
 } // namespace pg_ha::router

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The authentication of one session at each server that it visits. The router never decides that a login is valid.
+// The authentication of one session at each server that it visits. The router decides that a login is valid only in a
+// pool, and only if the client proves the very credentials that the server has accepted before.
 //
 // A router with a key relays the client's first exchange. A router without a key serves only its own host, and asks the
 // client for the password. Either then repeats the login with the SCRAM keys, and forgets the password.
@@ -9,6 +10,7 @@
 // router then runs the server's side of SCRAM with it, which reveals that key.
 #pragma once
 
+#include "digest.hpp"
 #include "scram.hpp"
 #include "startup.hpp"
 
@@ -28,6 +30,13 @@ struct Credentials {
     std::string_view client_key{};
     std::string_view server_key{};
     static auto fields(auto &self) { return std::tie(self.user, self.password, self.client_key, self.server_key); }
+};
+
+// Recognizes the credentials of a login that a server has accepted. It is empty for trust.
+struct Verifier {
+    std::optional<ScramKeys> keys{};
+    std::string secret{};
+    Digest password{}; // for a router without a key
 };
 
 class Authentication {
@@ -53,6 +62,14 @@ public:
     // The client has been told that it is logged in, and cannot be asked again.
     void finish(bool keep_password);
 
+    // After a login with SCRAM or trust, and before finish(). Returns null if the router could not recognize it.
+    std::shared_ptr<const Verifier> verifier() const;
+
+    // Asks the client as the server did. `channel` describes the client's connection. Once awaits_client() is false,
+    // either succeeded() is true, or only a server can judge the client's password.
+    void begin_check(const std::shared_ptr<const Verifier> &verifier, const Channel &channel, Output &out);
+    bool has_asked_client() const { return client_was_asked_; }
+
     // For a session that goes to another router.
     Credentials credentials() const;
     void finish_with(const Credentials &credentials);
@@ -64,6 +81,8 @@ private:
     std::optional<Error> continue_scram(std::string_view server_first, Output &out);
     std::optional<Error> prove_keys(Output &out);
     std::optional<Error> serve_scram(std::string_view secret, std::string_view response, Output &out);
+    std::optional<Error> check_scram(const Verifier &verifier, std::string_view response, Output &out);
+    void check_password(const Verifier &verifier, std::string_view password);
     void ask_client(std::uint32_t code, std::string_view data, Output &out);
     void record_response(std::string_view body);
 
@@ -75,6 +94,7 @@ private:
     std::optional<Secret> password_;
     std::optional<ScramKeys> keys_;
     std::optional<Secret> offered_secret_;
+    std::shared_ptr<const Verifier> verifier_;
 
     // Of the current attempt.
     enum class Scram { unused, begun, deriving, answered, verified };

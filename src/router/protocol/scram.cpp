@@ -127,6 +127,17 @@ bool is_scram_secret(std::string_view text) {
            from_base64(text.substr(text.rfind(':') + 1)).size() == key_bytes;
 }
 
+std::string secret_of(const ScramKeys &keys, std::string_view server_first) {
+    std::string secret = "SCRAM-SHA-256$";
+    secret.append(attribute(server_first, 'i')).append(":").append(attribute(server_first, 's')).append("$");
+    return secret + to_base64(digest(EVP_sha256(), keys.client_key.text())) + ":" + to_base64(keys.server_key.text());
+}
+
+bool answers_challenge(const ScramExchange &exchange, std::string_view binding) {
+    return exchange.client_final.starts_with("c=" + to_base64(binding) +
+                                             ",r=" + std::string(attribute(exchange.server_first, 'r')) + ",");
+}
+
 std::string challenge_for(std::string_view secret, std::string_view client_first, std::string_view nonce) {
     const std::string_view cost = secret.substr(0, secret.rfind('$')).substr(secret.find('$') + 1);
     std::string challenge = "r=";

@@ -49,8 +49,10 @@ struct Derivation {
 
 // A role's secret in pg_authid is "SCRAM-SHA-256$iterations:salt$StoredKey:ServerKey".
 bool is_scram_secret(std::string_view text);
+std::string secret_of(const ScramKeys &keys, std::string_view server_first);
 
 // The server's side of an exchange.
+bool answers_challenge(const ScramExchange &exchange, std::string_view binding); // with its nonce and this binding
 std::string challenge_for(std::string_view secret, std::string_view client_first, std::string_view nonce);
 std::string server_final(const ScramExchange &exchange, const ScramKeys &keys);
 

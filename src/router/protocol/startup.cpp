@@ -96,6 +96,22 @@ StartupPacket parse_startup(std::string_view bytes) {
     return packet;
 }
 
+std::optional<std::string_view> find_parameter(std::string_view parameters, std::string_view name) {
+    std::optional<std::string_view> found;
+    while (!parameters.empty()) {
+        const bool matches = take_string(parameters) == name;
+        if (const std::string_view value = take_string(parameters); matches)
+            found = value;
+    }
+    return found;
+}
+
+PoolName pool_name_of(std::string_view parameters) {
+    const std::string role(find_parameter(parameters, "user").value_or("").substr(0, name_bytes_max));
+    const std::string database(find_parameter(parameters, "database").value_or("").substr(0, name_bytes_max));
+    return {database.empty() ? role : database, role};
+}
+
 std::string tls_request() {
     std::string packet;
     routing::encode(packet, std::uint32_t{8});

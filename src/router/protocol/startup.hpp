@@ -28,6 +28,16 @@ struct StartupPacket {
 
 StartupPacket parse_startup(std::string_view bytes);
 
+struct PoolName {
+    std::string database;
+    std::string role;
+    auto operator<=>(const PoolName &) const = default;
+};
+
+// Both take StartupPacket::parameters. As in PostgreSQL, the last value of a name counts.
+std::optional<std::string_view> find_parameter(std::string_view parameters, std::string_view name);
+PoolName pool_name_of(std::string_view parameters);
+
 std::string tls_request();
 
 // What the socket layer knows of a new connection to a server.

@@ -8,6 +8,7 @@ namespace {
 constexpr std::uint32_t length_max = 0x7fffffff;
 constexpr std::size_t first_piece_bytes = 128; // enough for the name of a statement
 constexpr std::size_t idle_buffer_bytes_max = 512;
+constexpr std::size_t parameters_bytes_max = 65536;
 
 // 0 if the length is invalid.
 std::size_t message_size(std::string_view header) {
@@ -45,7 +46,7 @@ void put_error(std::string &out, std::string_view severity, const Error &error) 
     add('M', error.message);
     add('D', error.detail);
     add('H', error.hint);
-    put_message(out, 'E', body + '\0');
+    put_message(out, severity == "WARNING" ? 'N' : 'E', body + '\0');
 }
 
 std::string_view error_field(std::string_view body, char name) {
@@ -107,6 +108,16 @@ std::optional<Piece> Framer::next(std::string_view &input, std::size_t whole_byt
     large_type_ = buffer_[0];
     large_bytes_left_ = size - buffer_.size();
     return Piece{buffer_[0], true, large_bytes_left_ == 0, buffer_};
+}
+
+bool replace_parameter(std::string &parameters, const Piece &status) {
+    const std::string_view name = status.body().substr(0, status.body().find('\0') + 1);
+    std::string_view old = std::string_view(parameters).substr(parameters.size());
+    for_each_message(parameters, [&](const Piece &each) { old = each.body().starts_with(name) ? each.bytes : old; });
+    const bool differs = old != status.bytes;
+    if (differs && parameters.size() < parameters_bytes_max)
+        parameters.replace(static_cast<std::size_t>(old.data() - parameters.data()), old.size(), status.bytes);
+    return differs;
 }
 
 void release(std::string &buffer) {

@@ -79,6 +79,9 @@ template <class Visit> void for_each_message(std::string_view messages, Visit vi
         visit(*piece);
 }
 
+// Puts a ParameterStatus in the place of the one with the same name. Returns false if they are equal.
+bool replace_parameter(std::string &parameters, const Piece &status);
+
 // Empties a buffer, and frees it unless it is small.
 void release(std::string &buffer);
 

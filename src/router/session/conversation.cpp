@@ -16,17 +16,6 @@ bool is_asynchronous(char type) { return type == 'N' || type == 'A'; }
 // The message that ends the reply to a Parse, Bind, Close, Describe or Execute.
 bool ends_reply(char type) { return is_one_of<'1', '2', '3', 'T', 'n', 'C', 'I', 's'>(type); }
 
-// Puts a ParameterStatus in the place of the one with the same name. Returns false if they are equal.
-bool replace_parameter(std::string &parameters, const Piece &status) {
-    const std::string_view name = status.body().substr(0, status.body().find('\0') + 1);
-    std::string_view old = std::string_view(parameters).substr(parameters.size());
-    for_each_message(parameters, [&](const Piece &each) { old = each.body().starts_with(name) ? each.bytes : old; });
-    const bool differs = old != status.bytes;
-    if (differs && parameters.size() < Conversation::held_bytes_max)
-        parameters.replace(static_cast<std::size_t>(old.data() - parameters.data()), old.size(), status.bytes);
-    return differs;
-}
-
 } // namespace
 
 void Conversation::from_client(const Piece &piece, bool was_sent, std::string &to_client) {

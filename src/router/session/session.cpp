@@ -30,6 +30,11 @@ Session::Session(const StartupPacket &startup, SessionOptions options, Counters 
         conversation_.requests().lose_track();
     if (options_.splits && !replication_)
         split_ = std::make_unique<Split>();
+    if (options_.pooled_key != 0) {
+        sharing_ = std::make_unique<Sharing>();
+        sharing_->application_name = find_parameter(parameters_, "application_name");
+        cancel_key_ = options_.pooled_key;
+    }
 }
 
 // ---- from the client ----
@@ -56,15 +61,17 @@ void Session::from_client(std::string_view bytes) {
 void Session::client_piece(const Piece &piece) {
     if (piece.type == 'X') {
         client_has_terminated_ = true;
-        return forwards_ && has_request() ? put_message(main().to_server, 'X', "") : void();
+        return forwards_ && has_request() ? main().pass_terminate() : void();
     }
     if (!logged_in_) {
         Output output;
-        if (const std::optional<Error> error = authentication_->from_client(piece, output))
+        if (const std::optional<Error> error = authentication_->from_client(piece, output)) {
+            withdraw_admission();
             return end(error);
+        }
         to_client += output.to_client;
         main().to_server += output.to_server;
-        return;
+        return continue_repeated_login();
     }
     if (piece.type == 'p')
         return; // a password that the server in the end did not ask for
@@ -103,7 +110,7 @@ void Session::client_closed() {
 // ---- from the servers ----
 
 void Session::from_server(Place place, std::string_view bytes) {
-    Backend &backend = backends_[place];
+    Backend &backend = *backends_[place];
     while (backend.is_open()) {
         const std::optional<Piece> piece = backend.frames.next(bytes);
         if (!piece)
@@ -116,6 +123,8 @@ void Session::from_server(Place place, std::string_view bytes) {
             server_lost(place, Loss::closed);
         else if (event == Backend::Event::answer && reader_is_answering())
             reader_piece(*piece);
+        else if (event == Backend::Event::ready && reader_is_answering() && !configurations_match())
+            return_to_primary("unavailable");
     }
     if (backend.frames.broken())
         server_lost(place, Loss::silent);
@@ -138,6 +147,8 @@ void Session::main_event(Backend::Event event, const Piece &piece) {
     case Backend::Event::logged_in:
         return finish_login();
     case Backend::Event::ready:
+        if (!logged_in_)
+            return take_confirmation();
         take_announcements();
         return note_primary_position();
     case Backend::Event::failed:
@@ -170,13 +181,21 @@ void Session::main_piece(const Piece &piece) {
         conversation_.flush(to_client);
         end(std::nullopt);
     } else if (piece.type == 'Z') {
-        attempts_ = {};
+        count_answer();
+        if (sharing_)
+            sharing_->uses_unlogged_tables = false;
         main().note_answered(conversation_.state);
         if (options_.read_only)
             conversation_.position = main().reports().reached;
         if (split_)
             split_->primary_seems_idle = split_->was_given_up = false;
     }
+}
+
+void Session::count_answer() {
+    attempts_ = {};
+    answered_.requests++;
+    answered_.transactions += in_transaction() ? 0 : 1;
 }
 
 void Session::note_server_position(std::uint32_t timeline, std::uint64_t lsn) {
@@ -196,6 +215,9 @@ void Session::advance() {
         send_to_main();
     if (has_ended_)
         return;
+    // A client that is not even authenticated must not cost the pool a backend.
+    if (repeated_admission() != nullptr && main().is_logged_in() && !main().is_ready())
+        return;
     if (client_has_terminated_ && (!has_request() || (forwards_ && client_has_closed_)))
         return end(std::nullopt);
     if (!is_between_transactions())
@@ -204,7 +226,13 @@ void Session::advance() {
         return end(*pending_end_);
     if (const routing::Pin own = pin_of_router();
         own != main().listed_pin() && forwards_ && may_interpose() && !client_frames_.inside_message())
-        forwards_ = !main().attach(conversation_.state, {.pin = own});
+        forwards_ = !attach_to(main(), {.pin = own});
+}
+
+bool Session::attach_to(Backend &backend, Backend::AttachOptions options) {
+    if (sharing_)
+        options.client = pooled_client();
+    return backend.attach(conversation_.state, options);
 }
 
 void Session::send_to_main() {
@@ -213,10 +241,11 @@ void Session::send_to_main() {
     if (!conversation_.in_transaction() && (is_leaving_ || is_behind()))
         return;
     const bool replays = split_ && !split_->transcript.is_empty();
-    if (main().attach(conversation_.state, {.needs_unnamed = !replays && !replaces_unnamed_statement(first_request()),
-                                            .begins_block = has_lost_transaction(),
-                                            .pin = pin_of_router(),
-                                            .start_time = replays ? std::exchange(split_->block.start_time, 0) : 0}))
+    if (attach_to(main(), {.needs_unnamed = !replays && !replaces_unnamed_statement(first_request()),
+                           .begins_block = has_lost_transaction(),
+                           .pin = pin_of_router(),
+                           .start_time = replays ? std::exchange(split_->block.start_time, 0) : 0,
+                           .pipelines = sharing_ && !replays}))
         return;
     if (replays) {
         split_->is_replaying = true;
@@ -228,7 +257,7 @@ void Session::send_to_main() {
     forwards_ = has_message_start_ = true;
     conversation_.resend(main().to_server);
     if (client_has_terminated_ && !client_frames_.inside_message())
-        put_message(main().to_server, 'X', "");
+        main().pass_terminate();
 }
 
 // True if the router can tell the answer to a request of its own from those to the client's.
@@ -237,7 +266,9 @@ bool Session::may_interpose() const {
 }
 
 bool Session::needs_main() const {
-    return !logged_in_ || unresolved_ || (route_ == Route::main && has_request()) || read_without_position() != 0;
+    if (!logged_in_)
+        return !waits_for_own_proof();
+    return unresolved_ || (route_ == Route::main && has_request()) || read_without_position() != 0;
 }
 
 bool Session::wants_server(Place place) const {
@@ -269,13 +300,15 @@ std::optional<Place> Session::waits_for_wal() const {
 }
 
 void Session::probe_wal() {
-    if (const std::optional<Place> place = waits_for_wal(); place && backends_[*place].is_ready())
-        backends_[*place].probe();
+    if (const std::optional<Place> place = waits_for_wal(); place && backends_[*place]->is_ready())
+        backends_[*place]->probe();
 }
 
 void Session::stop_waiting_for_wal() {
     if (!waits_for_wal())
         return;
+    if (!split_ && sharing_)
+        return can_move() && reason_to_keep() == nullptr ? close_main() : void();
     if (!split_)
         return leave_server();
     if (transaction_needs_reader())
@@ -296,6 +329,8 @@ routing::Pin Session::pin_of_router() const {
 }
 
 routing::Pin Session::pin() const {
+    if (sharing_ && sharing_->uses_unlogged_tables)
+        return routing::Pin::unlogged_tables;
     return conversation_.mobility.pin != routing::Pin::none ? conversation_.mobility.pin : pin_of_router();
 }
 
@@ -304,7 +339,7 @@ routing::Position Session::position() const {
 }
 
 std::size_t Session::memory_bytes() const {
-    return sizeof(*this) + parameters_.size() + conversation_.memory_bytes() +
+    return sizeof(*this) + 2 * sizeof(Backend) + parameters_.size() + conversation_.memory_bytes() +
            (split_ ? split_->transcript.bytes() : 0);
 }
 
@@ -317,10 +352,10 @@ bool Session::is_waiting() const {
     return needs_main() && !(route_ == Route::reader && main().is_logged_in());
 }
 
-void Session::time_out(const Error &error) {
+void Session::time_out(const Error &error, const char *reason) {
     if (logged_in_)
-        return end_moving("no_server", error);
-    counters_.refused["no_server"]++;
+        return end_moving(reason, error);
+    counters_.refused[reason]++;
     end(error);
 }
 
@@ -355,8 +390,10 @@ void Session::end(const std::optional<Error> &error) {
     if (error && !(unresolved_ && !options_.read_only) && !conversation_.client_is_inside_message())
         put_error(to_client, "FATAL", *error);
     // A Terminate must not complete a message of the client.
-    client_frames_.inside_message() ? main().close() : main().log_out();
-    second().log_out();
+    if (!can_give_back(main_))
+        client_frames_.inside_message() ? main().close() : main().log_out();
+    if (!can_give_back(second_place()))
+        second().log_out();
     forwards_ = is_leaving_ = false;
     route_ = Route::main;
     if (split_)

@@ -10,6 +10,7 @@
 #include "conversation.hpp"
 #include "counters.hpp"
 #include "router/pool/backend.hpp"
+#include "sharing.hpp"
 #include "split.hpp"
 
 #include <array>
@@ -33,6 +34,12 @@ struct SessionOptions {
     // The end of the client's cancel key in protocol 3.2, and routing::Request::client_facts.
     std::string cancel_tail{};
     std::string client_facts{};
+
+    // Not 0 in a pool, where the router chooses the client's cancel key.
+    std::uint64_t pooled_key = 0;
+
+    // The session ends after its login, and the client continues in the console.
+    bool is_for_console = false;
 };
 
 enum class Loss {
@@ -73,15 +80,17 @@ public:
     void server_connected(Place place, const Channel &channel);
     void from_server(Place place, std::string_view bytes);
     void server_lost(Place place, Loss loss);
-    std::string &to_server(Place place) { return backends_[place].to_server; }
+    std::string &to_server(Place place) { return backends_[place]->to_server; }
 
     // Not null while this login waits for SCRAM keys. The caller computes them, and then calls keys_derived().
-    std::shared_ptr<Derivation> derivation(Place place) const { return backends_[place].derivation(); }
+    std::shared_ptr<Derivation> derivation(Place place) const { return backends_[place]->derivation(); }
     void keys_derived(Place place);
 
     // True while the session uses this connection. Once it is false, the caller must close that connection.
-    bool has_server(Place place) const { return backends_[place].is_open(); }
-    bool is_served_by(Place place) const { return backends_[place].is_logged_in(); }
+    bool has_server(Place place) const { return backends_[place]->is_open(); }
+    bool is_served_by(Place place) const {
+        return backends_[place]->is_logged_in() && !backends_[place]->is_resuming();
+    }
 
     // The primary's WAL is flushed up to here. Shortens the search for the outcome of later requests.
     void note_server_position(std::uint32_t timeline, std::uint64_t lsn);
@@ -91,6 +100,49 @@ public:
     void leave_server();
     void stay();
     bool is_leaving() const { return is_leaving_; }
+
+    // ---- sharing backends ----
+
+    bool is_pooled() const { return sharing_ != nullptr; }
+
+    // Logged-in sessions with the same key may use the same backends.
+    const Digest &sharing_key() const { return sharing_->key; }
+
+    // borrow() takes the place of server_connected(). Both swap the backend for a closed one.
+    void borrow(Place place, std::unique_ptr<Backend> &backend);
+    void give_back(Place place, std::unique_ptr<Backend> &backend);
+    bool can_give_back(Place place) const;
+    const Backend &backend(Place place) const { return *backends_[place]; }
+
+    // Returns why the session cannot give its main backend back even between transactions, or null.
+    const char *reason_to_keep() const;
+
+    // It holds another backend or continues a transaction, so it must not wait behind new transactions.
+    bool is_urgent() const;
+
+    // A borrowed backend has refused the session's state, so the session must log in itself.
+    bool needs_new_backend() const { return sharing_->needs_new_backend; }
+
+    // Before each login. With other backends to wait for, a refusal does not end the session.
+    void note_pool_has_backends(bool has_backends) { sharing_->pool_has_backends = has_backends; }
+
+    // A reader is used only if it is there when a transaction begins.
+    bool would_use_reader() const;
+    void forgo_reader() { split_->wants_reader = false; }
+
+    // ---- repeating a login ----
+
+    // Logins with the same key are the same to PostgreSQL, apart from the password.
+    Digest login_key() const;
+    std::shared_ptr<Admission> take_admission() { return std::move(sharing_->new_admission); }
+
+    // The session then wants to borrow a backend with the admission's sharing key. After a failure, it logs in itself.
+    bool may_repeat_login() const { return !logged_in_ && !authentication_->has_asked_client(); }
+    void repeat_login(std::shared_ptr<Admission> admission, Channel client_channel);
+    const Admission *repeated_admission() const;
+
+    // When it takes too long: the server must confirm the login again, or the session logs in itself.
+    void time_out_repeated_login();
 
     // ---- waiting for WAL replay ----
 
@@ -118,7 +170,7 @@ public:
 
     // True while a login or a request waits for a server. The caller then runs the timer of --wait-timeout.
     bool is_waiting() const;
-    void time_out(const Error &error);
+    void time_out(const Error &error, const char *reason = "no_server");
 
     // Returns how long the client may stay as idle as it is, or 0. The caller then calls time_out_idle().
     std::uint32_t idle_timeout_ms() const;
@@ -145,7 +197,16 @@ public:
     const SessionOptions &options() const { return options_; }
     const std::string &cluster() const { return cluster_; }
     std::uint64_t cancel_key() const { return cancel_key_; }
+    std::string_view parameters() const { return parameters_; }
+    bool is_busy() const { return conversation_.is_busy(); }
     std::size_t memory_bytes() const;
+
+    // Returns what the client was answered since the last call.
+    struct Answered {
+        std::uint32_t requests = 0;
+        std::uint32_t transactions = 0;
+    };
+    Answered take_answered() { return std::exchange(answered_, {}); }
 
     // The client can know of the commits up to here.
     routing::Position position() const;
@@ -172,10 +233,10 @@ private:
         bool may_have_effects = false;
     };
 
-    Backend &main() { return backends_[main_]; }
-    const Backend &main() const { return backends_[main_]; }
-    Backend &second() { return backends_[second_place()]; }
-    const Backend &second() const { return backends_[second_place()]; }
+    Backend &main() { return *backends_[main_]; }
+    const Backend &main() const { return *backends_[main_]; }
+    Backend &second() { return *backends_[second_place()]; }
+    const Backend &second() const { return *backends_[second_place()]; }
     const Request &first_request() const { return conversation_.requests().queue().front(); }
     bool has_request() const { return conversation_.is_busy() && !conversation_.is_skipping(); }
     bool is_between_transactions() const { return !conversation_.is_busy() && !conversation_.in_transaction(); }
@@ -189,6 +250,8 @@ private:
     void client_piece(const Piece &piece);
     void main_event(Backend::Event event, const Piece &piece);
     void main_piece(const Piece &piece);
+    void count_answer();
+    bool attach_to(Backend &backend, Backend::AttachOptions options);
     void advance();
     void send_to_main();
     void end(const std::optional<Error> &error);
@@ -196,10 +259,23 @@ private:
     // session_login.cpp
     routing::Request login_request(const Channel &channel, bool of_reader) const;
     bool has_lost_transaction() const;
+    routing::Resume resume_request(bool is_main) const;
     void finish_login();
+    void admit_client(std::string_view messages);
     void login_failed(const Piece &piece);
     void take_announcements();
     void change_to_successor();
+
+    // session_pool.cpp
+    routing::PooledClient pooled_client();
+    void compute_sharing_key();
+    bool arrives_at_server();
+    bool survives_in_pool(const Piece &piece);
+    void remember_admission();
+    bool waits_for_own_proof() const;
+    void take_confirmation();
+    void continue_repeated_login();
+    void withdraw_admission();
 
     // session_split.cpp
     const char *obstacle_to_reading();
@@ -217,6 +293,7 @@ private:
     void give_up_replay();
 
     // session_recovery.cpp
+    static Error cannot_move(std::string detail);
     void main_unavailable(const Piece &piece);
     void lose_main(Loss loss, std::optional<routing::Unavailable> announced = std::nullopt);
     void close_main();
@@ -242,10 +319,11 @@ private:
     std::string cluster_;
     std::optional<Error> last_refusal_;
 
-    std::array<Backend, 2> backends_;
+    std::array<std::unique_ptr<Backend>, 2> backends_{std::make_unique<Backend>(), std::make_unique<Backend>()};
     Place main_ = 0;
     Route route_ = Route::main;
     std::unique_ptr<Split> split_;
+    std::unique_ptr<Sharing> sharing_;
     bool is_leaving_ = false;
     bool server_cancels_ = false;
 
@@ -259,6 +337,7 @@ private:
     routing::ConnectionId previous_; // the main backend before
     std::optional<Unresolved> unresolved_;
     Attempts attempts_;
+    Answered answered_;
 };
 
 } // namespace pg_ha::router

@@ -51,8 +51,8 @@ struct ExportedSession {
 } // namespace
 
 std::optional<std::string> Session::export_idle() const {
-    if (has_ended_ || !can_move() || !is_between_transactions() || !may_interpose() || !to_client.empty() ||
-        !client_frames_.is_between_messages() || conversation_.client_is_inside_message())
+    if (has_ended_ || (sharing_ && main().is_open()) || !can_move() || !is_between_transactions() || !may_interpose() ||
+        !to_client.empty() || !client_frames_.is_between_messages() || conversation_.client_is_inside_message())
         return std::nullopt;
     const SessionState &state = conversation_.state;
     std::string statements;
@@ -77,7 +77,7 @@ std::optional<Session> Session::import_idle(std::string_view bytes, Counters &co
     if (!routing::decode_message(bytes, given))
         return std::nullopt;
     const routing::Request &request = given.request;
-    Session session({.user = std::string(given.credentials.user)},
+    Session session({.parameters = std::string(given.startup_parameters), .user = std::string(given.credentials.user)},
                     {.has_key = given.has_key,
                      .keep_passwords = request.keeps_passwords,
                      .read_only = request.read_only,
@@ -87,7 +87,8 @@ std::optional<Session> Session::import_idle(std::string_view bytes, Counters &co
                      .client_uses_tls = request.client_uses_tls,
                      .reports_seen = request.reports_seen,
                      .cancel_tail = std::string(given.cancel_tail),
-                     .client_facts = std::string(request.client_facts)},
+                     .client_facts = std::string(request.client_facts),
+                     .pooled_key = request.pooled ? request.cancel_key : 0},
                     counters);
     session.authentication_->finish_with(given.credentials);
     session.logged_in_ = true;
@@ -107,6 +108,8 @@ std::optional<Session> Session::import_idle(std::string_view bytes, Counters &co
             each.name, {std::string(each.message), std::string(each.description), 0, each.needs_contract});
     for (routing::SequenceValue each; routing::decode(given.sequences, each);)
         conversation.state.take_sequence(each);
+    if (session.is_pooled())
+        session.compute_sharing_key();
     return session;
 }
 

@@ -13,19 +13,25 @@ void Session::server_connected(Place place, const Channel &channel) {
     if (logged_in_)
         login.channel.cluster = cluster_;
     if (request.resumes) {
-        routing::Resume resume{conversation_.state.settings, conversation_.position, is_main && has_lost_transaction(),
-                               previous_};
-        resume.has_left_standby = split_ && split_->was_given_up;
-        if (unresolved_) {
-            resume.first_unanswered = unresolved_->first_request;
-            resume.search_from = unresolved_->search_from;
-        }
-        put_routing(login.resume, resume);
-        login.settings_version = conversation_.state.settings_version;
+        put_routing(login.resume, resume_request(is_main));
+        login.settings = conversation_.state.settings;
     }
     if (split_ && !is_main)
         split_->wants_reader = split_->leaves_reader = false;
-    backends_[place] = Backend(parameters_, request, std::move(login));
+    if (sharing_ && is_main)
+        sharing_->main_is_borrowed = false;
+    *backends_[place] = Backend(parameters_, request, std::move(login));
+}
+
+routing::Resume Session::resume_request(bool is_main) const {
+    routing::Resume resume{conversation_.state.settings, conversation_.position, is_main && has_lost_transaction(),
+                           previous_};
+    resume.has_left_standby = split_ && split_->was_given_up;
+    if (unresolved_) {
+        resume.first_unanswered = unresolved_->first_request;
+        resume.search_from = unresolved_->search_from;
+    }
+    return resume;
 }
 
 routing::Request Session::login_request(const Channel &channel, bool of_reader) const {
@@ -35,7 +41,8 @@ routing::Request Session::login_request(const Channel &channel, bool of_reader) 
                              .resumes = logged_in_ && !of_reader,
                              .keeps_passwords = options_.keep_passwords,
                              .reports_seen = options_.reports_seen,
-                             .client_facts = options_.client_facts};
+                             .client_facts = options_.client_facts,
+                             .pooled = is_pooled()};
     if (split_)
         request.splitting = of_reader ? routing::Splitting::standby : routing::Splitting::primary;
     if (options_.has_key) {
@@ -49,7 +56,7 @@ routing::Request Session::login_request(const Channel &channel, bool of_reader) 
 }
 
 void Session::keys_derived(Place place) {
-    if (backends_[place].keys_derived() != Backend::Event::failed)
+    if (backends_[place]->keys_derived() != Backend::Event::failed)
         return;
     place == main_ ? login_failed({}) : server_lost(place, Loss::closed);
     advance();
@@ -62,27 +69,50 @@ bool Session::has_lost_transaction() const {
 
 void Session::finish_login() {
     last_refusal_.reset();
-    if (std::exchange(logged_in_, true)) {
-        counters_.sessions_moved++;
-        return take_announcements();
+    const bool has_moved = !sharing_ || arrives_at_server();
+    if (logged_in_) {
+        counters_.sessions_moved += has_moved && !has_ended_ ? 1 : 0;
+        return has_ended_ ? void() : take_announcements();
     }
-    for_each_message(std::exchange(main().announcements, {}), [this](const Piece &piece) {
-        if (std::string_view key = piece.body(); piece.type == 'K' && routing::decode(key, cancel_key_))
-            return put_message(to_client, 'K', std::string(piece.body()) + options_.cancel_tail);
+    if (options_.is_for_console && !main().reports().admitted.may_monitor)
+        return end(Error{"42501", "permission denied for the console of pg_ha_router", "",
+                         "Grant the role pg_monitor to this user."});
+    cluster_ = main().cluster();
+    if (sharing_)
+        remember_admission();
+    admit_client(std::exchange(main().announcements, {}));
+    main().note_answered(conversation_.state);
+    forwards_ = true;
+    if (options_.is_for_console)
+        end(std::nullopt);
+}
+
+void Session::admit_client(std::string_view messages) {
+    for_each_message(messages, [this](const Piece &piece) {
+        if (std::string_view given = piece.body();
+            piece.type == 'K' && (sharing_ || routing::decode(given, cancel_key_))) {
+            std::string key;
+            routing::encode(key, cancel_key_);
+            return put_message(to_client, 'K', key + options_.cancel_tail);
+        }
         to_client += piece.bytes;
         if (piece.type == 'S')
             conversation_.parameters += piece.bytes;
     });
     put_message(to_client, 'Z', "I");
-    cluster_ = main().cluster();
+    logged_in_ = true;
     std::string().swap(options_.certificate);
     authentication_->finish(options_.keep_passwords);
-    main().note_answered(conversation_.state);
-    forwards_ = true;
 }
 
 // After a login or an exchange of the router's own. The reader may be in the middle of a message.
 void Session::take_announcements() {
+    conversation_.mobility.configuration = main().reports().mobility.configuration;
+    if (!main().was_attached_to(cancel_key_) || (sharing_ && !main().has_settings_of(conversation_.state)))
+        return release(main().announcements);
+    // Another client may have been told of a reload.
+    if (main().is_pooled() && main().parameters() != conversation_.parameters)
+        main().announcements += main().parameters();
     conversation_.mobility = main().reports().mobility;
     for (const std::string &name : main().take_refused_statements())
         conversation_.state.statements.remove(name);
@@ -92,6 +122,8 @@ void Session::take_announcements() {
 
 // Also for an exchange of the router's own. In that, a shutdown is announced, so 57P01 means pg_terminate_backend().
 void Session::login_failed(const Piece &piece) {
+    if (sharing_ && survives_in_pool(piece))
+        return;
     const Error error = main().error();
     const std::string &code = error.sqlstate;
     const bool is_of_server =
@@ -115,7 +147,7 @@ void Session::login_failed(const Piece &piece) {
 
 void Session::leave_server() {
     if (!split_) {
-        is_leaving_ = main().is_logged_in() && can_move();
+        is_leaving_ = main().is_logged_in() && can_move() && !sharing_;
         return;
     }
     split_->leaves_reader = true;

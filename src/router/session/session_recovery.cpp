@@ -16,11 +16,6 @@ constexpr int crashes_max = 1;
 // After as many, the client gets the server's own error.
 constexpr int interruptions_max = 5;
 
-Error cannot_move(std::string detail) {
-    return {"57P01", "terminating connection because its server is gone and the session cannot move", std::move(detail),
-            "Reconnect."};
-}
-
 // SQLSTATE 40001 would ask the client for the second attempt that the router dare not make.
 Error unknown_resolution(const char *detail) {
     return {"08007", "terminating connection because its server failed or was replaced during a transaction", detail,
@@ -32,6 +27,11 @@ Error unknown_effects() { return unknown_resolution("The transaction may have ha
 Error cancellation() { return {"57014", "canceling statement due to user request"}; }
 
 } // namespace
+
+Error Session::cannot_move(std::string detail) {
+    return {"57P01", "terminating connection because its server is gone and the session cannot move", std::move(detail),
+            "Reconnect."};
+}
 
 void Session::server_lost(Place place, Loss loss) {
     if (!has_server(place))
@@ -57,8 +57,10 @@ void Session::main_unavailable(const Piece &piece) {
 }
 
 void Session::close_main() {
-    if (main().is_logged_in())
+    if (is_served_by(main_))
         previous_ = main().id();
+    if (sharing_ && main().is_logged_in())
+        sharing_->has_lost_backend = true;
     main().log_out();
     forwards_ = false;
     conversation_.requests().expect_no_spare_ready();
@@ -73,9 +75,11 @@ void Session::close_main() {
 void Session::lose_main(Loss loss, std::optional<routing::Unavailable> announced) {
     const Backend::Reports &reports = main().reports();
     const bool was_serving = forwards_;
+    const bool had_own_state = !sharing_ || was_serving || !sharing_->uses_unlogged_tables;
     close_main();
     main().to_server.clear();
     if (!logged_in_) {
+        withdraw_admission();
         if (!authentication_->can_repeat())
             end(Error{"57P03", "the server became unavailable during the login", "", "Connect again."});
         return;
@@ -92,7 +96,7 @@ void Session::lose_main(Loss loss, std::optional<routing::Unavailable> announced
         attempts_.may_have_effects = reports.external_effects || (options_.read_only && loss == Loss::silent) ||
                                      (!conversation_.may_repeat() && !has_only_waited);
     }
-    if (!can_move() || (was_serving && conversation_.client_is_inside_message())) {
+    if ((!can_move() && had_own_state) || (was_serving && conversation_.client_is_inside_message())) {
         const routing::PinText &reason = routing::text_of(can_move() ? routing::Pin::protocol : pin());
         const bool may_be_busy = !conversation_.requests().is_tracked();
         end_moving(reason.code, may_be_busy ? std::nullopt : std::optional(cannot_move(reason.reason)));
@@ -114,6 +118,7 @@ void Session::resolve(const routing::Outcome &outcome) {
             !messages || !conversation_.complete(answer, to_client))
             return end_moving("outcome_unknown", std::nullopt);
         counters_.interrupted_requests["committed"]++;
+        conversation_.position = main().reports().reached;
         attempts_ = {};
     }
     unresolved_.reset();

@@ -124,7 +124,8 @@ void Session::send_to_reader() {
     Backend &reader = second();
     if (waits_for_wal())
         return;
-    if (reader.attach(conversation_.state, {.needs_unnamed = !replaces_unnamed_statement(first_request())}))
+    if (attach_to(reader, {.needs_unnamed = !replaces_unnamed_statement(first_request()),
+                           .pipelines = sharing_ && configurations_match()}))
         return;
     release(reader.announcements);
     reader.take_refused_statements(); // they stay valid on the primary
@@ -146,7 +147,7 @@ void Session::return_to_primary(const char *reason) {
         StatementNames changed;
         for (const StatementChange &change : first_request().changes)
             changed.insert(change.name);
-        second().discard_answer(std::move(changed));
+        second().discard_answer(changed);
     }
     split_->leaves_reader ? second().log_out() : second().roll_back();
     conversation_.discard_answer();
@@ -187,7 +188,8 @@ bool Session::take_reader_report(std::string_view body) {
         split_->read.may_decline = !transaction_needs_reader();
     } else if (body.starts_with(routing::CustomSetting::kind)) {
         conversation_.state.take_report(body);
-    } else if (body.starts_with(routing::Mobility::kind) && second().reports().mobility.pin != routing::Pin::none) {
+    } else if (body.starts_with(routing::Mobility::kind) &&
+               (second().reports().mobility.pin != routing::Pin::none || second().reports().mobility.keeps_backend)) {
         split_->leaves_reader = true;
         return true;
     }
@@ -240,7 +242,7 @@ void Session::deliver_from_reader(const Piece &piece) {
         return end_moving("protocol", std::nullopt);
     if (piece.type != 'Z')
         return;
-    attempts_ = {};
+    count_answer();
     split_->read = {};
     split_->primary_seems_idle = true;
     required_ = std::max(required_, second().reports().reached, routing::is_before);

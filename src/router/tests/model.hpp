@@ -153,17 +153,26 @@ private:
                            {each.after_messages, each.unsent, each.simple, false}};
         expects_lost_ = resume.in_transaction && outcome.verdict != routing::Verdict::committed;
         report(outcome);
-        ready();
     }
 
     void attach(routing::Attach given) {
         if (given.drops_statements)
             std::erase_if(statements, [](const auto &entry) { return !entry.first.empty(); });
         for (routing::AttachedStatement each; routing::decode(given.statements, each);) {
-            statements.erase(std::string(each.name));
-            if (!each.contract.empty())
-                statements.emplace(each.name, each.text);
+            using Action = routing::AttachedStatement::Action;
+            const std::string name(each.name);
+            if (each.action == Action::park)
+                parked_[each.place] = statements.at(name);
+            if (each.action == Action::park || each.action == Action::drop)
+                statements.erase(name);
+            else
+                statements.emplace(name, each.action == Action::define ? each.text : parked_.at(each.place));
         }
+        if (routing::Resume wanted; routing::decode_message(given.resume, wanted))
+            resume(wanted);
+        send('3');
+        messages_ = before_tail_ = 0;
+        tail_.clear();
         listed_pin = given.pin;
     }
 
@@ -176,6 +185,8 @@ private:
             return put_error(output, "FATAL", {"28P01", "wrong password"});
         send('R', std::string(4, '\0'));
         send('K', "pid_key_");
+        if (request.pooled)
+            report(routing::Admitted{.server_start = 1});
         if (!request.resumes)
             ready();
     }
@@ -183,8 +194,12 @@ private:
     void handle(char type, std::string_view body) {
         if (routing::Hello hello; type == routing::message_type && routing::decode_message(body, hello))
             return greet(hello.request);
-        if (routing::Resume wanted; type == routing::message_type && routing::decode_message(body, wanted))
-            return resume(wanted);
+        if (routing::Resume wanted; type == routing::message_type && routing::decode_message(body, wanted)) {
+            resume(wanted);
+            return ready();
+        }
+        if (routing::AttachedStatement given; type == routing::message_type && routing::decode_message(body, given))
+            return void(statements[""] = given.text);
         if (routing::Attach given; type == routing::message_type && routing::decode_message(body, given))
             return attach(given);
         const std::string first(take_string(body));
@@ -213,7 +228,7 @@ private:
             send('2');
         } else if (type == 'E') {
             skipping_ = !execute(portal_, false);
-        } else if (type == 'C') {
+        } else if (type == 'C' && first.substr(1) != routing::attach_portal) {
             statements.erase(first.substr(1));
             send('3');
         }
@@ -227,6 +242,7 @@ private:
     bool lost_ = false;
     char status_ = 'I';
     std::string portal_;
+    std::map<int, std::string> parked_;
     std::vector<std::string> rows_;
     std::uint64_t request_ = 0;
     std::uint32_t messages_ = 0;

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "attach.hpp"
 
-#include "backend_internals.hpp"
 #include "custom_settings.hpp"
+#include "login_check.hpp"
+#include "pooled_client.hpp"
 #include "prepared_statements.hpp"
+#include "resume.hpp"
+#include "shared_caches.hpp"
 #include "sequence_values.hpp"
 #include "session_settings.hpp"
 #include "session_state.hpp"
@@ -13,8 +16,8 @@ extern "C" {
 #include "access/xact.h"
 #include "commands/prepare.h"
 #include "miscadmin.h"
-#include "tcop/tcopprot.h"
-#include "utils/timeout.h"
+#include "utils/guc.h"
+#include "utils/portal.h"
 #include "utils/timestamp.h"
 }
 
@@ -26,36 +29,83 @@ namespace {
 
 TimestampTz replayed_start_time = 0;
 uint64 first_replayed_request = 0;
+bool has_attach_portal = false;
+bool attach_is_announced = false;
 
-} // namespace
-
-bool is_attach_command() {
-    return routed.attaches && debug_query_string != nullptr && debug_query_string[0] == routing::attach_command[0] &&
-           debug_query_string == routing::attach_command;
+// CLOSE ALL and DISCARD ALL drop the portal too, but inside a transaction.
+void note_closed_portal(Portal /*portal*/) {
+    has_attach_portal = false;
+    attach_is_announced = !IsTransactionOrTransactionBlock();
 }
 
-void attach_session() {
-    disable_timeout(STATEMENT_TIMEOUT, false);
-    QueryCancelPending = 0;
-    CachedPlanSource *command = newest_saved_statement();
-    routing::Attach attach;
-    if (IsTransactionBlock() || !routing::decode_message(receive_from_router(routing::attach_bytes_max), attach))
+// Most changes of the client need no catalog, and so no transaction.
+void attach_session(const routing::Attach &attach) {
+    if (!routed.is_pooled() && !(attach.client.empty() && attach.resume.empty()))
         reject_router_message();
-    if (!attach.sequences.empty())
-        create_sequence_table();
-    const bool exits_on_error = std::exchange(ExitOnAnyError, true);
+    if (!attach.client.empty())
+        change_client(attach.client);
+    if (!attach.resume.empty())
+        resume_session(attach.resume);
+    const bool changes_settings = !attach.settings.empty() || !attach.resume.empty();
+    const bool needs_transaction =
+        changes_settings || attach.replaces_custom_settings || defines_statements(attach.statements);
+    MemoryContext caller = CurrentMemoryContext;
+    if (needs_transaction) {
+        SetCurrentStatementStartTimestamp();
+        StartTransactionCommand();
+    }
     if (attach.drops_statements)
         DropAllPreparedStatements();
-    CachedPlanSource *unnamed = newest_saved_statement() == command ? command : nullptr;
     if (!attach.settings.empty())
         restore_settings(attach.settings);
-    define_custom_settings(attach.custom_settings);
-    restore_statements(attach.statements, unnamed);
-    restore_sequence_values(attach.sequences);
-    ExitOnAnyError = exits_on_error;
+    if (attach.replaces_custom_settings)
+        replace_custom_settings(attach.custom_settings);
+    restore_statements(attach.statements);
+    if (needs_transaction) {
+        CommitTransactionCommand();
+        MemoryContextSwitchTo(caller);
+        report_session_state(true);
+    }
+    if (attach.replaces_sequences)
+        replace_sequence_values(attach.sequences);
+    if (!attach.client.empty())
+        pass_caches_to_client(changes_settings);
+    ReportChangedGUCOptions();
     note_pin_of_router(attach.pin);
     replayed_start_time = attach.start_time;
     first_replayed_request = routed.ready_count + 1;
+}
+
+} // namespace
+
+// Like a cursor WITH HOLD, a portal that is created outside a transaction outlasts all later ones.
+void expect_attach() {
+    if (has_attach_portal || !routed.attaches || GetPortalByName(routing::attach_portal.data()) != nullptr)
+        return;
+    Portal portal = CreatePortal(routing::attach_portal.data(), false, false);
+    ResourceOwnerDelete(std::exchange(portal->resowner, nullptr));
+    portal->status = PORTAL_DONE;
+    portal->visible = false;
+    portal->cleanup = note_closed_portal;
+    has_attach_portal = true;
+}
+
+// The client's request may follow at once, and must not run after a failure. PostgreSQL discards a pending cancel when
+// it reads that request.
+bool attach_if_announced() {
+    if (!std::exchange(attach_is_announced, false))
+        return false;
+    without_errors([] {
+        const std::string_view body = receive_from_router(routing::attach_bytes_max);
+        if (routing::Attach attach; routing::decode_message(body, attach))
+            attach_session(attach);
+        else if (routed.is_pooled() && routing::is_message_of<routing::CheckLogin>(body))
+            report_admission();
+        else
+            reject_router_message();
+        expect_attach();
+    });
+    return true;
 }
 
 // Policies may rely on now(). The client could have begun a transaction here at any time since its login.

@@ -6,9 +6,11 @@
 
 namespace pg_ha {
 
-// Both are for the moment of ParseComplete.
-bool is_attach_command();
-void attach_session();
+// Creates the portal whose Close announces an Attach. The session must be idle.
+void expect_attach();
+
+// At CloseComplete: returns true if it was that portal, and the router's message has been applied.
+bool attach_if_announced();
 
 // Gives a replayed transaction the now() that it had on the standby.
 void restore_start_time();

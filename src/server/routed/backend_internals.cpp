@@ -3,10 +3,11 @@
 
 extern "C" {
 #include "utils/memutils.h"
+#include "plpgsql.h"
 }
 
 #if PG_VERSION_NUM >= 190000
-#error "compare this file and SequenceEntry with dynahash.c, guc.c, plancache.c and sequence.c of this PostgreSQL"
+#error "compare this file and SequenceEntry with dynahash.c, funccache.c, guc.c, plancache.c and sequence.c"
 #endif
 
 namespace pg_ha {
@@ -71,6 +72,33 @@ PrivateTable find_sequence_table() {
     MemoryContextSetParent(bookmark, nullptr);
     MemoryContextSetParent(bookmark, TopMemoryContext);
     return {};
+}
+
+HTAB *prepared_statements_table() {
+    static HTAB *table = nullptr;
+    if (table == nullptr)
+        table = find_table(TopMemoryContext, "Prepared Queries").table;
+    if (table == nullptr)
+        elog(FATAL, "pg_ha: could not find the table of prepared statements");
+    return table;
+}
+
+// The function then seems to have been replaced.
+void discard_compiled_function(Oid function) {
+#if PG_VERSION_NUM >= 180000
+    using Entry = std::pair<CachedFunctionHashKey, CachedFunction *>;
+    HTAB *table = find_table(TopMemoryContext, "Cached function hash").table;
+#else
+    using Entry = std::pair<PLpgSQL_func_hashkey, PLpgSQL_function *>;
+    HTAB *table = find_table(TopMemoryContext, "PLpgSQL function hash").table;
+#endif
+    if (table == nullptr)
+        return;
+    HASH_SEQ_STATUS scan;
+    hash_seq_init(&scan, table);
+    while (const auto *entry = static_cast<const Entry *>(hash_seq_search(&scan)))
+        if (entry->first.funcOid == function)
+            entry->second->fn_xmin = InvalidTransactionId;
 }
 
 int64 count_settings() {

@@ -35,6 +35,12 @@ struct PrivateTable {
 // Returns the table of SequenceEntry, which exists once the session has used a sequence.
 PrivateTable find_sequence_table();
 
+// Returns the table of PreparedStatement, which exists once the session has prepared one.
+HTAB *prepared_statements_table();
+
+// PL/pgSQL compiles the function again at its next call.
+void discard_compiled_function(Oid function);
+
 // Returns the number of settings, including custom ones, in constant time.
 int64 count_settings();
 

@@ -19,6 +19,7 @@ extern "C" {
 }
 
 #include <algorithm>
+#include <arpa/inet.h>
 #include <openssl/crypto.h>
 #include <openssl/ssl.h>
 #include <utility>
@@ -86,7 +87,51 @@ void substitute_sslinfo(FmgrHookEventType event, FmgrInfo *function, Datum *stat
         function->fn_addr = substitute;
 }
 
+void change_activity(void (*change)()) {
+#pragma GCC diagnostic push
+#ifndef __clang__
+#pragma GCC diagnostic ignored "-Wvolatile" // PostgreSQL's macros increment a volatile counter
+#endif
+    PGSTAT_BEGIN_WRITE_ACTIVITY(MyBEEntry);
+    change();
+    PGSTAT_END_WRITE_ACTIVITY(MyBEEntry);
+#pragma GCC diagnostic pop
+}
+
+// Returns false for a loopback address. A mapped one would miss the IPv4 lines of pg_hba.conf.
+bool parse_remote_address(const char *host, uint16 port, SockAddr *address) {
+    if (sockaddr_in four = {AF_INET, htons(port), {}, {}}; inet_pton(AF_INET, host, &four.sin_addr) == 1) {
+        memcpy(&address->addr, &four, address->salen = sizeof(four));
+        return ntohl(four.sin_addr.s_addr) >> 24 != IN_LOOPBACKNET;
+    }
+    sockaddr_in6 six = {AF_INET6, htons(port), 0, {}, 0};
+    if (inet_pton(AF_INET6, host, &six.sin6_addr) != 1 || IN6_IS_ADDR_V4MAPPED(&six.sin6_addr))
+        reject_router_message();
+    memcpy(&address->addr, &six, address->salen = sizeof(six));
+    return !IN6_IS_ADDR_LOOPBACK(&six.sin6_addr);
+}
+
 } // namespace
+
+// A client on the router's own host keeps the router's address. Its loopback address would mean this server's host.
+void take_client_address(std::string_view address, uint16 port) {
+    static const Port of_router = *MyProcPort;
+    static char host[INET6_ADDRSTRLEN];
+    static char port_text[12];
+    host[address.copy(host, sizeof(host) - 1)] = '\0';
+    pg_ltoa(port, port_text);
+    SockAddr parsed = {};
+    const bool is_remote = parse_remote_address(host, port, &parsed);
+    MyProcPort->raddr = is_remote ? parsed : of_router.raddr;
+    MyProcPort->remote_host = is_remote ? host : of_router.remote_host;
+    MyProcPort->remote_port = is_remote ? port_text : of_router.remote_port;
+    MyProcPort->remote_hostname = is_remote ? nullptr : of_router.remote_hostname;
+    if (routed.logged_in)
+        change_activity([] {
+            MyBEEntry->st_clientaddr = MyProcPort->raddr;
+            MyBEEntry->st_clienthostname[0] = '\0';
+        });
+}
 
 routing::TlsRules tls_rules_of_server() {
     const char *tls13_ciphers = GetConfigOption("ssl_tls13_ciphers", true, false); // from PostgreSQL 18 on
@@ -105,7 +150,7 @@ void take_client_facts() {
     facts.tls_version_name.copy(client_tls.ssl_version, sizeof(client_tls.ssl_version) - 1);
     facts.cipher.copy(client_tls.ssl_cipher, sizeof(client_tls.ssl_cipher) - 1);
     // The router may have used the rules of another member. As in PostgreSQL, a new rule ends no open session.
-    const bool is_first_login = routed.request.cancel_key == 0;
+    const bool is_first_login = !routed.request.resumes && routed.request.splitting != routing::Splitting::standby;
     if (is_first_login && facts.tls_version < tls_version_of(ssl_min_protocol_version))
         ereport(FATAL, (errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
                         errmsg("the client uses %s, which is below ssl_min_protocol_version", client_tls.ssl_version),
@@ -117,15 +162,10 @@ void publish_client_facts(SessionSlot *slot) {
     const bool is_known = routed.proven && (!routed.request.client_uses_tls || client_tls.ssl_version[0] != '\0');
     if (!is_known)
         return;
-#pragma GCC diagnostic push
-#ifndef __clang__
-#pragma GCC diagnostic ignored "-Wvolatile" // PostgreSQL's macros increment a volatile counter
-#endif
-    PGSTAT_BEGIN_WRITE_ACTIVITY(MyBEEntry);
-    MyBEEntry->st_ssl = routed.request.client_uses_tls;
-    *MyBEEntry->st_sslstatus = client_tls;
-    PGSTAT_END_WRITE_ACTIVITY(MyBEEntry);
-#pragma GCC diagnostic pop
+    change_activity([] {
+        MyBEEntry->st_ssl = routed.request.client_uses_tls;
+        *MyBEEntry->st_sslstatus = client_tls;
+    });
     lookup_hook_before_facts = std::exchange(needs_fmgr_hook, hooks_sslinfo);
     call_hook_before_facts = std::exchange(fmgr_hook, substitute_sslinfo);
 }

@@ -13,6 +13,9 @@ routing::TlsRules tls_rules_of_server();
 // Reads the facts of the router's Request. Ends the process if the client's TLS is older than this server allows.
 void take_client_facts();
 
+// Only for a router that has proved its key. After the login, it also updates pg_stat_activity.
+void take_client_address(std::string_view address, uint16 port);
+
 // After the login: writes the end of the cancel key to the slot, and the client's TLS to pg_stat_ssl.
 void publish_client_facts(SessionSlot *slot);
 

@@ -3,6 +3,7 @@
 // No hook sees the arguments of a built-in function. So its address is replaced in the expressions of a started query.
 #include "client_pids.hpp"
 
+#include "pooled_client.hpp"
 #include "routed.hpp"
 #include "shared/compat.hpp"
 #include "shared/sessions.hpp"
@@ -38,26 +39,45 @@ pid_t backend_in(SessionSlot *slot) {
     return pid;
 }
 
+// An idle backend of a pool still has the key of its last client.
+bool serves_its_client(const SessionSlot &slot, pid_t pid) {
+    if (!slot.is_pooled || slot.is_kept)
+        return true;
+    const PGPROC *process = BackendPidGetProc(pid);
+#if PG_VERSION_NUM >= 170000
+    return process != nullptr && LocalTransactionIdIsValid(process->vxid.lxid);
+#else
+    return process != nullptr && LocalTransactionIdIsValid(process->lxid);
+#endif
+}
+
+struct SignalTarget {
+    pid_t pid = 0;
+    SessionSlot *slot = nullptr; // null: the ID is that of a process
+    uint64 cancel_key = 0;
+};
+
 // Process IDs from different hosts can be equal. For a direct session, one of this host always has its usual meaning.
 // A client chooses its own key, so only the sessions of the caller's login role can make an ID ambiguous.
-pid_t backend_meant_by(pid_t given) {
+SignalTarget backend_meant_by(pid_t given) {
     const bool is_local = BackendPidGetProc(given) != nullptr;
-    pid_t found = is_local ? given : 0;
+    SignalTarget found = {is_local ? given : 0};
     for (SessionSlot &slot : session_slots()) {
         const pid_t pid = backend_in(&slot);
-        if (pid == 0 || pid == given || static_cast<pid_t>(slot.cancel_key >> 32) != given ||
-            slot.splitting == routing::Splitting::standby)
+        const uint64 key = slot.cancel_key;
+        if (pid == 0 || pid == given || static_cast<pid_t>(key >> 32) != given ||
+            slot.splitting == routing::Splitting::standby || !serves_its_client(slot, pid))
             continue;
         const bool is_of_caller = slot.login_role == GetAuthenticatedUserId();
         if (is_local ? !(routed.active && is_of_caller) : !(is_of_caller || superuser()))
             continue;
-        if (std::exchange(found, pid) != 0)
+        if (std::exchange(found, {pid, &slot, key}).pid != 0)
             ereport(ERROR,
                     (errcode(ERRCODE_AMBIGUOUS_PARAMETER), errmsg("process ID %d is ambiguous", given),
                      errdetail("A session that pg_ha_router has moved here had the same ID on its first server."),
                      errhint("Connect to this server directly, and use the ID that pg_stat_activity shows.")));
     }
-    return found != 0 ? found : given;
+    return found.pid != 0 ? found : SignalTarget{given};
 }
 
 // An idle backend ignores SIGINT. But it runs a transaction to catch up with invalidations, and so calls
@@ -65,20 +85,34 @@ pid_t backend_meant_by(pid_t given) {
 void pass_cancel_to_router(pid_t pid) {
     constexpr int any_backend = -1;
     for (SessionSlot &slot : session_slots()) {
-        if (backend_in(&slot) != pid || slot.splitting != routing::Splitting::primary)
+        if (backend_in(&slot) != pid || slot.splitting != routing::Splitting::primary || slot.is_pooled)
             continue;
         pg_atomic_write_u32(&slot.cancel_is_pending, 1);
         (void)SendProcSignal(pid, PROCSIG_CATCHUP_INTERRUPT, any_backend);
     }
 }
 
-Datum signal_session(PG_FUNCTION_ARGS) {
-    const pid_t pid = backend_meant_by(PG_GETARG_INT32(0));
+Datum signal_backend(FunctionCallInfo fcinfo, pid_t pid) {
     if (fcinfo->flinfo->fn_oid == F_PG_TERMINATE_BACKEND)
         return DirectFunctionCall2(pg_terminate_backend, Int32GetDatum(pid), PG_GETARG_DATUM(1));
     const Datum is_sent = DirectFunctionCall1(pg_cancel_backend, Int32GetDatum(pid));
     if (DatumGetBool(is_sent))
         pass_cancel_to_router(pid);
+    return is_sent;
+}
+
+Datum signal_session(PG_FUNCTION_ARGS) {
+    const SignalTarget target = backend_meant_by(PG_GETARG_INT32(0));
+    if (target.slot == nullptr || !target.slot->is_pooled)
+        return signal_backend(fcinfo, target.pid);
+    if (!begin_signal_to_client(target.slot, target.cancel_key))
+        PG_RETURN_BOOL(false);
+    volatile Datum is_sent = 0;
+    PG_TRY();
+    { is_sent = signal_backend(fcinfo, target.pid); }
+    PG_FINALLY();
+    { end_signal_to_client(target.slot); }
+    PG_END_TRY();
     return is_sent;
 }
 

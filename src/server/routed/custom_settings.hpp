@@ -11,7 +11,8 @@ namespace pg_ha {
 // Reports the new names. Returns false if there are too many to move.
 bool report_custom_settings();
 
-// Takes a list of routing::CustomSetting.
-void define_custom_settings(std::string_view names);
+// Takes the session's list of routing::CustomSetting. The names of a pooled backend's earlier clients stay defined, and
+// are reported once this session sets them too.
+void replace_custom_settings(std::string_view names);
 
 } // namespace pg_ha

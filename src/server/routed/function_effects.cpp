@@ -4,7 +4,9 @@
 #include "commit_marks.hpp"
 #include "lost_transaction.hpp"
 #include "session/statements.hpp"
+#include "sequence_values.hpp"
 #include "session_state.hpp"
+#include "shared_caches.hpp"
 #include "shared/compat.hpp"
 #include "shared/drain.hpp"
 #include "shared/guc.hpp"
@@ -66,17 +68,21 @@ bool is_support_function(const FormData_pg_proc *function) {
 
 void before_c_function(HeapTuple row) {
     const auto *function = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row));
-    if (function->provolatile != PROVOLATILE_VOLATILE || has_external_effects() || is_support_function(function))
+    if (function->provolatile != PROVOLATILE_VOLATILE || is_support_function(function))
         return;
     const std::string_view library = library_of(row);
     if (library == "pg_ha") {
         // The others only report. A switchover must not wait for its own caller.
         const std::string_view name = NameStr(function->proname);
         if (!function->proretset && !name.starts_with("ha_transaction_") && !name.ends_with("_primary") &&
-            !name.ends_with("_check"))
+            !name.ends_with("_check")) {
+            note_backend_memory();
             mark_external_effects();
+        }
     } else if (!is_repeatable_library(library)) {
-        wait_for_drain();
+        note_backend_memory();
+        if (!has_external_effects())
+            wait_for_drain();
         mark_external_effects();
     }
 }
@@ -98,12 +104,24 @@ void before_builtin_function(Oid function) {
         return note_session_state(routing::Pin::backup);
     case F_PG_NOTIFY:
         return note_notification();
+    case F_CURRVAL:
+    case F_LASTVAL:
+    case F_SETVAL_REGCLASS_INT8:
+    case F_SETVAL_REGCLASS_INT8_BOOL:
+        return restore_sequence_values();
+    case F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME:
+    case F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME_BOOL:
+    case F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME_BOOL_NAME:
+    case F_PG_COPY_PHYSICAL_REPLICATION_SLOT_NAME_NAME:
+    case F_PG_COPY_PHYSICAL_REPLICATION_SLOT_NAME_NAME_BOOL:
+    case F_PG_CREATE_LOGICAL_REPLICATION_SLOT:
+    case F_PG_CREATE_PHYSICAL_REPLICATION_SLOT:
+        note_backend_memory(); // the slot may be temporary
+        [[fallthrough]];
     case F_EMIT_MESSAGE_BYTEA:
     case F_EMIT_MESSAGE_TEXT:
     case F_LO_EXPORT:
     case F_PG_CANCEL_BACKEND:
-    case F_PG_CREATE_LOGICAL_REPLICATION_SLOT:
-    case F_PG_CREATE_PHYSICAL_REPLICATION_SLOT:
     case F_PG_DROP_REPLICATION_SLOT:
     case F_PG_LOGICAL_SLOT_GET_BINARY_CHANGES:
     case F_PG_LOGICAL_SLOT_GET_CHANGES:
@@ -123,11 +141,13 @@ void before_user_function(Oid function) {
     if (!HeapTupleIsValid(row))
         return;
     const Oid language = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row))->prolang;
-    const bool has_interpreter = language != ClanguageId && language != SQLlanguageId &&
-                                 language != INTERNALlanguageId && language != get_language_oid("plpgsql", true);
+    const bool is_procedural = language != ClanguageId && language != SQLlanguageId && language != INTERNALlanguageId;
+    const bool has_interpreter = is_procedural && language != get_language_oid("plpgsql", true);
     if (language == ClanguageId)
         before_c_function(row);
     ReleaseSysCache(row);
+    if (is_procedural && !has_interpreter)
+        before_plpgsql_function(function);
     // Once the router knows of the pin, it tries nothing again.
     if (has_interpreter && !has_used_interpreter) {
         note_lasting_state(routing::Pin::loaded_code);

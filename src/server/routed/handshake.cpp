@@ -5,6 +5,7 @@
 #include "handshake.hpp"
 
 #include "client_facts.hpp"
+#include "pooled_client.hpp"
 #include "routed.hpp"
 #include "routing/router_key.hpp"
 #include "shared/drain.hpp"
@@ -17,14 +18,12 @@
 extern "C" {
 #include "access/xlog.h"
 #undef ENABLE_GSS // libpq/libpq.h would need the Kerberos headers for one pointer that is not used here
-#include "common/ip.h"
 #include "libpq/libpq.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 }
 
 #include <csignal>
-#include <netinet/in.h>
 #include <openssl/ssl.h>
 
 namespace pg_ha {
@@ -70,38 +69,6 @@ std::string_view verify_proof(const routing::Hello &hello) {
     return {reinterpret_cast<const char *>(answer.data()), answer.size()};
 }
 
-bool is_loopback(const sockaddr *address) {
-    if (address->sa_family == AF_INET)
-        return ntohl(reinterpret_cast<const sockaddr_in *>(address)->sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
-    return IN6_IS_ADDR_LOOPBACK(&reinterpret_cast<const sockaddr_in6 *>(address)->sin6_addr);
-}
-
-// It would miss the IPv4 lines of pg_hba.conf. A router's IPv6 sockets accept IPv6 only.
-bool is_mapped_ipv4(const sockaddr *address) {
-    return address->sa_family == AF_INET6 &&
-           IN6_IS_ADDR_V4MAPPED(&reinterpret_cast<const sockaddr_in6 *>(address)->sin6_addr);
-}
-
-// A client on the router's own host keeps the router's address. Its loopback address would mean this server's host.
-void take_client_address(const routing::Request &request) {
-    char *host = c_string(request.client_address);
-    char *port = psprintf("%u", request.client_port);
-    addrinfo wanted = {};
-    wanted.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV;
-    wanted.ai_socktype = SOCK_STREAM;
-    addrinfo *found = nullptr;
-    if (pg_getaddrinfo_all(host, port, &wanted, &found) != 0 || found == nullptr || is_mapped_ipv4(found->ai_addr))
-        reject_router_message();
-    if (!is_loopback(found->ai_addr)) {
-        memcpy(&MyProcPort->raddr.addr, found->ai_addr, found->ai_addrlen);
-        MyProcPort->raddr.salen = found->ai_addrlen;
-        MyProcPort->remote_host = host;
-        MyProcPort->remote_port = port;
-        MyProcPort->remote_hostname = nullptr;
-    }
-    pg_freeaddrinfo_all(wanted.ai_family, found);
-}
-
 // After the handshake, OpenSSL uses the certificate for nothing, and PostgreSQL only for channel binding.
 void take_certificate(std::string_view der) {
     if (!der.empty() && SSL_use_certificate_ASN1(MyProcPort->ssl, reinterpret_cast<const unsigned char *>(der.data()),
@@ -122,8 +89,10 @@ void cancel_session(uint64 key) {
     for (SessionSlot &slot : session_slots()) {
         const auto pid = static_cast<pid_t>(pg_atomic_read_u32(&slot.routed_pid));
         pg_read_barrier();
-        if (pid != 0 && slot.cancel_key == key && has_cancel_tail_of(slot))
-            kill(pid, SIGINT);
+        if (pid == 0 || slot.cancel_key != key || !has_cancel_tail_of(slot) || !begin_signal_to_client(&slot, key))
+            continue;
+        kill(pid, SIGINT);
+        end_signal_to_client(&slot);
     }
 }
 
@@ -178,7 +147,7 @@ bool accept_router(std::string_view negotiation) {
     routed.answer_key = hello.answer_key;
     routed.router_address = MyProcPort->remote_host;
     if (routed.proven) {
-        take_client_address(request);
+        take_client_address(request.client_address, request.client_port);
         take_certificate(request.certificate);
         if (!request.client_uses_tls)
             hide_tls_of_router();

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The first exchange with a router, after the startup packet and before pg_hba.conf is consulted. The peer is not
-// authenticated, and the process may exit at any moment, so nothing here takes a lock or writes to shared memory.
+// authenticated, and the process may exit at any moment, so nothing here takes a lock.
 #pragma once
 
 #include <string_view>

@@ -6,19 +6,24 @@
 
 #include "client_facts.hpp"
 #include "handshake.hpp"
+#include "login_check.hpp"
 #include "login_defaults.hpp"
 #include "positions.hpp"
 #include "resume.hpp"
 #include "routed.hpp"
+#include "session_state.hpp"
 #include "shared/sessions.hpp"
+#include "shared_caches.hpp"
 
 extern "C" {
 #undef ENABLE_GSS // libpq/auth.h would need the Kerberos headers for one pointer that is not used here
 #include "libpq/auth.h"
 #include "libpq/crypt.h"
 #include "libpq/hba.h"
+#include "libpq/libpq.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
+#include "storage/proc.h"
 #include "catalog/pg_authid.h"
 #include "access/htup_details.h"
 #include "common/hashfn.h"
@@ -95,6 +100,7 @@ void after_authentication(Port *port, int status) {
     login_has_password = method == uaSCRAM || method == uaMD5 || method == uaPassword;
     login_hash = hash_of_login(port->user_name, login_has_password);
     const char *keys = scram_keys_of_login(port);
+    note_login_method(keys != nullptr || method == uaTrust);
     if (keys != nullptr && routed.proven && !routed.request.resumes)
         send_to_router(routing::ScramSecret{keys});
     // A relayed MD5 exchange reveals nothing that the router could use again.
@@ -122,6 +128,10 @@ void take_slot(std::string_view backend_key) {
     slot->login_hash = login_hash;
     slot->splitting = routed.request.splitting;
     pg_atomic_write_u32(&slot->cancel_is_pending, 0);
+    slot->is_pooled = routed.is_pooled();
+    slot->is_kept = false;
+    pg_atomic_write_u32(&slot->signals_ended, pg_atomic_read_u32(&slot->signals_begun));
+    pg_atomic_write_u64(&slot->pool_reported_ns, 0);
     slot->read_only = routed.request.read_only;
     slot->pin = routed.reports() ? login_pin : routing::Pin::replication;
     strlcpy(slot->router_address, routed.router_address, sizeof(slot->router_address));
@@ -134,8 +144,16 @@ void take_slot(std::string_view backend_key) {
 // Login event triggers have run by now, so they cannot overwrite what the client has set.
 void finish_login() {
     send_to_router(routing::Started{current_position()});
-    if (routed.request.resumes)
-        resume_session();
+    if (routed.is_pooled()) {
+        report_admission();
+        share_caches();
+        if (OidIsValid(MyProc->tempNamespaceId)) // from a login trigger
+            note_backend_memory();
+    }
+    if (!routed.request.resumes)
+        return;
+    pq_flush();
+    resume_session(receive_from_router(routing::message_bytes_max));
 }
 
 } // namespace

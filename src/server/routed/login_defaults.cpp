@@ -8,7 +8,6 @@ extern "C" {
 #include "common/hashfn.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
-#include "utils/memutils.h"
 #include "utils/timestamp.h"
 }
 
@@ -32,13 +31,6 @@ Buffer server_values;
 Buffer encoded_defaults;
 uint64 configuration_hash = 0;
 TimestampTz configuration_hashed_at = 0;
-
-Buffer new_lasting_buffer() {
-    MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
-    const Buffer buffer = new_buffer();
-    MemoryContextSwitchTo(caller);
-    return buffer;
-}
 
 // The user may not read the others, or PostgreSQL derives them.
 bool has_login_default(const config_generic *setting) {

@@ -5,6 +5,7 @@
 
 extern "C" {
 #include "access/htup_details.h"
+#include "access/xact.h"
 #include "catalog/pg_type.h"
 #include "commands/prepare.h"
 #include "common/hashfn.h"
@@ -14,6 +15,7 @@ extern "C" {
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 #include "utils/lsyscache.h"
+#include "utils/timeout.h"
 }
 
 #include <utility>
@@ -149,27 +151,55 @@ void define_statement(CachedPlanSource *statement, const routing::AttachedStatem
     MemoryContextSwitchTo(caller);
 }
 
-void restore_statement(const routing::AttachedStatement &given, CachedPlanSource *&unnamed) {
-    routing::Contract contract{.encoding = static_cast<uint8>(pg_get_client_encoding())};
-    if (!given.contract.empty() &&
-        !(routing::decode_fields(given.contract, contract) && PG_VALID_ENCODING(int{contract.encoding})))
+using StatementAction = routing::AttachedStatement::Action;
+
+routing::Contract contract_of(const routing::AttachedStatement &given) {
+    routing::Contract contract;
+    if (!routing::decode_fields(given.contract, contract) || !PG_VALID_ENCODING(int{contract.encoding}))
         reject_router_message();
-    if (given.name.empty()) {
-        // Dropping a named statement could have freed it, if the router has given it a name.
-        if (unnamed == nullptr)
-            reject_router_message();
-        return define_statement(std::exchange(unnamed, nullptr), given, contract);
-    }
-    const char *name = in_server_encoding(given.name, contract.encoding);
-    if (const PreparedStatement *old = FetchPreparedStatement(name, false);
-        old != nullptr && old->plansource == unnamed)
-        unnamed = nullptr;
-    DropPreparedStatement(name, false);
-    if (given.contract.empty())
-        return;
+    return contract;
+}
+
+void restore_statement(const routing::AttachedStatement &given) {
+    const routing::Contract contract = contract_of(given);
     CachedPlanSource *statement = CreateCachedPlan(nullptr, "", CMDTAG_UNKNOWN);
     define_statement(statement, given, contract);
-    StorePreparedStatement(name, statement, given.from_sql);
+    StorePreparedStatement(in_server_encoding(given.name, contract.encoding), statement, given.from_sql);
+}
+
+// ---- other clients' statements ----
+
+PreparedStatement parked_statements[routing::parked_statements_max];
+
+void park_statement(const char *name, PreparedStatement *place) {
+    if (place->plansource != nullptr)
+        DropCachedPlan(place->plansource);
+    *place = *FetchPreparedStatement(name, true);
+    (void)hash_search(prepared_statements_table(), name, HASH_REMOVE, nullptr);
+}
+
+// As for a restored statement, only the analysis of a query depends on the schema.
+void take_statement(const char *name, PreparedStatement *place, bool is_stale) {
+    CachedPlanSource *statement = std::exchange(place->plansource, nullptr);
+    if (statement == nullptr || FetchPreparedStatement(name, false) != nullptr)
+        reject_router_message();
+    auto *entry = static_cast<PreparedStatement *>(hash_search(prepared_statements_table(), name, HASH_ENTER, nullptr));
+    entry->plansource = statement;
+    entry->from_sql = place->from_sql;
+    entry->prepare_time = place->prepare_time;
+    if (is_stale && statement->raw_parse_tree != nullptr && analyze_requires_snapshot(statement->raw_parse_tree))
+        statement->is_valid = false;
+}
+
+// The router uses only ASCII names for these actions.
+void move_statement(const routing::AttachedStatement &given) {
+    const char *name = c_string(given.name);
+    if (given.action == StatementAction::drop)
+        DropPreparedStatement(name, false);
+    else if (given.action == StatementAction::park)
+        park_statement(name, &parked_statements[given.place]);
+    else
+        take_statement(name, &parked_statements[given.place], given.action == StatementAction::take_stale);
 }
 
 } // namespace
@@ -195,13 +225,38 @@ void report_deallocated(const char *name) {
     send_to_router(routing::Deallocated{name != nullptr ? in_client_encoding(name) : ""});
 }
 
-// Those of PREPARE come first, because a parsed EXECUTE takes its columns from one of them.
-void restore_statements(std::string_view statements, CachedPlanSource *unnamed) {
+bool defines_statements(std::string_view statements) {
+    for (routing::AttachedStatement given; routing::decode(statements, given);)
+        if (given.action == StatementAction::define)
+            return true;
+    return false;
+}
+
+// Those of PREPARE are defined first, because a parsed EXECUTE takes its columns from one of them.
+void restore_statements(std::string_view statements) {
     routing::AttachedStatement given;
+    for (std::string_view rest = statements; routing::decode(rest, given);)
+        if (given.action != StatementAction::define)
+            move_statement(given);
     for (const bool from_sql : {true, false})
         for (std::string_view rest = statements; routing::decode(rest, given);)
-            if (given.from_sql == from_sql)
-                restore_statement(given, unnamed);
+            if (given.action == StatementAction::define && given.from_sql == from_sql)
+                restore_statement(given);
+}
+
+bool restore_unnamed_if_announced() {
+    if (!routed.attaches || debug_query_string == nullptr || debug_query_string[0] != routing::unnamed_command[0] ||
+        debug_query_string != routing::unnamed_command)
+        return false;
+    without_errors([] {
+        CachedPlanSource *statement = newest_saved_statement();
+        routing::AttachedStatement given;
+        if (IsTransactionBlock() || !routing::decode_message(receive_from_router(routing::attach_bytes_max), given))
+            reject_router_message();
+        define_statement(statement, given, contract_of(given));
+        disable_timeout(STATEMENT_TIMEOUT, false);
+    });
+    return true;
 }
 
 } // namespace pg_ha

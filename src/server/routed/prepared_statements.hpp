@@ -20,7 +20,12 @@ void describe_parsed_statement(Buffer *body);
 void report_prepared(const PlannedStmt *planned, std::string_view text);
 void report_deallocated(const char *name);
 
-// Takes a list of routing::AttachedStatement. `unnamed` is an empty unnamed statement. Any error must end the session.
-void restore_statements(std::string_view statements, CachedPlanSource *unnamed);
+// Both take a list of routing::AttachedStatement. The second needs a transaction if the first returns true, and any
+// error in it must end the session.
+bool defines_statements(std::string_view statements);
+void restore_statements(std::string_view statements);
+
+// At ParseComplete: returns true if the text was routing::unnamed_command, and the router's statement has replaced it.
+bool restore_unnamed_if_announced();
 
 } // namespace pg_ha

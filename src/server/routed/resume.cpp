@@ -16,8 +16,6 @@
 extern "C" {
 #include "access/xact.h"
 #include "access/xlog.h"
-#undef ENABLE_GSS // libpq/libpq.h would need the Kerberos headers for one pointer that is not used here
-#include "libpq/libpq.h"
 #include "miscadmin.h"
 #include "utils/guc.h"
 }
@@ -75,10 +73,9 @@ void require_position(const routing::Position &position) {
 
 } // namespace
 
-void resume_session() {
-    pq_flush();
+void resume_session(std::string_view body) {
     routing::Resume resume;
-    if (!routing::decode_message(receive_from_router(routing::message_bytes_max), resume))
+    if (!routing::decode_message(body, resume))
         reject_router_message();
     MemoryContext caller = CurrentMemoryContext;
     const bool exits_on_error = std::exchange(ExitOnAnyError, true);

@@ -4,8 +4,11 @@
 // not grant. SQLSTATE 57P03 makes the router try again, and any other error ends the session.
 #pragma once
 
+#include <string_view>
+
 namespace pg_ha {
 
-void resume_session();
+// Takes the body of a routing::Resume.
+void resume_session(std::string_view body);
 
 } // namespace pg_ha

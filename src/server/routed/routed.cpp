@@ -16,7 +16,7 @@
 #include "session_state.hpp"
 #include "shared/drain.hpp"
 #include "shared/errcodes.hpp"
-#include "shared/shmem.hpp"
+#include "shared/sessions.hpp"
 #include "shared/wake_sources.hpp"
 #include "standby_reads.hpp"
 #include "statement_hooks.hpp"
@@ -29,7 +29,12 @@ extern "C" {
 #include "replication/walsender.h"
 #include "storage/ipc.h"
 #include "storage/pmsignal.h"
+#include "storage/proc.h"
+#include "utils/memutils.h"
+#include "utils/timeout.h"
 }
+
+#include <utility>
 
 namespace pg_ha {
 
@@ -89,6 +94,13 @@ int put_error(std::string_view body) {
     return put_plain('E', body);
 }
 
+int put_login_error(std::string_view body) {
+    constexpr uint64 full_for_ns = uint64{1500} * 1000 * 1000; // longer than any status connection sleeps
+    if (sqlstate_of(body) == ERRCODE_TOO_MANY_CONNECTIONS)
+        pg_atomic_write_u64(&session_table->full_until_ns, boot_now_ns() + full_for_ns);
+    return put_plain('E', body);
+}
+
 int put_ready(std::string_view body) {
     const bool idle = body[0] == 'I';
     lost_transaction_at_ready(idle);
@@ -100,6 +112,9 @@ int put_ready(std::string_view body) {
     begin_answer();
     if (idle) {
         end_external_effects();
+        expect_attach();
+        if (routed.is_pooled() && IdleSessionTimeout > 0) // only the router knows how long a client is idle
+            disable_timeout(IDLE_SESSION_TIMEOUT, false);
         terminate_if_deferred();
     }
     return result;
@@ -108,12 +123,19 @@ int put_ready(std::string_view body) {
 // The router removes the body, and keeps it for the session's other backends.
 int put_parse_complete() {
     Buffer body = new_buffer();
-    if (is_attach_command())
-        attach_session();
-    else
+    if (!restore_unnamed_if_announced())
         describe_parsed_statement(&body);
     const int result = put_plain('1', body.view());
     pfree(body.bytes.data);
+    return result;
+}
+
+// The answer to the client's request begins after that to an Attach.
+int put_close_complete() {
+    const bool has_attached = attach_if_announced();
+    const int result = put_plain('3', "");
+    if (has_attached)
+        begin_answer();
     return result;
 }
 
@@ -133,8 +155,10 @@ int put_message(char type, const char *data, std::size_t size) {
     switch (type) {
     case '1':
         return put_parse_complete();
+    case '3':
+        return put_close_complete();
     case 'E':
-        return routed.logged_in ? put_error(body) : put_plain(type, body);
+        return routed.logged_in ? put_error(body) : put_login_error(body);
     case 'Z':
         return put_ready(body);
     case 'A':
@@ -170,6 +194,13 @@ Buffer new_buffer() {
     return buffer;
 }
 
+Buffer new_lasting_buffer() {
+    MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+    const Buffer buffer = new_buffer();
+    MemoryContextSwitchTo(caller);
+    return buffer;
+}
+
 void send_body_to_router(std::string_view body) { (void)put_plain(routing::message_type, body); }
 
 std::string_view receive_from_router(std::size_t bytes_max) {
@@ -186,6 +217,14 @@ std::string_view receive_from_router(std::size_t bytes_max) {
 void reject_router_message() {
     ereport(FATAL, (errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("invalid message from pg_ha_router"),
                     errhint("If the router is of a later release, install that release on this server too.")));
+}
+
+void without_errors(void (*change)()) {
+    const bool exits_on_error = std::exchange(ExitOnAnyError, true);
+    QueryCancelHoldoffCount = QueryCancelHoldoffCount + 1;
+    change();
+    QueryCancelHoldoffCount = QueryCancelHoldoffCount - 1;
+    ExitOnAnyError = exits_on_error;
 }
 
 char *c_string(std::string_view text) { return text.empty() ? pstrdup("") : pnstrdup(text.data(), text.size()); }

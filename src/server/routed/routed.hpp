@@ -29,6 +29,7 @@ struct RoutedSession {
     const char *router_address = "";
     uint64 ready_count = 0; // ReadyForQuery messages so far, which is the number of the current request
 
+    bool is_pooled() const { return attaches && request.pooled; }
     bool reports() const; // it is no replication connection
 };
 extern RoutedSession routed;
@@ -40,6 +41,7 @@ struct Buffer {
     std::string_view view() const { return {bytes.data, static_cast<std::size_t>(bytes.len)}; }
 };
 Buffer new_buffer(); // in the current memory context
+Buffer new_lasting_buffer();
 
 void send_body_to_router(std::string_view body);
 
@@ -53,6 +55,9 @@ template <class Message> void send_to_router(const Message &message) {
 // The body of the router's next message, in the current memory context. Exits if the router has disconnected.
 std::string_view receive_from_router(std::size_t bytes_max);
 [[noreturn]] void reject_router_message();
+
+// For a change that must not stay half done: no cancel interrupts it, and any error ends the backend.
+void without_errors(void (*change)());
 
 char *c_string(std::string_view text);
 

@@ -1,43 +1,96 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The rows of the view ha_routed_sessions.
+// The rows of the views ha_routed_sessions, ha_pools and ha_pooled_backends.
 #include "login.hpp"
-#include "shared/sessions.hpp"
+#include "pool_reports.hpp"
 
 extern "C" {
 #include "fmgr.h"
 #include "funcapi.h"
 #include "utils/builtins.h"
+#include "utils/timestamp.h"
 #include "utils/tuplestore.h"
 
 PG_FUNCTION_INFO_V1(ha_routed_session_status);
 PGDLLEXPORT Datum ha_routed_session_status(PG_FUNCTION_ARGS);
+PG_FUNCTION_INFO_V1(ha_pool_status);
+PGDLLEXPORT Datum ha_pool_status(PG_FUNCTION_ARGS);
+PG_FUNCTION_INFO_V1(ha_pooled_backend_status);
+PGDLLEXPORT Datum ha_pooled_backend_status(PG_FUNCTION_ARGS);
 }
 
-Datum ha_routed_session_status(PG_FUNCTION_ARGS) {
-    using namespace pg_ha;
+#include <algorithm>
+
+namespace pg_ha {
+
+namespace {
+
+// The last `null_count` columns are null.
+template <std::size_t count> void put_slot_row(const ReturnSetInfo *result, Datum (&values)[count], int null_count) {
+    bool nulls[count] = {};
+    std::fill(std::end(nulls) - null_count, std::end(nulls), true);
+    if (result->setDesc->natts > static_cast<int>(count))
+        elog(ERROR, "the SQL of the extension pg_ha is newer than its library");
+    tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+}
+
+Datum rows_of_slots(FunctionCallInfo fcinfo, void (*put)(const ReturnSetInfo *, SessionSlot &, uint32 pid)) {
     require_library();
     InitMaterializedSRF(fcinfo, 0);
-    const auto *result = reinterpret_cast<ReturnSetInfo *>(fcinfo->resultinfo);
     for (SessionSlot &slot : session_slots()) {
         const uint32 pid = pg_atomic_read_u32(&slot.routed_pid);
-        if (pid == 0)
-            continue;
         pg_read_barrier();
-        routing::Pin pin = slot.pin;
-        if (pin == routing::Pin::none && !login_is_repeatable(slot))
-            pin = routing::Pin::login;
-        const bool can_move = pin == routing::Pin::none;
-        Datum values[] = {UInt32GetDatum(pid),
-                          CStringGetTextDatum(pnstrdup(slot.router_address, sizeof(slot.router_address))),
-                          BoolGetDatum(slot.read_only),
-                          BoolGetDatum(can_move),
-                          CStringGetTextDatum(routing::text_of(pin).code),
-                          CStringGetTextDatum(routing::text_of(pin).reason)};
-        bool nulls[] = {false, false, false, false, can_move, can_move};
-        if (result->setDesc->natts > static_cast<int>(std::size(values)))
-            elog(ERROR, "the SQL of the extension pg_ha is newer than its library");
-        tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+        if (pid != 0)
+            put(reinterpret_cast<ReturnSetInfo *>(fcinfo->resultinfo), slot, pid);
     }
     return static_cast<Datum>(0);
 }
+
+Datum router_address_of(const SessionSlot &slot) {
+    return CStringGetTextDatum(pnstrdup(slot.router_address, sizeof(slot.router_address)));
+}
+
+void put_routed_session(const ReturnSetInfo *result, SessionSlot &slot, uint32 pid) {
+    routing::Pin pin = slot.pin;
+    if (pin == routing::Pin::none && !login_is_repeatable(slot))
+        pin = routing::Pin::login;
+    const bool can_move = pin == routing::Pin::none;
+    Datum values[] = {UInt32GetDatum(pid),
+                      router_address_of(slot),
+                      BoolGetDatum(slot.read_only),
+                      BoolGetDatum(can_move),
+                      CStringGetTextDatum(routing::text_of(pin).code),
+                      CStringGetTextDatum(routing::text_of(pin).reason)};
+    put_slot_row(result, values, can_move ? 2 : 0);
+}
+
+void put_pool(const ReturnSetInfo *result, SessionSlot &slot, uint32 /*pid*/) {
+    if (!has_pool_report(&slot))
+        return;
+    const routing::PoolFigures pool = slot.pool;
+    const Interval longest = {static_cast<TimeOffset>(pool.longest_wait_us), 0, 0};
+    const Interval total = {static_cast<TimeOffset>(pool.waited_us), 0, 0};
+    Datum values[] = {router_address_of(slot),     ObjectIdGetDatum(slot.database), ObjectIdGetDatum(slot.login_role),
+                      UInt32GetDatum(pool.size),   UInt32GetDatum(pool.clients),    UInt32GetDatum(pool.waiting),
+                      UInt32GetDatum(pool.active), UInt32GetDatum(pool.idle),       UInt32GetDatum(pool.kept),
+                      PointerGetDatum(&longest),   UInt64GetDatum(pool.waits),      PointerGetDatum(&total)};
+    put_slot_row(result, values, 0);
+}
+
+void put_pooled_backend(const ReturnSetInfo *result, SessionSlot &slot, uint32 pid) {
+    if (!slot.is_pooled)
+        return;
+    const bool is_kept = slot.is_kept;
+    const routing::PinText reason = routing::text_of_keeping(slot.pin);
+    Datum values[] = {UInt32GetDatum(pid),   router_address_of(slot),          UInt32GetDatum(slot.cancel_key >> 32),
+                      BoolGetDatum(is_kept), CStringGetTextDatum(reason.code), CStringGetTextDatum(reason.reason)};
+    put_slot_row(result, values, is_kept ? 0 : 2);
+}
+
+} // namespace
+
+} // namespace pg_ha
+
+Datum ha_routed_session_status(PG_FUNCTION_ARGS) { return pg_ha::rows_of_slots(fcinfo, pg_ha::put_routed_session); }
+Datum ha_pool_status(PG_FUNCTION_ARGS) { return pg_ha::rows_of_slots(fcinfo, pg_ha::put_pool); }
+Datum ha_pooled_backend_status(PG_FUNCTION_ARGS) { return pg_ha::rows_of_slots(fcinfo, pg_ha::put_pooled_backend); }

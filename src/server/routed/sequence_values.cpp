@@ -25,7 +25,7 @@ namespace {
 
 // PostgreSQL's entry, and its content at the last report.
 struct WatchedSequence {
-    const SequenceEntry *entry;
+    SequenceEntry *entry;
     LocalTransactionId used_in;
     int64 value;
     bool is_new;
@@ -47,10 +47,11 @@ struct SequenceWatch {
 SequenceWatch sequence_watch;
 bool discard_is_unreported = false;
 
-void forget_sequences(void * /*argument*/) {
-    sequence_watch = {};
-    discard_is_unreported = true;
-}
+// The values of the last Attach, until they are needed.
+Buffer attached_values;
+bool restore_is_pending = false;
+
+void forget_sequences(void * /*argument*/) { sequence_watch = {}; }
 
 void watch_new_sequences(std::size_t count) {
     SequenceWatch &watch = sequence_watch;
@@ -59,7 +60,7 @@ void watch_new_sequences(std::size_t count) {
     WatchedSequence *end = std::ranges::copy(watch.sequences, all).out;
     HASH_SEQ_STATUS scan;
     hash_seq_init(&scan, watch.of_postgres.table);
-    while (const auto *entry = static_cast<const SequenceEntry *>(hash_seq_search(&scan)))
+    while (auto *entry = static_cast<SequenceEntry *>(hash_seq_search(&scan)))
         if (!std::ranges::binary_search(watch.sequences, entry, {}, &WatchedSequence::entry))
             *end++ = {entry, InvalidLocalTransactionId, 0, true, false};
     if (!watch.sequences.empty())
@@ -88,7 +89,7 @@ void update_watch() {
 
 bool session_has_any(AclMode privileges, Oid sequence) {
     bool is_dropped = false;
-    for (const Oid role : {GetUserId(), GetSessionUserId()})
+    for (const Oid role : {GetOuterUserId(), GetSessionUserId()})
         if (pg_class_aclcheck_ext(sequence, role, privileges, &is_dropped) == ACLCHECK_OK)
             return true;
     return false;
@@ -161,6 +162,60 @@ void make_last_used(SequenceEntry *entry) {
     sequence_watch.last_used = entry;
 }
 
+// currval() creates the table before it finds that there is no such sequence. A real one could be locked.
+void create_sequence_table() {
+    MemoryContext caller = CurrentMemoryContext;
+    ResourceOwner owner = CurrentResourceOwner;
+    BeginInternalSubTransaction(nullptr);
+    volatile bool was_cancelled = false;
+    PG_TRY();
+    { (void)DirectFunctionCall1(currval_oid, ObjectIdGetDatum(InvalidOid)); }
+    PG_CATCH();
+    {
+        MemoryContextSwitchTo(caller);
+        was_cancelled = geterrcode() == ERRCODE_QUERY_CANCELED;
+        FlushErrorState();
+    }
+    PG_END_TRY();
+    RollbackAndReleaseCurrentSubTransaction();
+    MemoryContextSwitchTo(caller);
+    CurrentResourceOwner = owner;
+    if (was_cancelled)
+        ereport(ERROR, (errcode(ERRCODE_QUERY_CANCELED), errmsg("canceling statement due to user request")));
+    update_watch();
+}
+
+// Since the last Attach, and before its values are restored.
+bool has_called_nextval() {
+    return sequence_watch.has_too_many ||
+           std::ranges::any_of(sequence_watch.sequences, &SequenceEntry::has_value, &WatchedSequence::entry);
+}
+
+// The router has these values, so they count as reported.
+void enter_attached_values() {
+    const bool restores_last = !has_called_nextval();
+    std::string_view values = sequence_watch.of_postgres.table != nullptr ? attached_values.view() : "";
+    List *restored = NIL;
+    for (routing::SequenceValue each; routing::decode(values, each);) {
+        if (get_rel_relkind(each.sequence) != RELKIND_SEQUENCE || !session_may_restore(each.sequence))
+            continue;
+        bool exists = false;
+        auto *entry = static_cast<SequenceEntry *>(
+            hash_search(sequence_watch.of_postgres.table, &each.sequence, HASH_ENTER, &exists));
+        if (exists && entry->has_value)
+            continue;
+        *entry = {each.sequence, InvalidOid, InvalidLocalTransactionId, true, each.value, each.value, 0};
+        if (restores_last && each.sequence == each.last_used)
+            make_last_used(entry);
+        entry->used_in = InvalidLocalTransactionId;
+        restored = lappend(restored, entry);
+    }
+    update_watch();
+    for (WatchedSequence &each : sequence_watch.sequences)
+        if (list_member_ptr(restored, each.entry))
+            each = {each.entry, each.entry->used_in, each.entry->value, false, false};
+}
+
 } // namespace
 
 bool has_unreported_sequence_values() {
@@ -179,7 +234,7 @@ void report_sequence_values() {
     for (WatchedSequence &each : sequence_watch.sequences) {
         if (!each.was_used())
             continue;
-        const SequenceEntry *entry = each.entry;
+        SequenceEntry *entry = each.entry;
         if (each.is_new && get_rel_relkind(entry->sequence) == RELKIND_SEQUENCE &&
             get_rel_persistence(entry->sequence) == RELPERSISTENCE_UNLOGGED)
             note_lasting_state(routing::Pin::unlogged_tables);
@@ -189,44 +244,39 @@ void report_sequence_values() {
     }
 }
 
-// currval() creates the table before it finds that there is no such sequence. A real one could be locked.
-void create_sequence_table() {
-    MemoryContext caller = CurrentMemoryContext;
-    ResourceOwner owner = CurrentResourceOwner;
-    BeginInternalSubTransaction(nullptr);
-    PG_TRY();
-    { (void)DirectFunctionCall1(currval_oid, ObjectIdGetDatum(InvalidOid)); }
-    PG_CATCH();
-    {
-        MemoryContextSwitchTo(caller);
-        FlushErrorState();
+// Values that another client has preallocated stay, so a sequence with CACHE loses none.
+void replace_sequence_values(std::string_view values) {
+    if (routed.request.read_only || sequence_watch.has_too_many)
+        ResetSequenceCaches();
+    for (WatchedSequence &each : sequence_watch.sequences) {
+        each.entry->has_value = false;
+        each = {each.entry, InvalidLocalTransactionId, 0, true, false};
     }
-    PG_END_TRY();
-    RollbackAndReleaseCurrentSubTransaction();
-    MemoryContextSwitchTo(caller);
-    CurrentResourceOwner = owner;
-    update_watch();
+    sequence_watch.last_used = nullptr;
+    if (attached_values.bytes.data == nullptr)
+        attached_values = new_lasting_buffer();
+    resetStringInfo(&attached_values.bytes);
+    attached_values.append(values.data(), values.size());
+    restore_is_pending = !routed.request.read_only;
 }
 
-// The router has these values, so they count as reported.
-void restore_sequence_values(std::string_view values) {
-    HTAB *table = sequence_watch.of_postgres.table;
-    if (table == nullptr || values.empty() || routed.request.read_only)
+void restore_sequence_values() {
+    if (!restore_is_pending)
         return;
-    for (routing::SequenceValue each; routing::decode(values, each);) {
-        if (get_rel_relkind(each.sequence) != RELKIND_SEQUENCE || !session_may_restore(each.sequence))
-            continue;
-        bool exists = false;
-        auto *entry = static_cast<SequenceEntry *>(hash_search(table, &each.sequence, HASH_ENTER, &exists));
-        if (exists)
-            continue;
-        *entry = {each.sequence, InvalidOid, InvalidLocalTransactionId, true, each.value, each.value, 0};
-        if (each.sequence == each.last_used)
-            make_last_used(entry);
-    }
     update_watch();
-    for (WatchedSequence &each : sequence_watch.sequences)
-        each = {each.entry, each.entry->used_in, each.entry->value, false, false};
+    // Nothing else makes lastval() forget the sequence of another client.
+    if (!has_called_nextval()) {
+        ResetSequenceCaches();
+        if (!attached_values.view().empty())
+            create_sequence_table();
+    }
+    without_errors(enter_attached_values);
+    restore_is_pending = false;
+}
+
+void note_sequences_discarded() {
+    restore_is_pending = false;
+    discard_is_unreported = true;
 }
 
 } // namespace pg_ha

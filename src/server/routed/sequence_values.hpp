@@ -13,8 +13,12 @@ bool has_unreported_sequence_values();
 // Needs a transaction. Before a commit mark, the reports become part of the mark.
 void report_sequence_values();
 
-// The second takes a list of routing::SequenceValue, and needs the first. Any error in it must end the session.
-void create_sequence_table();
-void restore_sequence_values(std::string_view values);
+// Takes the session's list of routing::SequenceValue. Few transactions read them, so restore_sequence_values() must
+// precede currval(), lastval() and setval().
+void replace_sequence_values(std::string_view values);
+void restore_sequence_values();
+
+// After DISCARD SEQUENCES or DISCARD ALL.
+void note_sequences_discarded();
 
 } // namespace pg_ha

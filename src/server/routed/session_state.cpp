@@ -58,6 +58,7 @@ routing::Seen reported_as_seen;
 Pin pin_of_router = Pin::none;
 bool has_aborted = false; // since the session was last idle
 bool reported_values_can_be_set = true;
+bool has_backend_memory = false;
 
 constexpr unsigned bit_of(Pin pin) { return 1U << static_cast<unsigned>(pin); }
 
@@ -105,17 +106,6 @@ bool has_held_cursors() {
         held_cursor_names = list_delete_first(held_cursor_names);
     }
     return held_cursor_names != NIL;
-}
-
-// The client's request has been answered, so a late cancel request must not raise an error here.
-void in_own_transaction(void (*check)()) {
-    MemoryContext caller = CurrentMemoryContext;
-    InterruptHoldoffCount = InterruptHoldoffCount + 1; // HOLD_INTERRUPTS(), which C++20 deprecates
-    StartTransactionCommand();
-    check();
-    CommitTransactionCommand();
-    InterruptHoldoffCount = InterruptHoldoffCount - 1;
-    MemoryContextSwitchTo(caller);
 }
 
 // Outside a transaction, the only locks left are session-level advisory locks.
@@ -170,9 +160,11 @@ bool report_settings() {
 void report_mobility() {
     const unsigned pins = pins_found | (pins_to_check & (bit_of(Pin::advisory_locks) | bit_of(Pin::backup)));
     const Pin pin = pins != 0 ? static_cast<Pin>(std::countr_zero(pins)) : pin_of_login();
-    const routing::Mobility now = {pin, guc_repeat_requests, static_cast<uint32>(IdleSessionTimeout),
-                                   static_cast<uint32>(IdleInTransactionSessionTimeout),
-                                   routed.request.splitting != routing::Splitting::none ? hash_of_configuration() : 0};
+    routing::Mobility now = {pin, guc_repeat_requests, static_cast<uint32>(IdleSessionTimeout),
+                             static_cast<uint32>(IdleInTransactionSessionTimeout),
+                             routed.request.splitting != routing::Splitting::none ? hash_of_configuration() : 0};
+    now.keeps_backend = routed.is_pooled() && ((pins & ~bit_of(Pin::unlogged_tables)) != 0 ||
+                                               pin_of_login() != Pin::none || has_backend_memory);
     if (now == reported_mobility && routed.logged_in)
         return;
     send_to_router(now);
@@ -181,6 +173,19 @@ void report_mobility() {
 }
 
 } // namespace
+
+// The client's request has been answered, so a late cancel request must not raise an error here.
+void in_own_transaction(void (*check)()) {
+    MemoryContext caller = CurrentMemoryContext;
+    const bool had_committed = request_has_committed;
+    InterruptHoldoffCount = InterruptHoldoffCount + 1; // HOLD_INTERRUPTS(), which C++20 deprecates
+    StartTransactionCommand();
+    check();
+    CommitTransactionCommand();
+    InterruptHoldoffCount = InterruptHoldoffCount - 1;
+    request_has_committed = had_committed;
+    MemoryContextSwitchTo(caller);
+}
 
 void note_session_state(Pin kind) {
     pins_to_check |= bit_of(kind);
@@ -195,9 +200,19 @@ void note_lasting_state(Pin kind) {
 
 void note_discard_all() { set_pin(Pin::unlogged_tables, false); }
 
+void note_backend_memory() { has_backend_memory = true; }
+
+void note_other_client(bool uses_unlogged_tables) {
+    if (reported_mobility.keeps_backend)
+        reject_router_message();
+    set_pin(Pin::unlogged_tables, uses_unlogged_tables);
+    report_mobility();
+}
+
 void note_pin_of_router(Pin pin) {
     pin_of_router = pin;
     own_session_slot()->pin = reported_mobility.pin != Pin::none ? reported_mobility.pin : pin;
+    own_session_slot()->is_kept = reported_mobility.keeps_backend || pin != Pin::none;
 }
 
 void note_held_cursor(const char *name) {

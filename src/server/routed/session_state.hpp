@@ -19,6 +19,15 @@ void note_session_state(routing::Pin kind);
 void note_lasting_state(routing::Pin kind);
 void note_discard_all();
 
+// The session may have left state in a C extension. It can move, but no other client may get its backend.
+void note_backend_memory();
+
+// In a pool. Ends the process if the previous client had to keep this backend.
+void note_other_client(bool uses_unlogged_tables);
+
+// Between two requests of the client.
+void in_own_transaction(void (*check)());
+
 // The router has found this reason, or Pin::none, why the session cannot move.
 void note_pin_of_router(routing::Pin pin);
 

@@ -154,6 +154,9 @@ void after_utility(NodeTag kind, const Node *statement, const PlannedStmt *plann
         break;
     case T_DiscardStmt:
         note_session_state(Pin::temporary_objects);
+        if (const DiscardMode mode = as<DiscardStmt>(statement)->target;
+            mode == DISCARD_ALL || mode == DISCARD_SEQUENCES)
+            note_sequences_discarded();
         if (as<DiscardStmt>(statement)->target == DISCARD_ALL) {
             report_deallocated(nullptr);
             note_discard_all();

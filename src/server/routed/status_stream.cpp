@@ -12,6 +12,7 @@
 #include "http/health.hpp"
 #include "httpd/http_view.hpp"
 #include "member/upgrade_marks.hpp"
+#include "pool_reports.hpp"
 #include "routed.hpp"
 #include "shared/entry.hpp"
 #include "shared/guc.hpp"
@@ -89,6 +90,7 @@ std::string encoded_status(const HttpView &view, const routing::TlsRules &tls) {
     status.newest_commit = pg_atomic_read_u64(&session_table->newest_commit);
     status.retry_delay_ms = reconnect_delay_ms();
     status.outage_seconds = planned_outage_seconds();
+    status.is_full = boot_now_ns() < pg_atomic_read_u64(&session_table->full_until_ns);
     status.takes_writes = server_takes_writes(view);
     status.takes_reads = view.known && health({"/replica", {}}, view).value_or(false);
     if (const HttpMember *self = view.first(&HttpMember::self)) {
@@ -122,13 +124,13 @@ bool server_is_running(const HttpView &view) {
 
 // Returns false if the router has disconnected, or has stopped reading. No signal would end a wait here.
 bool send_status(const std::string &body) {
-    pollfd router = {MyProcPort->sock, POLLOUT | POLLRDHUP, 0};
-    if (poll(&router, 1, 0) != 1 || router.revents != POLLOUT)
+    pollfd router = {MyProcPort->sock, POLLIN | POLLOUT | POLLRDHUP, 0};
+    if (poll(&router, 1, 0) != 1 || (router.revents & ~POLLIN) != POLLOUT)
         return false;
     bool sent = false;
     guarded([&] {
         send_body_to_router(body);
-        sent = pq_flush() == 0;
+        sent = pq_flush() == 0 && ((router.revents & POLLIN) == 0 || read_pool_reports());
     });
     return sent;
 }

@@ -224,6 +224,10 @@ void admission_lease_is_back() {
         XactReadOnly = DefaultXactReadOnly;
 }
 
+bool admission_is_open() {
+    return this_session == never_read_only && is_open();
+}
+
 void admission_end_if_fenced() {
     if (!is_fenced_member() || MyBackendType != B_BACKEND || !IsTransactionState() || is_member_of_role(GetSessionUserId(), ROLE_PG_MONITOR))
         return;

@@ -37,6 +37,18 @@ struct alignas(PG_CACHE_LINE_SIZE) SessionSlot {
     bool read_only;
     volatile routing::Pin pin;
     char router_address[48];
+
+    // In a pool, the cancel key changes with the client.
+    bool is_pooled;
+    volatile bool is_kept;
+
+    // The signals for the client with that key (routed/pooled_client.hpp). Writer: their senders.
+    pg_atomic_uint32 signals_begun;
+    pg_atomic_uint32 signals_ended;
+
+    // The router's last report on this backend's pool (BOOTTIME). Writer: that router's status connection.
+    pg_atomic_uint64 pool_reported_ns;
+    routing::PoolFigures pool;
 };
 
 inline constexpr int routers_max = 10000;
@@ -49,6 +61,9 @@ struct SessionTable {
 
     // The end of the newest commit record, which may not be flushed. Writer: each backend, before it answers.
     pg_atomic_uint64 newest_commit;
+
+    // Until then, routers are told that connections are short (BOOTTIME). Writer: a routed login that is refused.
+    pg_atomic_uint64 full_until_ns;
 
     // A futex that status connections wait on. Writer: node worker, after each snapshot.
     pg_atomic_uint32 snapshots;

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The named statements that one backend has, and the steps that turn them into a session's. In a pool, the backend
+// parks those that it no longer needs, so clients share a plan even if they have given it different names.
+#pragma once
+
+#include "statements.hpp"
+
+#include <vector>
+
+namespace pg_ha::router {
+
+class HeldStatements {
+public:
+    using Action = routing::AttachedStatement::Action;
+
+    struct Step {
+        Action action;
+        std::string name;
+        std::uint16_t place = 0;
+    };
+
+    struct Difference {
+        bool drops_all = false; // before the steps
+        std::vector<Step> steps;
+    };
+
+    // The caller must carry the result out.
+    Difference change_to(const Statements &wanted, bool parks);
+
+    // The backend has made the session's latest changes itself.
+    void note_equal(const Statements &statements);
+
+    // The backend may or may not have a statement of this name.
+    void note_doubt(const std::string &name);
+
+private:
+    struct Held {
+        Digest digest{};
+        Version as_of = 0; // its analysis is no older than a Parse with this version
+        bool can_park = false;
+
+        [[nodiscard]] bool serves(const Statement &statement) const;
+    };
+
+    std::vector<std::string> unwanted_names(const Statements &wanted) const;
+    void add_missing(const Statements &wanted, std::vector<Step> &steps);
+    std::uint16_t park(const Held &statement);
+
+    std::map<std::string, Held> named_;
+    std::optional<Version> version_ = 0;
+
+    // By digest and place.
+    std::map<std::pair<Digest, std::uint16_t>, Version> parked_;
+    std::vector<Digest> places_;
+    std::vector<std::uint16_t> free_places_;
+    std::size_t evictions_ = 0;
+};
+
+} // namespace pg_ha::router

@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Which group may start another backend. At a limit, the groups that have waiters move toward equal shares.
+#include "pool.hpp"
+
+#include <algorithm>
+
+namespace pg_ha::router {
+
+namespace {
+
+using namespace std::chrono_literals;
+
+// A client that is slow to authenticate stops counting, so that it cannot block the others.
+constexpr std::ptrdiff_t first_logins_max = 4;
+constexpr auto first_login_counts_for = 250ms;
+
+// As PgBouncer's reserve_pool_timeout.
+constexpr auto reserve_after = 5s;
+
+// A backend that is idle only between two transactions is not worth a new login in another group.
+constexpr auto spare_after = 100ms;
+
+Waiter *next_to_log_in(const Group &group) {
+    for (Waiter *each : group.urgent)
+        if (each->need != Waiter::Need::existing_backend)
+            return each;
+    return group.queue.empty() || group.pool.is_paused ? nullptr : group.queue.front();
+}
+
+} // namespace
+
+// A tenth stays free for first logins and for direct connections.
+std::size_t ServerPools::backends_max() const {
+    const std::size_t of_server = connections_max_ != 0 ? connections_max_ : SIZE_MAX;
+    const std::size_t wanted = context_.limits.backends_max;
+    return wanted != 0 ? std::min(wanted, of_server) : std::max<std::size_t>(of_server - of_server / 10 - 1, 1);
+}
+
+bool ServerPools::server_has_room() const { return backends_ - first_logins_->backends.size() < backends_max(); }
+
+bool ServerPools::pool_has_room(const Group &group) const {
+    const Waiter *next = next_to_log_in(group);
+    const bool uses_reserve = next != nullptr && context_.now() - next->since >= reserve_after;
+    return group.pool.shared < group.pool.size + (uses_reserve ? context_.limits.reserve : 0);
+}
+
+// Null means all pools.
+std::vector<Group *> ServerPools::groups_of(const Pool *pool) const {
+    std::vector<Group *> groups;
+    const auto add_groups = [&groups](const Pool &each) {
+        for (const auto &[key, group] : each.groups)
+            groups.push_back(group.get());
+    };
+    if (pool != nullptr)
+        add_groups(*pool);
+    else
+        for (const auto &[name, each] : pools_)
+            add_groups(each);
+    return groups;
+}
+
+// Returns true if it has closed an idle backend. Otherwise a busy one may close when it returns.
+bool ServerPools::take_from_others(const Group &needy, const Pool *among) {
+    const std::size_t own = &needy == first_logins_.get() ? 0 : needy.shared - needy.idle.size();
+    PooledBackend *spare = nullptr;
+    Group *largest = nullptr;
+    for (Group *other : groups_of(among)) {
+        if (other == &needy)
+            continue;
+        const bool has_more = other->shared > (own == 0 ? 0 : own + 1);
+        PooledBackend *oldest = other->idle.empty() ? nullptr : other->idle.front();
+        if (oldest != nullptr && (has_more || context_.now() - oldest->since >= spare_after) &&
+            (spare == nullptr || oldest->since < spare->since))
+            spare = oldest;
+        if (has_more && !other->yields && (largest == nullptr || other->shared > largest->shared))
+            largest = other;
+        // The largest group may be in long transactions.
+        if (const Waiter *next = own == 0 ? next_to_log_in(needy) : nullptr)
+            other->yields = other->yields || (has_more && context_.now() - next->since >= spare_after);
+    }
+    if (spare != nullptr)
+        remove(*spare);
+    else if (largest != nullptr)
+        largest->yields = true;
+    return spare != nullptr;
+}
+
+bool ServerPools::make_room(Group &needy) {
+    if (context_.now() < needy.grows_at || (needy.shared > 0 && context_.now() < full_until_))
+        return false;
+    while (!pool_has_room(needy) || !server_has_room())
+        if (!take_from_others(needy, pool_has_room(needy) ? nullptr : &needy.pool))
+            return false;
+    return true;
+}
+
+PooledBackend *ServerPools::begin_login(Group &group, std::uint64_t client) {
+    return !group.pool.is_paused && make_room(group) ? &add(group, client) : nullptr;
+}
+
+// The limit may be that of the role, so the pool's own backends close first.
+void ServerPools::note_refused_login(Group &group, const PoolName *name) {
+    const bool can_wait = group.has_backend_to_lend();
+    group.grows_at = context_.now() + (can_wait ? 500ms : name != nullptr ? 200ms : 20ms);
+    if (name == nullptr || can_wait)
+        return;
+    full_until_ = context_.now() + 500ms;
+    const auto own = pools_.find(*name);
+    if (own == pools_.end() || !take_from_others(*first_logins_, &own->second))
+        take_from_others(*first_logins_, nullptr);
+}
+
+void ServerPools::admit_first_logins() {
+    const auto counts = [this](const PooledBackend &each) {
+        return context_.now() - each.opened < first_login_counts_for;
+    };
+    Group &group = *first_logins_;
+    while (!group.urgent.empty() && std::ranges::count_if(group.backends, counts) < first_logins_max)
+        grant(*group.urgent.front(), add(group, group.urgent.front()->client));
+}
+
+void ServerPools::grow() {
+    admit_first_logins();
+    std::vector<Group *> needy = groups_of(nullptr);
+    for (Group *group : needy)
+        group->yields = group->yields && context_.now() < full_until_;
+    for (;;) {
+        std::erase_if(needy,
+                      [](const Group *group) { return next_to_log_in(*group) == nullptr || !group->idle.empty(); });
+        if (needy.empty())
+            return;
+        const auto first = std::ranges::min_element(
+            needy, {}, [](const Group *group) { return std::pair(group->shared, next_to_log_in(*group)->since); });
+        if (Waiter &next = *next_to_log_in(**first); make_room(**first))
+            grant(next, add(**first, next.client));
+        else
+            needy.erase(first);
+    }
+}
+
+} // namespace pg_ha::router

@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "pooling.hpp"
+
+namespace pg_ha::router {
+
+namespace {
+
+constexpr std::size_t admissions_max = 10000;
+
+// It bounds what no fingerprint shows, such as a changed interface under "samenet" in pg_hba.conf.
+constexpr std::chrono::minutes admission_lasts{10};
+
+constexpr std::chrono::milliseconds pool_report_interval{500};
+
+} // namespace
+
+Pooling::Pooling(Cluster &cluster)
+    : cluster_(cluster), context_{cluster.dial_settings().options.pools, [this] { return now(); },
+                                  [this](const std::string &database) { return is_paused(database); },
+                                  [this] { schedule_serving(); }} {}
+
+void Pooling::schedule_serving() {
+    if (std::exchange(serving_is_scheduled_, true))
+        return;
+    cluster_.dial_settings().io.defer([this] {
+        serving_is_scheduled_ = false;
+        for (auto &[server, pools] : servers_)
+            pools.serve();
+    });
+}
+
+void Pooling::for_each_backend(
+    const std::function<void(const Server &, const PoolName &, const PooledBackend &)> &visit) const {
+    for (const auto &[server, pools] : servers_)
+        for (const auto &[name, pool] : pools.pools())
+            for (const auto &[key, group] : pool.groups)
+                for (const PooledBackend &backend : group->backends)
+                    visit(*server, name, backend);
+}
+
+std::uint64_t Pooling::new_cancel_key() {
+    const std::string random = random_bytes(sizeof(std::uint32_t));
+    std::string_view bytes = random;
+    std::uint32_t secret = 0;
+    routing::decode(bytes, secret);
+    return std::uint64_t{routing::virtual_pid_bit | ++clients_ % routing::virtual_pid_bit} << 32 | secret;
+}
+
+// ---- admissions ----
+
+// The keys are hashes, so the next entry is a random one.
+void Pooling::remember(const Server &server, const Digest &login, std::shared_ptr<Admission> admission) {
+    auto next =
+        admissions_.insert_or_assign({&server, login}, Remembered{std::move(admission), now() + admission_lasts}).first;
+    if (admissions_.size() > admissions_max)
+        admissions_.erase(++next != admissions_.end() ? next : admissions_.begin());
+}
+
+std::shared_ptr<Admission> Pooling::admission(const Server &server, const Digest &login) const {
+    const auto found = admissions_.find({&server, login});
+    const bool is_valid =
+        found != admissions_.end() && !found->second.admission->is_withdrawn && now() < found->second.until;
+    return is_valid ? found->second.admission : nullptr;
+}
+
+// ---- the console's commands ----
+
+void Pooling::pause(const std::string &database) {
+    paused_.insert(database);
+    tick();
+}
+
+void Pooling::resume(const std::string &database) {
+    std::erase_if(paused_, [&database](const std::string &each) { return database.empty() || each == database; });
+    tick();
+}
+
+void Pooling::reconnect(const std::string &database) {
+    for (auto &[server, pools] : servers_)
+        pools.retire([&database](const PoolName &name, const PooledBackend &) {
+            return database.empty() || name.database == database;
+        });
+}
+
+// ---- changes and time ----
+
+void Pooling::follow_topology() {
+    for (auto &entry : servers_)
+        entry.second.retire([this, &server = *entry.first](const PoolName &, const PooledBackend &backend) {
+            const Advice advice = cluster_.topology().advice(server, backend.group->is_read_only);
+            return advice == Advice::abandon || (advice == Advice::leave && server.contact != Contact::answers);
+        });
+}
+
+void Pooling::report_to(const ServerPointer &server, const ServerPools &pools) {
+    std::string reports;
+    for (const auto &[name, pool] : pools.pools()) {
+        routing::PoolReport report{.figures = pool.figures(now())};
+        report.figures.router = router_id_;
+        for (const auto &[key, group] : pool.groups)
+            for (const PooledBackend &backend : group->backends)
+                report.backend = backend.admitted.pid != 0 ? backend.id : report.backend;
+        if (report.backend != routing::ConnectionId())
+            put_routing(reports, report);
+    }
+    if (!reports.empty())
+        cluster_.send_to(server, reports);
+}
+
+void Pooling::tick() {
+    const bool reports = now() - reported_at_ >= pool_report_interval;
+    reported_at_ = reports ? now() : reported_at_;
+    for (auto &[server, pools] : servers_) {
+        pools.tick(server->is_full);
+        if (reports)
+            report_to(server, pools);
+    }
+    std::erase_if(servers_, [](const auto &entry) { return entry.second.is_unused(); });
+    if (now() - period_began_ < WorkHistory::period)
+        return;
+    period_began_ = now();
+    for (auto &[name, history] : work_)
+        history.at_start = std::exchange(history.at_end, history.total);
+    std::erase_if(admissions_, [this](const auto &entry) { return entry.second.until <= now(); });
+}
+
+} // namespace pg_ha::router

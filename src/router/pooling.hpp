@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The pools of a router on all servers, with the logins that it can repeat and the figures that it reports.
+#pragma once
+
+#include "router/cluster/cluster.hpp"
+#include "router/pool/pool.hpp"
+#include "router/session/sharing.hpp"
+
+#include <random>
+
+namespace pg_ha::router {
+
+// What the clients of a database and role have done since the router started. Times are in nanoseconds.
+struct Work {
+    std::uint64_t transactions = 0;
+    std::uint64_t requests = 0;
+    std::uint64_t assignments = 0;
+    std::uint64_t bytes_received = 0;
+    std::uint64_t bytes_sent = 0;
+    std::uint64_t transaction_time = 0;
+    std::uint64_t request_time = 0;
+    std::uint64_t wait_time = 0;
+};
+
+struct WorkHistory {
+    static constexpr std::chrono::seconds period{60};
+    Work total;
+    Work at_start; // of the last whole period
+    Work at_end;
+};
+
+class Pooling {
+public:
+    explicit Pooling(Cluster &cluster);
+
+    [[nodiscard]] const PoolLimits &limits() const { return context_.limits; }
+    [[nodiscard]] Instant now() const { return cluster_.dial_settings().io.now(); }
+    ServerPools &on(const ServerPointer &server) { return servers_.try_emplace(server, context_).first->second; }
+    [[nodiscard]] const std::map<ServerPointer, ServerPools> &servers() const { return servers_; }
+    void
+    for_each_backend(const std::function<void(const Server &, const PoolName &, const PooledBackend &)> &visit) const;
+
+    // Only for clients that have logged in, because it is never freed.
+    Work &work_of(const PoolName &name) { return work_[name].total; }
+    [[nodiscard]] const std::map<PoolName, WorkHistory> &work() const { return work_; }
+
+    std::uint64_t new_cancel_key();
+
+    // By Session::login_key().
+    void remember(const Server &server, const Digest &login, std::shared_ptr<Admission> admission);
+    [[nodiscard]] std::shared_ptr<Admission> admission(const Server &server, const Digest &login) const;
+
+    // An empty name means all databases.
+    void pause(const std::string &database);
+    void resume(const std::string &database);
+    void reconnect(const std::string &database);
+    [[nodiscard]] bool is_paused(const std::string &database) const {
+        return paused_.contains("") || paused_.contains(database);
+    }
+
+    void follow_topology();
+    void tick();
+
+private:
+    struct Remembered {
+        std::shared_ptr<Admission> admission;
+        Instant until;
+    };
+
+    void schedule_serving();
+    void report_to(const ServerPointer &server, const ServerPools &pools);
+
+    Cluster &cluster_;
+    ServerPools::Context context_;
+    std::map<ServerPointer, ServerPools> servers_;
+    bool serving_is_scheduled_ = false;
+    std::map<std::pair<const Server *, Digest>, Remembered> admissions_;
+    std::set<std::string> paused_;
+    std::map<PoolName, WorkHistory> work_;
+    Instant period_began_ = now();
+    Instant reported_at_;
+    std::uint32_t router_id_ = std::random_device()();
+    std::uint32_t clients_ = router_id_;
+};
+
+} // namespace pg_ha::router

@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "pool_reports.hpp"
+
+extern "C" {
+#undef ENABLE_GSS // libpq/libpq.h would need the Kerberos headers for one pointer that is not used here
+#include "libpq/libpq.h"
+#include "miscadmin.h"
+}
+
+#include <algorithm>
+
+namespace pg_ha {
+
+namespace {
+
+constexpr uint64 pool_report_lasts_ns = uint64{4} * 1000 * 1000 * 1000;
+constexpr int report_reads_max = 64;
+
+char unread_reports[4096];
+std::size_t unread_report_bytes = 0;
+
+void store_pool_report(const routing::PoolReport &report) {
+    for (SessionSlot &slot : session_slots()) {
+        if (pg_atomic_read_u32(&slot.routed_pid) == 0 || !slot.is_pooled || slot.connection != report.backend)
+            continue;
+        slot.pool = report.figures;
+        pg_write_barrier();
+        pg_atomic_write_u64(&slot.pool_reported_ns, boot_now_ns());
+    }
+}
+
+bool store_whole_reports() {
+    std::string_view input(unread_reports, unread_report_bytes);
+    char type = 0;
+    uint32 length = 0;
+    for (std::string_view rest = input; routing::decode(rest, type) && routing::decode(rest, length); rest = input) {
+        if (type != routing::message_type || length < sizeof(length) || length >= sizeof(unread_reports))
+            return false;
+        if (input.size() <= length)
+            break;
+        if (routing::PoolReport report; routing::decode_message(rest.substr(0, length - sizeof(length)), report))
+            store_pool_report(report);
+        input.remove_prefix(1 + length);
+    }
+    memmove(unread_reports, input.data(), unread_report_bytes = input.size());
+    return true;
+}
+
+uint64 time_of_pool_report(SessionSlot *slot) {
+    return pg_atomic_read_u32(&slot->routed_pid) != 0 ? pg_atomic_read_u64(&slot->pool_reported_ns) : 0;
+}
+
+} // namespace
+
+bool read_pool_reports() {
+    for (int i = 0; i < report_reads_max; i++) {
+        MyProcPort->noblock = true;
+        const ssize_t count =
+            secure_read(MyProcPort, unread_reports + unread_report_bytes, sizeof(unread_reports) - unread_report_bytes);
+        MyProcPort->noblock = false;
+        if (count <= 0)
+            break;
+        unread_report_bytes += static_cast<std::size_t>(count);
+        if (!store_whole_reports())
+            return false;
+    }
+    return true;
+}
+
+bool has_pool_report(SessionSlot *slot) {
+    const uint64 time = time_of_pool_report(slot);
+    pg_read_barrier();
+    return time != 0 && boot_now_ns() < time + pool_report_lasts_ns &&
+           std::ranges::none_of(session_slots(), [slot, time](SessionSlot &other) {
+               return &other != slot && time_of_pool_report(&other) > time && other.pool.router == slot->pool.router &&
+                      other.database == slot->database && other.login_role == slot->login_role;
+           });
+}
+
+} // namespace pg_ha

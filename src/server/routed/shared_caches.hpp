@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Plans and compiled functions stay in a pooled backend. PostgreSQL does not track all settings that went into them,
+// so this file discards those that could give the next client another answer than a backend of its own.
+#pragma once
+
+extern "C" {
+#include "postgres.h"
+}
+
+namespace pg_ha {
+
+// At the end of a pooled backend's login.
+void share_caches();
+
+// After the next client's settings have been applied.
+void pass_caches_to_client(bool has_other_settings);
+
+void before_plpgsql_function(Oid function);
+
+} // namespace pg_ha
