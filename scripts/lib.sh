@@ -180,20 +180,23 @@ need_check_patroni() {
         say "      check_patroni could not be fetched; see $logs/check-patroni.log"
 }
 
-# take_pgbackrest RELEASE: puts the pgBackRest of that release of Debian first in PATH, with its own libraries in $dir.
-take_pgbackrest() {
-    local prefix=$dir/pgbackrest-$1 libraries loader
+# take_program RELEASE FILE: puts this program of that release of Debian first in PATH, with its own libraries in $dir. Its
+# package has the same name.
+take_program() {
+    local program=${2##*/} libraries loader
+    local prefix=$dir/$program-$1
     libraries=$prefix/usr/lib/$(gcc -print-multiarch)
-    if [ ! -x "$prefix/path/pgbackrest" ]; then
+    if [ ! -x "$prefix/path/$program" ]; then
         rm -rf "$prefix"
-        run_logged pgbackrest unpack_from_debian "$1" "$prefix" install --download-only --no-install-recommends pgbackrest &&
-            loader=$(patchelf --print-interpreter "$prefix/usr/bin/pgbackrest") &&
-            patchelf --set-interpreter "$libraries/${loader##*/}" --force-rpath --set-rpath "$libraries" "$prefix/usr/bin/pgbackrest" &&
-            install -D "$prefix/usr/bin/pgbackrest" "$prefix/path/pgbackrest" || return 1
+        run_logged "$program" unpack_from_debian "$1" "$prefix" install --download-only --no-install-recommends "$program" &&
+            loader=$(patchelf --print-interpreter "$prefix$2") &&
+            patchelf --set-interpreter "$libraries/${loader##*/}" --force-rpath --set-rpath "$libraries" "$prefix$2" &&
+            install -D "$prefix$2" "$prefix/path/$program" || return 1
     fi
     export PATH=$prefix/path:$PATH
-    pgbackrest version
 }
+
+take_pgbackrest() { take_program "$1" /usr/bin/pgbackrest && pgbackrest version; }
 
 # ---- which PostgreSQL -----------------------------------------------------------------------------
 

@@ -162,6 +162,19 @@ prepare_upgrade() {
     [ -z "$conda" ] || take_pgbackrest trixie >&2 || die 2 "there is no pgBackRest for PostgreSQL $conda"
 }
 
+# Debian 12's PgBouncer does not track prepared statements.
+take_pgbouncer() {
+    packages+=(patchelf)
+    need_packages
+    take_program trixie /usr/sbin/pgbouncer || die 2 "could not get PgBouncer from Debian 13"
+}
+
+# allow_clients OPTION: the router reserves two open files for each client.
+allow_clients() {
+    local files=$((2 * opt[$1] + 1000))
+    ulimit -Sn "$files" || die 2 "the run needs $files open files; raise the hard limit, or lower --$1"
+}
+
 # Unlike stage_release, it builds with the same optimization as this tree.
 build_earlier_router() {
     local tree=$build/old/router-$1

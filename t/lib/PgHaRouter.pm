@@ -9,8 +9,20 @@ use warnings;
 use IO::Socket::INET;
 use List::Util qw(max);
 use PgHaCluster;
+use Test::More ();
 
 my $started = 0;
+
+# Starts the test file again, in a network namespace whose loopback device has these addresses too.
+sub use_own_network {
+    my @addresses = @_;
+    return if @ARGV;
+    my $script = join ' && ', 'ip link set lo up', (map { "ip addr add $_ dev lo" } @addresses), 'exec "$@"';
+    my @in_namespace = (qw(unshare --net sh -c), $script, 'sh');
+    my ($status, undef, $error) = PgHaCluster::run_command(10, @in_namespace, 'true');
+    Test::More::plan(skip_all => "needs a network namespace: $error") if $status != 0;
+    exec @in_namespace, $^X, $0, 'inside' or die "unshare: $!\n";
+}
 
 sub free_ports {
     my ($cluster, $count) = @_;

@@ -13,13 +13,7 @@ use PgHaWire qw(message startup_packet);
 use Test::More;
 
 my $remote = '192.0.2.1';
-if (!@ARGV) {
-    my $script = qq{ip link set lo up && ip addr add $remote dev lo && exec "\$@"};
-    my @in_namespace = (qw(unshare --net sh -c), $script, 'sh');
-    my ($status, undef, $error) = PgHaCluster::run_command(10, @in_namespace, 'true');
-    plan skip_all => "needs a network namespace: $error" if $status != 0;
-    exec @in_namespace, $^X, $0, 'inside' or die "unshare: $!\n";
-}
+PgHaRouter::use_own_network($remote);
 
 my $cluster = PgHaCluster->new(settings => "pg_ha.lease_duration = '2s'\nlog_connections = on\n");
 my $dir = $cluster->dir;

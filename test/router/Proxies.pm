@@ -43,6 +43,33 @@ END
     );
 }
 
+# The PgBouncer in PATH, in transaction mode, with the server's roles. Only "app" needs its password.
+sub start_pooling_pgbouncer {
+    my ($cluster, $server, $port, $settings) = @_;
+    my $base = $cluster->dir . "/pgbouncer$port";
+    PgHaCluster::write_file("$base.users",
+        $cluster->sql($server, q{SELECT format('"%s" "%s"', usename, passwd) FROM pg_shadow}) . "\n");
+    PgHaCluster::write_file("$base.hba", "host all app 127.0.0.1/32 scram-sha-256\nhost all all 127.0.0.1/32 trust\n");
+    PgHaCluster::write_file("$base.ini", <<"END");
+[databases]
+postgres = host=127.0.0.1 port=${\$cluster->node($server)->{port}}
+[pgbouncer]
+listen_addr = 127.0.0.1
+listen_port = $port
+unix_socket_dir =
+auth_type = hba
+auth_hba_file = $base.hba
+auth_file = $base.users
+server_tls_sslmode = disable
+log_connections = 0
+log_disconnections = 0
+pool_mode = transaction
+max_prepared_statements = 200
+$settings
+END
+    return start_one($cluster, 'PgBouncer', $port, 'pgbouncer', "$base.ini");
+}
+
 # Sends all reads that it can to the standbys. Its backends end with their clients, as the router's do.
 sub start_balancing_pgpool {
     my ($cluster, $primary, @standbys) = @_;

@@ -5,31 +5,40 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib";
+use lib "$FindBin::Bin/../../t/lib", $FindBin::Bin;
 use File::Spec;
 use Getopt::Long;
 use PgHaDifferential;
+use PgHaPooledDifferential;
+use Proxies;
 use Test::More;
 
-GetOptions('seed=i' => \my $first, 'minutes=f' => \my $minutes, 'kind=s' => \my @kinds) or exit 2;
+GetOptions('seed=i' => \my $first, 'minutes=f' => \my $minutes, 'kind=s' => \my @kinds,
+    'pool-size=i' => \my $pool_size, 'pgbouncer' => \my $is_control) or exit 2;
 for my $kind (@kinds) {
     die "--kind is one of: @PgHaConversation::kinds\n" unless grep { $_ eq $kind } @PgHaConversation::kinds;
 }
 Test::More->builder->output(File::Spec->devnull);
 STDOUT->autoflush(1);
 
-my $seeds_of_round = 30;
-my $test = PgHaDifferential->new(limit => int(60 * $minutes) + 900);
+my $seeds_of_round = $pool_size ? 25 : 30;
+my @limit = (limit => int(60 * $minutes) + 900);
+my $test = $pool_size ? PgHaPooledDifferential->new($pool_size, @limit, more_ports => 2)
+    : PgHaDifferential->new(@limit);
+$test->use_other_pooler(
+    sub { Proxies::start_pooling_pgbouncer(@_, $_[0]{more_ports}[1], "default_pool_size = $pool_size")->{port} })
+    if $is_control;
 my ($began, $seed, $differences) = (time, $first, 0);
 do {
-    my @reports = $test->round(seeds => [ $seed .. $seed + $seeds_of_round - 1 ], switchovers => 3, kinds => \@kinds);
+    my @reports = $test->round(seeds => [ $seed .. $seed + $seeds_of_round - 1 ], kinds => \@kinds,
+        switchovers => $is_control ? 0 : 3);
     $seed += $seeds_of_round;
     $differences += @reports;
     print @reports;
     printf "seeds %d to %d in %d s: %d differences; %s\n", $first, $seed - 1, time - $began, $differences,
         join ', ', map { "$_ " . $test->counts->{$_} } sort keys %{ $test->counts };
-} while time - $began < 60 * $minutes;
+} while !$is_control && time - $began < 60 * $minutes;
 print grep { /^pg_ha_router_(?:sessions|interrupted|split)_/ } split /^/, $test->router->metrics;
 $test->stop;
-is($differences, 0, 'no conversation differs');
+$is_control ? ok($differences, 'the control differs') : is($differences, 0, 'no conversation differs');
 done_testing();

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # What commit marks and the tracking of sessions cost a server. All sessions use one router and one cluster, and
-# test/guarantee_module.cpp takes the guarantee from some. Started by scripts/bench router.
+# test/guarantee_module.cpp takes the guarantee from some. Started by scripts/bench. An argument selects loads.
 use strict;
 use warnings;
 use FindBin;
@@ -39,6 +39,7 @@ INSERT INTO pgbench_history (tid, bid, aid, delta, mtime) VALUES (1, 1, :aid, 1,
 END;
 END
 );
+@loads = grep { $_->{name} =~ /\Q$ARGV[0]/ } @loads if @ARGV;
 
 # Returns the transactions per second, and the CPU time of all processes for one transaction.
 sub run {

@@ -6,7 +6,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/..", $FindBin::Bin;
-use Bench qw(cpu_us figure header in_turn options pgbench);
+use Bench qw(cpu_us figure header in_turn options pgbench resident_bytes);
 use Figures qw(median row sorted thousands);
 use IO::Socket::INET;
 use List::Util qw(min);
@@ -112,8 +112,6 @@ sub log_in {
     query($socket);
     return $socket;
 }
-
-sub resident_bytes { return 1024 * (PgHaCluster::read_file("/proc/$_[0]/status") =~ /^VmRSS:\s+(\d+)/m)[0]; }
 
 # A switchover takes the backends from each batch of clients, which makes room for the next batch.
 sub measure_memory {

@@ -14,7 +14,7 @@ use PgHaRouter;
 use Test::More;
 
 GetOptions('source=s' => \my $source, 'programs=s' => \my $programs, 'out=s' => \my $out, 'suite=s' => \my @suites,
-    'control' => \my $control, 'split' => \my $split) or exit 2;
+    'control' => \my $control, 'split' => \my $split, 'pool-size=i' => \my $pool_size) or exit 2;
 Test::More->builder->output(File::Spec->devnull);
 STDOUT->autoflush(1);
 
@@ -38,7 +38,8 @@ sub run_suite {
     my ($suite, $path) = @_;
     my $cluster = PgHaCluster->new(settings => $settings, limit => 3600, segment_mb => 16);
     $cluster->start_all;
-    my $router = $path eq 'router' && PgHaRouter->new($cluster, split => $split);
+    my $router = $path eq 'router' && PgHaRouter->new($cluster, split => $split,
+        options => [ $pool_size ? (qw(--pool-mode transaction --pool-size), $pool_size) : () ]);
     my $port = !$router ? $cluster->node('london')->{port} : $split ? $router->split_port : $router->port;
     my $results = "$out/$suite-$path";
     mkdir $results or die "mkdir $results: $!\n";

@@ -1,0 +1,206 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# Clients of a pool with one backend keep their own state, and see no other client's. State that cannot be shared keeps
+# its backend for as long as it exists. Applications' habits work unchanged.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use PgHaCluster;
+use PgHaPool qw(backends_of segments_to);
+use PgHaWire qw(extended message parse run_prepared simple sync);
+use Test::More;
+
+my $cluster = PgHaCluster->new(nodes => ['london'],
+    settings => "pg_ha.lease_duration = '10s'\nlog_line_prefix = '%m [%p] <%a> '\n");
+$cluster->start_first;
+my $direct = $cluster->node('london')->{port};
+my $admin = PgHaWire->new($direct)->must(<<'END');
+CREATE ROLE auditor; CREATE ROLE app LOGIN IN ROLE auditor;
+CREATE EXTENSION dblink; GRANT EXECUTE ON FUNCTION dblink_connect_u(text, text) TO app;
+GRANT ALL ON DATABASE postgres TO app; GRANT ALL ON SCHEMA public TO app;
+CREATE TABLE documents AS SELECT unnest('{acme,zeta,auditor}'::text[]) AS tenant;
+ALTER TABLE documents ENABLE ROW LEVEL SECURITY; GRANT SELECT ON documents TO PUBLIC;
+CREATE POLICY own ON documents USING (tenant IN (current_setting('app.tenant', true), current_user));
+SET LOCAL ROLE app;
+CREATE TABLE t (id serial, v text); CREATE UNLOGGED TABLE staging (v int); CREATE TABLE commands (command text);
+CREATE FUNCTION run(command text) RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE command; END';
+CREATE FUNCTION run_row() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN EXECUTE NEW.command; RETURN NULL; END';
+CREATE CONSTRAINT TRIGGER run AFTER INSERT ON commands INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION run_row();
+CREATE SCHEMA whole CREATE TABLE price (v int); CREATE SCHEMA exact CREATE TABLE price (v numeric);
+SET LOCAL check_function_bodies = off;
+CREATE FUNCTION typed() RETURNS text LANGUAGE plpgsql AS 'DECLARE x price.v%TYPE := 2.5; BEGIN RETURN x; END'
+END
+my $pool = PgHaPool->new($cluster, 1);
+
+sub backends { return backends_of($cluster, 'london', 'app'); }
+sub wait_for_sharing { return $cluster->until_true(60, "one backend is left ($_[0])", sub { backends() <= 1 }); }
+
+# A step is a client's number, and SQL or a reference to messages. Without a request, the client disconnects.
+sub play {
+    my ($port, @steps) = @_;
+    my (@clients, @answers);
+    $admin->must('TRUNCATE t, staging RESTART IDENTITY');
+    while (my ($number, $request) = splice @steps, 0, 2) {
+        my $client = $clients[$number] //= PgHaWire->new($port, user => 'app');
+        push @answers, "$number: " . $client->request(ref $request ? $$request : simple($request)) if $request;
+        undef $clients[$number] if !$request;
+    }
+    @clients = ();
+    $cluster->until_true(60, 'the advisory locks are released',
+        sub { !$admin->value(q{SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'}) });
+    return \@answers;
+}
+
+sub as_directly {
+    my ($what, @steps) = @_;
+    my ($pooled, $expected) = map { play($_, @steps) } $pool->port, $direct;
+    note("@$expected");
+    return is_deeply($pooled, $expected, $what);
+}
+
+# -- sharing
+{
+    my @clients = map { $pool->client(application_name => "client$_") } 0 .. 9;
+    $clients[$_]->must("SET app.tenant = $_", "PREPARE p AS SELECT $_", 'TABLE staging') for 0 .. 9;
+    wait_for_sharing('ten clients with settings, statements and an unlogged table');
+    my @backends = backends();
+    is(join('', map { $_->value('SHOW app.tenant'), $_->value('EXECUTE p') } @clients), '00112233445566778899',
+        'each client has its own setting and statement');
+    is_deeply([backends], \@backends, 'on the same backend');
+    $clients[3]->query('BEGIN; SELECT 1 / 0');
+    is($admin->value(q{SELECT application_name FROM pg_stat_activity WHERE usename = 'app'}), 'client3',
+        'pg_stat_activity shows the client that is being served');
+    like($cluster->log_text('london'), qr/<client3> ERROR/, 'so does the log');
+    $clients[3]->must('ROLLBACK');
+    for my $case ([ 'the same client', @clients[ (3) x 100 ] ], [ 'a change of client', (@clients) x 10 ]) {
+        my ($what, @turns) = @$case;
+        my $before = segments_to($cluster, @backends);
+        $_->must('EXECUTE p') for @turns;
+        cmp_ok(segments_to($cluster, @backends) - $before, '<', 110, "$what needs no additional round trip");
+    }
+    is($pool->client->value(q{SELECT current_setting('app.tenant', true)}), '',
+        "a custom setting that only other clients have set is empty");
+}
+
+# -- each kind of state, made in each way
+my %states = (
+    q{SET app.tenant = 'acme'} => 'TABLE documents',
+    'SET ROLE auditor' => 'TABLE documents',
+    q{SELECT set_config('TimeZone', 'Asia/Tokyo', false)} => q{SELECT to_timestamp(0)},
+    'SET default_transaction_read_only = on' => 'SHOW transaction_read_only',
+    'PREPARE p AS SELECT 7' => 'EXECUTE p',
+    'PREPARE q AS SELECT 7' => 'SELECT name FROM pg_prepared_statements',
+    'INSERT INTO t DEFAULT VALUES' => 'SELECT lastval()',
+    q{SELECT nextval('t_id_seq')} => q{SELECT currval('t_id_seq')},
+    'CREATE TEMP TABLE scratch AS SELECT 7' => 'TABLE scratch',
+    'SELECT pg_advisory_lock(1)' => 'SELECT pg_advisory_unlock(1)',
+    'DECLARE held CURSOR WITH HOLD FOR SELECT 7' => 'FETCH held',
+    'LISTEN news' => 'SELECT pg_listening_channels()',
+    "SELECT dblink_connect_u('link', 'host=127.0.0.1 port=$direct')" => 'SELECT dblink_get_connections()',
+);
+my %ways = (directly => '%s', 'in a function' => 'SELECT run($$%s$$)',
+    'in a deferred trigger' => 'INSERT INTO commands VALUES ($$%s$$)', 'in a failed transaction' => '%s; SELECT 1 / 0');
+for my $state (sort keys %states) {
+    for my $way (sort keys %ways) {
+        my ($make, $read) = (sprintf($ways{$way}, $state), $states{$state});
+        as_directly("$state, $way", 0, $make, 1, $read, 0, $read, 0, $make, 0, '', 1, $read, 2, $read);
+    }
+}
+
+# -- what survives DISCARD ALL
+my ($first, $second) = map { $admin->value("SELECT random()$_") } ' FROM setseed(0.5)', '';
+as_directly('a seed stays with its client, and ends with it', 0, 'SELECT setseed(0.5)', 1, "SELECT random() = $first",
+    0, 'SELECT random()', 0, 'DISCARD ALL', 0, '', map { ($_, "SELECT random() = $second") } 1, 2);
+my $temporary = 'CREATE TEMP TABLE once ON COMMIT DROP AS SELECT 1';
+as_directly("temp_buffers is restored after another client's temporary table",
+    0, 'SET temp_buffers = 200', 1, $temporary, 0, 'SHOW temp_buffers', 0, $temporary, 1, 'SHOW temp_buffers');
+as_directly('and can be set after one', 1, $temporary, 0, 'SET temp_buffers = 300', 0, 'SHOW temp_buffers');
+as_directly('PL/pgSQL resolves %TYPE by the search_path of each client', 0, 'SET search_path = whole',
+    1, 'SET search_path = exact', map { ($_, 'SELECT public.typed()') } 0, 1, 0);
+as_directly('also if a transaction sets it', map { ($_->[0], "SET LOCAL search_path = $_->[1]; SELECT public.typed()") }
+    [ 0, 'whole' ], [ 1, 'exact' ]);
+as_directly('lastInsertId() returns the own row', (map { ($_, 'INSERT INTO t DEFAULT VALUES') } 0, 1),
+    map { ($_, 'SELECT lastval()') } 0, 1, 2);
+{
+    my @clients = map { $pool->client(options => "-c work_mem=${_}MB")->must('SET work_mem = 99') } 2, 3;
+    is(join(' ', map { $_->must('RESET ALL')->value('SHOW work_mem') } @clients), '2MB 3MB',
+        'RESET returns to the own startup options');
+    @clients = map { $pool->client(application_name => $_)->must('SET application_name = x') } qw(one two);
+    is(join(' ', map { $_->must('RESET ALL')->value('SHOW application_name') } @clients), 'one two', 'and name');
+}
+
+# -- drivers
+sub prepare { return \(parse(@_) . message('D', "S$_[0]\0") . sync); }
+sub execute { return \(run_prepared(@_) . sync); }
+as_directly("statement '$_' is each client's own", 0, prepare($_, 'SELECT 1'), 1, prepare($_, 'SELECT 2'),
+    0, execute($_), 1, execute($_), 2, execute($_), 0, \(message('C', "S$_\0") . sync), 1, execute($_), 0, execute($_))
+    for '', 's';
+as_directly('a statement cache recovers from a new column', 0, 'INSERT INTO t DEFAULT VALUES',
+    (map { ($_, prepare(s => 'TABLE t'), $_, execute('s')) } 0, 1), 2, 'ALTER TABLE t ADD extra int', 0, execute('s'),
+    0, 'DEALLOCATE s', 0, prepare(s => 'TABLE t'), 0, execute('s'), 1, execute('s'), 2, 'ALTER TABLE t DROP extra');
+as_directly('equal texts keep the meaning of their literals', 0, 'SET DateStyle = DMY',
+    (map { ($_, prepare(s => q{SELECT '1/2/2000'::date})) } 0, 1), map { ($_, execute('s')) } 0, 1, 0);
+{
+    my ($client, $other) = $pool->clients(2);
+    my $fetch = message('E', pack 'Z* N', 'p', 1);
+    my $portal = parse('', 'VALUES (1), (2)') . message('B', pack 'Z* Z* n3', 'p', '', 0, 0, 0) . $fetch;
+    for my $case (
+        [ 'COPY', simple('COPY t (v) FROM STDIN'), message('d', "x\n") . message('c'), 'copy', 'COPY 1; ready I' ],
+        [ 'a suspended portal', $portal . message('H'), $fetch . sync, '1; s; 2; s; ready I' ],
+        [ 'a pipeline', extended('SELECT 1') . sync . extended('SELECT 2'), sync, map { "$_; SELECT 1; ready I" } 1, 2 ],
+    ) {
+        my ($what, $start, $end, @answers) = @$case;
+        $client->put($start)->has_input(60);
+        $other->put(simple('SELECT 7'));
+        $pool->wait_queued(1);
+        $client->put($end);
+        is_deeply([ map { $client->answer } @answers ], \@answers, "$what keeps its backend until its end");
+        is($other->answer, '7; SELECT 1; ready I', 'then the next client is served');
+    }
+}
+
+# -- pinned sessions leave the pool's backend to the others, and share again afterwards
+$pool->stop;
+$pool = PgHaPool->new($cluster, 1);
+{
+    my ($migration, $listener, $report, $job, $worker) = $pool->clients(5);
+    $migration->must('SELECT pg_advisory_lock(1)');
+    $listener->must('LISTEN news');
+    $report->must('DECLARE held CURSOR WITH HOLD FOR SELECT 1');
+    $job->must('CREATE TEMP TABLE scratch ()');
+    is($worker->must('CREATE INDEX CONCURRENTLY ON t (v)')->value('SELECT pg_try_advisory_lock(1)'), 'f',
+        'a migration locks on one connection, and works on another');
+    $worker->must(q{NOTIFY news, 'hello'});
+    like(join('', $listener->next_message), qr/^A.{4}news\0hello\0/s, 'an idle listener gets its notification');
+    my @dumps = map { $cluster->must_run("$cluster->{bindir}/pg_dump", qw(-h 127.0.0.1 -U app -t t postgres -p), $_) }
+        $pool->port, $direct;
+    s/^\\(?:un)?restrict .*//mg for @dumps;
+    is($dumps[0], $dumps[1], 'pg_dump has the same output');
+    is($worker->value('SHOW search_path'), '"$user", public', 'and leaves no setting behind');
+    $migration->must('SELECT pg_advisory_unlock(1)');
+    $listener->must('UNLISTEN *');
+    $report->must('CLOSE held');
+    $job->must('DROP TABLE scratch');
+    wait_for_sharing('the state is gone');
+}
+
+# -- clients that disappear
+my $insert = q{INSERT INTO t (v) VALUES ('unfinished')};
+my %unfinished = ('in a transaction' => simple("BEGIN; LOCK t; $insert"), 'in a failed one' => simple('BEGIN; SELECT x'),
+    'before its Sync' => extended($insert) . message('H'),
+    'in a COPY' => simple('COPY t (v) FROM STDIN') . message('d', "unfinished\n"),
+    'inside a message' => simple('SELECT 1') . substr(simple($insert), 0, 20),
+    'inside a long answer' => simple('SELECT generate_series(1, 5000000)'));
+for my $where (sort keys %unfinished) {
+    $pool->client->put($unfinished{$where})->has_input(60);
+    is($pool->client->query(q{SELECT count(*) FROM t WHERE v = 'unfinished'}), '0; SELECT 1; ready I',
+        "a client that disconnects $where leaves nothing behind");
+}
+{
+    my $client = $pool->client->must(q{SET app.tenant = 'zeta'});
+    $admin->must(q{SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE usename = 'app'});
+    is($client->value('TABLE documents'), 'zeta', 'the end of an idle backend ends no client');
+}
+
+done_testing();
