@@ -10,7 +10,9 @@ use PgHaMounts;
 use PgHaBrowser;
 use PgHaCluster;
 use PgHaGray;
+use PgHaPool;
 use PgHaScenes;
+use PgHaWire qw(simple);
 use PgHaWitness;
 use Test::More;
 use Time::HiRes qw(sleep time);
@@ -19,7 +21,8 @@ Test::More->builder->output(\*STDERR);
 my ($out, $rounds, @chosen) = @ARGV;
 my ($cluster, $browser);
 
-my %scenes = (failovers => \&three_servers, gray => \&gray_failures, hosts => \&unfit_hosts, witness => \&two_and_a_witness, nine => \&nine_members);
+my %scenes = (failovers => \&three_servers, gray => \&gray_failures, hosts => \&unfit_hosts, witness => \&two_and_a_witness, nine => \&nine_members,
+    pool => \&full_pool);
 ($scenes{$_} // die "there is no scene $_\n")->() for @chosen ? @chosen : sort keys %scenes;
 done_testing();
 
@@ -229,6 +232,22 @@ sub two_and_a_witness {
     $cluster->ledger->start;
     look('london', 'paris would take over');
     keep('witness');
+    end();
+}
+
+sub full_pool {
+    begin(http => 1, nodes => ['london']);
+    $cluster->start_first;
+    my $pool = PgHaPool->new($cluster, 1);
+    my ($listener, $holder, $waiter) = $pool->clients(3, user => 'postgres');
+    $listener->must('LISTEN news');
+    $holder->must('BEGIN');
+    $waiter->put(simple('SELECT 1'));
+    look('london', '1 waiting');
+    shows($_) for '1 of 1 active', '0 idle, 1 kept', 'It listens for notifications.';
+    keep('pool');
+    kill 'INT', $pool->pid;
+    page_until(q{!/Pools on|client keeps/i.test(document.body.innerText)}, 'hides both tables without a pool');
     end();
 }
 

@@ -23,6 +23,15 @@ std::string time_text(double at, const char *format) {
     return pg_ha::time_text(static_cast<std::int64_t>(std::floor(at * 1e6)), format);
 }
 
+void add_pools(Json &json, const HttpView &view) {
+    json["pools"] = Json::array();
+    for (const HttpPool &pool : view.pools)
+        json["pools"].push_back({{"router_address", pool.router_address}, {"database_oid", pool.database_oid}, {"role_oid", pool.role_oid}, {"pool_size", pool.size}, {"clients", pool.clients}, {"waiting_clients", pool.waiting_clients}, {"active_backends", pool.active_backends}, {"idle_backends", pool.idle_backends}, {"kept_backends", pool.kept_backends}, {"longest_wait_ms", pool.longest_wait_us / 1000}, {"waits", pool.waits}, {"total_wait_ms", pool.total_wait_us / 1000}});
+    json["kept_backends"] = Json::array();
+    for (const HttpKeptBackend &backend : view.kept_backends)
+        json["kept_backends"].push_back({{"pid", backend.pid}, {"router_address", backend.router_address}, {"client_id", backend.client_id}, {"reason_code", backend.reason_code}, {"reason", backend.reason}});
+}
+
 Json tag_value(const std::string &value) {
     if (value == "true" || value == "false")
         return value == "true";
@@ -294,6 +303,7 @@ std::string overview_document(const HttpView &view, const std::vector<ServerEven
     json["routed_sessions"] = {{"write_port", view.routed.write_port},
                                {"read_port", view.routed.read_port},
                                {"unmovable", view.routed.unmovable}};
+    add_pools(json, view);
     json["backups"] = view.backups ? backups_json(*view.backups) : Json();
     json["problems"] = Json::array();
     for (const HttpCheck &check : view.checks) {

@@ -94,6 +94,19 @@ struct HttpRoutedSessions { // on this server, as in ha_routed_sessions
     std::map<std::string, std::uint32_t> unmovable{}; // by reason code
 };
 
+// The port has no authentication, so these two name no role, database or application.
+struct HttpPool { // as in ha_pools
+    std::string router_address;
+    std::uint32_t database_oid, role_oid;
+    std::uint32_t size, clients, waiting_clients, active_backends, idle_backends, kept_backends;
+    std::uint64_t longest_wait_us, waits, total_wait_us;
+};
+
+struct HttpKeptBackend { // as in ha_pooled_backends
+    std::uint32_t pid, client_id;
+    std::string router_address, reason_code, reason;
+};
+
 struct HttpView {
     // True at the moment of the look, not of some time before.
     bool leads = false; // the primary, and its lease holds
@@ -103,6 +116,8 @@ struct HttpView {
     bool lives = false;    // the node worker reports
     bool known = false;    // and what follows is no older than that
     HttpRoutedSessions routed;
+    std::vector<HttpPool> pools;
+    std::vector<HttpKeptBackend> kept_backends;
     std::int64_t lease_left_ms = 0;
     std::int64_t age_ms = 0; // of what follows
 

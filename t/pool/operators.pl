@@ -59,7 +59,7 @@ is_deeply([ sort { $a <=> $b } map { $_->{remote_pid} } of_app('SERVERS') ], [ b
     'SHOW SERVERS has the process IDs');
 
 # -- the metrics, the views, and the document of the status page
-$pool->wait_metric('pg_ha_router_pool_waiting_clients{database="postgres",user="app"}', 1);
+$pool->wait_metric('pg_ha_router_pool_waiting_clients{database="postgres",role="app"}', 1);
 $cluster->poll('london', q{SELECT datname, pool_size, clients, waiting_clients, active_backends, idle_backends,
     kept_backends, longest_wait > '0' FROM ha_pools WHERE usename = 'app'}, 'postgres|1|4|1|1|0|1|t',
     'ha_pools has the client that waits');

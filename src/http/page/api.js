@@ -93,6 +93,14 @@
  */
 
 /**
+ * @typedef {{router_address: string} & Record<'database_oid' | 'role_oid' | 'pool_size' | 'clients' | 'waiting_clients'
+ *   | 'active_backends' | 'idle_backends' | 'kept_backends' | 'longest_wait_ms' | 'waits' | 'total_wait_ms', number>
+ * } Pool
+ */
+
+/** @typedef {{pid: number, router_address: string, client_id: number, reason: string}} KeptBackend */
+
+/**
  * @typedef {object} State The document /pg_ha.
  * @property {string} name
  * @property {string} scope
@@ -110,6 +118,8 @@
  * @property {number} expected_failover_ms
  * @property {Member[]} members
  * @property {{write_port: number, read_port: number, unmovable: Record<string, number>}} [routed_sessions]
+ * @property {Pool[]} [pools]
+ * @property {KeptBackend[]} [kept_backends]
  * @property {?Backups} [backups] Null until they are set up.
  * @property {{problem: string, hint: string}[]} problems
  * @property {ServerEvent[]} events Oldest first.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The tables of members and of their hosts, and the links to the page of each member.
+// The tables of members, hosts and pools, and the links to the page of each member.
 
 import { hostOf, originOf } from './api.js';
 import { byId, html, update } from './dom.js';
@@ -152,7 +152,28 @@ function hostRow(member) {
   return { stale, cells: [name, ...hostColumns.map(([, cell]) => host ? cell(host) : [])] };
 }
 
-// ---- both ----
+// ---- pools ----
+
+/** @type {[string, (pool: import('./api.js').Pool) => Content[]][]} */
+const poolColumns = [
+  ['Router', pool => [pool.router_address, small(`database OID ${pool.database_oid}, role OID ${pool.role_oid}`)]],
+  ['Clients', pool => [String(pool.clients)]],
+  ['Queue', pool => pool.waiting_clients === 0 ? [toned('soft', 'empty')]
+    : [toned('warn', `${pool.waiting_clients} waiting`), small(`for up to ${duration(pool.longest_wait_ms)}`)]],
+  ['Mean wait', pool => [pool.waits ? duration(pool.total_wait_ms / pool.waits) : unknown,
+    small(`waits: ${pool.waits}`)]],
+  ['Backends', pool => [`${pool.active_backends} of ${pool.pool_size} active`,
+    small(`${pool.idle_backends} idle, ${pool.kept_backends} kept`)]],
+];
+
+/** @type {[string, (backend: import('./api.js').KeptBackend) => Content[]][]} */
+const keptColumns = [
+  ['Process ID', backend => [String(backend.pid)]],
+  ['Client ID', backend => [String(backend.client_id), small(`of the router at ${backend.router_address}`)]],
+  ['Reason', backend => [backend.reason]],
+];
+
+// ---- all tables ----
 
 /** @type {(id: string, labels: string[], rows: {stale: boolean, cells: Content[][]}[]) => void} */
 function showTable(id, labels, rows) {
@@ -163,6 +184,13 @@ function showTable(id, labels, rows) {
   ]);
 }
 
+/** @type {<Row>(id: string, columns: [string, (row: Row) => Content[]][], rows: Row[]) => void} */
+function showUnlessEmpty(id, columns, rows) {
+  byId(`${id}-part`).hidden = rows.length === 0;
+  showTable(id, columns.map(([label]) => label),
+    rows.map(row => ({ stale: false, cells: columns.map(([, cell]) => cell(row)) })));
+}
+
 /** @type {(state: State) => void} */
 export function showTables(state) {
   update(byId('links'), state.members.filter(member => member.http_port).map(memberLink));
@@ -171,4 +199,6 @@ export function showTables(state) {
     .map(member => ({ stale: false, cells: memberColumns.map(([, cell]) => cell(member, state)) })));
   showTable('hosts', ['Member', ...hostColumns.map(([label]) => label)],
     state.members.filter(member => !member.witness).map(hostRow));
+  showUnlessEmpty('pools', poolColumns, state.pools ?? []);
+  showUnlessEmpty('kept', keptColumns, state.kept_backends ?? []);
 }

@@ -109,6 +109,23 @@ HttpRoutedSessions count_routed_sessions() {
     return counts;
 }
 
+void copy_pools(HttpView &view) {
+    view.pools.clear();
+    view.kept_backends.clear();
+    for (SessionSlot &slot : session_slots()) {
+        const uint32 pid = pg_atomic_read_u32(&slot.routed_pid);
+        pg_read_barrier();
+        if (pid == 0 || !slot.is_pooled)
+            continue;
+        const std::string router(slot.router_address, strnlen(slot.router_address, sizeof(slot.router_address)));
+        if (const routing::PoolFigures &pool = slot.pool; has_pool_report(&slot))
+            view.pools.push_back({router, slot.database, slot.login_role, pool.size, pool.clients, pool.waiting, pool.active, pool.idle, pool.kept, pool.longest_wait_us, pool.waits, pool.waited_us});
+        if (const routing::PinText text = routing::text_of_keeping(slot.pin); slot.is_kept)
+            view.kept_backends.push_back({pid, static_cast<uint32>(slot.cancel_key >> 32), router, text.code, text.reason});
+    }
+    std::ranges::sort(view.pools, {}, [](const HttpPool &pool) { return std::tie(pool.router_address, pool.database_oid, pool.role_oid); });
+}
+
 constexpr const char *setting_names[cluster_settings] = {"lease_duration_ms", "heartbeat_interval_ms", "synchronous",
                                                          "min_sync_standbys", "retention_size_mb", "retention_time_s"};
 
@@ -255,6 +272,7 @@ void ServerView::look_around() {
     looked_around_ns_ = now;
     stopping_ = postmaster_stops();
     view_.routed = count_routed_sessions();
+    copy_pools(view_);
     copy_health();
 }
 

@@ -7,13 +7,10 @@ extern "C" {
 #include "miscadmin.h"
 }
 
-#include <algorithm>
-
 namespace pg_ha {
 
 namespace {
 
-constexpr uint64 pool_report_lasts_ns = uint64{4} * 1000 * 1000 * 1000;
 constexpr int report_reads_max = 64;
 
 char unread_reports[4096];
@@ -46,10 +43,6 @@ bool store_whole_reports() {
     return true;
 }
 
-uint64 time_of_pool_report(SessionSlot *slot) {
-    return pg_atomic_read_u32(&slot->routed_pid) != 0 ? pg_atomic_read_u64(&slot->pool_reported_ns) : 0;
-}
-
 } // namespace
 
 bool read_pool_reports() {
@@ -65,16 +58,6 @@ bool read_pool_reports() {
             return false;
     }
     return true;
-}
-
-bool has_pool_report(SessionSlot *slot) {
-    const uint64 time = time_of_pool_report(slot);
-    pg_read_barrier();
-    return time != 0 && boot_now_ns() < time + pool_report_lasts_ns &&
-           std::ranges::none_of(session_slots(), [slot, time](SessionSlot &other) {
-               return &other != slot && time_of_pool_report(&other) > time && other.pool.router == slot->pool.router &&
-                      other.database == slot->database && other.login_role == slot->login_role;
-           });
 }
 
 } // namespace pg_ha

@@ -11,7 +11,4 @@ namespace pg_ha {
 // For a status connection. It never waits, and returns false if the input is invalid.
 bool read_pool_reports();
 
-// True for one backend of each pool: the one whose slot has the newest report.
-bool has_pool_report(SessionSlot *slot);
-
 } // namespace pg_ha

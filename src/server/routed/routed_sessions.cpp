@@ -2,7 +2,7 @@
 //
 // The rows of the views ha_routed_sessions, ha_pools and ha_pooled_backends.
 #include "login.hpp"
-#include "pool_reports.hpp"
+#include "shared/sessions.hpp"
 
 extern "C" {
 #include "fmgr.h"

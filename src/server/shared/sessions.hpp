@@ -7,6 +7,7 @@
 #include "routing/messages.hpp"
 #include "shmem.hpp"
 
+#include <algorithm>
 #include <span>
 
 namespace pg_ha {
@@ -88,5 +89,21 @@ SessionSlot *own_session_slot(); // of a client backend or walsender, after its 
 void announce_snapshot();
 void announce_role(uint32 digest);
 void wait_for_change(pg_atomic_uint32 *futex, uint32 seen, int timeout_ms); // returns early if it differs from `seen`
+
+inline uint64 time_of_pool_report(SessionSlot *slot) {
+    return pg_atomic_read_u32(&slot->routed_pid) != 0 ? pg_atomic_read_u64(&slot->pool_reported_ns) : 0;
+}
+
+// True for one backend of each pool: the one whose slot has the newest report.
+inline bool has_pool_report(SessionSlot *slot) {
+    constexpr uint64 pool_report_lasts_ns = uint64{4} * 1000 * 1000 * 1000;
+    const uint64 time = time_of_pool_report(slot);
+    pg_read_barrier();
+    return time != 0 && boot_now_ns() < time + pool_report_lasts_ns &&
+           std::ranges::none_of(session_slots(), [slot, time](SessionSlot &other) {
+               return &other != slot && time_of_pool_report(&other) > time && other.pool.router == slot->pool.router &&
+                      other.database == slot->database && other.login_role == slot->login_role;
+           });
+}
 
 } // namespace pg_ha
