@@ -714,11 +714,22 @@ sub thaw {
     kill 'CONT', @{ delete $self->node($name)->{frozen} // [] };
 }
 
-# This standby gets no more of the primary's WAL.
+# This standby gets no more of the primary's WAL.  Returns its walsender, which is stopped while it sleeps: at other times it
+# may hold SyncRepLock, and then the other walsenders and all commits would stop too.
 sub hold_stream {
     my ($self, $primary, $standby) = @_;
     my $sender = $self->sql($primary, "SELECT pid FROM pg_stat_replication WHERE application_name = '$standby'");
-    kill 'STOP', $self->outer_pid($sender, $primary);
+    $self->give_up("$primary has no walsender for $standby") if $sender eq '';
+    my $pid = $self->outer_pid($sender, $primary);
+    $self->until_true($limit_default, "the walsender for $standby is stopped while it sleeps", sub {
+        kill 'STOP', $pid;
+        sleep 0.001 while ((process_state($pid))[0] // '') =~ /[RSD]/;
+        my $event = $self->sql($primary, "SELECT wait_event FROM pg_stat_activity WHERE pid = $sender");
+        return 1 if $event =~ /^WalSenderMain\z/i;
+        kill 'CONT', $pid;
+        return 0;
+    });
+    return $pid;
 }
 
 # Until it is started again, or thawed, this primary gives up no standby that is held, or silent, for some seconds: alone it

@@ -41,8 +41,7 @@ sub promoted_within {
 sub only_rome_receives {
     my ($cluster, $ledger) = @_;
     $cluster->keep_standbys('london');
-    my $walsender = $cluster->sql('london', q{SELECT pid FROM pg_stat_replication WHERE application_name = 'paris'});
-    kill 'STOP', $walsender or die "cannot stop the walsender for paris: $!";
+    $cluster->hold_stream('london', 'paris');
     $ledger->wait(100, 'that only rome has received');
 }
 
@@ -95,10 +94,9 @@ sub die_with_unflushed_wal {
     $cluster->poll('paris', q{SELECT priority FROM ha_members WHERE name = 'rome'}, 50, 'paris knows whose turn it is');
     $cluster->keep_standbys('london');
     my %offset = map { $_ => $cluster->log_size($_) } qw(paris rome);
-    my $walsender = $cluster->sql('london', q{SELECT pid FROM pg_stat_replication WHERE application_name = 'paris'});
     my $asleep = $cluster->data('rome') . '/pg_wal/asleep';
     PgHaCluster::write_file($asleep, '');
-    kill 'STOP', $walsender or die "cannot stop the walsender for paris: $!";
+    my $walsender = $cluster->hold_stream('london', 'paris');
     $cluster->until_true(60, 'rome has WAL that it has not flushed', sub {
         $cluster->sql('london', q{SET synchronous_commit = local; SELECT pg_logical_emit_message(true, 'more', '')});
         return $cluster->sql('rome', 'SELECT written_lsn > flushed_lsn FROM pg_stat_wal_receiver') eq 't';

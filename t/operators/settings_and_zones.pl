@@ -87,8 +87,7 @@ my $zones = 'SELECT commit_zones FROM ha_cluster';
 # A commit while the far server gets no WAL: how long it takes, and whether that one has it then.
 sub commit_without_far {
     my ($id) = @_;
-    my $sender = $cluster->sql($here, "SELECT pid FROM pg_stat_replication WHERE application_name = '$far'");
-    kill 'STOP', $sender;
+    my $sender = $cluster->hold_stream($here, $far);
     my $begun = time;
     $cluster->sql($here, "INSERT INTO rows VALUES ($id)");
     my $took = time - $begun;
