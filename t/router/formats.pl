@@ -53,6 +53,7 @@ for my $field (sort keys %offsets) {
 }
 
 # -- commit marks
+my ($page_header_bytes, $page_content_bytes) = (24, 8168);
 my $record_header_bytes = 24;
 my $mark_offset = $record_header_bytes + 2;    # after the ID and the length of a short main data
 
@@ -68,15 +69,17 @@ sub crc32c {
 # Replaces bytes of the segment's last mark, and keeps its WAL record valid.
 sub change_last_mark {
     my ($file, $offset, $bytes) = @_;
-    my $wal = PgHaCluster::read_file($file);
+    my $wal = join '', unpack "(x$page_header_bytes a$page_content_bytes)*", PgHaCluster::read_file($file);
     my $start = rindex($wal, 'haM1') - $mark_offset;
-    die "$file has no mark on its first page\n" if $start < 0 || $start > 8000;
+    die "$file has no mark\n" if $start < 0;
     my $record = substr $wal, $start, unpack 'L', substr $wal, $start, 4;
     substr $record, $mark_offset + $offset, length $bytes, $bytes;
     substr $record, 20, 4, pack 'L', crc32c(substr($record, $record_header_bytes) . substr $record, 0, 20);
     open my $out, '+<:raw', $file or die "$file: $!\n";
-    seek $out, $start, 0;
-    print {$out} $record;
+    for my $at ($start .. $start + length($record) - 1) {
+        seek $out, $at + $page_header_bytes * (1 + int $at / $page_content_bytes), 0;
+        print {$out} substr $record, $at - $start, 1;
+    }
     close $out or die "$file: $!\n";
     return;
 }
