@@ -63,3 +63,11 @@ COMMENT ON FUNCTION ha_flush_wal() IS 'For pg_hactl verify, on the primary: flus
 /* Each of these checks the caller's privileges itself. */
 GRANT EXECUTE ON FUNCTION ha_request_switchover(text), ha_data_files(),
     ha_page_digests(oid, oid, oid, bigint, integer), ha_flush_wal() TO PUBLIC;
+
+/* No DDL command adds an OUT parameter. The function and the view keep their OIDs and privileges. */
+UPDATE pg_catalog.pg_proc
+SET proargnames = pg_catalog.array_cat(proargnames, '{survives_switchover}'::pg_catalog.text[]),
+    proargmodes = pg_catalog.array_cat(proargmodes, '{o}'::pg_catalog."char"[]),
+    proallargtypes = pg_catalog.array_cat(proallargtypes, '{bool}'::pg_catalog.regtype[]::pg_catalog.oid[])
+WHERE oid OPERATOR(pg_catalog.=) 'ha_routed_session_status()'::pg_catalog.regprocedure;
+CREATE OR REPLACE VIEW ha_routed_sessions AS SELECT * FROM ha_routed_session_status();

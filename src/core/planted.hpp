@@ -106,6 +106,8 @@ enum class Bug : std::uint8_t {
     // routed sessions
     outcome_not_searched,         // a request without an answer counts as not committed
     session_moves_without_commit, // a session moves to a primary that lacks its last commit
+    reservations_ignored,         // advisory locks and notifications do not wait for sessions that are moving
+    last_notifications_dropped,   // a listener moves without the notifications that it has yet to read
     // gossip: shown by gossip_scale, not by sim, whose clusters are too small for it
     no_indirect_probes,    // a member is suspected although others would reach it
     suspicion_not_refuted, // a member that is suspected says nothing

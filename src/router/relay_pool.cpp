@@ -128,6 +128,11 @@ bool Relay::borrow_main() {
         return false;
     }
     Waiter &waiter = pool_->waiter;
+    // All of the pool's backends may be waiting for this session's locks, and it will keep its backend anyway.
+    if (session_.has_ticket()) {
+        use(session_.main_place(), group->server.add(*group, waiter.client));
+        return true;
+    }
     waiter.is_urgent = session_.is_urgent();
     waiter.need = session_.repeated_admission() != nullptr ? Waiter::Need::existing_backend
                   : session_.needs_new_backend()           ? Waiter::Need::new_backend
@@ -233,7 +238,8 @@ void Relay::remove_from_pool(Place place) {
     const bool is_full = is_main && refusal && refusal->sqlstate == "53300";
     if (was_refused)
         group.server.note_refused_login(group, is_full ? &pool_->name : nullptr);
-    const bool queues_again = was_refused && session_.is_logged_in() && (is_full || group.has_backend_to_lend());
+    const bool queues_again =
+        was_refused && session_.is_logged_in() && !session_.has_ticket() && (is_full || group.has_backend_to_lend());
     if (is_main && session_.wants_server(place) && !queues_again)
         refused_.insert(homes_[place].get());
     group.server.remove(*backend);

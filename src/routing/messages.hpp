@@ -31,7 +31,10 @@ inline constexpr Capabilities refuses_unreadable = 1;
 // It also sends MayDecline and Cancelled, and ExternalEffects for each transaction.
 inline constexpr Capabilities attaches = 2;
 
-inline constexpr Capabilities own_capabilities = refuses_unreadable | attaches;
+// The router resumes a session at once if Unavailable has a ticket.
+inline constexpr Capabilities carries_tickets = 16;
+
+inline constexpr Capabilities own_capabilities = refuses_unreadable | attaches | carries_tickets;
 
 // Random, for each connection from a router to a server. Zero means none.
 struct ConnectionId {
@@ -162,11 +165,14 @@ struct Resume {
     // The transaction was lost because it could not continue on a standby of the split port.
     bool has_left_standby = false;
 
+    // From Unavailable.
+    std::string_view ticket{};
+
     static auto fields(auto &self) {
         return std::tie(self.settings, self.position, self.in_transaction, self.previous, self.first_unanswered,
                         self.search_from);
     }
-    static auto appended(auto &self) { return std::tie(self.has_left_standby); }
+    static auto appended(auto &self) { return std::tie(self.has_left_standby, self.ticket); }
 };
 
 // Sent on a status connection, for ha_pools. Only the router knows the ID of that pool's backend.
@@ -478,8 +484,12 @@ struct Unavailable {
     static constexpr char kind = 'U';
     bool ends_session = false;
     bool before_any_work = false; // the request was still waiting to begin its first transaction
+
+    // With this, the next backend can reclaim the advisory locks and LISTEN of a session that has no other pin.
+    std::string_view ticket{};
+
     static auto fields(auto &self) { return std::tie(self.ends_session); }
-    static auto appended(auto &self) { return std::tie(self.before_any_work); }
+    static auto appended(auto &self) { return std::tie(self.before_any_work, self.ticket); }
 };
 
 // What a backend had yet to send when it committed.
@@ -504,6 +514,8 @@ struct Outcome {
     bool external_effects = false;
     std::uint64_t request = 0;
     AnswerEnd answer{};
+    bool takes_ticket = false; // the backend fails unless it can redeem the ticket of Resume
+    static auto appended(auto &self) { return std::tie(self.takes_ticket); }
     static auto fields(auto &self) { return std::tie(self.verdict, self.external_effects, self.request, self.answer); }
 };
 

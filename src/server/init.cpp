@@ -19,6 +19,7 @@
 #include "session/cancelled_wait.hpp"
 #include "session/fence.hpp"
 #include "stream/gate.hpp"
+#include "session/reservation_gates.hpp"
 #include "session/restart_notice.hpp"
 #include "session/rewind_source.hpp"
 #include "shared/control_file.hpp"
@@ -177,6 +178,8 @@ void _PG_init(void) {
     statements_install();
     drain_install();
     routed_install();
+    reservations_install();
+    reservation_gates_install();
     upgrade_notes_install();
     admission_install();
     upgrade_hold_install();

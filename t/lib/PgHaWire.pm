@@ -106,6 +106,7 @@ sub describe {
         return "$self->{error}{S} $self->{error}{C}";
     }
     $self->{parameters}{$1} = $2 if $type eq 'S' && $body =~ /^(.*?)\0(.*)\0/s;
+    push @{ $self->{notifications} }, (unpack 'N Z* Z*', $body)[2] if $type eq 'A';
     $self->{key} = $body if $type eq 'K';
     if ($type eq 'R' && (my $method = unpack 'N', $body)) {
         return "authentication $method" unless $method == 3 && defined $self->{password};
@@ -133,6 +134,15 @@ sub error { return $_[0]{error}{ $_[1] } // ''; }
 
 # The last value that a ParameterStatus has reported.
 sub parameter { return $_[0]{parameters}{ $_[1] }; }
+
+# Waits for this many notifications, and returns the payloads of all that have arrived since the last call.
+sub notifications {
+    my ($self, $count) = @_;
+    while (@{ $self->{notifications} //= [] } < $count) {
+        push @{ $self->{notifications} }, $self->describe($self->next_message);
+    }
+    return join ' ', splice @{ $self->{notifications} };
+}
 
 sub request { return shift->put(@_)->answer; }
 sub query { return $_[0]->request(simple($_[1])); }

@@ -65,10 +65,10 @@ like(doctor('london'), qr{^ok +routers +no member reports a routed session$}m, '
 $cluster->sql('london', qq{CREATE ROLE "al\e\[2Jice" LOGIN});
 my @sessions = (
     open_session($router->conninfo, 'BEGIN'),
-    open_session($router->conninfo . " user='al\e[2Jice' application_name=jobs", 'LISTEN jobs'),
-    open_session($router->conninfo, 'CREATE TEMPORARY TABLE scratch ()'),
+    open_session($router->conninfo . " user='al\e[2Jice' application_name=jobs", 'CREATE TEMPORARY TABLE scratch ()'),
+    open_session($router->conninfo, 'LISTEN jobs'),
     open_session($router->read_conninfo, 'SET work_mem = 1024'));
-my $listener = $sessions[1]{backend};
+my $pinned = $sessions[1]{backend};
 my $standby = $sessions[3]->ask('SHOW pg_ha.node_name');
 
 metrics_become('london', 'write 3 read 0 listen 1 temporary_objects 1', 'the metrics count by port and reason');
@@ -76,16 +76,17 @@ metrics_become($standby, 'write 0 read 1', '... on each server its own sessions'
 is_deeply(PgHaHttp::document($cluster, 'london', '/pg_ha')->{routed_sessions},
     { write_port => 3, read_port => 0, unmovable => { listen => 1, temporary_objects => 1 } }, 'so does the page');
 
-my $text = $ctl->says(0, qr{would move: 1, of which 1 .*\n  routed sessions that cannot move: 2\n},
+my $text = $ctl->says(0, qr{would move: 2, of which 1 .*\n  routed sessions that cannot move: 1\n},
     'a dry run counts the sessions that move, and those that cannot', @dry_run);
-like($text, qr{^ +$listener +al\?\[2Jice +postgres +jobs +It listens for notifications\.$}m,
+like($text, qr{^ +$pinned +al\?\[2Jice +postgres +jobs +It has temporary objects\.$}m,
     '... and names the latter, without control characters');
 my $forecast = decode_json($ctl->says(0, qr/^\{/, 'as JSON', @dry_run, '--json'));
-is_deeply([ grep { $_->{pid} == $listener } @{ $forecast->{unmovable_sessions} } ],
-    [ { pid => $listener, user => "al\e[2Jice", database => 'postgres', application => 'jobs',
-            router_address => '127.0.0.1', reason_code => 'listen', reason => 'It listens for notifications.' } ],
+is_deeply([ grep { $_->{pid} == $pinned } @{ $forecast->{unmovable_sessions} } ],
+    [ { pid => $pinned, user => "al\e[2Jice", database => 'postgres', application => 'jobs',
+            router_address => '127.0.0.1', reason_code => 'temporary_objects',
+            reason => 'It has temporary objects.' } ],
     '... with the exact names');
-is("@$forecast{qw(primary moving_sessions ending_transactions)}", 'london 1 0', 'a session that moves does not end');
+is("@$forecast{qw(primary moving_sessions ending_transactions)}", 'london 2 0', 'a session that moves does not end');
 $ctl->says(4, qr{--json needs --dry-run}, '--json alone is refused', qw(switchover --json), @all);
 
 $cluster->sql('london', 'ALTER VIEW ha_routed_sessions RENAME TO hidden');

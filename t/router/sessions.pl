@@ -143,7 +143,7 @@ my %pins = (
     settings => [ q{SELECT length(set_config('app.big', repeat('x', 70000), false))}, 'RESET app.big', qr/64 kB/ ],
     loaded_code => [ q{LOAD 'auto_explain'}, undef, qr/LOAD/ ],
 );
-my (%pinned, %released);
+my (%pinned, %released, %ended);
 
 sub pin_sessions {
     %pinned = map { $_ => session($pins{$_}[0]) } keys %pins;
@@ -152,11 +152,10 @@ sub pin_sessions {
 }
 
 sub pinned_sessions_have_ended {
-    my ($times) = @_;
-    for my $code (sort keys %pins) {
+    for my $code (sort @_) {
         is($pinned{$code}->answer, 'FATAL 57P01; closed', "an idle session with $code ends at once");
         like($pinned{$code}->error('D'), $pins{$code}[2], 'with its reason');
-        is($router->metric(qq{pg_ha_router_sessions_ended_total{reason="$code"}}), $times, 'and is counted');
+        is($router->metric(qq{pg_ha_router_sessions_ended_total{reason="$code"}}), ++$ended{$code}, 'and is counted');
         is($released{$code}->member, $primary, 'one that has released this state moves') if $released{$code};
     }
     return;
@@ -202,7 +201,8 @@ is($held->member, $primary, 'it runs on the new primary');
 $held->must('COMMIT');
 safety(is(rows('drained'), 2, 'which has the drained rows'));
 state_has_moved('a switchover');
-pinned_sessions_have_ended(1);
+pinned_sessions_have_ended(qw(temporary_objects held_cursors settings loaded_code));
+is($pinned{$_}->must($pins{$_}[1])->member, $primary, "a session with $_ moves") for qw(advisory_locks listen);
 like($replication->answer, qr/closed$/, 'a replication connection ends');
 is($reshaped->request(run_prepared('shape'), sync), 'ERROR 0A000; ready I',
     'a statement whose result type has changed fails as on its first server');
@@ -233,7 +233,7 @@ pin_sessions();
 my ($old, $loser) = kill_after_local_commit();
 is($loser->query('SELECT 1'), 'FATAL HA011; closed', 'its session ends');
 state_has_moved('kill -9');
-pinned_sessions_have_ended(2);
+pinned_sessions_have_ended(keys %pins);
 pgbouncer_goes_on();
 $cluster->start($old);
 

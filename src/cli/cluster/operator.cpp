@@ -144,7 +144,7 @@ void tell_sessions(Connection &primary, Forecast &forecast) {
     const std::optional<RoutedSessions> routed = read_routed_sessions(primary.session, primary.schema);
     Parameters moving, unmovable;
     for (const RoutedSession &session : routed.value_or(RoutedSessions{}))
-        (session.can_move ? moving : unmovable).emplace_back(std::to_string(session.pid));
+        (session.survives_switchover ? moving : unmovable).emplace_back(std::to_string(session.pid));
     const Answer found = primary.session.ask("SELECT count(*) AS sessions, count(xact_start) AS busy,"
                                              " date_trunc('second', max(now() - xact_start)) AS longest FROM pg_catalog.pg_stat_activity"
                                              " WHERE (backend_type = 'client backend' OR pid = ANY ($1::int[])) AND pid <> ALL ($2::int[])"

@@ -24,7 +24,7 @@ std::string format_unmovable(const RoutedSessions &sessions) {
     std::vector<std::vector<std::string>> rows = {{indent, "PID", "USER", "DATABASE", "APPLICATION", "REASON"}};
     std::size_t count = 0;
     for (const RoutedSession &session : sessions)
-        if (!session.can_move && ++count <= listed_sessions_max)
+        if (!session.survives_switchover && ++count <= listed_sessions_max)
             rows.push_back({indent, std::to_string(session.pid), without_control_characters(session.user),
                             without_control_characters(session.database), session.application, session.reason});
     if (count == 0)
@@ -46,24 +46,26 @@ std::optional<RoutedSessions> read_routed_sessions(Session &session, const std::
         return std::nullopt;
     RoutedSessions sessions;
     for (std::size_t row = 0; row < rows->rows(); row++)
-        sessions.push_back({.pid = number(rows->text(row, "pid")),
-                            .router_address = rows->text(row, "router_address"),
-                            .user = rows->text(row, "usename"),
-                            .database = rows->text(row, "datname"),
-                            .application = rows->text(row, "application_name"),
-                            .in_transaction = rows->is_true(row, "in_transaction"),
-                            .can_move = rows->is_true(row, "can_move"),
-                            .reason_code = rows->text(row, "reason_code"),
-                            .reason = rows->text(row, "reason")});
+        sessions.push_back(
+            {.pid = number(rows->text(row, "pid")),
+             .router_address = rows->text(row, "router_address"),
+             .user = rows->text(row, "usename"),
+             .database = rows->text(row, "datname"),
+             .application = rows->text(row, "application_name"),
+             .in_transaction = rows->is_true(row, "in_transaction"),
+             .can_move = rows->is_true(row, "can_move"),
+             .survives_switchover = rows->is_true(row, "can_move") || rows->is_true(row, "survives_switchover"),
+             .reason_code = rows->text(row, "reason_code"),
+             .reason = rows->text(row, "reason")});
     return sessions;
 }
 
 std::string format_routed_sessions(const RoutedSessions &sessions) {
     if (sessions.empty())
         return "";
-    const auto moving = std::ranges::count_if(sessions, &RoutedSession::can_move);
+    const auto moving = std::ranges::count_if(sessions, &RoutedSession::survives_switchover);
     const auto busy = std::ranges::count_if(
-        sessions, [](const RoutedSession &session) { return session.can_move && session.in_transaction; });
+        sessions, [](const RoutedSession &session) { return session.survives_switchover && session.in_transaction; });
     std::string text = "  routed sessions that would move: " + std::to_string(moving);
     if (busy != 0)
         text += ", of which " + std::to_string(busy) + " would lose a transaction if it outlasts pg_ha.drain_timeout";
@@ -73,7 +75,7 @@ std::string format_routed_sessions(const RoutedSessions &sessions) {
 Json unmovable_json(const RoutedSessions &sessions) {
     Json list = Json::array();
     for (const RoutedSession &session : sessions)
-        if (!session.can_move)
+        if (!session.survives_switchover)
             list.push_back({{"pid", session.pid},
                             {"user", session.user},
                             {"database", text_or_null(session.database)},

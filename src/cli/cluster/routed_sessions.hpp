@@ -20,6 +20,7 @@ struct RoutedSession {
     std::string user{}, database{}, application{};
     bool in_transaction = false;
     bool can_move = true;
+    bool survives_switchover = true;
     std::string reason_code{}, reason{}; // empty if it can move
 };
 using RoutedSessions = std::vector<RoutedSession>;

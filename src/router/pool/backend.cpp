@@ -156,7 +156,9 @@ Backend::Event Backend::step_piece(const Piece &piece) {
     } else if (piece.type == '1' && prepares && !piece.body().starts_with(step.signature)) {
         refused_statements_.insert(step.name);
         prepare_again(std::string(step.name), nullptr);
-    } else if ((piece.type == 'S' || piece.type == 'A') && piece.whole()) {
+    } else if (piece.type == 'A' && piece.whole()) {
+        return Event::answer; // the backend may exit before the exchange ends
+    } else if (piece.type == 'S' && piece.whole()) {
         announcements += piece.bytes;
     } else if (piece.type == (step.kind == Step::Kind::closing ? '3' : 'Z')) {
         steps_.erase(steps_.begin());

@@ -114,6 +114,9 @@ public:
     PooledBackend *take_idle(Group &group, std::uint64_t client);
     PooledBackend *begin_login(Group &group, std::uint64_t client);
 
+    // Permits a login regardless of the limits.
+    PooledBackend &add(Group &group, std::uint64_t client);
+
     void wait(Group &group, Waiter &waiter);
     void stop_waiting(Waiter &waiter);
 
@@ -139,7 +142,6 @@ private:
     // pool.cpp
     void take_limits(const PoolName &name, Pool &pool) const;
     void set_state(PooledBackend &backend, PooledBackend::State state);
-    PooledBackend &add(Group &group, std::uint64_t client);
     PooledBackend &lend(Group &group, std::uint64_t client);
     void grant(Waiter &waiter, PooledBackend &backend);
     void ask_for_growth();

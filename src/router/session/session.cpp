@@ -170,10 +170,10 @@ void Session::main_piece(const Piece &piece) {
     if (!forwards_) {
         if (ends_session)
             end(read_error(piece.body()));
-        else if (split_ && split_->is_replaying)
-            replayed_piece(piece);
         else if (piece.type == 'A' && piece.whole() && !conversation_.client_is_inside_message())
             to_client += piece.bytes;
+        else if (split_ && split_->is_replaying)
+            replayed_piece(piece);
         return;
     }
     conversation_.from_server(piece, to_client);
@@ -268,7 +268,7 @@ bool Session::may_interpose() const {
 bool Session::needs_main() const {
     if (!logged_in_)
         return !waits_for_own_proof();
-    return unresolved_ || (route_ == Route::main && has_request()) || read_without_position() != 0;
+    return unresolved_ || has_ticket() || (route_ == Route::main && has_request()) || read_without_position() != 0;
 }
 
 bool Session::wants_server(Place place) const {

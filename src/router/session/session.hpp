@@ -120,6 +120,9 @@ public:
     // It holds another backend or continues a transaction, so it must not wait behind new transactions.
     bool is_urgent() const;
 
+    // True while the session must reclaim its advisory locks or LISTEN, in the login of a new backend.
+    bool has_ticket() const { return !ticket_.empty(); }
+
     // A borrowed backend has refused the session's state, so the session must log in itself.
     bool needs_new_backend() const { return sharing_->needs_new_backend; }
 
@@ -337,6 +340,9 @@ private:
     routing::ConnectionId previous_; // the main backend before
     std::optional<Unresolved> unresolved_;
     Attempts attempts_;
+
+    // From routing::Unavailable, until the next backend has logged in.
+    std::string ticket_;
     Answered answered_;
 };
 

@@ -27,6 +27,7 @@ routing::Resume Session::resume_request(bool is_main) const {
     routing::Resume resume{conversation_.state.settings, conversation_.position, is_main && has_lost_transaction(),
                            previous_};
     resume.has_left_standby = split_ && split_->was_given_up;
+    resume.ticket = ticket_;
     if (unresolved_) {
         resume.first_unanswered = unresolved_->first_request;
         resume.search_from = unresolved_->search_from;
@@ -68,6 +69,7 @@ bool Session::has_lost_transaction() const {
 }
 
 void Session::finish_login() {
+    release(ticket_);
     last_refusal_.reset();
     const bool has_moved = !sharing_ || arrives_at_server();
     if (logged_in_) {

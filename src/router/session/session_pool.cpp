@@ -136,7 +136,7 @@ bool Session::would_use_reader() const {
 bool Session::survives_in_pool(const Piece &piece) {
     const Error error = main().error();
     const std::string &code = error.sqlstate;
-    if (code == "HA011")
+    if (code == "HA011" || has_ticket())
         return false;
     if (!main().is_logged_in()) {
         const bool can_wait = logged_in_ ? sharing_->pool_has_backends && !sharing_->needs_new_backend

@@ -49,6 +49,7 @@ void Session::server_lost(Place place, Loss loss) {
 void Session::main_unavailable(const Piece &piece) {
     routing::Unavailable report;
     routing::decode_message(piece.body(), report);
+    ticket_ = report.ticket;
     const bool can_recover = can_move() && (conversation_.can_resend() || conversation_.can_fail());
     if (report.ends_session || !forwards_ || (can_recover && attempts_.interruptions < interruptions_max))
         lose_main(Loss::closed, report);
@@ -96,8 +97,9 @@ void Session::lose_main(Loss loss, std::optional<routing::Unavailable> announced
         attempts_.may_have_effects = reports.external_effects || (options_.read_only && loss == Loss::silent) ||
                                      (!conversation_.may_repeat() && !has_only_waited);
     }
-    if ((!can_move() && had_own_state) || (was_serving && conversation_.client_is_inside_message())) {
-        const routing::PinText &reason = routing::text_of(can_move() ? routing::Pin::protocol : pin());
+    const bool moves = has_ticket() ? pin_of_router() == routing::Pin::none : can_move();
+    if ((!moves && had_own_state) || (was_serving && conversation_.client_is_inside_message())) {
+        const routing::PinText &reason = routing::text_of(moves ? routing::Pin::protocol : pin());
         const bool may_be_busy = !conversation_.requests().is_tracked();
         end_moving(reason.code, may_be_busy ? std::nullopt : std::optional(cannot_move(reason.reason)));
     } else if (was_serving && !unresolved_ && in_transaction() && reports.external_effects) {
@@ -106,6 +108,8 @@ void Session::lose_main(Loss loss, std::optional<routing::Unavailable> announced
 }
 
 void Session::resolve(const routing::Outcome &outcome) {
+    if (has_ticket() && !outcome.takes_ticket)
+        return end_moving(routing::text_of(pin()).code, cannot_move(routing::text_of(pin()).reason));
     if (!unresolved_)
         return;
     // The effects may be those of a later request in a pipeline.

@@ -205,6 +205,14 @@ TEST_F(SessionScene, ARequestThatHasOnlyWaitedIsAlwaysSentAgain) {
     EXPECT_EQ(settle(), "CZ");
 }
 
+TEST_F(SessionScene, AListenerMovesAtOnceAndEndsIfTheServerIgnoresItsTicket) {
+    report(routing::Mobility{.pin = routing::Pin::listen});
+    report(routing::Unavailable{.ends_session = true, .ticket = "ticket"});
+    EXPECT_TRUE(session.wants_server(0));
+    EXPECT_EQ(settle(), "E(57P01)");
+    EXPECT_EQ(counters.sessions_ended["listen"], 1U);
+}
+
 TEST_F(SessionScene, AWaitingPipelineIsCancelledAsAWhole) {
     crash(false);
     session.from_client(query("BEGIN") + query("WRITE 1"));

@@ -2,6 +2,7 @@
 #include "function_effects.hpp"
 
 #include "commit_marks.hpp"
+#include "departure.hpp"
 #include "lost_transaction.hpp"
 #include "session/statements.hpp"
 #include "sequence_values.hpp"
@@ -93,9 +94,17 @@ void before_builtin_function(Oid function) {
     fail_if_transaction_is_lost(); // a fast-path call is no statement
     if (takes_session_advisory_lock(function)) {
         wait_for_drain();
+        note_lock_change();
         return note_session_state(routing::Pin::advisory_locks);
     }
     switch (function) {
+    case F_PG_ADVISORY_UNLOCK_ALL:
+    case F_PG_ADVISORY_UNLOCK_INT4_INT4:
+    case F_PG_ADVISORY_UNLOCK_INT8:
+    case F_PG_ADVISORY_UNLOCK_SHARED_INT4_INT4:
+    case F_PG_ADVISORY_UNLOCK_SHARED_INT8:
+        count_in_drain(); // the session cannot depart between the call and its answer
+        return note_lock_change();
     case F_PG_REPLICATION_ORIGIN_SESSION_SETUP:
         return note_lasting_state(routing::Pin::loaded_code);
     case F_SETSEED:

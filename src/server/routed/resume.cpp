@@ -2,6 +2,7 @@
 #include "resume.hpp"
 
 #include "core/planted.hpp"
+#include "departure.hpp"
 #include "lost_transaction.hpp"
 #include "outcome_search.hpp"
 #include "positions.hpp"
@@ -89,10 +90,13 @@ void resume_session(std::string_view body) {
     }
     if (outcome.verdict == routing::Verdict::committed)
         report_position(current_position());
+    outcome.takes_ticket = true;
     send_to_router(outcome); // the client gets its answer even if the rest fails
     require_position(resume.position);
     restore_settings(resume.settings);
     CommitTransactionCommand();
+    if (!resume.ticket.empty())
+        reclaim(resume.ticket);
     ReportChangedGUCOptions();
     ExitOnAnyError = exits_on_error;
     MemoryContextSwitchTo(caller);

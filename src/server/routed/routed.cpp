@@ -10,6 +10,7 @@
 #include "positions.hpp"
 #include "prepared_statements.hpp"
 #include "commit_marks.hpp"
+#include "departure.hpp"
 #include "handshake.hpp"
 #include "login.hpp"
 #include "lost_transaction.hpp"
@@ -74,7 +75,7 @@ bool is_due_to_server_state(int sqlstate) {
     case ERRCODE_READ_ONLY_SQL_TRANSACTION:
         return is_fenced;
     case ERRCODE_ADMIN_SHUTDOWN:
-        return is_fenced || postmaster_stops() || !PostmasterIsAlive();
+        return is_fenced || is_asked_to_leave() || postmaster_stops() || !PostmasterIsAlive();
     default:
         return false;
     }
@@ -87,10 +88,14 @@ int put_error(std::string_view body) {
     // A commit record may survive a PANIC, so the router must resolve the request as after any crash.
     if (severity == "PANIC")
         return 0;
-    if (is_due_to_server_state(sqlstate))
-        send_to_router(routing::Unavailable{ends_session, is_held_by_drain() && !has_committed_in_request()});
-    else if (!ends_session && transaction_is_lost() && sqlstate != ERRCODE_IN_FAILED_SQL_TRANSACTION)
+    if (is_due_to_server_state(sqlstate)) {
+        const routing::Unavailable report = {ends_session, is_held_by_drain() && !has_committed_in_request()};
+        if (begin_departure(report))
+            return 0;
+        send_to_router(report);
+    } else if (!ends_session && transaction_is_lost() && sqlstate != ERRCODE_IN_FAILED_SQL_TRANSACTION) {
         return put_plain('E', lost_transaction_error());
+    }
     return put_plain('E', body);
 }
 

@@ -26,6 +26,7 @@ struct RoutedSession {
     routing::Request request{};
     bool attaches = false; // the router has that capability
     std::string_view answer_key{};
+    bool carries_tickets = false;
     const char *router_address = "";
     uint64 ready_count = 0; // ReadyForQuery messages so far, which is the number of the current request
 

@@ -2,6 +2,7 @@
 //
 // The rows of the views ha_routed_sessions, ha_pools and ha_pooled_backends.
 #include "login.hpp"
+#include "shared/drain.hpp"
 #include "shared/sessions.hpp"
 
 extern "C" {
@@ -19,16 +20,16 @@ PG_FUNCTION_INFO_V1(ha_pooled_backend_status);
 PGDLLEXPORT Datum ha_pooled_backend_status(PG_FUNCTION_ARGS);
 }
 
-#include <algorithm>
-
 namespace pg_ha {
 
 namespace {
 
-// The last `null_count` columns are null.
-template <std::size_t count> void put_slot_row(const ReturnSetInfo *result, Datum (&values)[count], int null_count) {
+// The columns reason_code and reason have this place in both views that have them.
+constexpr int reason_column = 4;
+
+template <std::size_t count> void put_slot_row(const ReturnSetInfo *result, Datum (&values)[count], bool lacks_reason) {
     bool nulls[count] = {};
-    std::fill(std::end(nulls) - null_count, std::end(nulls), true);
+    nulls[reason_column] = nulls[reason_column + 1] = lacks_reason;
     if (result->setDesc->natts > static_cast<int>(count))
         elog(ERROR, "the SQL of the extension pg_ha is newer than its library");
     tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
@@ -60,8 +61,9 @@ void put_routed_session(const ReturnSetInfo *result, SessionSlot &slot, uint32 p
                       BoolGetDatum(slot.read_only),
                       BoolGetDatum(can_move),
                       CStringGetTextDatum(routing::text_of(pin).code),
-                      CStringGetTextDatum(routing::text_of(pin).reason)};
-    put_slot_row(result, values, can_move ? 2 : 0);
+                      CStringGetTextDatum(routing::text_of(pin).reason),
+                      BoolGetDatum(can_move || (can_depart(&slot) && login_is_repeatable(slot)))};
+    put_slot_row(result, values, can_move);
 }
 
 void put_pool(const ReturnSetInfo *result, SessionSlot &slot, uint32 /*pid*/) {
@@ -74,7 +76,7 @@ void put_pool(const ReturnSetInfo *result, SessionSlot &slot, uint32 /*pid*/) {
                       UInt32GetDatum(pool.size),   UInt32GetDatum(pool.clients),    UInt32GetDatum(pool.waiting),
                       UInt32GetDatum(pool.active), UInt32GetDatum(pool.idle),       UInt32GetDatum(pool.kept),
                       PointerGetDatum(&longest),   UInt64GetDatum(pool.waits),      PointerGetDatum(&total)};
-    put_slot_row(result, values, 0);
+    put_slot_row(result, values, false);
 }
 
 void put_pooled_backend(const ReturnSetInfo *result, SessionSlot &slot, uint32 pid) {
@@ -84,7 +86,7 @@ void put_pooled_backend(const ReturnSetInfo *result, SessionSlot &slot, uint32 p
     const routing::PinText reason = routing::text_of_keeping(slot.pin);
     Datum values[] = {UInt32GetDatum(pid),   router_address_of(slot),          UInt32GetDatum(slot.cancel_key >> 32),
                       BoolGetDatum(is_kept), CStringGetTextDatum(reason.code), CStringGetTextDatum(reason.reason)};
-    put_slot_row(result, values, is_kept ? 0 : 2);
+    put_slot_row(result, values, !is_kept);
 }
 
 } // namespace

@@ -3,6 +3,7 @@
 
 #include "commit_marks.hpp"
 #include "custom_settings.hpp"
+#include "departure.hpp"
 #include "login_defaults.hpp"
 #include "sequence_values.hpp"
 #include "shared/drain.hpp"
@@ -25,7 +26,6 @@ extern "C" {
 #include "catalog/namespace.h"
 #include "catalog/pg_depend.h"
 #include "catalog/pg_namespace.h"
-#include "executor/executor.h"
 #include "miscadmin.h"
 #include "utils/memutils.h"
 #include "utils/portal.h"
@@ -59,6 +59,7 @@ Pin pin_of_router = Pin::none;
 bool has_aborted = false; // since the session was last idle
 bool reported_values_can_be_set = true;
 bool has_backend_memory = false;
+bool state_fits_in_ticket = true;
 
 constexpr unsigned bit_of(Pin pin) { return 1U << static_cast<unsigned>(pin); }
 
@@ -67,6 +68,16 @@ constexpr unsigned brief_pins =
     bit_of(Pin::temporary_objects) | bit_of(Pin::advisory_locks) | bit_of(Pin::held_cursors);
 
 void set_pin(Pin pin, bool present) { pins_found = present ? pins_found | bit_of(pin) : pins_found & ~bit_of(pin); }
+
+// A drain must know of a lock or a LISTEN before the transaction that creates it ends.
+void publish_departure() {
+    constexpr unsigned carried = bit_of(Pin::advisory_locks) | bit_of(Pin::listen);
+    const bool has_other_pin = (pins_found & ~carried) != 0 || (pins_to_check & bit_of(Pin::backup)) != 0 ||
+                               pin_of_login() != Pin::none || pin_of_router != Pin::none;
+    const bool departs = ((pins_found | pins_to_check) & carried) != 0 && !has_other_pin && state_fits_in_ticket &&
+                         routed.carries_tickets && !routed.request.read_only;
+    pg_atomic_write_u32(&own_session_slot()->departing_pid, departs ? MyProcPid : 0);
+}
 
 bool has_temporary_objects() {
     Oid schema = InvalidOid;
@@ -85,21 +96,6 @@ bool has_temporary_objects() {
     return found;
 }
 
-// Asks pg_listening_channels() for its first row. PostgreSQL exports the list in no other way.
-bool is_listening() {
-    FmgrInfo function;
-    fmgr_info(F_PG_LISTENING_CHANNELS, &function);
-    ReturnSetInfo result = {};
-    result.type = T_ReturnSetInfo;
-    result.econtext = CreateStandaloneExprContext();
-    result.allowedModes = SFRM_ValuePerCall;
-    LOCAL_FCINFO(call, 1);
-    InitFunctionCallInfoData(*call, &function, 0, InvalidOid, nullptr, reinterpret_cast<fmNodePtr>(&result));
-    (void)FunctionCallInvoke(call);
-    FreeExprContext(result.econtext, true);
-    return result.isDone != ExprEndResult;
-}
-
 bool has_held_cursors() {
     while (held_cursor_names != NIL && GetPortalByName(static_cast<char *>(linitial(held_cursor_names))) == nullptr) {
         pfree(linitial(held_cursor_names));
@@ -113,7 +109,7 @@ void check_pins() {
     if ((pins_to_check & (bit_of(Pin::temporary_objects) | bit_of(Pin::listen))) != 0)
         in_own_transaction([] {
             set_pin(Pin::temporary_objects, has_temporary_objects());
-            set_pin(Pin::listen, is_listening());
+            set_pin(Pin::listen, note_channels());
         });
     set_pin(Pin::advisory_locks, holds_heavyweight_locks());
     set_pin(Pin::held_cursors, has_held_cursors());
@@ -189,6 +185,7 @@ void in_own_transaction(void (*check)()) {
 
 void note_session_state(Pin kind) {
     pins_to_check |= bit_of(kind);
+    publish_departure();
     if ((bit_of(kind) & brief_pins) != 0)
         begin_brief_state();
 }
@@ -211,6 +208,7 @@ void note_other_client(bool uses_unlogged_tables) {
 
 void note_pin_of_router(Pin pin) {
     pin_of_router = pin;
+    publish_departure();
     own_session_slot()->pin = reported_mobility.pin != Pin::none ? reported_mobility.pin : pin;
     own_session_slot()->is_kept = reported_mobility.keeps_backend || pin != Pin::none;
 }
@@ -248,6 +246,8 @@ void report_session_state(bool idle) {
         set_pin(Pin::chained_transaction, true); // the state can be read only between transactions
     }
     request_has_committed = false;
+    state_fits_in_ticket = note_answered_locks(idle);
+    publish_departure();
     report_mobility();
     if (routed.request.read_only)
         report_position(current_position());

@@ -4,6 +4,7 @@
 #include "attach.hpp"
 #include "client_pids.hpp"
 #include "custom_settings.hpp"
+#include "departure.hpp"
 #include "prepared_statements.hpp"
 #include "sequence_values.hpp"
 #include "shared/compat.hpp"
@@ -22,6 +23,7 @@ extern "C" {
 #include "commands/defrem.h"
 #include "executor/executor.h"
 #include "fmgr.h"
+#include "storage/ipc.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 }
@@ -42,7 +44,8 @@ needs_fmgr_hook_type next_function_hook = nullptr;
 fmgr_hook_type next_call_hook = nullptr;
 GucRealCheckHook next_seed_check = nullptr;
 
-bool is_observed() { return routed.logged_in && routed.reports(); }
+// The transactions of an exiting backend belong to no request.
+bool is_observed() { return routed.logged_in && routed.reports() && !proc_exit_inprogress; }
 
 template <class Statement> const Statement *as(const Node *statement) {
     return reinterpret_cast<const Statement *>(statement);
@@ -112,6 +115,8 @@ void before_utility(const Node *statement) {
         }
         break;
     case T_ListenStmt:
+        wait_for_drain();
+        [[fallthrough]];
     case T_UnlistenStmt:
         note_session_state(Pin::listen);
         break;
@@ -160,6 +165,7 @@ void after_utility(NodeTag kind, const Node *statement, const PlannedStmt *plann
         if (as<DiscardStmt>(statement)->target == DISCARD_ALL) {
             report_deallocated(nullptr);
             note_discard_all();
+            note_lock_change();
         }
         break;
     case T_DeclareCursorStmt:

@@ -53,7 +53,14 @@ template <class... Given> void cancel(Given... given) {
 }
 
 template <class... Given> void terminate(Given... given) {
-    if (postmaster_stops() ? !defer_termination() : !let_client_go())
+    // A session that is asked to leave during its commit does so afterwards. Any further signal counts as usual.
+    static volatile sig_atomic_t was_asked = 0;
+    if (is_asked_to_leave() && !was_asked) {
+        was_asked = 1;
+        if (guarded)
+            return;
+    }
+    if (postmaster_stops() || (was_asked && !guarded) ? !defer_termination() : !let_client_go())
         die(given...);
 }
 

@@ -7,6 +7,7 @@
 // Never says that something was done that the cluster's record, or the server's role, does not show.
 #include "shared/compat.hpp"
 #include "orders.hpp"
+#include "reservations.hpp"
 #include "shared/drain.hpp"
 #include "shared/errcodes.hpp"
 #include "shared/refusal.hpp"
@@ -45,6 +46,7 @@ void end_drain_on_error(int, Datum) { end_drain(); }
 
 // A switchover that would be refused holds no transaction up.
 const pg_ha::Snapshot *drain_and_hand_over(const char *target) {
+    wait_for_reservations(InvalidOid, reserved_locks | reserved_notifications); // they last for one change of primary
     if (ask_node_worker(mailbox::Successor{target}).text[0] != '\0' || !begin_drain())
         return hand_over(target);
     const pg_ha::Snapshot *volatile after = nullptr;

@@ -165,18 +165,10 @@ bool shows_without_commit(Oid function) {
     // A backup would end on WAL that no later primary has.
     case F_PG_BACKUP_START:
     case F_PG_BACKUP_STOP:
-    // By these some applications elect who of them works.  The next primary knows nothing of the locks here.
-    case F_PG_ADVISORY_XACT_LOCK_INT8:
-    case F_PG_ADVISORY_XACT_LOCK_SHARED_INT8:
-    case F_PG_ADVISORY_XACT_LOCK_INT4_INT4:
-    case F_PG_ADVISORY_XACT_LOCK_SHARED_INT4_INT4:
-    case F_PG_TRY_ADVISORY_XACT_LOCK_INT8:
-    case F_PG_TRY_ADVISORY_XACT_LOCK_SHARED_INT8:
-    case F_PG_TRY_ADVISORY_XACT_LOCK_INT4_INT4:
-    case F_PG_TRY_ADVISORY_XACT_LOCK_SHARED_INT4_INT4:
         return true;
+    // By these some applications elect who of them works.  The next primary knows nothing of the locks here.
     default:
-        return takes_session_advisory_lock(function);
+        return takes_advisory_lock(function);
     }
 }
 
@@ -323,6 +315,22 @@ bool takes_session_advisory_lock(Oid function) {
         return true;
     default:
         return false;
+    }
+}
+
+bool takes_advisory_lock(Oid function) {
+    switch (function) {
+    case F_PG_ADVISORY_XACT_LOCK_INT8:
+    case F_PG_ADVISORY_XACT_LOCK_SHARED_INT8:
+    case F_PG_ADVISORY_XACT_LOCK_INT4_INT4:
+    case F_PG_ADVISORY_XACT_LOCK_SHARED_INT4_INT4:
+    case F_PG_TRY_ADVISORY_XACT_LOCK_INT8:
+    case F_PG_TRY_ADVISORY_XACT_LOCK_SHARED_INT8:
+    case F_PG_TRY_ADVISORY_XACT_LOCK_INT4_INT4:
+    case F_PG_TRY_ADVISORY_XACT_LOCK_SHARED_INT4_INT4:
+        return true;
+    default:
+        return takes_session_advisory_lock(function);
     }
 }
 

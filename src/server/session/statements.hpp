@@ -13,4 +13,7 @@ void statements_install(); // from _PG_init
 
 bool takes_session_advisory_lock(Oid function);
 
+// The same, for the session or the transaction.
+bool takes_advisory_lock(Oid function);
+
 } // namespace pg_ha

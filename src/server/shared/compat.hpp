@@ -271,6 +271,28 @@ inline bool holds_heavyweight_locks() {
 #endif
 }
 
+// The caller holds the partition's lock.
+template <class Visitor> void for_each_own_lock(int partition, Visitor visit) {
+#if PG_VERSION_NUM >= 160000
+    const dlist_node *head = &MyProc->myProcLocks[partition].head;
+#else
+    const SHM_QUEUE *head = &MyProc->myProcLocks[partition];
+#endif
+    for (const auto *link = head->next; link != head; link = link->next)
+        visit(reinterpret_cast<const PROCLOCK *>(reinterpret_cast<const char *>(link) - offsetof(PROCLOCK, procLink)));
+}
+
+// Acquires a lock of this backend once more, for the session.
+inline const LOCALLOCK *acquire_held_lock(const LOCKTAG *tag, LOCKMODE mode) {
+    LOCALLOCK *local = nullptr;
+#if PG_VERSION_NUM >= 180000
+    (void)LockAcquireExtended(tag, mode, true, true, true, &local, false);
+#else
+    (void)LockAcquireExtended(tag, mode, true, true, true, &local);
+#endif
+    return local;
+}
+
 inline bool restart_is_pending() {
     for (const config_generic *setting : all_settings()) // raised by recovery_limits.cpp: a restart helps once the WAL asks for less
         if ((setting->status & GUC_PENDING_RESTART) != 0 && setting->source != PGC_S_OVERRIDE)

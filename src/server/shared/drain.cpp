@@ -14,6 +14,7 @@ extern "C" {
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
+#include "storage/ipc.h"
 #include "utils/timestamp.h"
 }
 
@@ -43,6 +44,14 @@ bool brief_state_is_younger_than(int64 milliseconds) {
 
 bool is_routed(SessionSlot *slot) { return pg_atomic_read_u32(&slot->routed_pid) != 0; }
 
+// A session that is asked to leave at the end of the drain may have just begun a transaction.
+int64 longest_drain_ms() { return int64{2} * guc_drain_timeout_ms + departure_timeout_ms(); }
+
+// A session that can depart need not release its locks first.
+bool may_soon_release_state() {
+    return brief_state_is_younger_than(guc_drain_timeout_ms) && !can_depart(own_session_slot());
+}
+
 void mark_transaction(TimestampTz start) {
     pg_atomic_write_u64(&own_session_slot()->transaction_start, static_cast<uint64>(start));
     transaction_is_marked = start != 0;
@@ -62,9 +71,12 @@ void drain_install() { RegisterXactCallback(unmark_at_transaction_end, nullptr);
 bool begin_drain() {
     uint64 before = pg_atomic_read_u64(&session_table->drain_until_ns);
     const uint64 now = boot_now_ns();
-    const uint64 until = now + (guc_drain_timeout_ms + hold_after_drain_ms) * 1000000;
-    return guc_drain_timeout_ms > 0 && before <= now &&
-           pg_atomic_compare_exchange_u64(&session_table->drain_until_ns, &before, until);
+    const uint64 until = now + (longest_drain_ms() + hold_after_drain_ms) * 1000000;
+    if (guc_drain_timeout_ms == 0 || before > now ||
+        !pg_atomic_compare_exchange_u64(&session_table->drain_until_ns, &before, until))
+        return false;
+    session_table->draining_pid = MyProcPid;
+    return true;
 }
 
 void end_drain() { pg_atomic_write_u64(&session_table->drain_until_ns, 0); }
@@ -74,7 +86,7 @@ bool is_draining() {
     return until != 0 && boot_now_ns() < until;
 }
 
-bool drain_waits(Drained sessions, int64 since) {
+bool transactions_may_finish(Drained sessions, int64 since) {
     const int64 timeout_us = static_cast<int64>(guc_drain_timeout_ms) * 1000;
     if (GetCurrentTimestamp() - since >= timeout_us)
         return false;
@@ -87,6 +99,43 @@ bool drain_waits(Drained sessions, int64 since) {
             return true;
     }
     return false;
+}
+
+bool drain_waits(Drained sessions, int64 since) {
+    if (transactions_may_finish(sessions, since))
+        return true;
+    if (GetCurrentTimestamp() - since >= longest_drain_ms() * 1000)
+        return false;
+    bool waits = false;
+    for (SessionSlot &slot : session_slots())
+        if (can_depart(&slot) && static_cast<pid_t>(pg_atomic_read_u32(&slot.routed_pid)) != MyProcPid)
+            waits = ask_to_leave(&slot) || waits;
+    return waits;
+}
+
+bool can_depart(SessionSlot *slot) {
+    const uint32 pid = pg_atomic_read_u32(&slot->departing_pid);
+    return pid != 0 && pid == pg_atomic_read_u32(&slot->routed_pid) && guc_drain_timeout_ms > 0 &&
+           guc_reclaim_timeout_ms > 0;
+}
+
+int departure_timeout_ms() { return std::max(guc_drain_timeout_ms, 1000); }
+
+bool ask_to_leave(SessionSlot *slot) {
+    const uint32 pid = pg_atomic_read_u32(&slot->routed_pid);
+    if (pid != 0 && pg_atomic_exchange_u32(&slot->leaving_pid, pid) != pid)
+        kill(static_cast<pid_t>(pid), SIGTERM);
+    return pid != 0;
+}
+
+bool is_asked_to_leave() {
+    return !proc_exit_inprogress &&
+           static_cast<pid_t>(pg_atomic_read_u32(&own_session_slot()->leaving_pid)) == MyProcPid;
+}
+
+void count_in_drain() {
+    if (!transaction_is_marked)
+        mark_transaction(GetCurrentTransactionStartTimestamp());
 }
 
 void wait_for_drain() {
@@ -127,7 +176,7 @@ void end_brief_state() {
 // The kernel repeats the signal, so the shutdown depends on no other process. Both timer functions are plain system
 // calls for SIGEV_SIGNAL.
 bool defer_termination() {
-    if (!(transaction_is_marked || brief_state_is_younger_than(guc_drain_timeout_ms)) || !is_routed(own_session_slot()))
+    if (!(transaction_is_marked || may_soon_release_state()) || !is_routed(own_session_slot()))
         return false;
     if (termination_is_deferred) // the postmaster signals both the process and its group
         return boot_now_ns() < deferred_until_ns;
@@ -148,7 +197,7 @@ bool defer_termination() {
 }
 
 void terminate_if_deferred() {
-    if (termination_is_deferred && !brief_state_is_younger_than(guc_drain_timeout_ms))
+    if ((termination_is_deferred || is_asked_to_leave()) && !may_soon_release_state())
         raise(SIGTERM);
 }
 

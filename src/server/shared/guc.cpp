@@ -65,6 +65,7 @@ bool guc_routers = true;
 int guc_max_routers = 0;
 char *guc_router_key_file = nullptr;
 int guc_drain_timeout_ms = 0;
+int guc_reclaim_timeout_ms = 0;
 bool guc_repeat_requests = true;
 char *guc_repeatable_libraries = nullptr;
 char *guc_hook_command = nullptr;
@@ -358,6 +359,9 @@ void define_routing() {
     DefineCustomIntVariable("pg_ha.drain_timeout", "Sets how long a switchover or a fast shutdown waits for open transactions.",
                             "New transactions wait meanwhile. 0 disables the wait.", &guc_drain_timeout_ms, 1000, 0, 5000, PGC_SIGHUP, GUC_UNIT_MS,
                             nullptr, nullptr, nullptr);
+    DefineCustomIntVariable("pg_ha.reclaim_timeout", "Sets how long a new primary waits for routed sessions with advisory locks or LISTEN.",
+                            "Other advisory locks and notifications wait meanwhile. With 0, such sessions end in a switchover.", &guc_reclaim_timeout_ms,
+                            2000, 0, 600000, PGC_SIGHUP, GUC_UNIT_MS, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.repeat_requests", "Lets pg_ha_router send a request again that a failover has rolled back.",
                              "If off, the session ends with SQLSTATE 08007.", &guc_repeat_requests, true, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.repeatable_libraries", "Lists further libraries whose volatile functions have no effect outside the database.",

@@ -53,6 +53,8 @@ constexpr Name names[] = {
     {"structs_grew", Bug::structs_grew},
     {"outcome_not_searched", Bug::outcome_not_searched},
     {"session_moves_without_commit", Bug::session_moves_without_commit},
+    {"reservations_ignored", Bug::reservations_ignored},
+    {"last_notifications_dropped", Bug::last_notifications_dropped},
 };
 
 } // namespace

@@ -20,6 +20,17 @@ struct alignas(PG_CACHE_LINE_SIZE) SessionSlot {
     // Since when the session has state that ends it in a switchover, and that it may soon release; 0: it has none.
     pg_atomic_uint64 brief_state_start;
 
+    // The gates of session/reservation_gates.hpp that the open transaction has passed. It is written after `gated_pid`
+    // and `database`, also without a router.
+    pg_atomic_uint32 passed_gates;
+    pid_t gated_pid;
+
+    // The routed backend that has, or is about to get, advisory locks or LISTEN and no other pin.
+    pg_atomic_uint32 departing_pid;
+
+    // The routed backend that ask_to_leave() has signaled. Writer: its caller.
+    pg_atomic_uint32 leaving_pid;
+
     // Not 0 if the backend has yet to tell its router of a pg_cancel_backend(). Writer: also the caller's backend.
     pg_atomic_uint32 cancel_is_pending;
 
@@ -59,6 +70,7 @@ struct SessionTable {
 
     // New transactions wait until then (BOOTTIME). Writer: whoever drains.
     pg_atomic_uint64 drain_until_ns;
+    volatile pid_t draining_pid;
 
     // The end of the newest commit record, which may not be flushed. Writer: each backend, before it answers.
     pg_atomic_uint64 newest_commit;

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "advisory_locks.hpp"
+
+#include "routing/reservation_record.hpp"
+#include "shared/compat.hpp"
+
+extern "C" {
+#include "miscadmin.h"
+#include "storage/lock.h"
+#include "storage/proc.h"
+}
+
+namespace pg_ha {
+
+namespace {
+
+// Only the backend's local lock table has the count, and only a further acquisition returns its entry.
+uint64 session_count_of(const LOCKTAG &tag, LOCKMODE mode) {
+    const LOCALLOCK *local = acquire_held_lock(&tag, mode);
+    (void)LockRelease(&tag, mode, true);
+    for (int index = 0; index < local->numLockOwners; index++)
+        if (local->lockOwners[index].owner == nullptr)
+            return local->lockOwners[index].nLocks;
+    return 0;
+}
+
+void encode_advisory_lock(Buffer *list, const LOCKTAG &tag, LOCKMODE mode) {
+    if (const uint64 count = session_count_of(tag, mode); count > 0)
+        routing::encode(*list, routing::HeldLock{tag.locktag_field2, tag.locktag_field3, tag.locktag_field4,
+                                                 mode == ShareLock, count});
+}
+
+} // namespace
+
+// Other backends add to these lists when they transfer fast-path locks. A lock that is held already is acquired and
+// released without shared memory, so the partition's lock can stay.
+void encode_advisory_locks(Buffer *list) {
+    for (int partition = 0; partition < NUM_LOCK_PARTITIONS; partition++) {
+        LWLockAcquire(LockHashPartitionLockByIndex(partition), LW_SHARED);
+        for_each_own_lock(partition, [list](const PROCLOCK *held) {
+            const LOCKTAG &tag = held->tag.myLock->tag;
+            for (const LOCKMODE mode : {ShareLock, ExclusiveLock})
+                if (tag.locktag_type == LOCKTAG_ADVISORY && (held->holdMask & LOCKBIT_ON(mode)) != 0)
+                    encode_advisory_lock(list, tag, mode);
+        });
+        LWLockRelease(LockHashPartitionLockByIndex(partition));
+    }
+}
+
+bool acquire_advisory_locks(std::string_view list) {
+    for (routing::HeldLock lock; routing::decode(list, lock);) {
+        LOCKTAG tag;
+        SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, lock.classid, lock.objid, lock.objsubid);
+        for (uint64 count = 0; count < lock.count; count++)
+            if (LockAcquire(&tag, lock.is_shared ? ShareLock : ExclusiveLock, true, true) == LOCKACQUIRE_NOT_AVAIL)
+                return false;
+    }
+    return true;
+}
+
+} // namespace pg_ha

@@ -1,0 +1,213 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A departure runs in an exit callback, because SIGTERM reaches a backend in any state: idle, in a transaction, or in a
+// wait. Callbacks run in reverse order, so this one precedes those that end LISTEN and release the locks.
+#include "departure.hpp"
+
+#include "advisory_locks.hpp"
+#include "core/planted.hpp"
+#include "member/upgrade_marks.hpp"
+#include "routing/reservation_record.hpp"
+#include "session/reservation_gates.hpp"
+#include "session_state.hpp"
+#include "shared/compat.hpp"
+#include "shared/drain.hpp"
+#include "shared/refusal.hpp"
+#include "shared/sessions.hpp"
+#include "shared/wal_files.hpp"
+
+extern "C" {
+#include "access/xact.h"
+#include "access/xlog.h"
+#include "commands/async.h"
+#include "executor/executor.h"
+#undef ENABLE_GSS // libpq/libpq.h would need the Kerberos headers for one pointer that is not used here
+#include "libpq/libpq.h"
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
+#include "utils/timeout.h"
+#include "utils/timestamp.h"
+}
+
+#include <sys/socket.h>
+#include <unistd.h>
+
+namespace pg_ha {
+
+namespace {
+
+// A Resume must also hold 64 kB of settings.
+constexpr std::size_t ticket_lists_bytes_max = std::size_t{128} * 1024;
+
+Buffer answered_locks;
+Buffer listened_channels;
+bool locks_may_have_changed = false;
+routing::Unavailable departure_report;
+volatile sig_atomic_t departure_has_timed_out = 0;
+
+// Returns the buffer, empty and in memory that lasts for the session.
+Buffer *emptied(Buffer *buffer) {
+    if (buffer->bytes.data == nullptr) {
+        MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+        *buffer = new_buffer();
+        MemoryContextSwitchTo(caller);
+    }
+    resetStringInfo(&buffer->bytes);
+    return buffer;
+}
+
+bool fits_in_ticket() {
+    return answered_locks.view().size() + listened_channels.view().size() <= ticket_lists_bytes_max;
+}
+
+// Runs in a signal handler. An exiting backend ignores SIGTERM, so only this ends a write to a router that hangs.
+void time_out_departure() {
+    departure_has_timed_out = 1;
+    shutdown(MyProcPort->sock, SHUT_RDWR);
+}
+
+std::string_view refuse_ticket(const char *reason) {
+    ereport(LOG_SERVER_ONLY, (errmsg("pg_ha: a routed session cannot keep its advisory locks or LISTEN: %s", reason)));
+    return {};
+}
+
+std::string_view new_ticket() {
+    char nonce[16];
+    if (!pg_strong_random(nonce, sizeof(nonce)))
+        elog(ERROR, "could not generate a random number");
+    Buffer ticket = new_buffer();
+    routing::encode_fields(ticket,
+                           routing::Ticket{{nonce, sizeof(nonce)}, answered_locks.view(), listened_channels.view()});
+    return ticket.view();
+}
+
+// Returns the ticket, or nothing if the session must end.
+std::string_view reserve_session_state() {
+    Buffer locks = new_buffer();
+    encode_advisory_locks(&locks);
+    // The router may send the request again, which would change the locks twice.
+    if (locks.view() != answered_locks.view())
+        return refuse_ticket("its unfinished request has acquired or released a lock");
+    const Reserved what =
+        (locks.view().empty() ? 0 : reserved_locks) | (listened_channels.view().empty() ? 0 : reserved_notifications);
+    const std::string_view ticket = new_ticket();
+    if (!lease_holds())
+        return refuse_ticket("the lease has ended");
+    if (!fits_in_ticket() || !reserve(ticket, what))
+        return refuse_ticket("there are too many of them");
+    for (; !clear_gates(what); nap())
+        if (departure_has_timed_out)
+            return refuse_ticket("a transaction with notifications or advisory locks has not ended");
+    // A successor gets all WAL that was flushed under the lease: the reservation, and each commit that has notified.
+    XLogFlush(end_of_last_record());
+    if (!lease_holds())
+        return refuse_ticket("the lease has ended");
+    notifyInterruptPending = !planted(Bug::last_notifications_dropped);
+    ProcessNotifyInterrupt(false);
+    return ticket;
+}
+
+// Closing a socket with unread input resets the connection, which can discard the ticket.
+void wait_for_router_to_close() {
+    char discarded[8192];
+    while (!departure_has_timed_out) {
+        const ssize_t size = recv(MyProcPort->sock, discarded, sizeof(discarded), MSG_DONTWAIT);
+        if (size == 0 || (size < 0 && errno != EAGAIN && errno != EINTR))
+            return;
+        if (size < 0)
+            nap();
+    }
+}
+
+void depart(int /*status*/, Datum /*argument*/) {
+    AbortOutOfAnyTransaction();
+    disable_all_timeouts(false);
+    end_brief_state();
+    StartTransactionCommand();
+    (void)note_channels();
+    CommitTransactionCommand();
+    MemoryContextSwitchTo(TopMemoryContext);
+    // A shutdown signals all backends at once, and a reservation would block the transactions that may still finish.
+    for (const TimestampTz since = GetCurrentTimestamp(); transactions_may_finish(Drained::routed_sessions, since);)
+        nap();
+    enable_timeout_after(RegisterTimeout(USER_TIMEOUT, time_out_departure), departure_timeout_ms());
+    departure_report.ticket = reserve_session_state();
+    send_to_router(departure_report);
+    pq_flush();
+    wait_for_router_to_close();
+    disable_all_timeouts(false);
+}
+
+[[noreturn]] void fail_reclaim(const char *detail, const char *hint) {
+    ereport(FATAL, (errcode(ERRCODE_CONNECTION_FAILURE),
+                    errmsg("terminating connection because its advisory locks or LISTEN could not be restored"),
+                    errdetail("%s", detail), errhint("%s", hint)));
+}
+
+[[noreturn]] void fail_without_reservation() {
+    fail_reclaim("This server has no reservation for the session. Other sessions may have taken its locks, or sent "
+                 "notifications.",
+                 "Reconnect. If the router was only slow, raise pg_ha.reclaim_timeout.");
+}
+
+} // namespace
+
+void note_lock_change() { locks_may_have_changed = true; }
+
+// A cursor can call a function in each request of its transaction.
+bool note_answered_locks(bool idle) {
+    if (locks_may_have_changed)
+        encode_advisory_locks(emptied(&answered_locks));
+    locks_may_have_changed = locks_may_have_changed && !idle;
+    return fits_in_ticket();
+}
+
+// PostgreSQL exports the list only through pg_listening_channels().
+bool note_channels() {
+    FmgrInfo function;
+    fmgr_info(F_PG_LISTENING_CHANNELS, &function);
+    ReturnSetInfo result = {};
+    result.type = T_ReturnSetInfo;
+    result.econtext = CreateStandaloneExprContext();
+    result.allowedModes = SFRM_ValuePerCall;
+    LOCAL_FCINFO(call, 1);
+    InitFunctionCallInfoData(*call, &function, 0, InvalidOid, nullptr, reinterpret_cast<fmNodePtr>(&result));
+    Buffer *list = emptied(&listened_channels);
+    for (Datum name = FunctionCallInvoke(call); result.isDone != ExprEndResult; name = FunctionCallInvoke(call))
+        routing::encode(*list, routing::ListenedChannel{TextDatumGetCString(name)});
+    FreeExprContext(result.econtext, true);
+    return !list->view().empty();
+}
+
+// A session whose router knows of no pin moves without a ticket. No reservation outlasts a major upgrade.
+bool begin_departure(const routing::Unavailable &report) {
+    SessionSlot *slot = own_session_slot();
+    if (!report.ends_session || proc_exit_inprogress || !can_depart(slot) || slot->pin == routing::Pin::none ||
+        !lease_holds() || access(upgrade_stop_file, F_OK) == 0)
+        return false;
+    departure_report = report;
+    before_shmem_exit(depart, 0);
+    return true;
+}
+
+void reclaim(std::string_view ticket) {
+    routing::Ticket content;
+    if (!has_reservation(ticket) || !routing::decode_fields(ticket, content))
+        fail_without_reservation();
+    StartTransactionCommand();
+    if (!acquire_advisory_locks(content.locks))
+        fail_reclaim("Another session has taken one of the locks on this server while it was a standby.",
+                     "Reconnect. Take advisory locks only on the primary.");
+    for (routing::ListenedChannel channel; routing::decode(content.channels, channel);)
+        Async_Listen(c_string(channel.name));
+    CommitTransactionCommand();
+    // LISTEN takes effect only at the commit, so the reservation must have lasted until now.
+    if (!end_reservation(ticket))
+        fail_without_reservation();
+    note_lock_change();
+    note_session_state(routing::Pin::listen);
+}
+
+} // namespace pg_ha

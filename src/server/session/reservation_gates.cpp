@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A transaction marks its slot and then reads the reservations; a departing session reserves and then reads the slots.
+// So one of the two always sees the other.
+#include "reservation_gates.hpp"
+
+#include "core/planted.hpp"
+#include "fence.hpp"
+#include "shared/drain.hpp"
+#include "shared/sessions.hpp"
+#include "statements.hpp"
+
+extern "C" {
+#include "access/htup_details.h"
+#include "access/transam.h"
+#include "access/xlog.h"
+#include "catalog/objectaccess.h"
+#include "catalog/pg_language.h"
+#include "catalog/pg_proc.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "tcop/utility.h"
+#include "utils/fmgroids.h"
+#include "utils/syscache.h"
+}
+
+#include <csignal>
+#include <utility>
+
+namespace pg_ha {
+
+namespace {
+
+object_access_hook_type access_hook_before_gates = nullptr;
+ProcessUtility_hook_type utility_hook_before_gates = nullptr;
+needs_fmgr_hook_type lookup_hook_before_gates = nullptr;
+fmgr_hook_type call_hook_before_gates = nullptr;
+
+Reserved passed_gates = 0;
+bool has_run_notify = false; // in this transaction
+
+// PostgreSQL has no hook for a notification from C, such as that of the extension tcn.
+bool has_used_c_function = false;
+
+void publish_gates(Reserved gates) {
+    SessionSlot *slot = own_session_slot();
+    slot->database = MyDatabaseId;
+    slot->gated_pid = MyProcPid;
+    passed_gates = gates;
+    (void)pg_atomic_exchange_u32(&slot->passed_gates, gates); // a full barrier
+}
+
+void pass_gate(Reserved gate) {
+    if ((passed_gates & gate) != 0 || !fence_applies() || RecoveryInProgress() || proc_exit_inprogress ||
+        planted(Bug::reservations_ignored))
+        return;
+    const Reserved before = passed_gates;
+    for (publish_gates(before | gate); is_reserved(MyDatabaseId, gate); publish_gates(before | gate)) {
+        publish_gates(before);
+        wait_for_reservations(MyDatabaseId, gate);
+    }
+}
+
+// PostgreSQL calls this at least once in each transaction that runs the function.
+void gate_function(ObjectAccessType access, Oid catalog, Oid object, int sub_object, void *argument) {
+    if (access_hook_before_gates)
+        access_hook_before_gates(access, catalog, object, sub_object, argument);
+    if (access == OAT_FUNCTION_EXECUTE && object == F_PG_NOTIFY)
+        has_run_notify = true;
+    else if (access == OAT_FUNCTION_EXECUTE && takes_advisory_lock(object))
+        pass_gate(reserved_locks);
+}
+
+void gate_utility(PlannedStmt *planned, const char *text, bool read_only_tree, ProcessUtilityContext context,
+                  ParamListInfo parameters, QueryEnvironment *environment, DestReceiver *destination,
+                  QueryCompletion *completion) {
+    has_run_notify = has_run_notify || IsA(planned->utilityStmt, NotifyStmt);
+    (utility_hook_before_gates ? utility_hook_before_gates : standard_ProcessUtility)(
+        planned, text, read_only_tree, context, parameters, environment, destination, completion);
+}
+
+void note_c_function(Oid function) {
+    if (has_used_c_function || function < FirstNormalObjectId || !IsTransactionState())
+        return;
+    HeapTuple row = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
+    if (!HeapTupleIsValid(row))
+        return;
+    const auto *form = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row));
+    has_used_c_function = form->prolang == ClanguageId && form->provolatile == PROVOLATILE_VOLATILE;
+    ReleaseSysCache(row);
+}
+
+bool gate_lookup(Oid function) {
+    note_c_function(function);
+    return lookup_hook_before_gates != nullptr && lookup_hook_before_gates(function);
+}
+
+// A function with SECURITY DEFINER or a SET clause comes here instead.
+void gate_call(FmgrHookEventType event, FmgrInfo *function, Datum *state) {
+    if (event == FHET_START)
+        note_c_function(function->fn_oid);
+    if (call_hook_before_gates)
+        call_hook_before_gates(event, function, state);
+}
+
+// At XACT_EVENT_COMMIT, listeners can already read the transaction's notifications.
+void gate_transaction(XactEvent event, void * /*argument*/) {
+    if (event == XACT_EVENT_PRE_COMMIT) {
+        start_reclaim_timeout();
+        if (has_run_notify || (has_used_c_function && TransactionIdIsValid(GetTopTransactionIdIfAny())))
+            pass_gate(reserved_notifications);
+    } else if (event != XACT_EVENT_PRE_PREPARE && event != XACT_EVENT_PARALLEL_PRE_COMMIT) {
+        has_run_notify = false;
+        if (passed_gates != 0)
+            publish_gates(0);
+    }
+}
+
+} // namespace
+
+void reservation_gates_install() {
+    access_hook_before_gates = std::exchange(object_access_hook, gate_function);
+    utility_hook_before_gates = std::exchange(ProcessUtility_hook, gate_utility);
+    lookup_hook_before_gates = std::exchange(needs_fmgr_hook, gate_lookup);
+    call_hook_before_gates = std::exchange(fmgr_hook, gate_call);
+    RegisterXactCallback(gate_transaction, nullptr);
+}
+
+// The caller of ha_switchover() is not terminated, so its advisory locks make the caller of this function time out.
+bool clear_gates(Reserved what) {
+    bool is_clear = true;
+    for (SessionSlot &slot : session_slots()) {
+        const uint32 gates = pg_atomic_read_u32(&slot.passed_gates) & what;
+        pg_read_barrier();
+        if (gates == 0 || slot.database != MyDatabaseId)
+            continue;
+        is_clear = false;
+        if ((gates & reserved_locks) != 0 && slot.gated_pid != session_table->draining_pid && !ask_to_leave(&slot))
+            kill(slot.gated_pid, SIGTERM);
+    }
+    return is_clear;
+}
+
+} // namespace pg_ha

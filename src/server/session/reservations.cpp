@@ -1,0 +1,294 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Each change of the table is an XLOG_NOOP record, which standbys apply to their own table. A record of a later
+// timeline ends a reservation, because that timeline's primary may not have enforced it. A server that lacks a
+// reservation only ends its session.
+#include "reservations.hpp"
+
+#include "os/descriptor.hpp"
+#include "outcome.hpp"
+#include "routing/reservation_record.hpp"
+#include "shared/drain.hpp"
+#include "shared/guc.hpp"
+#include "shared/refusal.hpp"
+#include "shared/wake_sources.hpp"
+
+extern "C" {
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "access/xloginsert.h"
+#include "access/xlogrecovery.h"
+#include "catalog/pg_control.h"
+#include "common/file_perm.h"
+#include "miscadmin.h"
+#include "storage/fd.h"
+#include "storage/ipc.h"
+#include "storage/lwlock.h"
+#include "storage/shmem.h"
+}
+
+#include <algorithm>
+#include <fcntl.h>
+#include <openssl/sha.h>
+#include <span>
+#include <unistd.h>
+#include <utility>
+
+namespace pg_ha {
+
+namespace {
+
+using routing::ReservationRecord;
+
+constexpr char reservations_name[] = "pg_ha reservations";
+
+// A server does not replay the WAL before its own shutdown checkpoint, so a shutdown also writes its records here.
+constexpr char reservations_file[] = "pg_ha.reservations";
+
+struct Reservation {
+    ReservationRecord record;
+
+    // An expired reservation cannot be redeemed, but stays in force until the quorum has the WAL up to here.
+    XLogRecPtr expired_at;
+};
+
+struct ReservationTable {
+    LWLock *lock;
+
+    // The number of reservations, which follow this struct. It may be read without the lock.
+    pg_atomic_uint32 count;
+
+    // When the reservations expire (BOOTTIME); 0: the timeout has not started.
+    pg_atomic_uint64 deadline_ns;
+};
+
+ReservationTable *reservation_table = nullptr;
+shmem_request_hook_type request_hook_before_reservations = nullptr;
+shmem_startup_hook_type startup_hook_before_reservations = nullptr;
+void (*redo_before_reservations)(XLogReaderState *) = nullptr;
+
+// Reservations from the previous primary may remain when this one's sessions leave.
+std::size_t reservations_max() { return std::size_t{2} * MaxBackends; }
+
+std::size_t reservation_table_bytes() { return sizeof(ReservationTable) + reservations_max() * sizeof(Reservation); }
+
+std::span<Reservation> reservations() {
+    return {reinterpret_cast<Reservation *>(reservation_table + 1), pg_atomic_read_u32(&reservation_table->count)};
+}
+
+Reservation *find_reservation(const ReservationRecord &wanted) {
+    for (Reservation &each : reservations())
+        if (each.record.has_key_of(wanted))
+            return &each;
+    return nullptr;
+}
+
+template <class Predicate> void remove_reservations(Predicate matches) {
+    const std::span<Reservation> all = reservations();
+    pg_atomic_write_u32(&reservation_table->count, std::remove_if(all.begin(), all.end(), matches) - all.begin());
+}
+
+// Each change restarts the timeout, so many sessions may take longer than one.
+void apply_reservation(const ReservationRecord &record) {
+    pg_atomic_write_u64(&reservation_table->deadline_ns, 0);
+    if (record.has_ended) {
+        remove_reservations([&record](const Reservation &each) { return each.record.has_key_of(record); });
+    } else if (find_reservation(record) == nullptr && reservations().size() < reservations_max()) {
+        pg_atomic_fetch_add_u32(&reservation_table->count, 1);
+        reservations().back() = {record, InvalidXLogRecPtr};
+    }
+}
+
+// In the file, each record fills one of these.
+struct ReservationBytes {
+    char data[64] = {};
+    std::size_t size = 0;
+
+    void append(const char *bytes, std::size_t count) {
+        memcpy(data + size, bytes, count);
+        size += count;
+    }
+};
+static_assert(sizeof(ReservationRecord) <= sizeof(ReservationBytes::data));
+
+// Returns the end of the record, which is no part of the caller's transaction.
+XLogRecPtr log_reservation(const ReservationRecord &record) {
+    ReservationBytes bytes;
+    routing::encode_fields(bytes, record);
+    const XLogRecPtr own_wal_end = XactLastRecEnd;
+    XLogBeginInsert();
+    XLogRegisterData(bytes.data, static_cast<int>(bytes.size));
+    const XLogRecPtr end = XLogInsert(RM_XLOG_ID, XLOG_NOOP);
+    XactLastRecEnd = own_wal_end;
+    XLogSetAsyncXactLSN(end);
+    if (!postmaster_stops())
+        return end;
+    const Fd file(open(reservations_file, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, pg_file_create_mode));
+    if (file.get() < 0 || write(file.get(), bytes.data, sizeof(bytes.data)) != sizeof(bytes.data))
+        unlink(reservations_file);
+    return end;
+}
+
+// The file is removed first, because it is outdated once this server has run.
+void load_reservations() {
+    const Fd file(open(reservations_file, O_RDONLY | O_CLOEXEC));
+    if (file.get() < 0 || durable_unlink(reservations_file, LOG) != 0)
+        return;
+    for (ReservationBytes bytes; read(file.get(), bytes.data, sizeof(bytes.data)) == sizeof(bytes.data);)
+        if (ReservationRecord record; routing::decode_fields({bytes.data, sizeof(bytes.data)}, record))
+            apply_reservation(record);
+}
+
+// Each timeline begins with a record of this resource manager.
+void redo_reservations(XLogReaderState *reader) {
+    redo_before_reservations(reader);
+    ReservationRecord record;
+    const bool is_change = (XLogRecGetInfo(reader) & ~XLR_INFO_MASK) == XLOG_NOOP &&
+                           routing::decode_fields({XLogRecGetData(reader), XLogRecGetDataLen(reader)}, record);
+    if (!is_change && reservations().empty())
+        return;
+    TimeLineID timeline = 0;
+    (void)GetCurrentReplayRecPtr(&timeline);
+    LWLockAcquire(reservation_table->lock, LW_EXCLUSIVE);
+    remove_reservations([timeline](const Reservation &each) { return each.record.timeline < timeline; });
+    if (is_change)
+        apply_reservation(record);
+    LWLockRelease(reservation_table->lock);
+}
+
+void request_reservation_table() {
+    if (request_hook_before_reservations)
+        request_hook_before_reservations();
+    RequestAddinShmemSpace(reservation_table_bytes());
+    RequestNamedLWLockTranche(reservations_name, 1);
+}
+
+void create_reservation_table() {
+    if (startup_hook_before_reservations)
+        startup_hook_before_reservations();
+    bool found = false;
+    reservation_table =
+        static_cast<ReservationTable *>(ShmemInitStruct(reservations_name, reservation_table_bytes(), &found));
+    if (found)
+        return;
+    reservation_table->lock = &GetNamedLWLockTranche(reservations_name)->lock;
+    pg_atomic_init_u32(&reservation_table->count, 0);
+    pg_atomic_init_u64(&reservation_table->deadline_ns, 0);
+    load_reservations();
+}
+
+ReservationRecord record_of_ticket(std::string_view ticket) {
+    unsigned char digest[SHA256_DIGEST_LENGTH];
+    if (SHA256(reinterpret_cast<const unsigned char *>(ticket.data()), ticket.size(), digest) == nullptr)
+        elog(ERROR, "could not compute a SHA-256 digest");
+    ReservationRecord record = {.database = MyDatabaseId, .role = GetAuthenticatedUserId()};
+    memcpy(&record.digest_high, digest, sizeof(uint64));
+    memcpy(&record.digest_low, digest + sizeof(uint64), sizeof(uint64));
+    return record;
+}
+
+bool can_be_redeemed(const ReservationRecord &record) {
+    const Reservation *found = find_reservation(record);
+    return found != nullptr && !found->record.has_ended && !RecoveryInProgress();
+}
+
+bool reclaim_timeout_has_passed() {
+    const uint64 deadline = pg_atomic_read_u64(&reservation_table->deadline_ns);
+    return deadline != 0 && boot_now_ns() >= deadline;
+}
+
+// The wait for the quorum keeps a later primary from returning a lock that another session has held meanwhile.
+void expire_reservations() {
+    int expired = 0;
+    LWLockAcquire(reservation_table->lock, LW_EXCLUSIVE);
+    for (Reservation &each : reservations())
+        if (reclaim_timeout_has_passed() && !each.record.has_ended) {
+            each.record.has_ended = true;
+            each.expired_at = log_reservation(each.record);
+            expired++;
+        }
+    const XLogRecPtr logged = GetXLogInsertRecPtr();
+    LWLockRelease(reservation_table->lock);
+    if (expired > 0)
+        ereport(LOG,
+                (errmsg("pg_ha: routed sessions that have not reclaimed their advisory locks or LISTEN: %d", expired),
+                 errdetail("Other sessions no longer wait for them."),
+                 errhint("If their routers were only slow, raise pg_ha.reclaim_timeout.")));
+    confirm_wal_with_quorum(ERROR, ERRCODE_READ_ONLY_SQL_TRANSACTION);
+    LWLockAcquire(reservation_table->lock, LW_EXCLUSIVE);
+    remove_reservations(
+        [logged](const Reservation &each) { return each.record.has_ended && each.expired_at <= logged; });
+    LWLockRelease(reservation_table->lock);
+}
+
+} // namespace
+
+void reservations_install() {
+    request_hook_before_reservations = std::exchange(shmem_request_hook, request_reservation_table);
+    startup_hook_before_reservations = std::exchange(shmem_startup_hook, create_reservation_table);
+    redo_before_reservations = std::exchange(RmgrTable[RM_XLOG_ID].rm_redo, redo_reservations);
+}
+
+bool reserve(std::string_view ticket, Reserved what) {
+    ReservationRecord record = record_of_ticket(ticket);
+    record.timeline = GetWALInsertionTimeLine();
+    record.reserved = what;
+    LWLockAcquire(reservation_table->lock, LW_EXCLUSIVE);
+    const bool fits = reservations().size() < reservations_max();
+    if (fits) {
+        log_reservation(record);
+        apply_reservation(record);
+    }
+    LWLockRelease(reservation_table->lock);
+    return fits;
+}
+
+bool has_reservation(std::string_view ticket) {
+    const ReservationRecord record = record_of_ticket(ticket);
+    LWLockAcquire(reservation_table->lock, LW_SHARED);
+    const bool found = can_be_redeemed(record);
+    LWLockRelease(reservation_table->lock);
+    return found;
+}
+
+bool end_reservation(std::string_view ticket) {
+    ReservationRecord record = record_of_ticket(ticket);
+    record.has_ended = true;
+    LWLockAcquire(reservation_table->lock, LW_EXCLUSIVE);
+    const bool found = can_be_redeemed(record);
+    if (found) {
+        log_reservation(record);
+        apply_reservation(record);
+    }
+    LWLockRelease(reservation_table->lock);
+    return found;
+}
+
+bool is_reserved(Oid database, Reserved what) {
+    if (reservations().empty())
+        return false;
+    LWLockAcquire(reservation_table->lock, LW_SHARED);
+    const bool found = std::ranges::any_of(reservations(), [=](const Reservation &each) {
+        return (each.record.reserved & what) != 0 && (!OidIsValid(database) || each.record.database == database);
+    });
+    LWLockRelease(reservation_table->lock);
+    return found;
+}
+
+void wait_for_reservations(Oid database, Reserved what) {
+    while (is_reserved(database, what)) {
+        refuse_without_lease("wait for the sessions of a router", ERROR, ERRCODE_READ_ONLY_SQL_TRANSACTION);
+        start_reclaim_timeout();
+        reclaim_timeout_has_passed() ? expire_reservations() : nap();
+    }
+}
+
+void start_reclaim_timeout() {
+    if (reservations().empty() || !lease_holds() || is_draining() || pg_atomic_read_u32(&shared->settled) == 0)
+        return;
+    uint64 not_started = 0;
+    (void)pg_atomic_compare_exchange_u64(&reservation_table->deadline_ns, &not_started,
+                                         boot_now_ns() + static_cast<uint64>(guc_reclaim_timeout_ms) * 1000000);
+}
+
+} // namespace pg_ha

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// A routed session that leaves a primary with advisory locks or LISTEN (routed/departure.hpp) has a reservation until
+// it is back. Reservations reach the next primary through the WAL, and reservation_gates.hpp enforces them.
+//
+// A reservation must never be redeemed after another session has been allowed past it, on any server.
+#pragma once
+
+extern "C" {
+#include "postgres.h"
+}
+
+#include <string_view>
+
+namespace pg_ha {
+
+void reservations_install();
+
+// What other sessions of the database must wait with, as a set of bits.
+using Reserved = uint8;
+inline constexpr Reserved reserved_locks = 1;
+inline constexpr Reserved reserved_notifications = 2;
+
+// The ticket identifies a reservation, and is valid only for this backend's database and login role.
+// Returns false if the table is full.
+bool reserve(std::string_view ticket, Reserved what);
+bool has_reservation(std::string_view ticket);
+
+// Returns false if the reservation has expired, or never existed.
+bool end_reservation(std::string_view ticket);
+
+// InvalidOid means any database.
+bool is_reserved(Oid database, Reserved what);
+
+// Waits until is_reserved() is false, and ends all reservations after pg_ha.reclaim_timeout. May raise an error.
+void wait_for_reservations(Oid database, Reserved what);
+
+// Starts that timeout if this server admits sessions.
+void start_reclaim_timeout();
+
+} // namespace pg_ha
