@@ -12,12 +12,12 @@ use Getopt::Long;
 use List::Util qw(sum0);
 use MigratingClients;
 use PgHaCluster;
-use PgHaCtl;
 use PgHaHaproxy;
 use PgHaNetwork;
 use PgHaRouter;
 use ScramUser;
 use SoakClients;
+use SoakCluster qw(restart_rolling wait_whole);
 use Test::More;
 use Time::HiRes qw(time sleep);
 
@@ -80,15 +80,6 @@ sub start_proxy {
     return ($split ? $router->split_port : $router->port, $router);
 }
 
-sub wait_whole {
-    my $whole = q{SELECT failover_possible AND voters = 3
-        AND (SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming') = 2 FROM ha_cluster};
-    my $primary;
-    $cluster->until_true(300, 'the cluster is whole',
-        sub { $primary = $cluster->find_primary; $primary && ($cluster->try_sql($primary, $whole))[1] eq 't' });
-    return $primary;
-}
-
 sub change_primary {
     my ($old, $fault) = @_;
     $fault ? $inject{$fault}->($old) : $cluster->switch_over($old);
@@ -96,18 +87,6 @@ sub change_primary {
     $cluster->heal if $needs_network;
     $cluster->thaw($old) if $cluster->node($old)->{frozen};
     $cluster->launch($old) if !PgHaCluster::is_running($cluster->postmaster($old));
-    return;
-}
-
-sub restart_rolling {
-    for my $name ($cluster->names) {
-        $cluster->sql($name, $_) for 'ALTER SYSTEM SET max_files_per_process = 900', 'SELECT pg_reload_conf()';
-        $cluster->poll($name, 'SELECT count(*) FROM pg_settings WHERE pending_restart', '1', "$name needs a restart");
-    }
-    my $ctl = PgHaCtl->new($cluster);
-    $ctl->says(0, qr{done: 3 restarted}, 'all servers are restarted', qw(restart --rolling -d), $ctl->conninfo,
-        '--command', "$cluster->{bindir}/pg_ctl -D $dir/{name} -l $dir/{name}.log -t 120 restart");
-    $cluster->adopt($_) for $cluster->names;
     return;
 }
 
@@ -134,14 +113,14 @@ sub report {
 start_cluster();
 my ($port, $router) = start_proxy();
 my $clients = SoakClients->start($cluster, $port, @faults ? 100 : 1, $split ? 1 : 0);
-my $primary = wait_whole();
+my $primary = wait_whole($cluster);
 my $twins = $migrate && MigratingClients->start($cluster, $primary, $port, $cluster->{more_ports}[2]);
 $clients->wait_for_writes($primary);
 my ($began, $first_term) = (time, $cluster->sql($primary, 'SELECT term FROM ha_cluster'));
 for my $round (1 .. $rounds + !@faults) {
     $twins->migrate($primary, $round) if $twins;
-    $round > $rounds ? restart_rolling() : change_primary($primary, @faults && $faults[ ($round - 1) % @faults ]);
-    $primary = wait_whole();
+    $round > $rounds ? restart_rolling($cluster) : change_primary($primary, @faults && $faults[ ($round - 1) % @faults ]);
+    $primary = wait_whole($cluster);
     $twins->compare($round) if $twins;
     $clients->wait_for_writes($primary);
     printf STDERR "%d of %d rounds after %.0f s\n", $round, $rounds, time - $began if $round % 10 == 0;
