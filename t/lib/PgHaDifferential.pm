@@ -136,6 +136,8 @@ sub finish_step {
     $pair->{$_} ||= $step->{$_} for qw(snapshot pins);
     my $routed = receive($pair->{routed}, $step);
     push @{ $pair->{log} }, "$step->{text}  -> " . outcome($routed);
+    die @{ $self->{differences} }, map { "$_\n" } "seed $pair->{seed} hangs on the $pair->{port} port:",
+        @{ $pair->{log} }, $self->router->metrics =~ /^pg_ha_router_pool.*/mg if $routed->[-1][0] eq 'timeout';
     if (my $reason = documented($pair, $step, $routed)) {
         $self->{counts}{$reason}++;
         $pair->{is_over} = $reason ne 'lost transaction';

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# What operators see of a pool and do with it: the console, the views, a reload, and an update of the program under load.
+# What operators see of a pool and do with it: the console, the views, a reload, and an update under load.
 use strict;
 use warnings;
 use FindBin;
@@ -38,7 +38,8 @@ my %columns = (
     POOLS => 'database user cl_active cl_waiting sv_active sv_idle sv_used sv_tested sv_login maxwait maxwait_us'
         . ' pool_mode',
     STATS => 'database total_xact_count total_query_count total_received total_sent total_xact_time total_query_time'
-        . ' total_wait_time avg_xact_count avg_query_count avg_recv avg_sent avg_xact_time avg_query_time avg_wait_time',
+        . ' total_wait_time avg_xact_count avg_query_count avg_recv avg_sent avg_xact_time avg_query_time'
+        . ' avg_wait_time',
     DATABASES => 'name host port database pool_size max_connections current_connections paused disabled',
     CLIENTS => 'type user database state addr port connect_time wait application_name id',
     SERVERS => 'type user database state addr port connect_time remote_pid',
@@ -82,7 +83,8 @@ is(console_of(user => 'app')->login, 'FATAL 42501; closed', 'an ordinary role ca
 is(console_of(user => 'agent', password => 'wrong')->login, 'FATAL 28P01; closed', 'nor can a wrong password');
 my $agent = console_of(user => 'agent', password => 'secret');
 like($agent->query('show pools;'), qr/\|app\|.*SHOW; ready I\z/, 'pg_monitor may use SHOW');
-is($agent->query($_), 'ERROR 42501; ready I', "but not $_") for qw(PAUSE RESUME RECONNECT), "KILL_CLIENT $listed{idle}{id}";
+is($agent->query($_), 'ERROR 42501; ready I', "but not $_")
+    for qw(PAUSE RESUME RECONNECT), "KILL_CLIENT $listed{idle}{id}";
 like($pool->console->query($_), qr/^ERROR \w+; ready I\z/, "the console refuses $_")
     for 'SELECT * FROM crowd', 'SHOW NOTHING', 'KILL_CLIENT', 'KILL_CLIENT 99999';
 

@@ -22,7 +22,7 @@ use Test::More;
 use Time::HiRes qw(time sleep);
 
 GetOptions('rounds=i' => \my $rounds, 'through=s' => \my $through, 'fault=s' => \my @faults, 'key' => \my $key,
-    'split' => \my $split, 'migrate' => \my $migrate) or exit 2;
+    'split' => \my $split, 'migrate' => \my $migrate, 'pool-size=i' => \my $pool_size) or exit 2;
 Test::More->builder->output(File::Spec->devnull);
 STDOUT->autoflush(1);
 
@@ -76,7 +76,8 @@ sub start_proxy {
     }
     my @tls = ('--key-file', $cluster->state_directory('london') . '/router/key',
         '--ssl-cert-file', "$dir/router.crt", '--ssl-key-file', "$dir/router.key");
-    my $router = PgHaRouter->new($cluster, options => $key ? \@tls : [], split => $split);
+    my @pooling = $pool_size ? (qw(--pool-mode transaction --pool-size), $pool_size) : ();
+    my $router = PgHaRouter->new($cluster, options => [ $key ? @tls : (), @pooling ], split => $split);
     return ($split ? $router->split_port : $router->port, $router);
 }
 
