@@ -83,6 +83,7 @@ void Clients::balance() {
 
 void Clients::limit_memory() {
     const std::size_t limit = context_.options.memory_bytes_max;
+    context_.counters.replay_totals.bytes_max = limit / 4;
     const std::size_t near_limit = limit - limit / 10;
     std::size_t used = used_memory_bytes();
     if (used > near_limit && malloc_trim(0) != 0)

@@ -54,6 +54,10 @@ std::string metrics_text(const Topology &topology, const Counters &counters, con
                labelled("reason", counters.sessions_ended));
     put_metric(out, "interrupted_requests_total", "Requests whose backend was lost before it answered.",
                labelled("outcome", counters.interrupted_requests));
+    put_metric(out, "replays_total", "Open transactions that ran again on another backend.",
+               labelled("outcome", counters.replays));
+    put_metric(out, "unprotected_transactions_total", "Transactions that asked for replay, but could not have had one.",
+               labelled("reason", counters.unprotected_transactions));
     put_metric(out, "split_transactions_total", "Transactions on the split port, by what a standby did with them.",
                labelled("standby", counters.split_transactions));
     put_metric(out, "refused_total", "Clients that the router refused.", labelled("reason", counters.refused));

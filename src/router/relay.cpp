@@ -178,6 +178,7 @@ void Relay::advance() {
     for (const std::unique_ptr<Link> &link : links_)
         if (Stream *stream = link->stream())
             stream->set_reading(for_client < backlog_bytes_max);
+    wait_for_replays();
     update_deadline();
     update_idle_timer();
     if (session_.has_ended() && main_link().stream() == nullptr && (client_has_closed_ || client_.drain()))

@@ -125,6 +125,7 @@ private:
     // relay_waits.cpp
     void find_position();
     void wait_for_wal();
+    void wait_for_replays();
     void update_deadline();
     void update_idle_timer();
     void time_out();
@@ -167,6 +168,10 @@ private:
     int probes_of_request_ = 0;
     int probes_of_standby_ = 0;
     Timer probe_timer_{cluster_.dial_settings().io};
+
+    // Of the wait for the replays of other sessions.
+    int replay_polls_ = 0;
+    Timer replay_timer_{cluster_.dial_settings().io};
 
     std::optional<Clock::time_point> idle_since_;
     Clock::time_point idle_timer_ends_;

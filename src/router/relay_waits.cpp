@@ -73,6 +73,17 @@ void Relay::wait_for_wal() {
     probe_timer_.start(std::chrono::milliseconds(1), [this] { advance(); });
 }
 
+void Relay::wait_for_replays() {
+    constexpr int polls_max = 50;
+    if (!session_.waits_for_replays() || replay_timer_.is_running())
+        return;
+    replay_timer_.start(std::chrono::milliseconds(5), [this] {
+        session_.check_replays(++replay_polls_ >= polls_max);
+        replay_polls_ = session_.waits_for_replays() ? replay_polls_ : 0;
+        advance();
+    });
+}
+
 void Relay::update_deadline() {
     if (session_.is_waiting()) {
         if (deadline_.is_running())
@@ -81,7 +92,7 @@ void Relay::update_deadline() {
         if (pool_)
             pool_->queued_for = {};
         deadline_.start(deadline_interval, [this] { time_out(); });
-    } else if (deadline_.is_running() || !refused_.empty()) {
+    } else if (deadline_.is_running() || (!refused_.empty() && !session_.awaits_replay())) {
         deadline_.stop();
         pause_.stop();
         refused_.clear();

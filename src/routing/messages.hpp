@@ -10,6 +10,7 @@
 #include "client_facts.hpp"
 #include "encoding.hpp"
 #include "pooling.hpp"
+#include "replay.hpp"
 
 namespace pg_ha::routing {
 
@@ -34,7 +35,10 @@ inline constexpr Capabilities attaches = 2;
 // The router resumes a session at once if Unavailable has a ticket.
 inline constexpr Capabilities carries_tickets = 16;
 
-inline constexpr Capabilities own_capabilities = refuses_unreadable | attaches | carries_tickets;
+// The server sends NoReplay and SealedKeys, and follows a ReplayPlan.
+inline constexpr Capabilities replays = 64;
+
+inline constexpr Capabilities own_capabilities = refuses_unreadable | attaches | carries_tickets | replays;
 
 // Random, for each connection from a router to a server. Zero means none.
 struct ConnectionId {
@@ -168,11 +172,14 @@ struct Resume {
     // From Unavailable.
     std::string_view ticket{};
 
+    // Why the transaction was not replayed.
+    ReplayObstacle replay_obstacle = ReplayObstacle::none;
+
     static auto fields(auto &self) {
         return std::tie(self.settings, self.position, self.in_transaction, self.previous, self.first_unanswered,
                         self.search_from);
     }
-    static auto appended(auto &self) { return std::tie(self.has_left_standby, self.ticket); }
+    static auto appended(auto &self) { return std::tie(self.has_left_standby, self.ticket, self.replay_obstacle); }
 };
 
 // Sent on a status connection, for ha_pools. Only the router knows the ID of that pool's backend.
@@ -402,11 +409,13 @@ struct Mobility {
     // In a pool: the backend has state that no other client may get, or that no other backend would have.
     bool keeps_backend = false;
 
+    bool may_replay = false; // pg_ha.replay_transactions
+
     bool operator==(const Mobility &) const = default;
     static auto fields(auto &self) { return std::tie(self.pin, self.may_repeat); }
     static auto appended(auto &self) {
         return std::tie(self.idle_timeout_ms, self.idle_in_transaction_timeout_ms, self.configuration,
-                        self.keeps_backend);
+                        self.keeps_backend, self.may_replay);
     }
 };
 
@@ -565,12 +574,14 @@ struct Attach {
     std::string_view sequences{}; // a list of SequenceValue
     Pin pin = Pin::none;          // that the router has found, for ha_routed_sessions
     std::int64_t start_time = 0;  // of the transaction that is replayed next
+    ReplayPlan replay{};
     bool operator==(const Attach &) const = default;
     static auto fields(auto &self) {
         return std::tie(self.client, self.resume, self.settings, self.replaces_custom_settings, self.custom_settings,
                         self.drops_statements, self.statements, self.replaces_sequences, self.sequences, self.pin,
                         self.start_time);
     }
+    static auto appended(auto &self) { return std::tie(self.replay); }
     [[nodiscard]] bool is_understood() const {
         return is_list_of<CustomSetting>(custom_settings) && is_list_of<AttachedStatement>(statements) &&
                is_list_of<SequenceValue>(sequences);
@@ -586,7 +597,8 @@ template <class... Messages> bool is_message_of(std::string_view body) {
 inline bool is_readable_report(std::string_view body) {
     return is_message_of<Reached, Seen, SequenceValue, Settings, Status, ScramSecret, Started, Declined,
                          ReadTransaction, Mobility, Prepared, Deallocated, ExternalEffects, Unavailable, Outcome,
-                         MayDecline, Cancelled, CustomSetting, SequencesDiscarded, Admitted>(body);
+                         MayDecline, Cancelled, CustomSetting, SequencesDiscarded, Admitted, NoReplay, SealedKeys>(
+        body);
 }
 
 } // namespace pg_ha::routing

@@ -46,6 +46,10 @@ Key parse_key(std::string_view line, std::size_t number) {
 
 Key derive_router_key(const Key &cluster_secret) { return keyed_hash(cluster_secret, "pg_ha router key"); }
 
+Key derive_sealing_key(const Key &cluster_secret, std::string_view cluster, std::string_view salt) {
+    return keyed_hash(cluster_secret, "pg_ha sealed keys", cluster, salt);
+}
+
 std::string key_file_text(const std::vector<Key> &keys) {
     constexpr std::string_view digits = "0123456789abcdef";
     std::string text;

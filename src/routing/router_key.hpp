@@ -18,6 +18,9 @@ using Key = std::array<std::uint8_t, 32>;
 
 Key derive_router_key(const Key &cluster_secret);
 
+// For routing::SealedKeys. It does not follow from the router key.
+Key derive_sealing_key(const Key &cluster_secret, std::string_view cluster, std::string_view salt);
+
 // A key file has one to four lines of 64 hexadecimal digits. A router uses the first key, and a server accepts each.
 std::string key_file_text(const std::vector<Key> &keys);
 std::vector<Key> parse_key_file(std::string_view text);  // throws os::TextError, which never quotes the text

@@ -99,6 +99,7 @@ Backend::Event Backend::login_piece(const Piece &piece, std::string &to_client) 
             return fail(*welcomed.error);
         cluster_ = welcomed.cluster;
         takes_attach_ = (welcomed.capabilities & routing::attaches) != 0;
+        guards_replays_ = (welcomed.capabilities & routing::replays) != 0;
         stage_ = Stage::login;
     } else if (piece.type == 'E') {
         return fail(read_error(piece.body()));

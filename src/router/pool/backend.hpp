@@ -49,6 +49,7 @@ public:
         // See routing::Attach.
         routing::Pin pin = routing::Pin::none;
         std::int64_t start_time = 0;
+        routing::ReplayPlan replay{};
         routing::PooledClient client{};
         std::string_view resume{};
 
@@ -125,6 +126,8 @@ public:
     [[nodiscard]] bool is_logged_in() const { return stage_ == Stage::logged_in; }
     [[nodiscard]] bool is_ready() const { return is_logged_in() && steps_.empty(); }
     [[nodiscard]] bool takes_attach() const { return takes_attach_; }
+    [[nodiscard]] bool guards_replays() const { return guards_replays_; }
+    [[nodiscard]] bool in_transaction() const { return in_transaction_; }
     [[nodiscard]] bool has_settings_of(const SessionState &state) const { return applied_.settings == state.settings; }
     [[nodiscard]] bool is_resuming() const { return awaits_outcome_; }
     [[nodiscard]] bool was_attached_to(std::uint64_t client) const { return !is_pooled() || applied_.client == client; }
@@ -193,6 +196,7 @@ private:
     std::unique_ptr<Login> login_;
     std::unique_ptr<Error> error_;
     bool takes_attach_ = false;
+    bool guards_replays_ = false;
     bool is_reader_ = false;
     bool awaits_outcome_ = false;
     bool wants_pooling_ = false;

@@ -80,7 +80,8 @@ void Backend::send_attach(const SessionState &state, const AttachOptions &option
                            .replaces_sequences =
                                changes_client || (!is_read_only_ && applied_.sequences != state.sequences_version),
                            .pin = options.pin,
-                           .start_time = options.start_time};
+                           .start_time = options.start_time,
+                           .replay = options.replay};
     if (has_settings_of(state) && attach == routing::Attach{.pin = applied_.pin})
         return;
     std::string client;

@@ -20,6 +20,9 @@ bool ends_reply(char type) { return is_one_of<'1', '2', '3', 'T', 'n', 'C', 'I',
 
 void Conversation::from_client(const Piece &piece, bool was_sent, std::string &to_client) {
     requests_.add(piece, was_sent || skipping_);
+    client_sends_message_ = !piece.last;
+    if (transcript.is_recording() && requests_.queue().size() == 1)
+        transcript.take_from_client(piece);
     if (skipping_)
         finish_skipped_request(to_client);
 }
@@ -36,7 +39,19 @@ bool Conversation::holds_back(const Piece &piece) const {
            answer_.held.size() + piece.bytes.size() <= held_bytes_max;
 }
 
+void Conversation::record(const Piece &piece) {
+    if (!is_busy())
+        return;
+    const Request &request = requests_.queue().front();
+    if (!answer_.has_arrived && !in_transaction() && !transcript.is_of_standby())
+        transcript.begin(request, state, false);
+    transcript.take_answer(piece, request);
+}
+
 void Conversation::from_server(const Piece &piece, std::string &to_client) {
+    if (mobility.may_replay || transcript.is_recording())
+        record(piece);
+    answer_.has_arrived = is_busy();
     // A notice must not wait for the end of a long statement. It may overtake messages that have no result.
     if (is_asynchronous(piece.type) && piece.whole() && !answer_.held_has_result) {
         to_client += piece.bytes;
@@ -66,20 +81,25 @@ void Conversation::announce(std::string_view messages, std::string &to_client) {
 
 void Conversation::flush(std::string &to_client) {
     for_each_message(answer_.held, [&](const Piece &piece) { deliver(piece, to_client); });
-    discard_answer();
+    release(answer_.held);
+    answer_.held_has_result = false;
 }
 
 void Conversation::discard_answer() {
     release(answer_.held);
     answer_.held_has_result = false;
+    if (!answer_.was_started)
+        in_transaction() ? transcript.discard_answer() : transcript.clear();
 }
 
 void Conversation::deliver(const Piece &piece, std::string &to_client) {
     if (piece.first && !is_asynchronous(piece.type))
         answer_.delivered++;
     if (piece.type == routing::message_type) {
-        if (piece.whole())
+        if (piece.whole()) {
+            record_report(piece.body());
             take_report(piece.body());
+        }
         return;
     }
     if (piece.type == '1')
@@ -101,12 +121,14 @@ void Conversation::note_delivery(const Piece &piece) {
     answer_.has_tag_or_error = answer_.has_tag_or_error || piece.type == 'C' || piece.type == 'E';
     switch (piece.type) {
     case '1':
-        if (std::optional<StatementChange> parse = requests_.confirm_change())
+        if (std::optional<StatementChange> parse = requests_.confirm_change()) {
+            transcript.before_change(state.statements, parse->name);
             state.statements.add(parse->name, {std::move(parse->parse_message), std::string(body)});
+        }
         break;
     case '3':
         if (const std::optional<StatementChange> close = requests_.confirm_change(); close && close->concerns_statement)
-            state.statements.remove(close->name);
+            remove_statement(close->name);
         break;
     case 'S':
         if (piece.whole())
@@ -121,7 +143,7 @@ void Conversation::note_delivery(const Piece &piece) {
     case 'G':
         return requests_.copy_in_started();
     case 'E':
-        return note_error();
+        return note_error(piece);
     case 'Z':
         return end_answer(body.empty() ? 'E' : body[0]);
     default:
@@ -131,26 +153,64 @@ void Conversation::note_delivery(const Piece &piece) {
     if (!is_busy() || answer_.has_tag_or_error || !piece.whole())
         return;
     const Request &request = requests_.queue().front();
-    if (!request.closed && !request.runs && !request.simple && answer_.replies == request.replies_due) {
-        requests_.forget_answered_start();
-        answer_.replies = 0;
-        answer_.was_started = false;
+    if (!request.closed && !request.runs && !request.simple && answer_.replies == request.replies_due)
+        forget_answered_start();
+}
+
+void Conversation::forget_answered_start() {
+    record_step(status_);
+    requests_.forget_answered_start();
+    answer_.replies = 0;
+    answer_.was_started = answer_.has_arrived = false;
+}
+
+void Conversation::remove_statement(std::string_view name) {
+    transcript.before_change(state.statements, name);
+    state.statements.remove(name);
+}
+
+// Before the report changes the state.
+void Conversation::record_report(std::string_view body) {
+    if (!transcript.is_recording())
+        return;
+    if (routing::Prepared prepared; routing::decode_message(body, prepared)) {
+        transcript.before_change(state.statements, prepared.name);
+    } else if (routing::Deallocated deallocated; routing::decode_message(body, deallocated)) {
+        if (!deallocated.name.empty())
+            return transcript.before_change(state.statements, deallocated.name);
+        for (const auto &[name, statement] : state.statements.named())
+            transcript.before_change(state.statements, name);
+    } else if (body.starts_with(routing::SequenceValue::kind) || body.starts_with(routing::SequencesDiscarded::kind)) {
+        transcript.give_up(routing::ReplayObstacle::commit);
     }
 }
 
+// A transaction can turn pg_ha.replay_transactions off for itself.
+void Conversation::record_step(char status) {
+    if (status == 'I' || !(mobility.may_replay || transcript.is_of_standby()))
+        transcript.clear();
+    else if (!is_busy() || skipping_ || (client_sends_message_ && requests_.queue().size() == 1))
+        transcript.give_up(routing::ReplayObstacle::protocol);
+    else
+        transcript.end_step(requests_.queue().front(), status);
+}
+
 // A Parse drops the unnamed statement before it can fail.
-void Conversation::note_error() {
+void Conversation::note_error(const Piece &piece) {
+    if (is_busy())
+        transcript.note_error(error_field(piece.body(), 'C'), requests_.queue().front());
     if (is_busy() && !requests_.queue().front().changes.empty())
         if (const StatementChange &next = requests_.queue().front().changes.front();
             next.name.empty() && next.parse_number == answer_.replies + 1)
-            state.statements.remove("");
+            remove_statement("");
     requests_.failed(answer_.replies);
 }
 
 void Conversation::end_answer(char status) {
     if (answer_.replies > 0 || answer_.has_tag_or_error || skipping_ || !requests_.take_spare_ready()) {
         if (is_busy() && requests_.queue().front().is_query)
-            state.statements.remove("");
+            remove_statement("");
+        record_step(status);
         requests_.answered();
     }
     status_ = status;
@@ -228,6 +288,16 @@ void Conversation::resend(std::string &to_server) {
         return;
     for (const Request &request : requests_.queue())
         to_server += request.bytes;
+}
+
+bool Conversation::can_continue_answer() const {
+    return answer_.was_started && !answer_.inside_message && !skipping_ && !client_sends_message_ && is_busy() &&
+           requests_.queue().front().closed && requests_.all_are_kept();
+}
+
+void Conversation::resend_later_requests(std::string &to_server) const {
+    for (std::size_t i = 1; i < requests_.queue().size(); i++)
+        to_server += requests_.queue()[i].bytes;
 }
 
 } // namespace pg_ha::router

@@ -5,8 +5,7 @@
 // the client. The state changes only with what the client receives.
 #pragma once
 
-#include "requests.hpp"
-#include "router/pool/session_state.hpp"
+#include "transcript.hpp"
 
 namespace pg_ha::router {
 
@@ -35,6 +34,10 @@ public:
     void resend(std::string &to_server); // all requests
     void discard_answer();               // what is held back of it
 
+    // The client has a part of the answer, and a replay can find the place where the rest begins.
+    bool can_continue_answer() const;
+    void resend_later_requests(std::string &to_server) const;
+
     void flush(std::string &to_client);
 
     // ---- state ----
@@ -45,13 +48,16 @@ public:
     bool has_failed_block() const { return status_ == 'E'; }
     bool client_is_inside_message() const { return answer_.inside_message; }
     bool may_repeat() const { return mobility.may_repeat; }
-    std::size_t memory_bytes() const { return state.memory_bytes() + requests_.kept_bytes() + answer_.held.size(); }
+    std::size_t memory_bytes() const {
+        return state.memory_bytes() + requests_.kept_bytes() + answer_.held.size() + transcript.bytes();
+    }
 
     Requests &requests() { return requests_; }
     const Requests &requests() const { return requests_; }
 
     SessionState state;
     routing::Mobility mobility;
+    Transcript transcript;
 
     // The session's last commit, or what a read-only session could see.
     routing::Position position;
@@ -68,17 +74,24 @@ private:
         bool was_started = false; // the client has received a part of it
         bool has_tag_or_error = false;
         bool inside_message = false;
+        bool has_arrived = false; // a part of it
     };
 
     void deliver(const Piece &piece, std::string &to_client);
     void note_delivery(const Piece &piece);
     void end_answer(char status);
-    void note_error();
+    void note_error(const Piece &piece);
+    void forget_answered_start();
+    void record(const Piece &piece);
+    void record_step(char status);
+    void record_report(std::string_view body);
+    void remove_statement(std::string_view name);
     void finish_skipped_request(std::string &to_client);
 
     Requests requests_;
     Answer answer_;
     bool skipping_ = false;
+    bool client_sends_message_ = false; // a large one, of which a part has arrived
     char status_ = 'I';
 };
 

@@ -24,6 +24,7 @@ Session::Session(const StartupPacket &startup, SessionOptions options, Counters 
     : to_client(startup.negotiation), options_(std::move(options)), counters_(counters),
       parameters_(startup.parameters), replication_(startup.replication),
       authentication_(std::make_shared<Authentication>(startup.user, options_.has_key)) {
+    transcript().totals = &counters.replay_totals;
     if (options_.read_only)
         parameters_ += zero_terminated("default_transaction_read_only") + zero_terminated("on");
     if (replication_)
@@ -172,7 +173,7 @@ void Session::main_piece(const Piece &piece) {
             end(read_error(piece.body()));
         else if (piece.type == 'A' && piece.whole() && !conversation_.client_is_inside_message())
             to_client += piece.bytes;
-        else if (split_ && split_->is_replaying)
+        else if (is_replaying())
             replayed_piece(piece);
         return;
     }
@@ -182,6 +183,7 @@ void Session::main_piece(const Piece &piece) {
         end(std::nullopt);
     } else if (piece.type == 'Z') {
         count_answer();
+        count_unprotected();
         if (sharing_)
             sharing_->uses_unlogged_tables = false;
         main().note_answered(conversation_.state);
@@ -211,7 +213,9 @@ void Session::advance() {
         change_to_successor();
     if (route_ != Route::main)
         route_request();
-    if (route_ == Route::main && !forwards_ && has_request())
+    if (replay_)
+        start_replay();
+    else if (route_ == Route::main && !forwards_ && has_request())
         send_to_main();
     if (has_ended_)
         return;
@@ -232,25 +236,19 @@ void Session::advance() {
 bool Session::attach_to(Backend &backend, Backend::AttachOptions options) {
     if (sharing_)
         options.client = pooled_client();
-    return backend.attach(conversation_.state, options);
+    return backend.attach(replay_ ? replay_->state_before() : conversation_.state, options);
 }
 
 void Session::send_to_main() {
-    if (!main().is_ready() || (split_ && split_->is_replaying))
+    if (!main().is_ready() || yield_to_replays())
         return;
     if (!conversation_.in_transaction() && (is_leaving_ || is_behind()))
         return;
-    const bool replays = split_ && !split_->transcript.is_empty();
-    if (attach_to(main(), {.needs_unnamed = !replays && !replaces_unnamed_statement(first_request()),
+    if (attach_to(main(), {.needs_unnamed = !replaces_unnamed_statement(first_request()),
                            .begins_block = has_lost_transaction(),
                            .pin = pin_of_router(),
-                           .start_time = replays ? std::exchange(split_->block.start_time, 0) : 0,
-                           .pipelines = sharing_ && !replays}))
+                           .pipelines = is_pooled()}))
         return;
-    if (replays) {
-        split_->is_replaying = true;
-        return split_->transcript.start_replay(main().to_server);
-    }
     // Such a backend does not report sequences, so their values would become outdated.
     if (!main().takes_attach())
         conversation_.state.sequences.clear();
@@ -275,7 +273,7 @@ bool Session::wants_server(Place place) const {
     if (has_server(place) || has_ended_)
         return false;
     if (place == main_)
-        return needs_main();
+        return needs_main() || replay_;
     return split_ ? split_->wants_reader : is_leaving_ && !conversation_.in_transaction();
 }
 
@@ -339,14 +337,13 @@ routing::Position Session::position() const {
 }
 
 std::size_t Session::memory_bytes() const {
-    return sizeof(*this) + 2 * sizeof(Backend) + parameters_.size() + conversation_.memory_bytes() +
-           (split_ ? split_->transcript.bytes() : 0);
+    return sizeof(*this) + 2 * sizeof(Backend) + parameters_.size() + conversation_.memory_bytes();
 }
 
 // ---- ending ----
 
 bool Session::is_waiting() const {
-    if (forwards_ || has_ended_ || authentication_->awaits_client() || (split_ && split_->is_replaying))
+    if (forwards_ || has_ended_ || authentication_->awaits_client() || is_replaying())
         return false;
     // A read that only lacks the primary's answer is like any other request that a server has.
     return needs_main() && !(route_ == Route::reader && main().is_logged_in());
@@ -395,6 +392,7 @@ void Session::end(const std::optional<Error> &error) {
     if (!can_give_back(second_place()))
         second().log_out();
     forwards_ = is_leaving_ = false;
+    replay_.reset();
     route_ = Route::main;
     if (split_)
         split_->read = {};

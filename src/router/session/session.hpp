@@ -9,6 +9,7 @@
 
 #include "conversation.hpp"
 #include "counters.hpp"
+#include "replay.hpp"
 #include "router/pool/backend.hpp"
 #include "sharing.hpp"
 #include "split.hpp"
@@ -167,7 +168,18 @@ public:
 
     bool in_transaction() const { return conversation_.in_transaction(); }
     bool reader_is_answering() const { return split_ && split_->read.stage == Read::Stage::sent; }
-    bool transaction_needs_reader() const { return split_ && split_->transcript.is_at_risk(); }
+    bool transaction_needs_reader() const {
+        return in_transaction() && transcript().is_of_standby() && transcript().is_at_risk();
+    }
+
+    // ---- transaction replay ----
+
+    // True while the session looks for a backend on which to replay. It does so even without a request.
+    bool awaits_replay() const { return replay_ && !replay_->is_running(); }
+
+    // While this is true, the caller calls check_replays() now and then.
+    bool waits_for_replays() const { return yield_ == Yield::waits; }
+    void check_replays(bool has_timed_out);
 
     // ---- ending ----
 
@@ -240,6 +252,9 @@ private:
     const Backend &main() const { return *backends_[main_]; }
     Backend &second() { return *backends_[second_place()]; }
     const Backend &second() const { return *backends_[second_place()]; }
+    Transcript &transcript() { return conversation_.transcript; }
+    const Transcript &transcript() const { return conversation_.transcript; }
+    bool is_replaying() const { return replay_ && replay_->is_running(); }
     const Request &first_request() const { return conversation_.requests().queue().front(); }
     bool has_request() const { return conversation_.is_busy() && !conversation_.is_skipping(); }
     bool is_between_transactions() const { return !conversation_.is_busy() && !conversation_.in_transaction(); }
@@ -292,8 +307,17 @@ private:
     bool take_reader_report(std::string_view body);
     void reader_piece(const Piece &piece);
     void deliver_from_reader(const Piece &piece);
+
+    // session_replay.cpp
+    void prepare_replay();
+    void note_lost_replay(bool has_crashed);
+    void count_unprotected();
+    void start_replay();
+    void postpone_parameters();
     void replayed_piece(const Piece &piece);
-    void give_up_replay();
+    void finish_replay();
+    bool yield_to_replays();
+    void give_up_replay(routing::ReplayObstacle obstacle);
 
     // session_recovery.cpp
     static Error cannot_move(std::string detail);
@@ -344,6 +368,13 @@ private:
     // From routing::Unavailable, until the next backend has logged in.
     std::string ticket_;
     Answered answered_;
+
+    // Not null from the loss of a transaction's backend to the end of its replay.
+    std::unique_ptr<Replay> replay_;
+    int replay_losses_ = 0;
+
+    // After the loss of a backend, the next request lets the replays of other sessions go first.
+    enum class Yield { no, will, waits } yield_ = Yield::no;
 };
 
 } // namespace pg_ha::router

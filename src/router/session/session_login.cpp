@@ -28,6 +28,9 @@ routing::Resume Session::resume_request(bool is_main) const {
                            previous_};
     resume.has_left_standby = split_ && split_->was_given_up;
     resume.ticket = ticket_;
+    resume.replay_obstacle = transcript().obstacle();
+    if (replay_ && options_.read_only)
+        resume.position = position();
     if (unresolved_) {
         resume.first_unanswered = unresolved_->first_request;
         resume.search_from = unresolved_->search_from;
@@ -63,9 +66,9 @@ void Session::keys_derived(Place place) {
     advance();
 }
 
-// For a new main backend. A standby's transaction is not lost while it continues there, or can be replayed.
+// For a new main backend. A transaction is not lost while it continues on a standby, or can be replayed.
 bool Session::has_lost_transaction() const {
-    return conversation_.in_transaction() && route_ == Route::main && !(split_ && !split_->transcript.is_empty());
+    return conversation_.in_transaction() && route_ == Route::main && !replay_;
 }
 
 void Session::finish_login() {
@@ -109,6 +112,8 @@ void Session::admit_client(std::string_view messages) {
 
 // After a login or an exchange of the router's own. The reader may be in the middle of a message.
 void Session::take_announcements() {
+    if (replay_)
+        return postpone_parameters();
     conversation_.mobility.configuration = main().reports().mobility.configuration;
     if (!main().was_attached_to(cancel_key_) || (sharing_ && !main().has_settings_of(conversation_.state)))
         return release(main().announcements);

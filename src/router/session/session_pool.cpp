@@ -98,7 +98,7 @@ bool Session::can_give_back(Place place) const {
     if (place != main_)
         return route_ == Route::main;
     // After a lost transaction, the backend expects the block that stands for it.
-    return !logged_in_ || (!needs_main() && !has_lost_transaction() && may_interpose() &&
+    return !logged_in_ || (!needs_main() && !has_lost_transaction() && !replay_ && may_interpose() &&
                            !(forwards_ && client_frames_.inside_message()) && reason_to_keep() == nullptr &&
                            main().listed_pin() == routing::Pin::none);
 }

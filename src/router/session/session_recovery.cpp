@@ -65,9 +65,11 @@ void Session::close_main() {
     main().log_out();
     forwards_ = false;
     conversation_.requests().expect_no_spare_ready();
+    if (replay_)
+        replay_->stop();
     if (split_) {
         required_ = position();
-        split_->is_replaying = split_->asks_position = false;
+        split_->asks_position = false;
     }
     if (std::exchange(is_leaving_, false))
         second().log_out();
@@ -77,6 +79,8 @@ void Session::lose_main(Loss loss, std::optional<routing::Unavailable> announced
     const Backend::Reports &reports = main().reports();
     const bool was_serving = forwards_;
     const bool had_own_state = !sharing_ || was_serving || !sharing_->uses_unlogged_tables;
+    const bool was_replaying = is_replaying();
+    const bool has_crashed = loss == Loss::closed && !announced && !reports.announced_end;
     close_main();
     main().to_server.clear();
     if (!logged_in_) {
@@ -90,7 +94,7 @@ void Session::lose_main(Loss loss, std::optional<routing::Unavailable> announced
     if (was_serving && has_request()) {
         unresolved_ = Unresolved{main().request_number(), main().search_from(), main().answer_key()};
         attempts_.interruptions++;
-        attempts_.crashes += loss == Loss::closed && !announced && !reports.announced_end ? 1 : 0;
+        attempts_.crashes += has_crashed ? 1 : 0;
         const bool has_only_waited =
             announced && announced->before_any_work && conversation_.requests().queue().size() == 1;
         // A standby writes no mark, and its report of an effect may not have arrived.
@@ -104,6 +108,9 @@ void Session::lose_main(Loss loss, std::optional<routing::Unavailable> announced
         end_moving(reason.code, may_be_busy ? std::nullopt : std::optional(cannot_move(reason.reason)));
     } else if (was_serving && !unresolved_ && in_transaction() && reports.external_effects) {
         end_moving("outcome_unknown", unknown_effects());
+    } else if (route_ == Route::main) {
+        yield_ = options_.read_only ? Yield::no : Yield::will;
+        was_replaying ? note_lost_replay(has_crashed) : prepare_replay();
     }
 }
 
@@ -123,6 +130,7 @@ void Session::resolve(const routing::Outcome &outcome) {
             return end_moving("outcome_unknown", std::nullopt);
         counters_.interrupted_requests["committed"]++;
         conversation_.position = main().reports().reached;
+        replay_.reset();
         attempts_ = {};
     }
     unresolved_.reset();
@@ -143,15 +151,15 @@ void Session::repeat_or_fail() {
         counters_.interrupted_requests["failed"]++;
         return fail_waiting_requests();
     }
-    if (conversation_.can_resend()) {
-        counters_.interrupted_requests[in_transaction() ? "failed" : "repeated"]++;
+    if (conversation_.can_resend() || replay_) {
+        counters_.interrupted_requests[replay_ ? "replayed" : in_transaction() ? "failed" : "repeated"]++;
         return;
     }
     if (!conversation_.can_fail())
         return end_moving("not_repeatable", cannot_move("Its requests were rolled back, and cannot be sent again."));
     counters_.interrupted_requests["failed"]++;
     const routing::LossText text = routing::text_of_loss(split_ && split_->was_given_up);
-    conversation_.fail({"40001", text.message, "", text.hint}, to_client);
+    conversation_.fail({"40001", text.message, routing::text_of(transcript().obstacle()).detail, text.hint}, to_client);
     attempts_ = {};
 }
 
@@ -164,20 +172,17 @@ std::optional<Place> Session::cancel() {
     // A request that may have committed must wait for its outcome.
     if (!attempts_.cancelled || unresolved_)
         return std::nullopt;
-    if (route_ == Route::reader) {
-        return_to_primary("skipped");
-    } else {
-        if (split_ && !split_->transcript.is_empty())
-            give_up_replay();
-        fail_waiting_requests();
-    }
+    route_ == Route::reader ? return_to_primary("skipped") : fail_waiting_requests();
     advance();
     return std::nullopt;
 }
 
 // All of a pipeline fails, because its first request may have been a BEGIN.
 void Session::fail_waiting_requests() {
-    while (has_request())
+    // A backend that has the transaction would not know of the error.
+    if (replay_ || (main().is_logged_in() && main().in_transaction()))
+        give_up_replay(routing::ReplayObstacle::interrupted);
+    while (has_request() && !has_ended_)
         conversation_.fail(cancellation(), to_client);
     attempts_ = {};
 }

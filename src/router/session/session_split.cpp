@@ -133,7 +133,8 @@ void Session::send_to_reader() {
         return_to_primary("unavailable");
         return reader.probe(); // for a reload that it has yet to notice
     }
-    split_->transcript.begin_request(first_request(), conversation_.state.statements);
+    if (!in_transaction())
+        transcript().begin(first_request(), conversation_.state, true);
     split_->read.stage = Read::Stage::sent;
     reader.to_server += first_request().bytes;
 }
@@ -153,9 +154,11 @@ void Session::return_to_primary(const char *reason) {
     conversation_.discard_answer();
     const bool can_continue = conversation_.can_resend() && !attempts_.cancelled;
     if (!in_transaction())
-        split_->transcript.clear();
-    else if (!can_continue || !split_->transcript.can_replay())
-        give_up_replay();
+        transcript().clear();
+    else if (!can_continue || !transcript().can_replay())
+        give_up_replay(routing::ReplayObstacle::protocol);
+    else
+        prepare_replay();
     if (!can_continue) {
         split_->was_given_up = true;
         repeat_or_fail();
@@ -183,7 +186,7 @@ bool Session::take_reader_report(std::string_view body) {
     if (routing::decode_message(body, split_->block)) {
         split_->read.has_more_statements = false;
         if (split_->block.keeps_results)
-            split_->transcript.require_same_results();
+            transcript().require_same_results();
     } else if (body.starts_with(routing::MayDecline::kind)) {
         split_->read.may_decline = !transaction_needs_reader();
     } else if (body.starts_with(routing::CustomSetting::kind)) {
@@ -236,7 +239,6 @@ void Session::reader_piece(const Piece &piece) {
 }
 
 void Session::deliver_from_reader(const Piece &piece) {
-    split_->transcript.take_answer(piece);
     conversation_.from_server(piece, to_client);
     if (!conversation_.requests().is_tracked())
         return end_moving("protocol", std::nullopt);
@@ -253,28 +255,6 @@ void Session::deliver_from_reader(const Piece &piece) {
     route_ = conversation_.is_busy() ? Route::undecided : Route::main;
     if (split_->leaves_reader)
         drop_reader();
-}
-
-// ---- replaying a transaction on the primary ----
-
-void Session::replayed_piece(const Piece &piece) {
-    if (piece.type == routing::message_type)
-        return piece.whole() ? conversation_.take_report(piece.body()) : void();
-    const Transcript::Replay replay = split_->transcript.take_replayed(piece, main().to_server);
-    if (replay == Transcript::Replay::differs) {
-        give_up_replay();
-    } else if (replay == Transcript::Replay::matches) {
-        split_->transcript.clear();
-        split_->is_replaying = false;
-    }
-}
-
-// The transaction is lost, as in a failover: the next backend fails it. Its retry goes straight to the primary.
-void Session::give_up_replay() {
-    split_->transcript.clear();
-    split_->was_given_up = true;
-    remember_as_declined();
-    close_main();
 }
 
 } // namespace pg_ha::router

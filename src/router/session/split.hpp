@@ -3,7 +3,10 @@
 // What a session on the split port has beyond an ordinary one. session_split.cpp has the rules.
 #pragma once
 
-#include "transcript.hpp"
+#include "routing/messages.hpp"
+
+#include <optional>
+#include <set>
 
 namespace pg_ha::router {
 
@@ -46,10 +49,8 @@ struct Split {
     std::uint64_t reads = 0;
 
     // Of the reader's transaction.
-    Transcript transcript;
     routing::ReadTransaction block;
     std::size_t key = 0; // of its first request
-    bool is_replaying = false;
     bool was_given_up = false;
 };
 

@@ -1,59 +1,120 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The answered requests of a read-only transaction on a standby. If the transaction needs the primary after all, they
-// are replayed there. The client must not go on with a transaction that contradicts what it has already seen.
+// The open transaction as its client knows it: the session's state before it, its answered requests, and a digest of
+// each answer. A Replay repeats it on another backend. A transcript that lacks anything must say so, by an obstacle.
 #pragma once
 
+#include "answer_digest.hpp"
+#include "replay_totals.hpp"
 #include "requests.hpp"
-#include "router/pool/statements.hpp"
+#include "router/pool/session_state.hpp"
 
+#include <memory>
 #include <vector>
 
 namespace pg_ha::router {
 
 class Transcript {
 public:
-    static constexpr std::size_t bytes_max = std::size_t{64} * 1024;
+    using Obstacle = routing::ReplayObstacle;
+    static constexpr std::size_t bytes_max = std::size_t{1024} * 1024;
 
-    // ---- on the standby ----
-
-    void begin_request(const Request &request, const Statements &statements);
-    void take_answer(const Piece &piece); // up to its ReadyForQuery
-
-    // From the current request on, the replay must give the same answers.
-    void require_same_results() { same_results_ = true; }
-
-    void clear() { *this = {}; }
-    bool is_empty() const { return steps_.empty(); }
-    bool can_replay() const { return !steps_.empty() && !incomplete_; }
-
-    // True if the transaction could be lost on its way to the primary.
-    bool is_at_risk() const { return incomplete_ || (!steps_.empty() && steps_.back().answer_hash); }
-    std::size_t bytes() const { return std::min(bytes_, bytes_max); }
-
-    // ---- on the primary ----
-
-    enum class Replay { goes_on, matches, differs };
-
-    // One request at a time, so that none runs outside the read-only transaction.
-    void start_replay(std::string &to_server);
-    Replay take_replayed(const Piece &piece, std::string &to_server);
-
-private:
     struct Step {
-        std::string request;
-        std::optional<std::uint64_t> answer_hash;
+        std::string request{};
+        AnswerDigest answer{};
+        char status = 'T';
+
+        // False for a read on a standby that no later answer depends on.
+        bool is_compared = true;
+
+        // The transaction has generated keys by the end of this step.
+        bool follows_keys = false;
     };
 
-    void hash_answer(const Piece &piece);
+    // Null means no limit beyond bytes_max.
+    ReplayTotals *totals = nullptr;
 
-    std::vector<Step> steps_;
-    std::string request_; // that has no answer yet
-    std::size_t bytes_ = 0;
-    std::size_t replayed_ = 0;
-    std::uint64_t answer_hash_ = 0;
-    bool same_results_ = false;
-    bool incomplete_ = false;
+    // Before the answer to a request outside a transaction block.
+    void begin(const Request &request, const SessionState &state, bool on_standby);
+
+    // Both stop the recording.
+    void clear();
+    void give_up(Obstacle obstacle);
+
+    // ---- these do nothing unless is_recording() ----
+
+    // Each piece as it arrives, and before the request changes with it.
+    void take_answer(const Piece &piece, const Request &request);
+    void discard_answer();
+
+    // The client has received an error.
+    void note_error(std::string_view sqlstate, const Request &request);
+
+    // Keeps what a client sends after CopyInResponse.
+    void take_from_client(const Piece &piece);
+
+    // The client has the answer to all of the request so far, and is in a transaction block.
+    void end_step(const Request &request, char status);
+
+    void before_change(const Statements &statements, std::string_view name);
+
+    // On a standby: from the current request on, the replay must give the same answers.
+    void require_same_results();
+
+    // ---- state ----
+
+    [[nodiscard]] bool is_recording() const { return record_ != nullptr; }
+    [[nodiscard]] bool is_of_standby() const { return on_standby_; }
+    [[nodiscard]] bool can_replay() const { return record_ && !record_->steps.empty(); }
+    [[nodiscard]] Obstacle obstacle() const { return obstacle_; }
+    [[nodiscard]] std::size_t bytes() const { return record_ ? record_->bytes : 0; }
+
+    // True if the transaction could be lost on its way to another backend.
+    [[nodiscard]] bool is_at_risk() const { return !can_replay() || steps().back().is_compared; }
+
+    // Returns each obstacle once.
+    Obstacle take_new_obstacle() { return std::exchange(is_obstacle_new_, false) ? obstacle_ : Obstacle::none; }
+
+    // ---- these need can_replay() ----
+
+    [[nodiscard]] const std::vector<Step> &steps() const { return record_->steps; }
+    [[nodiscard]] const AnswerDigest &unfinished_answer() const { return record_->current.answer; }
+    [[nodiscard]] SessionState state_before(SessionState now) const;
+    [[nodiscard]] bool needs_unnamed_statement() const { return record_->needs_unnamed; }
+
+    // A list of routing::SealedKeys.
+    [[nodiscard]] const std::string &keys() const { return record_->keys; }
+    void replace_keys(std::string keys);
+
+private:
+    struct Record {
+        std::vector<Step> steps;
+        std::string keys;
+
+        // Of the first unanswered request.
+        Step current;
+        std::string current_keys;
+        bool has_tag = false;
+
+        // The statements that the transaction has changed, as they were before.
+        std::map<std::string, std::optional<Statement>, std::less<>> former_statements;
+        std::size_t custom_settings_bytes = 0;
+        bool needs_unnamed = true;
+
+        bool compares = true;
+        std::size_t bytes = 0;
+        ShareOfTotal share;
+    };
+
+    void take_report(std::string_view body);
+
+    // Gives up and returns false if that is too much.
+    bool grow(std::size_t bytes);
+
+    std::unique_ptr<Record> record_;
+    Obstacle obstacle_ = Obstacle::none;
+    bool is_obstacle_new_ = false;
+    bool on_standby_ = false;
 };
 
 } // namespace pg_ha::router

@@ -49,6 +49,13 @@ struct Database {
     bool searches_outcomes = true;
     routing::Capabilities capabilities = routing::own_capabilities;
     bool refuses_logins = false;
+    bool replays = false;
+
+    // "TAKE <name>" stores this value in a row, and returns that row. To blind the router's comparison, it can return
+    // the first row of that name instead.
+    int value = 0;
+    bool hides_changes = false;
+    std::map<std::string, std::string> first_reads;
 
     std::size_t copies_of(const std::string &row) const {
         std::size_t count = 0;
@@ -136,6 +143,10 @@ private:
             if (sql.back() % 2 == 0)
                 send('D', sql);
         }
+        if (tag == "TAKE") {
+            const std::string &row = rows_.emplace_back(sql + " = " + std::to_string(database_.value));
+            send('D', database_.hides_changes ? database_.first_reads.emplace(sql, row).first->second : row);
+        }
         if (status_ == 'I' && (simple || ends))
             commit(tag, simple);
         send('C', zero_terminated(tag));
@@ -187,6 +198,8 @@ private:
         send('K', "pid_key_");
         if (request.pooled)
             report(routing::Admitted{.server_start = 1});
+        if (database_.replays)
+            report(routing::Mobility{.may_replay = true});
         if (!request.resumes)
             ready();
     }
@@ -253,7 +266,8 @@ private:
 // A session between a client and its successive backends.
 class Bench {
 public:
-    explicit Bench(SessionOptions options = {}) : session(startup_of_app(), std::move(options), counters) {}
+    explicit Bench(SessionOptions options = {}, Counters *shared = nullptr)
+        : session(startup_of_app(), std::move(options), shared != nullptr ? *shared : counters) {}
 
     Database database;
     Counters counters;

@@ -7,6 +7,7 @@
 #include "prepared_statements.hpp"
 #include "resume.hpp"
 #include "shared_caches.hpp"
+#include "replay_guard.hpp"
 #include "sequence_values.hpp"
 #include "session_settings.hpp"
 #include "session_state.hpp"
@@ -72,6 +73,7 @@ void attach_session(const routing::Attach &attach) {
         pass_caches_to_client(changes_settings);
     ReportChangedGUCOptions();
     note_pin_of_router(attach.pin);
+    expect_replay(attach.replay);
     replayed_start_time = attach.start_time;
     first_replayed_request = routed.ready_count + 1;
 }

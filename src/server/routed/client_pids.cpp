@@ -1,21 +1,18 @@
 // SPDX-License-Identifier: PostgreSQL
-//
-// No hook sees the arguments of a built-in function. So its address is replaced in the expressions of a started query.
 #include "client_pids.hpp"
 
 #include "pooled_client.hpp"
+#include "expression_steps.hpp"
 #include "routed.hpp"
 #include "shared/compat.hpp"
 #include "shared/sessions.hpp"
 
 extern "C" {
 #include "catalog/objectaccess.h"
-#include "executor/execExpr.h"
 #include "executor/executor.h"
 #undef ENABLE_GSS // libpq/libpq.h would need the Kerberos headers for one pointer that is not used here
 #include "libpq/libpq.h"
 #include "miscadmin.h"
-#include "nodes/nodeFuncs.h"
 #include "storage/procarray.h"
 #include "storage/procsignal.h"
 #include "utils/builtins.h"
@@ -116,26 +113,9 @@ Datum signal_session(PG_FUNCTION_ARGS) {
     return is_sent;
 }
 
-void redirect_calls(ExprState *expression) {
-    for (int i = 0; expression != nullptr && i < expression->steps_len; i++) {
-        ExprEvalStep *step = &expression->steps[i];
-        const ExprEvalOp operation = ExecEvalStepOp(expression, step);
-        if (operation >= EEOP_FUNCEXPR && operation <= EEOP_FUNCEXPR_STRICT_FUSAGE &&
-            signals_backend(step->d.func.finfo->fn_oid))
-            step->d.func.fn_addr = signal_session;
-    }
-}
-
-bool redirect_in_plan(PlanState *node, void * /*context*/) {
-    redirect_calls(node->qual);
-    if (node->ps_ProjInfo != nullptr)
-        redirect_calls(&node->ps_ProjInfo->pi_state);
-#if PG_VERSION_NUM >= 160000
-    return planstate_tree_walker(node, redirect_in_plan, nullptr);
-#else
-    return planstate_tree_walker(node, reinterpret_cast<bool (*)()>(reinterpret_cast<void (*)()>(redirect_in_plan)),
-                                 nullptr);
-#endif
+void redirect_call(ExprState *expression, ExprEvalStep *step, void * /*context*/) {
+    if (is_function_call(expression, step) && signals_backend(step->d.func.finfo->fn_oid))
+        step->d.func.fn_addr = signal_session;
 }
 
 void note_signal_function(ObjectAccessType access, Oid catalog, Oid object, int sub_object, void *argument) {
@@ -147,8 +127,8 @@ void note_signal_function(ObjectAccessType access, Oid catalog, Oid object, int 
 
 void start_with_client_pids(QueryDesc *query, int flags) {
     (executor_start_before_pids ? executor_start_before_pids : standard_ExecutorStart)(query, flags);
-    if (std::exchange(query_signals_backends, false) && query->planstate != nullptr)
-        (void)redirect_in_plan(query->planstate, nullptr);
+    if (std::exchange(query_signals_backends, false))
+        visit_expression_steps(query, redirect_call, nullptr);
 }
 
 } // namespace

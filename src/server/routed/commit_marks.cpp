@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "commit_marks.hpp"
 
+#include "replay_guard.hpp"
 #include "routed.hpp"
 #include "routing/commit_mark.hpp"
 #include "routing/encrypted_answer.hpp"
@@ -70,18 +71,23 @@ void restart_tail() {
 }
 
 // The mark must not turn a transaction without WAL, such as one on unlogged tables, into one that waits for a flush.
-void insert_mark(CommitMark mark) {
-    mark.connection = routed.request.connection;
-    mark.request = routed.ready_count;
-    note_marked_request(mark.request);
+XLogRecPtr write_mark(const CommitMark &mark) {
     Buffer payload = new_buffer();
     routing::encode_fields(payload, mark);
     const XLogRecPtr own_wal_end = XactLastRecEnd;
     XLogBeginInsert();
     XLogRegisterData(payload.bytes.data, payload.bytes.len);
-    (void)XLogInsert(RM_XLOG_ID, XLOG_NOOP);
+    const XLogRecPtr end = XLogInsert(RM_XLOG_ID, XLOG_NOOP);
     XactLastRecEnd = own_wal_end;
     pfree(payload.bytes.data);
+    return end;
+}
+
+void insert_mark(CommitMark mark) {
+    mark.connection = routed.request.connection;
+    mark.request = routed.ready_count;
+    note_marked_request(mark.request);
+    (void)write_mark(mark);
 }
 
 bool add_tag(AnswerTail *tail, CommandTag tag, uint64 rows) {
@@ -132,6 +138,7 @@ void note_statement_finished(CommandTag tag, uint64 rows, bool ends_query) {
 }
 
 void mark_commit() {
+    prevent_replay(routing::ReplayObstacle::commit);
     AnswerSoFar &answer = answer_so_far;
     if (answer.messages_before_tail > 0)
         pq_flush();
@@ -151,10 +158,21 @@ void mark_commit() {
                             session_state_may_have_changed()}});
 }
 
-void mark_two_phase() { insert_mark({.kind = CommitMark::Kind::two_phase}); }
+void mark_two_phase() {
+    prevent_replay(routing::ReplayObstacle::commit);
+    insert_mark({.kind = CommitMark::Kind::two_phase});
+}
+
+uint64 mark_claim_of_keys(const routing::ConnectionId &connection) {
+    (void)GetCurrentTransactionId(); // in the record's header, so that no later primary uses the ID again
+    const uint64 xid = U64FromFullTransactionId(GetTopFullTransactionId());
+    XLogFlush(write_mark({.connection = connection, .request = PG_UINT64_MAX, .xid = xid}));
+    return xid;
+}
 
 // The message covers a server that crashes, and the mark a host that loses its network.
 void mark_external_effects() {
+    prevent_replay(routing::ReplayObstacle::outside_effects);
     if (external_effects_are_marked)
         return;
     if (!routed.request.read_only) {

@@ -24,6 +24,10 @@ void note_statement_finished(CommandTag tag, uint64 rows, bool ends_query);
 void mark_commit();
 void mark_two_phase(); // before PREPARE TRANSACTION, COMMIT PREPARED and ROLLBACK PREPARED
 
+// Writes and flushes a mark by which the current transaction counts as the last request of a closed connection.
+// Returns the transaction's ID.
+uint64 mark_claim_of_keys(const routing::ConnectionId &connection);
+
 // Before anything with an effect outside the database. The first call in a transaction waits for the quorum.
 void mark_external_effects();
 bool has_external_effects();

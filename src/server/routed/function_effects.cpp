@@ -4,6 +4,7 @@
 #include "commit_marks.hpp"
 #include "departure.hpp"
 #include "lost_transaction.hpp"
+#include "replay_guard.hpp"
 #include "session/statements.hpp"
 #include "sequence_values.hpp"
 #include "session_state.hpp"
@@ -92,6 +93,7 @@ void before_c_function(HeapTuple row) {
 
 void before_builtin_function(Oid function) {
     fail_if_transaction_is_lost(); // a fast-path call is no statement
+    check_function_for_replay(function);
     if (takes_session_advisory_lock(function)) {
         wait_for_drain();
         note_lock_change();

@@ -24,26 +24,6 @@ namespace {
 using routing::CommitMark;
 using routing::MarkReading;
 
-// Where this server's history leaves the timeline. See place_of() for why later timelines count.
-XLogRecPtr end_of_timeline(const routing::Position &start, const routing::Position &now) {
-    XLogRecPtr end = now.lsn;
-    bool is_ancestor = false;
-    ListCell *cell = nullptr;
-    foreach (cell, readTimeLineHistory(now.timeline)) {
-        const auto *entry = static_cast<const TimeLineHistoryEntry *>(lfirst(cell));
-        if (entry->tli >= start.timeline && entry->tli != now.timeline)
-            end = Min(end, entry->end);
-        is_ancestor = is_ancestor || (entry->tli == start.timeline && entry->begin == start.timeline_start);
-    }
-    return is_ancestor ? end : InvalidXLogRecPtr;
-}
-
-MarkReading read_mark(XLogReaderState *reader, CommitMark *mark) {
-    if (XLogRecGetRmid(reader) != RM_XLOG_ID || (XLogRecGetInfo(reader) & ~XLR_INFO_MASK) != XLOG_NOOP)
-        return MarkReading::no_mark;
-    return routing::read_commit_mark({XLogRecGetData(reader), XLogRecGetDataLen(reader)}, *mark);
-}
-
 void log_unreadable_mark(XLogRecPtr lsn) {
     ereport(LOG, (errmsg("pg_ha: could not read the commit mark at %X/%X", static_cast<uint32>(lsn >> 32),
                          static_cast<uint32>(lsn)),
@@ -78,7 +58,76 @@ void apply_mark(const CommitMark &mark, routing::Outcome *outcome) {
                                                      reason != nullptr ? reason : "no valid record was found")));
 }
 
+struct OutcomeSearch {
+    routing::ConnectionId connection;
+    std::uint64_t first_request = 0;
+    routing::Outcome outcome{};
+};
+
+void search_record(XLogReaderState *reader, void *context) {
+    auto *search = static_cast<OutcomeSearch *>(context);
+    CommitMark mark;
+    const MarkReading reading = read_mark(reader, &mark);
+    if (reading == MarkReading::unreadable && search->outcome.verdict != routing::Verdict::unknown) {
+        log_unreadable_mark(reader->ReadRecPtr);
+        search->outcome.verdict = routing::Verdict::unknown;
+    }
+    if (reading == MarkReading::read && mark.connection == search->connection && mark.request >= search->first_request)
+        apply_mark(mark, &search->outcome);
+}
+
 } // namespace
+
+// See place_of() for why later timelines count.
+XLogRecPtr end_in_history(const routing::Position &start, const routing::Position &now) {
+    XLogRecPtr end = now.lsn;
+    bool is_ancestor = false;
+    ListCell *cell = nullptr;
+    foreach (cell, readTimeLineHistory(now.timeline)) {
+        const auto *entry = static_cast<const TimeLineHistoryEntry *>(lfirst(cell));
+        if (entry->tli >= start.timeline && entry->tli != now.timeline)
+            end = Min(end, entry->end);
+        is_ancestor = is_ancestor || (entry->tli == start.timeline && entry->begin == start.timeline_start);
+    }
+    return is_ancestor ? end : InvalidXLogRecPtr;
+}
+
+MarkReading read_mark(XLogReaderState *reader, CommitMark *mark) {
+    if (XLogRecGetRmid(reader) != RM_XLOG_ID || (XLogRecGetInfo(reader) & ~XLR_INFO_MASK) != XLOG_NOOP)
+        return MarkReading::no_mark;
+    return routing::read_commit_mark({XLogRecGetData(reader), XLogRecGetDataLen(reader)}, *mark);
+}
+
+bool is_of_aborted_transaction(const CommitMark &mark) {
+    const char *status = mark.kind == CommitMark::Kind::commit ? transaction_status(mark.xid) : nullptr;
+    return status != nullptr && strcmp(status, "aborted") == 0;
+}
+
+void read_wal(XLogRecPtr from, XLogRecPtr end, void (*visit)(XLogReaderState *reader, void *context), void *context) {
+    if (from >= end)
+        return;
+    XLogReaderRoutine routine = {read_local_xlog_page_no_wait, wal_segment_open, wal_segment_close};
+    ReadLocalXLogPageNoWaitPrivate reader_state = {};
+    XLogReaderState *reader = XLogReaderAllocate(wal_segment_size, nullptr, &routine, &reader_state);
+    if (reader == nullptr)
+        ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
+    // Starting at a page keeps XLogFindNextRecord() from looking for a record after the last one. It must not be the
+    // page before `from`, which is empty after a switch to a new segment.
+    const XLogRecPtr page = from - from % XLOG_BLCKSZ;
+    if (XLogRecPtrIsInvalid(XLogFindNextRecord(reader, page)))
+        report_unreadable_wal(nullptr);
+    while (reader->EndRecPtr < end) {
+        CHECK_FOR_INTERRUPTS();
+        char *reason = nullptr;
+        if (XLogReadRecord(reader, &reason) == nullptr) {
+            if (reader_state.end_of_wal) // the flushed WAL ends inside another session's record
+                break;
+            report_unreadable_wal(reason);
+        }
+        visit(reader, context);
+    }
+    XLogReaderFree(reader);
+}
 
 routing::Outcome search_outcome(const routing::ConnectionId &connection, std::uint64_t first_request,
                                 const routing::Position &from) {
@@ -90,40 +139,9 @@ routing::Outcome search_outcome(const routing::ConnectionId &connection, std::ui
                         errmsg("cannot resume a session yet: it comes from a later timeline")));
     if (from.timeline == 0 || from.lsn <= static_cast<XLogRecPtr>(wal_segment_size))
         return {routing::Verdict::unknown};
-    routing::Outcome outcome;
-    const XLogRecPtr end = end_of_timeline(from, now);
-    if (from.lsn >= end)
-        return outcome;
-    XLogReaderRoutine routine = {read_local_xlog_page_no_wait, wal_segment_open, wal_segment_close};
-    ReadLocalXLogPageNoWaitPrivate reader_state = {};
-    XLogReaderState *reader = XLogReaderAllocate(wal_segment_size, nullptr, &routine, &reader_state);
-    if (reader == nullptr)
-        ereport(ERROR, (errcode(ERRCODE_OUT_OF_MEMORY), errmsg("out of memory")));
-    // Starting at a page keeps XLogFindNextRecord() from looking for a record after the last one. It must not be the
-    // page before `from`, which is empty after a switch to a new segment.
-    const XLogRecPtr page = from.lsn - from.lsn % XLOG_BLCKSZ;
-    if (XLogRecPtrIsInvalid(XLogFindNextRecord(reader, page)))
-        report_unreadable_wal(nullptr);
-    while (reader->EndRecPtr < end) {
-        CHECK_FOR_INTERRUPTS();
-        char *reason = nullptr;
-        if (XLogReadRecord(reader, &reason) == nullptr) {
-            if (reader_state.end_of_wal) // the flushed WAL ends inside another session's record
-                break;
-            report_unreadable_wal(reason);
-        }
-        CommitMark mark;
-        const MarkReading reading = read_mark(reader, &mark);
-        if (reading == MarkReading::unreadable) {
-            log_unreadable_mark(reader->ReadRecPtr);
-            outcome.verdict = routing::Verdict::unknown;
-            break;
-        }
-        if (reading == MarkReading::read && mark.connection == connection && mark.request >= first_request)
-            apply_mark(mark, &outcome);
-    }
-    XLogReaderFree(reader);
-    return outcome;
+    OutcomeSearch search = {connection, first_request};
+    read_wal(from.lsn, end_in_history(from, now), search_record, &search);
+    return search.outcome;
 }
 
 } // namespace pg_ha

@@ -4,7 +4,12 @@
 // "not committed" unless it has read all WAL in which a mark could be, and has understood every mark in it.
 #pragma once
 
-#include "routing/messages.hpp"
+#include "routing/commit_mark.hpp"
+
+extern "C" {
+#include "postgres.h"
+#include "access/xlogreader.h"
+}
 
 namespace pg_ha {
 
@@ -12,5 +17,14 @@ namespace pg_ha {
 // Raises an error if the WAL has been removed.
 routing::Outcome search_outcome(const routing::ConnectionId &connection, std::uint64_t first_request,
                                 const routing::Position &from);
+
+// Returns where this server's history leaves the timeline of `start`, or 0 if it does not have that timeline.
+XLogRecPtr end_in_history(const routing::Position &start, const routing::Position &now);
+
+// Visits each record from the page of `from` to `end`. Raises an error if the WAL has been removed.
+void read_wal(XLogRecPtr from, XLogRecPtr end, void (*visit)(XLogReaderState *reader, void *context), void *context);
+
+routing::MarkReading read_mark(XLogReaderState *reader, routing::CommitMark *mark);
+bool is_of_aborted_transaction(const routing::CommitMark &mark);
 
 } // namespace pg_ha

@@ -101,7 +101,7 @@ void resume_session(std::string_view body) {
     ExitOnAnyError = exits_on_error;
     MemoryContextSwitchTo(caller);
     if (outcome.verdict != routing::Verdict::committed && resume.in_transaction)
-        expect_lost_transaction(resume.has_left_standby);
+        expect_lost_transaction(resume.has_left_standby, resume.replay_obstacle);
 }
 
 } // namespace pg_ha

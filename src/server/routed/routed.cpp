@@ -14,6 +14,7 @@
 #include "handshake.hpp"
 #include "login.hpp"
 #include "lost_transaction.hpp"
+#include "replay_guard.hpp"
 #include "session_state.hpp"
 #include "shared/drain.hpp"
 #include "shared/errcodes.hpp"
@@ -110,6 +111,7 @@ int put_ready(std::string_view body) {
     const bool idle = body[0] == 'I';
     lost_transaction_at_ready(idle);
     report_cancel();
+    report_for_replay(idle);
     report_session_state(idle);
     const int result = plain_methods->putmessage('Z', body.data(), body.size());
     routed.logged_in = true;

@@ -25,6 +25,7 @@ struct RoutedSession {
     bool logged_in = false; // the first ReadyForQuery has been sent
     routing::Request request{};
     bool attaches = false; // the router has that capability
+    bool replays = false;
     std::string_view answer_key{};
     bool carries_tickets = false;
     const char *router_address = "";

@@ -218,6 +218,12 @@ void enter_attached_values() {
 
 } // namespace
 
+SequenceEntry *find_sequence_entry(Oid sequence) {
+    update_watch();
+    HTAB *table = sequence_watch.of_postgres.table;
+    return table != nullptr ? static_cast<SequenceEntry *>(hash_search(table, &sequence, HASH_FIND, nullptr)) : nullptr;
+}
+
 bool has_unreported_sequence_values() {
     if (!routed.attaches || routed.request.read_only)
         return false;

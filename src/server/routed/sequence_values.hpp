@@ -4,9 +4,13 @@
 // its next use, and never be an older one. A router learns only the values that the session's roles may read.
 #pragma once
 
+#include "backend_internals.hpp"
 #include "routed.hpp"
 
 namespace pg_ha {
+
+// Returns null unless the backend has used the sequence.
+SequenceEntry *find_sequence_entry(Oid sequence);
 
 bool has_unreported_sequence_values();
 

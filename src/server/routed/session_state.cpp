@@ -10,6 +10,7 @@
 #include "shared/refusal.hpp"
 #include "login.hpp"
 #include "positions.hpp"
+#include "replay_guard.hpp"
 #include "routed.hpp"
 #include "session/fence.hpp"
 #include "session_settings.hpp"
@@ -159,6 +160,7 @@ void report_mobility() {
     routing::Mobility now = {pin, guc_repeat_requests, static_cast<uint32>(IdleSessionTimeout),
                              static_cast<uint32>(IdleInTransactionSessionTimeout),
                              routed.request.splitting != routing::Splitting::none ? hash_of_configuration() : 0};
+    now.may_replay = wants_replay();
     now.keeps_backend = routed.is_pooled() && ((pins & ~bit_of(Pin::unlogged_tables)) != 0 ||
                                                pin_of_login() != Pin::none || has_backend_memory);
     if (now == reported_mobility && routed.logged_in)

@@ -12,7 +12,9 @@
 #include "table_effects.hpp"
 #include "commit_marks.hpp"
 #include "function_effects.hpp"
+#include "generated_keys.hpp"
 #include "lost_transaction.hpp"
+#include "replay_guard.hpp"
 #include "routed.hpp"
 #include "session_state.hpp"
 
@@ -62,9 +64,13 @@ void refuse_write_of_read_only_session() {
 
 void before_query(QueryDesc *query, int flags) {
     fail_if_transaction_is_lost();
-    if (is_observed())
+    if (is_observed()) {
+        check_query_for_replay(query->plannedstmt);
         before_tables_of_query(query->plannedstmt->rtable);
+    }
     (next_executor_start ? next_executor_start : standard_ExecutorStart)(query, flags);
+    if (is_observed())
+        watch_generated_keys(query);
 }
 
 // Only a simple query runs with the very string that the client sent. In the extended protocol, the tag of a query is
@@ -101,6 +107,7 @@ bool ends_transaction_block(const Node *statement) {
 void before_utility(const Node *statement) {
     if (!ends_transaction_block(statement))
         fail_if_transaction_is_lost();
+    check_utility_for_replay(statement);
     before_tables_of_utility(statement);
     switch (nodeTag(statement)) {
     case T_DeclareCursorStmt:

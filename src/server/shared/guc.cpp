@@ -67,6 +67,7 @@ char *guc_router_key_file = nullptr;
 int guc_drain_timeout_ms = 0;
 int guc_reclaim_timeout_ms = 0;
 bool guc_repeat_requests = true;
+int guc_replay_transactions = replay_off;
 char *guc_repeatable_libraries = nullptr;
 char *guc_hook_command = nullptr;
 char *guc_promotion_command = nullptr;
@@ -83,6 +84,18 @@ constexpr config_enum_entry mode_values[] = {
 constexpr config_enum_entry fence_reads_values[] = {
     {"off", fence_reads_off, false}, {"error", fence_reads_error, false}, {nullptr, 0, false}};
 
+constexpr config_enum_entry replay_transactions_values[] = {
+    {"off", replay_off, false},
+    {"on", replay_on, false},
+    {"keep_keys", replay_keep_keys, false},
+    {"false", replay_off, true},
+    {"true", replay_on, true},
+    {"no", replay_off, true},
+    {"yes", replay_on, true},
+    {"0", replay_off, true},
+    {"1", replay_on, true},
+    {nullptr, 0, false},
+};
 constexpr config_enum_entry webhook_events_values[] = {
     {"important", webhook_events_important, false}, {"all", webhook_events_all, false}, {nullptr, 0, false}};
 
@@ -364,6 +377,9 @@ void define_routing() {
                             2000, 0, 600000, PGC_SIGHUP, GUC_UNIT_MS, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.repeat_requests", "Lets pg_ha_router send a request again that a failover has rolled back.",
                              "If off, the session ends with SQLSTATE 08007.", &guc_repeat_requests, true, PGC_USERSET, 0, nullptr, nullptr, nullptr);
+    DefineCustomEnumVariable("pg_ha.replay_transactions", "Lets pg_ha_router run an open transaction again after a failover.",
+                             "With keep_keys, the transaction keeps the sequence values and UUIDs that its client has seen.", &guc_replay_transactions,
+                             replay_off, replay_transactions_values, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.repeatable_libraries", "Lists further libraries whose volatile functions have no effect outside the database.",
                                "pg_ha_router may send a request that calls them again.", &guc_repeatable_libraries, "", PGC_SUSET, GUC_LIST_INPUT, nullptr,
                                nullptr, nullptr);

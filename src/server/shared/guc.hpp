@@ -62,7 +62,11 @@ extern char *guc_webhook_url;               // sighup; for curl, once for each e
 enum WebhookEvents { webhook_events_important,
                      webhook_events_all };
 extern int guc_webhook_events; // sighup; WebhookEvents
-extern bool guc_trace;         // sighup; protocol trace lines in the server log
+enum ReplayTransactions { replay_off,
+                          replay_on,
+                          replay_keep_keys };
+extern int guc_replay_transactions; // user; ReplayTransactions
+extern bool guc_trace;              // sighup; protocol trace lines in the server log
 
 config_generic *guc_find(const char *name); // a setting of PostgreSQL's; FATAL: this version has none of that name
 void guc_define();                          // from _PG_init

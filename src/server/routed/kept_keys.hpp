@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Carries generated keys through a router to the replay, and decides which of them are valid there. Any client can act
+// as a router, so it must be able neither to read nor to choose a value. No two commits may ever get the same value.
+// docs/replay.md lists the rules.
+#pragma once
+
+#include "routed.hpp"
+
+namespace pg_ha {
+
+// For each transaction.
+inline constexpr uint32 kept_keys_max = 1000;
+
+struct GeneratedKey {
+    uint32 number = 0;   // among the keys of its transaction
+    uint32 sequence = 0; // 0: it is a UUID
+    uint32 file = 0;     // changes when the sequence is restarted or altered
+    int64 value = 0;
+    bool ascends = true;
+    uint64 reserved_at = 0; // the end of the WAL record that covers the value
+    std::string_view uuid{};
+    static auto fields(auto &self) {
+        return std::tie(self.number, self.sequence, self.file, self.value, self.ascends, self.reserved_at, self.uuid);
+    }
+    [[nodiscard]] bool precedes(int64 other) const { return ascends ? value < other : value > other; }
+    [[nodiscard]] bool follows(int64 other) const { return value != other && !precedes(other); }
+};
+
+// Takes a list of GeneratedKey, and a flushed position before the first was drawn. Raises no error.
+void send_sealed_keys(std::string_view keys, const routing::Position &before);
+
+// Takes a list of routing::SealedKeys for the next transaction, in place of any earlier one.
+void offer_kept_keys(std::string_view sealed);
+
+// Returns the valid key with the same number and source as the fresh one, at most once. The first call reads the WAL
+// since the keys were drawn.
+const GeneratedKey *take_kept_key(const GeneratedKey &fresh);
+
+} // namespace pg_ha

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "replay_guard.hpp"
+
+#include "generated_keys.hpp"
+#include "kept_keys.hpp"
+#include "lost_transaction.hpp"
+#include "session/statements.hpp"
+#include "shared/compat.hpp"
+#include "shared/guc.hpp"
+
+#include <utility>
+
+namespace pg_ha {
+
+namespace {
+
+using routing::ReplayObstacle;
+
+// Since the session was last idle.
+struct ReplayGuard {
+    ReplayObstacle obstacle = ReplayObstacle::none;
+    bool is_reported = false;
+    bool has_block = false;
+};
+
+ReplayGuard replay_guard;
+uint32 replayed_requests_left = 0;
+
+} // namespace
+
+bool wants_replay() { return guc_replay_transactions != replay_off && guc_repeat_requests && routed.replays; }
+
+void expect_replay(const routing::ReplayPlan &plan) {
+    replayed_requests_left = plan.requests;
+    offer_kept_keys(plan.requests > 0 ? plan.keys : "");
+}
+
+void prevent_replay(ReplayObstacle obstacle) {
+    if (replay_guard.obstacle == ReplayObstacle::none)
+        replay_guard.obstacle = obstacle;
+    if (replayed_requests_left == 0)
+        return;
+    replay_guard.is_reported = true;
+    send_to_router(routing::NoReplay{obstacle});
+    lose_open_transaction(obstacle);
+}
+
+// Such locks often guard work outside the database, which another client may have done meanwhile.
+void check_query_for_replay(const PlannedStmt *planned) {
+    ListCell *cell = nullptr;
+    foreach (cell, planned->rowMarks)
+        if (static_cast<const PlanRowMark *>(lfirst(cell))->waitPolicy != LockWaitBlock)
+            prevent_replay(ReplayObstacle::skip_locked);
+}
+
+void check_utility_for_replay(const Node *statement) {
+    if (IsA(statement, LockStmt))
+        prevent_replay(ReplayObstacle::table_lock);
+    if (const auto *set = reinterpret_cast<const VariableSetStmt *>(statement);
+        IsA(statement, VariableSetStmt) && set->kind == VAR_SET_MULTI && strcmp(set->name, "TRANSACTION SNAPSHOT") == 0)
+        prevent_replay(ReplayObstacle::shared_snapshot);
+}
+
+void check_function_for_replay(Oid function) {
+    if (takes_advisory_lock(function))
+        prevent_replay(ReplayObstacle::advisory_lock);
+    else if (function == F_PG_EXPORT_SNAPSHOT)
+        prevent_replay(ReplayObstacle::shared_snapshot);
+    else if (function == F_SETVAL_REGCLASS_INT8 || function == F_SETVAL_REGCLASS_INT8_BOOL)
+        prevent_replay(ReplayObstacle::setval);
+}
+
+// The router's own exchanges between Attach and the replay end idle, and do not count.
+void report_for_replay(bool idle) {
+    ReplayGuard &guard = replay_guard;
+    if (idle) {
+        if (std::exchange(guard, {}).has_block)
+            expect_replay({});
+        return forget_generated_keys();
+    }
+    guard.has_block = true;
+    if (replayed_requests_left > 0 && --replayed_requests_left == 0)
+        expect_replay({});
+    if (!wants_replay())
+        return;
+    if (guard.obstacle == ReplayObstacle::none)
+        report_generated_keys();
+    else if (!std::exchange(guard.is_reported, true))
+        send_to_router(routing::NoReplay{guard.obstacle});
+}
+
+} // namespace pg_ha

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Decides whether a router may replay the open transaction. A replay can take another branch than the original, and
+// the router would notice that too late. So whatever would prevent a replay is refused during one, before it happens.
+#pragma once
+
+#include "routed.hpp"
+
+extern "C" {
+#include "nodes/plannodes.h"
+}
+
+namespace pg_ha {
+
+// True if the session's settings ask for transaction replay, and its router supports that.
+bool wants_replay();
+
+// From each Attach.
+void expect_replay(const routing::ReplayPlan &plan);
+
+// These raise an error during a replay. The transaction is then lost, even if a function catches the error.
+void prevent_replay(routing::ReplayObstacle obstacle);
+void check_query_for_replay(const PlannedStmt *planned);
+void check_utility_for_replay(const Node *statement);
+void check_function_for_replay(Oid function);
+
+// Before each ReadyForQuery.
+void report_for_replay(bool idle);
+
+} // namespace pg_ha
