@@ -4,6 +4,7 @@
 # Clients of Jepsen's list-append workload: serializable transactions that append numbers to lists and read them.  Their history is
 # written as Jepsen writes it, so that Elle, a checker of others, can judge it (docs/testing.md).
 # Arguments: conninfo, number of clients, file.  To use routers: then "write" or "split", and their ports of that kind.
+# An isolation level such as "read-committed" stands for "write", and keeps transactions open longer, so that more are replayed.
 # Ends when standard input does, after a last look at every list.
 import collections
 import random
@@ -19,6 +20,9 @@ conninfo, clients, path = sys.argv[1], int(sys.argv[2]), sys.argv[3]
 router_ports = [int(port) for port in sys.argv[5:]]
 splits = sys.argv[4:5] == ["split"]
 isolation = "repeatable read" if splits else "serializable"  # the highest that a standby has
+replays = bool(router_ports) and sys.argv[4] not in ("write", "split")
+isolation = sys.argv[4].replace("-", " ") if replays else isolation
+database = psycopg2.extensions.parse_dsn(conninfo).get("dbname", "postgres")
 length = 40  # of a list; then another one takes its place
 ended = threading.Event()
 
@@ -160,7 +164,7 @@ class RoutedSession:
         self.port, self.opened, self.status, self.fatal = random.choice(router_ports), time.time(), b"I", None
         self.socket = socket.create_connection(("127.0.0.1", self.port), timeout=100)
         self.input = self.socket.makefile("rb")
-        self.exchange(message(b"", struct.pack("!I", 3 << 16) + b"user\0postgres\0application_name\0appender\0\0"))
+        self.exchange(message(b"", struct.pack("!I", 3 << 16) + f"user\0postgres\0database\0{database}\0application_name\0appender\0\0".encode()))
         self.exchange(simple_query([f"SET default_transaction_isolation = '{isolation}'", "SET pg_ha.fence_reads = error"]))
 
     @classmethod
@@ -180,6 +184,8 @@ class RoutedSession:
     def exchange(self, request):
         """Returns the tag and the list of each statement. Any error raises Refused, whatever follows it."""
         results, row, sqlstate = [], b"", None
+        if replays:
+            time.sleep(random.uniform(0, 0.1))
         try:
             self.socket.sendall(request)
             while (kind := self.read(1)) != b"Z":

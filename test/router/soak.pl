@@ -15,6 +15,7 @@ use PgHaCluster;
 use PgHaHaproxy;
 use PgHaNetwork;
 use PgHaRouter;
+use ReplayClients;
 use ScramUser;
 use SoakClients;
 use SoakCluster qw(restart_rolling wait_whole);
@@ -22,7 +23,8 @@ use Test::More;
 use Time::HiRes qw(time sleep);
 
 GetOptions('rounds=i' => \my $rounds, 'through=s' => \my $through, 'fault=s' => \my @faults, 'key' => \my $key,
-    'split' => \my $split, 'migrate' => \my $migrate, 'pool-size=i' => \my $pool_size) or exit 2;
+    'split' => \my $split, 'migrate' => \my $migrate, 'replay=s' => \my $replay,
+    'history=s' => \my $histories, 'pool-size=i' => \my $pool_size) or exit 2;
 Test::More->builder->output(File::Spec->devnull);
 STDOUT->autoflush(1);
 
@@ -31,6 +33,7 @@ my $no_network = $needs_network && PgHaNetwork->unavailable;
 die "--fault partition is not possible: $no_network\n" if $no_network;
 my $cluster = ($needs_network ? 'PgHaNetwork' : 'PgHaCluster')->new(limit => 86_400, http => 1, more_ports => 3,
     settings => "pg_ha.fence_wait = -1\nlog_checkpoints = off\n");    # -1 is the product's default
+$cluster->{settings} .= "max_connections = 200\n" if $replay;
 my $dir = $cluster->dir;
 $ENV{PGPASSWORD} = $ScramUser::password;
 
@@ -112,9 +115,11 @@ sub report {
 }
 
 start_cluster();
-my ($port, $router) = start_proxy();
-my $clients = SoakClients->start($cluster, $port, @faults ? 100 : 1, $split ? 1 : 0);
+my ($port, $router) = $replay ? () : start_proxy();
+my $clients = $replay ? ReplayClients->start($cluster, $cluster->wait_primary, $replay)
+    : SoakClients->start($cluster, $port, @faults ? 100 : 1, $split ? 1 : 0);
 my $primary = wait_whole($cluster);
+$clients->record_histories($primary, $histories) if $histories;
 my $twins = $migrate && MigratingClients->start($cluster, $primary, $port, $cluster->{more_ports}[2]);
 $clients->wait_for_writes($primary);
 my ($began, $first_term) = (time, $cluster->sql($primary, 'SELECT term FROM ha_cluster'));
@@ -130,6 +135,11 @@ $clients->stop;
 printf "%d %s through %s in %.0f s; the term rose by %d\n", $rounds,
     @faults ? 'failovers (' . join(', ', @faults) . ')' : 'switchovers and a rolling restart', $through, time - $began,
     $cluster->sql($primary, 'SELECT term FROM ha_cluster') - $first_term;
+if ($replay) {
+    $clients->judge($primary);
+    done_testing();
+    exit;
+}
 my $sum = report($clients, $primary);
 $sum->{differences} = $twins->finish($primary) if $twins;
 $sum->{ended_sessions} = sum0 $router->metrics =~ /^pg_ha_router_sessions_ended_total\S+ (\d+)/mg if $twins;
