@@ -26,10 +26,25 @@ std::string time_text(double at, const char *format) {
 void add_pools(Json &json, const HttpView &view) {
     json["pools"] = Json::array();
     for (const HttpPool &pool : view.pools)
-        json["pools"].push_back({{"router_address", pool.router_address}, {"database_oid", pool.database_oid}, {"role_oid", pool.role_oid}, {"pool_size", pool.size}, {"clients", pool.clients}, {"waiting_clients", pool.waiting_clients}, {"active_backends", pool.active_backends}, {"idle_backends", pool.idle_backends}, {"kept_backends", pool.kept_backends}, {"longest_wait_ms", pool.longest_wait_us / 1000}, {"waits", pool.waits}, {"total_wait_ms", pool.total_wait_us / 1000}});
+        json["pools"].push_back({{"router_address", pool.router_address},
+                                 {"database_oid", pool.database_oid},
+                                 {"role_oid", pool.role_oid},
+                                 {"pool_size", pool.size},
+                                 {"clients", pool.clients},
+                                 {"waiting_clients", pool.waiting_clients},
+                                 {"active_backends", pool.active_backends},
+                                 {"idle_backends", pool.idle_backends},
+                                 {"kept_backends", pool.kept_backends},
+                                 {"longest_wait_ms", pool.longest_wait_us / 1000},
+                                 {"waits", pool.waits},
+                                 {"total_wait_ms", pool.total_wait_us / 1000}});
     json["kept_backends"] = Json::array();
     for (const HttpKeptBackend &backend : view.kept_backends)
-        json["kept_backends"].push_back({{"pid", backend.pid}, {"router_address", backend.router_address}, {"client_id", backend.client_id}, {"reason_code", backend.reason_code}, {"reason", backend.reason}});
+        json["kept_backends"].push_back({{"pid", backend.pid},
+                                         {"router_address", backend.router_address},
+                                         {"client_id", backend.client_id},
+                                         {"reason_code", backend.reason_code},
+                                         {"reason", backend.reason}});
 }
 
 Json tag_value(const std::string &value) {

@@ -119,7 +119,8 @@ void copy_pools(HttpView &view) {
             continue;
         const std::string router(slot.router_address, strnlen(slot.router_address, sizeof(slot.router_address)));
         if (const routing::PoolFigures &pool = slot.pool; has_pool_report(&slot))
-            view.pools.push_back({router, slot.database, slot.login_role, pool.size, pool.clients, pool.waiting, pool.active, pool.idle, pool.kept, pool.longest_wait_us, pool.waits, pool.waited_us});
+            view.pools.push_back({router, slot.database, slot.login_role, pool.size, pool.clients, pool.waiting,
+                                  pool.active, pool.idle, pool.kept, pool.longest_wait_us, pool.waits, pool.waited_us});
         if (const routing::PinText text = routing::text_of_keeping(slot.pin); slot.is_kept)
             view.kept_backends.push_back({pid, static_cast<uint32>(slot.cancel_key >> 32), router, text.code, text.reason});
     }
