@@ -61,6 +61,8 @@ void Relay::from_client(std::string_view bytes) {
 
 void Relay::client_closed() {
     client_has_closed_ = true;
+    if (pool_)
+        pool_->client_gave_up = !session_.client_has_terminated();
     session_.client_closed();
     advance();
 }

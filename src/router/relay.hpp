@@ -71,6 +71,7 @@ private:
         Waiter waiter{};              // for a main backend
         Clock::duration queued_for{}; // earlier, in the current wait for a server
         bool may_repeat_login = true;
+        bool client_gave_up = false; // it has disconnected without Terminate
 
         // What the session has been doing since `counted_until`.
         Work *work = nullptr;

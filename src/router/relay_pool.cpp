@@ -220,6 +220,9 @@ void Relay::join_pool(Place place) {
 void Relay::give_back(Place place) {
     PooledBackend &backend = *std::exchange(pool_->backends[place], nullptr);
     PooledConnection &connection = connection_of(backend);
+    // Its rules have changed since its login, so the next first login retires it.
+    if (session_.backend(place).reports().admitted.fingerprint != backend.admitted.fingerprint)
+        backend.admitted.fingerprint = 0;
     links_[place]->stream()->set_reading(true);
     Link::exchange(links_[place], connection.link);
     session_.give_back(place, connection.backend);

@@ -119,6 +119,9 @@ void Relay::update_idle_timer() {
 
 // The time in a pool's queue counts toward --queue-timeout, and all other waiting toward --wait-timeout.
 void Relay::time_out() {
+    // Requests whose clients have timed out would prolong an overload.
+    if (queued_since() && pool_->client_gave_up)
+        return leave();
     const Options &options = cluster_.dial_settings().options;
     const Clock::duration queued =
         pool_ ? pool_->queued_for + (now() - queued_since().value_or(now())) : Clock::duration();

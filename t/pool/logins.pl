@@ -30,8 +30,8 @@ sql($_) for 'CREATE DATABASE shop', 'REVOKE CONNECT ON DATABASE shop FROM PUBLIC
     'GRANT CONNECT ON DATABASE shop TO staff; CREATE ROLE trusted LOGIN IN ROLE staff';
 load_hba('');
 
-my $keyless = PgHaPool->new($cluster, 1);
-my $keyed = PgHaPool->new($cluster, 1, options => [ key_options($cluster), '--listen', "127.0.0.1,$near,$far" ]);
+my $keyless = PgHaPool->new($cluster, 2);
+my $keyed = PgHaPool->new($cluster, 2, options => [ key_options($cluster), '--listen', "127.0.0.1,$near,$far" ]);
 
 sub conninfo {
     my ($pool, $user, $more) = @_;
@@ -60,6 +60,7 @@ sub warm_role {
     return $role;
 }
 
+my $name = q{current_setting('application_name')};
 my $wrong_password = qr/password authentication failed/;
 my @changes = (
     [ 'ALTER ROLE ? NOLOGIN', qr/not permitted to log in/ ],
@@ -78,9 +79,10 @@ for my $case ([ 'without a key', $keyless ], [ 'with a key', $keyed ]) {
     my ($how, $pool) = @$case;
     my $role = warm_role($pool);
     for my $user ($role, 'trusted') {
-        login($pool, $user);
+        login($pool, $user, 'application_name=first');
         my $before = logins_of($cluster, $user);
-        is(join('', map { login($pool, $user, "application_name=a$_") } 1 .. 10), 'ok' x 10, "$how: $user logs in");
+        is(join('', map { login($pool, $user, "application_name=$_", $name) } 0 .. 9), '0123456789',
+            "$how: $user logs in");
         is(logins_of($cluster, $user), $before, "$how: without a new backend");
     }
     like(login($pool, $role, 'password=wrong'), $wrong_password, "$how: a wrong password is refused");
@@ -128,7 +130,19 @@ like(login($keyed, $role, $_), qr/pg_hba.conf rejects/, "which admits none with 
 my $expiry = sql(q{SELECT now() + '10s'});
 $role = warm_role($keyed, "VALID UNTIL '$expiry'");
 login($keyless, $role);
-sql("SELECT pg_sleep_until('$expiry')");
+sql("SELECT pg_sleep_until('$expiry'::timestamptz - '2s'::interval)");
+my $slowly = q{options='-c post_auth_delay=3'};
+login($keyless, $role, $slowly);
+like(login($keyless, $role, $slowly), $wrong_password, 'a login during which the password has expired is not repeated');
 like(login($_, $role), $wrong_password, 'VALID UNTIL ends the logins') for $keyed, $keyless;
+
+# -- PostgreSQL loads pg_hba.conf even if postgresql.conf has an error
+$role = warm_role($keyless);
+PgHaCluster::write_file($cluster->data('london') . '/postgresql.auto.conf', "no_such_setting = 1\n");
+PgHaCluster::write_file($cluster->data('london') . '/pg_hba.conf', "host all postgres all trust\n");
+sql('SELECT pg_reload_conf()');
+$cluster->until_true(60, 'the server refuses the role',
+    sub { login($keyless, $role, 'port=' . $cluster->node('london')->{port}) ne 'ok' });
+like(login($keyless, $role), qr/no pg_hba.conf entry/, 'so does the pool');
 
 done_testing();

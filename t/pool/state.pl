@@ -79,7 +79,7 @@ sub as_directly {
         $_->must('EXECUTE p') for @turns;
         cmp_ok(segments_to($cluster, @backends) - $before, '<', 110, "$what needs no additional round trip");
     }
-    is($pool->client->value(q{SELECT current_setting('app.tenant', true)}), '',
+    is($pool->client(application_name => 'new')->value(q{SELECT current_setting('app.tenant', true)}), '',
         "a custom setting that only other clients have set is empty");
 }
 
@@ -122,6 +122,9 @@ as_directly('also if a transaction sets it', map { ($_->[0], "SET LOCAL search_p
     [ 0, 'whole' ], [ 1, 'exact' ]);
 as_directly('lastInsertId() returns the own row', (map { ($_, 'INSERT INTO t DEFAULT VALUES') } 0, 1),
     map { ($_, 'SELECT lastval()') } 0, 1, 2);
+as_directly('also if the sequence has a CACHE', 0, 'CREATE SEQUENCE cached CACHE 20', 0, q{SELECT nextval('cached')},
+    1, 'SELECT 1', 0, q{SELECT set_config('app.id', nextval('cached')::text, false) IS NULL}, 1, 'SELECT 1',
+    0, q{SELECT current_setting('app.id')::bigint = lastval()}, 0, 'DROP SEQUENCE cached');
 {
     my @clients = map { $pool->client(options => "-c work_mem=${_}MB")->must('SET work_mem = 99') } 2, 3;
     is(join(' ', map { $_->must('RESET ALL')->value('SHOW work_mem') } @clients), '2MB 3MB',
@@ -141,6 +144,11 @@ as_directly('a statement cache recovers from a new column', 0, 'INSERT INTO t DE
     0, 'DEALLOCATE s', 0, prepare(s => 'TABLE t'), 0, execute('s'), 1, execute('s'), 2, 'ALTER TABLE t DROP extra');
 as_directly('equal texts keep the meaning of their literals', 0, 'SET DateStyle = DMY',
     (map { ($_, prepare(s => q{SELECT '1/2/2000'::date})) } 0, 1), map { ($_, execute('s')) } 0, 1, 0);
+my $date = prepare(s => q{SELECT '1/2/2000'::date});
+as_directly('also if the settings are equal by now', 0, 'SET DateStyle = DMY', 0, $date, 1, $date,
+    1, 'SET DateStyle = DMY', 0, execute('s'));
+as_directly('a large unnamed statement outlasts its Sync', 0, prepare('', 'SELECT 1 --' . 'x' x 300_000), 1, 'SELECT 2',
+    0, execute(''));
 {
     my ($client, $other) = $pool->clients(2);
     my $fetch = message('E', pack 'Z* N', 'p', 1);

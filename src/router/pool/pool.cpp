@@ -60,6 +60,7 @@ std::shared_ptr<Group> ServerPools::group(const PoolName &name, const Digest &sh
     if (!found) {
         take_limits(name, pool);
         found = std::make_shared<Group>(Group{*this, pool, read_only});
+        found->self = found;
     }
     found->had_clients_at = context_.now();
     return found;
@@ -238,12 +239,12 @@ void ServerPools::tick(bool server_is_full) {
     for (auto &[name, pool] : pools_) {
         take_limits(name, pool);
         for (const auto &[key, group] : pool.groups) {
-            if (group.use_count() > 1)
+            if (group->has_clients())
                 group->had_clients_at = context_.now();
             expire(*group, server_is_full);
         }
         std::erase_if(pool.groups, [](const auto &entry) {
-            return entry.second.use_count() == 1 && entry.second->backends.empty() && !entry.second->needs_serving;
+            return !entry.second->has_clients() && entry.second->backends.empty() && !entry.second->needs_serving;
         });
     }
     std::erase_if(pools_, [](const auto &entry) { return entry.second.groups.empty(); });

@@ -66,6 +66,7 @@ struct Group {
     ServerPools &server;
     Pool &pool;
     bool is_read_only = false;
+    std::weak_ptr<Group> self{};
     std::list<PooledBackend> backends{};
     std::vector<PooledBackend *> idle{}; // the longest idle first
     std::list<Waiter *> urgent{};
@@ -76,6 +77,7 @@ struct Group {
     bool yields = false; // the next backend that returns closes, for another group
     bool needs_serving = false;
 
+    [[nodiscard]] bool has_clients() const { return self.use_count() > 1; }
     [[nodiscard]] bool has_backend_to_lend() const;
 };
 

@@ -28,6 +28,16 @@ Waiter *next_to_log_in(const Group &group) {
     return group.queue.empty() || group.pool.is_paused ? nullptr : group.queue.front();
 }
 
+auto value_of(const PooledBackend &idle) {
+    return std::tuple(idle.group->has_clients(), idle.group->shared == 1, idle.since);
+}
+
+// The role has changed since this login, so the group's clients may have a password that is no longer valid.
+bool is_irreplaceable(const PooledBackend &idle, const Group &needy) {
+    return idle.group->has_clients() && idle.group->shared == 1 && &idle.group->pool == &needy.pool &&
+           idle.admitted.fingerprint != needy.backends.front().admitted.fingerprint;
+}
+
 } // namespace
 
 // A tenth stays free for first logins and for direct connections.
@@ -70,8 +80,9 @@ bool ServerPools::take_from_others(const Group &needy, const Pool *among) {
             continue;
         const bool has_more = other->shared > (own == 0 ? 0 : own + 1);
         PooledBackend *oldest = other->idle.empty() ? nullptr : other->idle.front();
-        if (oldest != nullptr && (has_more || context_.now() - oldest->since >= spare_after) &&
-            (spare == nullptr || oldest->since < spare->since))
+        if (oldest != nullptr &&
+            (has_more || (context_.now() - oldest->since >= spare_after && !is_irreplaceable(*oldest, needy))) &&
+            (spare == nullptr || value_of(*oldest) < value_of(*spare)))
             spare = oldest;
         if (has_more && !other->yields && (largest == nullptr || other->shared > largest->shared))
             largest = other;

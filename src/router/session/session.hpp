@@ -65,6 +65,7 @@ public:
 
     // The session ends once a server has the requests that the client has sent.
     void client_closed();
+    bool client_has_terminated() const { return client_has_terminated_; }
 
     // Cancels a request that waits in the router. For any other, returns the place whose server must cancel it.
     std::optional<Place> cancel();

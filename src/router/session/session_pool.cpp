@@ -4,6 +4,8 @@
 // backend. Every backend begins as some session's own, so the pool needs no credentials.
 #include "session.hpp"
 
+#include <algorithm>
+
 namespace pg_ha::router {
 
 namespace {
@@ -19,6 +21,12 @@ std::string without_application_name(std::string_view parameters) {
         kept += zero_terminated(name) + zero_terminated(name == "application_name" ? "" : value);
     }
     return kept;
+}
+
+// PostgreSQL reports such an application_name unchanged.
+bool is_plain_name(std::string_view name) {
+    return name.size() <= Statements::name_bytes_max &&
+           std::ranges::all_of(name, [](char c) { return c >= ' ' && c <= '~'; });
 }
 
 // The port and the client's TLS.
@@ -83,7 +91,7 @@ void Session::borrow(Place place, std::unique_ptr<Backend> &backend) {
     last_refusal_.reset();
     if (!logged_in_)
         return main().check_login();
-    if (arrives_at_server() && !has_ended_) {
+    if ((arrives_at_server() || has_lost_transaction()) && !has_ended_) {
         counters_.sessions_moved++;
         std::string resume;
         routing::encode_message(resume, resume_request(true));
@@ -98,9 +106,9 @@ bool Session::can_give_back(Place place) const {
     if (place != main_)
         return route_ == Route::main;
     // After a lost transaction, the backend expects the block that stands for it.
-    return !logged_in_ || (!needs_main() && !has_lost_transaction() && !replay_ && may_interpose() &&
-                           !(forwards_ && client_frames_.inside_message()) && reason_to_keep() == nullptr &&
-                           main().listed_pin() == routing::Pin::none);
+    return !logged_in_ ||
+           (!needs_main() && !has_lost_transaction() && !replay_ && !(forwards_ && client_frames_.inside_message()) &&
+            reason_to_keep() == nullptr && main().listed_pin() == routing::Pin::none);
 }
 
 void Session::give_back(Place place, std::unique_ptr<Backend> &backend) {
@@ -122,7 +130,10 @@ const char *Session::reason_to_keep() const {
         return "old_release";
     if (const routing::Mobility &mobility = main().reports().mobility; mobility.keeps_backend)
         return routing::text_of_keeping(mobility.pin).code;
-    const routing::Pin own = pin_of_router();
+    if (const Statement &unnamed = conversation_.state.statements.unnamed();
+        unnamed.version != 0 && !unnamed.can_be_restored())
+        return routing::text_of(routing::Pin::prepared_statements).code;
+    const routing::Pin own = conversation_.requests().may_get_spare_ready() ? routing::Pin::protocol : pin_of_router();
     return own != routing::Pin::none ? routing::text_of(own).code : nullptr;
 }
 
@@ -158,7 +169,9 @@ bool Session::survives_in_pool(const Piece &piece) {
 // ---- repeating a login ----
 
 Digest Session::login_key() const {
-    return digest_of({parameters_, kind_of_connection(options_), options_.client_address});
+    const std::string name = sharing_->application_name.value_or("");
+    return digest_of({without_application_name(parameters_), is_plain_name(name) ? "" : name,
+                      kind_of_connection(options_), options_.client_address});
 }
 
 void Session::remember_admission() {
@@ -214,7 +227,13 @@ void Session::continue_repeated_login() {
     conversation_.mobility = admission->mobility;
     sharing_->key = admission->sharing_key;
     sharing_->login_is_unlogged = true;
-    admit_client(admission->messages);
+    std::string messages = admission->messages;
+    if (const std::optional<std::string> &name = sharing_->application_name; name && is_plain_name(*name)) {
+        std::string status;
+        put_message(status, 'S', zero_terminated("application_name") + zero_terminated(*name));
+        replace_parameter(messages, {'S', true, true, status});
+    }
+    admit_client(messages);
 }
 
 void Session::time_out_repeated_login() {

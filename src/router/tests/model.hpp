@@ -48,6 +48,7 @@ struct Database {
     std::vector<Commit> wal;
     bool searches_outcomes = true;
     routing::Capabilities capabilities = routing::own_capabilities;
+    bool attaches_statements = true;
     bool refuses_logins = false;
     bool replays = false;
 
@@ -169,7 +170,8 @@ private:
     void attach(routing::Attach given) {
         if (given.drops_statements)
             std::erase_if(statements, [](const auto &entry) { return !entry.first.empty(); });
-        for (routing::AttachedStatement each; routing::decode(given.statements, each);) {
+        for (routing::AttachedStatement each;
+             database_.attaches_statements && routing::decode(given.statements, each);) {
             using Action = routing::AttachedStatement::Action;
             const std::string name(each.name);
             if (each.action == Action::park)

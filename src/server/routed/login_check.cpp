@@ -37,6 +37,14 @@ namespace pg_ha {
 namespace {
 
 bool method_is_repeatable = false;
+volatile sig_atomic_t has_been_reloaded = 0;
+
+// After an error in postgresql.conf, PgReloadTime stays as it is, but the postmaster still loads pg_hba.conf. It is a
+// template because versions of PostgreSQL differ in the arguments.
+template <class... Arguments> void note_reload(Arguments... arguments) {
+    has_been_reloaded = 1;
+    SignalHandlerForConfigReload(arguments...);
+}
 
 // What the catalogs had when this backend had received so many invalidations.
 struct LoginCatalogs {
@@ -116,14 +124,14 @@ void read_login_catalogs() {
 }
 
 // The answers of DNS and of login triggers can change at any time.
-bool own_login_is_repeatable() {
+bool own_login_is_repeatable(TimestampTz now) {
 #if PG_VERSION_NUM >= 170000
     if (MyDatabaseHasLoginEventTriggers)
         return false;
 #endif
     AcceptInvalidationMessages();
-    return method_is_repeatable && SharedInvalidMessageCounter == 0 && MyProcPort->remote_hostname == nullptr &&
-           MyProcPort->remote_hostname_resolv == 0;
+    return method_is_repeatable && login_catalogs.valid_until >= now && SharedInvalidMessageCounter == 0 &&
+           MyProcPort->remote_hostname == nullptr && MyProcPort->remote_hostname_resolv == 0;
 }
 
 uint32 unreserved_connections() {
@@ -140,15 +148,20 @@ void note_login_method(bool router_can_check) { method_is_repeatable = router_ca
 
 // A new backend inherits the postmaster's PgReloadTime. After a reload, no earlier backend has that time.
 void report_admission() {
+    if (!routed.logged_in)
+        pqsignal(SIGHUP, note_reload);
+    if (ConfigReloadPending)
+        has_been_reloaded = 1;
     AcceptInvalidationMessages();
     if (login_catalogs.invalidations != SharedInvalidMessageCounter)
         in_own_transaction(read_login_catalogs);
     const LoginCatalogs &found = login_catalogs;
+    const TimestampTz now = GetCurrentTimestamp();
     static const uint32 connections_max = unreserved_connections();
     send_to_router(routing::Admitted{
-        hash_of_numbers({found.hash, found.valid_until < GetCurrentTimestamp(), static_cast<uint64>(PgReloadTime),
-                         session_table->server_start, RecoveryInProgress()}),
-        (routed.logged_in || own_login_is_repeatable()) && !ConfigReloadPending && admission_is_open(),
+        hash_of_numbers({found.hash, found.valid_until < now, static_cast<uint64>(PgReloadTime),
+                         session_table->server_start, RecoveryInProgress(), has_been_reloaded != 0}),
+        (routed.logged_in || own_login_is_repeatable(now)) && !has_been_reloaded && admission_is_open(),
         session_table->server_start, static_cast<uint32>(MyProcPid), connections_max, found.may_monitor,
         found.is_superuser});
 }

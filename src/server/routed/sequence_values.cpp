@@ -250,12 +250,13 @@ void report_sequence_values() {
     }
 }
 
-// Values that another client has preallocated stay, so a sequence with CACHE loses none.
+// Preallocated values are skipped, because nextval() would return them without defining currval().
 void replace_sequence_values(std::string_view values) {
     if (routed.request.read_only || sequence_watch.has_too_many)
         ResetSequenceCaches();
     for (WatchedSequence &each : sequence_watch.sequences) {
         each.entry->has_value = false;
+        each.entry->cached = each.entry->value;
         each = {each.entry, InvalidLocalTransactionId, 0, true, false};
     }
     sequence_watch.last_used = nullptr;

@@ -90,7 +90,8 @@ void share_caches() {
 void pass_caches_to_client(bool has_other_settings) {
     client_number++;
     has_inherited_buffers = NLocBuffer > 0;
-    if (!std::exchange(plans_have_mixed_settings, false) && !has_other_settings)
+    if (!std::exchange(plans_have_mixed_settings, false) && !has_other_settings &&
+        AnalysisSettings() == settings_of_plans)
         return;
     ResetPlanCache();
     settings_of_plans = {};

@@ -1,0 +1,220 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "model.hpp"
+#include "router/pool/pool.hpp"
+
+#include <gtest/gtest.h>
+
+#include <random>
+
+namespace pg_ha::router::model {
+namespace {
+
+using namespace std::chrono_literals;
+
+// Clients that want a backend again as soon as they have given one back.
+class BusyPools : public testing::Test {
+protected:
+    struct BusyClient {
+        std::shared_ptr<Group> group;
+        Waiter waiter{};
+        PooledBackend *backend = nullptr;
+        int turns = 0;
+    };
+
+    void add_clients(int count, const std::string &role, unsigned char options) {
+        while (count-- > 0) {
+            BusyClient &client = clients.emplace_back(BusyClient{pools.group({"db", role}, {options}, false)});
+            client.waiter.grant = [&client](PooledBackend &given) { client.backend = &given; };
+            pools.wait(*client.group, client.waiter);
+        }
+    }
+
+    // Returns the most backends that were in use at a time.
+    std::ptrdiff_t run_for(std::chrono::milliseconds time) {
+        std::ptrdiff_t most = 0;
+        for (const Instant end = now + time; now < end; now += 10ms) {
+            if (now.time_since_epoch() % 100ms == 0ms)
+                pools.tick(false);
+            pools.serve();
+            most = std::max(most, std::ranges::count_if(clients, [](const BusyClient &each) { return each.backend; }));
+            for (BusyClient &client : clients)
+                if (PooledBackend *backend = std::exchange(client.backend, nullptr))
+                    finish_turn(client, *backend);
+        }
+        return most;
+    }
+
+    void finish_turn(BusyClient &client, PooledBackend &backend) {
+        if (backend.state == PooledBackend::State::login) {
+            logins++;
+            backend.admitted.connections_max = 21;
+            pools.finish_login(backend, *client.group);
+        }
+        client.turns++;
+        pools.give_back(backend);
+        pools.wait(*client.group, client.waiter);
+    }
+
+    int fewest_turns() const { return std::ranges::min_element(clients, {}, &BusyClient::turns)->turns; }
+
+    PoolLimits limits{.pools_by_default = true, .size = 4};
+    Instant now{1h};
+    ServerPools::Context context{limits, [this] { return now; }, [](const std::string &) { return false; }, [] {}};
+    ServerPools pools{context};
+    std::list<BusyClient> clients;
+    int logins = 0;
+};
+
+TEST_F(BusyPools, ClientsTakeTurns) {
+    add_clients(40, "app", 0);
+    EXPECT_EQ(run_for(1s), 4);
+    EXPECT_EQ(logins, 4);
+    EXPECT_EQ(fewest_turns(), 10);
+}
+
+TEST_F(BusyPools, TwoGroupsSettleAtEqualShares) {
+    add_clients(40, "app", 0);
+    run_for(1s);
+    add_clients(5, "app", 1);
+    EXPECT_EQ(run_for(5s), 4);
+    EXPECT_EQ(clients.back().group->shared, 2U);
+    EXPECT_EQ(logins, 6);
+}
+
+TEST_F(BusyPools, MoreGroupsThanBackendsAreAllServed) {
+    for (unsigned char options = 0; options < 10; options++)
+        add_clients(2, "app", options);
+    EXPECT_EQ(run_for(5s), 4);
+    EXPECT_GT(fewest_turns(), 5);
+}
+
+TEST_F(BusyPools, AllPoolsTogetherStayBelowMaxConnections) {
+    for (const char *role : {"a", "b", "c", "d", "e", "f"}) {
+        add_clients(10, role, 0);
+        EXPECT_LE(run_for(1s), 18);
+    }
+    for (const auto &[name, pool] : pools.pools())
+        EXPECT_EQ(pool.shared, 3U) << name.role;
+}
+
+// Sessions that give the same names to different statements, on two backends that fail now and then.
+class SharedBackends {
+public:
+    SharedBackends(unsigned seed, bool applies_statements) : random_(seed) {
+        database_.attaches_statements = applies_statements;
+        for (std::uint64_t key = 1; key <= 6; key++)
+            serve(sessions_.emplace_back(startup_of_app(), SessionOptions{.pooled_key = key}, counters_));
+    }
+
+    // Returns false if a session has run something else than its own statement, once.
+    bool take_turn() {
+        Session &session = sessions_[random_() % sessions_.size()];
+        const std::string name = "s" + std::to_string(random_() % 3);
+        std::string &text = texts_[{&session, name}];
+        if (text.empty() || random_() % 5 == 0) {
+            text = "WRITE " + std::to_string(random_() % 4 * 2 + 1);
+            session.from_client(message('C', "S" + zero_terminated(name)) + parse(name, text) + message('S'));
+            serve(session);
+        }
+        const std::size_t commits = database_.wal.size();
+        session.from_client(run(name) + message('S'));
+        serve(session);
+        return !session.has_ended() && database_.wal.size() == commits + 1 &&
+               database_.wal.back().rows == std::vector{text};
+    }
+
+private:
+    struct Connection {
+        std::unique_ptr<Server> server;
+        std::unique_ptr<Backend> backend = std::make_unique<Backend>();
+    };
+
+    void serve(Session &session) {
+        while (session.wants_server(0)) {
+            Connection &connection = connections_[random_() % 2];
+            if (connection.backend->is_open() && session.is_logged_in()) {
+                session.borrow(0, connection.backend);
+            } else {
+                connection = {std::make_unique<Server>(database_)};
+                session.server_connected(0, {.id = {1, ++logins_}});
+            }
+            while (!session.to_server(0).empty()) {
+                connection.server->receive(std::exchange(session.to_server(0), ""));
+                const std::string output = std::exchange(connection.server->output, "");
+                const bool fails = random_() % 20 == 0;
+                session.from_server(0, output.substr(0, fails ? random_() % (output.size() + 1) : SIZE_MAX));
+                if (fails)
+                    session.server_lost(0, Loss::silent);
+            }
+            if (session.can_give_back(0))
+                session.give_back(0, connection.backend);
+        }
+    }
+
+    std::mt19937 random_;
+    Database database_;
+    Counters counters_;
+    std::deque<Session> sessions_;
+    std::array<Connection, 2> connections_;
+    std::map<std::pair<Session *, std::string>, std::string> texts_;
+    std::uint64_t logins_ = 0;
+};
+
+int wrong_turns(unsigned seed, bool applies_statements) {
+    SharedBackends scene(seed, applies_statements);
+    int wrong = 0;
+    for (int turn = 0; turn < 200; turn++)
+        wrong += scene.take_turn() ? 0 : 1;
+    return wrong;
+}
+
+TEST(PooledSessions, EachRunsItsOwnStatementOnce) {
+    for (unsigned seed = 1; seed <= 20; seed++)
+        EXPECT_EQ(wrong_turns(seed, true), 0) << "seed " << seed;
+}
+
+TEST(PooledSessions, WithoutTheAttachTheyRunOthers) { EXPECT_GT(wrong_turns(1, false), 0); }
+
+TEST(ParkedStatements, AnEvictedOneIsDefinedAgain) {
+    Statements many;
+    for (std::size_t i = 0; i <= routing::parked_statements_max; i++)
+        many.add(std::to_string(i), {parse("", std::to_string(i)), "signature and contract"});
+    HeldStatements held;
+    held.note_equal(many);
+    held.change_to({}, true);
+    const std::vector<HeldStatements::Step> steps = held.change_to(many, true).steps;
+    EXPECT_EQ(std::ranges::count(steps, HeldStatements::Action::define, &HeldStatements::Step::action), 1);
+    EXPECT_EQ(std::ranges::count(steps, HeldStatements::Action::take, &HeldStatements::Step::action), 500);
+}
+
+// Returns the SQLSTATE with which the router refuses a repeated SCRAM login over TLS, or "ok".
+std::string check_scram_login(std::string_view password, const std::string &header,
+                              const std::string &seen_certificate) {
+    const auto keys_of = [](std::string_view text) {
+        return keys_from_password(text, "s=c2FsdA==,i=2").value_or(ScramKeys{Secret(""), Secret("")});
+    };
+    Authentication router("app", true);
+    Output out;
+    router.begin_check(
+        std::make_shared<Verifier>(Verifier{keys_of("right"), secret_of(keys_of("right"), "s=c2FsdA==,i=2")}),
+        {.certificate_hash = "router", .nonce = "second"}, out);
+    ScramExchange exchange{"n=,r=first", "r=firstsecond,s=c2FsdA==,i=2"};
+    std::string first = zero_terminated(header.starts_with('p') ? "SCRAM-SHA-256-PLUS" : "SCRAM-SHA-256");
+    routing::encode(first, std::string_view(header + exchange.client_first));
+    answer_challenge(exchange, keys_of(password), header + seen_certificate);
+    for (const std::string &body : {first, exchange.client_final})
+        if (const std::optional<Error> error = router.from_client({'p', true, true, message('p', body)}, out))
+            return error->sqlstate;
+    return router.succeeded() ? "ok" : "";
+}
+
+TEST(RepeatedLogins, CheckThePasswordAndTheChannel) {
+    EXPECT_EQ(check_scram_login("right", "n,,", ""), "ok");
+    EXPECT_EQ(check_scram_login("right", "p=tls-server-end-point,,", "router"), "ok");
+    EXPECT_EQ(check_scram_login("wrong", "n,,", ""), "28P01");
+    EXPECT_EQ(check_scram_login("right", "p=tls-server-end-point,,", "another"), "28000");
+    EXPECT_EQ(check_scram_login("right", "y,,", ""), "08P01");
+}
+
+} // namespace
+} // namespace pg_ha::router::model
