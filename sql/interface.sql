@@ -27,6 +27,8 @@ WHERE refclassid = 'pg_extension'::regclass AND refobjid = (SELECT oid FROM pg_e
 \d ha_fitness
 \d ha_resources
 \d ha_routed_sessions
+\d ha_pools
+\d ha_pooled_backends
 \d ha_backups
 \d ha_backup_history
 
