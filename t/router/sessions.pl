@@ -188,11 +188,12 @@ pin_sessions();
 is($cluster->sql($primary, q{SELECT string_agg(reason_code, ' ' ORDER BY reason_code COLLATE "C")}
         . ' FROM ha_routed_sessions WHERE NOT can_move'),
     join(' ', sort 'replication', keys %pins), 'ha_routed_sessions lists the sessions that cannot move');
-my ($held, $operator) = (session(), direct());
+my ($held, $operator, $impatient_operator) = (session(), direct(), direct());
 my $open = session('BEGIN', q{INSERT INTO t VALUES ('drained')});
 $operator->put(simple('SELECT ha_switchover()'));
 $cluster->until_true(60, 'a new transaction is held',
     sub { !($held->put(simple('BEGIN'))->has_input(0.3) && $held->answer && $held->must('ROLLBACK')) });
+is($impatient_operator->query('SELECT ha_switchover()'), 'ERROR HA008; ready I', 'a second switchover is refused');
 is($open->query(q{INSERT INTO t VALUES ('drained')}), 'INSERT 0 1; ready T', 'an open transaction continues');
 is($open->query('COMMIT'), 'COMMIT; ready I', 'and commits during a switchover');
 is($held->answer, 'BEGIN; ready T', 'a new transaction waits, and gets no error');

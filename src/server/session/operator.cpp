@@ -10,6 +10,7 @@
 #include "reservations.hpp"
 #include "shared/drain.hpp"
 #include "shared/errcodes.hpp"
+#include "shared/guc.hpp"
 #include "shared/refusal.hpp"
 #include "spi.hpp"
 
@@ -44,11 +45,18 @@ const pg_ha::Snapshot *hand_over(const char *target) {
 
 void end_drain_on_error(int, Datum) { end_drain(); }
 
-// A switchover that would be refused holds no transaction up.
+// A switchover that would be refused holds no transaction up. It is not tried either: it might succeed without a drain.
 const pg_ha::Snapshot *drain_and_hand_over(const char *target) {
     wait_for_reservations(InvalidOid, reserved_locks | reserved_notifications); // they last for one change of primary
-    if (ask_node_worker(mailbox::Successor{target}).text[0] != '\0' || !begin_drain())
+    if (guc_drain_timeout_ms == 0)
         return hand_over(target);
+    Reply forecast = ask_node_worker(mailbox::Successor{target});
+    if (forecast.text[0] != '\0')
+        forecast.said = Said::refused;
+    refuse_if_told(forecast, "cannot switch over");
+    if (!begin_drain())
+        ereport(ERROR, (errcode(errcode_order_refused), errmsg("cannot switch over: another switchover or a shutdown has begun"),
+                        errhint("Wait for it to finish. SELECT * FROM ha_members shows the state of each member.")));
     const pg_ha::Snapshot *volatile after = nullptr;
     PG_ENSURE_ERROR_CLEANUP(end_drain_on_error, 0);
     {
