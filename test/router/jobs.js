@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The clients of jobs.pl: graphile-worker, competing runs of node-pg-migrate, and numbered notifications.
-// Usage: node jobs.js PORT DIRECTORY. It runs until DIRECTORY/stop exists, and then writes DIRECTORY/counts.json.
+// Usage: node jobs.js ROUTER_PORT DIRECTORY SERVER_PORT...
+// It runs until DIRECTORY/stop exists, and then writes DIRECTORY/counts.json.
 'use strict';
 
 const fs = require('fs');
@@ -10,7 +11,7 @@ const { Logger, run } = require('graphile-worker');
 const migrate = require('node-pg-migrate').default;
 const pg = require('pg');
 
-const [port, directory] = process.argv.slice(2);
+const [port, directory, ...serverPorts] = process.argv.slice(2);
 const address = { host: '127.0.0.1', port, user: 'postgres', database: 'postgres' };
 const work = { jobs: 0, notifications: 0, migrations: 0, lock_attempts: 0 };
 const faults = { errors: 0, sessions_ended: 0, jobs_lost_or_doubled: 0, notification_gaps: 0, second_holders: 0 };
@@ -92,11 +93,33 @@ async function runMigrations() {
     });
 }
 
+// A rival without the router asks each primary for the tool's lock. Its sessions are short, for the smart shutdown.
+async function runRival(serverPort) {
+    const tryLock = async (client) => {
+        if ((await client.query('SELECT pg_is_in_recovery() AS standby')).rows[0].standby) return;
+        const running = holders > 0 ? work.migrations : -1;
+        const { rows } = await client.query('SELECT pg_try_advisory_xact_lock(7241865325823964) AS granted');
+        work.lock_attempts++;
+        if (rows[0].granted && running === work.migrations) count('second_holders', `port ${serverPort}`);
+    };
+    while (isRunning()) {
+        const client = new pg.Client({ ...address, port: serverPort }).on('error', () => {});
+        try {
+            await client.connect();
+            for (let attempt = 0; attempt < 100; attempt++) await tryLock(client).then(() => sleep(5));
+        } catch {
+            await sleep(50);
+        }
+        await client.end();
+    }
+}
+
 async function main() {
     fs.mkdirSync(`${directory}/migrations`);
     fs.writeFileSync(`${directory}/migrations/1700000000000_orders.js`,
         `exports.up = (builder) => migration(builder, 'CREATE TABLE orders ()', 'down');
          exports.down = (builder) => migration(builder, 'DROP TABLE orders', 'up');`);
+    serverPorts.forEach(runRival);
     await Promise.all([runJobs(), ...['a', 'b'].map(runNotifications), ...[1, 2, 3].map(runMigrations)]);
     fs.writeFileSync(`${directory}/counts.json`, JSON.stringify({ work, faults }));
     process.exit(0);

@@ -26,13 +26,15 @@ $cluster->start_all;
 my $primary = wait_whole($cluster);
 my $router = PgHaRouter->new($cluster, options => $pool ? [ qw(--pool-mode transaction --pool-size), $pool ] : []);
 PgHaCluster::write_file("$dir/jobs.js", $program);
-my $clients = $cluster->start_program('clients', 'node', "$dir/jobs.js", $router->port, $dir);
+my $clients = $cluster->start_program('clients', 'node', "$dir/jobs.js", $router->port, $dir,
+    map { $cluster->node($_)->{port} } $cluster->names);
 $cluster->poll($primary, q{SELECT count(*) FROM ha_routed_sessions WHERE reason_code = 'listen'}, 3, 'clients listen');
 
 my ($began, $with_holder) = (time, 0);
 for my $round (1 .. $rounds) {
     sleep rand;
-    $with_holder += $cluster->sql($primary, q{SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'});
+    $with_holder += $cluster->sql($primary, q{SELECT count(*) FROM ha_routed_sessions
+        WHERE reason_code = 'advisory_locks'});
     $cluster->switch_over($primary);
     $cluster->wait_primary(grep { $_ ne $primary } $cluster->names);
     $primary = wait_whole($cluster);
