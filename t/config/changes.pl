@@ -259,11 +259,18 @@ admin(q{SELECT ha_config_reset('max_connections')});
 admin('ALTER SYSTEM SET max_locks_per_transaction = 70', 'paris');
 my $locks = q{SELECT value, configured_value, source, pending_restart FROM ha_config
     WHERE member = 'paris' AND name = 'max_locks_per_transaction'};
+is(admin(q{SELECT ha_config_set('archive_mode', 'false', 'wal_decode_buffer_size', '524288') > 0}), 't',
+    'no notice for the running values, in any spelling');
+like(admin(q{SELECT ha_config_set('archive_mode', 'on', 'wal_decode_buffer_size', '512kB')}),
+    qr/restart is needed for archive_mode$/m, 'a notice names only the value that differs');
+is(admin('SELECT ha_config_undo() > 0'), 't', 'no notice for an undo before the restart');
+is(admin(q{SELECT ha_config_reset('archive_mode', 'wal_decode_buffer_size') > 0}), 't', 'nor for a reset');
 like(admin(q{SELECT ha_config_set('max_locks_per_transaction', '80')}), qr/\ANOTICE.*restart is needed/, 'a notice');
 $cluster->poll('rome', $locks, '64|80|cluster|t', 'the restart is pending');
 restart('paris');
 $cluster->poll('rome', $locks, '80|80|cluster|f', 'and done');
-admin(q{SELECT ha_config_reset('max_locks_per_transaction')});
+like(admin(q{SELECT ha_config_reset('max_locks_per_transaction')}), qr/restart is needed/,
+    'a notice if only a standby runs with another value');
 $cluster->poll('rome', $locks, qr{\A80\|70\|.*postgresql.conf:\d+\|t\z}, "a reset returns to the member's own value");
 
 # -- a library disappears after the validation: the second start has the former settings

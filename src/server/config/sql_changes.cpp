@@ -70,12 +70,8 @@ void require_writable_primary() {
     PreventCommandIfReadOnly("a change of the cluster's configuration");
 }
 
-void announce_restart(const Names &changed) {
-    Fields names;
-    for (const std::string &name : changed)
-        if (const config_generic *setting = setting_named(name);
-            setting != nullptr && setting->context == PGC_POSTMASTER)
-            names.push_back(name);
+void announce_restart(const Content &before, const Content &content) {
+    const Fields names = settings_needing_restart(before, content);
     if (!names.empty())
         emit(NOTICE, "a restart is needed for " + joined(names), "", "Run \"pg_hactl restart --rolling\".");
 }
@@ -110,7 +106,7 @@ template <class Edit> Datum change_configuration(FunctionCallInfo fcinfo, const 
             validate_everywhere(newest.version.content, draft.content);
         guarded([] { note_change(); });
         number = store_version(draft);
-        announce_restart(changed_names(newest.version.content.settings, draft.content.settings));
+        announce_restart(newest.version.content, draft.content);
     });
     return Int64GetDatum(number);
 }

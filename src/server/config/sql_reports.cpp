@@ -297,6 +297,8 @@ Datum ha_config_peer(PG_FUNCTION_ARGS) {
             answer = answer_validate(payload);
         else if (request == "confirm")
             answer = answer_confirm(payload);
+        else if (request == "restarts")
+            answer = answer_restarts(payload);
         else if (request == "report")
             answer = answer_report();
         else

@@ -106,6 +106,34 @@ std::string validate_proposal(const Proposal &proposal) {
     return joined(findings.overrides);
 }
 
+bool is_fixed_at_start(const std::string &name) {
+    const config_generic *setting = setting_named(name);
+    return setting != nullptr && setting->context == PGC_POSTMASTER;
+}
+
+// As a reload would decide. PostgreSQL compares the parsed values, and sets pending_restart, which must not stay.
+bool differs_from_running(const std::string &name, const Line *line) {
+    auto *setting = const_cast<config_generic *>(setting_named(name));
+    if (line == nullptr)
+        return setting->source == PGC_S_FILE;
+    const Swapped status(setting->status, setting->status);
+    int result = 0;
+    guarded([&] {
+        result = set_config_option(name.c_str(), line->value.c_str(), PGC_SIGHUP, PGC_S_FILE, GUC_ACTION_SET, false,
+                                   DEBUG5, false);
+    });
+    return result == 0;
+}
+
+Fields needing_restart_here(const Content &content, Fields names) {
+    const FilesLock lock;
+    const Lines lines = with_cluster_settings(read_lines(), content.settings);
+    std::erase_if(names, [&lines](const std::string &name) {
+        return !is_fixed_at_start(name) || !differs_from_running(name, last_line(lines, name));
+    });
+    return names;
+}
+
 // ---- on the primary ----
 
 // As ALTER SYSTEM checks a value, with the catalogs at hand.
@@ -247,6 +275,35 @@ std::string answer_validate(const std::string &proposal) {
 
 std::string answer_confirm(const std::string &proposal) {
     return holds(config_state->proposed, digest_of(proposal)) ? "proposed" : "";
+}
+
+Fields settings_needing_restart(const Content &before, const Content &content) {
+    Fields names;
+    for (const std::string &name : changed_names(before.settings, content.settings))
+        if (is_fixed_at_start(name))
+            names.push_back(name);
+    std::vector<MemberRow> others = data_members();
+    std::erase_if(others, [](const MemberRow &member) { return member.self; });
+    if (names.empty() || !std::ranges::all_of(others, is_alive))
+        return names;
+    const Fields own = needing_restart_here(content, names);
+    if (own == names)
+        return names;
+    Names needed(own.begin(), own.end());
+    const std::string request = pack({pack_proposal({content, {}}), pack(names)});
+    for (const Answer &answer : ask_members(others, "restarts", request, confirm_timeout_s))
+        for (const std::string &name : answer.error ? names : unpack(answer.text)) // release 1.2 raises an error
+            needed.insert(name);
+    return {needed.begin(), needed.end()};
+}
+
+// Only for a superuser's proposal, because the replication role could otherwise test guesses of secret values.
+std::string answer_restarts(const std::string &request) {
+    const Fields fields = unpack(request);
+    const Content content = unpack_proposal(fields.at(0)).content;
+    if (!holds(config_state->validated, digest_of(content)))
+        return fields.at(1);
+    return pack(needing_restart_here(content, unpack(fields.at(1))));
 }
 
 void validate_unless_done(const Content &content) {

@@ -18,6 +18,11 @@ void validate_everywhere(const Content &before, const Content &content);
 std::string answer_validate(const std::string &proposal);
 std::string answer_confirm(const std::string &proposal);
 
+// After that validation: the changed settings for which some member needs a restart, or may need one because it does
+// not answer. The second function is a member's answer.
+Fields settings_needing_restart(const Content &before, const Content &content);
+std::string answer_restarts(const std::string &request);
+
 // In the config worker, for a version that was stored while this member was away. The caller holds the FilesLock.
 void validate_unless_done(const Content &content);
 
