@@ -32,6 +32,7 @@ sub new {
     return $self;
 }
 
+sub dir { return $_[0]{dir}; }
 sub names { return sort keys %{ $_[0]{nodes} }; }
 sub node { return $_[0]{nodes}{ $_[1] }; }
 sub addresses { my ($self, @names) = @_; return join ',', map { '127.0.0.1:' . $self->node($_)->{port} } @names ? @names : $self->names; }
@@ -63,6 +64,9 @@ sub spawn {
     my ($self, $node, $name, @command) = @_;
     $node->{services}{$name} = PgHaRoot::spawn_here("$node->{dir}/$name.log", 'sh', '-c', 'cd "$0" && exec "$@"', $node->{dir}, @command);
 }
+
+# On no node's host.  Returns its pid.
+sub start_program { my ($self, @program) = @_; return $self->spawn({ dir => $self->{dir} }, @program); }
 
 # Runs a command to its end.  What it starts may go on, and keeps no pipe of ours.
 sub try_order {

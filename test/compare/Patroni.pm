@@ -20,8 +20,9 @@ sub create {
         ['listen-peer-urls', $peer], ['initial-advertise-peer-urls', $peer]);
     PgHaCluster::write_file("$self->{dir}/postgresql.conf", $self->common_settings);
     for my $node (map { $self->node($_) } $self->names) {
+        @$node{qw(host http_port)} = ('127.0.0.1', $node->{port} + 10);
         PgHaCluster::write_file("$node->{dir}/patroni.yml", $self->settings('patroni.yml', $node,
-            HTTP => $node->{port} + 10, ETCD => $client, POSTGRESQL_CONF => "$self->{dir}/postgresql.conf"));
+            HTTP => $node->{http_port}, ETCD => $client, POSTGRESQL_CONF => "$self->{dir}/postgresql.conf"));
         $self->boot($node->{name});
         $self->until_true(60, "$node->{name} accepts connections", sub { $self->try_sql($node->{port}, 'SELECT 1') });
     }

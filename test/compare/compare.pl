@@ -5,19 +5,21 @@
 use strict;
 use warnings;
 use FindBin;
-use lib "$FindBin::Bin/../../t/lib", $FindBin::Bin;
+use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/..", "$FindBin::Bin/../router", $FindBin::Bin;
 use File::Path qw(remove_tree);
 use Getopt::Long;
 use Harness;
 use JSON::PP;
+use OneAddress;
 use PgHaCluster;
 use Time::HiRes qw(time sleep);
 
 my %tools = (pg_ha => 'PgHa', patroni => 'Patroni', pg_auto_failover => 'AutoFailover', repmgr => 'Repmgr');
 my ($dir, $port, $rounds, $bindir, $stage, $settings, $ledger) = ('', 27000, 1, '', '', 'fast', '');
-my (@tools, @faults);
+my (@tools, @faults, $one_address);
 GetOptions('tool=s' => \@tools, 'fault=s' => \@faults, 'rounds=i' => \$rounds, 'settings=s' => \$settings, 'dir=s' => \$dir,
-    'port=i' => \$port, 'bindir=s' => \$bindir, 'stage=s' => \$stage, 'ledger=s' => \$ledger) or exit 2;
+    'port=i' => \$port, 'bindir=s' => \$bindir, 'stage=s' => \$stage, 'ledger=s' => \$ledger, 'one-address' => \$one_address) or exit 2;
+unshift @faults, 'throughput' if $one_address;
 
 my ($warm_up, $calm) = (3, 3);    # seconds: before the fault, and after its outage
 my $too_long = 120;               # seconds without a write, after which nobody waits any more
@@ -55,6 +57,7 @@ sub begun_after {
 sub one_fault {
     my ($cluster, $name) = @_;
     my $fault = $faults{$name};
+    return $fault ? OneAddress::one_fault($cluster, $fault) : OneAddress::throughput($cluster) if $one_address;
     my $old = $cluster->wait_ready;
     my $run = start_ledger($cluster);
     sleep $warm_up + rand;    # in no step with anything that happens regularly
@@ -85,6 +88,7 @@ sub one_fault {
 
 sub text_of {
     my ($result) = @_;
+    return OneAddress::text_of($result) if $one_address;
     return sprintf '%s%.2f s without writes, %d of %d acknowledged rows lost, %d acknowledged by a second server, old primary %s',
         $result->{recovered} ? '' : 'more than ', $result->{outage_ms} / 1000, @$result{qw(lost acknowledged double_acks)},
         !defined $result->{home_ms} ? 'not back by itself' : $result->{old} eq $result->{new} ? 'goes on' : sprintf 'back in %.1f s', $result->{home_ms} / 1000;
@@ -120,7 +124,7 @@ sub one_tool {
             print JSON::PP->new->canonical->encode({ tool => $tool, title => $cluster->title, settings => $settings, fault => $name, round => $round, %$result }), "\n";
         }
         # One that neither comes back nor can be brought back is not where the next fault begins.
-        my $whole = $result && ($result->{home_ms} || eval { $cluster->bring_back(@$result{qw(old new)}); 1 });
+        my $whole = $result && ($one_address || $result->{home_ms} || eval { $cluster->bring_back(@$result{qw(old new)}); 1 });
         next if $whole && $name ne $faults[-1];
         ++$failures if !$result;
         clear($tool, $result ? undef : "$tool-$round-$name");

@@ -44,15 +44,17 @@ END
 }
 
 # The PgBouncer in PATH, in transaction mode, with the server's roles. Only "app" needs its password.
+# It connects to the server, or to a proxy at the port $backend.
 sub start_pooling_pgbouncer {
-    my ($cluster, $server, $port, $settings) = @_;
+    my ($cluster, $server, $port, $settings, $backend) = @_;
+    $backend //= $cluster->node($server)->{port};
     my $base = $cluster->dir . "/pgbouncer$port";
     PgHaCluster::write_file("$base.users",
         $cluster->sql($server, q{SELECT format('"%s" "%s"', usename, passwd) FROM pg_shadow}) . "\n");
     PgHaCluster::write_file("$base.hba", "host all app 127.0.0.1/32 scram-sha-256\nhost all all 127.0.0.1/32 trust\n");
     PgHaCluster::write_file("$base.ini", <<"END");
 [databases]
-postgres = host=127.0.0.1 port=${\$cluster->node($server)->{port}}
+postgres = host=127.0.0.1 port=$backend
 [pgbouncer]
 listen_addr = 127.0.0.1
 listen_port = $port
