@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "session_settings.hpp"
 
+#include "changed_settings.hpp"
 #include "login_defaults.hpp"
 #include "shared/compat.hpp"
 

@@ -132,8 +132,7 @@ bool read_current_values() {
            current_values.view().size() + login_defaults().size() <= settings_bytes_max;
 }
 
-// Returns false if the settings cannot move. On PostgreSQL 15, reading them means a scan of all settings, which a
-// commit should not need twice.
+// Returns false if the settings cannot move. A commit has just read them.
 bool report_settings() {
     const bool is_same_user =
         GetSessionUserId() == reported_identity.session_user && GetUserId() == reported_identity.current_user;

@@ -244,24 +244,6 @@ inline dlist_node *head_of_changed_settings() {
 }
 #endif
 
-// Calls `visit` for each setting that the session has set. It is cheap enough for every transaction.
-template <class Visit> void for_each_setting_of_session(Visit visit) {
-#if PG_VERSION_NUM >= 160000
-    static dlist_node *head = nullptr;
-    if (head == nullptr)
-        head = head_of_changed_settings();
-    for (dlist_node *node = head->next; node != head; node = node->next) {
-        auto *setting = reinterpret_cast<config_generic *>(reinterpret_cast<char *>(node) - offsetof(config_generic, nondef_link));
-        if (setting->source == PGC_S_SESSION)
-            visit(setting);
-    }
-#else
-    for (config_generic *setting : all_settings())
-        if (setting->source == PGC_S_SESSION)
-            visit(setting);
-#endif
-}
-
 // Of this process, apart from fast-path locks. No other process changes these lists while it is in no transaction.
 inline bool holds_heavyweight_locks() {
 #if PG_VERSION_NUM >= 160000

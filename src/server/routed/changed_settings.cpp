@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Each setting without an assign hook gets one. A full scan follows only a call of that hook, or a new setting.
+#include "changed_settings.hpp"
+
+extern "C" {
+#include "utils/memutils.h"
+}
+
+#if PG_VERSION_NUM < 160000
+
+namespace pg_ha {
+
+namespace {
+
+// A bit of config_generic::status. It stays, because a rollback can undo a RESET without calling the hook.
+constexpr int was_set_by_session = 1 << 28;
+
+bool settings_need_scan = true;
+std::size_t scanned_settings = 0;
+
+// A library that defines a custom setting frees its placeholder, so each pointer is checked at its index.
+std::span<config_generic *> candidate_settings;
+std::size_t *candidate_indexes = nullptr;
+
+template <class Value> void note_assignment(Value /*value*/, void * /*extra*/) { settings_need_scan = true; }
+
+template <class Value> bool take_free_hook(void (*&hook)(Value, void *)) {
+    if (hook == nullptr)
+        hook = note_assignment<Value>;
+    return hook == &note_assignment<Value>;
+}
+
+// Returns false if the setting has another hook. Those of placeholders belong to custom_settings.cpp.
+bool watch_assignments(config_generic *setting) {
+    switch (setting->vartype) {
+    case PGC_BOOL:
+        return take_free_hook(as_bool(setting)->assign_hook);
+    case PGC_INT:
+        return take_free_hook(as_int(setting)->assign_hook);
+    case PGC_REAL:
+        return take_free_hook(as_real(setting)->assign_hook);
+    case PGC_STRING:
+        return (setting->flags & GUC_CUSTOM_PLACEHOLDER) == 0 && take_free_hook(as_text(setting)->assign_hook);
+    case PGC_ENUM:
+        return take_free_hook(as_enum(setting)->assign_hook);
+    }
+    return false;
+}
+
+void scan_settings(std::span<config_generic *> all) {
+    config_generic **found = candidate_settings.data();
+    if (scanned_settings != all.size()) {
+        void *room = MemoryContextAlloc(TopMemoryContext, all.size() * (sizeof(void *) + sizeof(std::size_t)));
+        if (found != nullptr)
+            pfree(static_cast<void *>(found));
+        found = static_cast<config_generic **>(room);
+        candidate_indexes = reinterpret_cast<std::size_t *>(found + all.size());
+        scanned_settings = all.size();
+    }
+    std::size_t count = 0;
+    for (std::size_t index = 0; index < all.size(); index++) {
+        config_generic *setting = all[index];
+        if (setting->source == PGC_S_SESSION || setting->stack != nullptr)
+            setting->status |= was_set_by_session;
+        if (setting->context < PGC_SUSET || ((setting->status & was_set_by_session) == 0 && watch_assignments(setting)))
+            continue;
+        found[count] = setting;
+        candidate_indexes[count++] = index;
+    }
+    candidate_settings = {found, count};
+    settings_need_scan = false;
+}
+
+} // namespace
+
+std::span<config_generic *> possibly_changed_settings() {
+    const std::span<config_generic *> all = all_settings();
+    bool is_current = !settings_need_scan && all.size() == scanned_settings;
+    for (std::size_t i = 0; is_current && i < candidate_settings.size(); i++)
+        is_current = all[candidate_indexes[i]] == candidate_settings[i];
+    if (!is_current)
+        scan_settings(all);
+    return candidate_settings;
+}
+
+} // namespace pg_ha
+
+#endif

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Finds the settings that a session has set. PostgreSQL 16 has a list of them. On 15, a scan of all settings would
+// take several percent of a short transaction.
+#pragma once
+
+#include "shared/compat.hpp"
+
+namespace pg_ha {
+
+#if PG_VERSION_NUM < 160000
+// Returns all settings that the session has set, and some others.
+std::span<config_generic *> possibly_changed_settings();
+#endif
+
+// Calls `visit` for each setting that the session has set. It is cheap enough for every transaction.
+template <class Visit> void for_each_setting_of_session(Visit visit) {
+#if PG_VERSION_NUM >= 160000
+    static dlist_node *head = nullptr;
+    if (head == nullptr)
+        head = head_of_changed_settings();
+    for (dlist_node *node = head->next; node != head; node = node->next) {
+        auto *setting =
+            reinterpret_cast<config_generic *>(reinterpret_cast<char *>(node) - offsetof(config_generic, nondef_link));
+        if (setting->source == PGC_S_SESSION)
+            visit(setting);
+    }
+#else
+    for (config_generic *setting : possibly_changed_settings())
+        if (setting->source == PGC_S_SESSION)
+            visit(setting);
+#endif
+}
+
+} // namespace pg_ha
