@@ -25,6 +25,8 @@ PG_CPPFLAGS = -Isrc/server -I$(BUILD)/include/http -I$(BUILD)/include/routing -I
 PG_CPPFLAGS += -idirafter $(includedir)
 # A PostgreSQL without translations makes macros of the names in libintl.h, which libstdc++ includes: it has to come first.
 PG_CXXFLAGS = -include libintl.h -std=c++20 -O2 -g1 -Wall -Wextra -Wno-register -Wno-unused-parameter -MMD -MP
+# exports.map hides our symbols, so the compiler may inline them.
+PG_CXXFLAGS += -fno-semantic-interposition
 # Debian 13 passes its C flags in COPT.
 PG_CXXFLAGS += $(filter-out -Werror=implicit-function-declaration,$(COPT))
 SHLIB_LINK  = $(ARCHIVES) -lprotobuf-lite $(libpq) -lssl -lcrypto -lstdc++ -Wl,--version-script=src/server/exports.map
