@@ -170,9 +170,10 @@ private:
     int probes_of_standby_ = 0;
     Timer probe_timer_{cluster_.dial_settings().io};
 
-    // Of the wait for the replays of other sessions.
+    // Of the waits for transaction replays.
     int replay_polls_ = 0;
     Timer replay_timer_{cluster_.dial_settings().io};
+    Timer replay_deadline_{cluster_.dial_settings().io};
 
     std::optional<Clock::time_point> idle_since_;
     Clock::time_point idle_timer_ends_;

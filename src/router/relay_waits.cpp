@@ -75,6 +75,14 @@ void Relay::wait_for_wal() {
 
 void Relay::wait_for_replays() {
     constexpr int polls_max = 50;
+    if (!session_.waits_for_own_replay()) {
+        replay_deadline_.stop();
+    } else if (!replay_deadline_.is_running()) {
+        replay_deadline_.start(cluster_.dial_settings().options.wait_timeout, [this] {
+            session_.time_out_replay();
+            advance();
+        });
+    }
     if (!session_.waits_for_replays() || replay_timer_.is_running())
         return;
     replay_timer_.start(std::chrono::milliseconds(5), [this] {

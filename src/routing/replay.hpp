@@ -52,7 +52,7 @@ inline constexpr ObstacleText obstacle_texts[] = {
     {"protocol", "It could not be replayed, because the router could not repeat one of its requests."},
     {"pinned", "It could not be replayed, because its session has state that depends on one backend."},
     {"different_answer", "Its replay gave a different answer than the client had received."},
-    {"interrupted", "Its replay was cancelled, or was interrupted too often."},
+    {"interrupted", "Its replay was cancelled, exceeded --wait-timeout, or was interrupted too often."},
 };
 
 inline const ObstacleText &text_of(ReplayObstacle obstacle) {

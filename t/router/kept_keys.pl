@@ -60,7 +60,6 @@ my $insert = 'INSERT INTO t DEFAULT VALUES RETURNING id';
 sub draw { return finish('ROLLBACK', begin(@_)); }
 sub is_fresh { my ($got, $kept, $name) = @_; return ok($got =~ /^[\da-f-]+\z/ && $got ne $kept, $name) || diag($got); }
 
-my ($old_id, $old_keys) = draw($insert);
 my ($id, $keys) = draw($insert);
 is(index($keys, pack 'Q>', $id), -1, 'the sealed keys do not show the value');
 is(draw($insert, $keys), $id, 'control: a replay gets the value of a transaction that was rolled back');
@@ -88,6 +87,7 @@ $cluster->sql('london', 'GRANT INSERT ON tokens TO app');
 is(draw(q{INSERT INTO tokens VALUES ('a') RETURNING token}, $uuid_keys), $uuid,
     'control: it is kept where the role could write any value');
 
+my ($old_id, $old_keys) = draw($insert);
 $cluster->stop('london');
 $cluster->start('london');
 $cluster->wait_primary;

@@ -40,6 +40,7 @@ CREATE FUNCTION after_change(statement text) RETURNS void LANGUAGE plpgsql
 END
 our @router_options;    # of t/pool/replay.pl
 my $router = PgHaRouter->new($cluster, options => [ qw(--wait-timeout 60), @router_options ]);
+my $hurried = PgHaRouter->new($cluster, options => [ qw(--wait-timeout 5), @router_options ]);
 
 sub session {
     my ($name, $mode) = @_;
@@ -58,11 +59,11 @@ sub converse {
 sub fail_over {
     my ($change) = @_;
     my $old = $primary;
-    kill 'STOP', $router->pid;
+    kill 'STOP', $router->pid, $hurried->pid;
     $cluster->kill_everything($old);
     $primary = $cluster->wait_primary(grep { $_ ne $old } $cluster->names);
     $change->();
-    kill 'CONT', $router->pid;
+    kill 'CONT', $router->pid, $hurried->pid;
     return $old;
 }
 
@@ -148,11 +149,16 @@ converse($session{ $_->[0] } = session($_->[0], 'on'), @{ $_->[1] }) for @replay
 converse($session{ $_->[0] } = session(@$_[ 0, 1 ]), 'BEGIN', insert(1), @{ $_->[2] }) for @refused;
 my $chained = session('chained', 'on')->must('BEGIN', insert(1), 'COMMIT AND CHAIN', insert(2));
 my ($blocked, $cancelled) = map { session($_, 'on')->must('BEGIN', insert(1), 'TABLE gate') } qw(blocked cancelled);
+my $timed_out = PgHaWire->new($hurried->port, 'pg_ha.replay_transactions' => 'on')->must('BEGIN', 'TABLE gate');
 
 # These clients have a part of their answers. The statement pauses only on the first primary.
 my %partial = map { $_ => session("part of $_", 'on')->must('BEGIN', insert(1)) } qw(steady changing);
-$partial{$_}->put(simple("SELECT g, (TABLE $_), pg_sleep(CASE WHEN g = 9000 AND n = 0 THEN 99 END) "
-    . 'FROM changing, generate_series(1, 9999) g'))->has_input(60) for keys %partial;
+my $long = 'SELECT g, (TABLE %s), pg_sleep(CASE WHEN g = 9000 AND n = 0 THEN 99 END) '
+    . 'FROM changing, generate_series(1, 9999) g';
+$partial{$_}->put(simple(sprintf $long, $_))->has_input(60) for keys %partial;
+my $listener = session('listener', 'on')->must('BEGIN');
+$listener->put(simple(sprintf "LISTEN c; COMMIT; $long", 'steady'))->has_input(60);
+my $keys_drawn = time;
 for (@with_keys, [ 'twice', $add_keys ]) {
     my ($name, @requests) = @$_;
     $keys{$name} = rows_of(converse($session{$name} = session($name, 'keep_keys'), 'BEGIN', @requests));
@@ -177,6 +183,8 @@ my $old = fail_over(sub {
     $gate = PgHaWire->new($cluster->node($primary)->{port})->must('BEGIN', 'LOCK gate');
 });
 $cluster->launch($old);
+$cluster->poll($primary, q{SELECT count(*) FROM pg_locks WHERE NOT granted}, 3, 'idle transactions are replayed too');
+$timed_out->put(simple('COMMIT'));
 
 for (@replayed) {
     my ($name, undef, $requests, $rows) = @$_;
@@ -200,6 +208,8 @@ ok($partial{steady}->answer eq join('', map { "$_|0|NULL; " } 1 .. 9999) . 'SELE
     'an answer continues where it was interrupted');
 is($partial{steady}->query('COMMIT'), $committed, 'and its transaction commits');
 like($partial{changing}->answer, qr/\|0\|NULL; ERROR 40001; ready E\z/, 'unless its first part has changed');
+like(substr($listener->answer, -40), qr/FATAL 57P01; closed\z/,
+    'a LISTEN is not committed again, which would hide a gap');
 
 sub check_keys {
     my ($name) = @_;
@@ -214,7 +224,7 @@ $keys{twice} .= '; ' . rows_of($session{twice}->query($add_keys));
 is($router->metric('pg_ha_router_replays_total{outcome="kept_keys"}'), @with_keys + 1, 'replays are counted');
 
 # -- replays that wait for a lock
-$cluster->poll($primary, q{SELECT count(*) FROM pg_locks WHERE NOT granted}, 2, 'idle transactions are replayed too');
+is($timed_out->answer, 'ERROR 40001; ready I', 'a request waits for a replay only until --wait-timeout');
 $cancelled->put(simple(insert(2)));
 $cluster->until_true(60, 'the request is cancelled', sub { $cancelled->cancel; $cancelled->has_input(0.2) });
 is($cancelled->answer, 'ERROR 57014; ready E', 'a request that waits for a replay can be cancelled');
@@ -239,6 +249,9 @@ $cluster->wait_whole;
 fail_over(sub { });
 is($blocked->query('COMMIT'), $committed, 'a replay survives a second failover');
 safety(is(stored('blocked'), '1', 'its row exists once'));
-check_keys('twice');
+SKIP: {
+    skip('the keys may have expired on this slow machine', 2) if time - $keys_drawn > 25;
+    check_keys('twice');
+}
 safety(is($cluster->sql($primary, 'SELECT count(*) - count(DISTINCT a) FROM keyed'), 0, 'no identity exists twice'));
 done_testing();

@@ -178,6 +178,10 @@ public:
     // True while the session looks for a backend on which to replay. It does so even without a request.
     bool awaits_replay() const { return replay_ && !replay_->is_running(); }
 
+    // True while a request waits for the session's own replay. After --wait-timeout, the caller ends that replay.
+    bool waits_for_own_replay() const { return is_replaying() && has_request(); }
+    void time_out_replay();
+
     // While this is true, the caller calls check_replays() now and then.
     bool waits_for_replays() const { return yield_ == Yield::waits; }
     void check_replays(bool has_timed_out);

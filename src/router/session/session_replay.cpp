@@ -113,6 +113,14 @@ void Session::give_up_replay(ReplayObstacle obstacle) {
         repeat_or_fail();
 }
 
+// Replays take their locks in another order than the originals. The holder of a lock may thus be waiting for this
+// client inside the application, where PostgreSQL finds no deadlock.
+void Session::time_out_replay() {
+    if (waits_for_own_replay())
+        give_up_replay(ReplayObstacle::interrupted);
+    advance();
+}
+
 // A waiting request could take the locks that another session's transaction had, and change what it has seen.
 bool Session::yield_to_replays() {
     yield_ = yield_ != Yield::no && counters_.replay_totals.unfinished > 0 ? Yield::waits : Yield::no;

@@ -153,12 +153,12 @@ void Session::return_to_primary(const char *reason) {
     split_->leaves_reader ? second().log_out() : second().roll_back();
     conversation_.discard_answer();
     const bool can_continue = conversation_.can_resend() && !attempts_.cancelled;
+    if (can_continue)
+        prepare_replay();
     if (!in_transaction())
         transcript().clear();
-    else if (!can_continue || !transcript().can_replay())
+    else if (!replay_)
         give_up_replay(routing::ReplayObstacle::protocol);
-    else
-        prepare_replay();
     if (!can_continue) {
         split_->was_given_up = true;
         repeat_or_fail();

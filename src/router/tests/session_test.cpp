@@ -321,6 +321,13 @@ TEST_F(SplitScene, AReadThatWaitsForThePrimarysPositionCanBeCancelled) {
     EXPECT_EQ(read(query("READ")), "CZ");
 }
 
+TEST_F(SplitScene, ATransactionThatCannotBeReplayedFails) {
+    ASSERT_EQ(read(query("BEGIN")), "CZ");
+    ASSERT_EQ(read(parse("too large to keep", std::string(routing::message_bytes_max, 'x')) + message('S')), "1Z");
+    session.server_lost(1, Loss::closed);
+    EXPECT_EQ(read(query("READ")), "E(40001)Z");
+}
+
 TEST_F(SplitScene, OnlyAPrimaryWithTheLeaseGivesItsPosition) {
     session.from_client(query("READ"));
     for (const bool has_lease : {true, false}) {

@@ -21,6 +21,7 @@ struct ReplayGuard {
     ReplayObstacle obstacle = ReplayObstacle::none;
     bool is_reported = false;
     bool has_block = false;
+    bool listens = false;
 };
 
 ReplayGuard replay_guard;
@@ -54,6 +55,7 @@ void check_query_for_replay(const PlannedStmt *planned) {
 }
 
 void check_utility_for_replay(const Node *statement) {
+    replay_guard.listens = replay_guard.listens || IsA(statement, ListenStmt);
     if (IsA(statement, LockStmt))
         prevent_replay(ReplayObstacle::table_lock);
     if (const auto *set = reinterpret_cast<const VariableSetStmt *>(statement);
@@ -68,6 +70,12 @@ void check_function_for_replay(Oid function) {
         prevent_replay(ReplayObstacle::shared_snapshot);
     else if (function == F_SETVAL_REGCLASS_INT8 || function == F_SETVAL_REGCLASS_INT8_BOOL)
         prevent_replay(ReplayObstacle::setval);
+}
+
+// LISTEN leaves no commit mark. If the original has committed it, notifications may have been lost since.
+void check_commit_for_replay() {
+    if (replay_guard.listens)
+        prevent_replay(ReplayObstacle::commit);
 }
 
 // The router's own exchanges between Attach and the replay end idle, and do not count.

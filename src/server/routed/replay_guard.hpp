@@ -23,6 +23,7 @@ void prevent_replay(routing::ReplayObstacle obstacle);
 void check_query_for_replay(const PlannedStmt *planned);
 void check_utility_for_replay(const Node *statement);
 void check_function_for_replay(Oid function);
+void check_commit_for_replay(); // also of a transaction that has written nothing
 
 // Before each ReadyForQuery.
 void report_for_replay(bool idle);

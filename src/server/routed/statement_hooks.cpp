@@ -257,6 +257,7 @@ void at_transaction_event(XactEvent event, void * /*argument*/) {
     if (event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE)
         return;
     fail_if_transaction_is_lost();
+    check_commit_for_replay();
     report_cancel();
     report_sequence_values();
     // NOTIFY takes its transaction ID only after this callback.
