@@ -3,6 +3,7 @@
 // The clients of jobs.pl: graphile-worker, competing runs of node-pg-migrate, and numbered notifications.
 // Usage: node jobs.js ROUTER_PORT DIRECTORY SERVER_PORT...
 // It runs until DIRECTORY/stop exists, and then writes DIRECTORY/counts.json.
+/* eslint-env node */
 'use strict';
 
 const fs = require('fs');
@@ -37,7 +38,9 @@ async function repeat(client, pause, action) {
 }
 
 async function settle(isDone) {
-    for (const end = Date.now() + 30000; !isDone() && Date.now() < end; ) await sleep(50);
+    for (const end = Date.now() + 30000; !isDone() && Date.now() < end; ) {
+        await sleep(50);
+    }
 }
 
 // The worker polls once an hour, so only a notification starts a job.
@@ -61,21 +64,27 @@ async function runNotifications(channel) {
     const [sender, listener] = [await connect(), await connect()];
     let [sent, received] = [0, 0];
     listener.on('notification', ({ payload }) => {
-        if (Number(payload) !== received + 1) count('notification_gaps', `${payload} after ${received}`);
+        if (Number(payload) !== received + 1) {
+            count('notification_gaps', `${payload} after ${received}`);
+        }
         received = Number(payload);
         work.notifications++;
     });
     await listener.query(`LISTEN ${channel}`);
     await repeat(sender, 5, () => sender.query('SELECT pg_notify($1, $2)', [channel, ++sent]));
     await settle(() => received === sent || listener.hasEnded);
-    if (received !== sent) count('notification_gaps', `${received} of ${sent}`);
+    if (received !== sent) {
+        count('notification_gaps', `${received} of ${sent}`);
+    }
 }
 
 // The tool calls the migration while it holds its advisory lock. That often outlasts a drain.
 let holders = 0;
 let direction = 'up';
 global.migration = async (builder, statement, next) => {
-    if (++holders > 1) count('second_holders', statement);
+    if (++holders > 1) {
+        count('second_holders', statement);
+    }
     await sleep(3000 * Math.random());
     builder.sql(statement);
     holders--;
@@ -96,17 +105,23 @@ async function runMigrations() {
 // A rival without the router asks each primary for the tool's lock. Its sessions are short, for the smart shutdown.
 async function runRival(serverPort) {
     const tryLock = async (client) => {
-        if ((await client.query('SELECT pg_is_in_recovery() AS standby')).rows[0].standby) return;
+        if ((await client.query('SELECT pg_is_in_recovery() AS standby')).rows[0].standby) {
+            return;
+        }
         const running = holders > 0 ? work.migrations : -1;
         const { rows } = await client.query('SELECT pg_try_advisory_xact_lock(7241865325823964) AS granted');
         work.lock_attempts++;
-        if (rows[0].granted && running === work.migrations) count('second_holders', `port ${serverPort}`);
+        if (rows[0].granted && running === work.migrations) {
+            count('second_holders', `port ${serverPort}`);
+        }
     };
     while (isRunning()) {
         const client = new pg.Client({ ...address, port: serverPort }).on('error', () => {});
         try {
             await client.connect();
-            for (let attempt = 0; attempt < 100; attempt++) await tryLock(client).then(() => sleep(5));
+            for (let attempt = 0; attempt < 100; attempt++) {
+                await tryLock(client).then(() => sleep(5));
+            }
         } catch {
             await sleep(50);
         }
