@@ -28,7 +28,7 @@ sub wait_for_standbys {
 
 sub start_cluster {
     $cluster = PgHaCluster->new(@_, settings => "pg_ha.lease_duration = '4s'\npg_ha.min_sync_standbys = 1\n"
-            . "pg_ha.drain_timeout = '2s'\npg_ha.reclaim_timeout = '5min'\n");
+            . "pg_ha.drain_timeout = '2s'\nmax_connections = 60\npg_ha.reclaim_timeout = '5min'\n");
     $cluster->start_all;
     wait_for_standbys();
     direct('CREATE ROLE slow LOGIN', 'CREATE TABLE t (v text)', 'CREATE EXTENSION tcn',
@@ -91,24 +91,30 @@ sub state_has_survived {
 
 # -- a switchover
 my $slow = slow_session($pool);
+my %squatters = map { $_ => PgHaWire->new($cluster->node($_)->{port})->must('SELECT pg_advisory_lock(9)') } others();
 my $open = session_with_unread_notification();
-my $running = session('SELECT pg_advisory_lock(3)')
-    ->put(simple("SELECT pg_sleep(60) WHERE current_setting('pg_ha.node_name') = '$primary'"));
+my $running = session('SELECT pg_advisory_lock(3)', 'LISTEN busy')
+    ->put(simple("SELECT 7; SELECT pg_sleep(60) WHERE current_setting('pg_ha.node_name') = '$primary'"));
 my $unlocking = session('SELECT pg_advisory_lock(4)')->put(simple('SELECT pg_advisory_unlock(4), pg_sleep(60)'));
 my $pinned = session('LISTEN news', 'CREATE TEMP TABLE own ()');
 my $direct_waiter = direct('BEGIN')->put(simple('SELECT pg_advisory_lock(1)'));
 wait_event(@$_) for [ 'PgSleep', 2 ], [ 'advisory', 2 ];
+direct(q{NOTIFY busy, 'meanwhile'});
 is(direct()->value('SELECT reason_code FROM ha_routed_sessions WHERE NOT survives_switchover'), 'temporary_objects',
     'ha_routed_sessions shows which sessions survive');
 switch_over();
 safety(like($direct_waiter->answer, qr/^(?:FATAL 57P01; )?closed\z/, 'a waiter on the old primary gets no lock'));
 is($pinned->answer, 'FATAL 57P01; closed', 'a listener with other state that cannot move ends');
 is($unlocking->answer, 'closed', 'so does a session whose unfinished request has released a lock');
-is($running->answer, 'SELECT 0; ready I', 'any other request of a lock holder is repeated');
+is($running->answer, '7; SELECT 1; SELECT 0; ready I', 'any other request of a lock holder is repeated');
+is($running->notifications(1), 'meanwhile', 'also if a notification has followed a part of its answer');
 is($open->query('COMMIT'), 'ERROR 40001; ready I', 'a transaction that outlasts the drain fails');
 is($open->value($own_locks), '0 5 1 ExclusiveLock', 'and its session keeps the session-level lock only');
 is($open->notifications(1), 'last', 'and gets the notification that it had not read');
 
+is($squatters{$primary}->query('SELECT pg_advisory_unlock(9)'), 'FATAL 08006; closed',
+    'a session cannot use a reserved lock that it has taken on the standby');
+undef %squatters;
 my @rivals = map { direct()->put(simple("SELECT pg_try_advisory_$_(9)")) } qw(lock xact_lock_shared);
 my @notifiers = map { direct()->put(simple($_)) } q{NOTIFY slow, 'a'}, q{SELECT pg_notify('slow', 'b')},
     'INSERT INTO watched VALUES (1)';
@@ -172,6 +178,20 @@ is(direct()->value('SELECT pg_try_advisory_xact_lock(9)'), 't', 'a lock is free 
 admit_slow_session();
 is($slow->answer, 'FATAL 08006; closed', 'and its late holder ends, although the lock is free again');
 like($slow->error('H'), qr/pg_ha\.reclaim_timeout/, 'with a hint');
+
+# -- sessions that return one by one, each within the timeout
+wait_for_standbys();
+($successor) = others();
+$cluster->sql($successor, $_) for q{ALTER SYSTEM SET pg_ha.reclaim_timeout = '1500ms'}, 'SELECT pg_reload_conf()';
+my @roles = map { "slow$_" } 1 .. 20;
+direct(map { "CREATE ROLE $_ LOGIN" } @roles);
+my @stragglers = map { PgHaWire->new($router->port, user => $_)->must('LISTEN news') } @roles;
+direct(map { "ALTER ROLE $_ CONNECTION LIMIT 0" } @roles);
+$cluster->switch_over($primary, $successor);
+$primary = $cluster->wait_primary($successor);
+my ($admin, $notifier) = (direct(), direct()->put(simple('NOTIFY news')));
+$admin->must('ALTER ROLE ' . shift(@roles) . ' CONNECTION LIMIT -1') while @roles && !$notifier->has_input(0.6);
+ok(scalar @roles, 'stragglers cannot extend the wait without limit');
 $cluster->end;
 
 SKIP: {

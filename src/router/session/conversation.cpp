@@ -55,6 +55,11 @@ void Conversation::from_server(const Piece &piece, std::string &to_client) {
     // A notice must not wait for the end of a long statement. It may overtake messages that have no result.
     if (is_asynchronous(piece.type) && piece.whole() && !answer_.held_has_result) {
         to_client += piece.bytes;
+    } else if (piece.type == 'A' && piece.whole()) {
+        // A departing backend sends these in the middle of an answer, whose request must stay repeatable.
+        answer_.notifications += piece.bytes;
+        if (answer_.notifications.size() > held_bytes_max)
+            flush_notifications(to_client);
     } else if (!is_asynchronous(piece.type) && holds_back(piece)) {
         answer_.held += piece.bytes;
         answer_.held_has_result = answer_.held_has_result || is_one_of<'D', 'C', 'E'>(piece.type);
@@ -83,6 +88,12 @@ void Conversation::flush(std::string &to_client) {
     for_each_message(answer_.held, [&](const Piece &piece) { deliver(piece, to_client); });
     release(answer_.held);
     answer_.held_has_result = false;
+    flush_notifications(to_client);
+}
+
+void Conversation::flush_notifications(std::string &to_client) {
+    if (!answer_.notifications.empty())
+        to_client += std::exchange(answer_.notifications, {});
 }
 
 void Conversation::discard_answer() {

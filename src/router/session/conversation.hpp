@@ -39,6 +39,7 @@ public:
     void resend_later_requests(std::string &to_server) const;
 
     void flush(std::string &to_client);
+    void flush_notifications(std::string &to_client);
 
     // ---- state ----
 
@@ -49,7 +50,8 @@ public:
     bool client_is_inside_message() const { return answer_.inside_message; }
     bool may_repeat() const { return mobility.may_repeat; }
     std::size_t memory_bytes() const {
-        return state.memory_bytes() + requests_.kept_bytes() + answer_.held.size() + transcript.bytes();
+        return state.memory_bytes() + requests_.kept_bytes() + answer_.held.size() + answer_.notifications.size() +
+               transcript.bytes();
     }
 
     Requests &requests() { return requests_; }
@@ -71,7 +73,8 @@ private:
         std::uint32_t delivered = 0; // messages, counted as the backend does
         std::uint32_t replies = 0;   // see Request::replies_due
         bool held_has_result = false;
-        bool was_started = false; // the client has received a part of it
+        std::string notifications{}; // that follow the held messages
+        bool was_started = false;    // the client has received a part of it
         bool has_tag_or_error = false;
         bool inside_message = false;
         bool has_arrived = false; // a part of it

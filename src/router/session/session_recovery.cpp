@@ -65,6 +65,7 @@ void Session::close_main() {
     main().log_out();
     forwards_ = false;
     conversation_.requests().expect_no_spare_ready();
+    conversation_.flush_notifications(to_client);
     if (replay_)
         replay_->stop();
     if (split_) {

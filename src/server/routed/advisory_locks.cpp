@@ -32,19 +32,14 @@ void encode_advisory_lock(Buffer *list, const LOCKTAG &tag, LOCKMODE mode) {
 
 } // namespace
 
-// Other backends add to these lists when they transfer fast-path locks. A lock that is held already is acquired and
-// released without shared memory, so the partition's lock can stay.
+// A lock that is held already is acquired and released without shared memory, so the visitor may do that.
 void encode_advisory_locks(Buffer *list) {
-    for (int partition = 0; partition < NUM_LOCK_PARTITIONS; partition++) {
-        LWLockAcquire(LockHashPartitionLockByIndex(partition), LW_SHARED);
-        for_each_own_lock(partition, [list](const PROCLOCK *held) {
-            const LOCKTAG &tag = held->tag.myLock->tag;
-            for (const LOCKMODE mode : {ShareLock, ExclusiveLock})
-                if (tag.locktag_type == LOCKTAG_ADVISORY && (held->holdMask & LOCKBIT_ON(mode)) != 0)
-                    encode_advisory_lock(list, tag, mode);
-        });
-        LWLockRelease(LockHashPartitionLockByIndex(partition));
-    }
+    for_each_own_lock([list](const PROCLOCK *held) {
+        const LOCKTAG &tag = held->tag.myLock->tag;
+        for (const LOCKMODE mode : {ShareLock, ExclusiveLock})
+            if (tag.locktag_type == LOCKTAG_ADVISORY && (held->holdMask & LOCKBIT_ON(mode)) != 0)
+                encode_advisory_lock(list, tag, mode);
+    });
 }
 
 bool acquire_advisory_locks(std::string_view list) {

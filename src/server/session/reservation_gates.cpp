@@ -6,6 +6,7 @@
 
 #include "core/planted.hpp"
 #include "fence.hpp"
+#include "shared/compat.hpp"
 #include "shared/drain.hpp"
 #include "shared/sessions.hpp"
 #include "statements.hpp"
@@ -43,6 +44,10 @@ bool has_run_notify = false; // in this transaction
 // PostgreSQL has no hook for a notification from C, such as that of the extension tcn.
 bool has_used_c_function = false;
 
+// The session, or its open transaction, has requested an advisory lock during recovery, when no gate applies.
+bool session_has_skipped_gate = false;
+bool transaction_has_skipped_gate = false;
+
 void publish_gates(Reserved gates) {
     SessionSlot *slot = own_session_slot();
     slot->database = MyDatabaseId;
@@ -52,9 +57,13 @@ void publish_gates(Reserved gates) {
 }
 
 void pass_gate(Reserved gate) {
-    if ((passed_gates & gate) != 0 || !fence_applies() || RecoveryInProgress() || proc_exit_inprogress ||
-        planted(Bug::reservations_ignored))
+    if ((passed_gates & gate) != 0 || !fence_applies() || proc_exit_inprogress || planted(Bug::reservations_ignored))
         return;
+    if (RecoveryInProgress()) {
+        if (gate == reserved_locks)
+            session_has_skipped_gate = transaction_has_skipped_gate = true;
+        return;
+    }
     const Reserved before = passed_gates;
     for (publish_gates(before | gate); is_reserved(MyDatabaseId, gate); publish_gates(before | gate)) {
         publish_gates(before);
@@ -62,19 +71,46 @@ void pass_gate(Reserved gate) {
     }
 }
 
+bool holds_advisory_locks() {
+    bool found = false;
+    for_each_own_lock(
+        [&found](const PROCLOCK *held) { found = found || held->tag.myLock->tag.locktag_type == LOCKTAG_ADVISORY; });
+    return found;
+}
+
+// A lock from the time as a standby may be a reserved one. Its session must not release it, or act as its holder, on
+// the primary: the returning session could not notice that.
+void check_locks_from_standby() {
+    if (!session_has_skipped_gate || RecoveryInProgress() || proc_exit_inprogress)
+        return;
+    session_has_skipped_gate = false;
+    if (transaction_has_skipped_gate)
+        publish_gates(passed_gates | reserved_locks);
+    if (is_reserved(MyDatabaseId, reserved_locks) && (transaction_has_skipped_gate || holds_advisory_locks()))
+        ereport(FATAL,
+                (errcode(ERRCODE_CONNECTION_FAILURE),
+                 errmsg("terminating connection because it has used advisory locks while this server was a standby"),
+                 errdetail("Sessions of the previous primary may hold the same locks."),
+                 errhint("Reconnect. Take advisory locks only on the primary.")));
+}
+
 // PostgreSQL calls this at least once in each transaction that runs the function.
 void gate_function(ObjectAccessType access, Oid catalog, Oid object, int sub_object, void *argument) {
     if (access_hook_before_gates)
         access_hook_before_gates(access, catalog, object, sub_object, argument);
-    if (access == OAT_FUNCTION_EXECUTE && object == F_PG_NOTIFY)
+    if (access != OAT_FUNCTION_EXECUTE)
+        return;
+    check_locks_from_standby();
+    if (object == F_PG_NOTIFY)
         has_run_notify = true;
-    else if (access == OAT_FUNCTION_EXECUTE && takes_advisory_lock(object))
+    else if (takes_advisory_lock(object))
         pass_gate(reserved_locks);
 }
 
 void gate_utility(PlannedStmt *planned, const char *text, bool read_only_tree, ProcessUtilityContext context,
                   ParamListInfo parameters, QueryEnvironment *environment, DestReceiver *destination,
                   QueryCompletion *completion) {
+    check_locks_from_standby();
     has_run_notify = has_run_notify || IsA(planned->utilityStmt, NotifyStmt);
     (utility_hook_before_gates ? utility_hook_before_gates : standard_ProcessUtility)(
         planned, text, read_only_tree, context, parameters, environment, destination, completion);
@@ -107,11 +143,12 @@ void gate_call(FmgrHookEventType event, FmgrInfo *function, Datum *state) {
 // At XACT_EVENT_COMMIT, listeners can already read the transaction's notifications.
 void gate_transaction(XactEvent event, void * /*argument*/) {
     if (event == XACT_EVENT_PRE_COMMIT) {
+        check_locks_from_standby();
         start_reclaim_timeout();
         if (has_run_notify || (has_used_c_function && TransactionIdIsValid(GetTopTransactionIdIfAny())))
             pass_gate(reserved_notifications);
     } else if (event != XACT_EVENT_PRE_PREPARE && event != XACT_EVENT_PARALLEL_PRE_COMMIT) {
-        has_run_notify = false;
+        has_run_notify = transaction_has_skipped_gate = false;
         if (passed_gates != 0)
             publish_gates(0);
     }

@@ -45,6 +45,9 @@ constexpr char reservations_name[] = "pg_ha reservations";
 // A server does not replay the WAL before its own shutdown checkpoint, so a shutdown also writes its records here.
 constexpr char reservations_file[] = "pg_ha.reservations";
 
+// Each returning session restarts the timeout, but a client must not be able to stretch the wait at will.
+constexpr uint64 reclaim_timeouts_max = 3;
+
 struct Reservation {
     ReservationRecord record;
 
@@ -58,8 +61,9 @@ struct ReservationTable {
     // The number of reservations, which follow this struct. It may be read without the lock.
     pg_atomic_uint32 count;
 
-    // When the reservations expire (BOOTTIME); 0: the timeout has not started.
+    // The reservations expire at the earlier of these times (BOOTTIME); 0: that timeout has not started.
     pg_atomic_uint64 deadline_ns;
+    pg_atomic_uint64 last_deadline_ns;
 };
 
 ReservationTable *reservation_table = nullptr;
@@ -88,12 +92,12 @@ template <class Predicate> void remove_reservations(Predicate matches) {
     pg_atomic_write_u32(&reservation_table->count, std::remove_if(all.begin(), all.end(), matches) - all.begin());
 }
 
-// Each change restarts the timeout, so many sessions may take longer than one.
 void apply_reservation(const ReservationRecord &record) {
     pg_atomic_write_u64(&reservation_table->deadline_ns, 0);
     if (record.has_ended) {
         remove_reservations([&record](const Reservation &each) { return each.record.has_key_of(record); });
     } else if (find_reservation(record) == nullptr && reservations().size() < reservations_max()) {
+        pg_atomic_write_u64(&reservation_table->last_deadline_ns, 0);
         pg_atomic_fetch_add_u32(&reservation_table->count, 1);
         reservations().back() = {record, InvalidXLogRecPtr};
     }
@@ -174,6 +178,7 @@ void create_reservation_table() {
     reservation_table->lock = &GetNamedLWLockTranche(reservations_name)->lock;
     pg_atomic_init_u32(&reservation_table->count, 0);
     pg_atomic_init_u64(&reservation_table->deadline_ns, 0);
+    pg_atomic_init_u64(&reservation_table->last_deadline_ns, 0);
     load_reservations();
 }
 
@@ -193,7 +198,8 @@ bool can_be_redeemed(const ReservationRecord &record) {
 }
 
 bool reclaim_timeout_has_passed() {
-    const uint64 deadline = pg_atomic_read_u64(&reservation_table->deadline_ns);
+    const uint64 deadline = std::min(pg_atomic_read_u64(&reservation_table->deadline_ns),
+                                     pg_atomic_read_u64(&reservation_table->last_deadline_ns));
     return deadline != 0 && boot_now_ns() >= deadline;
 }
 
@@ -286,9 +292,13 @@ void wait_for_reservations(Oid database, Reserved what) {
 void start_reclaim_timeout() {
     if (reservations().empty() || !lease_holds() || is_draining() || pg_atomic_read_u32(&shared->settled) == 0)
         return;
-    uint64 not_started = 0;
-    (void)pg_atomic_compare_exchange_u64(&reservation_table->deadline_ns, &not_started,
-                                         boot_now_ns() + static_cast<uint64>(guc_reclaim_timeout_ms) * 1000000);
+    const auto start = [](pg_atomic_uint64 *deadline, uint64 timeouts) {
+        uint64 not_started = 0;
+        (void)pg_atomic_compare_exchange_u64(deadline, &not_started,
+                                             boot_now_ns() + timeouts * guc_reclaim_timeout_ms * 1000000);
+    };
+    start(&reservation_table->deadline_ns, 1);
+    start(&reservation_table->last_deadline_ns, reclaim_timeouts_max);
 }
 
 } // namespace pg_ha

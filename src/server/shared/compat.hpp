@@ -253,15 +253,19 @@ inline bool holds_heavyweight_locks() {
 #endif
 }
 
-// The caller holds the partition's lock.
-template <class Visitor> void for_each_own_lock(int partition, Visitor visit) {
+// Other backends add to these lists when they transfer fast-path locks, so the visitor runs under the partition's lock.
+template <class Visitor> void for_each_own_lock(Visitor visit) {
+    for (int partition = 0; partition < NUM_LOCK_PARTITIONS; partition++) {
 #if PG_VERSION_NUM >= 160000
-    const dlist_node *head = &MyProc->myProcLocks[partition].head;
+        const dlist_node *head = &MyProc->myProcLocks[partition].head;
 #else
-    const SHM_QUEUE *head = &MyProc->myProcLocks[partition];
+        const SHM_QUEUE *head = &MyProc->myProcLocks[partition];
 #endif
-    for (const auto *link = head->next; link != head; link = link->next)
-        visit(reinterpret_cast<const PROCLOCK *>(reinterpret_cast<const char *>(link) - offsetof(PROCLOCK, procLink)));
+        LWLockAcquire(LockHashPartitionLockByIndex(partition), LW_SHARED);
+        for (const auto *link = head->next; link != head; link = link->next)
+            visit(reinterpret_cast<const PROCLOCK *>(reinterpret_cast<const char *>(link) - offsetof(PROCLOCK, procLink)));
+        LWLockRelease(LockHashPartitionLockByIndex(partition));
+    }
 }
 
 // Acquires a lock of this backend once more, for the session.
