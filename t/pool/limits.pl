@@ -20,7 +20,8 @@ sub backends { return backends_of($cluster, 'london', $_[0] // 'app'); }
 
 sub wait_for_backends {
     my ($count, $what) = @_;
-    return $cluster->poll('london', q{SELECT count(*) FROM pg_stat_activity WHERE usename <> 'postgres'}, $count, $what);
+    return $cluster->poll('london', q{SELECT count(*) FROM pg_stat_activity WHERE usename <> 'postgres'},
+        $count, $what);
 }
 
 sub restart {
@@ -128,9 +129,11 @@ restart(10);
     my @clients = map { $_->clients(10) } $pool, $second;
     $admin->must('SELECT pg_advisory_lock(2)');
     $_->put(simple('SELECT 1 FROM pg_advisory_xact_lock_shared(2)')) for @clients;
-    $cluster->until_true(60, 'the server is full', sub { $cluster->log_text('london') =~ /slots are reserved|too many/ });
+    $cluster->until_true(60, 'the server is full',
+        sub { $cluster->log_text('london') =~ /slots are reserved|too many/ });
     $admin->must('SELECT pg_advisory_unlock(2)');
-    is_deeply([ map { $_->answer } @clients ], [ ($served) x 20 ], 'beyond max_connections, clients of two routers wait');
+    is_deeply([ map { $_->answer } @clients ], [ ($served) x 20 ],
+        'beyond max_connections, clients of two routers wait');
 }
 
 done_testing();

@@ -26,8 +26,8 @@ sub load_hba {
     my $before = sql('SELECT pg_conf_load_time() FROM pg_reload_conf()');
     return $cluster->until_true(60, 'the server has reloaded', sub { sql('SELECT pg_conf_load_time()') ne $before });
 }
-sql($_) for 'CREATE DATABASE shop', 'REVOKE CONNECT ON DATABASE shop FROM PUBLIC; CREATE ROLE banned; CREATE ROLE staff',
-    'GRANT CONNECT ON DATABASE shop TO staff; CREATE ROLE trusted LOGIN IN ROLE staff';
+sql($_) for 'CREATE DATABASE shop', 'REVOKE CONNECT ON DATABASE shop FROM PUBLIC; CREATE ROLE banned',
+    'CREATE ROLE staff; GRANT CONNECT ON DATABASE shop TO staff; CREATE ROLE trusted LOGIN IN ROLE staff';
 load_hba('');
 
 my $keyless = PgHaPool->new($cluster, 2);

@@ -156,7 +156,8 @@ as_directly('a large unnamed statement outlasts its Sync', 0, prepare('', 'SELEC
     for my $case (
         [ 'COPY', simple('COPY t (v) FROM STDIN'), message('d', "x\n") . message('c'), 'copy', 'COPY 1; ready I' ],
         [ 'a suspended portal', $portal . message('H'), $fetch . sync, '1; s; 2; s; ready I' ],
-        [ 'a pipeline', extended('SELECT 1') . sync . extended('SELECT 2'), sync, map { "$_; SELECT 1; ready I" } 1, 2 ],
+        [ 'a pipeline', extended('SELECT 1') . sync . extended('SELECT 2'), sync,
+            map { "$_; SELECT 1; ready I" } 1, 2 ],
     ) {
         my ($what, $start, $end, @answers) = @$case;
         $client->put($start)->has_input(60);
@@ -195,7 +196,8 @@ $pool = PgHaPool->new($cluster, 1);
 
 # -- clients that disappear
 my $insert = q{INSERT INTO t (v) VALUES ('unfinished')};
-my %unfinished = ('in a transaction' => simple("BEGIN; LOCK t; $insert"), 'in a failed one' => simple('BEGIN; SELECT x'),
+my %unfinished = ('in a transaction' => simple("BEGIN; LOCK t; $insert"),
+    'in a failed one' => simple('BEGIN; SELECT x'),
     'before its Sync' => extended($insert) . message('H'),
     'in a COPY' => simple('COPY t (v) FROM STDIN') . message('d', "unfinished\n"),
     'inside a message' => simple('SELECT 1') . substr(simple($insert), 0, 20),
