@@ -52,15 +52,18 @@ $cluster->until_true(60, 'a standby serves the split port', sub {
 });
 
 # A transaction of over 1 MB cannot be replayed on the primary.
-my $answer;
+my ($answer, $time_zone);
 $cluster->until_true(60, 'a transaction begins on a standby', sub {
-    my $client = $splitters[0]->must('BEGIN READ ONLY', map { 'SELECT 1 --' . 'x' x 40_000 } 1 .. 30);
+    my $client = $splitters[0]->must('BEGIN', 'COMMIT', 'BEGIN READ ONLY', 'SET LOCAL TimeZone = 3',
+        map { 'SELECT 1 --' . 'x' x 40_000 } 1 .. 30);
     my $is_on_primary = $cluster->sql($primary,
         q{SELECT count(xact_start) FROM pg_stat_activity WHERE usename = 'splitter'});
+    $time_zone = $client->parameter('TimeZone');
     $answer = $client->query('INSERT INTO notes SELECT 1 WHERE false');
     $client->must('ROLLBACK');
     return !$is_on_primary;
 });
+like($time_zone, qr/03/, "the client has the standby's parameters during that transaction");
 is($answer, 'ERROR 40001; ready E', 'a transaction that is lost on its way to the primary does not continue');
 
 for my $replicates (1, 0) {

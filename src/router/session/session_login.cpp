@@ -117,8 +117,8 @@ void Session::take_announcements() {
     conversation_.mobility.configuration = main().reports().mobility.configuration;
     if (!main().was_attached_to(cancel_key_) || (sharing_ && !main().has_settings_of(conversation_.state)))
         return release(main().announcements);
-    // Another client may have been told of a reload.
-    if (main().is_pooled() && main().parameters() != conversation_.parameters)
+    // Another client may have been told of a reload. A transaction on the reader has parameters of its own.
+    if (main().is_pooled() && route_ == Route::main && main().parameters() != conversation_.parameters)
         main().announcements += main().parameters();
     conversation_.mobility = main().reports().mobility;
     for (const std::string &name : main().take_refused_statements())
