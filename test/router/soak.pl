@@ -125,7 +125,8 @@ $clients->wait_for_writes($primary);
 my ($began, $first_term) = (time, $cluster->sql($primary, 'SELECT term FROM ha_cluster'));
 for my $round (1 .. $rounds + !@faults) {
     $twins->migrate($primary, $round) if $twins;
-    $round > $rounds ? restart_rolling($cluster) : change_primary($primary, @faults && $faults[ ($round - 1) % @faults ]);
+    $round > $rounds ? restart_rolling($cluster)
+        : change_primary($primary, @faults && $faults[ ($round - 1) % @faults ]);
     $primary = wait_whole($cluster);
     $twins->compare($round) if $twins;
     $clients->wait_for_writes($primary);

@@ -141,7 +141,7 @@ void Backend::send_without_attach(const SessionState &state, bool drops_statemen
 void Backend::prepare_again(const std::string &name, const Statement *statement) {
     const std::string message = statement != nullptr ? statement->typed_message() : "";
     put_message(to_server, 'C', "S" + zero_terminated(name));
-    if (message.empty() || (is_reader_ && message.starts_with('Q')))
+    if (statement == nullptr || message.empty() || (is_reader_ && message.starts_with('Q')))
         return probe();
     to_server += message;
     if (message.starts_with('Q'))
