@@ -46,6 +46,7 @@ struct Sampled {
     Duration silence{0}; // of a primary that was asked for an answer through the WAL stream, or for a connection
     Probes probes{};
     ReplayProgress replay{};
+    Lsn newest_commit = Lsn::none; // on a primary; an asynchronous commit may not be flushed yet
 };
 struct GateClosed {
     LocalState local;

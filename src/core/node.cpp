@@ -430,8 +430,9 @@ void Node::Impl::sampled(const Sampled &seen) {
     if (campaign.ballot && !campaign.ballot->pre)
         campaign.ballot->allow_for(slowest_flush(configuration(), peers.table, saves.flush_time.recent(now), now));
     judge_self(seen.probes, seen.replay);
+    // The lease was over before, so all acknowledged commits end here.  The WAL writer flushes the asynchronous ones, if it can.
     if (acts() && office->handover && !office->handover->needs)
-        office->handover->needs = local.position.lsn; // the lease was over before: whatever was answered ends here
+        office->handover->needs = std::max(local.position.lsn, health.disk_hangs_since == never ? seen.newest_commit : Lsn::none);
     if (seen.confirmed != copies.confirmed || seen.confirmed >= local.position.lsn)
         copies.confirmed_grew = now;
     copies.confirmed = seen.confirmed;

@@ -258,7 +258,7 @@ void Node::Impl::ask_successor() {
 }
 
 // Nothing is acknowledged since the handover began.  Once the successor has said that it has, and has replayed, what was
-// flushed here by then, the term ends by its own primary's word.  Transactions that run on write on; what they write
+// committed here by then, the term ends by its own primary's word.  Transactions that run on write on; what they write
 // beyond is no commit, and this node is rewound for it.
 void Node::Impl::consider_handover() {
     if (!acts() || !office->handover)

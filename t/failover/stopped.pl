@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaSession;
+use PgHaWire;
 use Test::More;
 
 my $slow_flush = ($ENV{PG_HA_BINDIR} // '') =~ s{bin$}{lib/slow_flush.so}r;
@@ -89,6 +90,27 @@ is($cluster->opens_without_pg_ha($old), 'standby', 'without pg_ha it does not op
 $cluster->start($old);
 $cluster->wait_home($old);
 $ledger->verify($cluster->wait_whole);
+
+# -- that switchover also keeps the commits that only the WAL writer flushes
+{
+    $old = $cluster->wait_whole;
+    $cluster->sql($old, 'CREATE TABLE unflushed ()');
+    my $writer = PgHaWire->new($cluster->node($old)->{port}, synchronous_commit => 'off');
+    my $wal_writer = $cluster->process($old, 'walwriter');
+    $log = $cluster->log_size($old);
+    kill 'STOP', $wal_writer;
+    $writer->must('INSERT INTO unflushed DEFAULT VALUES');
+    $cluster->request_stop($old, 'smart');
+    $cluster->wait_log($old, qr/switching over/, 'the switchover has begun', $log);
+    sleep 1;    # long enough for a switchover that does not wait
+    kill 'CONT', $wal_writer;
+    $new = $cluster->wait_primary(others($old));
+    is($cluster->sql($new, 'SELECT count(*) FROM unflushed'), 1, 'a smart stop loses no asynchronous commit');
+    undef $writer;
+    has_stopped($old);
+    $cluster->start($old);
+    $cluster->wait_home($old);
+}
 
 # -- a standby that waits like this is not elected: PostgreSQL would never end after the promotion
 $old = $cluster->wait_whole;

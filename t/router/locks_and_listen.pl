@@ -152,6 +152,15 @@ state_has_survived('a fast shutdown');
 $cluster->wait_gone($old);
 $cluster->start($old);
 
+# -- a smart shutdown
+wait_for_standbys();
+$cluster->request_stop($old = $primary, 'smart');
+$primary = $cluster->wait_primary(others());
+state_has_survived('a smart shutdown');
+kill 'INT', $cluster->postmaster($old);
+$cluster->wait_gone($old);
+$cluster->start($old);
+
 # -- a restart of the primary, which keeps its role
 wait_for_standbys();
 direct('SELECT ha_pause()');

@@ -10,6 +10,7 @@
 
 #include "shared/compat.hpp"
 #include "shared/guc.hpp"
+#include "shared/sessions.hpp"
 #include "shared/shmem.hpp"
 #include "shared/events.hpp"
 #include "local_state.hpp"
@@ -50,7 +51,8 @@ Sampled ServerControl::sample() {
             refused ? newest_stream_error() : missing_wal_,
             local.in_recovery ? gate_.stream_idle_time() : Duration{0},
             prober_.results(local.in_recovery),
-            measure_replay(local)};
+            measure_replay(local),
+            local.in_recovery ? Lsn::none : static_cast<Lsn>(pg_atomic_read_u64(&session_table->newest_commit))};
 }
 
 LocalState ServerControl::close_gate() {

@@ -12,6 +12,7 @@
 #include "shared/errcodes.hpp"
 #include "shared/guc.hpp"
 #include "shared/refusal.hpp"
+#include "shared/sessions.hpp"
 #include "spi.hpp"
 
 extern "C" {
@@ -38,6 +39,7 @@ const pg_ha::Snapshot *hand_over(const char *target) {
     end_wal_on_a_record();
     const Reply reply = ask_node_worker(mailbox::Switchover{target});
     refuse_if_told(reply, "cannot switch over");
+    XLogFlush(pg_atomic_read_u64(&session_table->newest_commit)); // sooner than the WAL writer
     return wait_until(reply, "the switchover", [](const pg_ha::Snapshot *s, const void *) {
         return strcmp(s->role, "primary") != 0 || !s->handing_over;
     });
