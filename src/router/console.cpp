@@ -144,10 +144,15 @@ void Console::finish_pause(const std::string &database) {
             finish_pause(database);
             advance();
         });
+    for (const auto &[key, client] : context_.by_cancel_key)
+        if (const Relay *relay = client->relay();
+            relay != nullptr && !relay->session().is_pooled() &&
+            (database.empty() || pool_name_of(relay->session().parameters()).database == database))
+            kept++;
     if (kept > 0)
         put_error(output_, "WARNING",
                   {"01000", "clients that keep a backend are not paused: " + std::to_string(kept), "",
-                   "SHOW SERVERS lists them, and KILL_CLIENT ends one."});
+                   "SHOW CLIENTS lists them, and KILL_CLIENT ends one."});
     complete("PAUSE");
 }
 

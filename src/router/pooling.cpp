@@ -111,7 +111,7 @@ void Pooling::tick() {
     const bool reports = now() - reported_at_ >= pool_report_interval;
     reported_at_ = reports ? now() : reported_at_;
     for (auto &[server, pools] : servers_) {
-        pools.tick(server->is_full);
+        pools.tick({server->is_full, server->at_limit});
         if (reports)
             report_to(server, pools);
     }

@@ -174,7 +174,9 @@ void Relay::use(Place place, PooledBackend &backend) {
         pool_->work->assignments++;
     if (backend.state == PooledBackend::State::login) {
         if (place == session_.main_place())
-            session_.note_pool_has_backends(backend.group->has_backend_to_lend());
+            session_.note_pool_has_backends(session_.is_logged_in()
+                                                ? backend.group->has_backend_to_lend()
+                                                : backend.group->server.has_backend_to_lend(pool_->name));
         if (!links_[place]->open(server))
             close(place);
         return;

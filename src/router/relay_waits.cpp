@@ -131,13 +131,17 @@ void Relay::time_out() {
     if (queued_since() && pool_->client_gave_up)
         return leave();
     const Options &options = cluster_.dial_settings().options;
+    const std::optional<Error> &refusal = session_.last_refusal();
+    // These wait for the pool outside its queue: a login at a connection limit, and a paused client without a server.
+    if (pool_ && (pool_->pooling.is_paused(pool_->name.database) ||
+                  (!session_.is_logged_in() && refusal && refusal->sqlstate == "53300")))
+        pool_->queued_for = queued_since().value_or(now()) - waiting_since_;
     const Clock::duration queued =
         pool_ ? pool_->queued_for + (now() - queued_since().value_or(now())) : Clock::duration();
     const bool queue_is_over = queued >= options.pools.queue_timeout;
     if (cluster_.topology().has_planned_outage(now()) ||
         (!queue_is_over && now() - waiting_since_ - queued < options.wait_timeout))
         return deadline_.start(deadline_interval, [this] { time_out(); });
-    const std::optional<Error> &refusal = session_.last_refusal();
     const std::string last_failure = refusal ? refusal->message : dial_failure_;
     if (queue_is_over) {
         session_.time_out(

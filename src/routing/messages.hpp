@@ -253,8 +253,12 @@ struct Status {
     // A routed login has just been refused for lack of connections, so pools close their idle backends.
     bool is_full = false;
 
+    // The same for the pools of the role or database with this OID.
+    std::uint32_t at_limit = 0;
+
     static auto appended(auto &self) {
-        return std::tie(self.tls, self.retry_delay_ms, self.newest_commit, self.outage_seconds, self.is_full);
+        return std::tie(self.tls, self.retry_delay_ms, self.newest_commit, self.outage_seconds, self.is_full,
+                        self.at_limit);
     }
     static auto fields(auto &self) {
         return std::tie(self.name, self.term, self.takes_writes, self.takes_reads, self.timeline, self.flushed_lsn,

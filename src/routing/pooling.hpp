@@ -46,9 +46,11 @@ struct Admitted {
     std::uint32_t connections_max = 0; // without the reserved ones
     bool may_monitor = false;
     bool is_superuser = false;
+    std::uint32_t role = 0;
+    std::uint32_t database = 0;
     static auto fields(auto &self) {
         return std::tie(self.fingerprint, self.is_repeatable, self.server_start, self.pid, self.connections_max,
-                        self.may_monitor, self.is_superuser);
+                        self.may_monitor, self.is_superuser, self.role, self.database);
     }
 };
 

@@ -16,8 +16,10 @@ our @EXPORT_OK = qw(backends_of enable_tls key_options logins_of segments_to);
 # Takes the arguments of PgHaRouter after the pool size.
 sub new {
     my ($class, $cluster, $size, %given) = @_;
+    my @options = @{ $given{options} // [] };
+    push @options, qw(--wait-timeout 60) if !grep { $_ eq '--wait-timeout' } @options;
     return $class->SUPER::new($cluster, %given,
-        options => [ qw(--wait-timeout 60 --pool-mode transaction --pool-size), $size, @{ $given{options} // [] } ]);
+        options => [ qw(--pool-mode transaction --pool-size), $size, @options ]);
 }
 
 # A session of the role "app" on the write port, unless the arguments name another user or port.

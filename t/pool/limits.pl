@@ -7,7 +7,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaPool qw(backends_of);
-use PgHaWire qw(simple);
+use PgHaWire qw(simple startup_packet);
 use Test::More;
 
 my $cluster = PgHaCluster->new(nodes => ['london'], settings => "pg_ha.lease_duration = '10s'\nmax_connections = 15\n");
@@ -65,6 +65,9 @@ restart(1, qw(--pool postgres/batch=3 --pool */legacy=session));
     is($fourth->answer, $served, 'a client that disconnects makes room');
     my @sessions = map { $_->must('SELECT 1') } $pool->clients(3, user => 'legacy');
     is(scalar backends('legacy'), 3, '--pool also sets session mode');
+    @three = ();
+    like(join('', $pool->console->put(simple('PAUSE'))->next_message), qr/^N.*not paused: 3\0/s,
+        'PAUSE warns of the clients in session mode');
 }
 
 restart(1, qw(--queue-timeout 1));
@@ -111,6 +114,24 @@ restart(1, qw(--backend-lifetime 1));
     is($pinned->value('SELECT pg_advisory_unlock(1)'), 't', 'and a pinned session its lock');
 }
 
+# -- the limit of a role
+restart(5, qw(--wait-timeout 2));
+{
+    $admin->must('ALTER ROLE batch CONNECTION LIMIT 1');
+    my ($quiet, $holder) = ($pool->client, $pool->client(user => 'batch')->must('BEGIN'));
+    my @before = backends();
+    my $newcomer = PgHaWire->dial($pool->port)->put(startup_packet(user => 'batch'));
+    $admin->must('SELECT pg_sleep(4)');
+    $holder->must('COMMIT');
+    is($newcomer->answer, 'ready I', "at a role's CONNECTION LIMIT, a login waits for the pool");
+    is_deeply([backends], \@before, 'other roles keep their idle backends');
+    my $second = PgHaPool->new($cluster, 5);
+    $cluster->until_true(60, "that role's idle backend makes room for another router",
+        sub { PgHaWire->new($second->port, user => 'batch')->login eq 'ready I' });
+    $second->stop;
+    $admin->must('ALTER ROLE batch CONNECTION LIMIT -1');
+}
+
 # -- the limit of a server
 restart(5, qw(--max-backends 2));
 {
@@ -134,6 +155,20 @@ restart(10);
     $admin->must('SELECT pg_advisory_unlock(2)');
     is_deeply([ map { $_->answer } @clients ], [ ($served) x 20 ],
         'beyond max_connections, clients of two routers wait');
+    $second->stop;
+}
+
+# -- a pause without a server
+restart(1, qw(--wait-timeout 2));
+{
+    my $quiet = $pool->client;
+    $pool->console->must('PAUSE');
+    $cluster->stop('london');
+    ok(!$quiet->put(simple('SELECT 1'))->has_input(4), 'a paused client waits beyond --wait-timeout without a server');
+    $cluster->start('london');
+    $cluster->wait_primary;
+    $pool->console->must('RESUME');
+    is($quiet->answer, $served, 'and continues after RESUME');
 }
 
 done_testing();

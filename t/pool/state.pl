@@ -29,6 +29,8 @@ CREATE FUNCTION run_row() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN EXECUTE NEW
 CREATE CONSTRAINT TRIGGER run AFTER INSERT ON commands INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION run_row();
 CREATE SCHEMA whole CREATE TABLE price (v int); CREATE SCHEMA exact CREATE TABLE price (v numeric);
 SET LOCAL check_function_bodies = off;
+CREATE FUNCTION tenant() RETURNS text IMMUTABLE RETURN current_setting('app.tenant');
+CREATE FUNCTION planned_tenant() RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT tenant()); END';
 CREATE FUNCTION typed() RETURNS text LANGUAGE plpgsql AS 'DECLARE x price.v%TYPE := 2.5; BEGIN RETURN x; END'
 END
 my $pool = PgHaPool->new($cluster, 1);
@@ -83,6 +85,18 @@ sub as_directly {
         "a custom setting that only other clients have set is empty");
 }
 
+{
+    my ($earlier, $loader) = $pool->clients(2);
+    $earlier->must('SET plpgsql.typo = 1');
+    $loader->must('SET plpgsql.typo2 = 1')->put(simple(q{DO 'BEGIN END'}));
+    my @warnings;
+    while ((my ($type, $body) = $loader->next_message) == 2) {
+        last if $type eq 'Z';
+        push @warnings, $body =~ /(plpgsql\.\w+)/ if $type eq 'N';
+    }
+    is("@warnings", 'plpgsql.typo2', 'a library warns a client only of its own unknown settings');
+}
+
 # -- each kind of state, made in each way
 my %states = (
     q{SET app.tenant = 'acme'} => 'TABLE documents',
@@ -120,6 +134,10 @@ as_directly('PL/pgSQL resolves %TYPE by the search_path of each client', 0, 'SET
     1, 'SET search_path = exact', map { ($_, 'SELECT public.typed()') } 0, 1, 0);
 as_directly('also if a transaction sets it', map { ($_->[0], "SET LOCAL search_path = $_->[1]; SELECT public.typed()") }
     [ 0, 'whole' ], [ 1, 'exact' ]);
+as_directly('and by the current schema for a new client', 0, 'CREATE TABLE price (v int)', 0, 'SELECT typed()',
+    0, 'ALTER TABLE price ALTER v TYPE numeric', 1, 'SELECT typed()', 1, 'DROP TABLE price');
+as_directly('no plan keeps a setting that its client has reset',
+    map { ($_, "SET app.tenant = $_", $_, 'SELECT planned_tenant()', $_, 'RESET app.tenant') } 0, 1, 2);
 as_directly('lastInsertId() returns the own row', (map { ($_, 'INSERT INTO t DEFAULT VALUES') } 0, 1),
     map { ($_, 'SELECT lastval()') } 0, 1, 2);
 as_directly('also if the sequence has a CACHE', 0, 'CREATE SEQUENCE cached CACHE 20', 0, q{SELECT nextval('cached')},

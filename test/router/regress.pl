@@ -18,9 +18,14 @@ GetOptions('source=s' => \my $source, 'programs=s' => \my $programs, 'out=s' => 
 Test::More->builder->output(File::Spec->devnull);
 STDOUT->autoflush(1);
 
+# The test "stats" flushes the counters of its current backend only. It keeps that backend if it runs alone.
+my $schedule = PgHaCluster::read_file("$source/regress/parallel_schedule");
+$schedule =~ s/^(test: .+) stats\b(.*)$/$1$2\ntest: stats/m if $pool_size;
+PgHaCluster::write_file("$out/schedule", $schedule);
+
 my %command = (
     regress => [ "$programs/regress/pg_regress", '--dbname=regression', "--dlpath=$out",
-        "--schedule=$source/regress/parallel_schedule" ],
+        "--schedule=$out/schedule" ],
     isolation => [ "$programs/isolation/pg_isolation_regress", '--dbname=isolation_regression',
         "--schedule=$source/isolation/isolation_schedule" ],
 );

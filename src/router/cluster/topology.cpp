@@ -56,6 +56,7 @@ void Topology::take_status(Server &server, std::string_view cluster, const routi
     server.takes_reads = status.takes_reads && matching_tags == policy_.tags.size();
     server.in_own_zone = !policy_.zone.empty() && status.zone == policy_.zone;
     server.is_full = status.is_full;
+    server.at_limit = status.at_limit;
     server.timeline = status.timeline;
     server.flushed_lsn = status.flushed_lsn;
     server.visible_lsn = std::max(status.flushed_lsn, status.newest_commit);

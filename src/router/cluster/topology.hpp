@@ -26,6 +26,7 @@ struct Server {
     bool takes_reads = false; // and has the tags
     bool is_full = false;
     bool in_own_zone = false;
+    std::uint32_t at_limit = 0;
     std::uint32_t timeline = 0;
     std::uint64_t flushed_lsn = 0;
     std::uint64_t visible_lsn = 0; // no client knows of a later commit

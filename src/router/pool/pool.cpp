@@ -66,6 +66,11 @@ std::shared_ptr<Group> ServerPools::group(const PoolName &name, const Digest &sh
     return found;
 }
 
+bool ServerPools::has_backend_to_lend(const PoolName &name) const {
+    const auto found = pools_.find(name);
+    return found != pools_.end() && std::ranges::any_of(groups_of(&found->second), &Group::has_backend_to_lend);
+}
+
 bool ServerPools::is_unused() const { return pools_.empty() && backends_ == 0 && first_logins_.use_count() == 1; }
 
 // ---- backends ----
@@ -214,7 +219,7 @@ void ServerPools::serve() {
 
 // ---- time ----
 
-void ServerPools::expire(Group &group, bool server_is_full) {
+void ServerPools::expire(Group &group, Shortage shortage) {
     const PoolLimits &limits = context_.limits;
     const Instant now = context_.now();
     for (PooledBackend &each : group.backends) {
@@ -230,18 +235,19 @@ void ServerPools::expire(Group &group, bool server_is_full) {
         const bool is_unused = (limits.idle_timeout > 0s && idle >= limits.idle_timeout) ||
                                now - group.had_clients_at >= idle_without_clients_max;
         if (each->is_retired || pool.is_paused || pool.shared > pool.size ||
-            (is_unused && pool.shared > limits.min_size) || (server_is_full && idle >= idle_on_full_server_max))
+            (is_unused && pool.shared > limits.min_size) ||
+            (shortage.affects(each->admitted) && idle >= idle_on_full_server_max))
             remove(*each);
     }
 }
 
-void ServerPools::tick(bool server_is_full) {
+void ServerPools::tick(Shortage shortage) {
     for (auto &[name, pool] : pools_) {
         take_limits(name, pool);
         for (const auto &[key, group] : pool.groups) {
             if (group->has_clients())
                 group->had_clients_at = context_.now();
-            expire(*group, server_is_full);
+            expire(*group, shortage);
         }
         std::erase_if(pool.groups, [](const auto &entry) {
             return !entry.second->has_clients() && entry.second->backends.empty() && !entry.second->needs_serving;

@@ -71,8 +71,9 @@ struct Group {
     std::vector<PooledBackend *> idle{}; // the longest idle first
     std::list<Waiter *> urgent{};
     std::list<Waiter *> queue{};
-    std::size_t shared = 0; // backends that are not kept
-    Instant grows_at{};     // after a refused login
+    std::size_t shared = 0;     // backends that are not kept
+    Instant grows_at{};         // after a refused login
+    Instant holds_back_until{}; // after a refused login of a group without backends
     Instant had_clients_at{};
     bool yields = false; // the next backend that returns closes, for another group
     bool needs_serving = false;
@@ -90,6 +91,16 @@ struct Pool {
     Instant::duration waited{};
 
     [[nodiscard]] routing::PoolFigures figures(Instant now) const;
+};
+
+// Which connections a server lacks. See routing::Status.
+struct Shortage {
+    bool is_full = false;
+    std::uint32_t at_limit = 0;
+
+    [[nodiscard]] bool affects(const routing::Admitted &login) const {
+        return is_full || (at_limit != 0 && (at_limit == login.role || at_limit == login.database));
+    }
 };
 
 class ServerPools {
@@ -135,9 +146,10 @@ public:
     void serve();
 
     // Applies the limits that depend on time, and changed options.
-    void tick(bool server_is_full);
+    void tick(Shortage shortage);
 
     [[nodiscard]] const std::map<PoolName, Pool> &pools() const { return pools_; }
+    [[nodiscard]] bool has_backend_to_lend(const PoolName &name) const;
     [[nodiscard]] bool is_unused() const;
 
 private:
@@ -148,7 +160,7 @@ private:
     void grant(Waiter &waiter, PooledBackend &backend);
     void ask_for_growth();
     void serve_group(Group &group);
-    void expire(Group &group, bool server_is_full);
+    void expire(Group &group, Shortage shortage);
 
     // pool_growth.cpp
     [[nodiscard]] std::size_t backends_max() const;
@@ -166,7 +178,6 @@ private:
     std::shared_ptr<Group> first_logins_ = std::make_shared<Group>(Group{*this, no_pool_});
     std::size_t backends_ = 0;
     std::size_t connections_max_ = 0; // 0: not known yet
-    Instant full_until_;
     std::vector<Group *> unserved_;
     bool may_grow_ = false;
 };

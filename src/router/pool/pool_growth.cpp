@@ -98,7 +98,7 @@ bool ServerPools::take_from_others(const Group &needy, const Pool *among) {
 }
 
 bool ServerPools::make_room(Group &needy) {
-    if (context_.now() < needy.grows_at || (needy.shared > 0 && context_.now() < full_until_))
+    if (context_.now() < needy.grows_at || (needy.shared > 0 && context_.now() < needy.holds_back_until))
         return false;
     while (!pool_has_room(needy) || !server_has_room())
         if (!take_from_others(needy, pool_has_room(needy) ? nullptr : &needy.pool))
@@ -110,16 +110,17 @@ PooledBackend *ServerPools::begin_login(Group &group, std::uint64_t client) {
     return !group.pool.is_paused && make_room(group) ? &add(group, client) : nullptr;
 }
 
-// The limit may be that of the role, so the pool's own backends close first.
+// The limit may be that of the role, so only a pool without backends takes from the others. If the server is full,
+// tick() closes their idle backends.
 void ServerPools::note_refused_login(Group &group, const PoolName *name) {
     const bool can_wait = group.has_backend_to_lend();
     group.grows_at = context_.now() + (can_wait ? 500ms : name != nullptr ? 200ms : 20ms);
     if (name == nullptr || can_wait)
         return;
-    full_until_ = context_.now() + 500ms;
-    const auto own = pools_.find(*name);
-    if (own == pools_.end() || !take_from_others(*first_logins_, &own->second))
-        take_from_others(*first_logins_, nullptr);
+    const Pool *own = has_backend_to_lend(*name) ? &pools_.at(*name) : nullptr;
+    for (Group *other : groups_of(own))
+        other->holds_back_until = context_.now() + 500ms;
+    take_from_others(*first_logins_, own);
 }
 
 void ServerPools::admit_first_logins() {
@@ -135,7 +136,7 @@ void ServerPools::grow() {
     admit_first_logins();
     std::vector<Group *> needy = groups_of(nullptr);
     for (Group *group : needy)
-        group->yields = group->yields && context_.now() < full_until_;
+        group->yields = group->yields && context_.now() < group->holds_back_until;
     for (;;) {
         std::erase_if(needy,
                       [](const Group *group) { return next_to_log_in(*group) == nullptr || !group->idle.empty(); });

@@ -10,7 +10,8 @@ namespace pg_ha::router {
 
 namespace {
 
-// They take about a second, in which this router and others close idle backends.
+// They take about a second, in which this router and others close idle backends. Refusals do not count while
+// the pool has a busy backend, which makes room when it returns.
 constexpr int refused_logins_max = 6;
 
 std::string without_application_name(std::string_view parameters) {
@@ -73,6 +74,8 @@ bool Session::arrives_at_server() {
     const std::uint64_t start = main().reports().admitted.server_start;
     const bool is_elsewhere = std::exchange(sharing_->server_start, start) != start;
     sharing_->needs_new_backend = false;
+    if (is_elsewhere && logged_in_ && !options_.read_only)
+        yield_ = Yield::will;
     if (const routing::PinText &reason = routing::text_of(pin()); is_elsewhere && sharing_->uses_unlogged_tables)
         end_moving(reason.code, cannot_move(reason.reason));
     return std::exchange(sharing_->has_lost_backend, false) || is_elsewhere;
@@ -150,9 +153,10 @@ bool Session::survives_in_pool(const Piece &piece) {
     if (code == "HA011" || has_ticket())
         return false;
     if (!main().is_logged_in()) {
-        const bool can_wait = logged_in_ ? sharing_->pool_has_backends && !sharing_->needs_new_backend
-                                         : code == "53300" && authentication_->can_repeat() &&
-                                               ++sharing_->refused_logins <= refused_logins_max;
+        const bool can_wait =
+            logged_in_ ? sharing_->pool_has_backends && !sharing_->needs_new_backend
+                       : code == "53300" && authentication_->can_repeat() &&
+                             (sharing_->pool_has_backends || ++sharing_->refused_logins <= refused_logins_max);
         if (!can_wait)
             return false;
     } else if (!sharing_->main_is_borrowed) {

@@ -34,7 +34,7 @@ protected:
         std::ptrdiff_t most = 0;
         for (const Instant end = now + time; now < end; now += 10ms) {
             if (now.time_since_epoch() % 100ms == 0ms)
-                pools.tick(false);
+                pools.tick({});
             pools.serve();
             most = std::max(most, std::ranges::count_if(clients, [](const BusyClient &each) { return each.backend; }));
             for (BusyClient &client : clients)

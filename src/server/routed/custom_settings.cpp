@@ -40,6 +40,11 @@ void note_foreign_name_set(const char * /*value*/, void * /*extra*/) {
     }
 }
 
+bool is_name_character(std::string_view text, std::size_t index) {
+    return index < text.size() && !IS_HIGHBIT_SET(text[index]) &&
+           (isalnum(text[index]) != 0 || strchr("_.$", text[index]) != nullptr);
+}
+
 } // namespace
 
 bool report_custom_settings() {
@@ -85,6 +90,20 @@ void replace_custom_settings(std::string_view names) {
             foreign_names = lappend(foreign_names, pstrdup(setting->name));
     }
     MemoryContextSwitchTo(caller);
+}
+
+bool names_foreign_setting(std::string_view message) {
+    ListCell *cell = nullptr;
+    foreach (cell, foreign_names) {
+        const auto *name = static_cast<const char *>(lfirst(cell));
+        const std::size_t start = message.find(name);
+        if (start == std::string_view::npos || is_name_character(message, start - 1) ||
+            is_name_character(message, start + strlen(name)))
+            continue;
+        const config_generic *setting = find_setting(name);
+        return setting != nullptr && (setting->status & name_is_foreign) != 0;
+    }
+    return false;
 }
 
 } // namespace pg_ha

@@ -15,4 +15,7 @@ bool report_custom_settings();
 // are reported once this session sets them too.
 void replace_custom_settings(std::string_view names);
 
+// Whether a message contains such a name of an earlier client.
+bool names_foreign_setting(std::string_view message);
+
 } // namespace pg_ha

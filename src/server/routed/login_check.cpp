@@ -163,7 +163,7 @@ void report_admission() {
                          session_table->server_start, RecoveryInProgress(), has_been_reloaded != 0}),
         (routed.logged_in || own_login_is_repeatable(now)) && !has_been_reloaded && admission_is_open(),
         session_table->server_start, static_cast<uint32>(MyProcPid), connections_max, found.may_monitor,
-        found.is_superuser});
+        found.is_superuser, GetAuthenticatedUserId(), MyDatabaseId});
 }
 
 } // namespace pg_ha

@@ -10,6 +10,7 @@
 #include "positions.hpp"
 #include "prepared_statements.hpp"
 #include "commit_marks.hpp"
+#include "custom_settings.hpp"
 #include "departure.hpp"
 #include "handshake.hpp"
 #include "login.hpp"
@@ -102,9 +103,22 @@ int put_error(std::string_view body) {
 
 int put_login_error(std::string_view body) {
     constexpr uint64 full_for_ns = uint64{1500} * 1000 * 1000; // longer than any status connection sleeps
-    if (sqlstate_of(body) == ERRCODE_TOO_MANY_CONNECTIONS)
-        pg_atomic_write_u64(&session_table->full_until_ns, boot_now_ns() + full_for_ns);
+    if (sqlstate_of(body) == ERRCODE_TOO_MANY_CONNECTIONS) {
+        // PostgreSQL checks the limits of the role and of the server before it chooses the database.
+        const bool is_of_role = error_field(body, PG_DIAG_SOURCE_FUNCTION) == "InitializeSessionUserId";
+        const Oid limited = is_of_role ? MyProc->roleId : MyDatabaseId;
+        if (limited != InvalidOid)
+            pg_atomic_write_u32(&session_table->at_limit, limited);
+        pg_atomic_write_u64(limited != InvalidOid ? &session_table->at_limit_until_ns : &session_table->full_until_ns,
+                            boot_now_ns() + full_for_ns);
+    }
     return put_plain('E', body);
+}
+
+// A library that reserves its prefix warns of each unknown setting with that prefix, whichever client has set it.
+bool is_for_earlier_client(std::string_view notice) {
+    return error_field(notice, PG_DIAG_SOURCE_FUNCTION) == "MarkGUCPrefixReserved" &&
+           names_foreign_setting(error_field(notice, PG_DIAG_MESSAGE_PRIMARY));
 }
 
 int put_ready(std::string_view body) {
@@ -170,6 +184,8 @@ int put_message(char type, const char *data, std::size_t size) {
         return put_ready(body);
     case 'A':
     case 'N':
+        if (type == 'N' && is_for_earlier_client(body))
+            return 0;
         // Either may tell the client of a commit whose request is still running.
         if (routed.logged_in && routed.attaches && (type == 'A' || has_committed_in_request()))
             report_seen();

@@ -14,6 +14,7 @@
 #include "routed.hpp"
 #include "session/fence.hpp"
 #include "session_settings.hpp"
+#include "shared_caches.hpp"
 #include "shared/compat.hpp"
 #include "shared/guc.hpp"
 #include "shared/sessions.hpp"
@@ -144,6 +145,7 @@ bool report_settings() {
         return reported_values_can_be_set;
     reported_identity = {MyDatabaseId, GetSessionUserId(), GetUserId(), current_values.view(), true, login_defaults()};
     send_to_router(reported_identity);
+    note_changed_settings();
     std::swap(reported_values, current_values);
     own_session_slot()->current_role = GetUserId();
     reported_values_can_be_set = !has_privileged_settings();

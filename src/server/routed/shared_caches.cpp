@@ -13,6 +13,8 @@ extern "C" {
 #include "pgtime.h"
 #include "storage/bufmgr.h"
 #include "utils/array.h"
+#include "utils/inval.h"
+#include "utils/syscache.h"
 }
 
 #include <utility>
@@ -49,7 +51,7 @@ void note_analysis(ParseState *state, Query *query, JumbleState *jumble) {
 
 // ---- PL/pgSQL ----
 
-// PL/pgSQL resolves the types of variables once, with the search_path of the first call.
+// PL/pgSQL resolves the types of variables once, with the search_path and the schema of the first call.
 struct CompiledFunction {
     Oid function;
     uint64 client;
@@ -57,11 +59,14 @@ struct CompiledFunction {
 };
 
 HTAB *compiled_functions = nullptr;
+uint64 schema_changes = 0;
+
+void count_schema_change(Datum /*argument*/, int /*cache*/, uint32 /*hash*/) { schema_changes++; }
 
 uint64 hash_of_compiler_settings() {
     return hash_bytes_extended(reinterpret_cast<const unsigned char *>(namespace_search_path),
                                static_cast<int>(strlen(namespace_search_path)),
-                               uint64{GetUserId()} * 2 + standard_conforming_strings);
+                               ((schema_changes << 32) + GetUserId()) * 2 + standard_conforming_strings);
 }
 
 // ---- temp_buffers ----
@@ -84,7 +89,11 @@ void share_caches() {
     options.keysize = sizeof(Oid);
     options.entrysize = sizeof(CompiledFunction);
     compiled_functions = hash_create("pg_ha compiled functions", 16, &options, HASH_ELEM | HASH_BLOBS);
+    CacheRegisterSyscacheCallback(ATTNUM, count_schema_change, 0);
+    CacheRegisterSyscacheCallback(TYPEOID, count_schema_change, 0);
 }
+
+void note_changed_settings() { plans_have_mixed_settings = true; }
 
 // Any setting can be part of a plan, through a function that is wrongly marked IMMUTABLE.
 void pass_caches_to_client(bool has_other_settings) {

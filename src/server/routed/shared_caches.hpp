@@ -16,6 +16,9 @@ void share_caches();
 // After the next client's settings have been applied.
 void pass_caches_to_client(bool has_other_settings);
 
+// Also if the client resets them before the next client comes.
+void note_changed_settings();
+
 void before_plpgsql_function(Oid function);
 
 } // namespace pg_ha

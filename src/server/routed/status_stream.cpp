@@ -91,6 +91,8 @@ std::string encoded_status(const HttpView &view, const routing::TlsRules &tls) {
     status.retry_delay_ms = reconnect_delay_ms();
     status.outage_seconds = planned_outage_seconds();
     status.is_full = boot_now_ns() < pg_atomic_read_u64(&session_table->full_until_ns);
+    if (boot_now_ns() < pg_atomic_read_u64(&session_table->at_limit_until_ns))
+        status.at_limit = pg_atomic_read_u32(&session_table->at_limit);
     status.takes_writes = server_takes_writes(view);
     status.takes_reads = view.known && health({"/replica", {}}, view).value_or(false);
     if (const HttpMember *self = view.first(&HttpMember::self)) {

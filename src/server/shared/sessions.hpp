@@ -72,11 +72,16 @@ struct SessionTable {
     pg_atomic_uint64 drain_until_ns;
     volatile pid_t draining_pid;
 
-    // The end of the newest commit record, which may not be flushed. Writer: each backend, before it answers.
+    // The end of the newest commit record, which may not be flushed. Writer: each backend, before the fence
+    // checks its lease.
     pg_atomic_uint64 newest_commit;
 
     // Until then, routers are told that connections are short (BOOTTIME). Writer: a routed login that is refused.
     pg_atomic_uint64 full_until_ns;
+
+    // The same for the CONNECTION LIMIT of the role or database with this OID.
+    pg_atomic_uint64 at_limit_until_ns;
+    pg_atomic_uint32 at_limit;
 
     // A futex that status connections wait on. Writer: node worker, after each snapshot.
     pg_atomic_uint32 snapshots;
