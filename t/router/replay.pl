@@ -8,6 +8,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaPool qw(enable_tls key_options);
 use PgHaRouter;
 use PgHaSafety;
 use PgHaWire qw(message simple parse run_prepared extended sync);
@@ -19,6 +20,7 @@ pg_ha.min_sync_standbys = 1
 max_connections = 150
 max_prepared_transactions = 2
 END
+enable_tls($cluster);
 $cluster->start_all;
 my $primary = $cluster->wait_whole;
 my $outside = $cluster->dir . '/outside';
@@ -41,10 +43,11 @@ END
 our @router_options;    # of t/pool/replay.pl
 my $router = PgHaRouter->new($cluster, options => [ qw(--wait-timeout 60), @router_options ]);
 my $hurried = PgHaRouter->new($cluster, options => [ qw(--wait-timeout 5), @router_options ]);
+my $trusted = PgHaRouter->new($cluster, options => [ qw(--wait-timeout 60), key_options($cluster), @router_options ]);
 
 sub session {
-    my ($name, $mode) = @_;
-    return PgHaWire->new($router->port, application_name => $name, 'pg_ha.replay_transactions' => $mode);
+    my ($name, $mode, $via) = @_;
+    return PgHaWire->new(($via // $router)->port, application_name => $name, 'pg_ha.replay_transactions' => $mode);
 }
 sub insert { return "INSERT INTO t VALUES ($_[0])"; }
 sub stored { return $cluster->sql($primary, "SELECT string_agg(v, ',' ORDER BY v) FROM t WHERE client = '$_[0]'"); }
@@ -59,17 +62,19 @@ sub converse {
 sub fail_over {
     my ($change) = @_;
     my $old = $primary;
-    kill 'STOP', $router->pid, $hurried->pid;
+    kill 'STOP', map { $_->pid } $router, $hurried, $trusted;
     $cluster->kill_everything($old);
     $primary = $cluster->wait_primary(grep { $_ ne $old } $cluster->names);
     $change->();
-    kill 'CONT', $router->pid, $hurried->pid;
+    kill 'CONT', map { $_->pid } $router, $hurried, $trusted;
     return $old;
 }
 
 my $committed = 'COMMIT; ready I';
 my $differs = qr/different answer/;
 my $add_keys = 'INSERT INTO keyed DEFAULT VALUES RETURNING a, b, c';
+my $own_keys = q{SELECT a, b, c FROM keyed WHERE client = current_setting('application_name') ORDER BY a};
+my @keys_in_function = (q{DO 'BEGIN INSERT INTO keyed DEFAULT VALUES; END'}, $own_keys);
 my $copy_data = message('d', "1\n2\n") . message('c');
 my $fetch = message('E', pack 'Z* N', 'p', 1) . sync;
 
@@ -128,11 +133,11 @@ my @refused = (
         qr/outside the database/ ],
     [ 'a replay that would lock', 'on', [q{SELECT after_change('SELECT pg_advisory_lock(7)')}], qr/advisory lock/ ],
     [ 'control: keys without keep_keys', 'on', [$add_keys], $differs ],
+    [ 'a UUID in a function, without a router key', 'keep_keys', \@keys_in_function, $differs ],
     map { [ "a sequence that is $_", 'keep_keys', ["SELECT nextval('$_')"], $differs ] } qw(cycling restarted set_back),
 );
 
 # A case has its name, and requests whose last answer has all its keys.
-my $own_keys = q{SELECT a, b, c FROM keyed WHERE client = current_setting('application_name') ORDER BY a};
 my @with_keys = (
     [ 'RETURNING', $add_keys ],
     [ 'the extended protocol', \(extended($add_keys) . sync) ],
@@ -163,8 +168,12 @@ for (@with_keys, [ 'twice', $add_keys ]) {
     my ($name, @requests) = @$_;
     $keys{$name} = rows_of(converse($session{$name} = session($name, 'keep_keys'), 'BEGIN', @requests));
 }
+$session{trusted} = session('trusted', 'keep_keys', $trusted);
+$keys{trusted} = rows_of(converse($session{trusted}, 'BEGIN', @keys_in_function));
 is($router->metric('pg_ha_router_unprotected_transactions_total{reason="skip_locked"}'), 2,
     'transactions without protection are counted before any failover');
+session('pinned', 'on')->must('CREATE TEMP TABLE scratch ()', 'BEGIN', 'COMMIT');
+is($router->metric('pg_ha_router_unprotected_transactions_total{reason="pinned"}'), 1, 'also in a pinned session');
 
 # No standby gets what follows.
 my $in_flight = session('in flight', 'on')->must('BEGIN', insert(1));
@@ -217,7 +226,7 @@ sub check_keys {
         and safety(is($session{$name}->value($own_keys), $keys{$name}, "keys, $name: the returned keys are stored"));
     return;
 }
-check_keys($_->[0]) for @with_keys;
+check_keys($_->[0]) for @with_keys, ['trusted'];
 safety(is($hasty->query('COMMIT'), 'ERROR 40001; ready I', 'a value that another session has drawn is not kept'));
 cmp_ok(rows_of($careful->answer), '>', 100, 'the client that has waited gets a new value');
 $keys{twice} .= '; ' . rows_of($session{twice}->query($add_keys));

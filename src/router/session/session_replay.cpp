@@ -24,6 +24,8 @@ void Session::prepare_replay() {
     // A failed replay closes its backend, which would lose the session's locks and channels.
     if (!can_move() || has_ticket())
         transcript().give_up(ReplayObstacle::pinned);
+    // A replay has its own copy of the state and of the request.
+    transcript().add_to_total(conversation_.memory_bytes() - transcript().bytes());
     if (transcript().can_replay()) {
         replay_losses_ = 0;
         replay_ = std::make_unique<Replay>(transcript(), conversation_.state,
@@ -39,6 +41,8 @@ void Session::note_lost_replay(bool has_crashed) {
 }
 
 void Session::count_unprotected() {
+    if (in_transaction() && conversation_.mobility.pin != routing::Pin::none)
+        transcript().give_up(ReplayObstacle::pinned);
     if (const ReplayObstacle obstacle = transcript().take_new_obstacle();
         obstacle != ReplayObstacle::none && !transcript().is_of_standby())
         counters_.unprotected_transactions[routing::text_of(obstacle).code]++;

@@ -38,9 +38,13 @@ bool Transcript::grow(std::size_t bytes) {
     record_->bytes += bytes;
     if (record_->bytes > bytes_max)
         give_up(Obstacle::too_large);
-    else if (totals != nullptr && record_->share.add(totals->bytes, bytes) > totals->bytes_max)
-        give_up(Obstacle::out_of_memory);
+    add_to_total(bytes);
     return is_recording();
+}
+
+void Transcript::add_to_total(std::size_t bytes) {
+    if (record_ && totals != nullptr && record_->share.add(totals->bytes, bytes) > totals->bytes_max)
+        give_up(Obstacle::out_of_memory);
 }
 
 void Transcript::take_answer(const Piece &piece, const Request &request) {

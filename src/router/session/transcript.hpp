@@ -58,6 +58,9 @@ public:
 
     void before_change(const Statements &statements, std::string_view name);
 
+    // Counts memory until the end of the transaction, and gives up if all sessions together have too much.
+    void add_to_total(std::size_t bytes);
+
     // On a standby: from the current request on, the replay must give the same answers.
     void require_same_results();
 

@@ -49,6 +49,7 @@ struct Database {
     bool searches_outcomes = true;
     routing::Capabilities capabilities = routing::own_capabilities;
     bool attaches_statements = true;
+    std::uint64_t server_start = 1;
     bool refuses_logins = false;
     bool replays = false;
 
@@ -199,7 +200,7 @@ private:
         send('R', std::string(4, '\0'));
         send('K', "pid_key_");
         if (request.pooled)
-            report(routing::Admitted{.server_start = 1});
+            report(routing::Admitted{.server_start = database_.server_start});
         if (database_.replays)
             report(routing::Mobility{.may_replay = true});
         if (!request.resumes)

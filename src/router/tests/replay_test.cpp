@@ -12,7 +12,7 @@ namespace pg_ha::router::model {
 namespace {
 
 struct ReplayBench : Bench {
-    explicit ReplayBench(Counters &shared) : Bench({}, &shared) {
+    explicit ReplayBench(Counters &shared, SessionOptions options = {}) : Bench(std::move(options), &shared) {
         database.replays = true;
         settle();
     }
@@ -42,6 +42,30 @@ TEST_F(ReplayScene, MemoryIsLimitedForAllSessionsTogether) {
     EXPECT_EQ(one.commit(), "CZ");
     EXPECT_EQ(other.commit(), "E(40001)Z");
     EXPECT_EQ(replay_totals.bytes, 0U);
+}
+
+TEST_F(ReplayScene, ThatLimitIncludesTheStateThatAReplayCopies) {
+    replay_totals.bytes_max = 15000;
+    for (ReplayBench *each : {&one, &other}) {
+        each->ask(parse("s", "WRITE " + std::string(10000, '1')) + message('S'));
+        each->begin_with("WRITE 1");
+        each->crash(false);
+    }
+    EXPECT_EQ(one.commit(), "CZ");
+    EXPECT_EQ(other.commit(), "E(40001)Z");
+}
+
+TEST_F(ReplayScene, APooledClientWithoutABackendWaitsForReplays) {
+    ReplayBench idle(*this, {.pooled_key = 1});
+    auto spare = std::make_unique<Backend>();
+    idle.session.give_back(0, spare);
+    idle.database.server_start++;
+    one.begin_with("WRITE 1");
+    one.crash(false);
+    EXPECT_EQ(idle.ask(query("WRITE 2")), "");
+    one.settle();
+    idle.session.check_replays(false);
+    EXPECT_EQ(idle.settle(), "CZ");
 }
 
 TEST_F(ReplayScene, RequestsWaitForTheReplaysOfOtherSessions) {
