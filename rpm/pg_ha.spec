@@ -42,7 +42,7 @@ Summary:       One address for the applications of a pg_ha cluster
 %description -n pg_ha_router
 This small daemon leads PostgreSQL clients to the primary or to a standby,
 and keeps their sessions through a switchover or failover. It runs beside an
-application or on each member, and needs no PostgreSQL.
+application or on each member, can pool connections, and needs no PostgreSQL.
 
 %prep
 %setup -q -n pg_ha-%{version}

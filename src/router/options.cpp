@@ -71,7 +71,7 @@ program::options_description known_options() {
     add("pool-size", text("NUMBER", "20"), "shared backends for each database and role, on each server");
     add("pool", program::value<std::vector<std::string>>()->value_name("DB/ROLE=SIZE"),
         "another size, or \"session\"; * matches any name; may be repeated");
-    add("min-pool-size", text("NUMBER", "0"), "so many idle backends of a pool stay open");
+    add("min-pool-size", text("NUMBER", "0"), "the number of backends that an idle pool keeps open");
     add("reserve-pool-size", text("NUMBER", "0"), "further backends once a client has waited 5 s");
     add("max-backends", text("NUMBER"), "of all pools, on each server; by default 90 % of what the server allows");
     add("queue-timeout", text("SECONDS", "120"), "how long a client waits for a free backend");

@@ -194,7 +194,7 @@ Action config_undo_command(CommandLine &line) {
     line.option("to-version", "NUMBER", target, "return to this version; 0 is the empty configuration");
     line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
     line.parse({
-        .description = "pg_hactl config undo reverts the last change of the cluster's configuration, as a new\n"
+        .description = "pg_hactl config undo reverts the last change of the cluster-wide configuration, as a new\n"
                        "version. Run it again to revert the change before that.",
         .usage = {"[--to-version NUMBER] [-d CONNINFO]"},
         .exit_status = change_exit_status,

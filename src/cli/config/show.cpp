@@ -262,7 +262,7 @@ Action config_history_command(CommandLine &line) {
     line.flag("json", json, "print one JSON object, with the content of each version");
     line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
     line.parse({
-        .description = "pg_hactl config history lists the versions of the cluster's configuration, oldest first.",
+        .description = "pg_hactl config history lists the versions of the cluster-wide configuration, oldest first.",
         .usage = {"[--json] [-d CONNINFO]"},
         .exit_status = read_exit_status,
     });

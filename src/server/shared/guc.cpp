@@ -381,8 +381,8 @@ void define_routing() {
                              "With keep_keys, the transaction keeps the sequence values and UUIDs that its client has seen.", &guc_replay_transactions,
                              replay_off, replay_transactions_values, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.repeatable_libraries", "Lists further libraries whose volatile functions have no effect outside the database.",
-                               "pg_ha_router may send a request that calls them again.", &guc_repeatable_libraries, "", PGC_SUSET, GUC_LIST_INPUT, nullptr,
-                               nullptr, nullptr);
+                               "pg_ha_router may send a request that calls them again, and share its backend with other clients.",
+                               &guc_repeatable_libraries, "", PGC_SUSET, GUC_LIST_INPUT, nullptr, nullptr, nullptr);
 }
 
 void define_hooks() {
