@@ -76,7 +76,9 @@ void Client::expect_startup(Port port, std::optional<Refusal> refusal) {
     };
     stream_->start(std::move(handlers));
     login_timer_.start(refusal_ ? short_timeout : context_.options.login_timeout, [this] {
-        const Error error{"08P01", "the login has taken too long", "", "See --login-timeout of pg_ha_router."};
+        Error error{"08P01", "the login has taken too long", "", "See --login-timeout of pg_ha_router."};
+        if (const std::optional<Error> refusal = relay_ ? relay_->session().last_refusal() : std::nullopt)
+            error.detail = "The last attempt failed: " + refusal->message + ".";
         refuse("login_timeout", relay_ ? std::optional(error) : std::nullopt);
     });
 }

@@ -158,6 +158,18 @@ restart(10);
     $second->stop;
 }
 
+restart(15, qw(--max-backends 15));
+{
+    my ($holder, @flood) = ($pool->client(user => 'batch')->must('BEGIN'), $pool->clients(25));
+    my $work = simple('SELECT pg_sleep(0.05)');
+    $_->put($work) for @flood;
+    my $serve_flood = sub { $_->has_input(0) && $_->answer && $_->put($work) for @flood; 1 };
+    $cluster->until_true(60, 'one pool fills the server', sub { $serve_flood->() && backends() >= 9 });
+    my $newcomer = PgHaWire->dial($pool->port)->put(startup_packet(user => 'batch'));
+    $serve_flood->() until $newcomer->has_input(0.005);
+    is($newcomer->answer, 'ready I', "on a full server, a busy pool makes room for another pool's login");
+}
+
 # -- a pause without a server
 restart(1, qw(--wait-timeout 2));
 {
@@ -166,7 +178,7 @@ restart(1, qw(--wait-timeout 2));
     $cluster->stop('london');
     ok(!$quiet->put(simple('SELECT 1'))->has_input(4), 'a paused client waits beyond --wait-timeout without a server');
     $cluster->start('london');
-    $cluster->wait_primary;
+    $cluster->until_true(60, 'the router has found the primary', sub { $pool->http_get('/health') =~ /^HTTP\S+ 200/ });
     $pool->console->must('RESUME');
     is($quiet->answer, $served, 'and continues after RESUME');
 }

@@ -132,7 +132,7 @@ void ServerPools::give_back(PooledBackend &backend) {
         return remove(backend);
     if (is_surplus || backends_ - first_logins_->backends.size() > backends_max()) {
         // An idle backend of another group closes instead, if this group has no other.
-        if (group.shared > 1 || !take_from_others(group, is_surplus ? &group.pool : nullptr))
+        if (group.shared > 1 || !take_from_others(group, groups_of(is_surplus ? &group.pool : nullptr)))
             return remove(backend);
     }
     if (has_waiters && !std::exchange(group.needs_serving, true)) {
@@ -219,7 +219,7 @@ void ServerPools::serve() {
 
 // ---- time ----
 
-void ServerPools::expire(Group &group, Shortage shortage) {
+void ServerPools::expire(Group &group) {
     const PoolLimits &limits = context_.limits;
     const Instant now = context_.now();
     for (PooledBackend &each : group.backends) {
@@ -236,18 +236,19 @@ void ServerPools::expire(Group &group, Shortage shortage) {
                                now - group.had_clients_at >= idle_without_clients_max;
         if (each->is_retired || pool.is_paused || pool.shared > pool.size ||
             (is_unused && pool.shared > limits.min_size) ||
-            (shortage.affects(each->admitted) && idle >= idle_on_full_server_max))
+            (shortage_.affects(each->admitted) && idle >= idle_on_full_server_max))
             remove(*each);
     }
 }
 
 void ServerPools::tick(Shortage shortage) {
+    shortage_ = shortage;
     for (auto &[name, pool] : pools_) {
         take_limits(name, pool);
         for (const auto &[key, group] : pool.groups) {
             if (group->has_clients())
                 group->had_clients_at = context_.now();
-            expire(*group, shortage);
+            expire(*group);
         }
         std::erase_if(pool.groups, [](const auto &entry) {
             return !entry.second->has_clients() && entry.second->backends.empty() && !entry.second->needs_serving;

@@ -98,6 +98,7 @@ struct Shortage {
     bool is_full = false;
     std::uint32_t at_limit = 0;
 
+    bool operator==(const Shortage &) const = default;
     [[nodiscard]] bool affects(const routing::Admitted &login) const {
         return is_full || (at_limit != 0 && (at_limit == login.role || at_limit == login.database));
     }
@@ -160,7 +161,7 @@ private:
     void grant(Waiter &waiter, PooledBackend &backend);
     void ask_for_growth();
     void serve_group(Group &group);
-    void expire(Group &group, Shortage shortage);
+    void expire(Group &group);
 
     // pool_growth.cpp
     [[nodiscard]] std::size_t backends_max() const;
@@ -168,7 +169,7 @@ private:
     [[nodiscard]] bool server_has_room() const;
     [[nodiscard]] std::vector<Group *> groups_of(const Pool *pool) const;
     bool make_room(Group &needy);
-    bool take_from_others(const Group &needy, const Pool *among);
+    bool take_from_others(const Group &needy, const std::vector<Group *> &among);
     void admit_first_logins();
     void grow();
 
@@ -178,6 +179,7 @@ private:
     std::shared_ptr<Group> first_logins_ = std::make_shared<Group>(Group{*this, no_pool_});
     std::size_t backends_ = 0;
     std::size_t connections_max_ = 0; // 0: not known yet
+    Shortage shortage_;
     std::vector<Group *> unserved_;
     bool may_grow_ = false;
 };

@@ -71,11 +71,11 @@ std::vector<Group *> ServerPools::groups_of(const Pool *pool) const {
 }
 
 // Returns true if it has closed an idle backend. Otherwise a busy one may close when it returns.
-bool ServerPools::take_from_others(const Group &needy, const Pool *among) {
+bool ServerPools::take_from_others(const Group &needy, const std::vector<Group *> &among) {
     const std::size_t own = &needy == first_logins_.get() ? 0 : needy.shared - needy.idle.size();
     PooledBackend *spare = nullptr;
     Group *largest = nullptr;
-    for (Group *other : groups_of(among)) {
+    for (Group *other : among) {
         if (other == &needy)
             continue;
         const bool has_more = other->shared > (own == 0 ? 0 : own + 1);
@@ -98,10 +98,10 @@ bool ServerPools::take_from_others(const Group &needy, const Pool *among) {
 }
 
 bool ServerPools::make_room(Group &needy) {
-    if (context_.now() < needy.grows_at || (needy.shared > 0 && context_.now() < needy.holds_back_until))
+    if (context_.now() < std::max(needy.grows_at, needy.holds_back_until))
         return false;
     while (!pool_has_room(needy) || !server_has_room())
-        if (!take_from_others(needy, pool_has_room(needy) ? nullptr : &needy.pool))
+        if (!take_from_others(needy, groups_of(pool_has_room(needy) ? nullptr : &needy.pool)))
             return false;
     return true;
 }
@@ -110,17 +110,24 @@ PooledBackend *ServerPools::begin_login(Group &group, std::uint64_t client) {
     return !group.pool.is_paused && make_room(group) ? &add(group, client) : nullptr;
 }
 
-// The limit may be that of the role, so only a pool without backends takes from the others. If the server is full,
-// tick() closes their idle backends.
+// The limit may be that of the role, so the pool's own backends close first. The server's status soon says which limit
+// it is. Until then, only a pool without backends takes from the others.
 void ServerPools::note_refused_login(Group &group, const PoolName *name) {
     const bool can_wait = group.has_backend_to_lend();
     group.grows_at = context_.now() + (can_wait ? 500ms : name != nullptr ? 200ms : 20ms);
     if (name == nullptr || can_wait)
         return;
     const Pool *own = has_backend_to_lend(*name) ? &pools_.at(*name) : nullptr;
-    for (Group *other : groups_of(own))
+    const Shortage shortage = shortage_ != Shortage{} ? shortage_ : Shortage{.is_full = own == nullptr};
+    std::vector<Group *> rivals = groups_of(nullptr);
+    std::erase_if(rivals, [&](const Group *other) {
+        return other == &group || other->shared == 0 ||
+               (&other->pool != own && !shortage.affects(other->backends.front().admitted));
+    });
+    for (Group *other : rivals)
         other->holds_back_until = context_.now() + 500ms;
-    take_from_others(*first_logins_, own);
+    if (own == nullptr || !take_from_others(*first_logins_, groups_of(own)))
+        take_from_others(*first_logins_, rivals);
 }
 
 void ServerPools::admit_first_logins() {
