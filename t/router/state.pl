@@ -72,7 +72,7 @@ my @cases = (
         'ALTER TABLE price ALTER v TYPE float8', [ run_binary('s', pack 'q>', 42) ], '42; INSERT' ],
     [ 'so does one of the unnamed statement', [ prepare('', 'SELECT id::text FROM ids WHERE id = $1') ],
         'ALTER TABLE ids ALTER id TYPE bigint', [ run_binary('', pack 'N', 1) ], '1; SELECT 1' ],
-    [ 'and one of PREPARE', ['PREPARE s AS SELECT count(*) FROM by_sql WHERE v = $1'],
+    [ 'and one of PREPARE', ['PREPARE s AS SELECT count(*) FROM by_sql WHERE v = $1;'],
         'ALTER TABLE by_sql ALTER v TYPE numeric',
         [ 'EXECUTE s(7.2)', 'SELECT parameter_types, from_sql, statement FROM pg_prepared_statements' ],
         '{integer}|t' ],

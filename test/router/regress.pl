@@ -64,14 +64,29 @@ sub run_suite {
     return @failed;
 }
 
-sub output_of { my ($run, $test) = @_; return PgHaCluster::read_file("$out/$run/results/$test.out"); }
+# Exactly the lines that may differ in a pool. docs/pooling.md has the reasons.
+my %in_pool = (
+    plpgsql => qr/(?:> WARNING:  nonstandard use of .*\n> HINT: .*\n)+/,    # another backend compiles the function
+    temp => qr/< ERROR:  cannot PREPARE a transaction .*\n/,                # the temporary schema exists already
+    stats => qr/<  t\n>  f\n/,                                              # pg_stat_database counts no new session
+);
+
+sub differs {
+    my ($suite, $test) = @_;
+    my ($status, $diff) = PgHaCluster::run_command(60, 'diff',
+        map { "$out/$suite-$_/results/$test.out" } qw(direct router));
+    my $lines = join '', $diff =~ /^([<>].*\n)/mg;
+    return $status if !$pool_size || !$in_pool{$test} || $lines !~ /^$in_pool{$test}\z/;
+    print "$test has a documented difference:\n$lines";
+    return 0;
+}
 
 print row(qw(suite connection tests failed)), '|', '---|' x 4, "\n";
 for my $suite (@suites) {
     my @failed = run_suite($suite, 'router');
-    if ($control) {
+    if ($control || $pool_size) {
         run_suite($suite, 'direct');
-        @failed = grep { output_of("$suite-router", $_) ne output_of("$suite-direct", $_) } @failed;
+        @failed = grep { differs($suite, $_) } @failed;
     }
     is("@failed", '', "$suite passes; see $out/$suite-router/regression.diffs");
 }

@@ -2,6 +2,7 @@
 #include "prepared_statements.hpp"
 
 #include "backend_internals.hpp"
+#include "statement_hooks.hpp"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -210,9 +211,12 @@ void describe_parsed_statement(Buffer *body) {
     encode_contract(body, statement);
 }
 
-void report_prepared(const PlannedStmt *planned, std::string_view text) {
+// pg_prepared_statements shows the text with its semicolon.
+void report_prepared(const PlannedStmt *planned, const char *query) {
+    std::string_view text = query;
     if (planned->stmt_location >= 0)
-        text = text.substr(planned->stmt_location, planned->stmt_len > 0 ? planned->stmt_len : std::string_view::npos);
+        text = text.substr(planned->stmt_location,
+                           is_last_statement(planned, query) ? std::string_view::npos : planned->stmt_len);
     text = in_client_encoding(text);
     const char *name = reinterpret_cast<const PrepareStmt *>(planned->utilityStmt)->name;
     Buffer contract = new_buffer();

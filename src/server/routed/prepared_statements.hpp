@@ -17,7 +17,7 @@ namespace pg_ha {
 void describe_parsed_statement(Buffer *body);
 
 // For the SQL commands. A null name means all statements.
-void report_prepared(const PlannedStmt *planned, std::string_view text);
+void report_prepared(const PlannedStmt *planned, const char *query);
 void report_deallocated(const char *name);
 
 // Both take a list of routing::AttachedStatement. The second needs a transaction if the first returns true, and any
