@@ -245,8 +245,8 @@ Answer Session::ask(const std::string &query, const std::vector<std::string> &pa
     return execute(query, {parameters.begin(), parameters.end()}, false);
 }
 
-Answer Session::run(const std::string &statement, const Parameters &parameters) {
-    ask("SET client_min_messages = notice");
+Answer Session::run(const std::string &statement, const Parameters &parameters, bool only_warnings) {
+    ask(only_warnings ? "SET client_min_messages = warning" : "SET client_min_messages = notice");
     return execute(statement, parameters, true);
 }
 

@@ -64,7 +64,7 @@ public:
     std::string value(const std::string &query, const std::vector<std::string> &parameters = {}); // of one row
 
     // As ask(), for a statement that the user has requested: its notices and warnings go to standard error.
-    Answer run(const std::string &statement, const Parameters &parameters);
+    Answer run(const std::string &statement, const Parameters &parameters, bool only_warnings = false);
     // The hint of a Failure for missing privileges, unless the server gives one.
     void set_permission_hint(std::string hint) { permission_hint_ = std::move(hint); }
 

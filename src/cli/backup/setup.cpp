@@ -221,6 +221,7 @@ int set_up_backups(const BackupSetup &setup, const LocalServer &server) {
         std::cout << "all tests passed" << (archiving.needs_restart ? "; the servers would be restarted" : "") << "\n";
         return exit_done;
     }
+    cluster.hide_notices();
     switch_to_repository(cluster, archiving, repository);
     if (archiving.needs_restart && !setup.no_restart)
         turn_archive_mode_on(server);

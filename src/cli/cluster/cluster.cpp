@@ -300,8 +300,9 @@ Answer Cluster::request(Connection &member, std::string_view operation, const Pa
     } catch (const Failure &failure) { // the request has not been sent, so its outcome is known
         throw Failure(failure.what(), failure.hint(), exit_failed, failure.sqlstate());
     }
-    return rows_of(member.session.run(
-        "SELECT * FROM " + member.schema + "ha_run_request($1::text, $2::text, $3::text[])", {user, name, array}));
+    return rows_of(
+        member.session.run("SELECT * FROM " + member.schema + "ha_run_request($1::text, $2::text, $3::text[])",
+                           {user, name, array}, hides_notices_));
 }
 
 Answer Cluster::call(Connection &member, std::string_view operation, const Parameters &arguments) {
@@ -311,7 +312,7 @@ Answer Cluster::call(Connection &member, std::string_view operation, const Param
     try {
         if (member.needs_authorization)
             return request(member, operation, arguments);
-        return member.session.run(statement_of(*known, member.schema), arguments);
+        return member.session.run(statement_of(*known, member.schema), arguments, hides_notices_);
     } catch (const Failure &failure) {
         if (is_missing(failure))
             throw with_hint(failure, update_hint);

@@ -67,6 +67,9 @@ public:
     // For further connections. A server that hangs must not delay a search among the members for long.
     void set_connect_timeout(int seconds);
 
+    // For a command that gives its own advice. Warnings are still printed.
+    void hide_notices() { hides_notices_ = true; }
+
     bool is_local(); // connects, unless a connection has already shown it
 
 private:
@@ -88,6 +91,7 @@ private:
     Answer request(Connection &member, std::string_view operation, const Parameters &arguments);
 
     Conninfo named_;
+    bool hides_notices_ = false;
     bool has_connected_ = false;
     std::optional<LocalMember> local_;
     std::optional<int> connect_timeout_;

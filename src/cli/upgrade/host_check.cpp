@@ -84,7 +84,8 @@ void check_running_server(const LocalServer &server, bool is_primary) {
     if (session.value("SELECT current_setting('pg_ha.replaced_files', true) = '' AND NOT bool_or(pending_restart) FROM "
                       "pg_settings") != "t")
         throw Failure("the server needs a restart, for updated programs or a changed setting",
-                      R"(Run "pg_hactl restart --rolling" first.)");
+                      R"(Run "pg_hactl restart --rolling" first. For updated programs, add )"
+                      "--command 'ssh {host} systemctl restart UNIT'.");
     if (!is_primary &&
         session.value("SELECT current_setting('recovery_min_apply_delay') <> '0' OR pg_is_wal_replay_paused()") == "t")
         throw Failure("its WAL replay is delayed or paused",
@@ -211,7 +212,8 @@ UpgradeReply check_upgrade_host(const UpgradeHost &host, bool is_primary) {
         reply.notes.push_back(host.new_server().name() + " has no tables, and will be dropped");
     if (host.new_server().directory != server.directory)
         for (const std::string &suffix : kept_suffixes(server.directory, ".before_"))
-            reply.notes.push_back("\"" + kept_directory(server.directory, suffix) + "\" stays where it is");
+            reply.notes.push_back("\"" + kept_directory(server.directory, suffix) +
+                                  "\" has old data, which you must remove yourself after the upgrade");
 
     const JournalFiles scratch = {host.files.data_directory, "upgrade_check", ""};
     const Fd lock = scratch.lock_command();
