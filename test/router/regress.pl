@@ -30,10 +30,12 @@ my %command = (
         "--schedule=$source/isolation/isolation_schedule" ],
 );
 
-# The long lease keeps the load of the suites from causing a failover.
+# The long lease keeps the load of the suites from causing a failover. pg_ha's workers must leave enough slots for
+# parallel queries.
 my $settings = <<'END';
 shared_buffers = 64MB
 max_prepared_transactions = 10
+max_worker_processes = 16
 wal_keep_size = 2GB
 pg_ha.lease_duration = '10s'
 END
