@@ -62,7 +62,7 @@ TEST_F(ReplayScene, APooledClientWithoutABackendWaitsForReplays) {
     idle.database.server_start++;
     one.begin_with("WRITE 1");
     one.crash(false);
-    EXPECT_EQ(idle.ask(query("WRITE 2")), "");
+    EXPECT_EQ(idle.ask(query("WRITE 3")), "");
     one.settle();
     idle.session.check_replays(false);
     EXPECT_EQ(idle.settle(), "CZ");
