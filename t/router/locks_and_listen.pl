@@ -132,6 +132,7 @@ undef $_ for $slow, $open, $running, @rivals, @notifiers;
 # -- a switchover that is given up, because the successor does not replay
 wait_for_standbys();
 my ($successor) = others();
+$cluster->poll($primary, "SELECT obstacle IS NULL FROM ha_switchover_check('$successor')", 't', 'it can begin');
 my $startup = $cluster->process($successor, 'startup');
 my $backend = $holder->value('SELECT pg_backend_pid()');
 kill 'STOP', $startup;
