@@ -977,7 +977,8 @@ sub show_states {
 sub give_up {
     my ($self, $text, $is_safety) = @_;
     alarm 0;
-    fail((split /\n/, $text)[0]);
+    my @failed = grep { $self->postmaster($_) && ($self->exit_status($_) // 0) >> 8 } $self->names;
+    fail(join '; ', (split /\n/, $text)[0], map { "$_ has exited with an error" } @failed);    # for the summary of the run
     diag($text);
     $self->show_states;
     safety(0) if $is_safety;

@@ -12,12 +12,13 @@ use File::Temp qw(tempdir);
 
 sub import {
     return if $> != 0 || $ENV{PG_HA_MOUNTS};
-    return if system('unshare --mount --propagation private mount -t tmpfs none /mnt 2>/dev/null') != 0;    # a container, a chroot
+    return if system('unshare --mount --ipc --propagation private mount -t tmpfs none /mnt 2>/dev/null') != 0;    # a container, a chroot
     my $base = tempdir('pg_ha-m-XXXXXX', DIR => $ENV{PG_HA_TMP} // $ENV{TMPDIR} // '/tmp');
     chown +(getpwnam 'postgres')[2, 3], $base;
     chmod 0755, $base;
     local @ENV{qw(PG_HA_MOUNTS PG_HA_TMP PG_HA_PORT_LOCKS)} = (1, $base, dirname($base));    # ports are shared with all others
-    my $status = system 'unshare', '--mount', '--propagation', 'private', $^X, $0, @ARGV;
+    # New file systems repeat their inodes, from which PostgreSQL takes its System V keys.
+    my $status = system 'unshare', '--mount', '--ipc', '--propagation', 'private', $^X, $0, @ARGV;
     remove_tree($base) if $status == 0;
     exit($status >> 8 || $status & 127);
 }

@@ -107,9 +107,19 @@ sub cut_power {
     my ($self, @names) = @_;
     my @running = grep { $self->postmaster($_) && PgHaCluster::own_processes($self->postmaster($_)) } @names;
     $self->freeze($_) for @running;
+    PgHaCluster::remove_shared_memory($self->data($_)) for @names;    # while postmaster.pid is readable
     $self->stop_disks(@names);
     $self->power_off(@running) if @running;
     $self->mount_again(@names);
+    return;
+}
+
+# The key of a System V segment is the data directory's inode, which is the same on each image. A server that starts
+# therefore attaches the stale segments of others for a moment, and their owners would then refuse to start.
+sub kill_servers {
+    my ($self, @servers) = @_;
+    $self->SUPER::kill_servers(@servers);
+    PgHaCluster::remove_shared_memory($_->{data}) for @servers;
     return;
 }
 

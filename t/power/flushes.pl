@@ -94,6 +94,7 @@ sub cut_at {
     $cluster->cut_power(@cut);
     # Another armed member may hang at the same point.
     $cluster->kill_everything($_) for grep { my $name = $_; !grep { $_ eq $name } @cut } @armed;
+    $cluster->disarm_crash($_) for @armed;    # it may have reached the point meanwhile
     $cluster->launch($_) for grep { !PgHaCluster::own_processes($cluster->postmaster($_)) } $cluster->names;
 
     $primary = $cluster->wait_whole(120);
