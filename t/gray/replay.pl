@@ -50,6 +50,13 @@ sub resume_replay {
     return kill 'CONT', $startup{$name};
 }
 
+# No probe has found this fault yet, so the standby is elected, and has to give up. This case comes first:
+# after a stall, the standby measures a slow replay, and lets the other one run for election.
+my $hanging;
+gray_standby($cluster, name => 'startup process hangs just before the failover', ahead => 1,
+    fault => sub { stop_replay($hanging = shift) }, repair => \&resume_replay);
+like($cluster->log_text($hanging), qr/promotion failed: PostgreSQL made no progress/, 'the promotion was given up');
+
 gray_standby($cluster, name => 'startup process hangs', reason => 'replay_stalled', ahead => 1,
     fault => \&stop_replay, repair => \&resume_replay);
 
@@ -77,12 +84,6 @@ gray_standby($cluster, name => 'replay is slow, 25 MB behind', reason => 'replay
     resume_replay($stuck);
     $cluster->start($old);
 }
-
-# No probe has found this fault yet, so the standby is elected, and has to give up.
-my $hanging;
-gray_standby($cluster, name => 'startup process hangs just before the failover', ahead => 1,
-    fault => sub { stop_replay($hanging = shift) }, repair => \&resume_replay);
-like($cluster->log_text($hanging), qr/promotion failed: PostgreSQL made no progress/, 'the promotion was given up');
 
 # Both standbys are slow, and the old primary comes back at once.
 my $old = wait_all_fit($cluster);

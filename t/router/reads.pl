@@ -121,7 +121,11 @@ sessions_go_to([$busy], 'paris', 'and then its session leaves too');
 configure('rome', tags => '');
 
 pause_replay('paris');
-$cluster->sql('london', q{SELECT pg_logical_emit_message(true, 'filler', repeat('x', 2000000))});
+for (1 .. 6) {    # in steps, or rome would exceed the limit for a moment too
+    my $end = $cluster->sql('london', q{SELECT pg_logical_emit_message(true, 'filler', repeat('x', 300000))});
+    my $has_replayed = "SELECT lsn >= '$end' AND replay_lag_bytes = 0 FROM ha_members JOIN ha_fitness USING (name)";
+    $cluster->poll($_, "$has_replayed WHERE name = 'rome'", 't', "$_ reports no lag of rome") for qw(london rome);
+}
 sessions_go_to(\@sessions, 'rome', 'sessions leave a standby that lags by more than --max-lag');
 
 $busy->put(simple(q{SELECT pg_sleep(50) WHERE current_setting('pg_ha.node_name') = 'rome'}));
