@@ -62,7 +62,8 @@ is($cluster->sql('london', 'SELECT version FROM ha_config_current'), 0, 'and hav
 
 # -- an encrypted repository, set up from a standby
 PgHaCluster::write_file("$dir/secrets", "cipher-pass = $passphrase\r\n");
-$cluster->hactl_says('paris', 0, qr/\A(?!.*restart is needed).*rome reads and writes it.*3 restarted.*backups are set up/s,
+$cluster->hactl_says('paris', 0,
+    qr/\A(?!.*restart is needed).*rome reads and writes it.*3 restarted.*backups are set up/s,
     'one command sets up all members', @setup, '--replace', '--secrets', "$dir/secrets");
 my $primary = current_primary();
 my ($standby) = grep { $_ ne $primary && $_ ne 'rome' } $cluster->names;
