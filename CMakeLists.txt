@@ -312,10 +312,10 @@ if(promtool)
 endif()
 
 # What heartbeats and health checks cost; no tests, since they say something only on an idle machine.
-add_executable(bench_net EXCLUDE_FROM_ALL test/bench_net.cpp)
+add_executable(bench_net test/bench_net.cpp)
 target_link_libraries(bench_net pg_ha_net)
 if(TARGET pg_ha_http)
-  add_executable(bench_http EXCLUDE_FROM_ALL test/bench_http.cpp)
+  add_executable(bench_http test/bench_http.cpp)
   target_link_libraries(bench_http pg_ha_http)
 endif()
 
@@ -328,11 +328,11 @@ if(libpq_include AND libpq_library)
   add_executable(ask test/ask.cpp) # of the TAP tests
   target_include_directories(ask SYSTEM PRIVATE ${libpq_include})
   target_link_libraries(ask ${libpq_library})
-  add_executable(crowd EXCLUDE_FROM_ALL test/crowd.cpp) # of scripts/bench failover
+  add_executable(crowd test/crowd.cpp) # of scripts/bench failover
   target_include_directories(crowd SYSTEM PRIVATE ${libpq_include})
   target_link_libraries(crowd ${libpq_library})
   foreach(client pause_client pool_client) # of scripts/bench router
-    add_executable(${client} EXCLUDE_FROM_ALL test/router/${client}.cpp)
+    add_executable(${client} test/router/${client}.cpp)
     target_include_directories(${client} SYSTEM PRIVATE ${libpq_include})
     target_link_libraries(${client} ${libpq_library})
   endforeach()
@@ -345,7 +345,7 @@ add_library(broken_host MODULE test/broken_host.cpp)
 add_library(crash_point MODULE test/crash_point.cpp)
 add_library(boot_id MODULE test/boot_id.cpp)
 set_target_properties(slow_flush wrong_clock broken_host crash_point boot_id PROPERTIES PREFIX "")
-add_executable(slow_link EXCLUDE_FROM_ALL test/slow_link.cpp) # of scripts/soak chaos and scripts/soak calm
+add_executable(slow_link test/slow_link.cpp) # of scripts/soak chaos and scripts/soak calm
 
 # Only so that scripts/compile-commands knows the server's sources; never built here.
 execute_process(COMMAND pg_config --includedir-server OUTPUT_VARIABLE pg_include OUTPUT_STRIP_TRAILING_WHITESPACE)

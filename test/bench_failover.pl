@@ -290,17 +290,17 @@ sub start_crowd {
 sub cost {
     my ($primary) = @_;
     my ($seconds, %processes, %before) = (10);
-    my $used = sub { sum(map { clock_gettime(2 - 8 * ($_ + 1)) } @{ $processes{ $_[0] } }) };    # clock_getcpuclockid(3)
+    my $used = sub { clock_gettime(2 - 8 * ($_[0] + 1)) };    # clock_getcpuclockid(3); -1 if the process has ended
     for my $name ($cluster->names) {
         $processes{$name} = [ grep { PgHaCluster::read_file("/proc/$_/cmdline") =~ /^postgres: pg_ha / } PgHaCluster::family($cluster->postmaster($name)) ];
-        $before{$name} = [ time, $used->($name) ];
+        $before{$name} = [ time, { map { $_ => $used->($_) } @{ $processes{$name} } } ];
     }
     sleep $seconds;
     my (%percent, %kb);
     for my $name ($cluster->names) {
         my ($since, $before) = @{ $before{$name} };
         my $role = $name eq $primary ? 'primary' : 'standby';
-        push @{ $percent{$role} }, 100 * ($used->($name) - $before) / (time - $since);
+        push @{ $percent{$role} }, 100 * sum(0, grep { $_ > 0 } map { $used->($_) - $before->{$_} } keys %$before) / (time - $since);
         push @{ $kb{$role} }, sum(map { PgHaCluster::read_file("/proc/$_/smaps_rollup") =~ /^Pss: +(\d+)/m } @{ $processes{$name} });
     }
     return { map { ("${_}_percent" => rounded(median(@{ $percent{$_} })), "${_}_kb" => median(@{ $kb{$_} })) } keys %kb };

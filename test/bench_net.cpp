@@ -102,7 +102,7 @@ public:
                         driver_->handle(Received{message});
                     },
                     [this](NodeId peer, const std::string &) { driver_->handle(LinkUp{peer}); }, [](NodeId) {},
-                    [](NetLogLevel, const std::string &) {}}) {
+                    [](NetLogLevel, const std::string &) {}, nullptr}) {
         transport.runtime = &runtime_;
         Settings settings;
         settings.cluster = bench_secret().cluster;
