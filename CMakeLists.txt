@@ -311,9 +311,7 @@ if(promtool)
   add_test(NAME router_alerts COMMAND ${promtool} test rules ${CMAKE_SOURCE_DIR}/contrib/prometheus/pg_ha_router.rules_test.yml)
 endif()
 
-# What heartbeats and health checks cost; no tests, since they say something only on an idle machine.
-add_executable(bench_net test/bench_net.cpp)
-target_link_libraries(bench_net pg_ha_net)
+# What health checks cost; no test, since it says something only on an idle machine.
 if(TARGET pg_ha_http)
   add_executable(bench_http test/bench_http.cpp)
   target_link_libraries(bench_http pg_ha_http)
