@@ -134,8 +134,10 @@ void take_client_address(std::string_view address, uint16 port) {
 }
 
 routing::TlsRules tls_rules_of_server() {
+    // By name, because the variable SSLCipherSuites belongs to ssl_tls13_ciphers from PostgreSQL 18 on.
+    const char *ciphers = GetConfigOption("ssl_ciphers", false, false);
     const char *tls13_ciphers = GetConfigOption("ssl_tls13_ciphers", true, false); // from PostgreSQL 18 on
-    return {tls_version_of(ssl_min_protocol_version), tls_version_of(ssl_max_protocol_version), SSLCipherSuites,
+    return {tls_version_of(ssl_min_protocol_version), tls_version_of(ssl_max_protocol_version), ciphers,
             tls13_ciphers != nullptr ? tls13_ciphers : ""};
 }
 
