@@ -118,7 +118,9 @@ Table clients_table(const ClientContext &context) {
                          .wait_us = static_cast<std::uint64_t>((now - relay->queued_since().value_or(now)) /
                                                                std::chrono::microseconds(1)),
                          .id = key >> 32,
-                         .link = session.backend(session.main_place()).reports().admitted.pid,
+                         .link = session.has_server(session.main_place())
+                                     ? session.backend(session.main_place()).reports().admitted.pid
+                                     : 0,
                          .tls = facts.tls_version_name,
                          .application_name = find_parameter(session.parameters(), "application_name").value_or(""),
                          .reason_to_keep = session.is_pooled() ? session.reason_to_keep() : "session_mode"}));

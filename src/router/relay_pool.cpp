@@ -88,7 +88,7 @@ bool Relay::begin_repeated_login() {
 
 // ---- borrowing ----
 
-// Returns true if the session has got a backend.
+// Returns true if the session has got a backend, or has closed its reader.
 bool Relay::exchange_backends() {
     for (Place place = 0; place < links_.size(); place++) {
         PooledBackend *backend = pool_->backends[place];
@@ -139,6 +139,13 @@ bool Relay::borrow_main() {
                                                            : Waiter::Need::any;
     PooledBackend *idle =
         waiter.need != Waiter::Need::new_backend ? group->server.take_idle(*group, waiter.client) : nullptr;
+    // The reader's standby has been promoted. Sessions that waited while their readers fill its pool would deadlock.
+    if (const Place reader = session_.second_place();
+        idle == nullptr && session_.has_server(reader) && homes_[reader] == homes_[session_.main_place()]) {
+        PooledBackend *added = group->server.begin_login(*group, waiter.client);
+        added != nullptr ? use(session_.main_place(), *added) : session_.server_lost(reader, Loss::closed);
+        return true;
+    }
     idle != nullptr ? use(session_.main_place(), *idle) : group->server.wait(*group, waiter);
     return idle != nullptr;
 }
