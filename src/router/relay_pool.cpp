@@ -127,6 +127,12 @@ bool Relay::borrow_main() {
         pause_after_refusals();
         return false;
     }
+    // A reader whose standby has been promoted declines each read, and may fill the pool that its session needs.
+    if (const Place reader = session_.second_place();
+        session_.has_server(reader) && homes_[reader] == homes_[session_.main_place()]) {
+        session_.server_lost(reader, Loss::closed);
+        return true;
+    }
     Waiter &waiter = pool_->waiter;
     // All of the pool's backends may be waiting for this session's locks, and it will keep its backend anyway.
     if (session_.has_ticket()) {
@@ -139,13 +145,6 @@ bool Relay::borrow_main() {
                                                            : Waiter::Need::any;
     PooledBackend *idle =
         waiter.need != Waiter::Need::new_backend ? group->server.take_idle(*group, waiter.client) : nullptr;
-    // The reader's standby has been promoted. Sessions that waited while their readers fill its pool would deadlock.
-    if (const Place reader = session_.second_place();
-        idle == nullptr && session_.has_server(reader) && homes_[reader] == homes_[session_.main_place()]) {
-        PooledBackend *added = group->server.begin_login(*group, waiter.client);
-        added != nullptr ? use(session_.main_place(), *added) : session_.server_lost(reader, Loss::closed);
-        return true;
-    }
     idle != nullptr ? use(session_.main_place(), *idle) : group->server.wait(*group, waiter);
     return idle != nullptr;
 }

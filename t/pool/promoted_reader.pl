@@ -14,16 +14,21 @@ my $cluster = PgHaCluster->new(settings => "pg_ha.lease_duration = '5s'\n");
 $cluster->start_all(sub { $cluster->sql('london', 'CREATE ROLE app LOGIN') });
 my $transactions = q{SELECT count(xact_start) FROM pg_stat_activity WHERE usename = 'app'};
 
-# With a size of 2, the pool has room for both backends of the session.
-for my $size (1, 2) {
+my @unreplayable = map { 'SELECT 1 --' . 'x' x 40_000 } 1 .. 30;
+
+for my $case (
+    [ 'the transaction is replayed', '2; SELECT 1; ready T' ],
+    [ 'a transaction of over 1 MB fails, and its session stays', 'ERROR 40001; ready E', @unreplayable ],
+) {
+    my ($what, $expected, @statements) = @$case;
     my $old = $cluster->wait_whole;
     my @standbys = grep { $_ ne $old } $cluster->names;
     $cluster->wait_standby_of($_, $old) for @standbys;
-    my $pool = PgHaPool->new($cluster, $size, split => 1, options => [qw(--queue-timeout 30)]);
+    my $pool = PgHaPool->new($cluster, 1, split => 1, options => [qw(--queue-timeout 30)]);
     my $client = $pool->client(port => $pool->split_port)->must('BEGIN');
     my $standby;
     $cluster->until_true(60, 'a transaction begins on a standby', sub {
-        $client->must('ROLLBACK', 'BEGIN READ ONLY', 'SELECT 1');
+        $client->must('ROLLBACK', 'BEGIN READ ONLY', 'SELECT 1', @statements);
         ($standby) = grep { $cluster->sql($_, $transactions) } @standbys;
         return $standby;
     });
@@ -32,8 +37,8 @@ for my $size (1, 2) {
     $cluster->wait_standby_of($old, $standby);
     is(join('', map { $_->{link} } grep { $_->{user} eq 'postgres' } $pool->show('CLIENTS')), '',
         'the console shows no backend for a client that has lost its backend');
-    is($client->query('SELECT 2'), '2; SELECT 1; ready T', "the transaction continues in a pool of $size");
-    is($client->query('COMMIT'), 'COMMIT; ready I', 'and commits');
+    is($client->query('SELECT 2'), $expected, $what);
+    is($client->query('ROLLBACK'), 'ROLLBACK; ready I', 'the transaction ends');
     $pool->stop;
 }
 
