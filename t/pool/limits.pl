@@ -183,4 +183,17 @@ restart(1, qw(--wait-timeout 2));
     is($quiet->answer, $served, 'and continues after RESUME');
 }
 
+# -- another group has an idle backend from before a reload
+restart(2, qw(--queue-timeout 30));
+{
+    my $earlier = $pool->client(options => '-c work_mem=7MB')->must('SELECT 1');
+    my $loaded = $cluster->sql('london', 'SELECT pg_conf_load_time()');
+    $cluster->sql('london', 'SELECT pg_reload_conf()');
+    $cluster->poll('london', "SELECT pg_conf_load_time() > '$loaded'", 't', 'the server has reloaded');
+    my ($first, $second) = $pool->clients(2);
+    $first->must('BEGIN');
+    is($second->query('SELECT 1'), $served, 'that backend does not keep a second transaction waiting forever');
+    is($earlier->query('SELECT 1'), $served, 'and its own client gets a new one');
+}
+
 done_testing();

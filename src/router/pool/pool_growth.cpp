@@ -28,11 +28,16 @@ Waiter *next_to_log_in(const Group &group) {
     return group.queue.empty() || group.pool.is_paused ? nullptr : group.queue.front();
 }
 
+bool is_starved(const Group &group, Instant now) {
+    const Waiter *next = next_to_log_in(group);
+    return next != nullptr && now - next->since >= reserve_after;
+}
+
 auto value_of(const PooledBackend &idle) {
     return std::tuple(idle.group->has_clients(), idle.group->shared == 1, idle.since);
 }
 
-// The role has changed since this login, so the group's clients may have a password that is no longer valid.
+// The role or the rules may have changed since this login, so the group's clients may be unable to log in again.
 bool is_irreplaceable(const PooledBackend &idle, const Group &needy) {
     return idle.group->has_clients() && idle.group->shared == 1 && &idle.group->pool == &needy.pool &&
            idle.admitted.fingerprint != needy.backends.front().admitted.fingerprint;
@@ -50,9 +55,7 @@ std::size_t ServerPools::backends_max() const {
 bool ServerPools::server_has_room() const { return backends_ - first_logins_->backends.size() < backends_max(); }
 
 bool ServerPools::pool_has_room(const Group &group) const {
-    const Waiter *next = next_to_log_in(group);
-    const bool uses_reserve = next != nullptr && context_.now() - next->since >= reserve_after;
-    return group.pool.shared < group.pool.size + (uses_reserve ? context_.limits.reserve : 0);
+    return group.pool.shared < group.pool.size + (is_starved(group, context_.now()) ? context_.limits.reserve : 0);
 }
 
 // Null means all pools.
@@ -81,7 +84,8 @@ bool ServerPools::take_from_others(const Group &needy, const std::vector<Group *
         const bool has_more = other->shared > (own == 0 ? 0 : own + 1);
         PooledBackend *oldest = other->idle.empty() ? nullptr : other->idle.front();
         if (oldest != nullptr &&
-            (has_more || (context_.now() - oldest->since >= spare_after && !is_irreplaceable(*oldest, needy))) &&
+            (has_more || (context_.now() - oldest->since >= spare_after &&
+                          (is_starved(needy, context_.now()) || !is_irreplaceable(*oldest, needy)))) &&
             (spare == nullptr || value_of(*oldest) < value_of(*spare)))
             spare = oldest;
         if (has_more && !other->yields && (largest == nullptr || other->shared > largest->shared))
