@@ -139,5 +139,7 @@ $cluster->kill_everything($primary);
 $cluster->wait_primary(grep { $_ ne $primary } $cluster->names);
 $payers->wait(20);
 $found = $payers->compare;
-is("@$found{qw(duplicates missing wrong)}", '0 4 4', 'whoever guesses is wrong');
+# A COMMIT that a walsender has sent just before its stop survives, so the counts vary.
+cmp_ok($found->{wrong}, '>', 0, 'whoever guesses is wrong');
+is($found->{duplicates} + $found->{missing}, $found->{wrong}, 'each wrong guess doubles or loses a payment');
 done_testing();
