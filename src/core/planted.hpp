@@ -104,10 +104,15 @@ enum class Bug : std::uint8_t {
     manual_promotion,      // pg_promote(), a promote file and promote_trigger_file promote a member
     structs_grew,          // the server's structs in shared memory are larger than in the headers of the build
     // routed sessions
-    outcome_not_searched,         // a request without an answer counts as not committed
-    session_moves_without_commit, // a session moves to a primary that lacks its last commit
-    reservations_ignored,         // advisory locks and notifications do not wait for sessions that are moving
-    last_notifications_dropped,   // a listener moves without the notifications that it has yet to read
+    outcome_not_searched,           // a request without an answer counts as not committed
+    session_moves_without_commit,   // a session moves to a primary that lacks its last commit
+    reservations_ignored,           // advisory locks and notifications do not wait for sessions that are moving
+    last_notifications_dropped,     // a listener moves without the notifications that it has yet to read
+    settings_not_reset,             // a pooled backend trusts the router's record of the previous client's settings
+    plans_ignore_temporary_objects, // a pooled backend keeps its plans when a client creates a temporary object
+    transaction_locks_unreported,   // a backend does not report that its open transaction holds locks
+    any_transaction_carried,        // a switchover carries the locks of a transaction that has written or has a snapshot
+    key_order_ignored,              // a replay keeps its sequence values, whatever other transactions have done since
     // gossip: shown by gossip_scale, not by sim, whose clusters are too small for it
     no_indirect_probes,    // a member is suspected although others would reach it
     suspicion_not_refuted, // a member that is suspected says nothing

@@ -55,6 +55,11 @@ constexpr Name names[] = {
     {"session_moves_without_commit", Bug::session_moves_without_commit},
     {"reservations_ignored", Bug::reservations_ignored},
     {"last_notifications_dropped", Bug::last_notifications_dropped},
+    {"settings_not_reset", Bug::settings_not_reset},
+    {"plans_ignore_temporary_objects", Bug::plans_ignore_temporary_objects},
+    {"transaction_locks_unreported", Bug::transaction_locks_unreported},
+    {"any_transaction_carried", Bug::any_transaction_carried},
+    {"key_order_ignored", Bug::key_order_ignored},
 };
 
 } // namespace
