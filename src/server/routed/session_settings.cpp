@@ -81,8 +81,14 @@ const char *text_of_value(config_generic *setting, config_var_val value, char (&
 }
 
 // SET LOCAL hides the value that the session keeps.
-bool session_value(config_generic *setting, config_var_val *value) {
+bool session_value(config_generic *setting, Ending ending, config_var_val *value) {
     const GucStack *saved = setting->stack;
+    if (saved != nullptr && ending == Ending::rollback) {
+        while (saved->prev != nullptr)
+            saved = saved->prev;
+        *value = saved->prior.val;
+        return saved->source == PGC_S_SESSION;
+    }
     if (saved != nullptr && saved->state == GUC_LOCAL)
         *value = saved->prior.val;
     else if (saved != nullptr && saved->state == GUC_SET_LOCAL)
@@ -144,11 +150,11 @@ bool may_restore_settings() {
     return allowed;
 }
 
-bool encode_session_settings(Buffer *values) {
+bool encode_session_settings(Buffer *values, Ending ending) {
     bool complete = true;
     for_each_setting_of_session([&](config_generic *setting) {
         config_var_val value = {};
-        if (is_transient(setting) || !session_value(setting, &value))
+        if (is_transient(setting) || !session_value(setting, ending, &value))
             return;
         if ((setting->flags & GUC_SUPERUSER_ONLY) != 0 &&
             strcmp(GetConfigOption("is_superuser", false, false), "on") != 0) {

@@ -15,9 +15,12 @@ const char *reset_text_of(config_generic *setting);
 // Needs a transaction.
 bool role_may_set(Oid role, const config_generic *setting);
 
-// Appends them as they will be once the current transaction has committed, as a list of routing::NamedValue.
+// How the open transaction ends. With `none`, the session is between transactions.
+enum class Ending { none, commit, rollback };
+
+// Appends them as they will be after that end, as a list of routing::NamedValue.
 // Returns false if one was left out because the session's user may not read it.
-bool encode_session_settings(Buffer *values);
+bool encode_session_settings(Buffer *values, Ending ending);
 
 // True if restoring the session's settings needs a privilege.
 bool has_privileged_settings();

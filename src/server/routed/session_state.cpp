@@ -13,8 +13,7 @@
 #include "replay_guard.hpp"
 #include "routed.hpp"
 #include "session/fence.hpp"
-#include "session_settings.hpp"
-#include "shared_caches.hpp"
+#include "settings_report.hpp"
 #include "shared/compat.hpp"
 #include "shared/guc.hpp"
 #include "shared/sessions.hpp"
@@ -42,24 +41,17 @@ namespace {
 
 using routing::Pin;
 
-constexpr std::size_t settings_bytes_max = std::size_t{64} * 1024;
-
 // Sets of Pin.
 unsigned pins_to_check = 0;
 unsigned pins_found = 0;
 
 bool request_has_committed = false;
-bool settings_are_unchanged = false; // as found before the last commit
 List *held_cursor_names = NIL;
-Buffer reported_values;
-Buffer current_values;
-routing::Settings reported_identity;
 routing::Mobility reported_mobility;
 routing::Position reported_position;
 routing::Seen reported_as_seen;
 Pin pin_of_router = Pin::none;
 bool has_aborted = false; // since the session was last idle
-bool reported_values_can_be_set = true;
 bool has_backend_memory = false;
 bool state_fits_in_ticket = true;
 
@@ -119,39 +111,6 @@ void check_pins() {
     pins_to_check = 0;
     if ((pins_found & brief_pins) == 0)
         end_brief_state();
-}
-
-bool read_current_values() {
-    if (current_values.bytes.data == nullptr) {
-        MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
-        current_values = new_buffer();
-        reported_values = new_buffer();
-        MemoryContextSwitchTo(caller);
-    }
-    resetStringInfo(&current_values.bytes);
-    return encode_session_settings(&current_values) &&
-           current_values.view().size() + login_defaults().size() <= settings_bytes_max;
-}
-
-// Returns false if the settings cannot move. A commit has just read them.
-bool report_settings() {
-    const bool is_same_user =
-        GetSessionUserId() == reported_identity.session_user && GetUserId() == reported_identity.current_user;
-    if (std::exchange(settings_are_unchanged, false) && is_same_user)
-        return reported_values_can_be_set;
-    if (!read_current_values())
-        return false;
-    if (is_same_user && current_values.view() == reported_values.view())
-        return reported_values_can_be_set;
-    reported_identity = {MyDatabaseId, GetSessionUserId(), GetUserId(), current_values.view(), true, login_defaults()};
-    send_to_router(reported_identity);
-    note_changed_settings();
-    std::swap(reported_values, current_values);
-    own_session_slot()->current_role = GetUserId();
-    reported_values_can_be_set = !has_privileged_settings();
-    if (!reported_values_can_be_set)
-        in_own_transaction([] { reported_values_can_be_set = may_restore_settings(); });
-    return reported_values_can_be_set;
 }
 
 // A rollback does not release a session-level advisory lock, so one that the open transaction may have taken counts.
@@ -223,19 +182,13 @@ void note_held_cursor(const char *name) {
     MemoryContextSwitchTo(caller);
 }
 
-void note_end_of_transaction() { settings_are_unchanged = false; }
-
 void note_commit() { request_has_committed = true; }
 
 void note_abort() { has_aborted = true; }
 
 bool has_committed_in_request() { return request_has_committed; }
 
-bool session_state_may_have_changed() {
-    settings_are_unchanged =
-        pins_to_check == 0 && read_current_values() && current_values.view() == reported_values.view();
-    return !settings_are_unchanged;
-}
+bool session_state_may_have_changed() { return pins_to_check != 0 || settings_differ_after(Ending::commit); }
 
 void report_session_state(bool idle) {
     const bool names_can_move = report_custom_settings();
@@ -245,7 +198,7 @@ void report_session_state(bool idle) {
         check_pins();
         set_pin(Pin::settings, !(report_settings() && names_can_move));
         set_pin(Pin::chained_transaction, false);
-    } else if (request_has_committed && session_state_may_have_changed()) {
+    } else if (request_has_committed && (pins_to_check != 0 || settings_differ_after(Ending::rollback))) {
         set_pin(Pin::chained_transaction, true); // the state can be read only between transactions
     }
     request_has_committed = false;

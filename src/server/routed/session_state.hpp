@@ -32,7 +32,6 @@ void in_own_transaction(void (*check)());
 void note_pin_of_router(routing::Pin pin);
 
 void note_held_cursor(const char *name);
-void note_end_of_transaction(); // before its commit mark, if it has one
 void note_commit();
 void note_abort();
 bool has_committed_in_request();

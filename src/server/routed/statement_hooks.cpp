@@ -246,8 +246,6 @@ bool before_new_seed(double *value, void **extra, GucSource source) {
 void at_transaction_event(XactEvent event, void * /*argument*/) {
     if (!is_observed())
         return;
-    if (event != XACT_EVENT_COMMIT)
-        note_end_of_transaction();
     if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_PREPARE)
         note_commit();
     if (event == XACT_EVENT_ABORT) {
