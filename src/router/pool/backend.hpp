@@ -46,6 +46,9 @@ public:
         // Opens the transaction block that stands for a lost one.
         bool begins_block = false;
 
+        // Opens the block of a transaction that the session's ticket has carried.
+        bool continues_block = false;
+
         // See routing::Attach.
         routing::Pin pin = routing::Pin::none;
         std::int64_t start_time = 0;

@@ -52,6 +52,9 @@ bool Backend::attach(const SessionState &state, const AttachOptions &options) {
         send_without_attach(state, difference.drops_all);
     for (const HeldStatements::Step &step : difference.steps)
         prepare_again(step.name, step.action == HeldStatements::Action::define ? statements.find(step.name) : nullptr);
+    // The query drops the unnamed statement, which this transaction may still use.
+    if (options.continues_block)
+        send_query("BEGIN");
     if (options.needs_unnamed && applied_.unnamed != statements.unnamed().version) {
         restore_unnamed(statements.find(""));
         applied_.unnamed = statements.unnamed().version;
