@@ -113,6 +113,7 @@ enum class Bug : std::uint8_t {
     transaction_locks_unreported,   // a backend does not report that its open transaction holds locks
     any_transaction_carried,        // a switchover carries the locks of a transaction that has written or has a snapshot
     key_order_ignored,              // a replay keeps its sequence values, whatever other transactions have done since
+    settings_sampled_before_commit, // a backend reports settings from before a commit, without those that SET LOCAL hides
     // gossip: shown by gossip_scale, not by sim, whose clusters are too small for it
     no_indirect_probes,    // a member is suspected although others would reach it
     suspicion_not_refuted, // a member that is suspected says nothing

@@ -60,6 +60,7 @@ constexpr Name names[] = {
     {"transaction_locks_unreported", Bug::transaction_locks_unreported},
     {"any_transaction_carried", Bug::any_transaction_carried},
     {"key_order_ignored", Bug::key_order_ignored},
+    {"settings_sampled_before_commit", Bug::settings_sampled_before_commit},
 };
 
 } // namespace
