@@ -137,6 +137,13 @@ struct DefaultValue {
     [[nodiscard]] bool is_understood() const { return source <= Source::role_in_database; }
 };
 
+// The role under which a session has set a setting, if that was not its login role.
+struct SettingRole {
+    std::string_view name{};
+    std::uint32_t role = 0;
+    static auto fields(auto &self) { return std::tie(self.name, self.role); }
+};
+
 // The state of a session that can move. The server that restores it trusts none of it.
 struct Settings {
     static constexpr char kind = 'G';
@@ -146,12 +153,19 @@ struct Settings {
     std::string_view values{}; // a list of NamedValue
     bool has_defaults = false;
     std::string_view defaults{}; // a list of DefaultValue
+    std::string_view roles{};    // a list of SettingRole
+
+    // A hash of what PostgreSQL has fixed at the session's first login. Zero means unknown.
+    std::uint64_t login_rules = 0;
+
     static auto fields(auto &self) {
         return std::tie(self.database, self.session_user, self.current_user, self.values);
     }
-    static auto appended(auto &self) { return std::tie(self.has_defaults, self.defaults); }
+    static auto appended(auto &self) {
+        return std::tie(self.has_defaults, self.defaults, self.roles, self.login_rules);
+    }
     [[nodiscard]] bool is_understood() const {
-        return is_list_of<NamedValue>(values) && is_list_of<DefaultValue>(defaults);
+        return is_list_of<NamedValue>(values) && is_list_of<DefaultValue>(defaults) && is_list_of<SettingRole>(roles);
     }
 };
 

@@ -73,23 +73,6 @@ void publish_departure() {
     pg_atomic_write_u32(&own_session_slot()->departing_pid, departs ? MyProcPid : 0);
 }
 
-bool has_temporary_objects() {
-    Oid schema = InvalidOid;
-    Oid toast_schema = InvalidOid;
-    GetTempNamespaceState(&schema, &toast_schema);
-    if (!OidIsValid(schema))
-        return false;
-    ScanKeyData keys[2];
-    ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ, NamespaceRelationId);
-    ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ, schema);
-    Relation dependencies = table_open(DependRelationId, AccessShareLock);
-    SysScanDesc scan = systable_beginscan(dependencies, DependReferenceIndexId, true, nullptr, 2, keys);
-    const bool found = HeapTupleIsValid(systable_getnext(scan));
-    systable_endscan(scan);
-    table_close(dependencies, AccessShareLock);
-    return found;
-}
-
 bool has_held_cursors() {
     while (held_cursor_names != NIL && GetPortalByName(static_cast<char *>(linitial(held_cursor_names))) == nullptr) {
         pfree(linitial(held_cursor_names));
@@ -131,6 +114,23 @@ void report_mobility() {
 }
 
 } // namespace
+
+bool has_temporary_objects() {
+    Oid schema = InvalidOid;
+    Oid toast_schema = InvalidOid;
+    GetTempNamespaceState(&schema, &toast_schema);
+    if (!OidIsValid(schema))
+        return false;
+    ScanKeyData keys[2];
+    ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ, NamespaceRelationId);
+    ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ, schema);
+    Relation dependencies = table_open(DependRelationId, AccessShareLock);
+    SysScanDesc scan = systable_beginscan(dependencies, DependReferenceIndexId, true, nullptr, 2, keys);
+    const bool found = HeapTupleIsValid(systable_getnext(scan));
+    systable_endscan(scan);
+    table_close(dependencies, AccessShareLock);
+    return found;
+}
 
 // The client's request has been answered, so a late cancel request must not raise an error here.
 void in_own_transaction(void (*check)()) {

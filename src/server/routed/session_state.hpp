@@ -25,6 +25,9 @@ void note_backend_memory();
 // In a pool. Ends the process if the previous client had to keep this backend.
 void note_other_client(bool uses_unlogged_tables);
 
+// Reads the catalog, and so needs a transaction.
+bool has_temporary_objects();
+
 // Between two requests of the client.
 void in_own_transaction(void (*check)());
 
