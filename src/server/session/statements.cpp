@@ -27,6 +27,7 @@
 #include "shared/errcodes.hpp"
 #include "fence.hpp"
 #include "refused_session.hpp"
+#include "sequence_copies.hpp"
 #include "shared/guc.hpp"
 #include "shared/manual_promotion.hpp"
 #include "shared/refusal.hpp"
@@ -294,10 +295,13 @@ void utility(PlannedStmt *planned, const char *query, bool read_only_tree, Proce
         refuse_on_standby(statement);
     bool finished_prepared = fenced && finishes_prepared(statement);
     bool committed = finished_prepared && commits_prepared(statement);
+    bool copies = fenced && copies_sequences(statement);
     ProcessUtility_hook_type next = earlier_utility_hook ? earlier_utility_hook : standard_ProcessUtility;
     next(planned, query, read_only_tree, context, parameters, environment, destination, completion);
     if (finished_prepared)
         fence_prepared_finished(committed);
+    if (copies)
+        reset_copied_sequences(statement);
 }
 
 } // namespace
