@@ -29,6 +29,17 @@ enum class ReplayObstacle : std::uint8_t {
     pinned,
     different_answer,
     interrupted,
+
+    // The server refuses a generated key in a replay. Release 1.3 reads these as `other`, and passes them on.
+    key_not_authentic,
+    key_expired,
+    key_in_use,
+    key_not_reserved,
+    key_sequence_changed,
+    key_missed,
+    key_conflict,
+    key_unverifiable,
+    key_snapshot,
 };
 
 struct ObstacleText {
@@ -53,6 +64,21 @@ inline constexpr ObstacleText obstacle_texts[] = {
     {"pinned", "It could not be replayed, because its session has state that depends on one backend."},
     {"different_answer", "Its replay gave a different answer than the client had received."},
     {"interrupted", "Its replay was cancelled, exceeded --wait-timeout, or was interrupted too often."},
+    {"key_not_authentic", "Its generated keys could not be kept, because they are not sealed by this cluster's secret "
+                          "for this role and database."},
+    {"key_expired", "Its generated keys could not be kept, because they are older than 30 s."},
+    {"key_in_use", "Its generated keys could not be kept, because another transaction has or may commit them."},
+    {"key_not_reserved", "Its generated keys could not be kept, because their sequence cycles, or this server lacks "
+                         "the WAL that has reserved them."},
+    {"key_sequence_changed", "Its generated keys could not be kept, because their sequence was altered or set back."},
+    {"key_missed", "Its generated keys could not be kept, because it has also drawn a sequence value that was not "
+                   "recorded."},
+    {"key_conflict", "Its generated keys could not be kept in order, because another transaction has changed or "
+                     "locked its rows or tables."},
+    {"key_unverifiable", "Its generated keys could not be kept in order, because the server cannot compare all that "
+                         "it has read and locked."},
+    {"key_snapshot", "Its generated keys could not be kept in order, because it would read rows that its original "
+                     "snapshot did not have."},
 };
 
 inline const ObstacleText &text_of(ReplayObstacle obstacle) {

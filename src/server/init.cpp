@@ -11,6 +11,7 @@
 #include "readiness/readiness.hpp"
 #include "repository/repository.hpp"
 #include "routed/routed.hpp"
+#include "routed/sequence_reservations.hpp"
 #include "routed/upgrade_notes.hpp"
 #include "session/admission.hpp"
 #include "session/upgrade_hold.hpp"
@@ -177,6 +178,7 @@ void _PG_init(void) {
     cancelled_wait_install();
     statements_install();
     drain_install();
+    sequence_reservations_install();
     routed_install();
     reservations_install();
     reservation_gates_install();

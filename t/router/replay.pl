@@ -37,9 +37,19 @@ CREATE SEQUENCE restarted;
 CREATE SEQUENCE set_back;
 CREATE SEQUENCE other;
 CREATE SEQUENCE unreplicated;
+CREATE SEQUENCE slow;
+CREATE SEQUENCE prefetched;
+CREATE SEQUENCE held;
+CREATE UNLOGGED SEQUENCE volatile;
+CREATE UNLOGGED TABLE relogged (id serial);
+CREATE TABLE account AS SELECT 0 AS balance;
+CREATE TABLE entry (id serial, balance int);
 CREATE FUNCTION after_change(statement text) RETURNS void LANGUAGE plpgsql
     AS 'BEGIN IF (TABLE changing) > 0 THEN EXECUTE statement; END IF; EXCEPTION WHEN OTHERS THEN END'
 END
+$cluster->sql($primary, 'CREATE DATABASE original');
+PgHaWire->new($cluster->node($primary)->{port}, database => 'original')
+    ->must('CREATE TABLE copied (id serial)', 'INSERT INTO copied DEFAULT VALUES')->request(message('X'));
 our @router_options;    # of t/pool/replay.pl
 my $router = PgHaRouter->new($cluster, options => [ qw(--wait-timeout 60), @router_options ]);
 my $hurried = PgHaRouter->new($cluster, options => [ qw(--wait-timeout 5), @router_options ]);
@@ -134,7 +144,8 @@ my @refused = (
     [ 'a replay that would lock', 'on', [q{SELECT after_change('SELECT pg_advisory_lock(7)')}], qr/advisory lock/ ],
     [ 'control: keys without keep_keys', 'on', [$add_keys], $differs ],
     [ 'a UUID in a function, without a router key', 'keep_keys', \@keys_in_function, $differs ],
-    map { [ "a sequence that is $_", 'keep_keys', ["SELECT nextval('$_')"], $differs ] } qw(cycling restarted set_back),
+    [ 'a cycling sequence', 'keep_keys', [q{SELECT nextval('cycling')}], qr/sequence cycles/ ],
+    map { [ "a sequence that is $_", 'keep_keys', ["SELECT nextval('$_')"], qr/or set back/ ] } qw(restarted set_back),
 );
 
 # A case has its name, and requests whose last answer has all its keys.
@@ -149,10 +160,33 @@ my @with_keys = (
         (q{INSERT INTO keyed (b) VALUES (nextval('descending'))}) x 2, $own_keys ],
 );
 
+sub direct { return PgHaWire->new($cluster->node($primary)->{port}, @_); }
+sub walsenders { return split /\n/, $cluster->sql($primary, 'SELECT pid FROM pg_stat_replication'); }
+
+# The standbys stall for longer than this client may be idle.
+my $stalled = session('stalled', 'keep_keys');
+my @senders = walsenders();
+kill 'STOP', @senders;
+$stalled->put(simple(q{BEGIN; SET LOCAL idle_in_transaction_session_timeout = 700; SELECT nextval('slow')}),
+    simple('ROLLBACK'));
+my $activity = q{SELECT state, wait_event FROM pg_stat_activity WHERE application_name = 'stalled'
+    AND query ~ 'slow' AND clock_timestamp() > query_start + '1 s'};
+$cluster->until_true(60, 'the client has waited', sub { $cluster->sql($primary, $activity) ne '' });
+is($cluster->sql($primary, $activity), 'active|SyncRep', 'the wait for a reservation is visible');
+kill 'CONT', @senders;
+is($stalled->answer . ', ' . $stalled->answer, 'BEGIN; SET; 1; SELECT 1; ready T, ROLLBACK; ready I',
+    'and it is no idle time');
+
+# Each of these sequences has been copied, and no checkpoint follows.
+$cluster->sql($primary, $_) for 'CREATE DATABASE copy TEMPLATE original', 'INSERT INTO relogged DEFAULT VALUES',
+    'ALTER TABLE relogged SET LOGGED';
+
 my (%session, %keys);
 converse($session{ $_->[0] } = session($_->[0], 'on'), @{ $_->[1] }) for @replayed;
 converse($session{ $_->[0] } = session(@$_[ 0, 1 ]), 'BEGIN', insert(1), @{ $_->[2] }) for @refused;
 my $chained = session('chained', 'on')->must('BEGIN', insert(1), 'COMMIT AND CHAIN', insert(2));
+my $chained_read = session('chained read', 'on')->must('BEGIN', 'TABLE steady', 'COMMIT AND CHAIN', insert(1));
+my $unlogged = session('unlogged', 'on')->must('BEGIN', insert(q{nextval('volatile')}));
 my ($blocked, $cancelled) = map { session($_, 'on')->must('BEGIN', insert(1), 'TABLE gate') } qw(blocked cancelled);
 my $timed_out = PgHaWire->new($hurried->port, 'pg_ha.replay_transactions' => 'on')->must('BEGIN', 'TABLE gate');
 
@@ -173,12 +207,32 @@ $keys{trusted} = rows_of(converse($session{trusted}, 'BEGIN', @keys_in_function)
 is($router->metric('pg_ha_router_unprotected_transactions_total{reason="skip_locked"}'), 2,
     'transactions without protection are counted before any failover');
 session('pinned', 'on')->must('CREATE TEMP TABLE scratch ()', 'BEGIN', 'COMMIT');
-is($router->metric('pg_ha_router_unprotected_transactions_total{reason="pinned"}'), 1, 'also in a pinned session');
+is($router->metric('pg_ha_router_unprotected_transactions_total{reason="pinned"}'), 2,
+    'also in a session that a temporary table or an unlogged sequence pins');
+
+# One client has the account and its key. Behind another router, the second client waits for the account.
+my $book = 'INSERT INTO entry (balance) TABLE account RETURNING id';
+my $holder = session('holder', 'keep_keys')->must('BEGIN', 'UPDATE account SET balance = balance + 1', $book);
+my $waiter = session('waiter', 'keep_keys', $trusted)->must('BEGIN');
+$waiter->put(simple("UPDATE account SET balance = balance + 10; $book"));
+$cluster->poll($primary, 'SELECT count(*) FROM pg_locks WHERE NOT granted', 1, 'the second client waits');
+
+my %database_of = (copied => 'copy', relogged => 'postgres');
+my %of_copy = map {
+    $_ => PgHaWire->new($router->port, database => $database_of{$_}, 'pg_ha.replay_transactions' => 'keep_keys')
+        ->must("INSERT INTO $_ DEFAULT VALUES", 'BEGIN', "INSERT INTO $_ DEFAULT VALUES RETURNING id")
+} keys %database_of;
 
 # No standby gets what follows.
 my $in_flight = session('in flight', 'on')->must('BEGIN', insert(1));
 my ($hasty, $careful) = map { session($_, 'keep_keys')->must('BEGIN') } qw(hasty careful);
-kill 'STOP', split /\n/, $cluster->sql($primary, 'SELECT pid FROM pg_stat_replication');
+my %prefetching = (routed => session('prefetching', 'off'), direct => direct());
+my $reserving = direct()->must(q{SELECT nextval('held')});
+kill 'STOP', walsenders();
+is($reserving->value(q{SELECT nextval('held')}), 2, 'control: a value that the standbys have reserved needs no wait');
+$reserving->must('BEGIN', q{SELECT nextval('prefetched')});
+$_->put(simple(q{SELECT nextval('prefetched')})) for values %prefetching;
+ok(!$prefetching{$_}->has_input(0.3), "a $_ commit waits for another session's reservation") for sort keys %prefetching;
 is($hasty->must('SET LOCAL synchronous_commit = local')->value(q{SELECT nextval('unreplicated')}), 1,
     'control: with synchronous_commit = local, a client gets a value that no standby has reserved');
 $in_flight->put(simple('COMMIT'));
@@ -189,10 +243,16 @@ my $old = fail_over(sub {
     $cluster->sql($primary, q{UPDATE changing SET n = 1; ALTER SEQUENCE restarted RESTART;
         SELECT setval('set_back', 1, false); INSERT INTO keyed (client) SELECT '' FROM generate_series(1, 200);
         SELECT nextval('restarted'), nextval('set_back'), nextval('unreplicated') FROM generate_series(1, 100)});
-    $gate = PgHaWire->new($cluster->node($primary)->{port})->must('BEGIN', 'LOCK gate');
+    direct(database => $database_of{$_})->must("INSERT INTO $_ SELECT FROM generate_series(1, 9)")
+        for keys %database_of;
+    $cluster->sql($primary, q{SELECT nextval('prefetched') FROM generate_series(1, 100)});
+    $gate = direct()->must('BEGIN', 'LOCK gate');
+    kill 'CONT', $trusted->pid;
+    like($waiter->answer . $waiter->query('COMMIT'), qr/ready T$committed\z/, 'the second client gets the account');
 });
 $cluster->launch($old);
-$cluster->poll($primary, q{SELECT count(*) FROM pg_locks WHERE NOT granted}, 3, 'idle transactions are replayed too');
+$cluster->poll($primary, q{SELECT count(*) FROM pg_locks WHERE NOT granted AND locktype = 'relation'}, 3,
+    'idle transactions are replayed too');
 $timed_out->put(simple('COMMIT'));
 
 for (@replayed) {
@@ -211,6 +271,15 @@ $cluster->sql($primary, "SELECT after_change(\$\$COPY steady TO '$outside'\$\$)"
 ok(-e $outside, 'control: outside a replay, the same call writes it');
 is($cluster->sql($primary, 'SELECT count(*) FROM pg_prepared_xacts'), 0, 'no replay has prepared a transaction');
 is($chained->query('COMMIT'), 'ERROR 40001; ready I', 'a transaction that began with a commit fails');
+is($holder->query('COMMIT'), 'ERROR 40001; ready I', 'a transaction whose row another has taken keeps no key');
+like($holder->error('D'), qr/kept in order, because another transaction/, 'the error has the reason');
+is($chained_read->query('COMMIT'), $committed, 'unless that commit has written nothing');
+is($unlogged->query('COMMIT'), 'FATAL 57P01; closed', 'a transaction that has used an unlogged sequence ends');
+cmp_ok(rows_of($prefetching{routed}->answer), '>', 100, 'a value that no standby has reserved is drawn again');
+for my $table (sort keys %of_copy) {
+    is($of_copy{$table}->query('COMMIT'), $committed, "the key of the $table sequence is kept");
+    safety(is($of_copy{$table}->value("SELECT count(*), count(DISTINCT id) FROM $table"), '12|12', 'no ID is repeated'));
+}
 is($in_flight->answer, $committed, 'a COMMIT that no standby has received succeeds');
 safety(is(stored($_), '1', "$_: the committed row exists once")) for 'chained', 'in flight';
 ok($partial{steady}->answer eq join('', map { "$_|0|NULL; " } 1 .. 9999) . 'SELECT 9999; ready T',
@@ -228,9 +297,10 @@ sub check_keys {
 }
 check_keys($_->[0]) for @with_keys, ['trusted'];
 safety(is($hasty->query('COMMIT'), 'ERROR 40001; ready I', 'a value that another session has drawn is not kept'));
+like($hasty->error('D'), qr/lacks the WAL that has reserved/, 'the error has the reason');
 cmp_ok(rows_of($careful->answer), '>', 100, 'the client that has waited gets a new value');
 $keys{twice} .= '; ' . rows_of($session{twice}->query($add_keys));
-is($router->metric('pg_ha_router_replays_total{outcome="kept_keys"}'), @with_keys + 1, 'replays are counted');
+is($router->metric('pg_ha_router_replays_total{outcome="kept_keys"}'), @with_keys + 3, 'replays are counted');
 
 # -- replays that wait for a lock
 is($timed_out->answer, 'ERROR 40001; ready I', 'a request waits for a replay only until --wait-timeout');

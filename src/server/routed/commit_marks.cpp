@@ -6,14 +6,13 @@
 #include "routing/commit_mark.hpp"
 #include "routing/encrypted_answer.hpp"
 #include "session/outcome.hpp"
+#include "session/wal_notes.hpp"
 #include "session_state.hpp"
 #include "upgrade_notes.hpp"
 
 extern "C" {
 #include "access/xact.h"
 #include "access/xlog.h"
-#include "access/xloginsert.h"
-#include "catalog/pg_control.h"
 #undef ENABLE_GSS // libpq/libpq.h would need the Kerberos headers for one pointer that is not used here
 #include "libpq/libpq.h"
 #include "tcop/pquery.h"
@@ -74,11 +73,7 @@ void restart_tail() {
 XLogRecPtr write_mark(const CommitMark &mark) {
     Buffer payload = new_buffer();
     routing::encode_fields(payload, mark);
-    const XLogRecPtr own_wal_end = XactLastRecEnd;
-    XLogBeginInsert();
-    XLogRegisterData(payload.bytes.data, payload.bytes.len);
-    const XLogRecPtr end = XLogInsert(RM_XLOG_ID, XLOG_NOOP);
-    XactLastRecEnd = own_wal_end;
+    const XLogRecPtr end = write_note(payload.view());
     pfree(payload.bytes.data);
     return end;
 }

@@ -5,26 +5,27 @@
 #include "expression_steps.hpp"
 #include "kept_keys.hpp"
 #include "positions.hpp"
+#include "read_digest.hpp"
 #include "replay_guard.hpp"
+#include "sequence_reservations.hpp"
 #include "sequence_values.hpp"
 #include "shared/guc.hpp"
 #include "shared/shmem.hpp"
 
 extern "C" {
-#include "access/relation.h"
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/pg_sequence.h"
 #include "commands/sequence.h"
+#include "common/hashfn.h"
 #include "miscadmin.h"
 #include "parser/parsetree.h"
-#include "storage/bufmgr.h"
 #include "storage/pmsignal.h"
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
-#include "utils/rel.h"
 #include "utils/syscache.h"
+#include "utils/timeout.h"
 #include "utils/uuid.h"
 }
 
@@ -64,16 +65,7 @@ XLogRecPtr reservation_of(Oid sequence) {
         return InvalidXLogRecPtr;
     const bool cycles = reinterpret_cast<Form_pg_sequence>(GETSTRUCT(row))->seqcycle;
     ReleaseSysCache(row);
-    XLogRecPtr end = InvalidXLogRecPtr;
-    Relation relation = relation_open(sequence, NoLock); // nextval() has locked it
-    if (!cycles && RelationIsPermanent(relation)) {
-        const ::Buffer page = ReadBuffer(relation, 0);
-        LockBuffer(page, BUFFER_LOCK_SHARE);
-        end = BufferGetLSNAtomic(page);
-        UnlockReleaseBuffer(page);
-    }
-    relation_close(relation, NoLock);
-    return end;
+    return cycles ? InvalidXLogRecPtr : end_of_reservation(sequence);
 }
 
 // A replay draws a fresh value too, so PostgreSQL makes all its checks, and sets the sequence of lastval().
@@ -86,17 +78,34 @@ int64 draw_from_sequence(Oid sequence, bool checks_privileges) {
     key.value = nextval_internal(sequence, checks_privileges);
     entry = entry != nullptr ? entry : find_sequence_entry(sequence);
     key.reserved_at = reservation_of(sequence);
-    if (entry == nullptr || key.reserved_at == InvalidXLogRecPtr)
+    if (entry == nullptr)
         return key.value;
-    key.file = entry->file;
+    // Release 1.3 would keep a value without a reservation, but no value without a file.
+    key.file = key.reserved_at != InvalidXLogRecPtr ? entry->file : InvalidOid;
     key.ascends = entry->increment > 0;
-    // The values of one transaction stay in the order of their sequence.
-    const bool has_drawn = before.has_value && before.used_in == entry->used_in;
     const GeneratedKey *kept = take_kept_key(key);
-    if (kept != nullptr && kept->precedes(key.value) && (!has_drawn || kept->follows(before.value)))
-        return entry->value = entry->cached = kept->value;
-    record_key(key);
-    return key.value;
+    if (kept == nullptr) {
+        record_key(key);
+        return key.value;
+    }
+    // The values of one transaction stay in the order of their sequence.
+    if (before.has_value && before.used_in == entry->used_in && !kept->follows(before.value))
+        prevent_replay(routing::ReplayObstacle::key_missed);
+    return entry->value = entry->cached = kept->value;
+}
+
+// The sequence values include those that were drawn by calls that are not watched.
+TransactionDigest digest_of_transaction() {
+    TransactionDigest digest = {digest_of_reads(), 0};
+    List *sequences = sequences_of_transaction();
+    ListCell *cell = nullptr;
+    foreach (cell, sequences) {
+        const auto *entry = static_cast<const SequenceEntry *>(lfirst(cell));
+        digest.sequence_values += hash_bytes_extended(reinterpret_cast<const unsigned char *>(&entry->value),
+                                                      sizeof(entry->value), entry->sequence);
+    }
+    list_free(sequences);
+    return digest;
 }
 
 Datum watched_nextval(PG_FUNCTION_ARGS) { return Int64GetDatum(draw_from_sequence(PG_GETARG_OID(0), true)); }
@@ -162,8 +171,6 @@ void watch_step(ExprState *expression, ExprEvalStep *step, void *query) {
 // again. No error may be raised here, so the router gets the chance to send the request elsewhere.
 void wait_for_reservation() {
     constexpr long pause_us_max = 10000;
-    if (keys_reserved_at == InvalidXLogRecPtr)
-        return;
     XLogFlush(keys_reserved_at);
     if (synchronous_commit <= SYNCHRONOUS_COMMIT_LOCAL_FLUSH)
         return;
@@ -172,8 +179,23 @@ void wait_for_reservation() {
             return send_to_router(routing::Unavailable{});
         if (ProcDiePending != 0 || QueryCancelPending != 0)
             return;
+        pgstat_report_wait_start(WAIT_EVENT_SYNC_REP);
         pg_usleep(pause_us);
+        pgstat_report_wait_end();
     }
+}
+
+// Before ReadyForQuery, PostgreSQL already counts the session as idle in its transaction.
+template <class Work> void as_part_of_request(Work work) {
+    const bool has_timer = get_timeout_active(IDLE_IN_TRANSACTION_SESSION_TIMEOUT);
+    if (has_timer)
+        disable_timeout(IDLE_IN_TRANSACTION_SESSION_TIMEOUT, false);
+    pgstat_report_activity(STATE_RUNNING, nullptr);
+    work();
+    pgstat_report_activity(IsAbortedTransactionBlockState() ? STATE_IDLEINTRANSACTION_ABORTED : STATE_IDLEINTRANSACTION,
+                           nullptr);
+    if (has_timer)
+        enable_timeout_after(IDLE_IN_TRANSACTION_SESSION_TIMEOUT, IdleInTransactionSessionTimeout);
 }
 
 void clear_unreported_keys() {
@@ -186,20 +208,30 @@ void clear_unreported_keys() {
 void watch_generated_keys(QueryDesc *query) {
     if (guc_replay_transactions != replay_keep_keys || !wants_replay() || routed.request.read_only ||
         !IsTransactionBlock() || keys_generated >= kept_keys_max)
-        return;
+        return skip_reads(query);
+    watch_reads(query);
     visit_expression_steps(query, watch_step, query);
+}
+
+routing::ReplayObstacle check_order_of_keys(bool is_last_request) {
+    routing::ReplayObstacle obstacle = routing::ReplayObstacle::none;
+    if (is_order_check_due(is_last_request ? kept_keys_max : keys_generated))
+        as_part_of_request([&obstacle] { obstacle = check_order(digest_of_transaction()); });
+    return obstacle;
 }
 
 void report_generated_keys() {
     if (unreported_keys.view().empty())
         return;
-    wait_for_reservation();
-    send_sealed_keys(unreported_keys.view(), before_unreported_keys);
+    if (!is_safe_from_failover(keys_reserved_at))
+        as_part_of_request(wait_for_reservation);
+    send_sealed_keys(unreported_keys.view(), before_unreported_keys, digest_of_transaction());
     clear_unreported_keys();
 }
 
 void forget_generated_keys() {
     keys_generated = 0;
+    forget_reads();
     clear_unreported_keys();
 }
 

@@ -2,9 +2,13 @@
 #include "kept_keys.hpp"
 
 #include "commit_marks.hpp"
+#include "core/planted.hpp"
+#include "lock_conflicts.hpp"
 #include "net/credentials.hpp"
 #include "outcome_search.hpp"
 #include "positions.hpp"
+#include "read_digest.hpp"
+#include "replay_guard.hpp"
 #include "routing/sealing.hpp"
 #include "shared/entry.hpp"
 #include "shared/guc.hpp"
@@ -27,6 +31,8 @@ namespace pg_ha {
 
 namespace {
 
+using routing::ReplayObstacle;
+
 constexpr int64 key_lifetime_us = 30 * USECS_PER_SEC;
 constexpr int64 secret_check_interval_us = 2 * USECS_PER_SEC;
 
@@ -39,10 +45,12 @@ struct KeysOfRequest {
     int64 sealed_at = 0;
     routing::Position before{};
     std::string_view keys{};
+    TransactionDigest digest{};
     static auto fields(auto &self) {
         return std::tie(self.database, self.login_role, self.connection, self.request, self.sealed_at, self.before,
                         self.keys);
     }
+    static auto appended(auto &self) { return std::tie(self.digest); }
 };
 
 // ---- sealing ----
@@ -98,8 +106,12 @@ std::string_view content_of(const routing::SealedKeys &sealed) {
 
 struct KeptKey {
     GeneratedKey key;
-    const KeysOfRequest *origin; // null: there is no such key, or it is invalid or used
+    const KeysOfRequest *origin; // null: there is no such key, or it is used
+    ReplayObstacle refusal;
 };
+
+// A check that is still running when the next is due has raised an error.
+enum class OrderCheck { needless, pending, running, done };
 
 struct KeyOffer {
     MemoryContext memory = nullptr;
@@ -107,6 +119,12 @@ struct KeyOffer {
     bool is_opened = false;
     std::span<KeptKey> keys{}; // by number
     uint64 claimed_by = 0;     // a transaction ID
+    XLogRecPtr search_from = PG_UINT64_MAX;
+
+    // Of the last sequence value among the keys.
+    uint32 last_value_number = 0;
+    TransactionDigest digest_at_last_value{};
+    OrderCheck order_check = OrderCheck::needless;
 };
 
 KeyOffer key_offer;
@@ -119,20 +137,24 @@ bool is_still_connected(const routing::ConnectionId &connection) {
     });
 }
 
-bool is_acceptable(const KeysOfRequest &origin) {
-    return origin.database == MyDatabaseId && origin.login_role == GetAuthenticatedUserId() &&
-           std::abs(GetCurrentTimestamp() - origin.sealed_at) <= key_lifetime_us &&
-           !is_still_connected(origin.connection);
+ReplayObstacle refusal_of(const KeysOfRequest &origin) {
+    if (std::abs(GetCurrentTimestamp() - origin.sealed_at) > key_lifetime_us)
+        return ReplayObstacle::key_expired;
+    if (is_still_connected(origin.connection))
+        return ReplayObstacle::key_in_use;
+    if (end_in_history(origin.before, current_position()) == InvalidXLogRecPtr)
+        return ReplayObstacle::key_not_reserved;
+    return ReplayObstacle::none;
 }
 
 // The original has flushed the record, so no other WAL can have its position on that timeline.
 bool is_reserved_here(const GeneratedKey &key, const KeysOfRequest &origin) {
     routing::Position reservation = origin.before;
     reservation.lsn = key.reserved_at;
-    return key.sequence == InvalidOid || place_of(reservation) == Place::here;
+    return key.sequence == InvalidOid || (key.reserved_at != InvalidXLogRecPtr && place_of(reservation) == Place::here);
 }
 
-// Drops the keys that the sequence can return again after this record, as it can after setval().
+// Refuses the keys that the sequence can return again after this record, as it can after setval().
 void check_sequence_record(XLogReaderState *reader, std::span<KeptKey> keys) {
     // A copy of xl_seq_rec, whose only field has another name in each version. The sequence's row follows it.
     struct {
@@ -146,13 +168,14 @@ void check_sequence_record(XLogReaderState *reader, std::span<KeptKey> keys) {
     FormData_pg_sequence_data state = {};
     memcpy(&state, row + static_cast<uint8>(row[offsetof(HeapTupleHeaderData, t_hoff)]),
            offsetof(FormData_pg_sequence_data, is_called) + sizeof(bool));
-    for (auto &[key, origin] : keys)
-        if (place.database == MyDatabaseId && place.file == key.file && reader->EndRecPtr >= key.reserved_at &&
+    for (auto &[key, origin, refusal] : keys)
+        if (refusal == ReplayObstacle::none && place.database == MyDatabaseId && place.file == key.file &&
+            reader->EndRecPtr >= key.reserved_at &&
             (state.is_called ? key.follows(state.last_value) : !key.precedes(state.last_value)))
-            origin = nullptr;
+            refusal = ReplayObstacle::key_sequence_changed;
 }
 
-// Drops the keys that another transaction has committed, or still may: the original, or another replay.
+// Refuses the keys that another transaction has committed, or still may: the original, or another replay.
 void check_record(XLogReaderState *reader, void *context) {
     const auto keys = *static_cast<std::span<KeptKey> *>(context);
     if (XLogRecGetRmid(reader) == RM_SEQ_ID)
@@ -162,52 +185,67 @@ void check_record(XLogReaderState *reader, void *context) {
     const bool is_readable = reading == routing::MarkReading::read;
     if (reading == routing::MarkReading::no_mark || (is_readable && mark.xid == key_offer.claimed_by))
         return;
-    for (auto &[key, origin] : keys)
-        if (origin != nullptr &&
+    for (auto &[key, origin, refusal] : keys)
+        if (origin != nullptr && refusal == ReplayObstacle::none &&
             (!is_readable || (mark.connection == origin->connection && mark.request >= origin->request &&
                               !is_of_aborted_transaction(mark))))
-            origin = nullptr;
+            refusal = ReplayObstacle::key_in_use;
+}
+
+const KeysOfRequest *open_sealed_keys(const routing::SealedKeys &sealed) {
+    auto *origin = static_cast<KeysOfRequest *>(palloc0(sizeof(KeysOfRequest)));
+    if (!routing::decode_fields(content_of(sealed), *origin) || origin->database != MyDatabaseId ||
+        origin->login_role != GetAuthenticatedUserId())
+        prevent_replay(ReplayObstacle::key_not_authentic);
+    if (const ReplayObstacle refusal = refusal_of(*origin); refusal != ReplayObstacle::none)
+        prevent_replay(refusal);
+    return origin;
 }
 
 // The claim precedes the search, so of two replays with the same keys, at least one finds the other.
 std::span<KeptKey> claim_offered_keys() {
+    KeyOffer &offer = key_offer;
     auto *all = static_cast<KeptKey *>(palloc0(kept_keys_max * sizeof(KeptKey)));
     std::span<KeptKey> keys;
     const KeysOfRequest *last_claimed = nullptr;
-    XLogRecPtr search_from = PG_UINT64_MAX;
-    std::string_view list = key_offer.sealed;
+    std::string_view list = offer.sealed;
     for (routing::SealedKeys sealed; routing::decode(list, sealed);) {
         CHECK_FOR_INTERRUPTS();
-        auto *origin = static_cast<KeysOfRequest *>(palloc0(sizeof(KeysOfRequest)));
-        if (!routing::decode_fields(content_of(sealed), *origin) || !is_acceptable(*origin))
-            continue;
+        const KeysOfRequest *origin = open_sealed_keys(sealed);
         const XLogRecPtr fork = end_in_history(origin->before, current_position());
-        if (fork == InvalidXLogRecPtr)
-            continue;
-        search_from = std::min<XLogRecPtr>({search_from, fork, origin->before.lsn});
+        offer.search_from = std::min<XLogRecPtr>({offer.search_from, fork, origin->before.lsn});
         if (last_claimed == nullptr || last_claimed->connection != origin->connection)
-            key_offer.claimed_by = mark_claim_of_keys(origin->connection);
+            offer.claimed_by = mark_claim_of_keys(origin->connection);
         last_claimed = origin;
-        for (GeneratedKey key; routing::decode(origin->keys, key) && key.number < kept_keys_max;) {
-            all[key.number] = {key, is_reserved_here(key, *origin) ? origin : nullptr};
+        std::string_view encoded = origin->keys;
+        for (GeneratedKey key; routing::decode(encoded, key) && key.number < kept_keys_max;) {
+            const bool is_reserved = is_reserved_here(key, *origin);
+            all[key.number] = {key, origin, is_reserved ? ReplayObstacle::none : ReplayObstacle::key_not_reserved};
             keys = {all, std::max<std::size_t>(keys.size(), key.number + 1)};
+            if (key.sequence != InvalidOid && key.number >= offer.last_value_number) {
+                offer.last_value_number = key.number;
+                offer.digest_at_last_value = origin->digest;
+            }
         }
     }
     if (!keys.empty())
-        read_wal(search_from, current_position().lsn, check_record, &keys);
+        read_wal(offer.search_from, current_position().lsn, check_record, &keys);
     return keys;
 }
 
+// A chained transaction is another one, and draws fresh keys.
+bool has_claimed_keys() { return key_offer.claimed_by == U64FromFullTransactionId(GetTopFullTransactionIdIfAny()); }
+
 } // namespace
 
-void send_sealed_keys(std::string_view keys, const routing::Position &before) {
+void send_sealed_keys(std::string_view keys, const routing::Position &before, const TransactionDigest &digest) {
     KeySealer &sealer = key_sealer;
     const TimestampTz now = GetCurrentTimestamp();
     if (std::abs(now - sealer.checked_at) > secret_check_interval_us)
         renew_sealer(now);
     Buffer plain = new_buffer();
     routing::encode_fields(plain, KeysOfRequest{MyDatabaseId, GetAuthenticatedUserId(), routed.request.connection,
-                                                routed.ready_count, now, before, keys});
+                                                routed.ready_count, now, before, keys, digest});
     const std::size_t size = plain.view().size() + routing::Sealer::added_bytes;
     auto *encrypted = static_cast<char *>(palloc(size));
     if (sealer.has_key && sealer.cipher.seal(plain.view(), encrypted))
@@ -235,12 +273,49 @@ const GeneratedKey *take_kept_key(const GeneratedKey &fresh) {
         offer.keys = claim_offered_keys();
         MemoryContextSwitchTo(caller);
     }
-    if (fresh.number >= offer.keys.size() ||
-        offer.claimed_by != U64FromFullTransactionId(GetTopFullTransactionIdIfAny()))
+    if (fresh.number >= offer.keys.size() || !has_claimed_keys())
         return nullptr;
-    auto &[key, origin] = offer.keys[fresh.number];
-    const bool is_valid = std::exchange(origin, nullptr) != nullptr;
-    return is_valid && key.sequence == fresh.sequence && key.file == fresh.file ? &key : nullptr;
+    auto &[key, origin, refusal] = offer.keys[fresh.number];
+    if (origin == nullptr || key.sequence != fresh.sequence)
+        return nullptr;
+    origin = nullptr;
+    if (refusal != ReplayObstacle::none)
+        prevent_replay(refusal);
+    if (key.sequence == InvalidOid)
+        return &key;
+    if (key.file != fresh.file || !key.precedes(fresh.value))
+        prevent_replay(ReplayObstacle::key_sequence_changed);
+    if (!planted(Bug::key_order_ignored))
+        offer.order_check = OrderCheck::pending;
+    return &key;
+}
+
+bool is_order_check_due(uint32 keys_generated) {
+    const KeyOffer &offer = key_offer;
+    return (offer.order_check == OrderCheck::pending || offer.order_check == OrderCheck::running) &&
+           keys_generated > offer.last_value_number && has_claimed_keys();
+}
+
+// What follows the last sequence value may be newer than it, as if the client had paused. A snapshot may not.
+ReplayObstacle check_order(const TransactionDigest &digest) {
+    KeyOffer &offer = key_offer;
+    const TransactionDigest &original = offer.digest_at_last_value;
+    const bool has_failed = offer.order_check == OrderCheck::running;
+    offer.order_check = OrderCheck::done;
+    if (has_failed || digest.reads == 0 || original.reads == 0)
+        return ReplayObstacle::key_unverifiable;
+    if (digest.reads != original.reads)
+        return ReplayObstacle::key_conflict;
+    if (digest.sequence_values != original.sequence_values)
+        return ReplayObstacle::key_missed;
+    offer.order_check = OrderCheck::running;
+    const OtherTransactions others = find_other_transactions(offer.search_from);
+    offer.order_check = OrderCheck::done;
+    if (others.have_taken_own_locks)
+        return ReplayObstacle::key_conflict;
+    if (IsolationUsesXactSnapshot() && TransactionIdIsValid(others.oldest_committed))
+        refuse_reads_from(others.oldest_committed);
+    return ReplayObstacle::none;
 }
 
 } // namespace pg_ha

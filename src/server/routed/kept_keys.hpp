@@ -2,7 +2,7 @@
 //
 // Carries generated keys through a router to the replay, and decides which of them are valid there. Any client can act
 // as a router, so it must be able neither to read nor to choose a value. No two commits may ever get the same value.
-// docs/replay.md lists the rules.
+// No commit may have an older sequence value than its locks and reads allow. docs/replay.md lists the rules.
 #pragma once
 
 #include "routed.hpp"
@@ -27,14 +27,28 @@ struct GeneratedKey {
     [[nodiscard]] bool follows(int64 other) const { return value != other && !precedes(other); }
 };
 
+// What a transaction has done by the end of a request.
+struct TransactionDigest {
+    uint64 reads = 0; // 0: unknown
+    uint64 sequence_values = 0;
+    static auto fields(auto &self) { return std::tie(self.reads, self.sequence_values); }
+};
+
 // Takes a list of GeneratedKey, and a flushed position before the first was drawn. Raises no error.
-void send_sealed_keys(std::string_view keys, const routing::Position &before);
+void send_sealed_keys(std::string_view keys, const routing::Position &before, const TransactionDigest &digest);
 
 // Takes a list of routing::SealedKeys for the next transaction, in place of any earlier one.
 void offer_kept_keys(std::string_view sealed);
 
-// Returns the valid key with the same number and source as the fresh one, at most once. The first call reads the WAL
-// since the keys were drawn.
+// Returns the key with the same number and source as the fresh one, at most once. If that key is invalid, the replay
+// fails with the reason. The first call reads the WAL since the keys were drawn.
 const GeneratedKey *take_kept_key(const GeneratedKey &fresh);
+
+// True once a replay that has kept a sequence value has drawn as many keys as the original had at its last such value.
+bool is_order_check_due(uint32 keys_generated);
+
+// Returns none if the replay is equivalent to an original that has stayed open: it has read the same rows, and no other
+// transaction has taken its locks. Otherwise returns the reason.
+routing::ReplayObstacle check_order(const TransactionDigest &digest);
 
 } // namespace pg_ha

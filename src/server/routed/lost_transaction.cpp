@@ -34,9 +34,13 @@ void fail_if_transaction_is_lost() {
         ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE), errmsg("%s", loss_text.message)));
 }
 
-void lose_open_transaction(routing::ReplayObstacle obstacle) {
+void mark_open_transaction_lost(routing::ReplayObstacle obstacle) {
     expect_lost_transaction(false, obstacle);
     lost_transaction = LostTransaction::open;
+}
+
+void lose_open_transaction(routing::ReplayObstacle obstacle) {
+    mark_open_transaction_lost(obstacle);
     fail_if_transaction_is_lost();
 }
 

@@ -4,9 +4,15 @@
 #include "generated_keys.hpp"
 #include "kept_keys.hpp"
 #include "lost_transaction.hpp"
+#include "read_digest.hpp"
+#include "sequence_values.hpp"
 #include "session/statements.hpp"
 #include "shared/compat.hpp"
 #include "shared/guc.hpp"
+
+extern "C" {
+#include "tcop/utility.h"
+}
 
 #include <utility>
 
@@ -26,6 +32,26 @@ struct ReplayGuard {
 
 ReplayGuard replay_guard;
 uint32 replayed_requests_left = 0;
+
+// The router may ignore the report, so the transaction is lost here too.
+void end_request_of_replay() {
+    const ReplayObstacle obstacle = check_order_of_keys(replayed_requests_left == 1);
+    if (obstacle != ReplayObstacle::none) {
+        replay_guard.obstacle = obstacle;
+        replay_guard.is_reported = true;
+        send_to_router(routing::NoReplay{obstacle});
+        mark_open_transaction_lost(obstacle);
+    }
+    if (--replayed_requests_left == 0)
+        expect_replay({});
+}
+
+// DDL and TRUNCATE take table locks that keep out readers and writers, and COPY TO reads without the executor.
+bool has_unwatched_reads(const Node *statement) {
+    if (IsA(statement, CopyStmt))
+        return !reinterpret_cast<const CopyStmt *>(statement)->is_from;
+    return IsA(statement, TruncateStmt) || GetCommandLogLevel(const_cast<Node *>(statement)) == LOGSTMT_DDL;
+}
 
 } // namespace
 
@@ -56,6 +82,8 @@ void check_query_for_replay(const PlannedStmt *planned) {
 
 void check_utility_for_replay(const Node *statement) {
     replay_guard.listens = replay_guard.listens || IsA(statement, ListenStmt);
+    if (has_unwatched_reads(statement))
+        note_unwatched_read();
     if (IsA(statement, LockStmt))
         prevent_replay(ReplayObstacle::table_lock);
     if (const auto *set = reinterpret_cast<const VariableSetStmt *>(statement);
@@ -70,6 +98,8 @@ void check_function_for_replay(Oid function) {
         prevent_replay(ReplayObstacle::shared_snapshot);
     else if (function == F_SETVAL_REGCLASS_INT8 || function == F_SETVAL_REGCLASS_INT8_BOOL)
         prevent_replay(ReplayObstacle::setval);
+    else if (function == F_LO_OPEN || function == F_LO_GET_OID || function == F_LO_GET_OID_INT8_INT4)
+        note_unwatched_read();
 }
 
 // LISTEN leaves no commit mark. If the original has committed it, notifications may have been lost since.
@@ -87,8 +117,9 @@ void report_for_replay(bool idle) {
         return forget_generated_keys();
     }
     guard.has_block = true;
-    if (replayed_requests_left > 0 && --replayed_requests_left == 0)
-        expect_replay({});
+    note_unlogged_sequences();
+    if (replayed_requests_left > 0)
+        end_request_of_replay();
     if (!wants_replay())
         return;
     if (guard.obstacle == ReplayObstacle::none)

@@ -10,6 +10,7 @@ extern "C" {
 #include "commands/sequence.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
+#include "storage/proc.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -216,12 +217,47 @@ void enter_attached_values() {
             each = {each.entry, each.entry->used_in, each.entry->value, false, false};
 }
 
+void pin_if_unlogged(const WatchedSequence &used) {
+    if (used.is_new && get_rel_relkind(used.entry->sequence) == RELKIND_SEQUENCE &&
+        get_rel_persistence(used.entry->sequence) == RELPERSISTENCE_UNLOGGED)
+        note_lasting_state(routing::Pin::unlogged_tables);
+}
+
 } // namespace
 
 SequenceEntry *find_sequence_entry(Oid sequence) {
     update_watch();
     HTAB *table = sequence_watch.of_postgres.table;
     return table != nullptr ? static_cast<SequenceEntry *>(hash_search(table, &sequence, HASH_FIND, nullptr)) : nullptr;
+}
+
+List *sequences_of_transaction() {
+#if PG_VERSION_NUM >= 170000
+    const LocalTransactionId transaction = MyProc->vxid.lxid;
+#else
+    const LocalTransactionId transaction = MyProc->lxid;
+#endif
+    update_watch();
+    if (sequence_watch.of_postgres.table == nullptr)
+        return NIL;
+    List *used = NIL;
+    HASH_SEQ_STATUS scan;
+    hash_seq_init(&scan, sequence_watch.of_postgres.table);
+    while (auto *entry = static_cast<SequenceEntry *>(hash_seq_search(&scan)))
+        if (entry->has_value && entry->used_in == transaction)
+            used = lappend(used, entry);
+    return used;
+}
+
+// The client's request has been answered, so a late cancel request must not raise an error here.
+void note_unlogged_sequences() {
+    if (!IsTransactionState() || !has_unreported_sequence_values())
+        return;
+    InterruptHoldoffCount = InterruptHoldoffCount + 1;
+    for (const WatchedSequence &each : sequence_watch.sequences)
+        if (each.was_used())
+            pin_if_unlogged(each);
+    InterruptHoldoffCount = InterruptHoldoffCount - 1;
 }
 
 bool has_unreported_sequence_values() {
@@ -241,9 +277,7 @@ void report_sequence_values() {
         if (!each.was_used())
             continue;
         SequenceEntry *entry = each.entry;
-        if (each.is_new && get_rel_relkind(entry->sequence) == RELKIND_SEQUENCE &&
-            get_rel_persistence(entry->sequence) == RELPERSISTENCE_UNLOGGED)
-            note_lasting_state(routing::Pin::unlogged_tables);
+        pin_if_unlogged(each);
         each = {entry, entry->used_in, entry->value, false, each.is_readable || session_may_read(entry->sequence)};
         send_to_router(routing::SequenceValue{entry->sequence, each.is_readable, each.is_readable ? entry->value : 0,
                                               last_used != nullptr ? last_used->sequence : InvalidOid});

@@ -12,6 +12,12 @@ namespace pg_ha {
 // Returns null unless the backend has used the sequence.
 SequenceEntry *find_sequence_entry(Oid sequence);
 
+// Returns the SequenceEntry of each sequence whose value the current transaction has drawn or read.
+List *sequences_of_transaction();
+
+// Inside a transaction block, so that a session is pinned before its transaction ends.
+void note_unlogged_sequences();
+
 bool has_unreported_sequence_values();
 
 // Needs a transaction. Before a commit mark, the reports become part of the mark.

@@ -227,6 +227,8 @@ void fence_this_transaction() {
     ending.lease_wanted = true;
 }
 
+bool fence_has_this_transaction() { return ending.lease_wanted; }
+
 void fence_finishing_prepared(bool commits) {
     if (IsTransactionBlock() || IsSubTransaction())
         return; // PostgreSQL refuses it there, and the transaction around it may go on

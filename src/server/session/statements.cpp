@@ -32,6 +32,7 @@
 #include "shared/manual_promotion.hpp"
 #include "shared/refusal.hpp"
 #include "shared/shmem.hpp"
+#include "wal_notes.hpp"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -272,6 +273,8 @@ void before_utility(const Node *statement) {
             fence_this_transaction(); // its xid is taken after the first look at the transaction's end
     } else if (IsA(statement, CopyStmt)) {
         before_read(statement); // of a whole table, without the executor
+    } else if (IsA(statement, LockStmt)) {
+        note_table_lock(reinterpret_cast<const LockStmt *>(statement)->mode);
     }
     admission_lease_is_back();
 }

@@ -7,6 +7,11 @@ extern "C" {
 #include "postgres.h"
 
 #include "storage/buf_internals.h"
+#if PG_VERSION_NUM >= 160000
+#include "utils/relfilenumbermap.h"
+#else
+#include "utils/relfilenodemap.h"
+#endif
 }
 
 namespace pg_ha {
@@ -16,6 +21,15 @@ using RelationLocator = RelFileLocator;
 #else
 using RelationLocator = RelFileNode;
 #endif
+
+// Returns InvalidOid unless the file belongs to a relation of the session's database.
+inline Oid relation_of_file(const RelationLocator &locator) {
+#if PG_VERSION_NUM >= 160000
+    return RelidByRelfilenumber(locator.spcOid, locator.relNumber);
+#else
+    return RelidByRelfilenode(locator.spcNode, locator.relNode);
+#endif
+}
 
 inline BufferTag main_fork_tag(const RelationLocator &locator, BlockNumber block) {
     BufferTag tag;
