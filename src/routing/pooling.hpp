@@ -20,6 +20,12 @@ struct PooledClient {
     std::string_view application_name{};
     bool uses_unlogged_tables = false;
     bool is_new = false; // the server's log does not have its login
+
+    // The backend compares its own state with these two. The body of Settings is left out if the Attach has it.
+    std::string_view settings{};
+    std::uint32_t statements = UINT32_MAX; // the number of named ones
+
+    static auto appended(auto &self) { return std::tie(self.settings, self.statements); }
     static auto fields(auto &self) {
         return std::tie(self.cancel_key, self.cancel_tail, self.address, self.port, self.has_application_name,
                         self.application_name, self.uses_unlogged_tables, self.is_new);

@@ -151,9 +151,71 @@ as_directly('also if the sequence has a CACHE', 0, 'CREATE SEQUENCE cached CACHE
     is(join(' ', map { $_->must('RESET ALL')->value('SHOW application_name') } @clients), 'one two', 'and name');
 }
 
-# -- drivers
+# -- settings after the end of a transaction
 sub prepare { return \(parse(@_) . message('D', "S$_[0]\0") . sync); }
 sub execute { return \(run_prepared(@_) . sync); }
+for my $name (qw(app.tenant search_path)) {
+    my $read = "SELECT current_setting('$name')";
+    as_directly("$name stays with its client after a SET LOCAL TO DEFAULT", (map { ($_, "RESET $name") } 0, 1),
+        0, "BEGIN; SET $name = 'b'; SET LOCAL $name TO DEFAULT; INSERT INTO public.t DEFAULT VALUES; COMMIT",
+        1, $read, 0, $read);
+}
+$admin->must('ALTER ROLE app NOINHERIT', 'CREATE SCHEMA private AUTHORIZATION auditor',
+    'CREATE TEXT SEARCH CONFIGURATION private.words (COPY = simple)');
+my $words = q{SET default_text_search_config = 'private.words'};
+as_directly('a setting is restored as the role that has set it', 0, 'SET ROLE auditor', 0, $words,
+    map { (1, 'SELECT 1', 0, $_) } 'SELECT get_current_ts_config()', 'RESET ROLE', 'SHOW default_text_search_config');
+for my $change ('REVOKE temporary FROM app', 'DROP ROLE temporary') {
+    $admin->must('DROP ROLE IF EXISTS temporary', 'CREATE ROLE temporary ROLE app');
+    my ($client, $other) = $pool->clients(2);
+    $client->must('SET ROLE temporary', 'SET work_mem = 99');
+    $admin->must($change);
+    my @answers = map { $other->must('SELECT 1'); $client->query($_) } 'SELECT 1', 'SHOW work_mem',
+        'BEGIN; RESET ROLE; ROLLBACK; SELECT 1', 'RESET ROLE', q{SELECT user, current_setting('work_mem')};
+    is_deeply(\@answers, [ ('ERROR 42501; ready I') x 2, 'BEGIN; RESET; ROLLBACK; ERROR 42501; ready I',
+            'RESET; ready I', 'app|99kB; SELECT 1; ready I' ],
+        "after $change, its session runs nothing as another role, and continues with RESET ROLE");
+}
+
+# -- names and values in plans
+$admin->must(<<'END');
+CREATE FUNCTION audited() RETURNS int STABLE LANGUAGE sql AS 'SELECT 7';
+REVOKE ALL ON FUNCTION audited FROM PUBLIC; GRANT EXECUTE ON FUNCTION audited TO auditor;
+SET LOCAL ROLE app;
+CREATE TABLE item AS SELECT generate_series(1, 100) AS i;
+CREATE FUNCTION count_items() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT count(*) FROM item); END';
+CREATE FUNCTION fixed_time() RETURNS timestamptz LANGUAGE plpgsql AS $$BEGIN RETURN 'now'::timestamptz; END$$;
+CREATE FUNCTION inlined() RETURNS timestamptz STABLE LANGUAGE sql AS $$SELECT 'now'::timestamptz$$;
+CREATE FUNCTION inlined_time() RETURNS timestamptz LANGUAGE plpgsql AS 'BEGIN RETURN inlined(); END';
+CREATE FUNCTION midnight() RETURNS timestamptz LANGUAGE plpgsql AS $$BEGIN RETURN '2000-01-01'::timestamptz; END$$;
+CREATE FUNCTION version_of() RETURNS int RETURN 1; CREATE SCHEMA patch;
+CREATE FUNCTION calls_version() RETURNS int LANGUAGE plpgsql SET search_path = patch, public
+    AS 'BEGIN RETURN version_of(); END'
+END
+my @has_temporary_schema = (2, $temporary);
+my $hide = 'CREATE TEMP TABLE item ON COMMIT DROP AS SELECT 1 AS i';
+as_directly('a prepared DELETE finds the temporary table', @has_temporary_schema,
+    0, prepare(s => 'DELETE FROM item WHERE i <= $1'), 0, "BEGIN; $hide", 0, execute('s', 100), 0, 'COMMIT',
+    0, 'SELECT count(*) FROM public.item');
+as_directly('so does PL/pgSQL', @has_temporary_schema, 0, 'SELECT count_items()', 0, "$hide; SELECT count_items()");
+my $insert_item = prepare(s => 'INSERT INTO item VALUES (0)');
+as_directly("an INSERT does not use another client's plan for the real table", @has_temporary_schema,
+    0, "BEGIN; $hide", 0, $insert_item, 0, 'COMMIT', 1, $insert_item,
+    0, "BEGIN; $hide", 0, execute('s'), 0, 'SELECT count(*) FROM item', 0, 'COMMIT');
+as_directly("'now' in $_ is no earlier client's time", map { ($_->[0], "SELECT $_->[1]() = now()") } [ 0, $_ ], [ 1, $_ ])
+    for qw(fixed_time inlined_time);
+as_directly('a literal in PL/pgSQL has the time zone of its first call', 0, 'SELECT midnight()',
+    1, q{SET LOCAL TimeZone = 'Asia/Tokyo'; SELECT midnight()}, 2, 'SELECT midnight()');
+as_directly('a new client calls a function that hides an older one', 0, 'SELECT calls_version()',
+    0, 'CREATE FUNCTION patch.version_of() RETURNS int RETURN 2', 1, 'SELECT calls_version()',
+    1, 'DROP FUNCTION patch.version_of');
+as_directly("no plan lends a role's privilege on a function", (map { ($_, 'PREPARE s AS SELECT audited()') } 1, 0),
+    0, 'SET LOCAL ROLE auditor; EXECUTE s', 1, 'EXECUTE s');
+as_directly('a temporary object that names its schema by number stays with its client', 0, $temporary,
+    0, q{SELECT run(format('CREATE DOMAIN %s.own AS int', pg_my_temp_schema()::regnamespace))},
+    map { ($_, 'SELECT 1::own') } 1, 0);
+
+# -- drivers
 as_directly("statement '$_' is each client's own", 0, prepare($_, 'SELECT 1'), 1, prepare($_, 'SELECT 2'),
     0, execute($_), 1, execute($_), 2, execute($_), 0, \(message('C', "S$_\0") . sync), 1, execute($_), 0, execute($_))
     for '', 's';

@@ -27,6 +27,8 @@ CREATE ROLE shop LOGIN; CREATE ROLE anon; CREATE ROLE boss SUPERUSER; CREATE ROL
 CREATE ROLE actor LOGIN IN ROLE anon; CREATE ROLE secretive LOGIN PASSWORD 'secret'; CREATE ROLE banned LOGIN;
 ALTER ROLE shop SET search_path = v1; ALTER ROLE shop SET app.kept = 1; ALTER ROLE actor SET role = anon;
 GRANT USAGE ON SCHEMA v1, v2 TO shop; GRANT SELECT ON v1.orders, v2.orders TO shop;
+CREATE ROLE maiden; CREATE FUNCTION replicate() RETURNS text SECURITY DEFINER
+    RETURN set_config('session_replication_role', 'replica', false);
 CREATE SEQUENCE a; CREATE SEQUENCE b; CREATE TABLE numbered (v int GENERATED ALWAYS AS IDENTITY);
 CREATE TYPE mood AS ENUM (); CREATE TABLE moods (v mood);
 CREATE SEQUENCE tenant; GRANT SELECT ON tenant TO shop; CREATE SEQUENCE ticket; GRANT USAGE ON ticket TO shop;
@@ -110,6 +112,14 @@ my @cases = (
         [q{SELECT current_setting('app.' || n, true) IS NULL FROM unnest('{a,b,c,d}'::text[]) n}], 'f; f; f; t' ],
     [ 'a setting may need the role', [ 'SET ROLE boss', 'SET session_replication_role = replica' ], '',
         [q{SELECT current_setting('session_replication_role')}], 'replica', user => 'deputy' ],
+    [ 'also a role that the session has left',
+        [ 'SET ROLE boss', 'SET session_replication_role = replica', 'RESET ROLE' ], '',
+        [q{SELECT user, current_setting('session_replication_role')}], 'deputy|replica', user => 'deputy' ],
+    [ 'a role outlives its name', ['SET ROLE maiden'], 'ALTER ROLE maiden RENAME TO married',
+        [q{SELECT user, current_setting('role')}], 'married|maiden' ],
+    [ 'a setting outlives a SET LOCAL TO DEFAULT',
+        ['SET work_mem = 99; SET LOCAL work_mem TO DEFAULT; UPDATE goods SET id = id'], '',
+        [q{SELECT current_setting('work_mem')}], '99kB' ],
     [ 'currval() and lastval() stay',
         [ q{SELECT setval('a', 10), setval('b', 20)}, q{SELECT nextval('b'), nextval('a')}, q{SELECT setval('b', 30)} ],
         '', [q{SELECT lastval(), currval('a'), currval('b')}], '11|11|30' ],
@@ -157,7 +167,8 @@ my @pinned = (
     [ random_seed => ['SET seed = 0.5'] ],
     [ random_seed => [q{SELECT set_config('seed', '0.5', true)}] ],
     [ backup => [q{SELECT pg_backup_start('test', true)}] ],
-    [ settings => ['SET ROLE boss; SET session_replication_role = replica; RESET ROLE'], user => 'deputy' ],
+    [ settings => ['SELECT public.replicate()'], user => 'shop' ],
+    [ chained_transaction => ['BEGIN; SET work_mem = 99; COMMIT AND CHAIN; RESET work_mem'] ],
     [ prepared_statements => [ prepare('s', 'SELECT 1' . ' ' x 300_000), 'SELECT 1' ] ],
     [ login => [q{ALTER ROLE secretive PASSWORD 'secret'}], user => 'secretive', password => 'secret' ],
     [ login => [], user => 'banned' ],

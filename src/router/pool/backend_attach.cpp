@@ -89,7 +89,11 @@ void Backend::send_attach(const SessionState &state, const AttachOptions &option
         return;
     std::string client;
     if (changes_client) {
-        routing::encode_fields(client, options.client);
+        routing::PooledClient next = options.client;
+        if (has_settings_of(state) && options.resume.empty())
+            next.settings = state.settings;
+        next.statements = static_cast<std::uint32_t>(state.statements.named().size());
+        routing::encode_fields(client, next);
         send_close('S', ""); // a request that fails early would not replace it
         applied_.unnamed = 0;
     }

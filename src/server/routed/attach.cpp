@@ -2,6 +2,7 @@
 #include "attach.hpp"
 
 #include "custom_settings.hpp"
+#include "leftovers.hpp"
 #include "login_check.hpp"
 #include "pooled_client.hpp"
 #include "prepared_statements.hpp"
@@ -11,6 +12,7 @@
 #include "sequence_values.hpp"
 #include "session_settings.hpp"
 #include "session_state.hpp"
+#include "settings_report.hpp"
 
 extern "C" {
 #include "access/parallel.h"
@@ -43,11 +45,21 @@ void note_closed_portal(Portal /*portal*/) {
 void attach_session(const routing::Attach &attach) {
     if (!routed.is_pooled() && !(attach.client.empty() && attach.resume.empty()))
         reject_router_message();
-    if (!attach.client.empty())
-        change_client(attach.client);
-    if (!attach.resume.empty())
+    routing::PooledClient client;
+    const bool changes_client = !attach.client.empty();
+    if (changes_client && !routing::decode_fields(attach.client, client))
+        reject_router_message();
+    if (changes_client)
+        change_client(client);
+    std::string_view settings = attach.settings;
+    if (!attach.resume.empty()) {
         resume_session(attach.resume);
-    const bool changes_settings = !attach.settings.empty() || !attach.resume.empty();
+    } else if (changes_client && settings.empty()) {
+        settings = settings_to_restore(client.settings);
+        if (settings.empty())
+            continue_login(login_rules_of_session());
+    }
+    const bool changes_settings = !settings.empty() || !attach.resume.empty();
     const bool needs_transaction =
         changes_settings || attach.replaces_custom_settings || defines_statements(attach.statements);
     MemoryContext caller = CurrentMemoryContext;
@@ -57,8 +69,8 @@ void attach_session(const routing::Attach &attach) {
     }
     if (attach.drops_statements)
         DropAllPreparedStatements();
-    if (!attach.settings.empty())
-        restore_settings(attach.settings);
+    if (!settings.empty())
+        restore_settings(settings);
     if (attach.replaces_custom_settings)
         replace_custom_settings(attach.custom_settings);
     restore_statements(attach.statements);
@@ -69,8 +81,10 @@ void attach_session(const routing::Attach &attach) {
     }
     if (attach.replaces_sequences)
         replace_sequence_values(attach.sequences);
-    if (!attach.client.empty())
+    if (changes_client) {
+        exit_on_leftover_statements(client.statements);
         pass_caches_to_client(changes_settings);
+    }
     ReportChangedGUCOptions();
     note_pin_of_router(attach.pin);
     expect_replay(attach.replay);

@@ -45,10 +45,8 @@ HTAB *settings_table() {
 }
 #endif
 
-} // namespace
-
 // SaveCachedPlan() appends to a circular list, so the node after the last statement is the head of that list.
-CachedPlanSource *newest_saved_statement() {
+const dlist_node *head_of_saved_statements() {
     static const dlist_node *head = nullptr;
     if (head == nullptr) {
         CachedPlanSource *sample = CreateCachedPlan(nullptr, "", CMDTAG_UNKNOWN);
@@ -57,8 +55,30 @@ CachedPlanSource *newest_saved_statement() {
         head = sample->node.next;
         DropCachedPlan(sample);
     }
-    return reinterpret_cast<CachedPlanSource *>(reinterpret_cast<char *>(head->prev) -
-                                                offsetof(CachedPlanSource, node));
+    return head;
+}
+
+CachedPlanSource *statement_at(dlist_node *node) {
+    return reinterpret_cast<CachedPlanSource *>(reinterpret_cast<char *>(node) - offsetof(CachedPlanSource, node));
+}
+
+// Returns null until the session has prepared a statement.
+HTAB *find_prepared_statements() {
+    static HTAB *table = nullptr;
+    if (table == nullptr)
+        table = find_table(TopMemoryContext, "Prepared Queries").table;
+    return table;
+}
+
+} // namespace
+
+CachedPlanSource *newest_saved_statement() { return statement_at(head_of_saved_statements()->prev); }
+
+void discard_generic_plans() {
+    const dlist_node *head = head_of_saved_statements();
+    for (dlist_node *node = head->next; node != head; node = node->next)
+        if (CachedPlan *plan = statement_at(node)->gplan)
+            plan->is_valid = false;
 }
 
 // This runs at each commit. A new context becomes its parent's first child, so those after the bookmark are known.
@@ -75,12 +95,26 @@ PrivateTable find_sequence_table() {
 }
 
 HTAB *prepared_statements_table() {
-    static HTAB *table = nullptr;
-    if (table == nullptr)
-        table = find_table(TopMemoryContext, "Prepared Queries").table;
+    HTAB *table = find_prepared_statements();
     if (table == nullptr)
         elog(FATAL, "pg_ha: could not find the table of prepared statements");
     return table;
+}
+
+int64 count_prepared_statements() {
+    HTAB *table = find_prepared_statements();
+    return table != nullptr ? hash_get_num_entries(table) : 0;
+}
+
+// Each portal has a memory context below the one that holds the portals themselves.
+bool has_portals() {
+    static MemoryContext parent = nullptr;
+    for (MemoryContext child = TopMemoryContext->firstchild; parent == nullptr; child = child->nextchild) {
+        if (child == nullptr)
+            elog(FATAL, "pg_ha: could not find the memory of portals");
+        parent = strcmp(child->name, "TopPortalContext") == 0 ? child : nullptr;
+    }
+    return parent->firstchild != nullptr;
 }
 
 // The function then seems to have been replaced.

@@ -38,7 +38,15 @@ PrivateTable find_sequence_table();
 // Returns the table of PreparedStatement, which exists once the session has prepared one.
 HTAB *prepared_statements_table();
 
-// PL/pgSQL compiles the function again at its next call.
+int64 count_prepared_statements();
+
+// Returns true if a cursor or any other portal exists.
+bool has_portals();
+
+// Each saved statement keeps its analysis, and is planned again at its next use.
+void discard_generic_plans();
+
+// PostgreSQL compiles the function again at its next call.
 void discard_compiled_function(Oid function);
 
 // Returns the number of settings, including custom ones, in constant time.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Each setting without an assign hook gets one. A full scan follows only a call of that hook, or a new setting.
+// On PostgreSQL 15, each setting without an assign hook gets one. A full scan follows only a call of that hook, or a
+// new setting.
 #include "changed_settings.hpp"
 
 extern "C" {
@@ -85,5 +86,17 @@ std::span<config_generic *> possibly_changed_settings() {
 }
 
 } // namespace pg_ha
+
+#else
+
+// PostgreSQL does not export the list's head, but adds each setting there. So this changes a constant for a moment.
+const slist_node *pg_ha::first_setting_of_transaction() {
+    static const config_generic *constant = find_setting("max_function_args");
+    const int level = NewGUCNestLevel();
+    (void)set_config_option(constant->name, nullptr, PGC_INTERNAL, PGC_S_SESSION, GUC_ACTION_SAVE, true, FATAL, false);
+    const slist_node *first = constant->stack_link.next;
+    AtEOXact_GUC(true, level);
+    return first;
+}
 
 #endif

@@ -11,6 +11,9 @@ namespace pg_ha {
 #if PG_VERSION_NUM < 160000
 // Returns all settings that the session has set, and some others.
 std::span<config_generic *> possibly_changed_settings();
+#else
+// Returns the start of PostgreSQL's list of the settings that the open transaction has changed.
+const slist_node *first_setting_of_transaction();
 #endif
 
 // Calls `visit` for each setting that the session has set. It is cheap enough for every transaction.
@@ -28,6 +31,23 @@ template <class Visit> void for_each_setting_of_session(Visit visit) {
 #else
     for (config_generic *setting : possibly_changed_settings())
         if (setting->source == PGC_S_SESSION)
+            visit(setting);
+#endif
+}
+
+// Calls `visit` for each setting that the open transaction has reset, also if only by SET LOCAL or for a function call.
+// The end of the transaction can bring a value of the session back.
+template <class Visit> void for_each_setting_reset_by_transaction(Visit visit) {
+#if PG_VERSION_NUM >= 160000
+    for (const slist_node *node = first_setting_of_transaction(); node != nullptr; node = node->next) {
+        auto *setting = reinterpret_cast<config_generic *>(const_cast<char *>(reinterpret_cast<const char *>(node)) -
+                                                           offsetof(config_generic, stack_link));
+        if (setting->source != PGC_S_SESSION)
+            visit(setting);
+    }
+#else
+    for (config_generic *setting : possibly_changed_settings())
+        if (setting->stack != nullptr && setting->source != PGC_S_SESSION)
             visit(setting);
 #endif
 }

@@ -100,7 +100,7 @@ void after_authentication(Port *port, int status) {
     login_has_password = method == uaSCRAM || method == uaMD5 || method == uaPassword;
     login_hash = hash_of_login(port->user_name, login_has_password);
     const char *keys = scram_keys_of_login(port);
-    note_login_method(keys != nullptr || method == uaTrust);
+    note_login(keys != nullptr || method == uaTrust);
     if (keys != nullptr && routed.proven && !routed.request.resumes)
         send_to_router(routing::ScramSecret{keys});
     // A relayed MD5 exchange reveals nothing that the router could use again.

@@ -2,6 +2,7 @@
 #include "pooled_client.hpp"
 
 #include "client_facts.hpp"
+#include "leftovers.hpp"
 #include "routed.hpp"
 #include "session_state.hpp"
 #include "shared/compat.hpp"
@@ -63,11 +64,9 @@ void log_repeated_login() {
 
 } // namespace
 
-void change_client(std::string_view fields) {
-    routing::PooledClient client;
-    if (!routing::decode_fields(fields, client))
-        reject_router_message();
+void change_client(const routing::PooledClient &client) {
     change_cancel_key(client);
+    exit_on_leftovers();
     note_other_client(client.uses_unlogged_tables);
     if (routed.proven)
         take_client_address(client.address, client.port);

@@ -8,8 +8,7 @@
 
 namespace pg_ha {
 
-// Takes the fields of a routing::PooledClient.
-void change_client(std::string_view fields);
+void change_client(const routing::PooledClient &client);
 
 // Returns false if the backend no longer serves the client with that cancel key. Otherwise it serves no other client
 // before end_signal_to_client(). A sender that exits in between costs the pool that backend.

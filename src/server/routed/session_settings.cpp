@@ -2,12 +2,16 @@
 #include "session_settings.hpp"
 
 #include "changed_settings.hpp"
+#include "login_check.hpp"
 #include "login_defaults.hpp"
+#include "session_role.hpp"
 #include "shared/compat.hpp"
 
 extern "C" {
+#include "common/hashfn.h"
 #include "miscadmin.h"
 #include "utils/acl.h"
+#include "utils/timestamp.h"
 }
 
 namespace pg_ha {
@@ -80,22 +84,45 @@ const char *text_of_value(config_generic *setting, config_var_val value, char (&
     return "";
 }
 
-// SET LOCAL hides the value that the session keeps.
-bool session_value(config_generic *setting, Ending ending, config_var_val *value) {
+struct SessionValue {
+    config_var_val value;
+    Oid role; // the current user when it was set
+    bool is_set;
+};
+
+// This follows AtEOXact_GUC(). Before a commit, all subtransactions and functions have ended, so the stack has at most
+// one entry. A rollback restores the oldest entry.
+SessionValue session_value(config_generic *setting, Ending ending) {
     const GucStack *saved = setting->stack;
-    if (saved != nullptr && ending == Ending::rollback) {
-        while (saved->prev != nullptr)
-            saved = saved->prev;
-        *value = saved->prior.val;
-        return saved->source == PGC_S_SESSION;
-    }
-    if (saved != nullptr && saved->state == GUC_LOCAL)
-        *value = saved->prior.val;
-    else if (saved != nullptr && saved->state == GUC_SET_LOCAL)
-        *value = saved->masked.val;
-    else
-        *value = current_value(setting);
-    return saved == nullptr || saved->state != GUC_LOCAL || saved->source == PGC_S_SESSION;
+    while (saved != nullptr && saved->prev != nullptr)
+        saved = saved->prev;
+    if (saved == nullptr || (ending == Ending::commit && saved->state == GUC_SET))
+        return {current_value(setting), setting->srole, setting->source == PGC_S_SESSION};
+    if (ending == Ending::commit && saved->state == GUC_SET_LOCAL)
+        return {saved->masked.val, saved->masked_srole, true};
+    return {saved->prior.val, saved->srole, saved->source == PGC_S_SESSION};
+}
+
+int compare_setting_names(const ListCell *one, const ListCell *other) {
+    return strcmp(static_cast<const config_generic *>(lfirst(one))->name,
+                  static_cast<const config_generic *>(lfirst(other))->name);
+}
+
+bool is_identity(std::string_view name) { return name == "role" || name == "session_authorization"; }
+
+// The check hooks of these two test the current user's privileges on the objects that the value names.
+bool checks_privileges(const config_generic *setting) {
+    return strcmp(setting->name, "default_text_search_config") == 0 || strcmp(setting->name, "temp_tablespaces") == 0;
+}
+
+// PostgreSQL tracks search_path and row_security itself. A plan can depend on a custom setting only through a function
+// that is wrongly marked IMMUTABLE, but those of PL/pgSQL are custom settings until its first use.
+bool can_change_plans(const config_generic *setting) {
+    const std::string_view name = setting->name;
+    if ((setting->flags & GUC_CUSTOM_PLACEHOLDER) != 0)
+        return name.starts_with("plpgsql.");
+    return !is_transient(setting) && !name.ends_with("_timeout") && name != "search_path" && name != "row_security" &&
+           name != "application_name" && name != "synchronous_commit";
 }
 
 void set_for_session(const routing::NamedValue &setting) {
@@ -103,8 +130,34 @@ void set_for_session(const routing::NamedValue &setting) {
                             PGC_S_SESSION, GUC_ACTION_SET, true, ERROR, false);
 }
 
+// The session could set it with SET ROLE. So any client that poses as a router gains nothing by naming the role.
+bool may_set_as(Oid role, const config_generic *setting) {
+    return may_become(GetAuthenticatedUserId(), role) && (setting == nullptr || role_may_set(role, setting));
+}
+
+// Sets the values that have such a role, because check hooks test the current user. Returns the other values.
+std::string_view set_as_their_roles(std::string_view values, std::string_view roles) {
+    Buffer others = new_buffer();
+    routing::SettingRole next;
+    (void)routing::decode(roles, next);
+    for (routing::NamedValue each; routing::decode(values, each);) {
+        const Oid role = each.name == next.name ? next.role : InvalidOid;
+        if (OidIsValid(role))
+            (void)routing::decode(roles, next);
+        if (!OidIsValid(role) || is_identity(each.name) || !may_set_as(role, find_setting(c_string(each.name)))) {
+            routing::encode(others, each);
+            continue;
+        }
+        const Oid user = GetUserId();
+        SetUserIdAndSecContext(role, SECURITY_LOCAL_USERID_CHANGE);
+        set_for_session(each);
+        SetUserIdAndSecContext(user, 0);
+    }
+    return others.view();
+}
+
 // Sets what the current user may set, and then the setting `identity`. Returns the other values.
-std::string_view set_before(std::string_view identity, std::string_view values) {
+std::string_view set_before(std::string_view identity, Oid user, std::string_view values) {
     Buffer others = new_buffer();
     routing::NamedValue next_user;
     for (routing::NamedValue each; routing::decode(values, each);) {
@@ -116,7 +169,9 @@ std::string_view set_before(std::string_view identity, std::string_view values) 
         else
             set_for_session(each);
     }
-    if (!next_user.name.empty())
+    if (next_user.name == "role")
+        restore_role(c_string(next_user.value), user);
+    else if (!next_user.name.empty())
         set_for_session(next_user);
     return others.view();
 }
@@ -137,40 +192,77 @@ bool role_may_set(Oid role, const config_generic *setting) {
 
 bool has_privileged_settings() {
     bool found = false;
-    for_each_setting_of_session([&](const config_generic *setting) { found = found || setting->context == PGC_SUSET; });
+    for_each_setting_of_session([&](const config_generic *setting) {
+        found = found || setting->context == PGC_SUSET || checks_privileges(setting);
+    });
     return found;
 }
 
 bool may_restore_settings() {
     bool allowed = true;
     for_each_setting_of_session([&](const config_generic *setting) {
-        allowed = allowed && (is_transient(setting) || role_may_set(GetAuthenticatedUserId(), setting) ||
-                              role_may_set(GetSessionUserId(), setting) || role_may_set(GetUserId(), setting));
+        if (is_transient(setting) || may_set_as(setting->srole, setting))
+            return;
+        // A SECURITY DEFINER function has set it.
+        allowed = allowed && !checks_privileges(setting) &&
+                  (role_may_set(GetAuthenticatedUserId(), setting) || role_may_set(GetSessionUserId(), setting) ||
+                   role_may_set(GetUserId(), setting));
     });
     return allowed;
 }
 
-bool encode_session_settings(Buffer *values, Ending ending) {
+bool encode_session_settings(Ending ending, Buffer *values, Buffer *roles) {
+    List *settings = NIL;
+    const auto add = [&settings](config_generic *setting) {
+        if (!is_transient(setting))
+            settings = lappend(settings, setting);
+    };
+    for_each_setting_of_session(add);
+    if (ending != Ending::none)
+        for_each_setting_reset_by_transaction(add);
+    if (settings == NIL)
+        return true;
+    list_sort(settings, compare_setting_names);
     bool complete = true;
-    for_each_setting_of_session([&](config_generic *setting) {
-        config_var_val value = {};
-        if (is_transient(setting) || !session_value(setting, ending, &value))
-            return;
+    ListCell *cell = nullptr;
+    foreach (cell, settings) {
+        auto *setting = static_cast<config_generic *>(lfirst(cell));
+        const SessionValue found = session_value(setting, ending);
+        if (!found.is_set)
+            continue;
         if ((setting->flags & GUC_SUPERUSER_ONLY) != 0 &&
             strcmp(GetConfigOption("is_superuser", false, false), "on") != 0) {
             complete = false;
-            return;
+            continue;
         }
         char number[32];
-        routing::encode(*values, routing::NamedValue{setting->name, text_of_value(setting, value, number)});
-    });
+        routing::encode(*values, routing::NamedValue{setting->name, text_of_value(setting, found.value, number)});
+        if (found.role != GetAuthenticatedUserId() && !is_identity(setting->name))
+            routing::encode(*roles, routing::SettingRole{setting->name, found.role});
+    }
+    list_free(settings);
     return complete;
+}
+
+// A sum does not depend on the order of the settings.
+uint64 hash_of_plan_settings() {
+    auto sum = static_cast<uint64>(PgReloadTime);
+    for_each_setting_of_session([&sum](config_generic *setting) {
+        if (!can_change_plans(setting))
+            return;
+        char number[32];
+        const char *value = text_of_value(setting, current_value(setting), number);
+        sum += hash_bytes_extended(reinterpret_cast<const unsigned char *>(value), static_cast<int>(strlen(value)),
+                                   reinterpret_cast<std::uintptr_t>(setting));
+    });
+    return sum;
 }
 
 void restore_settings(std::string_view body) {
     routing::Settings settings;
     if (!routing::decode_message(body, settings))
         reject_router_message();
+    continue_login(settings.login_rules);
     ErrorContextCallback context = {error_context_stack, describe_restore, nullptr};
     error_context_stack = &context;
     SetPGVariable("session_authorization", NIL, false);
@@ -179,12 +271,13 @@ void restore_settings(std::string_view body) {
     if (settings.has_defaults)
         restore_login_defaults(settings.defaults);
     // Each change of the user may bring the privilege that a setting needs, or drop it.
-    std::string_view rest = set_before("role", set_before("session_authorization", settings.values));
+    std::string_view rest = set_as_their_roles(settings.values, settings.roles);
+    rest = set_before("role", settings.current_user, set_before("session_authorization", settings.session_user, rest));
     for (routing::NamedValue each; routing::decode(rest, each);)
         set_for_session(each);
     // A name may mean another object by now, and an extension can change the user without a setting.
     if (settings.database != MyDatabaseId || settings.session_user != GetSessionUserId() ||
-        settings.current_user != GetUserId())
+        settings.current_user != role_of_session())
         ereport(ERROR, (errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
                         errmsg("the session would continue as another user, or in another database")));
     error_context_stack = context.previous;

@@ -18,9 +18,12 @@ bool role_may_set(Oid role, const config_generic *setting);
 // How the open transaction ends. With `none`, the session is between transactions.
 enum class Ending { none, commit, rollback };
 
-// Appends them as they will be after that end, as a list of routing::NamedValue.
-// Returns false if one was left out because the session's user may not read it.
-bool encode_session_settings(Buffer *values, Ending ending);
+// Appends them as they will be after that end, as lists of routing::NamedValue and routing::SettingRole in the order of
+// their names. Returns false if one was left out because the session's user may not read it.
+bool encode_session_settings(Ending ending, Buffer *values, Buffer *roles);
+
+// Returns a hash of the current values that can make a difference to a plan.
+uint64 hash_of_plan_settings();
 
 // True if restoring the session's settings needs a privilege.
 bool has_privileged_settings();

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "settings_report.hpp"
 
+#include "core/planted.hpp"
+#include "login_check.hpp"
 #include "login_defaults.hpp"
+#include "session_role.hpp"
 #include "session_state.hpp"
 #include "shared/sessions.hpp"
 #include "shared_caches.hpp"
@@ -18,35 +21,57 @@ namespace {
 
 constexpr std::size_t settings_bytes_max = std::size_t{64} * 1024;
 
-Buffer reported_values;
-Buffer current_values;
-routing::Settings reported_identity;
-bool reported_values_can_be_set = true;
+// The lists of a routing::Settings.
+struct SettingLists {
+    Buffer values;
+    Buffer roles;
+};
 
-bool read_current_values(Ending ending) {
-    if (current_values.bytes.data == nullptr) {
-        current_values = new_lasting_buffer();
-        reported_values = new_lasting_buffer();
-    }
-    resetStringInfo(&current_values.bytes);
-    return encode_session_settings(&current_values, ending) &&
-           current_values.view().size() + login_defaults().size() <= settings_bytes_max;
+SettingLists current_lists;
+SettingLists reported_lists;
+routing::Settings reported_settings;
+bool reported_values_can_be_set = true;
+bool commit_keeps_settings = false; // for an injected bug
+
+// Fills current_lists. Returns false if the settings cannot move.
+bool read_settings(Ending ending) {
+    if (current_lists.values.bytes.data == nullptr)
+        for (SettingLists *lists : {&current_lists, &reported_lists})
+            *lists = {new_lasting_buffer(), new_lasting_buffer()};
+    Buffer &values = current_lists.values;
+    Buffer &roles = current_lists.roles;
+    resetStringInfo(&values.bytes);
+    resetStringInfo(&roles.bytes);
+    return encode_session_settings(ending, &values, &roles) &&
+           values.view().size() + roles.view().size() + login_defaults().size() <= settings_bytes_max;
+}
+
+bool matches_current(const routing::Settings &settings) {
+    return settings.session_user == GetSessionUserId() && settings.current_user == role_of_session() &&
+           settings.values == current_lists.values.view() && settings.login_rules == login_rules_of_session();
 }
 
 } // namespace
 
 bool report_settings() {
-    const bool is_same_user =
-        GetSessionUserId() == reported_identity.session_user && GetUserId() == reported_identity.current_user;
-    if (!read_current_values(Ending::none))
-        return false;
-    if (is_same_user && current_values.view() == reported_values.view())
+    if (planted(Bug::settings_sampled_before_commit) && std::exchange(commit_keeps_settings, false))
         return reported_values_can_be_set;
-    reported_identity = {MyDatabaseId, GetSessionUserId(), GetUserId(), current_values.view(), true, login_defaults()};
-    send_to_router(reported_identity);
+    if (!read_settings(Ending::none))
+        return false;
+    if (matches_current(reported_settings) && reported_settings.roles == current_lists.roles.view())
+        return reported_values_can_be_set;
+    std::swap(reported_lists, current_lists);
+    reported_settings = {.database = MyDatabaseId,
+                         .session_user = GetSessionUserId(),
+                         .current_user = role_of_session(),
+                         .values = reported_lists.values.view(),
+                         .has_defaults = true,
+                         .defaults = login_defaults(),
+                         .roles = reported_lists.roles.view(),
+                         .login_rules = login_rules_of_session()};
+    send_to_router(reported_settings);
     note_changed_settings();
-    std::swap(reported_values, current_values);
-    own_session_slot()->current_role = GetUserId();
+    own_session_slot()->current_role = role_of_session();
     reported_values_can_be_set = !has_privileged_settings();
     if (!reported_values_can_be_set)
         in_own_transaction([] { reported_values_can_be_set = may_restore_settings(); });
@@ -54,7 +79,21 @@ bool report_settings() {
 }
 
 bool settings_differ_after(Ending ending) {
-    return !read_current_values(ending) || current_values.view() != reported_values.view();
+    if (planted(Bug::settings_sampled_before_commit) && ending == Ending::commit)
+        commit_keeps_settings = read_settings(Ending::none) && matches_current(reported_settings);
+    return !read_settings(ending) || current_lists.values.view() != reported_settings.values;
+}
+
+// The roles do not count. The backend cannot take on the owner of a SECURITY DEFINER function that has set a value.
+std::string_view settings_to_restore(std::string_view body) {
+    routing::Settings expected = reported_settings;
+    if (!body.empty() && !routing::decode_message(body, expected))
+        reject_router_message();
+    if (planted(Bug::settings_not_reset) || (read_settings(Ending::none) && matches_current(expected)))
+        return {};
+    Buffer encoded = new_buffer();
+    routing::encode_message(encoded, expected);
+    return encoded.view();
 }
 
 } // namespace pg_ha

@@ -2,17 +2,23 @@
 #include "shared_caches.hpp"
 
 #include "backend_internals.hpp"
+#include "core/planted.hpp"
+#include "session_settings.hpp"
 
 extern "C" {
+#include "access/htup_details.h"
+#include "access/xact.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_language.h"
+#include "catalog/pg_proc.h"
+#include "catalog/pg_type.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
 #include "parser/analyze.h"
-#include "parser/parse_expr.h"
-#include "parser/parser.h"
-#include "pgtime.h"
 #include "storage/bufmgr.h"
-#include "utils/array.h"
+#include "storage/proc.h"
+#include "storage/sinval.h"
+#include "utils/builtins.h"
 #include "utils/inval.h"
 #include "utils/syscache.h"
 }
@@ -28,45 +34,82 @@ uint64 client_number = 0;
 
 // ---- plans ----
 
-// The settings that give a literal or an expression its meaning. PostgreSQL itself tracks search_path and the role.
-struct AnalysisSettings {
-    const pg_tz *time_zone = session_timezone;
-    int date_order = DateOrder;
-    int interval_style = IntervalStyle;
-    bool array_nulls = Array_nulls;
-    bool transforms_null_equals = Transform_null_equals;
-    bool operator==(const AnalysisSettings &) const = default;
-};
+// The hash of the settings under which all plans were made, unless they are private.
+uint64 settings_of_plans = 0;
+bool has_seen_other_settings = false;
 
-AnalysisSettings settings_of_plans;
-bool plans_have_mixed_settings = false;
+// Some plan is right only for the current client.
+bool plans_are_private = false;
+
 post_parse_analyze_hook_type analysis_hook_before_sharing = nullptr;
 
-// SET LOCAL leaves no trace in the session's settings, but in the plans.
+bool is_word_character(char c) { return isalpha(static_cast<unsigned char>(c)) != 0 || c == '_'; }
+
+// PostgreSQL evaluates a literal such as 'now' or 'today 12:00' once, when it analyzes the statement.
+bool may_fix_time(const char *text) {
+    for (const char *at = text != nullptr ? strpbrk(text, "'$") : nullptr; at != nullptr;
+         at = strpbrk(at + 1, "nNtTyY")) {
+        if (*at == '\'' || *at == '$' || is_word_character(at[-1]))
+            continue;
+        for (const std::string_view word : {"now", "today", "tomorrow", "yesterday"})
+            if (pg_strncasecmp(at, word.data(), word.size()) == 0 && !is_word_character(at[word.size()]) &&
+                at[word.size()] != '(')
+                return true;
+    }
+    return false;
+}
+
 void note_analysis(ParseState *state, Query *query, JumbleState *jumble) {
-    plans_have_mixed_settings = plans_have_mixed_settings || AnalysisSettings() != settings_of_plans;
+    plans_are_private = plans_are_private || may_fix_time(state->p_sourcetext);
     if (analysis_hook_before_sharing != nullptr)
         analysis_hook_before_sharing(state, query, jumble);
 }
 
-// ---- PL/pgSQL ----
+// The planner analyzes the body of an SQL function that it inlines, and calls no hook for that.
+void note_sql_function(HeapTuple function) {
+    bool is_null = false;
+    const Datum body = SysCacheGetAttr(PROCOID, function, Anum_pg_proc_prosrc, &is_null);
+    char *source = TextDatumGetCString(body); // NOLINT(performance-no-int-to-ptr)
+    plans_are_private = plans_are_private || may_fix_time(source);
+    pfree(source);
+}
 
-// PL/pgSQL resolves the types of variables once, with the search_path and the schema of the first call.
+// ---- compiled functions ----
+
+// A compiled function keeps the types of its variables and the analysis of its statements from their first use.
 struct CompiledFunction {
     Oid function;
-    uint64 client;
-    uint64 settings; // 0: its calls had different ones
+    uint64 client;   // that has compiled it
+    uint64 settings; // 0: that client's calls had different ones
 };
 
 HTAB *compiled_functions = nullptr;
-uint64 schema_changes = 0;
 
-void count_schema_change(Datum /*argument*/, int /*cache*/, uint32 /*hash*/) { schema_changes++; }
+// SharedInvalidMessageCounter misses the changes of a transaction that is open, or has rolled back.
+uint64 own_schema_changes = 0;
 
+void count_schema_change(Datum /*argument*/, int /*cache*/, uint32 /*hash*/) { own_schema_changes++; }
+
+// Any new object may hide the one that a name has meant.
 uint64 hash_of_compiler_settings() {
+    const uint64 changes = own_schema_changes + SharedInvalidMessageCounter;
     return hash_bytes_extended(reinterpret_cast<const unsigned char *>(namespace_search_path),
-                               static_cast<int>(strlen(namespace_search_path)),
-                               ((schema_changes << 32) + GetUserId()) * 2 + standard_conforming_strings);
+                               static_cast<int>(strlen(namespace_search_path)), (changes << 32) + GetUserId()) +
+           hash_of_plan_settings();
+}
+
+void check_compiled_function(Oid function) {
+    bool is_known = false;
+    auto *entry = static_cast<CompiledFunction *>(hash_search(compiled_functions, &function, HASH_ENTER, &is_known));
+    const uint64 settings = hash_of_compiler_settings();
+    if (is_known && entry->settings == settings)
+        return;
+    if (is_known && entry->client == client_number) {
+        entry->settings = 0;
+        return;
+    }
+    discard_compiled_function(function);
+    *entry = {function, client_number, settings};
 }
 
 // ---- temp_buffers ----
@@ -82,7 +125,7 @@ bool check_shared_temp_buffers(int *value, void **extra, GucSource source) {
 } // namespace
 
 void share_caches() {
-    settings_of_plans = {};
+    settings_of_plans = hash_of_plan_settings();
     analysis_hook_before_sharing = std::exchange(post_parse_analyze_hook, note_analysis);
     check_of_temp_buffers = std::exchange(as_int(find_setting("temp_buffers"))->check_hook, check_shared_temp_buffers);
     HASHCTL options = {};
@@ -93,30 +136,55 @@ void share_caches() {
     CacheRegisterSyscacheCallback(TYPEOID, count_schema_change, 0);
 }
 
-void note_changed_settings() { plans_have_mixed_settings = true; }
+void note_changed_settings() { plans_are_private = true; }
 
 // Any setting can be part of a plan, through a function that is wrongly marked IMMUTABLE.
 void pass_caches_to_client(bool has_other_settings) {
     client_number++;
     has_inherited_buffers = NLocBuffer > 0;
-    if (!std::exchange(plans_have_mixed_settings, false) && !has_other_settings &&
-        AnalysisSettings() == settings_of_plans)
+    has_seen_other_settings = false;
+    const uint64 settings = hash_of_plan_settings();
+    if (plans_are_private || has_other_settings || settings != settings_of_plans)
+        ResetPlanCache();
+    plans_are_private = false;
+    settings_of_plans = settings;
+}
+
+// SET LOCAL leaves no trace in the session's settings, but in the plans. In turn, an earlier client's plan has
+// constants and inlined functions for which that client's settings and role were used.
+void watch_settings_of_plans() {
+    if (compiled_functions == nullptr || has_seen_other_settings || hash_of_plan_settings() == settings_of_plans)
         return;
-    ResetPlanCache();
-    settings_of_plans = {};
+    has_seen_other_settings = plans_are_private = true;
+    discard_generic_plans();
+}
+
+// PostgreSQL analyzes all statements again when a session gets its temporary schema. This backend may have that schema
+// from an earlier client. Only the names of relations and types are looked up there.
+void note_new_object(Oid catalog) {
+    if (compiled_functions != nullptr && OidIsValid(MyProc->tempNamespaceId) &&
+        (catalog == RelationRelationId || catalog == TypeRelationId) && !planted(Bug::plans_ignore_temporary_objects))
+        ResetPlanCache();
 }
 
 void before_plpgsql_function(Oid function) {
-    if (compiled_functions == nullptr)
+    if (compiled_functions != nullptr)
+        check_compiled_function(function);
+}
+
+// From PostgreSQL 18 on, SQL functions stay compiled too.
+void before_sql_function(Oid function) {
+    if (compiled_functions == nullptr || function < FirstNormalObjectId || !IsTransactionState())
         return;
-    bool is_known = false;
-    auto *entry = static_cast<CompiledFunction *>(hash_search(compiled_functions, &function, HASH_ENTER, &is_known));
-    uint64 settings = hash_of_compiler_settings();
-    if (is_known && entry->settings != settings && entry->client == client_number)
-        settings = 0;
-    else if (!is_known || entry->settings != settings)
-        discard_compiled_function(function);
-    *entry = {function, client_number, settings};
+    HeapTuple row = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
+    if (!HeapTupleIsValid(row))
+        return;
+    const Oid language = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row))->prolang;
+    if (language == SQLlanguageId)
+        note_sql_function(row);
+    ReleaseSysCache(row);
+    if (language == SQLlanguageId && PG_VERSION_NUM >= 180000)
+        check_compiled_function(function);
 }
 
 } // namespace pg_ha

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Plans and compiled functions stay in a pooled backend. PostgreSQL does not track all settings that went into them,
-// so this file discards those that could give the next client another answer than a backend of its own.
+// so this file discards those that could give the next client another answer than a backend of its own. PostgreSQL
+// may discard them at any time, so discarding too many is safe.
 #pragma once
 
 extern "C" {
@@ -19,6 +20,10 @@ void pass_caches_to_client(bool has_other_settings);
 // Also if the client resets them before the next client comes.
 void note_changed_settings();
 
+// These have no effect outside a pool. The first follows each statement, which may have changed a setting.
+void watch_settings_of_plans();
+void note_new_object(Oid catalog);
 void before_plpgsql_function(Oid function);
+void before_sql_function(Oid function); // also takes a function of any other language
 
 } // namespace pg_ha

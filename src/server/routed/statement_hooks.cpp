@@ -13,10 +13,13 @@
 #include "commit_marks.hpp"
 #include "function_effects.hpp"
 #include "generated_keys.hpp"
+#include "login_check.hpp"
 #include "lost_transaction.hpp"
 #include "replay_guard.hpp"
 #include "routed.hpp"
+#include "session_role.hpp"
 #include "session_state.hpp"
+#include "shared_caches.hpp"
 
 extern "C" {
 #include "access/xact.h"
@@ -26,6 +29,7 @@ extern "C" {
 #include "executor/executor.h"
 #include "fmgr.h"
 #include "storage/ipc.h"
+#include "storage/proc.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 }
@@ -46,6 +50,9 @@ needs_fmgr_hook_type next_function_hook = nullptr;
 fmgr_hook_type next_call_hook = nullptr;
 GucRealCheckHook next_seed_check = nullptr;
 
+// An object that names the temporary schema by its number does not set XACT_FLAGS_ACCESSEDTEMPNAMESPACE.
+bool may_have_created_temporary_object = false;
+
 // The transactions of an exiting backend belong to no request.
 bool is_observed() { return routed.logged_in && routed.reports() && !proc_exit_inprogress; }
 
@@ -65,6 +72,7 @@ void refuse_write_of_read_only_session() {
 void before_query(QueryDesc *query, int flags) {
     fail_if_transaction_is_lost();
     if (is_observed()) {
+        fail_if_role_is_lost();
         check_query_for_replay(query->plannedstmt);
         before_tables_of_query(query->plannedstmt->rtable);
     }
@@ -84,6 +92,7 @@ void after_query(QueryDesc *query) {
                                 is_last_statement(query->plannedstmt, query->sourceText));
     }
     (next_executor_end ? next_executor_end : standard_ExecutorEnd)(query);
+    watch_settings_of_plans();
 }
 
 // ---- utility statements ----
@@ -107,6 +116,8 @@ bool ends_transaction_block(const Node *statement) {
 void before_utility(const Node *statement) {
     if (!ends_transaction_block(statement))
         fail_if_transaction_is_lost();
+    if (!IsA(statement, TransactionStmt) && !IsA(statement, VariableSetStmt) && !IsA(statement, DiscardStmt))
+        fail_if_role_is_lost();
     check_utility_for_replay(statement);
     before_tables_of_utility(statement);
     switch (nodeTag(statement)) {
@@ -201,6 +212,7 @@ void run_utility(PlannedStmt *planned, const char *text, bool read_only_tree, Pr
     before_utility(statement);
     next(planned, text, read_only_tree, context, parameters, environment, destination, completion);
     after_utility(kind, statement, planned, text);
+    watch_settings_of_plans();
     if (!is_of_client)
         return;
     const bool has_tag = completion != nullptr && completion->commandTag != CMDTAG_UNKNOWN;
@@ -215,23 +227,34 @@ void run_utility(PlannedStmt *planned, const char *text, bool read_only_tree, Pr
 void before_access(ObjectAccessType access, Oid catalog, Oid object, int sub_object, void *argument) {
     if (next_access_hook)
         next_access_hook(access, catalog, object, sub_object, argument);
-    if (access == OAT_FUNCTION_EXECUTE && is_observed())
+    if (!is_observed())
+        return;
+    if (access == OAT_FUNCTION_EXECUTE) {
+        fail_if_role_is_lost();
         before_builtin_function(object);
-    else if (access == OAT_TRUNCATE && is_observed())
+    } else if (access == OAT_TRUNCATE) {
         before_truncate(object);
+    } else if (access == OAT_POST_CREATE) {
+        may_have_created_temporary_object = OidIsValid(MyProc->tempNamespaceId);
+        note_new_object(catalog);
+    }
 }
 
 // PostgreSQL asks this whenever it looks up a function that is not built in, also for triggers and foreign tables.
 bool before_function_lookup(Oid function) {
-    if (is_observed())
+    if (is_observed()) {
         before_user_function(function);
+        before_sql_function(function);
+    }
     return next_function_hook != nullptr && next_function_hook(function);
 }
 
 // It does not ask for a function with SECURITY DEFINER or a SET clause, whose calls come here instead.
 void around_function_call(FmgrHookEventType event, FmgrInfo *function, Datum *state) {
-    if (event == FHET_START && is_observed())
+    if (event == FHET_START && is_observed()) {
         before_user_function(function->fn_oid);
+        before_sql_function(function->fn_oid);
+    }
     if (next_call_hook)
         next_call_hook(event, function, state);
 }
@@ -244,6 +267,8 @@ bool before_new_seed(double *value, void **extra, GucSource source) {
 }
 
 void at_transaction_event(XactEvent event, void * /*argument*/) {
+    if (event == XACT_EVENT_PRE_COMMIT)
+        read_rules_of_login();
     if (!is_observed())
         return;
     if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_PREPARE)
@@ -264,7 +289,8 @@ void at_transaction_event(XactEvent event, void * /*argument*/) {
     refuse_write_of_read_only_session();
     if (!report_custom_settings())
         note_session_state(Pin::settings);
-    if ((MyXactFlags & XACT_FLAGS_ACCESSEDTEMPNAMESPACE) != 0)
+    const bool has_created = std::exchange(may_have_created_temporary_object, false);
+    if (has_created || (MyXactFlags & XACT_FLAGS_ACCESSEDTEMPNAMESPACE) != 0)
         note_session_state(Pin::temporary_objects);
     if (event == XACT_EVENT_PRE_COMMIT)
         mark_commit();
