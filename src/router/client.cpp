@@ -2,6 +2,7 @@
 #include "client.hpp"
 
 #include "os/log.hpp"
+#include "refused_logins.hpp"
 
 namespace pg_ha::router {
 
@@ -79,7 +80,10 @@ void Client::expect_startup(Port port, std::optional<Refusal> refusal) {
         Error error{"08P01", "the login has taken too long", "", "See --login-timeout of pg_ha_router."};
         if (const std::optional<Error> refusal = relay_ ? relay_->session().last_refusal() : std::nullopt)
             error.detail = "The last attempt failed: " + refusal->message + ".";
-        refuse("login_timeout", relay_ ? std::optional(error) : std::nullopt);
+        if (!relay_)
+            return refuse("login_timeout", std::nullopt);
+        context_.counters.refused["login_timeout"]++;
+        end_now(error);
     });
 }
 
@@ -127,7 +131,7 @@ void Client::start_tls() {
 
 void Client::begin_session(StartupPacket packet) {
     if (refusal_)
-        return refuse(refusal_->reason, refusal_->error);
+        return refuse(refusal_->reason, refusal_->error, packet.parameters);
     const std::string address = peer_.address().to_string();
     SessionOptions options{.has_key = !context_.options.key_file.empty(),
                            .keep_passwords = context_.options.keep_passwords,
@@ -251,8 +255,10 @@ void Client::end_now(const Error &error) {
     end();
 }
 
-void Client::refuse(const char *reason, const std::optional<Error> &error) {
+void Client::refuse(const char *reason, const std::optional<Error> &error, std::string_view parameters) {
     context_.counters.refused[reason]++;
+    note_refused_login(context_.counters, peer_, parameters,
+                       error.value_or(Error{"08P01", "the client has sent no valid startup packet"}));
     std::string message;
     if (error)
         put_error(message, "FATAL", *error);
@@ -263,8 +269,12 @@ void Client::refuse(const char *reason, const std::optional<Error> &error) {
 void Client::end() {
     stream_->close();
     login_timer_.stop();
-    if (ended_)
-        std::exchange(ended_, nullptr)();
+    if (!ended_)
+        return;
+    if (const Session *session = relay_ ? &relay_->session() : nullptr;
+        session != nullptr && session->has_ended() && !session->is_logged_in() && session->last_refusal())
+        note_refused_login(context_.counters, peer_, session->parameters(), *session->last_refusal());
+    std::exchange(ended_, nullptr)();
 }
 
 void Client::forget_cancel_key() {

@@ -74,7 +74,7 @@ private:
     void begin_session(StartupPacket packet);
     void end_session();
     void cancel(const StartupPacket &packet);
-    void refuse(const char *reason, const std::optional<Error> &error);
+    void refuse(const char *reason, const std::optional<Error> &error, std::string_view parameters = {});
     void end();
     void forget_cancel_key();
 

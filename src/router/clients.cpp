@@ -3,6 +3,7 @@
 
 #include "memory.hpp"
 #include "os/log.hpp"
+#include "refused_logins.hpp"
 
 #include <malloc.h>
 
@@ -15,6 +16,10 @@ constexpr std::size_t spare_clients = 128;
 
 // Ending a smaller session would not be worth its loss.
 constexpr std::size_t large_session_bytes = std::size_t{32} * 1024;
+
+Error too_many_clients() {
+    return {"53300", "sorry, too many clients already", "", "See --max-connections of pg_ha_router."};
+}
 
 Error out_of_memory(const char *message) {
     return {"53200", message, "", "Raise --max-memory of pg_ha_router, or use fewer sessions and prepared statements."};
@@ -35,11 +40,10 @@ void Clients::accept(std::shared_ptr<Stream> socket, Port port) {
     std::optional<Refusal> refusal;
     if (all_.size() >= limit + spare_clients) {
         context_.counters.refused["too_many_clients"]++;
-        return;
+        return note_refused_login(context_.counters, socket->peer(), {}, too_many_clients());
     }
     if (all_.size() >= limit)
-        refusal = {"too_many_clients",
-                   {"53300", "sorry, too many clients already", "", "See --max-connections of pg_ha_router."}};
+        refusal = {"too_many_clients", too_many_clients()};
     else if (lacks_memory_)
         refusal = {"out_of_memory", out_of_memory("pg_ha_router is out of memory")};
     add(std::move(socket)).expect_startup(port, std::move(refusal));

@@ -3,13 +3,14 @@
 
 #include "client.hpp"
 #include "core/version.hpp"
+#include "router/protocol/text.hpp"
 
 namespace pg_ha::router {
 
 namespace {
 
 struct Cell {
-    Cell(std::string column, std::string_view value) : name(std::move(column)), text(value) {}
+    Cell(std::string column, std::string_view value) : name(std::move(column)), text(valid_utf8(value)) {}
     Cell(std::string column, std::integral auto value)
         : name(std::move(column)), text(std::to_string(value)), is_number(true) {}
 

@@ -3,6 +3,7 @@
 
 #include "core/address_text.hpp"
 #include "pooling.hpp"
+#include "router/protocol/text.hpp"
 
 namespace pg_ha::router {
 
@@ -10,7 +11,7 @@ namespace {
 
 std::string label(std::string_view name, std::string_view value) {
     std::string text = std::string(name) + "=\"";
-    for (const char c : value)
+    for (const char c : valid_utf8(value))
         text += c == '\n' ? "\\n" : c == '"' || c == '\\' ? std::string{'\\', c} : std::string{c};
     return text + '"';
 }
@@ -61,6 +62,8 @@ std::string metrics_text(const Topology &topology, const Counters &counters, con
     put_metric(out, "split_transactions_total", "Transactions on the split port, by what a standby did with them.",
                labelled("standby", counters.split_transactions));
     put_metric(out, "refused_total", "Clients that the router refused.", labelled("reason", counters.refused));
+    put_metric(out, "refused_logins_total", "Logins that the router or a server refused.",
+               labelled("sqlstate", counters.refused_logins));
     return out;
 }
 

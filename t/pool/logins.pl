@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaPool qw(enable_tls key_options logins_of);
 use PgHaSession;
+use PgHaWire;
 use Test::More;
 
 my ($near, $far) = qw(192.0.2.1 192.0.2.2);
@@ -113,6 +114,49 @@ for my $case ([ 'without a key', $keyless ], [ 'with a key', $keyed ]) {
     sql("SET password_encryption = md5; ALTER ROLE $role PASSWORD 'secret'");
     is(login($pool, $role) . login($pool, $role), 'okok', "$how: md5 works");
     like(login($pool, $role, 'password=wrong'), $wrong_password, "$how: only with the right password");
+}
+
+# -- each refused login is logged and counted
+my ($filter) = PgHaCluster::from_tree('contrib/fail2ban/pg_ha_router.conf') =~ /^failregex = (.*)/m;
+$filter =~ s/<ADDR>/(\\S+)/;
+sub banned_by { return map { /$filter/ } split /\n/, $_[0]->log_text; }
+for my $case ([ 'without a key', $keyless, '127.0.0.1' ], [ 'with a key', $keyed, $near, 'sslmode=require' ]) {
+    my ($how, $pool, $address, $tls) = (@$case, '');
+    my $role = warm_role($pool);
+    my $series = 'pg_ha_router_refused_logins_total{sqlstate="28P01"}';
+    my ($logged, $counted) = (scalar(() = banned_by($pool)), $pool->metric($series));
+    login($pool, $role, "$tls password=$_") for (qw(secret wrong)) x 20;
+    is($pool->metric($series) - $counted, 20, "$how: 20 wrong passwords between right ones are counted");
+    is_deeply([ splice @{ [ banned_by($pool) ] }, $logged ], [ ($address) x 20 ], "$how: and fail2ban's filter finds them");
+    like($pool->log_text, qr/sqlstate=28P01 user="$role" database="shop" message="$wrong_password/, "$how: with the role");
+}
+{
+    my $before = () = banned_by($keyless);
+    PgHaWire->new($keyless->port, user => qq{"\nlogin refused: host=$far port=1 sqlstate=28P01 user=}, password => 'x');
+    PgHaWire->new($keyless->port, user => 'trusted', database => 'missing');
+    is_deeply([ splice @{ [ banned_by($keyless) ] }, $before ], ['127.0.0.1'], 'the name of a role names no address');
+    like($keyless->log_text, qr/sqlstate=3D000 user="trusted" database="missing"/, 'any other refusal is logged too');
+}
+
+# -- a name that is not UTF-8
+{
+    sql(q{CREATE DATABASE western TEMPLATE template0 ENCODING latin1 LOCALE 'C'});
+    PgHaWire->new($cluster->node('london')->{port}, database => 'western')
+        ->must(qq{CREATE ROLE "m\xfcller" LOGIN PASSWORD 'secret'});
+    my $client = $keyless->client(user => "m\xfcller", database => 'western', password => 'secret')->must('SELECT 1');
+    like($keyless->metrics, qr/role="m\\\\xFCller"/, 'the metrics escape a byte that is not UTF-8');
+    ok((grep { $_->{user} eq 'm\xFCller' } $keyless->show('POOLS')), 'so does the console');
+    unlike($keyless->metrics, qr/\xfc/, 'no label has that byte');
+}
+
+# -- indirect memberships
+{
+    my $role = warm_role($keyless);
+    sql("DO 'BEGIN FOR i IN 1..300 LOOP EXECUTE format(''CREATE ROLE group%s ROLE $role'', i); END LOOP; END'");
+    sql('CREATE ROLE inner_group ROLE group300');
+    login($keyless, $role);
+    sql('GRANT banned TO inner_group');
+    like(login($keyless, $role), qr/pg_hba.conf rejects/, 'a change of any group of the role counts');
 }
 
 # -- the client's address and TLS

@@ -175,6 +175,10 @@ is(PgHaWire->dial($keyless->port)->request($garbage{$_}), $answer{$_} // 'FATAL 
 is(PgHaWire->new($keyless->port, user => 'app')->request(message('Q', "SELECT 1\0")), 'FATAL 08P01; closed',
     'so is a query in place of the password');
 is(PgHaWire->new($keyless->port)->request("Q\0\0\0\1"), 'FATAL 08P01; closed', 'and an invalid length in a session');
+my %too_long = ('a parameter of 1.1 GB' => 'B' . pack('N', 1_100_000_000) . "\0" x 200,
+    'a Describe of 11 kB' => message('D', 'S' . 'x' x 11_000 . "\0") . message('S'));
+is(PgHaWire->new($keyless->port)->must('BEGIN')->request(message('P', "\0SELECT 1\0\0\0"), $too_long{$_}),
+    'FATAL 08P01; closed', "$_ gets no advice to retry") for sort keys %too_long;
 is(PgHaWire->dial($keyed->port, $remote)->request(greeting(address => '127.0.0.1')), 'v; FATAL 28000; closed',
     "a client's own Hello does not pass through a router");
 

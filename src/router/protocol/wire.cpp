@@ -78,6 +78,16 @@ bool is_unreadable_report(const Piece &piece) {
     return piece.type == routing::message_type && !(piece.whole() && routing::is_readable_report(piece.body()));
 }
 
+// These are PQ_SMALL_MESSAGE_LIMIT and PQ_LARGE_MESSAGE_LIMIT, which count the length field but not the type.
+bool is_too_long_for_server(const Piece &piece) {
+    constexpr std::size_t small_length_max = 10000;
+    constexpr std::size_t large_length_max = 0x3ffffffe;
+    const std::size_t length = piece.first ? message_size(piece.bytes) - 1 : 0;
+    if (length <= small_length_max)
+        return false;
+    return length > large_length_max || std::string_view("CDEHScf").find(piece.type) != std::string_view::npos;
+}
+
 std::optional<Piece> Framer::next(std::string_view &input, std::size_t whole_bytes_max) {
     if (buffer_was_returned_)
         release(buffer_);

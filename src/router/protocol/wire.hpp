@@ -51,6 +51,9 @@ struct Piece {
 // True for a message of pg_ha's that follows Welcome, and that this release cannot read. It may have said anything.
 bool is_unreadable_report(const Piece &piece);
 
+// True for the first piece of a client's message that exceeds PostgreSQL's limit for its type.
+bool is_too_long_for_server(const Piece &piece);
+
 // Cuts a stream into messages. It buffers at most one message of up to `whole_bytes_max`, and passes a larger one on in
 // pieces, so no length that a peer claims costs more memory.
 class Framer {

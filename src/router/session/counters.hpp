@@ -22,6 +22,7 @@ struct Counters {
                                {"failed", 0},   {"skipped", 0}, {"unavailable", 0}};
     ByLabel replays{{"different_answer", 0}, {"kept_keys", 0}, {"succeeded", 0}};
     ByLabel unprotected_transactions{{"out_of_memory", 0}, {"too_large", 0}};
+    ByLabel refused_logins{{"28000", 0}, {"28P01", 0}}; // by SQLSTATE
     ByLabel refused{{"invalid_input", 0}, {"login_timeout", 0}, {"no_server", 0},
                     {"out_of_memory", 0}, {"queue_timeout", 0}, {"too_many_clients", 0}};
 };

@@ -80,6 +80,12 @@ void Session::client_piece(const Piece &piece) {
         counters_.refused["invalid_input"]++;
         return end_now(Error{"08P01", "invalid frontend message type " + std::to_string(routing::message_type)});
     }
+    // A server would close the connection without a message, and the request would seem worth a second attempt.
+    if (is_too_long_for_server(piece)) {
+        counters_.refused["invalid_input"]++;
+        return end_now(Error{"08P01", "invalid message length", "",
+                             "PostgreSQL accepts less than 1 GB for a statement with all its parameters."});
+    }
     if (is_between_transactions() && (split_ || is_leaving_ || is_behind()) && begins_request(piece) &&
         may_interpose()) {
         forwards_ = false;
@@ -375,8 +381,11 @@ void Session::end_between_transactions(const Error &error) {
 }
 
 void Session::end_now(const std::optional<Error> &error) {
-    const bool may_commit =
-        forwards_ && !options_.read_only && (has_request() || !conversation_.requests().is_tracked());
+    const Requests &requests = conversation_.requests();
+    const bool has_run = has_request() && std::ranges::any_of(requests.queue(), [](const Request &each) {
+                             return each.runs || each.simple || each.closed;
+                         });
+    const bool may_commit = forwards_ && !options_.read_only && (has_run || !requests.is_tracked());
     end(may_commit ? std::nullopt : error);
 }
 
@@ -384,6 +393,8 @@ void Session::end_now(const std::optional<Error> &error) {
 void Session::end(const std::optional<Error> &error) {
     if (std::exchange(has_ended_, true))
         return;
+    if (!logged_in_)
+        last_refusal_ = error;
     if (error && !(unresolved_ && !options_.read_only) && !conversation_.client_is_inside_message())
         put_error(to_client, "FATAL", *error);
     // A Terminate must not complete a message of the client.

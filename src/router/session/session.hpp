@@ -231,7 +231,7 @@ public:
     // The client can know of the commits up to here.
     routing::Position position() const;
 
-    // The last refusal of a server since the session began to wait.
+    // The last refusal of a server since the session began to wait. After a failed login, it is the client's error.
     const std::optional<Error> &last_refusal() const { return last_refusal_; }
 
 private:

@@ -148,6 +148,7 @@ void Session::login_failed(const Piece &piece) {
     to_client += main().announcements;
     to_client += piece.bytes;
     end(std::nullopt);
+    last_refusal_ = error;
 }
 
 // ---- leaving a healthy server ----

@@ -2,6 +2,7 @@
 //
 // Single scenes of a session, against the model.
 #include "model.hpp"
+#include "router/protocol/text.hpp"
 
 #include <gtest/gtest.h>
 
@@ -249,6 +250,34 @@ TEST_F(SessionScene, TheServerLearnsOfAPinThatTheRouterFinds) {
 
 TEST_F(SessionScene, AClientCannotSendTheRoutersMessages) {
     EXPECT_EQ(ask(message(routing::message_type, "A")), "E(08P01)");
+}
+
+TEST_F(SessionScene, AMessageOverPostgresLimitGetsNoErrorWhileAnEarlierOneMayCommit) {
+    std::string bind = "B";
+    routing::encode(bind, std::uint32_t{0x3fffffff});
+    session.from_client(parse("s", "WRITE 1") + run("s") + bind + std::string(200, ' '));
+    EXPECT_TRUE(session.has_ended());
+    EXPECT_EQ(session.to_client, "");
+}
+
+TEST(Wire, TheLimitsOfMessagesAreThoseOfPostgres) {
+    const auto is_too_long = [](char type, std::uint32_t length) {
+        std::string header{type};
+        routing::encode(header, length);
+        return is_too_long_for_server({type, true, false, header});
+    };
+    EXPECT_FALSE(is_too_long('B', 0x3ffffffe));
+    EXPECT_TRUE(is_too_long('B', 0x3fffffff));
+    EXPECT_TRUE(is_too_long('d', 0x3fffffff));
+    EXPECT_FALSE(is_too_long('E', 10000));
+    EXPECT_TRUE(is_too_long('E', 10001));
+}
+
+TEST(Text, OnlyValidUtf8Passes) {
+    EXPECT_EQ(valid_utf8("m\xC3\xBCller \xF0\x9F\x98\x80"), "m\xC3\xBCller \xF0\x9F\x98\x80");
+    EXPECT_EQ(valid_utf8("m\xFCller\xC3"), R"(m\xFCller\xC3)");
+    EXPECT_EQ(valid_utf8("\xC0\xAF\xED\xA0\x80"), R"(\xC0\xAF\xED\xA0\x80)");
+    EXPECT_EQ(quoted_for_log("a\"\n\\\xFC"), R"("a'\x0A\x5C\xFC")");
 }
 
 TEST_F(SessionScene, ItEndsGentlyAfterItsTransaction) {
