@@ -100,11 +100,13 @@ template <typename Wire> void put_outside(Wire &heartbeat) {
     out.mutable_profile()->Add(own.readiness.profile.begin(), own.readiness.profile.end());
     out.set_profile_round(own.readiness.round);
     out.set_weak_commits(own.readiness.weak_commits);
+    out.set_reserves_transactions(own.reserves_transactions);
     if (own.switchover) {
         wire::RelayedSwitchover &switchover = *out.mutable_switchover();
         switchover.set_id(own.switchover->id);
         switchover.set_term(raw(own.switchover->term));
         switchover.set_target(raw(own.switchover->target));
+        switchover.set_ends_lock_holders(own.switchover->ends_lock_holders);
         if (own.switchover->refusal)
             switchover.set_refusal(*own.switchover->refusal);
     }
@@ -135,8 +137,10 @@ bool get(const wire::Outside &in, Outside &out) {
     out.readiness.profile.assign(in.profile().begin(), in.profile().begin() + std::min<int>(in.profile_size(), readiness_entries_max));
     out.readiness.round = in.profile_round();
     out.readiness.weak_commits = in.weak_commits();
+    out.reserves_transactions = in.reserves_transactions();
     if (const wire::RelayedSwitchover &switchover = in.switchover(); in.has_switchover()) {
         out.switchover = {switchover.id(), static_cast<Term>(switchover.term()), static_cast<NodeId>(switchover.target())};
+        out.switchover->ends_lock_holders = switchover.ends_lock_holders();
         if (switchover.has_refusal())
             out.switchover->refusal = switchover.refusal().substr(0, relayed_refusal_bytes_max);
     }

@@ -26,6 +26,9 @@ struct RelayedSwitchover {
     // Only in the answer. Empty if the switchover has begun.
     std::optional<std::string> refusal{};
 
+    // The caller has set pg_ha.end_lock_holders.
+    bool ends_lock_holders = false;
+
     bool operator==(const RelayedSwitchover &) const = default;
 };
 
@@ -64,6 +67,9 @@ struct Outside {
     std::optional<RelayedSwitchover> switchover{};
 
     SharedReadiness readiness{};
+
+    // As the primary, it would keep the locks of a carried transaction for it (server/shared/lock_holders.hpp).
+    bool reserves_transactions = false;
 
     bool operator==(const Outside &) const = default;
 };

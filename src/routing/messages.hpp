@@ -38,7 +38,11 @@ inline constexpr Capabilities carries_tickets = 16;
 // The server sends NoReplay and SealedKeys, and follows a ReplayPlan.
 inline constexpr Capabilities replays = 64;
 
-inline constexpr Capabilities own_capabilities = refuses_unreadable | attaches | carries_tickets | replays;
+// The router ends a session that loses its transaction's locks, and continues a transaction that a ticket carries.
+inline constexpr Capabilities carries_transactions = 128;
+
+inline constexpr Capabilities own_capabilities =
+    refuses_unreadable | attaches | carries_tickets | replays | carries_transactions;
 
 // Random, for each connection from a router to a server. Zero means none.
 struct ConnectionId {
@@ -372,7 +376,8 @@ enum class Pin : std::uint8_t {
     unlogged_tables,
     random_seed,
     backup,
-    login, // only ha_routed_sessions finds this one
+    login,             // only ha_routed_sessions finds this one
+    transaction_locks, // no message has this one; see Mobility
 };
 
 struct PinText {
@@ -398,6 +403,7 @@ inline constexpr PinText pin_texts[] = {
     {"random_seed", "It has set the seed of random()."},
     {"backup", "It has called pg_backup_start()."},
     {"login", "Its role's name, password or privileges have changed, so it could not log in again."},
+    {"transaction_locks", "Its open transaction holds advisory locks, or locks from LOCK TABLE."},
 };
 
 inline const PinText &text_of(Pin pin) {
@@ -429,11 +435,15 @@ struct Mobility {
 
     bool may_replay = false; // pg_ha.replay_transactions
 
+    // The session must not outlive its open transaction unnoticed. A router without `carries_transactions` gets
+    // Pin::advisory_locks for that.
+    bool holds_transaction_locks = false;
+
     bool operator==(const Mobility &) const = default;
     static auto fields(auto &self) { return std::tie(self.pin, self.may_repeat); }
     static auto appended(auto &self) {
         return std::tie(self.idle_timeout_ms, self.idle_in_transaction_timeout_ms, self.configuration,
-                        self.keeps_backend, self.may_replay);
+                        self.keeps_backend, self.may_replay, self.holds_transaction_locks);
     }
 };
 
@@ -542,7 +552,11 @@ struct Outcome {
     std::uint64_t request = 0;
     AnswerEnd answer{};
     bool takes_ticket = false; // the backend fails unless it can redeem the ticket of Resume
-    static auto appended(auto &self) { return std::tie(self.takes_ticket); }
+
+    // The ticket carries the open transaction, which continues with the next BEGIN.
+    bool continues_transaction = false;
+
+    static auto appended(auto &self) { return std::tie(self.takes_ticket, self.continues_transaction); }
     static auto fields(auto &self) { return std::tie(self.verdict, self.external_effects, self.request, self.answer); }
 };
 

@@ -107,6 +107,7 @@ sub describe {
     }
     $self->{parameters}{$1} = $2 if $type eq 'S' && $body =~ /^(.*?)\0(.*)\0/s;
     push @{ $self->{notifications} }, (unpack 'N Z* Z*', $body)[2] if $type eq 'A';
+    $self->{notifier} = unpack 'N', $body if $type eq 'A';
     $self->{key} = $body if $type eq 'K';
     if ($type eq 'R' && (my $method = unpack 'N', $body)) {
         return "authentication $method" unless $method == 3 && defined $self->{password};
@@ -143,6 +144,9 @@ sub notifications {
     }
     return join ' ', splice @{ $self->{notifications} };
 }
+
+# True if the last notification has the process ID that this client got at its login.
+sub was_own_notification { return $_[0]{notifier} == unpack 'N', $_[0]{key}; }
 
 sub request { return shift->put(@_)->answer; }
 sub query { return $_[0]->request(simple($_[1])); }

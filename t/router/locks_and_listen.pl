@@ -62,7 +62,7 @@ sub admit_slow_session { return direct('ALTER ROLE slow CONNECTION LIMIT -1'); }
 
 # PostgreSQL holds the notification back while the transaction is open.
 sub session_with_unread_notification {
-    my $session = session('LISTEN unread', 'SELECT pg_advisory_lock(5)', 'BEGIN', 'SELECT pg_advisory_xact_lock(6)');
+    my $session = session('LISTEN unread', 'SELECT pg_advisory_lock(5)', 'BEGIN', 'TABLE t');
     direct(q{NOTIFY unread, 'last'});
     return $session;
 }
@@ -84,10 +84,18 @@ sub state_has_survived {
     direct(q{NOTIFY gone, 'no'}, q{NOTIFY news, 'one'}, q{NOTIFY "Other ""news""", 'two'});
     is($listener->notifications(2), 'one two', 'an idle listener gets the notifications of its channels');
     is($holder->notifications(1), 'one', 'also in a pool');
+    ok(!$listener->was_own_notification, 'which it does not take for its own');
     is($holder->value($own_locks), '0 1 1 ExclusiveLock, 4294967295 2 2 ShareLock', 'the holder has its locks');
     ok(!$waiter->has_input(0), 'a session that waited for one of them still waits');
     return;
 }
+
+sub recognizes_own_notification {
+    my ($session) = @_;
+    $session->must('LISTEN own', 'NOTIFY own', 'UNLISTEN own')->notifications(1);
+    return $session->was_own_notification;
+}
+ok(recognizes_own_notification($holder), 'in a pool, a listener recognizes its own notification by its process ID');
 
 # -- a switchover
 my $slow = slow_session($pool);
@@ -109,8 +117,7 @@ is($unlocking->answer, 'closed', 'so does a session whose unfinished request has
 is($running->answer, '7; SELECT 1; SELECT 0; ready I', 'any other request of a lock holder is repeated');
 is($running->notifications(1), 'meanwhile', 'also if a notification has followed a part of its answer');
 is($open->query('COMMIT'), 'ERROR 40001; ready I', 'a transaction that outlasts the drain fails');
-is($open->value($own_locks), '0 5 1 ExclusiveLock', 'and its session keeps the session-level lock only');
-is($open->notifications(1), 'last', 'and gets the notification that it had not read');
+is($open->notifications(1), 'last', 'and its session gets the notification that it had not read');
 
 is($squatters{$primary}->query('SELECT pg_advisory_unlock(9)'), 'FATAL 08006; closed',
     'a session cannot use a reserved lock that it has taken on the standby');
@@ -118,7 +125,9 @@ undef %squatters;
 my @rivals = map { direct()->put(simple("SELECT pg_try_advisory_$_(9)")) } qw(lock xact_lock_shared);
 my @notifiers = map { direct()->put(simple($_)) } q{NOTIFY slow, 'a'}, q{SELECT pg_notify('slow', 'b')},
     'INSERT INTO watched VALUES (1)';
-wait_event('Extension', 6);    # with $waiter
+my @reapers = map { direct()->put(simple($_)) } q{SELECT count(*) FROM pg_locks WHERE objid = 9 AND granted},
+    'SELECT pg_blocking_pids(0)';
+wait_event('Extension', 8);    # with $waiter
 is(direct()->query('INSERT INTO t VALUES (1)'), 'INSERT 0 1; ready I', 'other commits do not wait for a late session');
 is(PgHaWire->new($cluster->node($primary)->{port}, database => 'template1')->value('SELECT pg_try_advisory_lock(9)'),
     't', 'nor do other databases');
@@ -126,8 +135,11 @@ admit_slow_session();
 safety(is($_->answer, 'f; SELECT 1; ready I', 'a rival waits for the late holder, and gets no lock')) for @rivals;
 is(join(' ', sort split / /, $slow->notifications(3)), q{"watched",I,"id"='1' a b},
     'NOTIFY, pg_notify() and a trigger in C wait for the late listener');
+safety(is($reapers[0]->answer, '1; SELECT 1; ready I', 'pg_locks never shows a moving session without its lock'));
+is($open->value($own_locks), '0 5 1 ExclusiveLock', 'a session keeps its lock although its transaction has failed');
 state_has_survived('a switchover');
-undef $_ for $slow, $open, $running, @rivals, @notifiers;
+ok(recognizes_own_notification($_), 'a listener recognizes its own notification after a move') for $listener, $holder;
+undef $_ for $slow, $open, $running, @rivals, @notifiers, @reapers;
 
 # -- a switchover that is given up, because the successor does not replay
 wait_for_standbys();
@@ -206,13 +218,14 @@ $cluster->end;
 
 SKIP: {
     my $planted = $ENV{PG_HA_PLANTED_BINDIR} // '';
-    skip('needs the module of `make planted-module`', 3) unless -x "$planted/postgres";
+    skip('needs the module of `make planted-module`', 4) unless -x "$planted/postgres";
     local $ENV{PG_HA_PLANTED_BUG} = 'reservations_ignored,last_notifications_dropped';
     start_cluster(bindir => $planted);
     ($slow, $open) = (slow_session($router), session_with_unread_notification());
     switch_over();
     is(direct(q{NOTIFY slow, 'lost'})->value('SELECT pg_try_advisory_xact_lock(9)'), 't',
         'control: without the wait, a rival gets the lock');
+    is(direct()->value('SELECT count(*) FROM pg_locks WHERE objid = 9'), 0, 'control: and pg_locks lacks it');
     admit_slow_session();
     is($slow->must(q{NOTIFY slow, 'next'})->notifications(1), 'next', 'control: and a notification is lost');
     is($open->must('ROLLBACK', q{NOTIFY unread, 'next'})->notifications(1), 'next',

@@ -47,6 +47,7 @@ public:
     bool is_busy() const { return !requests_.queue().empty(); }
     bool in_transaction() const { return status_ != 'I'; }
     bool has_failed_block() const { return status_ == 'E'; }
+    bool holds_transaction_locks() const { return in_transaction() && mobility.holds_transaction_locks; }
     bool client_is_inside_message() const { return answer_.inside_message; }
     bool may_repeat() const { return mobility.may_repeat; }
     std::size_t memory_bytes() const {

@@ -24,6 +24,8 @@ Error unknown_resolution(const char *detail) {
 
 Error unknown_effects() { return unknown_resolution("The transaction may have had effects outside the database."); }
 
+const routing::PinText &lost_locks() { return routing::text_of(routing::Pin::transaction_locks); }
+
 Error cancellation() { return {"57014", "canceling statement due to user request"}; }
 
 } // namespace
@@ -109,6 +111,9 @@ void Session::lose_main(Loss loss, std::optional<routing::Unavailable> announced
         end_moving(reason.code, may_be_busy ? std::nullopt : std::optional(cannot_move(reason.reason)));
     } else if (was_serving && !unresolved_ && in_transaction() && reports.external_effects) {
         end_moving("outcome_unknown", unknown_effects());
+    } else if (conversation_.holds_transaction_locks() && !has_ticket() && !unresolved_) {
+        // Other connections may be working under these locks. A client that waits for an answer learns of it by that.
+        end_moving(lost_locks().code, cannot_move(lost_locks().reason));
     } else if (route_ == Route::main) {
         yield_ = options_.read_only ? Yield::no : Yield::will;
         was_replaying ? note_lost_replay(has_crashed) : prepare_replay();
@@ -118,6 +123,14 @@ void Session::lose_main(Loss loss, std::optional<routing::Unavailable> announced
 void Session::resolve(const routing::Outcome &outcome) {
     if (has_ticket() && !outcome.takes_ticket)
         return end_moving(routing::text_of(pin()).code, cannot_move(routing::text_of(pin()).reason));
+    if (outcome.continues_transaction) {
+        // The router could not fail a request of a transaction that the backend continues.
+        if (!conversation_.holds_transaction_locks() || attempts_.cancelled || !conversation_.can_resend())
+            return end_moving(lost_locks().code, cannot_move(lost_locks().reason));
+        attach_to(main(), {.continues_block = true, .pin = pin_of_router()});
+    } else if (conversation_.holds_transaction_locks() && !unresolved_) {
+        return end_moving(lost_locks().code, cannot_move(lost_locks().reason));
+    }
     if (!unresolved_)
         return;
     // The effects may be those of a later request in a pipeline.
@@ -142,6 +155,8 @@ void Session::resolve(const routing::Outcome &outcome) {
         end_moving("outcome_unknown", unknown_effects());
     else if (attempts_.crashes > crashes_max)
         end_moving("not_repeatable", unknown_resolution("Two backends have crashed while they ran the request."));
+    else if (outcome.continues_transaction)
+        counters_.interrupted_requests["repeated"]++;
     else
         repeat_or_fail();
 }
@@ -180,6 +195,9 @@ std::optional<Place> Session::cancel() {
 
 // All of a pipeline fails, because its first request may have been a BEGIN.
 void Session::fail_waiting_requests() {
+    // The next backend may be continuing the transaction, and would keep its locks.
+    if (conversation_.holds_transaction_locks())
+        return end_moving(lost_locks().code, cancellation());
     // A backend that has the transaction would not know of the error.
     if (replay_ || (main().is_logged_in() && main().in_transaction()))
         give_up_replay(routing::ReplayObstacle::interrupted);

@@ -63,7 +63,7 @@ void NodeWorker::answer_operator() {
                      [&](const mailbox::Stand &) { answer(request, StandByOrder{}); },
                      [&](const mailbox::Switchover &to) { with_member(to.target, [&](NodeId id) { answer(request, Switchover{id}); }); },
                      [&](const mailbox::RelayedSwitchover &to) {
-                         with_member(to.target, [&](NodeId id) { membership_->switchovers.ask(request, id, *driver(), runtime_.now()); });
+                         with_member(to.target, [&](NodeId id) { membership_->switchovers.ask(request, id, to.ends_lock_holders, *driver(), runtime_.now()); });
                      },
                      [&](const mailbox::Successor &to) { with_member(to.target, [&](NodeId id) { answer_successor(request, id); }); },
                      [&](const mailbox::Pause &pause) { answer(request, SetPaused{pause.paused}); },

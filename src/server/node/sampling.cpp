@@ -73,6 +73,7 @@ void publish_outside(const Prober &prober) {
     seen.http_port = static_cast<std::uint16_t>(guc_http_port);
     if (!RecoveryInProgress())
         seen.requirements = prober.requirements_met();
+    seen.reserves_transactions = guc_reclaim_timeout_ms > 0;
     seen.resources = own_resources();
     seen.readiness = prober.readiness();
     seen.authorizations = own_authorizations();

@@ -77,6 +77,7 @@ void fill_member(const MemberStatus &from, MemberRow *row) {
     row->archived_timeline = raw(outside.archived.timeline);
     row->archived_lsn = raw(outside.archived.lsn);
     row->http_port = outside.http_port;
+    row->reserves_transactions = outside.reserves_transactions;
     row->resources = outside.resources.older_by_ms(row->last_heard_ms);
 }
 

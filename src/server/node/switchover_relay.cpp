@@ -3,6 +3,7 @@
 
 #include "desk.hpp"
 #include "identity.hpp"
+#include "shared/lock_holders.hpp"
 
 namespace pg_ha {
 
@@ -10,11 +11,24 @@ namespace {
 
 constexpr Duration relay_timeout = std::chrono::seconds(5);
 
+// The refusal must reach the standby within its timeout.
+constexpr Duration relayed_holder_timeout = std::chrono::seconds(2);
+
+// A relayed switchover has no drain, and so carries no transaction.
+std::string refusal_for_lock_holder() {
+    const SessionSlot *holder = find_long_running_holder();
+    if (holder == nullptr)
+        return "";
+    return std::string(name_of_holder(*holder).text) +
+           " holds locks that a relayed switchover cannot carry; pg_ha.end_lock_holders overrides this";
+}
+
 } // namespace
 
-void SwitchoverRelay::ask(std::uint32_t request, NodeId target, const Driver &driver, Instant now) {
+void SwitchoverRelay::ask(std::uint32_t request, NodeId target, bool ends_lock_holders, const Driver &driver,
+                          Instant now) {
     request_ = request;
-    message_ = RelayedSwitchover{strong_random(), driver.durable().term, target, std::nullopt};
+    message_ = RelayedSwitchover{strong_random(), driver.durable().term, target, std::nullopt, ends_lock_holders};
     message_until_ = now + relay_timeout;
 }
 
@@ -55,10 +69,13 @@ void SwitchoverRelay::answer_members(Driver &driver, Instant now) {
             said && !said->refusal && said->term == state.term && !answered_.contains(said->id) &&
             member.kind == MemberKind::data && driver.node().liveness(member.id, now) == Liveness::alive)
             asked = said;
-    if (!asked)
+    const std::string blocker = asked && !asked->ends_lock_holders ? refusal_for_lock_holder() : "";
+    blocked_since_ = blocker.empty() ? never : std::min(blocked_since_, now);
+    if (!asked || (!blocker.empty() && now - blocked_since_ < relayed_holder_timeout))
         return;
     answered_.insert(asked->id);
-    asked->refusal = driver.obey(Switchover{asked->target}).substr(0, relayed_refusal_bytes_max);
+    const std::string refusal = blocker.empty() ? driver.obey(Switchover{asked->target}) : blocker;
+    asked->refusal = refusal.substr(0, relayed_refusal_bytes_max);
     message_ = asked;
     message_until_ = now + relay_timeout;
 }

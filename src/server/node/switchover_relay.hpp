@@ -14,7 +14,7 @@ namespace pg_ha {
 class SwitchoverRelay {
 public:
     // On the standby, for the mailbox's request with this number.
-    void ask(std::uint32_t request, NodeId target, const Driver &driver, Instant now);
+    void ask(std::uint32_t request, NodeId target, bool ends_lock_holders, const Driver &driver, Instant now);
 
     // Call it with every heartbeat.
     void update(Driver &driver, Instant now);
@@ -25,6 +25,9 @@ private:
 
     std::uint32_t request_ = 0;
     std::set<std::uint64_t> answered_;
+
+    // On the primary: since when a request waits for a lock holder.
+    Instant blocked_since_ = never;
 
     // What this member's heartbeats carry, and for how long.
     std::optional<RelayedSwitchover> message_;

@@ -14,18 +14,19 @@ namespace pg_ha {
 
 namespace {
 
-// Only the backend's local lock table has the count, and only a further acquisition returns its entry.
-uint64 session_count_of(const LOCKTAG &tag, LOCKMODE mode) {
+// Only the backend's local lock table has the count, and only a further acquisition returns its entry. A
+// transaction cannot release a lock, so its count does not matter.
+uint64 count_of_lock(const LOCKTAG &tag, LOCKMODE mode, LockScope scope) {
     const LOCALLOCK *local = acquire_held_lock(&tag, mode);
     (void)LockRelease(&tag, mode, true);
     for (int index = 0; index < local->numLockOwners; index++)
-        if (local->lockOwners[index].owner == nullptr)
-            return local->lockOwners[index].nLocks;
+        if ((local->lockOwners[index].owner == nullptr) == (scope == LockScope::session))
+            return scope == LockScope::session ? local->lockOwners[index].nLocks : 1;
     return 0;
 }
 
-void encode_advisory_lock(Buffer *list, const LOCKTAG &tag, LOCKMODE mode) {
-    if (const uint64 count = session_count_of(tag, mode); count > 0)
+void encode_advisory_lock(Buffer *list, const LOCKTAG &tag, LOCKMODE mode, LockScope scope) {
+    if (const uint64 count = count_of_lock(tag, mode, scope); count > 0)
         routing::encode(*list, routing::HeldLock{tag.locktag_field2, tag.locktag_field3, tag.locktag_field4,
                                                  mode == ShareLock, count});
 }
@@ -33,21 +34,22 @@ void encode_advisory_lock(Buffer *list, const LOCKTAG &tag, LOCKMODE mode) {
 } // namespace
 
 // A lock that is held already is acquired and released without shared memory, so the visitor may do that.
-void encode_advisory_locks(Buffer *list) {
-    for_each_own_lock([list](const PROCLOCK *held) {
+void encode_advisory_locks(Buffer *list, LockScope scope) {
+    for_each_own_lock([list, scope](const PROCLOCK *held) {
         const LOCKTAG &tag = held->tag.myLock->tag;
         for (const LOCKMODE mode : {ShareLock, ExclusiveLock})
             if (tag.locktag_type == LOCKTAG_ADVISORY && (held->holdMask & LOCKBIT_ON(mode)) != 0)
-                encode_advisory_lock(list, tag, mode);
+                encode_advisory_lock(list, tag, mode, scope);
     });
 }
 
-bool acquire_advisory_locks(std::string_view list) {
+bool acquire_advisory_locks(std::string_view list, LockScope scope) {
     for (routing::HeldLock lock; routing::decode(list, lock);) {
         LOCKTAG tag;
         SET_LOCKTAG_ADVISORY(tag, MyDatabaseId, lock.classid, lock.objid, lock.objsubid);
+        const LOCKMODE mode = lock.is_shared ? ShareLock : ExclusiveLock;
         for (uint64 count = 0; count < lock.count; count++)
-            if (LockAcquire(&tag, lock.is_shared ? ShareLock : ExclusiveLock, true, true) == LOCKACQUIRE_NOT_AVAIL)
+            if (LockAcquire(&tag, mode, scope == LockScope::session, true) == LOCKACQUIRE_NOT_AVAIL)
                 return false;
     }
     return true;

@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// This backend's session-level advisory locks, as a list of routing::HeldLock.
+// This backend's advisory locks, as a list of routing::HeldLock.
 #pragma once
 
 #include "routed.hpp"
 
 namespace pg_ha {
 
+enum class LockScope { session, transaction };
+
 // Equal locks give equal lists, unless one was released and acquired again.
-void encode_advisory_locks(Buffer *list);
+void encode_advisory_locks(Buffer *list, LockScope scope);
 
 // Returns false if another session holds one of them. It never waits.
-bool acquire_advisory_locks(std::string_view list);
+bool acquire_advisory_locks(std::string_view list, LockScope scope);
 
 } // namespace pg_ha

@@ -138,6 +138,20 @@ void client_pids_install() {
     access_before_pids = std::exchange(object_access_hook, note_signal_function);
 }
 
+// Another backend may happen to have the client's ID. The two are exchanged, so that no other sender gets it.
+std::string_view with_client_pid(std::string_view notification) {
+    const auto own = static_cast<uint32>(MyProcPid);
+    const auto of_client = static_cast<uint32>(own_session_slot()->cancel_key >> 32);
+    std::string_view rest = notification;
+    uint32 sender = 0;
+    if (own == of_client || !routing::decode(rest, sender) || (sender != own && sender != of_client))
+        return notification;
+    Buffer changed = new_buffer();
+    routing::encode(changed, sender == own ? of_client : own);
+    changed.append(rest.data(), rest.size());
+    return changed.view();
+}
+
 void report_cancel() {
     if (routed.request.splitting != routing::Splitting::primary || !routed.attaches ||
         pg_atomic_exchange_u32(&own_session_slot()->cancel_is_pending, 0) == 0)

@@ -4,9 +4,14 @@
 // ID wherever the session is now, and PostgreSQL checks the caller's privileges as always.
 #pragma once
 
+#include <string_view>
+
 namespace pg_ha {
 
 void client_pids_install();
+
+// Takes and returns the body of a NotificationResponse. The session's own notification gets the client's ID.
+std::string_view with_client_pid(std::string_view notification);
 
 // On the split port, the query that was to be cancelled may run on a standby. This tells the router.
 void report_cancel();

@@ -14,7 +14,9 @@
 #include "shared/drain.hpp"
 #include "shared/refusal.hpp"
 #include "shared/sessions.hpp"
+#include "shared/wake_sources.hpp"
 #include "shared/wal_files.hpp"
+#include "transaction_locks.hpp"
 
 extern "C" {
 #include "access/xact.h"
@@ -33,6 +35,7 @@ extern "C" {
 
 #include <sys/socket.h>
 #include <unistd.h>
+#include <utility>
 
 namespace pg_ha {
 
@@ -46,6 +49,9 @@ Buffer listened_channels;
 bool locks_may_have_changed = false;
 routing::Unavailable departure_report;
 volatile sig_atomic_t departure_has_timed_out = 0;
+
+// The ticket whose transaction has yet to continue.
+Buffer awaited_ticket;
 
 // Returns the buffer, empty and in memory that lasts for the session.
 Buffer *emptied(Buffer *buffer) {
@@ -69,7 +75,7 @@ void time_out_departure() {
 }
 
 std::string_view refuse_ticket(const char *reason) {
-    ereport(LOG_SERVER_ONLY, (errmsg("pg_ha: a routed session cannot keep its advisory locks or LISTEN: %s", reason)));
+    ereport(LOG_SERVER_ONLY, (errmsg("pg_ha: a routed session cannot keep its locks or LISTEN: %s", reason)));
     return {};
 }
 
@@ -78,24 +84,28 @@ std::string_view new_ticket() {
     if (!pg_strong_random(nonce, sizeof(nonce)))
         elog(ERROR, "could not generate a random number");
     Buffer ticket = new_buffer();
-    routing::encode_fields(ticket,
-                           routing::Ticket{{nonce, sizeof(nonce)}, answered_locks.view(), listened_channels.view()});
+    routing::encode_fields(
+        ticket, routing::Ticket{
+                    {nonce, sizeof(nonce)}, answered_locks.view(), listened_channels.view(), carried_transaction()});
     return ticket.view();
 }
 
 // Returns the ticket, or nothing if the session must end.
 std::string_view reserve_session_state() {
     Buffer locks = new_buffer();
-    encode_advisory_locks(&locks);
+    encode_advisory_locks(&locks, LockScope::session);
     // The router may send the request again, which would change the locks twice.
     if (locks.view() != answered_locks.view())
         return refuse_ticket("its unfinished request has acquired or released a lock");
-    const Reserved what =
-        (locks.view().empty() ? 0 : reserved_locks) | (listened_channels.view().empty() ? 0 : reserved_notifications);
+    routing::CarriedTransaction transaction;
+    (void)routing::decode_fields(carried_transaction(), transaction);
+    const Reserved what = (locks.view().empty() && transaction.advisory_locks.empty() ? 0 : reserved_locks) |
+                          (listened_channels.view().empty() ? 0 : reserved_notifications) |
+                          (transaction.table_locks.empty() ? 0 : reserved_tables);
     const std::string_view ticket = new_ticket();
     if (!lease_holds())
         return refuse_ticket("the lease has ended");
-    if (!fits_in_ticket() || !reserve(ticket, what))
+    if (!fits_in_ticket() || !reserve(ticket, what, transaction.table_locks))
         return refuse_ticket("there are too many of them");
     for (; !clear_gates(what); nap())
         if (departure_has_timed_out)
@@ -104,8 +114,6 @@ std::string_view reserve_session_state() {
     XLogFlush(end_of_last_record());
     if (!lease_holds())
         return refuse_ticket("the lease has ended");
-    notifyInterruptPending = !planted(Bug::last_notifications_dropped);
-    ProcessNotifyInterrupt(false);
     return ticket;
 }
 
@@ -121,6 +129,34 @@ void wait_for_router_to_close() {
     }
 }
 
+void start_departure_timeout() {
+    enable_timeout_after(RegisterTimeout(USER_TIMEOUT, time_out_departure), departure_timeout_ms());
+}
+
+void send_ticket(std::string_view ticket) {
+    if (!ticket.empty()) {
+        notifyInterruptPending = !planted(Bug::last_notifications_dropped);
+        ProcessNotifyInterrupt(false);
+    }
+    departure_report.ticket = ticket;
+    send_to_router(departure_report);
+    pq_flush();
+    wait_for_router_to_close();
+    disable_all_timeouts(false);
+}
+
+// The rollback releases the transaction's locks, so they are reserved first. A request that has only just begun is
+// rolled back too, and the router sends it again.
+void depart_with_transaction(int /*status*/, Datum /*argument*/) {
+    disable_all_timeouts(false);
+    MemoryContextSwitchTo(TopMemoryContext);
+    start_departure_timeout();
+    const std::string_view ticket = reserve_session_state();
+    AbortOutOfAnyTransaction();
+    end_brief_state();
+    send_ticket(ticket);
+}
+
 void depart(int /*status*/, Datum /*argument*/) {
     AbortOutOfAnyTransaction();
     disable_all_timeouts(false);
@@ -132,17 +168,13 @@ void depart(int /*status*/, Datum /*argument*/) {
     // A shutdown signals all backends at once, and a reservation would block the transactions that may still finish.
     for (const TimestampTz since = GetCurrentTimestamp(); transactions_may_finish(Drained::routed_sessions, since);)
         nap();
-    enable_timeout_after(RegisterTimeout(USER_TIMEOUT, time_out_departure), departure_timeout_ms());
-    departure_report.ticket = reserve_session_state();
-    send_to_router(departure_report);
-    pq_flush();
-    wait_for_router_to_close();
-    disable_all_timeouts(false);
+    start_departure_timeout();
+    send_ticket(reserve_session_state());
 }
 
 [[noreturn]] void fail_reclaim(const char *detail, const char *hint) {
     ereport(FATAL, (errcode(ERRCODE_CONNECTION_FAILURE),
-                    errmsg("terminating connection because its advisory locks or LISTEN could not be restored"),
+                    errmsg("terminating connection because its locks or LISTEN could not be restored"),
                     errdetail("%s", detail), errhint("%s", hint)));
 }
 
@@ -152,6 +184,17 @@ void depart(int /*status*/, Datum /*argument*/) {
                  "Reconnect. If the router was only slow, raise pg_ha.reclaim_timeout.");
 }
 
+[[noreturn]] void fail_for_taken_lock() {
+    fail_reclaim("Another session has taken one of the locks on this server while it was a standby.",
+                 "Reconnect. Take advisory locks only on the primary.");
+}
+
+// Only a switchover has checked that the next primary can continue a transaction.
+bool may_carry_transaction() {
+    return !carried_transaction().empty() && session_table->carries_transactions && is_asked_to_leave() &&
+           !postmaster_stops();
+}
+
 } // namespace
 
 void note_lock_change() { locks_may_have_changed = true; }
@@ -159,7 +202,7 @@ void note_lock_change() { locks_may_have_changed = true; }
 // A cursor can call a function in each request of its transaction.
 bool note_answered_locks(bool idle) {
     if (locks_may_have_changed)
-        encode_advisory_locks(emptied(&answered_locks));
+        encode_advisory_locks(emptied(&answered_locks), LockScope::session);
     locks_may_have_changed = locks_may_have_changed && !idle;
     return fits_in_ticket();
 }
@@ -187,9 +230,16 @@ bool begin_departure(const routing::Unavailable &report) {
     if (!report.ends_session || proc_exit_inprogress || !can_depart(slot) || slot->pin == routing::Pin::none ||
         !lease_holds() || access(upgrade_stop_file, F_OK) == 0)
         return false;
+    if (holds_transaction_locks() && !may_carry_transaction())
+        return false;
     departure_report = report;
-    before_shmem_exit(depart, 0);
+    before_shmem_exit(holds_transaction_locks() ? depart_with_transaction : depart, 0);
     return true;
+}
+
+bool has_transaction(std::string_view ticket) {
+    routing::Ticket content;
+    return routing::decode_fields(ticket, content) && !content.transaction.empty();
 }
 
 void reclaim(std::string_view ticket) {
@@ -197,17 +247,38 @@ void reclaim(std::string_view ticket) {
     if (!has_reservation(ticket) || !routing::decode_fields(ticket, content))
         fail_without_reservation();
     StartTransactionCommand();
-    if (!acquire_advisory_locks(content.locks))
-        fail_reclaim("Another session has taken one of the locks on this server while it was a standby.",
-                     "Reconnect. Take advisory locks only on the primary.");
+    if (!acquire_advisory_locks(content.locks, LockScope::session))
+        fail_for_taken_lock();
     for (routing::ListenedChannel channel; routing::decode(content.channels, channel);)
         Async_Listen(c_string(channel.name));
     CommitTransactionCommand();
     // LISTEN takes effect only at the commit, so the reservation must have lasted until now.
-    if (!end_reservation(ticket))
+    if (!content.transaction.empty())
+        emptied(&awaited_ticket)->append(ticket.data(), ticket.size());
+    else if (!end_reservation(ticket))
         fail_without_reservation();
     note_lock_change();
     note_session_state(routing::Pin::listen);
+}
+
+bool awaits_carried_transaction() { return !awaited_ticket.view().empty(); }
+
+// Any error ends the session, whose client believes that it has the locks.
+void reclaim_transaction(const Node *statement) {
+    if (!awaits_carried_transaction())
+        return;
+    routing::Ticket content;
+    if (!IsA(statement, TransactionStmt) || !routing::decode_fields(awaited_ticket.view(), content))
+        reject_router_message();
+    const bool exits_on_error = std::exchange(ExitOnAnyError, true);
+    if (!has_reservation(awaited_ticket.view()))
+        fail_without_reservation();
+    if (!continue_transaction(content.transaction))
+        fail_for_taken_lock();
+    if (!end_reservation(awaited_ticket.view()))
+        fail_without_reservation();
+    emptied(&awaited_ticket);
+    ExitOnAnyError = exits_on_error;
 }
 
 } // namespace pg_ha

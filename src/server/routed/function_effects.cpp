@@ -12,6 +12,7 @@
 #include "shared/compat.hpp"
 #include "shared/drain.hpp"
 #include "shared/guc.hpp"
+#include "transaction_locks.hpp"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -94,6 +95,7 @@ void before_c_function(HeapTuple row) {
 void before_builtin_function(Oid function) {
     fail_if_transaction_is_lost(); // a fast-path call is no statement
     check_function_for_replay(function);
+    note_function_of_transaction(function);
     if (takes_session_advisory_lock(function)) {
         wait_for_drain();
         note_lock_change();

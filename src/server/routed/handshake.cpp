@@ -146,6 +146,7 @@ bool accept_router(std::string_view negotiation) {
     routed.attaches = (hello.capabilities & routing::attaches) != 0;
     routed.answer_key = hello.answer_key;
     routed.carries_tickets = (hello.capabilities & routing::carries_tickets) != 0;
+    routed.carries_transactions = (hello.capabilities & routing::carries_transactions) != 0;
     routed.replays = (hello.capabilities & routing::replays) != 0;
     routed.router_address = MyProcPort->remote_host;
     if (routed.proven) {

@@ -91,6 +91,7 @@ void resume_session(std::string_view body) {
     if (outcome.verdict == routing::Verdict::committed)
         report_position(current_position());
     outcome.takes_ticket = true;
+    outcome.continues_transaction = has_transaction(resume.ticket);
     send_to_router(outcome); // the client gets its answer even if the rest fails
     require_position(resume.position);
     restore_settings(resume.settings);
@@ -100,7 +101,7 @@ void resume_session(std::string_view body) {
     ReportChangedGUCOptions();
     ExitOnAnyError = exits_on_error;
     MemoryContextSwitchTo(caller);
-    if (outcome.verdict != routing::Verdict::committed && resume.in_transaction)
+    if (outcome.verdict != routing::Verdict::committed && resume.in_transaction && !outcome.continues_transaction)
         expect_lost_transaction(resume.has_left_standby, resume.replay_obstacle);
 }
 

@@ -16,6 +16,7 @@
 #include "login.hpp"
 #include "lost_transaction.hpp"
 #include "replay_guard.hpp"
+#include "session/reservations.hpp"
 #include "session_state.hpp"
 #include "shared/drain.hpp"
 #include "shared/errcodes.hpp"
@@ -23,6 +24,7 @@
 #include "shared/wake_sources.hpp"
 #include "standby_reads.hpp"
 #include "statement_hooks.hpp"
+#include "transaction_locks.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -121,8 +123,16 @@ bool is_for_earlier_client(std::string_view notice) {
            names_foreign_setting(error_field(notice, PG_DIAG_MESSAGE_PRIMARY));
 }
 
+// A query on a table that a moving transaction has locked would fail, where it should wait.
+void wait_for_moving_table_locks() {
+    if (!awaits_carried_transaction())
+        without_errors([] { wait_until_reclaimed_or_overdue(MyDatabaseId, reserved_rows); });
+}
+
 int put_ready(std::string_view body) {
     const bool idle = body[0] == 'I';
+    if (!routed.logged_in)
+        wait_for_moving_table_locks();
     lost_transaction_at_ready(idle);
     report_cancel();
     report_for_replay(idle);
@@ -173,6 +183,8 @@ int put_message(char type, const char *data, std::size_t size) {
         before_login_message(type, body);
     if (!routed.reports())
         return plain_methods->putmessage(type, data, size);
+    if (type != 'A' && type != 'N' && type != 'Z')
+        note_partial_answer();
     switch (type) {
     case '1':
         return put_parse_complete();
@@ -189,7 +201,7 @@ int put_message(char type, const char *data, std::size_t size) {
         // Either may tell the client of a commit whose request is still running.
         if (routed.logged_in && routed.attaches && (type == 'A' || has_committed_in_request()))
             report_seen();
-        return put_plain(type, body);
+        return put_plain(type, type == 'A' ? with_client_pid(body) : body);
     default:
         return put_plain(type, body);
     }
@@ -209,6 +221,7 @@ void routed_install() {
     standby_reads_install();
     positions_install();
     client_pids_install();
+    login_is_repeatable_hook = login_is_repeatable;
 }
 
 Buffer new_buffer() {

@@ -51,8 +51,26 @@ Datum router_address_of(const SessionSlot &slot) {
     return CStringGetTextDatum(pnstrdup(slot.router_address, sizeof(slot.router_address)));
 }
 
+void put_lock_holder(const ReturnSetInfo *result, SessionSlot &slot, uint32 pid) {
+    const routing::PinText &text = routing::text_of(routing::Pin::transaction_locks);
+    const CarryObstacle obstacle = carry_obstacle_of(&slot, cluster_carries_transactions());
+    const bool is_carried = obstacle == CarryObstacle::none;
+    const char *reason =
+        is_carried ? text.reason
+                   : psprintf("%s A switchover cannot carry them: %s.", text.reason, describe_obstacle(obstacle));
+    Datum values[] = {UInt32GetDatum(pid),     router_address_of(slot),        BoolGetDatum(slot.read_only),
+                      BoolGetDatum(false),     CStringGetTextDatum(text.code), CStringGetTextDatum(reason),
+                      BoolGetDatum(is_carried)};
+    put_slot_row(result, values, false);
+}
+
 void put_routed_session(const ReturnSetInfo *result, SessionSlot &slot, uint32 pid) {
+    if (is_lock_holder(&slot))
+        return put_lock_holder(result, slot, pid);
+    // The transaction has ended if that pin is left, and the backend has yet to answer.
     routing::Pin pin = slot.pin;
+    if (pin == routing::Pin::transaction_locks)
+        pin = routing::Pin::none;
     if (pin == routing::Pin::none && !login_is_repeatable(slot))
         pin = routing::Pin::login;
     const bool can_move = pin == routing::Pin::none;

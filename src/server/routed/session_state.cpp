@@ -17,6 +17,7 @@
 #include "shared/compat.hpp"
 #include "shared/guc.hpp"
 #include "shared/sessions.hpp"
+#include "transaction_locks.hpp"
 
 extern "C" {
 #include "access/genam.h"
@@ -68,8 +69,10 @@ void publish_departure() {
     constexpr unsigned carried = bit_of(Pin::advisory_locks) | bit_of(Pin::listen);
     const bool has_other_pin = (pins_found & ~carried) != 0 || (pins_to_check & bit_of(Pin::backup)) != 0 ||
                                pin_of_login() != Pin::none || pin_of_router != Pin::none;
-    const bool departs = ((pins_found | pins_to_check) & carried) != 0 && !has_other_pin && state_fits_in_ticket &&
-                         routed.carries_tickets && !routed.request.read_only;
+    const bool has_carried_state =
+        holds_transaction_locks() ? !carried_transaction().empty() : ((pins_found | pins_to_check) & carried) != 0;
+    const bool departs = has_carried_state && !has_other_pin && state_fits_in_ticket && routed.carries_tickets &&
+                         !routed.request.read_only;
     pg_atomic_write_u32(&own_session_slot()->departing_pid, departs ? MyProcPid : 0);
 }
 
@@ -104,6 +107,9 @@ void report_mobility() {
                              static_cast<uint32>(IdleInTransactionSessionTimeout),
                              routed.request.splitting != routing::Splitting::none ? hash_of_configuration() : 0};
     now.may_replay = wants_replay();
+    now.holds_transaction_locks = holds_transaction_locks() || awaits_carried_transaction();
+    if (now.holds_transaction_locks && now.pin == Pin::none && !routed.carries_transactions)
+        now.pin = Pin::advisory_locks;
     now.keeps_backend = routed.is_pooled() && ((pins & ~bit_of(Pin::unlogged_tables)) != 0 ||
                                                pin_of_login() != Pin::none || has_backend_memory);
     if (now == reported_mobility && routed.logged_in)
@@ -171,7 +177,9 @@ void note_other_client(bool uses_unlogged_tables) {
 void note_pin_of_router(Pin pin) {
     pin_of_router = pin;
     publish_departure();
-    own_session_slot()->pin = reported_mobility.pin != Pin::none ? reported_mobility.pin : pin;
+    const Pin of_transaction = reported_mobility.holds_transaction_locks ? Pin::transaction_locks : Pin::none;
+    const Pin of_session = reported_mobility.pin != Pin::none ? reported_mobility.pin : pin;
+    own_session_slot()->pin = of_session != Pin::none ? of_session : of_transaction;
     own_session_slot()->is_kept = reported_mobility.keeps_backend || pin != Pin::none;
 }
 
@@ -182,9 +190,15 @@ void note_held_cursor(const char *name) {
     MemoryContextSwitchTo(caller);
 }
 
-void note_commit() { request_has_committed = true; }
+void note_commit() {
+    request_has_committed = true;
+    forget_transaction_locks();
+}
 
-void note_abort() { has_aborted = true; }
+void note_abort() {
+    has_aborted = true;
+    forget_transaction_locks();
+}
 
 bool has_committed_in_request() { return request_has_committed; }
 
@@ -202,6 +216,8 @@ void report_session_state(bool idle) {
         set_pin(Pin::chained_transaction, true); // the state can be read only between transactions
     }
     request_has_committed = false;
+    if (!idle)
+        check_transaction_locks();
     state_fits_in_ticket = note_answered_locks(idle);
     publish_departure();
     report_mobility();

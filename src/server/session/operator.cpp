@@ -11,6 +11,7 @@
 #include "shared/drain.hpp"
 #include "shared/errcodes.hpp"
 #include "shared/guc.hpp"
+#include "shared/lock_holders.hpp"
 #include "shared/refusal.hpp"
 #include "shared/sessions.hpp"
 #include "spi.hpp"
@@ -47,28 +48,89 @@ const pg_ha::Snapshot *hand_over(const char *target) {
 
 void end_drain_on_error(int, Datum) { end_drain(); }
 
-// A switchover that would be refused holds no transaction up. It is not tried either: it might succeed without a drain.
-const pg_ha::Snapshot *drain_and_hand_over(const char *target) {
-    wait_for_reservations(InvalidOid, reserved_locks | reserved_notifications); // they last for one change of primary
-    if (guc_drain_timeout_ms == 0)
-        return hand_over(target);
+// Returns why a lock holder stands in the way of a switchover, or null.
+const char *obstacle_of_lock_holders(Holders holders) {
+    CarryObstacle obstacle = CarryObstacle::none;
+    const SessionSlot *holder = guc_end_lock_holders ? nullptr : find_blocking_holder(holders, &obstacle);
+    if (holder == nullptr)
+        return nullptr;
+    return psprintf("%s holds locks that a switchover cannot carry: %s", name_of_holder(*holder).text, describe_obstacle(obstacle));
+}
+
+[[noreturn]] void refuse_for_lock_holder(const char *obstacle) {
+    ereport(ERROR, (errcode(errcode_order_refused), errmsg("cannot switch over: %s", obstacle),
+                    errdetail("Other connections may be working under these advisory or table locks, and would continue without them."),
+                    errhint("Try again when that transaction has ended. To end its session instead, use --end-lock-holders of pg_hactl, "
+                            "or SET pg_ha.end_lock_holders = on.")));
+}
+
+// There is no drain meanwhile, because a holder may be waiting for the transactions of other connections.
+void wait_for_lock_holders(const char *obstacle, TimestampTz deadline) {
+    if (GetCurrentTimestamp() < deadline)
+        ereport(NOTICE, (errmsg("the switchover waits, because %s", obstacle)));
+    for (; obstacle != nullptr; obstacle = obstacle_of_lock_holders(Holders::long_running)) {
+        if (GetCurrentTimestamp() >= deadline)
+            refuse_for_lock_holder(obstacle);
+        pause_briefly();
+    }
+}
+
+void require_successor(const char *target) {
     Reply forecast = ask_node_worker(mailbox::Successor{target});
     if (forecast.text[0] != '\0')
         forecast.said = Said::refused;
     refuse_if_told(forecast, "cannot switch over");
+}
+
+// Returns why a lock holder stands in the way, or null. No session is asked to leave while one does, but an open
+// transaction can still take a lock while they leave.
+const char *drain_sessions() {
+    const TimestampTz since = GetCurrentTimestamp();
+    while (transactions_may_finish(Drained::all_sessions, since))
+        nap();
+    if (const char *obstacle = obstacle_of_lock_holders(Holders::all))
+        return obstacle;
+    session_table->carries_transactions = cluster_carries_transactions();
+    while (drain_waits(Drained::all_sessions, since))
+        nap();
+    return obstacle_of_lock_holders(Holders::all);
+}
+
+// Returns null if a lock holder has outlasted the drain before the deadline.
+const pg_ha::Snapshot *drain_and_hand_over(const char *target, TimestampTz deadline) {
     if (!begin_drain())
         ereport(ERROR, (errcode(errcode_order_refused), errmsg("cannot switch over: another switchover or a shutdown has begun"),
                         errhint("Wait for it to finish. SELECT * FROM ha_members shows the state of each member.")));
     const pg_ha::Snapshot *volatile after = nullptr;
     PG_ENSURE_ERROR_CLEANUP(end_drain_on_error, 0);
     {
-        for (const TimestampTz since = GetCurrentTimestamp(); drain_waits(Drained::all_sessions, since);)
-            nap();
-        after = hand_over(target);
+        const char *obstacle = drain_sessions();
+        if (obstacle == nullptr)
+            after = hand_over(target);
+        else if (GetCurrentTimestamp() >= deadline)
+            refuse_for_lock_holder(obstacle);
     }
     PG_END_ENSURE_ERROR_CLEANUP(end_drain_on_error, 0);
     end_drain();
     return after;
+}
+
+// A switchover that would be refused holds no transaction up. It is not tried either: it might succeed without a drain.
+const pg_ha::Snapshot *switch_over_when_possible(const char *target) {
+    const TimestampTz deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), guc_lock_holder_timeout_ms);
+    for (;;) {
+        wait_for_reservations(InvalidOid, reserved_locks | reserved_notifications | reserved_tables); // they last for one change of primary
+        require_successor(target);
+        if (const char *obstacle = obstacle_of_lock_holders(Holders::long_running)) {
+            wait_for_lock_holders(obstacle, deadline);
+            continue;
+        }
+        if (guc_drain_timeout_ms == 0)
+            return hand_over(target);
+        if (const pg_ha::Snapshot *after = drain_and_hand_over(target, deadline))
+            return after;
+        pause_briefly(); // the transactions that the drain has held may begin
+    }
 }
 
 Datum said(const char *text) { return PointerGetDatum(cstring_to_text(text)); }
@@ -110,7 +172,7 @@ Datum ha_switchover(PG_FUNCTION_ARGS) {
     if (target)
         require_member(before, target);
     require_primary(before);
-    const pg_ha::Snapshot *after = drain_and_hand_over(target);
+    const pg_ha::Snapshot *after = switch_over_when_possible(target);
     if (strcmp(after->role, "primary") == 0)
         ereport(ERROR, (errcode(errcode_order_refused), errmsg("%s", after->reason),
                         errhint("Nothing has been changed. SELECT * FROM ha_members shows the lag of each standby.")));
@@ -130,7 +192,7 @@ Datum ha_request_switchover(PG_FUNCTION_ARGS) {
         require_member(before, target);
     if (before->primary_name[0] == '\0')
         require_primary(before);
-    refuse_if_told(ask_node_worker(mailbox::RelayedSwitchover{target}), "cannot switch over");
+    refuse_if_told(ask_node_worker(mailbox::RelayedSwitchover{target, guc_end_lock_holders}), "cannot switch over");
     PG_RETURN_DATUM(said(psprintf("%s has begun to switch over", before->primary_name)));
 }
 
@@ -145,8 +207,9 @@ Datum ha_switchover_check(PG_FUNCTION_ARGS) {
     TupleDesc description;
     if (get_call_result_type(fcinfo, nullptr, &description) != TYPEFUNC_COMPOSITE)
         elog(ERROR, "return type must be a row type");
-    const Datum values[] = {CStringGetTextDatum(reply.detail), CStringGetTextDatum(reply.text)};
-    const bool nulls[] = {reply.detail[0] == '\0', reply.text[0] == '\0'};
+    const char *obstacle = reply.text[0] != '\0' ? reply.text : obstacle_of_lock_holders(Holders::long_running);
+    const Datum values[] = {CStringGetTextDatum(reply.detail), CStringGetTextDatum(obstacle ? obstacle : "")};
+    const bool nulls[] = {reply.detail[0] == '\0', obstacle == nullptr};
     PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(description), const_cast<Datum *>(values), const_cast<bool *>(nulls))));
 }
 

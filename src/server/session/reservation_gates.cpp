@@ -1,23 +1,27 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // A transaction marks its slot and then reads the reservations; a departing session reserves and then reads the slots.
-// So one of the two always sees the other.
+// So one of the two always sees the other. Table locks need no mark: a session reserves them before it releases them,
+// and a transaction reads the reservations after it has got its own.
 #include "reservation_gates.hpp"
 
 #include "core/planted.hpp"
 #include "fence.hpp"
 #include "shared/compat.hpp"
 #include "shared/drain.hpp"
+#include "shared/own_locks.hpp"
 #include "shared/sessions.hpp"
 #include "statements.hpp"
 
 extern "C" {
 #include "access/htup_details.h"
+#include "access/parallel.h"
 #include "access/transam.h"
 #include "access/xlog.h"
 #include "catalog/objectaccess.h"
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
+#include "executor/executor.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
@@ -33,6 +37,10 @@ namespace pg_ha {
 
 namespace {
 
+// The gate of the functions that show locks. No reservation has this bit.
+constexpr Reserved lock_observers = 128;
+
+ExecutorStart_hook_type executor_hook_before_gates = nullptr;
 object_access_hook_type access_hook_before_gates = nullptr;
 ProcessUtility_hook_type utility_hook_before_gates = nullptr;
 needs_fmgr_hook_type lookup_hook_before_gates = nullptr;
@@ -56,8 +64,32 @@ void publish_gates(Reserved gates) {
     (void)pg_atomic_exchange_u32(&slot->passed_gates, gates); // a full barrier
 }
 
+bool gates_apply() { return fence_applies() && !proc_exit_inprogress && !planted(Bug::reservations_ignored); }
+
+bool tables_are_reserved() {
+    return is_reserved(MyDatabaseId, reserved_tables) && OidIsValid(MyDatabaseId) && gates_apply() &&
+           !RecoveryInProgress();
+}
+
+// The transaction cannot wait instead, because the returning session needs the lock.
+void check_table_locks() {
+    if (!tables_are_reserved())
+        return;
+    end_overdue_reservations();
+    Oid taken = InvalidOid;
+    for_each_own_table_lock([&taken](Oid table, LOCKMASK modes) {
+        if (is_table_reserved(table, modes))
+            taken = table;
+    });
+    if (OidIsValid(taken))
+        ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+                        errmsg("could not keep a lock on the relation with OID %u", taken),
+                        errdetail("A transaction that holds a conflicting lock is moving in a switchover."),
+                        errhint("Retry the transaction.")));
+}
+
 void pass_gate(Reserved gate) {
-    if ((passed_gates & gate) != 0 || !fence_applies() || proc_exit_inprogress || planted(Bug::reservations_ignored))
+    if ((passed_gates & gate) != 0 || !gates_apply())
         return;
     if (RecoveryInProgress()) {
         if (gate == reserved_locks)
@@ -65,10 +97,28 @@ void pass_gate(Reserved gate) {
         return;
     }
     const Reserved before = passed_gates;
-    for (publish_gates(before | gate); is_reserved(MyDatabaseId, gate); publish_gates(before | gate)) {
+    const Oid database = gate == lock_observers ? InvalidOid : MyDatabaseId;
+    const Reserved what = gate == lock_observers ? reserved_locks | reserved_tables : gate;
+    for (publish_gates(before | gate); is_reserved(database, what); publish_gates(before | gate)) {
         publish_gates(before);
-        wait_for_reservations(MyDatabaseId, gate);
+        check_table_locks();
+        wait_for_reservations(database, what);
     }
+}
+
+bool shows_locks(Oid function) {
+    return function == F_PG_LOCK_STATUS || function == F_PG_BLOCKING_PIDS ||
+           function == F_PG_ISOLATION_TEST_SESSION_IS_BLOCKED;
+}
+
+bool may_lock_tables(Node *statement) {
+    return IsA(statement, LockStmt) || IsA(statement, CopyStmt) || IsA(statement, VacuumStmt) ||
+           IsA(statement, ReindexStmt) || GetCommandLogLevel(statement) != LOGSTMT_ALL;
+}
+
+void gate_query(QueryDesc *query, int flags) {
+    (executor_hook_before_gates ? executor_hook_before_gates : standard_ExecutorStart)(query, flags);
+    check_table_locks();
 }
 
 bool holds_advisory_locks() {
@@ -105,6 +155,8 @@ void gate_function(ObjectAccessType access, Oid catalog, Oid object, int sub_obj
         has_run_notify = true;
     else if (takes_advisory_lock(object))
         pass_gate(reserved_locks);
+    else if (shows_locks(object) && !IsParallelWorker())
+        pass_gate(lock_observers);
 }
 
 void gate_utility(PlannedStmt *planned, const char *text, bool read_only_tree, ProcessUtilityContext context,
@@ -112,8 +164,15 @@ void gate_utility(PlannedStmt *planned, const char *text, bool read_only_tree, P
                   QueryCompletion *completion) {
     check_locks_from_standby();
     has_run_notify = has_run_notify || IsA(planned->utilityStmt, NotifyStmt);
+    const bool is_of_block = IsA(planned->utilityStmt, TransactionStmt);
+    if (tables_are_reserved() && MyBackendType == B_BACKEND && may_lock_tables(planned->utilityStmt)) {
+        check_table_locks();
+        wait_for_reservations(MyDatabaseId, reserved_tables);
+    }
     (utility_hook_before_gates ? utility_hook_before_gates : standard_ProcessUtility)(
         planned, text, read_only_tree, context, parameters, environment, destination, completion);
+    if (!is_of_block)
+        check_table_locks();
 }
 
 void note_c_function(Oid function) {
@@ -145,9 +204,12 @@ void gate_transaction(XactEvent event, void * /*argument*/) {
     if (event == XACT_EVENT_PRE_COMMIT) {
         check_locks_from_standby();
         start_reclaim_timeout();
+        check_table_locks();
         if (has_run_notify || (has_used_c_function && TransactionIdIsValid(GetTopTransactionIdIfAny())))
             pass_gate(reserved_notifications);
-    } else if (event != XACT_EVENT_PRE_PREPARE && event != XACT_EVENT_PARALLEL_PRE_COMMIT) {
+    } else if (event == XACT_EVENT_PRE_PREPARE) {
+        check_table_locks();
+    } else if (event != XACT_EVENT_PARALLEL_PRE_COMMIT) {
         has_run_notify = transaction_has_skipped_gate = false;
         if (passed_gates != 0)
             publish_gates(0);
@@ -157,6 +219,7 @@ void gate_transaction(XactEvent event, void * /*argument*/) {
 } // namespace
 
 void reservation_gates_install() {
+    executor_hook_before_gates = std::exchange(ExecutorStart_hook, gate_query);
     access_hook_before_gates = std::exchange(object_access_hook, gate_function);
     utility_hook_before_gates = std::exchange(ProcessUtility_hook, gate_utility);
     lookup_hook_before_gates = std::exchange(needs_fmgr_hook, gate_lookup);
@@ -166,14 +229,19 @@ void reservation_gates_install() {
 
 // The caller of ha_switchover() is not terminated, so its advisory locks make the caller of this function time out.
 bool clear_gates(Reserved what) {
+    publish_gates(0); // the caller's own transaction runs nothing more
     bool is_clear = true;
     for (SessionSlot &slot : session_slots()) {
-        const uint32 gates = pg_atomic_read_u32(&slot.passed_gates) & what;
+        const uint32 passed = pg_atomic_read_u32(&slot.passed_gates);
         pg_read_barrier();
-        if (gates == 0 || slot.database != MyDatabaseId)
+        const bool is_of_drain = slot.gated_pid == session_table->draining_pid;
+        const bool observes =
+            (passed & lock_observers) != 0 && (what & (reserved_locks | reserved_tables)) != 0 && !is_of_drain;
+        const uint32 gates = slot.database == MyDatabaseId ? passed & what : 0;
+        if (gates == 0 && !observes)
             continue;
         is_clear = false;
-        if ((gates & reserved_locks) != 0 && slot.gated_pid != session_table->draining_pid && !ask_to_leave(&slot))
+        if (((gates & reserved_locks) != 0 || observes) && !is_of_drain && !ask_to_leave(&slot))
             kill(slot.gated_pid, SIGTERM);
     }
     return is_clear;

@@ -29,6 +29,7 @@ extern "C" {
 
 #include <algorithm>
 #include <fcntl.h>
+#include <functional>
 #include <openssl/sha.h>
 #include <span>
 #include <unistd.h>
@@ -49,10 +50,13 @@ constexpr char reservations_file[] = "pg_ha.reservations";
 constexpr uint64 reclaim_timeouts_max = 3;
 
 struct Reservation {
-    ReservationRecord record;
+    ReservationRecord record; // without its table locks
 
     // An expired reservation cannot be redeemed, but stays in force until the quorum has the WAL up to here.
-    XLogRecPtr expired_at;
+    XLogRecPtr expired_at = InvalidXLogRecPtr;
+
+    // For each table, the modes that conflict with the reserved ones.
+    routing::TableLock conflicts[routing::table_locks_max] = {};
 };
 
 struct ReservationTable {
@@ -87,25 +91,51 @@ Reservation *find_reservation(const ReservationRecord &wanted) {
     return nullptr;
 }
 
+// A reservation is large, so the last one fills each gap.
 template <class Predicate> void remove_reservations(Predicate matches) {
     const std::span<Reservation> all = reservations();
-    pg_atomic_write_u32(&reservation_table->count, std::remove_if(all.begin(), all.end(), matches) - all.begin());
+    const auto kept_end = std::partition(all.begin(), all.end(), std::not_fn(matches));
+    pg_atomic_write_u32(&reservation_table->count, kept_end - all.begin());
+}
+
+uint16 modes_in_conflict_with(LOCKMASK modes) {
+    LOCKTAG any_table;
+    SET_LOCKTAG_RELATION(any_table, InvalidOid, InvalidOid);
+    LOCKMASK conflicts = 0;
+    for (LOCKMODE mode = AccessShareLock; mode <= AccessExclusiveLock; mode++)
+        if ((modes & LOCKBIT_ON(mode)) != 0)
+            conflicts |= GetLockTagsMethodTable(&any_table)->conflictTab[mode];
+    return static_cast<uint16>(conflicts);
+}
+
+// Returns false if the record has more table locks than this release can enforce.
+bool make_reservation(ReservationRecord record, Reservation *reservation) {
+    std::string_view locks = std::exchange(record.table_locks, {});
+    reservation->record = record;
+    for (routing::TableLock &each : reservation->conflicts)
+        if (routing::TableLock lock; routing::decode(locks, lock))
+            each = {lock.table, modes_in_conflict_with(lock.modes)};
+    return locks.empty();
 }
 
 void apply_reservation(const ReservationRecord &record) {
     pg_atomic_write_u64(&reservation_table->deadline_ns, 0);
     if (record.has_ended) {
         remove_reservations([&record](const Reservation &each) { return each.record.has_key_of(record); });
-    } else if (find_reservation(record) == nullptr && reservations().size() < reservations_max()) {
+    } else if (Reservation added; find_reservation(record) == nullptr && reservations().size() < reservations_max() &&
+                                  make_reservation(record, &added)) {
         pg_atomic_write_u64(&reservation_table->last_deadline_ns, 0);
         pg_atomic_fetch_add_u32(&reservation_table->count, 1);
-        reservations().back() = {record, InvalidXLogRecPtr};
+        reservations().back() = added;
     }
 }
 
-// In the file, each record fills one of these.
+// In the file, each record fills so many bytes. One with table locks is left out, because a shutdown ends its session.
+constexpr ssize_t stored_record_bytes = 64;
+static_assert(sizeof(ReservationRecord) <= stored_record_bytes);
+
 struct ReservationBytes {
-    char data[64] = {};
+    char data[stored_record_bytes + routing::table_locks_max * (sizeof(uint32) + sizeof(routing::TableLock))] = {};
     std::size_t size = 0;
 
     void append(const char *bytes, std::size_t count) {
@@ -113,7 +143,6 @@ struct ReservationBytes {
         size += count;
     }
 };
-static_assert(sizeof(ReservationRecord) <= sizeof(ReservationBytes::data));
 
 // Returns the end of the record, which is no part of the caller's transaction.
 XLogRecPtr log_reservation(const ReservationRecord &record) {
@@ -125,10 +154,10 @@ XLogRecPtr log_reservation(const ReservationRecord &record) {
     const XLogRecPtr end = XLogInsert(RM_XLOG_ID, XLOG_NOOP);
     XactLastRecEnd = own_wal_end;
     XLogSetAsyncXactLSN(end);
-    if (!postmaster_stops())
+    if (!postmaster_stops() || !record.table_locks.empty())
         return end;
     const Fd file(open(reservations_file, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, pg_file_create_mode));
-    if (file.get() < 0 || write(file.get(), bytes.data, sizeof(bytes.data)) != sizeof(bytes.data))
+    if (file.get() < 0 || write(file.get(), bytes.data, stored_record_bytes) != stored_record_bytes)
         unlink(reservations_file);
     return end;
 }
@@ -138,8 +167,8 @@ void load_reservations() {
     const Fd file(open(reservations_file, O_RDONLY | O_CLOEXEC));
     if (file.get() < 0 || durable_unlink(reservations_file, LOG) != 0)
         return;
-    for (ReservationBytes bytes; read(file.get(), bytes.data, sizeof(bytes.data)) == sizeof(bytes.data);)
-        if (ReservationRecord record; routing::decode_fields({bytes.data, sizeof(bytes.data)}, record))
+    for (ReservationBytes bytes; read(file.get(), bytes.data, stored_record_bytes) == stored_record_bytes;)
+        if (ReservationRecord record; routing::decode_fields({bytes.data, stored_record_bytes}, record))
             apply_reservation(record);
 }
 
@@ -235,10 +264,14 @@ void reservations_install() {
     redo_before_reservations = std::exchange(RmgrTable[RM_XLOG_ID].rm_redo, redo_reservations);
 }
 
-bool reserve(std::string_view ticket, Reserved what) {
+bool reserve(std::string_view ticket, Reserved what, std::string_view table_locks) {
     ReservationRecord record = record_of_ticket(ticket);
     record.timeline = GetWALInsertionTimeLine();
     record.reserved = what;
+    record.table_locks = table_locks;
+    for (routing::TableLock lock; routing::decode(table_locks, lock);)
+        if ((modes_in_conflict_with(lock.modes) & LOCKBIT_ON(RowExclusiveLock)) != 0)
+            record.reserved |= reserved_rows;
     LWLockAcquire(reservation_table->lock, LW_EXCLUSIVE);
     const bool fits = reservations().size() < reservations_max();
     if (fits) {
@@ -281,11 +314,36 @@ bool is_reserved(Oid database, Reserved what) {
     return found;
 }
 
+bool is_table_reserved(Oid table, LOCKMASK modes) {
+    const auto is_in_conflict = [=](const routing::TableLock &each) {
+        return each.table == table && (each.modes & modes) != 0;
+    };
+    LWLockAcquire(reservation_table->lock, LW_SHARED);
+    const bool found = std::ranges::any_of(reservations(), [&](const Reservation &each) {
+        return each.record.database == MyDatabaseId && std::ranges::any_of(each.conflicts, is_in_conflict);
+    });
+    LWLockRelease(reservation_table->lock);
+    return found;
+}
+
 void wait_for_reservations(Oid database, Reserved what) {
     while (is_reserved(database, what)) {
         refuse_without_lease("wait for the sessions of a router", ERROR, ERRCODE_READ_ONLY_SQL_TRANSACTION);
         start_reclaim_timeout();
         reclaim_timeout_has_passed() ? expire_reservations() : nap();
+    }
+}
+
+void end_overdue_reservations() {
+    start_reclaim_timeout();
+    if (lease_holds() && reclaim_timeout_has_passed())
+        expire_reservations();
+}
+
+void wait_until_reclaimed_or_overdue(Oid database, Reserved what) {
+    while (is_reserved(database, what) && !RecoveryInProgress() && lease_holds() && !reclaim_timeout_has_passed()) {
+        start_reclaim_timeout();
+        nap();
     }
 }
 

@@ -76,6 +76,7 @@ bool begin_drain() {
         !pg_atomic_compare_exchange_u64(&session_table->drain_until_ns, &before, until))
         return false;
     session_table->draining_pid = MyProcPid;
+    session_table->carries_transactions = false;
     return true;
 }
 

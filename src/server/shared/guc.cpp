@@ -66,6 +66,8 @@ int guc_max_routers = 0;
 char *guc_router_key_file = nullptr;
 int guc_drain_timeout_ms = 0;
 int guc_reclaim_timeout_ms = 0;
+int guc_lock_holder_timeout_ms = 0;
+bool guc_end_lock_holders = false;
 bool guc_repeat_requests = true;
 int guc_replay_transactions = replay_off;
 char *guc_repeatable_libraries = nullptr;
@@ -375,6 +377,12 @@ void define_routing() {
     DefineCustomIntVariable("pg_ha.reclaim_timeout", "Sets how long a new primary waits for routed sessions with advisory locks or LISTEN.",
                             "Other advisory locks and notifications wait meanwhile. With 0, such sessions end in a switchover.", &guc_reclaim_timeout_ms,
                             2000, 0, 600000, PGC_SIGHUP, GUC_UNIT_MS, nullptr, nullptr, nullptr);
+    DefineCustomIntVariable("pg_ha.lock_holder_timeout", "Sets how long a switchover waits for a transaction whose locks it cannot carry.",
+                            "The switchover is then refused. No other session waits meanwhile.", &guc_lock_holder_timeout_ms, 10000, 0, 240000,
+                            PGC_USERSET, GUC_UNIT_MS, nullptr, nullptr, nullptr);
+    DefineCustomBoolVariable("pg_ha.end_lock_holders", "Lets a switchover end the routed sessions whose transaction's locks it cannot carry.",
+                             "It applies to the session that requests the switchover.", &guc_end_lock_holders, false, PGC_USERSET, 0, nullptr, nullptr,
+                             nullptr);
     DefineCustomBoolVariable("pg_ha.repeat_requests", "Lets pg_ha_router send a request again that a failover has rolled back.",
                              "If off, the session ends with SQLSTATE 08007.", &guc_repeat_requests, true, PGC_USERSET, 0, nullptr, nullptr, nullptr);
     DefineCustomEnumVariable("pg_ha.replay_transactions", "Lets pg_ha_router run an open transaction again after a failover.",

@@ -53,6 +53,8 @@ extern int guc_max_routers;                 // sighup
 extern char *guc_router_key_file;           // sighup; empty: derived from the secret, in the state directory
 extern int guc_drain_timeout_ms;            // sighup; 0: no drain
 extern int guc_reclaim_timeout_ms;          // sighup; 0: advisory locks and LISTEN do not move
+extern int guc_lock_holder_timeout_ms;      // user
+extern bool guc_end_lock_holders;           // user
 extern bool guc_repeat_requests;            // user
 extern char *guc_repeatable_libraries;      // superuser
 extern char *guc_hook_command;              // sighup; for the shell, once for each event

@@ -4,6 +4,7 @@
 // max_connections. There is no lock: a process that has not authenticated reads it, and may exit at any moment.
 #pragma once
 
+#include "lock_holders.hpp"
 #include "routing/messages.hpp"
 #include "shmem.hpp"
 
@@ -11,6 +12,17 @@
 #include <span>
 
 namespace pg_ha {
+
+// See lock_holders.hpp.
+struct LockHolder {
+    // The routed backend that is a holder, or 0. It is written after the other fields.
+    pg_atomic_uint32 pid;
+    volatile CarryObstacle obstacle;
+    int64 transaction_start; // TimestampTz
+    char user[NAMEDATALEN];
+    char database[NAMEDATALEN];
+    char application[NAMEDATALEN];
+};
 
 // Writer: the session's backend.
 struct alignas(PG_CACHE_LINE_SIZE) SessionSlot {
@@ -25,7 +37,8 @@ struct alignas(PG_CACHE_LINE_SIZE) SessionSlot {
     pg_atomic_uint32 passed_gates;
     pid_t gated_pid;
 
-    // The routed backend that has, or is about to get, advisory locks or LISTEN and no other pin.
+    // The routed backend that has, or is about to get, advisory locks, LISTEN or a transaction that can be carried,
+    // and no other pin.
     pg_atomic_uint32 departing_pid;
 
     // The routed backend that ask_to_leave() has signaled. Writer: its caller.
@@ -61,6 +74,8 @@ struct alignas(PG_CACHE_LINE_SIZE) SessionSlot {
     // The router's last report on this backend's pool (BOOTTIME). Writer: that router's status connection.
     pg_atomic_uint64 pool_reported_ns;
     routing::PoolFigures pool;
+
+    LockHolder holder;
 };
 
 inline constexpr int routers_max = 10000;
@@ -71,6 +86,9 @@ struct SessionTable {
     // New transactions wait until then (BOOTTIME). Writer: whoever drains.
     pg_atomic_uint64 drain_until_ns;
     volatile pid_t draining_pid;
+
+    // The last drain was that of a switchover whose successor can continue transactions. Writer: whoever drains.
+    volatile bool carries_transactions;
 
     // The end of the newest commit record, which may not be flushed. Writer: each backend, before the fence
     // checks its lease.

@@ -56,9 +56,10 @@ struct MemberRow {
     uint64 lsn, replayed_lsn;
     uint32 archived_timeline; // Outside::archived
     uint64 archived_lsn;
-    int64 lag_bytes;     // -1 unknown
-    int64 lag_ms;        // replay delay; -1 unknown
-    int64 last_heard_ms; // -1 never, 0 self
+    bool reserves_transactions; // Outside::reserves_transactions
+    int64 lag_bytes;            // -1 unknown
+    int64 lag_ms;               // replay delay; -1 unknown
+    int64 last_heard_ms;        // -1 never, 0 self
     char reason[ha_text_bytes];
     char reason_codes[ha_name_bytes]; // separated by commas
     char zone[ha_name_bytes];         // empty: not said
@@ -254,6 +255,7 @@ struct Switchover {
 };
 struct RelayedSwitchover { // of a standby, which asks the primary
     MemberName target;
+    bool ends_lock_holders;
 };
 struct Successor { // reports what a Switchover would do
     MemberName target;

@@ -1,0 +1,311 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// The statement hooks only say when to look, so a transaction without such locks costs a few tests of flags.
+#include "transaction_locks.hpp"
+
+#include "advisory_locks.hpp"
+#include "commit_marks.hpp"
+#include "core/planted.hpp"
+#include "routing/reservation_record.hpp"
+#include "sequence_values.hpp"
+#include "session/fence.hpp"
+#include "session/statements.hpp"
+#include "shared/guc.hpp"
+#include "shared/own_locks.hpp"
+#include "shared/sessions.hpp"
+
+extern "C" {
+#include "access/parallel.h"
+#include "access/xact.h"
+#undef ENABLE_GSS // libpq/libpq-be.h would need the Kerberos headers for one pointer that is not used here
+#include "libpq/libpq-be.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "utils/portal.h"
+#include "utils/snapmgr.h"
+}
+
+#include <utility>
+
+namespace pg_ha {
+
+namespace {
+
+constexpr std::size_t description_bytes_max = std::size_t{16} * 1024;
+
+// What the open transaction has run.
+struct TransactionTraits {
+    bool requests_advisory_locks = false;
+    LOCKMASK explicit_modes = 0; // of LOCK TABLE
+    bool changes_settings = false;
+    bool has_other_state = false;
+};
+
+struct TableLocks {
+    routing::TableLock locks[routing::table_locks_max];
+    std::size_t count = 0;
+    LOCKMASK all_modes = 0;
+    CarryObstacle obstacle = CarryObstacle::none;
+};
+
+TransactionTraits transaction_traits;
+bool is_holder = false;
+Buffer transaction_description; // empty unless the transaction can be carried
+
+// The catalogs that a query has read stay behind: only a VACUUM FULL of them could tell.
+TableLocks own_table_locks() {
+    TableLocks found;
+    for_each_own_table_lock([&found](Oid table, LOCKMASK modes) {
+        found.all_modes |= modes;
+        if (table < FirstNormalObjectId && modes == LOCKBIT_ON(AccessShareLock))
+            return;
+        if (table < FirstNormalObjectId)
+            found.obstacle = CarryObstacle::transaction_state;
+        else if (found.count == routing::table_locks_max)
+            found.obstacle = CarryObstacle::size;
+        else
+            found.locks[found.count++] = {table, static_cast<uint16>(modes)};
+    });
+    return found;
+}
+
+bool holds_locks_of_other_kinds() {
+    bool found = false;
+    for_each_own_lock([&found](const PROCLOCK *held) {
+        const auto kind = held->tag.myLock->tag.locktag_type;
+        found = found || (kind != LOCKTAG_RELATION && kind != LOCKTAG_ADVISORY && kind != LOCKTAG_TRANSACTION &&
+                          kind != LOCKTAG_VIRTUALTRANSACTION);
+    });
+    return found;
+}
+
+// The extended protocol leaves the unnamed portal of the last query behind, after its last row.
+bool has_open_cursor() {
+    Portal unnamed = GetPortalByName("");
+    if (unnamed == nullptr || unnamed->status != PORTAL_READY || !unnamed->atEnd)
+        return !ThereAreNoReadyPortals();
+    unnamed->status = PORTAL_DONE;
+    const bool has_other = !ThereAreNoReadyPortals();
+    unnamed->status = PORTAL_READY;
+    return has_other;
+}
+
+// A lock in ACCESS EXCLUSIVE mode takes a transaction ID for the standbys. Any write or row lock uses a command ID.
+bool has_written(LOCKMASK table_modes) {
+    const bool needs_id = (table_modes & LOCKBIT_ON(AccessExclusiveLock)) != 0;
+    return GetCurrentCommandId(false) != FirstCommandId ||
+           (TransactionIdIsValid(GetTopTransactionIdIfAny()) && !needs_id);
+}
+
+CarryObstacle find_carry_obstacle(const TableLocks &tables) {
+    if (!routed.carries_transactions || routed.request.read_only)
+        return CarryObstacle::session_state;
+    if (IsSubTransaction())
+        return CarryObstacle::savepoint;
+    if (has_written(tables.all_modes) && !planted(Bug::any_transaction_carried))
+        return CarryObstacle::write;
+    if (IsolationUsesXactSnapshot() && FirstSnapshotSet && !planted(Bug::any_transaction_carried))
+        return CarryObstacle::snapshot;
+    if (has_open_cursor())
+        return CarryObstacle::cursor;
+    if (transaction_traits.has_other_state || has_external_effects() || has_unreported_sequence_values())
+        return CarryObstacle::transaction_state;
+    if ((MyXactFlags & XACT_FLAGS_ACCESSEDTEMPNAMESPACE) != 0 || holds_locks_of_other_kinds())
+        return CarryObstacle::transaction_state;
+    return tables.obstacle;
+}
+
+bool is_characteristic_of_transaction(std::string_view setting) {
+    return setting == "transaction_isolation" || setting == "transaction_read_only" ||
+           setting == "transaction_deferrable";
+}
+
+// Returns false if a setting has two new values, or one that the router must not learn.
+bool encode_settings_of_transaction(Buffer *list) {
+    for (const config_generic *setting : all_settings()) {
+        if (setting->stack == nullptr || setting->context < PGC_SUSET ||
+            is_characteristic_of_transaction(setting->name))
+            continue;
+        if (setting->stack->state == GUC_SET_LOCAL || (setting->flags & GUC_SUPERUSER_ONLY) != 0 ||
+            strcmp(setting->name, "session_authorization") == 0)
+            return false;
+        const char *value = GetConfigOption(setting->name, false, false);
+        routing::encode(*list, routing::TransactionSetting{.name = setting->name,
+                                                           .value = value != nullptr ? value : "",
+                                                           .is_reset = setting->source != PGC_S_SESSION,
+                                                           .is_local = setting->stack->state == GUC_LOCAL,
+                                                           .by_superuser = setting->scontext == PGC_SUSET,
+                                                           .role = setting->srole});
+    }
+    return true;
+}
+
+void restore_settings_of_transaction(std::string_view list) {
+    for (routing::TransactionSetting each; routing::decode(list, each);)
+        (void)set_config_option_ext(c_string(each.name), each.is_reset ? nullptr : c_string(each.value),
+                                    each.by_superuser ? PGC_SUSET : PGC_USERSET, PGC_S_SESSION, each.role,
+                                    each.is_local ? GUC_ACTION_LOCAL : GUC_ACTION_SET, true, ERROR, false);
+}
+
+CarryObstacle describe_transaction(std::string_view advisory_locks, const TableLocks &tables) {
+    Buffer settings = new_buffer();
+    if (transaction_traits.changes_settings && !encode_settings_of_transaction(&settings))
+        return CarryObstacle::transaction_state;
+    Buffer table_locks = new_buffer();
+    for (const routing::TableLock &lock : std::span(tables.locks, tables.count))
+        routing::encode(table_locks, lock);
+    if (advisory_locks.size() + settings.view().size() > description_bytes_max)
+        return CarryObstacle::size;
+    routing::encode_fields(transaction_description,
+                           routing::CarriedTransaction{.advisory_locks = advisory_locks,
+                                                       .table_locks = table_locks.view(),
+                                                       .explicit_modes = uint16(transaction_traits.explicit_modes),
+                                                       .settings = settings.view(),
+                                                       .start_time = GetCurrentTransactionStartTimestamp(),
+                                                       .isolation = static_cast<uint8>(XactIsoLevel),
+                                                       .is_read_only = XactReadOnly,
+                                                       .is_deferrable = XactDeferrable,
+                                                       .has_run_query = FirstSnapshotSet});
+    return CarryObstacle::none;
+}
+
+void publish_holder(CarryObstacle obstacle) {
+    LockHolder &holder = own_session_slot()->holder;
+    holder.obstacle = obstacle;
+    if (std::exchange(is_holder, true))
+        return;
+    holder.transaction_start = GetCurrentTransactionStartTimestamp();
+    strlcpy(holder.user, MyProcPort->user_name, sizeof(holder.user));
+    strlcpy(holder.database, MyProcPort->database_name, sizeof(holder.database));
+    strlcpy(holder.application, application_name, sizeof(holder.application));
+    pg_write_barrier();
+    pg_atomic_write_u32(&holder.pid, MyProcPid);
+}
+
+void withdraw_holder() {
+    if (!std::exchange(is_holder, false))
+        return;
+    pg_atomic_write_u32(&own_session_slot()->holder.pid, 0);
+    if (transaction_description.bytes.data != nullptr)
+        resetStringInfo(&transaction_description.bytes);
+}
+
+// An autovacuum that has the table gives way after deadlock_timeout.
+void acquire_table_locks(std::string_view list) {
+    const int own_timeout = std::exchange(LockTimeout, std::max(guc_reclaim_timeout_ms, 1));
+    for (routing::TableLock lock; routing::decode(list, lock);)
+        for (LOCKMODE mode = AccessExclusiveLock; mode >= AccessShareLock; mode--)
+            if ((lock.modes & LOCKBIT_ON(mode)) != 0)
+                LockRelationOid(lock.table, mode);
+    LockTimeout = own_timeout;
+}
+
+void set_transaction_start(TimestampTz start) {
+    const int own_number = std::exchange(ParallelWorkerNumber, 0); // only for an assertion in the next function
+    SetParallelStartTimestamps(start, GetCurrentStatementStartTimestamp());
+    ParallelWorkerNumber = own_number;
+    pgstat_report_xact_timestamp(start);
+}
+
+} // namespace
+
+// A lock in ACCESS SHARE mode is that of any SELECT, and excludes no other session's work.
+void note_utility_of_transaction(const Node *statement) {
+    switch (nodeTag(statement)) {
+    case T_LockStmt:
+        if (const LOCKMODE mode = reinterpret_cast<const LockStmt *>(statement)->mode; mode != AccessShareLock)
+            transaction_traits.explicit_modes |= LOCKBIT_ON(mode);
+        break;
+    case T_VariableSetStmt:
+        transaction_traits.changes_settings = true;
+        break;
+    case T_CallStmt:
+    case T_DeallocateStmt:
+    case T_DoStmt:
+    case T_ExecuteStmt:
+    case T_ExplainStmt:
+    case T_PrepareStmt:
+    case T_TransactionStmt:
+    case T_VariableShowStmt:
+        break;
+    default:
+        transaction_traits.has_other_state = true;
+    }
+}
+
+void note_function_of_transaction(Oid function) {
+    switch (function) {
+    case F_SET_CONFIG:
+        transaction_traits.changes_settings = true;
+        break;
+    case F_LO_OPEN:
+    case F_PG_CURRENT_XACT_ID:
+    case F_PG_CURRENT_XACT_ID_IF_ASSIGNED:
+    case F_PG_EXPORT_SNAPSHOT:
+    case F_PG_NOTIFY:
+    case F_TXID_CURRENT:
+    case F_TXID_CURRENT_IF_ASSIGNED:
+        transaction_traits.has_other_state = true;
+        break;
+    default:
+        if (takes_advisory_lock(function) && !takes_session_advisory_lock(function))
+            transaction_traits.requests_advisory_locks = true;
+    }
+}
+
+void note_partial_answer() {
+    if (is_holder && own_session_slot()->holder.obstacle == CarryObstacle::none)
+        own_session_slot()->holder.obstacle = CarryObstacle::request;
+}
+
+// The reader of the split port has only locks of its standby, and the router may drop it at any time.
+void check_transaction_locks() {
+    if (!transaction_traits.requests_advisory_locks && transaction_traits.explicit_modes == 0)
+        return;
+    if (routed.request.splitting == routing::Splitting::standby || planted(Bug::transaction_locks_unreported))
+        return;
+    Buffer advisory_locks = new_buffer();
+    encode_advisory_locks(&advisory_locks, LockScope::transaction);
+    const TableLocks tables = own_table_locks();
+    if (advisory_locks.view().empty() && (tables.all_modes & transaction_traits.explicit_modes) == 0)
+        return withdraw_holder();
+    if (transaction_description.bytes.data == nullptr)
+        transaction_description = new_lasting_buffer();
+    resetStringInfo(&transaction_description.bytes);
+    const CarryObstacle obstacle = find_carry_obstacle(tables);
+    publish_holder(obstacle != CarryObstacle::none ? obstacle : describe_transaction(advisory_locks.view(), tables));
+}
+
+void forget_transaction_locks() {
+    transaction_traits = {};
+    withdraw_holder();
+}
+
+bool holds_transaction_locks() { return is_holder; }
+
+std::string_view carried_transaction() { return transaction_description.view(); }
+
+bool continue_transaction(std::string_view description) {
+    routing::CarriedTransaction carried;
+    if (!routing::decode_fields(description, carried))
+        reject_router_message();
+    set_transaction_start(carried.start_time);
+    publish_holder(CarryObstacle::request);
+    transaction_traits = {.requests_advisory_locks = !carried.advisory_locks.empty(),
+                          .explicit_modes = carried.explicit_modes,
+                          .changes_settings = !carried.settings.empty()};
+    if (!acquire_advisory_locks(carried.advisory_locks, LockScope::transaction))
+        return false;
+    acquire_table_locks(carried.table_locks);
+    fence_this_transaction();
+    restore_settings_of_transaction(carried.settings);
+    XactIsoLevel = carried.isolation;
+    XactReadOnly = carried.is_read_only;
+    XactDeferrable = carried.is_deferrable;
+    // After its first query, a transaction refuses SET TRANSACTION.
+    if (carried.has_run_query)
+        (void)GetTransactionSnapshot();
+    return true;
+}
+
+} // namespace pg_ha

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Finds out whether the open transaction makes this session a lock holder (shared/lock_holders.hpp), and describes it
+// for a ticket (departure.hpp), so that the next backend can continue it.
+//
+// Only a READ COMMITTED transaction that has locked, read and changed settings is described. Each of its statements
+// gets a new snapshot, so nothing else of it can be observed. The description must never lack a part of its state.
+#pragma once
+
+#include "routed.hpp"
+
+extern "C" {
+#include "nodes/nodes.h"
+}
+
+namespace pg_ha {
+
+// Before each statement or function, at any depth.
+void note_utility_of_transaction(const Node *statement);
+void note_function_of_transaction(Oid function);
+
+// The client may now have a part of a request's answer.
+void note_partial_answer();
+
+// At ReadyForQuery inside a transaction, and at the transaction's end.
+void check_transaction_locks();
+void forget_transaction_locks();
+
+// As of the last check. The second returns the fields of a routing::CarriedTransaction, or nothing.
+bool holds_transaction_locks();
+std::string_view carried_transaction();
+
+// Makes the transaction that has just begun equal to the described one. Returns false if another session has one of
+// its advisory locks. It waits for table locks, whose other holders fail at their next gate.
+bool continue_transaction(std::string_view description);
+
+} // namespace pg_ha
