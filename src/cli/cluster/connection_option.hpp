@@ -14,6 +14,12 @@ inline constexpr const char *any_members_help =
 inline constexpr const char *privileges_help =
     "Run it on any member as root or as the server's user, or with -d as a member of ha_operator.";
 
+// For each subcommand that switches over.
+inline void declare_end_lock_holders(CommandLine &line, bool &target) {
+    line.flag("end-lock-holders", target,
+              "switch over even if that ends routed transactions with advisory or table locks");
+}
+
 // The Action that calls `run`. Without a connection string, root connects as the user of the server on this host.
 template <class Options>
 Action with_members(int (*run)(const Options &), Options options, const std::string &conninfo) {

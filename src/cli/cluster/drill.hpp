@@ -18,6 +18,8 @@ struct DrillOptions {
 
     // The connection options that lead the client to a router. Empty: the client connects to the servers.
     Conninfo router;
+
+    bool ends_lock_holders = false;
 };
 int run_drill(const DrillOptions &options); // throws Failure
 

@@ -159,6 +159,7 @@ void tell_sessions(Connection &primary, Forecast &forecast) {
     forecast.json["ending_transactions"] = number(found.text(0, "busy"));
     forecast.json["moving_sessions"] = routed ? Json(moving.size()) : Json();
     forecast.json["unmovable_sessions"] = routed ? unmovable_json(*routed) : Json();
+    forecast.json["lock_holders"] = routed ? lock_holders_json(*routed) : Json();
 }
 
 void tell_prepared(Session &session, const std::string &successor, Forecast &forecast) {
@@ -195,13 +196,20 @@ void tell_slots(Cluster &cluster, Session &session, const Address &successor, Fo
     }
 }
 
+// Returns the successor.
+std::string check_switchover(Cluster &cluster, Connection &primary, const std::string &to, const char *hint) {
+    const Answer found = cluster.call(primary, "switchover_check", {null_if_empty(to)});
+    if (found.get(0, "obstacle"))
+        throw Failure("a switchover would be refused: " + found.text(0, "obstacle"), hint);
+    return found.text(0, "successor");
+}
+
+// A lock holder is a reason for refusal only at the end, so that the forecast lists all of them.
 int foresee_switchover(Cluster &cluster, Connection &primary, const OrderOptions &options) {
     Session &session = primary.session;
     const std::string &schema = primary.schema, &name = primary.name;
-    const Answer found = cluster.call(primary, "switchover_check", {null_if_empty(options.name)});
-    if (found.get(0, "obstacle"))
-        throw Failure("a switchover would be refused: " + found.text(0, "obstacle"), "\"pg_hactl status\" shows the state of each member.");
-    const std::string successor = found.text(0, "successor");
+    set_end_lock_holders(session, true);
+    const std::string successor = check_switchover(cluster, primary, options.name, "\"pg_hactl status\" shows the state of each member.");
     const Answer member = session.ask("SELECT * FROM " + schema + "ha_members WHERE name = $1", {successor});
     const std::uint64_t lag = number(member.text(0, "lag_bytes"));
     const bool paused = session.value("SELECT paused FROM " + schema + "ha_cluster") == "t";
@@ -226,7 +234,11 @@ int foresee_switchover(Cluster &cluster, Connection &primary, const OrderOptions
                                     "ha_failovers WHERE length IS NOT NULL ORDER BY at DESC LIMIT 1");
     if (last.rows() == 1)
         forecast.text << "  the last change of the primary took " << last.text(0, "s") << " s\n";
-    std::cout << (options.json ? json_line(forecast.json) : forecast.text.str());
+    std::cout << (options.json ? json_line(forecast.json) : forecast.text.str()) << std::flush;
+    if (!options.ends_lock_holders) {
+        set_end_lock_holders(session, false);
+        check_switchover(cluster, primary, options.name, "The switchover would first wait for that transaction. To end its session instead, add --end-lock-holders.");
+    }
     return exit_done;
 }
 
@@ -283,7 +295,11 @@ std::optional<Connection> standby_that_relays(Cluster &cluster) {
 
 } // namespace
 
-void switch_over(Cluster &cluster, const std::string &to) {
+void set_end_lock_holders(Session &session, bool value) {
+    session.ask("SELECT pg_catalog.set_config(name, $1, false) FROM pg_catalog.pg_settings WHERE name = 'pg_ha.end_lock_holders'", {value ? "on" : "off"});
+}
+
+void switch_over(Cluster &cluster, const std::string &to, bool ends_lock_holders) {
     std::optional<Connection> asked;
     std::exception_ptr no_login; // at the primary, if a standby relays the request
     try {
@@ -301,6 +317,8 @@ void switch_over(Cluster &cluster, const std::string &to) {
     if (!no_login)
         request_checkpoint(cluster, *asked);
     const Successor before{asked->name, term_of(asked->session, asked->schema)};
+    if (ends_lock_holders)
+        set_end_lock_holders(asked->session, true);
     const auto begun = Clock::now();
     bool answered = false;
     try {
@@ -310,7 +328,7 @@ void switch_over(Cluster &cluster, const std::string &to) {
             std::rethrow_exception(no_login);
         throw;
     }
-    const auto after = wait_for_successor(cluster, servers, before, begun + successor_within);
+    const auto after = wait_for_successor(cluster, servers, before, Clock::now() + successor_within);
     const std::chrono::duration<double> took = Clock::now() - begun;
     if (!after)
         throw Failure(before.name + (answered ? " has stepped down, but no reachable server reports a new primary after 60 s"
@@ -348,7 +366,7 @@ std::string lost_slots(Cluster &cluster, Session &primary, const std::vector<Add
 int run_order(const OrderOptions &options) {
     Cluster cluster(options.conninfo);
     if (options.order == Order::switchover && !options.dry_run) {
-        switch_over(cluster, options.name);
+        switch_over(cluster, options.name, options.ends_lock_holders);
         return exit_done;
     }
     Connection primary = cluster.primary();

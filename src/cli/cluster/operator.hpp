@@ -28,11 +28,15 @@ struct OrderOptions {
     std::string reason{}; // of a fence
     bool dry_run = false; // of a switchover
     bool json = false;    // of its dry run
+    bool ends_lock_holders = false;
 };
 int run_order(const OrderOptions &options); // throws Failure
 
 // Returns when the new primary accepts writes. `to`: its name; empty: the best standby. Throws Failure.
-void switch_over(Cluster &cluster, const std::string &to);
+void switch_over(Cluster &cluster, const std::string &to, bool ends_lock_holders);
+
+// Sets pg_ha.end_lock_holders for the session's switchover or its check. A server without the setting ends them anyway.
+void set_end_lock_holders(Session &session, bool value);
 
 // The primary's logical replication slots that end when one of these standbys takes over; empty: none.  Throws Failure.
 std::string lost_slots(Cluster &cluster, Session &primary, const std::vector<Address> &successors);

@@ -19,20 +19,37 @@ std::string without_control_characters(std::string name) {
     return name;
 }
 
-std::string format_unmovable(const RoutedSessions &sessions) {
+bool is_unmovable(const RoutedSession &session) { return !session.survives_switchover; }
+
+bool holds_locks(const RoutedSession &session) { return session.reason_code == "transaction_locks"; }
+
+bool is_carried(const RoutedSession &session) { return holds_locks(session) && session.survives_switchover; }
+
+std::string format_sessions(const RoutedSessions &sessions, bool (*is_listed)(const RoutedSession &),
+                            const std::string &heading) {
     constexpr const char *indent = "  "; // and the gap after this column
     std::vector<std::vector<std::string>> rows = {{indent, "PID", "USER", "DATABASE", "APPLICATION", "REASON"}};
     std::size_t count = 0;
     for (const RoutedSession &session : sessions)
-        if (!session.survives_switchover && ++count <= listed_sessions_max)
+        if (is_listed(session) && ++count <= listed_sessions_max)
             rows.push_back({indent, std::to_string(session.pid), without_control_characters(session.user),
                             without_control_characters(session.database), session.application, session.reason});
     if (count == 0)
         return "";
-    std::string text = "  routed sessions that cannot move: " + std::to_string(count) + "\n" + format_table(rows);
+    std::string text = "  " + heading + ": " + std::to_string(count) + "\n" + format_table(rows);
     if (count > listed_sessions_max)
         text += "    and " + std::to_string(count - listed_sessions_max) + " more, which --json lists\n";
     return text;
+}
+
+Json session_json(const RoutedSession &session) {
+    return {{"pid", session.pid},
+            {"user", session.user},
+            {"database", text_or_null(session.database)},
+            {"application", session.application},
+            {"router_address", session.router_address},
+            {"reason_code", session.reason_code},
+            {"reason", session.reason}};
 }
 
 } // namespace
@@ -64,25 +81,32 @@ std::string format_routed_sessions(const RoutedSessions &sessions) {
     if (sessions.empty())
         return "";
     const auto moving = std::ranges::count_if(sessions, &RoutedSession::survives_switchover);
-    const auto busy = std::ranges::count_if(
-        sessions, [](const RoutedSession &session) { return session.survives_switchover && session.in_transaction; });
+    const auto busy = std::ranges::count_if(sessions, [](const RoutedSession &session) {
+        return session.survives_switchover && session.in_transaction && !is_carried(session);
+    });
     std::string text = "  routed sessions that would move: " + std::to_string(moving);
     if (busy != 0)
         text += ", of which " + std::to_string(busy) + " would lose a transaction if it outlasts pg_ha.drain_timeout";
-    return text + "\n" + format_unmovable(sessions);
+    return text + "\n" +
+           format_sessions(sessions, is_carried, "transactions that would keep their locks, but not in a failover") +
+           format_sessions(sessions, is_unmovable, "routed sessions that cannot move");
 }
 
 Json unmovable_json(const RoutedSessions &sessions) {
     Json list = Json::array();
     for (const RoutedSession &session : sessions)
-        if (!session.survives_switchover)
-            list.push_back({{"pid", session.pid},
-                            {"user", session.user},
-                            {"database", text_or_null(session.database)},
-                            {"application", session.application},
-                            {"router_address", session.router_address},
-                            {"reason_code", session.reason_code},
-                            {"reason", session.reason}});
+        if (is_unmovable(session))
+            list.push_back(session_json(session));
+    return list;
+}
+
+Json lock_holders_json(const RoutedSessions &sessions) {
+    Json list = Json::array();
+    for (const RoutedSession &session : sessions)
+        if (holds_locks(session)) {
+            list.push_back(session_json(session));
+            list.back()["carried"] = is_carried(session);
+        }
     return list;
 }
 

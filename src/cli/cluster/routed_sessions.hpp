@@ -33,4 +33,7 @@ std::string format_routed_sessions(const RoutedSessions &sessions);
 
 nlohmann::ordered_json unmovable_json(const RoutedSessions &sessions);
 
+// The sessions whose open transaction holds advisory or table locks, also those that a switchover carries.
+nlohmann::ordered_json lock_holders_json(const RoutedSessions &sessions);
+
 } // namespace pg_ha::cli

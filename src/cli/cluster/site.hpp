@@ -20,6 +20,7 @@ struct SiteOptions {
     Conninfo conninfo;
     std::set<std::string> to; // names of the servers that shall vote
     bool accept_data_loss = false;
+    bool ends_lock_holders = false;
 };
 int run_site(const SiteOptions &options); // throws Failure
 

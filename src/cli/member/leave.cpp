@@ -5,6 +5,7 @@
 //
 // Must never leave a writable server at a member's address: standby.signal is written before pg_ha is removed from
 // the libraries. Only the last data member becomes an ordinary server.
+#include "cli/cluster/connection_option.hpp"
 #include "cli/cluster/operator.hpp"
 #include "cli/cluster/status.hpp"
 #include "cli/host/member_settings.hpp"
@@ -33,6 +34,7 @@ struct LeaveOptions {
     std::string directory;
     Consent consent;
     bool local_only = false;
+    bool ends_lock_holders = false;
 };
 
 // The cluster without this member, as the primary sees it.
@@ -73,6 +75,7 @@ Member peer_of(ReachedPrimary &primary) {
 
 void check_can_switch_over(const HostMember &member) {
     Session session(member.server.conninfo());
+    set_end_lock_holders(session, true); // the switchover itself waits for them, and comes before any change
     const Answer check = session.ask("SELECT * FROM " + session.required_schema() + "ha_switchover_check()");
     if (check.get(0, "obstacle"))
         throw Failure(member.name() + " is the primary, and cannot switch over: " + check.text(0, "obstacle"),
@@ -192,7 +195,7 @@ void leave_as_standby(const LocalServer &server, const std::optional<HostMember>
     if (is_primary)
         steps.take("switch over to another member", [&] {
             Cluster cluster(server.conninfo());
-            switch_over(cluster, "");
+            switch_over(cluster, "", options.ends_lock_holders);
         });
     steps.take("stop " + server.name(), [&] {
         wait_for_recovery(server, is_primary);
@@ -371,6 +374,7 @@ Action leave_command(CommandLine &line) {
     line.option("pgdata,D", "DIRECTORY", options.directory, local_directory_help);
     line.flag("local-only", options.local_only,
               "do not contact the cluster, because it is gone or has removed this member");
+    declare_end_lock_holders(line, options.ends_lock_holders);
     options.consent.declare(line);
     line.parse({
         .description = "pg_hactl leave removes the server on this host from its cluster, and undoes what create or\n"

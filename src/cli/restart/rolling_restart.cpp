@@ -33,6 +33,7 @@ struct RollingOptions {
     unsigned patience = 600; // seconds for one server to return
     bool all = false;
     bool lose_slots = false;
+    bool ends_lock_holders = false;
     bool dry_run = false;
 };
 
@@ -237,7 +238,7 @@ bool RollingRestart::relieve_primary(const Survey &survey) {
                       "when it is the primary again. "
                       "To give them up, add --accept-slot-loss.");
     try {
-        switch_over(cluster_, "");
+        switch_over(cluster_, "", options_.ends_lock_holders);
     } catch (const Failure &failure) {
         const Answer members = failure.sqlstate() == sqlstate::order_refused ? look(cluster_).members : Answer{{}, {}};
         for (std::size_t row = 0; row < members.rows(); row++)
@@ -452,6 +453,7 @@ Action restart_command(CommandLine &line) {
                 "place for settings, otherwise prompt)");
     line.flag("all", rolling.all, "also restart servers that have no pending restart");
     line.flag("accept-slot-loss", rolling.lose_slots, "switch over even if logical replication slots are lost");
+    declare_end_lock_holders(line, rolling.ends_lock_holders);
     line.option("patience", "SECONDS", rolling.patience, "timeout for each server to return (default: 600)");
     line.flag("dry-run", rolling.dry_run, "only show what would be done");
     line.parse({
