@@ -96,9 +96,9 @@ SessionValue session_value(config_generic *setting, Ending ending) {
     const GucStack *saved = setting->stack;
     while (saved != nullptr && saved->prev != nullptr)
         saved = saved->prev;
-    if (saved == nullptr || (ending == Ending::commit && saved->state == GUC_SET))
+    if (saved == nullptr || (ending != Ending::rollback && saved->state == GUC_SET))
         return {current_value(setting), setting->srole, setting->source == PGC_S_SESSION};
-    if (ending == Ending::commit && saved->state == GUC_SET_LOCAL)
+    if (ending != Ending::rollback && saved->state == GUC_SET_LOCAL)
         return {saved->masked.val, saved->masked_srole, true};
     return {saved->prior.val, saved->srole, saved->source == PGC_S_SESSION};
 }
