@@ -3,6 +3,7 @@
 
 #include "backend_internals.hpp"
 #include "statement_hooks.hpp"
+#include "transaction_locks.hpp"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -255,7 +256,10 @@ bool restore_unnamed_if_announced() {
     without_errors([] {
         CachedPlanSource *statement = newest_saved_statement();
         routing::AttachedStatement given;
-        if (IsTransactionBlock() || !routing::decode_message(receive_from_router(routing::attach_bytes_max), given))
+        // A transaction that a switchover has carried gets its unnamed statement after the router's BEGIN.
+        if (IsTransactionBlock() && !holds_transaction_locks())
+            reject_router_message();
+        if (!routing::decode_message(receive_from_router(routing::attach_bytes_max), given))
             reject_router_message();
         define_statement(statement, given, contract_of(given));
         disable_timeout(STATEMENT_TIMEOUT, false);

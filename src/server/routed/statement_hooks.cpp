@@ -20,6 +20,7 @@
 #include "session_role.hpp"
 #include "session_state.hpp"
 #include "shared_caches.hpp"
+#include "transaction_locks.hpp"
 
 extern "C" {
 #include "access/xact.h"
@@ -119,6 +120,8 @@ void before_utility(const Node *statement) {
     if (!IsA(statement, TransactionStmt) && !IsA(statement, VariableSetStmt) && !IsA(statement, DiscardStmt))
         fail_if_role_is_lost();
     check_utility_for_replay(statement);
+    reclaim_transaction(statement);
+    note_utility_of_transaction(statement);
     before_tables_of_utility(statement);
     switch (nodeTag(statement)) {
     case T_DeclareCursorStmt:
