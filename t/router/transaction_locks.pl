@@ -41,7 +41,7 @@ sub start_cluster {
     direct('CREATE ROLE slow LOGIN', 'CREATE ROLE app', 'CREATE SEQUENCE s', 'CREATE TABLE versions (v int)',
         'CREATE TABLE counter (n int)', 'CREATE TABLE whole ()', 'CREATE TABLE t (v int PRIMARY KEY)',
         'GRANT ALL ON versions, counter, whole, t TO PUBLIC');
-    $router = PgHaRouter->new($cluster, options => [qw(--wait-timeout 120)]);
+    $router = PgHaRouter->new($cluster, split => 1, options => [qw(--wait-timeout 120)]);
     $ctl = PgHaCtl->new($cluster);
     return;
 }
@@ -150,6 +150,7 @@ my $state = q{SELECT now(), current_user, current_setting('app.kept'), current_s
 my $state_before = $detailed->value($state);
 my $undone = session(with_lock(8), q{SET work_mem = 100});
 my $without_snapshot = session('BEGIN ISOLATION LEVEL SERIALIZABLE', 'LOCK t IN ROW SHARE MODE');
+my $on_split_port = PgHaWire->new($router->split_port)->must(with_lock(10));
 my $slow = slow_session(@slow_locks);
 my $worker = session();
 my $second_ecto = session('BEGIN')->put(simple('LOCK TABLE versions IN SHARE UPDATE EXCLUSIVE MODE'));
@@ -188,7 +189,7 @@ is($detailed->value($state), $state_before, 'so do now(), the role and the setti
 is($without_snapshot->value('SHOW transaction_isolation'), 'serializable', 'and the isolation level');
 is($slow->must('INSERT INTO counter VALUES (10)')->query('COMMIT'), $committed, 'a carried transaction can write');
 is($routed_inserter->answer, '11; INSERT 0 1; ready I', 'a routed waiter has waited for it, and sees its row');
-is($_->query('COMMIT'), $committed, 'a holder commits') for $ecto, $detailed, $without_snapshot;
+is($_->query('COMMIT'), $committed, 'a holder commits') for $ecto, $detailed, $without_snapshot, $on_split_port;
 is($detailed->value(q{SELECT current_user, current_setting('app.kept'), current_setting('TimeZone') ~ '03',
     string_agg(objid || mode, ' ') FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()}),
     'app|new|f|7ExclusiveLock', 'the commit ends only what belongs to the transaction');
@@ -212,12 +213,38 @@ is($ecto->query('COMMIT'), $committed, 'and the holder continues');
 # -- the override
 wait_for_standbys();
 my @holders = map { $_->must('INSERT INTO versions VALUES (1)') } session(with_lock(1)), pooled(with_lock(2));
+my $busy = session(with_lock(5))
+    ->put(simple("SELECT pg_sleep(60) WHERE current_setting('pg_ha.node_name') = '$primary'"));
+wait_event('PgSleep', 1);
+is(direct()->value(q{SELECT count(*) FROM ha_routed_sessions WHERE reason LIKE '%running a request.'}), 1,
+    'a holder that runs a request blocks a switchover');
 $ctl->says(0, qr/is the primary/, 'the operator overrides the refusal', qw(switchover --end-lock-holders), @all);
 $primary = $cluster->wait_primary(others());
 safety(is($_->answer, $ended, 'the session of a holder ends at once')) for @holders;
 like($holders[0]->error('D'), qr/advisory locks, or locks from LOCK TABLE/, 'with the reason');
 is($router->metric('pg_ha_router_sessions_ended_total{reason="transaction_locks"}'), 1, 'and is counted');
 is($flyway->query('COMMIT'), $committed, 'a holder that can be carried has survived all three');
+is($busy->answer, 'SELECT 0; ready T', 'a running request is repeated in the carried transaction');
+is(direct()->value('SELECT pg_try_advisory_xact_lock(5)'), 'f', 'which has its lock');
+$busy->must('COMMIT');
+
+# -- holders that do not arrive in time
+wait_for_standbys();
+$cluster->sql($_, q{ALTER SYSTEM SET pg_ha.reclaim_timeout = '200ms'}) for others();
+$cluster->sql($_, 'SELECT pg_reload_conf()') for others();
+my $impatient = PgHaWire->new($router->port, user => 'slow')->must(with_lock(6));
+$slow = slow_session('BEGIN', 'LOCK whole');
+undef $_ for $listener, $detailed;
+switch_over();
+$impatient->put(simple('SELECT 1'));
+$cluster->until_true(60, 'the cancel request has found the request', sub {
+    $impatient->cancel;
+    return $impatient->has_input(0.1);
+});
+is($impatient->answer, 'FATAL 57014; closed', 'a holder whose request is cancelled during its move ends');
+$cluster->poll($primary, 'SELECT count(*) FROM whole', 0, 'a table is free after pg_ha.reclaim_timeout');
+admit_slow_session();
+safety(is($slow->answer, 'FATAL 08006; closed', 'and its late holder ends, although the lock is free again'));
 
 # -- a standby that would not keep a reservation, and the override through a standby
 wait_for_standbys();
@@ -231,6 +258,16 @@ $cluster->sql($successor, 'SET pg_ha.end_lock_holders = on; SELECT ha_request_sw
 safety(is($holders[0]->answer, $ended, 'a relayed switchover with the override ends the holder'));
 $primary = $cluster->wait_primary(others());
 
+# -- a switchover that pg_ha starts itself
+wait_for_standbys();
+@holders = (session(with_lock(1), 'INSERT INTO versions VALUES (2)'));
+my $old = $primary;
+$cluster->sql($old, $_) for 'ALTER SYSTEM SET pg_ha.failover_priority = 0', 'SELECT pg_reload_conf()';
+safety(is($holders[0]->answer, $ended, 'a holder does not block it, and ends at once'));
+$primary = $cluster->wait_primary(others());
+wait_for_standbys();
+$cluster->sql($old, $_) for 'ALTER SYSTEM RESET pg_ha.failover_priority', 'SELECT pg_reload_conf()';
+
 # -- a fast shutdown and a failover
 sub idle_holders {
     return (session(with_lock(1)), pooled(with_lock(2)), session('BEGIN', 'LOCK t IN ROW EXCLUSIVE MODE'),
@@ -238,13 +275,13 @@ sub idle_holders {
 }
 wait_for_standbys();
 @holders = idle_holders();
-$cluster->stop(my $old = $primary);
+$cluster->stop($old = $primary);
 safety(is($_->answer, $ended, 'a fast shutdown ends a holder at once')) for @holders;
 $cluster->start($old);
 
 wait_for_standbys();
 @holders = idle_holders();
-my $busy = session(with_lock(4))->put(simple('SELECT pg_sleep(60)'));
+$busy = session(with_lock(4))->put(simple('SELECT pg_sleep(60)'));
 my $bystander = session('BEGIN', 'TABLE t');
 wait_event('PgSleep', 1);
 wait_for_holders(5, 1);
