@@ -46,7 +46,12 @@ sub new {
 
 sub admins { return ($_[0]{server}->session, $_[0]{admin}); }
 sub counts { return $_[0]{counts}; }
-sub stop { return $_[0]{server}->stop; }
+
+sub stop {
+    my ($self) = @_;
+    $self->{server}->stop;
+    return $self->{cluster}->end;
+}
 
 sub find_primary {
     my ($self, @candidates) = @_;
