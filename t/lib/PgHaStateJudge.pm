@@ -115,8 +115,8 @@ sub ask {
             grep { $_ ne 'in_hot_standby' } sort keys %{ $wire->{parameters} } ];
     } @{ $session->{wires} };
     my $at = first { ($direct->[$_] // '') ne ($routed->[$_] // '') } 0 .. max($#$direct, $#$routed);
-    $run->{difference} = sprintf "client %d differs in %s\n  directly: %s\n  routed:   %s %s", $session->{number}, $what,
-        (map { $_->[$at] // 'nothing' } $direct, $routed), $session->{wires}[1]->error('M') if defined $at;
+    $run->{difference} = sprintf "client %d differs in %s\n  directly: %s\n  routed:   %s %s", $session->{number},
+        $what, (map { $_->[$at] // 'nothing' } $direct, $routed), $session->{wires}[1]->error('M') if defined $at;
     return join '; ', @$direct;
 }
 
@@ -129,7 +129,8 @@ sub run_transaction {
     s/^PREPARE TRANSACTION.*/COMMIT/ for $run->{ports}[ $step->{client} ] eq 'read' ? @statements : ();    # a standby
     my $text = join '; ', @statements;
     my @requests = $step->{protocol} eq 'one_query' ? ($text => simple($text))
-        : $step->{protocol} eq 'pipeline' ? ("in a pipeline: $text" => join '', map({ messages_of($_) } @statements), sync)
+        : $step->{protocol} eq 'pipeline'
+        ? ("in a pipeline: $text" => join '', map({ messages_of($_) } @statements), sync)
         : $step->{protocol} eq 'extended' ? map { ("extended: $_" => messages_of($_) . sync) } @statements
         : map { ($_ => simple($_)) } @statements;
     my @answers;
@@ -210,7 +211,8 @@ sub failed_backend {
     my @lines;
     for my $name ($cluster->names) {
         my $size = $cluster->log_size($name);
-        push @lines, $cluster->log_text($name, $self->{log_sizes}{$name} // 0) =~ /^.*\] (?!57P0|08|HA)\w{5} FATAL:.*/mg;
+        my $text = $cluster->log_text($name, $self->{log_sizes}{$name} // 0);
+        push @lines, $text =~ /^.*\] (?!57P0|08|HA)\w{5} FATAL:.*/mg;
         $self->{log_sizes}{$name} = $size;
     }
     return @lines ? "a backend has failed: $lines[0]" : '';
@@ -232,8 +234,8 @@ sub run {
     }
     my $log = join '', map { "    $_\n" } "superuser: CREATE ROLE app $script->{attributes}", @{ $run->{log} };
     log_out($run, $_->{number}) for sessions($run);
-    $_->must(join '; ', 'DELETE FROM public.log', 'DELETE FROM public.at_commit', map { "DROP ROUTINE $_" } keys %routines)
-        for $self->admins;
+    $_->must(join '; ', 'DELETE FROM public.log', 'DELETE FROM public.at_commit',
+        map { "DROP ROUTINE $_" } keys %routines) for $self->admins;
     return '' if !$run->{difference};
     return join('', map { "    $routines{$_}\n" } sort keys %routines) . "$log  $run->{difference}\n";
 }

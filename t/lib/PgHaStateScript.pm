@@ -32,7 +32,8 @@ our %prepared = (read => 'SELECT tag FROM item', change => 'UPDATE item SET tag 
     secret => 'SELECT public.secret()', digits => 'SELECT (1 / 3::float8)::text');
 
 # PostgreSQL may analyze a statement again at any time, so only a session's first use of these has one right answer.
-my @first_uses = (map({ "EXECUTE $_" } qw(secret digits)), map { "SELECT public.$_()" } qw(literals typed calls_secret));
+my @first_uses = (map({ "EXECUTE $_" } qw(secret digits)),
+    map { "SELECT public.$_()" } qw(literals typed calls_secret));
 
 sub shared_objects {
     return <<'END';
@@ -80,7 +81,8 @@ sub setting {
         "RESET $quoted", "SET $quoted TO DEFAULT", "SET LOCAL $quoted TO DEFAULT",
         $self->pick('RESET ALL', "UPDATE pg_settings SET setting = $value WHERE name = '$name'",
             map { "SET $_ $quoted FROM CURRENT" } $name =~ /^app\./ ? () : qw(SESSION LOCAL)),
-        "SELECT set_config('$name', " . $self->pick($value, $value, 'NULL') . ', ' . $self->pick(qw(true false)) . ')') };
+        "SELECT set_config('$name', " . $self->pick($value, $value, 'NULL') . ', '
+            . $self->pick(qw(true false)) . ')') };
 }
 
 sub write_row { return { sql => 'INSERT INTO public.log DEFAULT VALUES' }; }
@@ -220,7 +222,8 @@ sub statements_of {
         $_->{is_first_use} && $used->{ $_->{sql} }++ ? ()
             : $_->{routine} ? call_of($_, $routines)
             : $_->{sql} ? $_->{sql}
-            : ('SAVEPOINT s', statements_of($_->{children}, $routines, $used), $_->{savepoint} ? "$_->{savepoint} s" : ());
+            : ('SAVEPOINT s', statements_of($_->{children}, $routines, $used),
+                $_->{savepoint} ? "$_->{savepoint} s" : ());
     } @$nodes;
 }
 

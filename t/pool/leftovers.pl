@@ -48,7 +48,8 @@ my $identity = q{SELECT user, current_setting('work_mem'), current_setting('app.
 is((next_client_after('SELECT 1', $identity))[0], 'postgres|4MB|NULL; SELECT 1; ready I', 'a clean backend serves');
 is((next_client_after('SET ROLE app; SET work_mem = 99; SET app.tenant = 1', $identity))[0],
     'postgres|4MB|; SELECT 1; ready I', 'the backend resets the settings that it finds');
-my %leftovers = ('an advisory lock' => 'SELECT pg_advisory_lock(1)', 'a cursor' => 'DECLARE c CURSOR WITH HOLD FOR TABLE t',
+my %leftovers = ('an advisory lock' => 'SELECT pg_advisory_lock(1)',
+    'a cursor' => 'DECLARE c CURSOR WITH HOLD FOR TABLE t',
     'a LISTEN' => 'LISTEN news', 'a backup' => q{SELECT pg_backup_start('test', true)},
     'a replication origin' => q{SELECT pg_replication_origin_create('o'), pg_replication_origin_session_setup('o')},
     'a temporary object' => 'CREATE TEMP TABLE scratch ()', 'a prepared statement' => 'PREPARE p AS SELECT 1');
@@ -61,7 +62,8 @@ for my $state (sort keys %leftovers) {
 {
     my $pool = PgHaPool->new($cluster, 1);
     my ($earlier, $next) = $pool->clients(2);
-    my $schema = $earlier->must('CREATE TEMP TABLE once () ON COMMIT DROP')->value('SELECT pg_my_temp_schema()::regnamespace');
+    $earlier->must('CREATE TEMP TABLE once () ON COMMIT DROP');
+    my $schema = $earlier->value('SELECT pg_my_temp_schema()::regnamespace');
     $next->must('SELECT 1');
     $cluster->sql('london', "CREATE DOMAIN $schema.hidden AS int");
     is($earlier->query('SELECT 1::hidden'), 'ERROR 42704; ready I', 'the router gives the client another backend');

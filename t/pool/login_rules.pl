@@ -88,7 +88,8 @@ for my $case (@changes) {
     change('CREATE ROLE configured LOGIN');
     sessions_on_standbys($pool->split_port, 'configured');
     for my $name ($cluster->names) {
-        $cluster->sql($name, $_) for 'ALTER SYSTEM SET session_preload_libraries = auto_explain', 'SELECT pg_reload_conf()';
+        $cluster->sql($name, $_)
+            for 'ALTER SYSTEM SET session_preload_libraries = auto_explain', 'SELECT pg_reload_conf()';
         $cluster->poll($name, q{SELECT current_setting('auto_explain.log_analyze', true)}, 'off', "$name has reloaded");
     }
     is(rules_on_standby($pool->client(port => $pool->split_port, user => 'configured')), $with_library,

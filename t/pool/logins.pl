@@ -127,8 +127,10 @@ for my $case ([ 'without a key', $keyless, '127.0.0.1' ], [ 'with a key', $keyed
     my ($logged, $counted) = (scalar(() = banned_by($pool)), $pool->metric($series));
     login($pool, $role, "$tls password=$_") for (qw(secret wrong)) x 20;
     is($pool->metric($series) - $counted, 20, "$how: 20 wrong passwords between right ones are counted");
-    is_deeply([ splice @{ [ banned_by($pool) ] }, $logged ], [ ($address) x 20 ], "$how: and fail2ban's filter finds them");
-    like($pool->log_text, qr/sqlstate=28P01 user="$role" database="shop" message="$wrong_password/, "$how: with the role");
+    is_deeply([ splice @{ [ banned_by($pool) ] }, $logged ], [ ($address) x 20 ],
+        "$how: and fail2ban's filter finds them");
+    like($pool->log_text, qr/sqlstate=28P01 user="$role" database="shop" message="$wrong_password/,
+        "$how: with the role");
 }
 {
     my $before = () = banned_by($keyless);

@@ -202,7 +202,7 @@ my $insert_item = prepare(s => 'INSERT INTO item VALUES (0)');
 as_directly("an INSERT does not use another client's plan for the real table", @has_temporary_schema,
     0, "BEGIN; $hide", 0, $insert_item, 0, 'COMMIT', 1, $insert_item,
     0, "BEGIN; $hide", 0, execute('s'), 0, 'SELECT count(*) FROM item', 0, 'COMMIT');
-as_directly("'now' in $_ is no earlier client's time", map { ($_->[0], "SELECT $_->[1]() = now()") } [ 0, $_ ], [ 1, $_ ])
+as_directly("'now' in $_ is no earlier client's time", 0, "SELECT $_() = now()", 1, "SELECT $_() = now()")
     for qw(fixed_time inlined_time);
 as_directly('a literal in PL/pgSQL has the time zone of its first call', 0, 'SELECT midnight()',
     1, q{SET LOCAL TimeZone = 'Asia/Tokyo'; SELECT midnight()}, 2, 'SELECT midnight()');
