@@ -5,6 +5,8 @@
 #include "identity.hpp"
 #include "shared/lock_holders.hpp"
 
+#include <utility>
+
 namespace pg_ha {
 
 namespace {
