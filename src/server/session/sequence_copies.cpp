@@ -28,12 +28,12 @@ namespace pg_ha {
 namespace {
 
 // SEQ_MAGIC of sequence.c, which is all that the special space of a sequence's page has.
-constexpr uint32 sequence_magic = 0x1717;
+constexpr uint32 sequence_page_magic = 0x1717;
 
 // Returns null if the page is not that of a sequence.
 Form_pg_sequence_data sequence_on(Page page) {
-    if (PageIsNew(page) || PageGetSpecialSize(page) != MAXALIGN(sizeof(sequence_magic)) ||
-        *reinterpret_cast<const uint32 *>(PageGetSpecialPointer(page)) != sequence_magic ||
+    if (PageIsNew(page) || PageGetSpecialSize(page) != MAXALIGN(sizeof(sequence_page_magic)) ||
+        *reinterpret_cast<const uint32 *>(PageGetSpecialPointer(page)) != sequence_page_magic ||
         PageGetMaxOffsetNumber(page) != FirstOffsetNumber)
         return nullptr;
     auto *row = reinterpret_cast<HeapTupleHeader>(PageGetItem(page, PageGetItemId(page, FirstOffsetNumber)));
