@@ -131,7 +131,8 @@ my @refused = (
     [ 'an error that does not recur', 'on', [ 'SAVEPOINT s', 'SELECT 1 / n FROM changing', 'ROLLBACK TO s' ],
         $differs ],
     [ 'now()', 'keep_keys', [ $add_keys, 'SELECT now()' ], $differs ],
-    [ 'an advisory lock', 'on', ['SELECT pg_try_advisory_xact_lock(1)'], qr/advisory lock/ ],
+    [ 'an advisory lock', 'on', [ 'SAVEPOINT s', 'SELECT pg_try_advisory_xact_lock(1)', 'ROLLBACK TO s' ],
+        qr/advisory lock/ ],
     [ 'LOCK TABLE', 'on', ['LOCK steady IN ACCESS SHARE MODE'], qr/LOCK TABLE/ ],
     (map { [ $_, 'on', ["WITH s AS (SELECT * FROM steady FOR SHARE $_) TABLE s"], qr/$_/ ] } 'SKIP LOCKED', 'NOWAIT'),
     [ 'an exported snapshot', 'on', ['SELECT pg_export_snapshot() IS NULL'], qr/snapshot/ ],
@@ -278,7 +279,8 @@ is($unlogged->query('COMMIT'), 'FATAL 57P01; closed', 'a transaction that has us
 cmp_ok(rows_of($prefetching{routed}->answer), '>', 100, 'a value that no standby has reserved is drawn again');
 for my $table (sort keys %of_copy) {
     is($of_copy{$table}->query('COMMIT'), $committed, "the key of the $table sequence is kept");
-    safety(is($of_copy{$table}->value("SELECT count(*), count(DISTINCT id) FROM $table"), '12|12', 'no ID is repeated'));
+    safety(is($of_copy{$table}->value("SELECT count(*), count(DISTINCT id) FROM $table"), '12|12',
+        'no ID is repeated'));
 }
 is($in_flight->answer, $committed, 'a COMMIT that no standby has received succeeds');
 safety(is(stored($_), '1', "$_: the committed row exists once")) for 'chained', 'in flight';
