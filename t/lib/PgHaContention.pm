@@ -137,7 +137,8 @@ sub judge {
             push @{ $id_of{$table}{ $_->[1] } }, $_->[0];
         }
     }
-    my @findings = (check_answers($script, %id_of), map { check_account($script, @$_, %id_of) } $script->rows('account'));
+    my @findings = (check_answers($script, %id_of),
+        map { check_account($script, @$_, %id_of) } $script->rows('account'));
     return $findings[0] // ();
 }
 

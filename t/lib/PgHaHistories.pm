@@ -112,7 +112,8 @@ sub smaller_cases {
         my @steps = grep { !grep { $is_removed{$_} } $units_of->($_) } @{ $case->{steps} };
         push @cases, { %$case, steps => \@steps } if @$removed && @steps > 3 && !$is_listed{"@steps"}++;
     }
-    return sort { @{ $a->{steps} } <=> @{ $b->{steps} } } splice @cases, 0, 30;
+    @cases = sort { @{ $a->{steps} } <=> @{ $b->{steps} } } splice @cases, 0, 30;
+    return @cases;
 }
 
 # Each attempt takes one change of the primary.

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Permutations in the format of PostgreSQL's isolation tests, with a failover between two steps. The answers and the final
-# rows must be those of some execution on direct connections, in which a client may roll an open transaction back and
-# repeat it. The answers of a transaction that has failed with 40001 or a deadlock are not compared.
+# Permutations in the format of PostgreSQL's isolation tests, with a failover between two steps. The answers and the
+# final rows must be those of some execution on direct connections, in which a client may roll an open transaction back
+# and repeat it. The answers of a transaction that has failed with 40001 or a deadlock are not compared.
 package PgHaIsolation;
 
 use strict;

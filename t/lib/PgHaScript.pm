@@ -3,14 +3,15 @@
 # One execution of a case: the steps of several sessions, in a schema of its own. Many executions advance side by side,
 # so that they can share a failover. A step of a session that waits for a lock is sent later, and the others continue.
 #
-# A case has a name, `setup` statements, an optional `database`, and `steps`. A step has a `session` and `sql`. Two steps
-# have a `mark` instead: the primary changes at "failover", and the router of the `late` sessions pauses until "resume".
+# A case has a name, `setup` statements, an optional `database`, and `steps`. A step has a `session` and `sql`. Two
+# steps have a `mark` instead: the primary changes at "failover", and the router of the `late` sessions then pauses
+# until "resume".
 package PgHaScript;
 
 use strict;
 use warnings;
 use Exporter qw(import);
-use List::Util qw(first uniq);
+use List::Util qw(uniq);
 use PgHaWire qw(message simple);
 use Time::HiRes qw(time sleep);
 
@@ -48,7 +49,7 @@ sub new {
     my $self = bless { case => $case, admin => $admin, schema => 'case' . ++$schemas, sent => [] }, $class;
     $self->admin->must("CREATE SCHEMA $self->{schema}", @{ $case->{setup} });
     my @names = sessions_of(@{ $case->{steps} });
-    $self->{unsent} = [ @{ $case->{steps} }, map { { session => $_, sql => 'ROLLBACK' } } @names ];
+    $self->{unsent} = [ @{ $case->{steps} }, map { { session => $_, sql => 'ROLLBACK', is_cleanup => 1 } } @names ];
     for my $name (@names) {
         my $wire = PgHaWire->new($address_of->($name), database => $case->{database} // 'postgres',
             application_name => "$self->{schema} $name", search_path => $self->{schema}, deadlock_timeout => 200);
@@ -139,6 +140,7 @@ sub advance {
             WHERE CASE WHEN wait_event_type = 'Lock' THEN pg_blocking_pids(pid) <> '{}' END}) };
     }
     $_->note_failover for $mark eq 'failover' ? @scripts : ();
+    $_->{sent_before_resume} = @{ $_->{sent} } for $mark eq 'resume' ? @scripts : ();
     return;
 }
 
@@ -172,18 +174,20 @@ sub data {
     return join '', map { "$_: " . join(', ', @{ $self->{rows}{$_} }) . "\n" } sort keys %{ $self->{rows} // {} };
 }
 
-# The script as a person would repeat it, with its answers.
+# The steps in the order in which they were sent, with their answers.
 sub text {
     my ($self) = @_;
     my $case = $self->{case};
     my @late = grep { $case->{late}{$_} } sessions_of(@{ $case->{steps} });
     my $text = join '', map { s/\s+/ /gr . ";\n" } @{ $case->{setup} };
-    for my $step (@{ $case->{steps} }) {
-        my $sent = first { $_->{step} == $step } $self->history;
-        $text .= !$step->{mark} ? "$step->{session}: " . $step->{sql} =~ s/\s+/ /gr . ' -> ' . ($sent->{answer} // '?')
-            : $step->{mark} eq 'failover' ? "-- the primary changes; the router of (@late) pauses"
-            : '-- that router continues';
-        $text .= "\n";
+    my $count = 0;
+    for my $sent ($self->history) {
+        my $step = $sent->{step};
+        $text .= "-- that router continues\n" if $count++ == ($self->{sent_before_resume} // -1);
+        $text .= "-- the primary changes; the router of (@late) pauses\n" if $step->{mark};
+        next if $step->{mark} || $step->{is_cleanup};
+        $text .= "$step->{session}: " . $step->{sql} =~ s/\s+/ /gr . ' -> ' . ($sent->{was_waiting} ? 'waits; ' : '')
+            . ($sent->{answer} // '?') . "\n";
     }
     return $text . $self->data;
 }

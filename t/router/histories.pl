@@ -53,7 +53,7 @@ SKIP: {
     local $ENV{PG_HA_PLANTED_BUG} = 'key_order_ignored';
     my $control = PgHaHistories->new(limit => 600, bindir => $bindir);
     my ($report) = $control->round({ %round, shrinks => 1 }, cases(1));
-    like($report, qr/^seed \d+, .*entry \d+/, 'control: without the check of their order, kept keys break an invariant');
+    like($report, qr/^seed \d+, .*entry \d+/, 'control: without the check of their order, keys break an invariant');
     cmp_ok(scalar(() = $report =~ / -> /g), '<=', 14, 'the script is shrunk') or diag($report);
     $control->stop;
 }
