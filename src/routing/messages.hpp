@@ -141,7 +141,7 @@ struct DefaultValue {
     [[nodiscard]] bool is_understood() const { return source <= Source::role_in_database; }
 };
 
-// The role under which a session has set a setting, if that was not its login role.
+// The role under which a session has set a setting. It may be left out for the login role.
 struct SettingRole {
     std::string_view name{};
     std::uint32_t role = 0;

@@ -88,7 +88,14 @@ sub setting {
 sub write_row { return { sql => 'INSERT INTO public.log DEFAULT VALUES' }; }
 sub error { return { sql => $_[0]->pick('SELECT 1 / 0', 'SET work_mem = 1') }; }
 sub discard { return { sql => 'DISCARD ' . $_[0]->pick(qw(PLANS PLANS TEMP TEMP ALL)) }; }
-sub first_use { return { sql => $_[0]->pick(@first_uses), is_request => 1, is_first_use => 1 }; }
+
+# A statement can also change a setting just before it calls the function.
+sub first_use {
+    my ($self) = @_;
+    my ($use, $name, $value) = ($self->pick(@first_uses), $self->assignment);
+    my $sql = $self->below(3) ? $use : $use =~ s/^SELECT/SELECT set_config('$name', $value, true),/r;
+    return { sql => $sql, is_request => 1, first_use => $use };
+}
 
 sub use_of_name {
     my ($self) = @_;
@@ -219,7 +226,7 @@ sub call_of {
 sub statements_of {
     my ($nodes, $routines, $used) = @_;
     return map {
-        $_->{is_first_use} && $used->{ $_->{sql} }++ ? ()
+        $_->{first_use} && $used->{ $_->{first_use} }++ ? ()
             : $_->{routine} ? call_of($_, $routines)
             : $_->{sql} ? $_->{sql}
             : ('SAVEPOINT s', statements_of($_->{children}, $routines, $used),

@@ -35,8 +35,9 @@ sub pooled_backend {
 
 # The record says that the backend has the next client's state already. Returns the answer to that client's query.
 sub next_client_after {
-    my ($statement, $query) = @_;
+    my ($statement, $query, $values) = @_;
     my ($backend, $settings) = pooled_backend();
+    substr $settings, 13, 4, pack 'N/a*', $values if $values;
     $backend->must($statement);
     my $client = pack 'Q> N N n x N x x N/a* N', 2, 0, 0, 0, 0, $settings, 0;
     my $attach = 'A' . pack 'N/a* N N x N x N x N x Q>', $client, (0) x 6;
@@ -48,6 +49,8 @@ my $identity = q{SELECT user, current_setting('work_mem'), current_setting('app.
 is((next_client_after('SELECT 1', $identity))[0], 'postgres|4MB|NULL; SELECT 1; ready I', 'a clean backend serves');
 is((next_client_after('SET ROLE app; SET work_mem = 99; SET app.tenant = 1', $identity))[0],
     'postgres|4MB|; SELECT 1; ready I', 'the backend resets the settings that it finds');
+is((next_client_after('SELECT 1', q{SELECT user, current_setting('role')}, pack '(N/a*)2', role => 'app'))[0],
+    'postgres|postgres; SELECT 1; ready I', 'the setting "role" names the role in use, whatever the router says');
 my %leftovers = ('an advisory lock' => 'SELECT pg_advisory_lock(1)',
     'a cursor' => 'DECLARE c CURSOR WITH HOLD FOR TABLE t',
     'a LISTEN' => 'LISTEN news', 'a backup' => q{SELECT pg_backup_start('test', true)},

@@ -176,6 +176,16 @@ for my $change ('REVOKE temporary FROM app', 'DROP ROLE temporary') {
             'RESET; ready I', 'app|99kB; SELECT 1; ready I' ],
         "after $change, its session runs nothing as another role, and continues with RESET ROLE");
 }
+{
+    $admin->must('CREATE ROLE temporary ROLE app');
+    my ($during, $after, $other) = $pool->clients(3);
+    $_->must('SET ROLE temporary') for $during, $after;
+    $other->must('SELECT 1');
+    $admin->must('REVOKE temporary FROM app');
+    $during->query('SELECT 1');
+    $admin->must('GRANT temporary TO app');
+    is($after->value('SELECT user'), 'temporary', 'a role that is granted again is not lost');
+}
 
 # -- names and values in plans
 $admin->must(<<'END');
@@ -211,6 +221,27 @@ as_directly('a new client calls a function that hides an older one', 0, 'SELECT 
     1, 'DROP FUNCTION patch.version_of');
 as_directly("no plan lends a role's privilege on a function", (map { ($_, 'PREPARE s AS SELECT audited()') } 1, 0),
     0, 'SET LOCAL ROLE auditor; EXECUTE s', 1, 'EXECUTE s');
+$admin->must(<<'END');
+CREATE FUNCTION is_audited(int) RETURNS boolean STABLE LANGUAGE sql AS 'SELECT $1 > 0';
+REVOKE ALL ON FUNCTION is_audited FROM PUBLIC; GRANT EXECUTE ON FUNCTION is_audited TO auditor;
+CREATE DOMAIN checked AS int CHECK (is_audited(VALUE));
+CREATE FUNCTION calls_audited() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN audited(); END';
+CREATE FUNCTION midnight_in(zone text, divisor int) RETURNS numeric LANGUAGE plpgsql AS $$BEGIN
+    IF zone <> '' THEN zone := set_config('TimeZone', zone, true); END IF;
+    RETURN extract(epoch FROM '2000-01-01'::timestamptz) / divisor;
+END$$
+END
+as_directly('nor does the constraint of a domain', 0, 'SET LOCAL ROLE auditor; SELECT 1::checked',
+    1, 'SELECT 1::checked');
+as_directly('nor a function after a change of the role in its statement', (map { ($_, 'SET ROLE auditor') } 0, 1),
+    0, 'SELECT calls_audited()', 1, q{SELECT set_config('role', 'none', true), calls_audited()});
+as_directly('a function that sets the time zone gets its own literals', 0, q{SELECT midnight_in('', 1)},
+    1, q{SELECT midnight_in('Asia/Tokyo', 1)}, 2, q{SELECT midnight_in('', 1)});
+as_directly('and leaves none behind if it fails', 0, 'DISCARD PLANS', 0, q{SELECT midnight_in('Asia/Tokyo', 0)},
+    1, q{SELECT midnight_in('', 1)});
+as_directly('a statement that sets search_path and calls a function gets its own types',
+    map { ($_->[0], "SELECT set_config('search_path', '$_->[1]', true), public.typed()") }
+        [ 0, 'whole' ], [ 1, 'exact' ]);
 as_directly('a temporary object that names its schema by number stays with its client', 0, $temporary,
     0, q{SELECT run(format('CREATE DOMAIN %s.own AS int', pg_my_temp_schema()::regnamespace))},
     map { ($_, 'SELECT 1::own') } 1, 0);

@@ -27,6 +27,7 @@ CREATE ROLE shop LOGIN; CREATE ROLE anon; CREATE ROLE boss SUPERUSER; CREATE ROL
 CREATE ROLE actor LOGIN IN ROLE anon; CREATE ROLE secretive LOGIN PASSWORD 'secret'; CREATE ROLE banned LOGIN;
 ALTER ROLE shop SET search_path = v1; ALTER ROLE shop SET app.kept = 1; ALTER ROLE actor SET role = anon;
 GRANT USAGE ON SCHEMA v1, v2 TO shop; GRANT SELECT ON v1.orders, v2.orders TO shop;
+CREATE ROLE modest LOGIN SUPERUSER; ALTER ROLE modest SET role = anon;
 CREATE ROLE maiden; CREATE FUNCTION replicate() RETURNS text SECURITY DEFINER
     RETURN set_config('session_replication_role', 'replica', false);
 CREATE SEQUENCE a; CREATE SEQUENCE b; CREATE TABLE numbered (v int GENERATED ALWAYS AS IDENTITY);
@@ -116,7 +117,10 @@ my @cases = (
         [ 'SET ROLE boss', 'SET session_replication_role = replica', 'RESET ROLE' ], '',
         [q{SELECT user, current_setting('session_replication_role')}], 'deputy|replica', user => 'deputy' ],
     [ 'a role outlives its name', ['SET ROLE maiden'], 'ALTER ROLE maiden RENAME TO married',
-        [q{SELECT user, current_setting('role')}], 'married|maiden' ],
+        ['SELECT user'], 'married' ],
+    [ 'a setting outlives the return to a default role',
+        [ 'SET ROLE NONE', 'SET log_min_duration_statement = 50000', 'RESET ROLE' ], '',
+        [q{SELECT user, current_setting('log_min_duration_statement')}], 'anon|50s', user => 'modest' ],
     [ 'a setting outlives a SET LOCAL TO DEFAULT',
         ['SET work_mem = 99; SET LOCAL work_mem TO DEFAULT; UPDATE goods SET id = id'], '',
         [q{SELECT current_setting('work_mem')}], '99kB' ],

@@ -2,6 +2,7 @@
 #include "backend_internals.hpp"
 
 extern "C" {
+#include "parser/analyze.h"
 #include "utils/memutils.h"
 #include "plpgsql.h"
 }
@@ -74,11 +75,17 @@ HTAB *find_prepared_statements() {
 
 CachedPlanSource *newest_saved_statement() { return statement_at(head_of_saved_statements()->prev); }
 
-void discard_generic_plans() {
+// As in ResetPlanCache(), a statement that needs no analysis must stay valid.
+void discard_saved_plans() {
     const dlist_node *head = head_of_saved_statements();
-    for (dlist_node *node = head->next; node != head; node = node->next)
-        if (CachedPlan *plan = statement_at(node)->gplan)
-            plan->is_valid = false;
+    for (dlist_node *node = head->next; node != head; node = node->next) {
+        CachedPlanSource *statement = statement_at(node);
+        if (statement->gplan != nullptr)
+            statement->gplan->is_valid = false;
+        if (statement->parserSetup != nullptr && statement->raw_parse_tree != nullptr &&
+            analyze_requires_snapshot(statement->raw_parse_tree))
+            statement->is_valid = false;
+    }
 }
 
 // This runs at each commit. A new context becomes its parent's first child, so those after the bookmark are known.

@@ -43,8 +43,8 @@ int64 count_prepared_statements();
 // Returns true if a cursor or any other portal exists.
 bool has_portals();
 
-// Each saved statement keeps its analysis, and is planned again at its next use.
-void discard_generic_plans();
+// Each saved statement is planned again at its next use. Only those of functions are also analyzed again.
+void discard_saved_plans();
 
 // PostgreSQL compiles the function again at its next call.
 void discard_compiled_function(Oid function);

@@ -8,6 +8,75 @@ extern "C" {
 #include "utils/memutils.h"
 }
 
+#include <array>
+#include <utility>
+
+namespace pg_ha {
+
+namespace {
+
+template <class Value> using AssignHook = void (*)(Value, void *);
+
+template <class Visit> bool visit_assign_hook(config_generic *setting, Visit visit) {
+    switch (setting->vartype) {
+    case PGC_BOOL:
+        return visit(as_bool(setting)->assign_hook);
+    case PGC_INT:
+        return visit(as_int(setting)->assign_hook);
+    case PGC_REAL:
+        return visit(as_real(setting)->assign_hook);
+    case PGC_STRING:
+        return visit(as_text(setting)->assign_hook);
+    case PGC_ENUM:
+        return visit(as_enum(setting)->assign_hook);
+    }
+    return false;
+}
+
+bool settings_need_scan = true;
+void (*assignment_watcher)() = nullptr;
+
+template <class Value> void note_assignment(Value /*value*/, void * /*extra*/) { settings_need_scan = true; }
+
+template <class Value> void note_watched_assignment(Value /*value*/, void * /*extra*/) {
+    settings_need_scan = true;
+    assignment_watcher();
+}
+
+// An assign hook is not told its setting, so each hook that is wrapped needs a function of its own. PostgreSQL uses
+// less than half of these.
+constexpr std::size_t wrapped_hooks_max = 32;
+template <class Value> AssignHook<Value> wrapped_hooks[wrapped_hooks_max];
+
+template <class Value, std::size_t index> void call_wrapped_hook(Value value, void *extra) {
+    wrapped_hooks<Value>[index](value, extra);
+    assignment_watcher();
+}
+
+template <class Value, std::size_t... indexes> auto wrappers_of(std::index_sequence<indexes...> /*all*/) {
+    return std::array<AssignHook<Value>, sizeof...(indexes)>{call_wrapped_hook<Value, indexes>...};
+}
+
+template <class Value> bool wrap_hook(AssignHook<Value> &hook) {
+    static std::size_t count = 0;
+    if (hook == nullptr || hook == &note_assignment<Value>) {
+        hook = note_watched_assignment<Value>;
+    } else if (count < wrapped_hooks_max) {
+        wrapped_hooks<Value>[count] = hook;
+        hook = wrappers_of<Value>(std::make_index_sequence<wrapped_hooks_max>())[count++];
+    }
+    return true;
+}
+
+} // namespace
+
+void watch_setting(config_generic *setting, void (*watcher)()) {
+    assignment_watcher = watcher;
+    (void)visit_assign_hook(setting, [](auto &hook) { return wrap_hook(hook); });
+}
+
+} // namespace pg_ha
+
 #if PG_VERSION_NUM < 160000
 
 namespace pg_ha {
@@ -17,36 +86,22 @@ namespace {
 // A bit of config_generic::status. It stays, because a rollback can undo a RESET without calling the hook.
 constexpr int was_set_by_session = 1 << 28;
 
-bool settings_need_scan = true;
 std::size_t scanned_settings = 0;
 
 // A library that defines a custom setting frees its placeholder, so each pointer is checked at its index.
 std::span<config_generic *> candidate_settings;
 std::size_t *candidate_indexes = nullptr;
 
-template <class Value> void note_assignment(Value /*value*/, void * /*extra*/) { settings_need_scan = true; }
-
-template <class Value> bool take_free_hook(void (*&hook)(Value, void *)) {
+template <class Value> bool take_free_hook(AssignHook<Value> &hook) {
     if (hook == nullptr)
         hook = note_assignment<Value>;
-    return hook == &note_assignment<Value>;
+    return hook == &note_assignment<Value> || hook == &note_watched_assignment<Value>;
 }
 
 // Returns false if the setting has another hook. Those of placeholders belong to custom_settings.cpp.
 bool watch_assignments(config_generic *setting) {
-    switch (setting->vartype) {
-    case PGC_BOOL:
-        return take_free_hook(as_bool(setting)->assign_hook);
-    case PGC_INT:
-        return take_free_hook(as_int(setting)->assign_hook);
-    case PGC_REAL:
-        return take_free_hook(as_real(setting)->assign_hook);
-    case PGC_STRING:
-        return (setting->flags & GUC_CUSTOM_PLACEHOLDER) == 0 && take_free_hook(as_text(setting)->assign_hook);
-    case PGC_ENUM:
-        return take_free_hook(as_enum(setting)->assign_hook);
-    }
-    return false;
+    return (setting->flags & GUC_CUSTOM_PLACEHOLDER) == 0 &&
+           visit_assign_hook(setting, [](auto &hook) { return take_free_hook(hook); });
 }
 
 void scan_settings(std::span<config_generic *> all) {

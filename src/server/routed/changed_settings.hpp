@@ -1,12 +1,16 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Finds the settings that a session has set. PostgreSQL 16 has a list of them. On 15, a scan of all settings would
-// take several percent of a short transaction.
+// take several percent of a short transaction. It also notices an assignment, for which PostgreSQL has no hook.
 #pragma once
 
 #include "shared/compat.hpp"
 
 namespace pg_ha {
+
+// From now on, each assignment to the setting calls `watcher`, which must be the same for all settings. The setting
+// does not have its new value yet, and the transaction may be aborting.
+void watch_setting(config_generic *setting, void (*watcher)());
 
 #if PG_VERSION_NUM < 160000
 // Returns all settings that the session has set, and some others.

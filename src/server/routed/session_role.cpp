@@ -20,18 +20,20 @@ namespace {
 // PostgreSQL brings it back if a RESET ROLE rolls back.
 constexpr Oid no_role = FirstUnpinnedObjectId - 1;
 
-Oid restored_role = InvalidOid;
+Oid lost_role = InvalidOid;
 GucStringCheckHook check_of_role = nullptr;
 
-// PostgreSQL's hook checks the role under its present name. Its result begins with the role's OID.
-bool check_restored_role(char ** /*name*/, void **extra, GucSource source) {
-    const bool is_lost = !may_become(GetSessionUserId(), restored_role);
-    char *name = is_lost ? pstrdup("none") : GetUserNameFromId(restored_role, false);
-    if (!check_of_role(&name, extra, source))
+// The result of PostgreSQL's hook begins with the role's OID.
+bool check_lost_role(char ** /*name*/, void **extra, GucSource source) {
+    char *none = pstrdup("none");
+    if (!check_of_role(&none, extra, source))
         return false;
-    if (is_lost)
-        *static_cast<Oid *>(*extra) = no_role;
+    *static_cast<Oid *>(*extra) = no_role;
     return true;
+}
+
+void set_role(const char *name) {
+    (void)set_config_option("role", name, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SET, true, ERROR, false);
 }
 
 } // namespace
@@ -46,20 +48,25 @@ bool may_become(Oid user, Oid role) {
 #endif
 }
 
+// Functions learn their caller from this setting, so a role in use has its present name there, and not the router's.
 void restore_role(const char *name, Oid role) {
+    if (strcmp(name, "none") == 0)
+        return set_role(name);
+    if (may_become(GetSessionUserId(), role))
+        return set_role(GetUserNameFromId(role, false));
     static config_string *setting = as_text(find_setting("role"));
-    restored_role = role;
-    check_of_role = setting->check_hook;
-    if (strcmp(name, "none") != 0)
-        setting->check_hook = check_restored_role;
-    (void)set_config_option("role", name, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SET, true, ERROR, false);
+    lost_role = role;
+    check_of_role = std::exchange(setting->check_hook, check_lost_role);
+    set_role(name);
     setting->check_hook = check_of_role;
 }
 
-Oid role_of_session() { return GetUserId() == no_role ? restored_role : GetUserId(); }
+bool has_lost_role() { return GetOuterUserId() == no_role; }
+
+Oid role_of_session() { return GetUserId() == no_role ? lost_role : GetUserId(); }
 
 void fail_if_role_is_lost() {
-    if (GetOuterUserId() == no_role)
+    if (has_lost_role())
         ereport(ERROR, (errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
                         errmsg("role \"%s\" of this session has been revoked or dropped",
                                GetConfigOption("role", false, false)),

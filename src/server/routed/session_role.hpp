@@ -12,8 +12,10 @@ namespace pg_ha {
 // Returns true if `user` may run SET ROLE for the role now. Needs a transaction.
 bool may_become(Oid user, Oid role);
 
-// Sets the setting "role" to `name`, which meant `role` when the session set it. Any error must end the session.
+// Repeats a SET ROLE of `name`, which then meant `role`. Any error must end the session.
 void restore_role(const char *name, Oid role);
+
+bool has_lost_role();
 
 // Returns the current user, or the lost role.
 Oid role_of_session();

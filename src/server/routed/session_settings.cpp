@@ -110,19 +110,15 @@ int compare_setting_names(const ListCell *one, const ListCell *other) {
 
 bool is_identity(std::string_view name) { return name == "role" || name == "session_authorization"; }
 
+// Without one, restore_settings() begins as the login role.
+bool has_default_role() {
+    static const config_string *setting = as_text(find_setting("role"));
+    return strcmp(setting->reset_val, "none") != 0;
+}
+
 // The check hooks of these two test the current user's privileges on the objects that the value names.
 bool checks_privileges(const config_generic *setting) {
     return strcmp(setting->name, "default_text_search_config") == 0 || strcmp(setting->name, "temp_tablespaces") == 0;
-}
-
-// PostgreSQL tracks search_path and row_security itself. A plan can depend on a custom setting only through a function
-// that is wrongly marked IMMUTABLE, but those of PL/pgSQL are custom settings until its first use.
-bool can_change_plans(const config_generic *setting) {
-    const std::string_view name = setting->name;
-    if ((setting->flags & GUC_CUSTOM_PLACEHOLDER) != 0)
-        return name.starts_with("plpgsql.");
-    return !is_transient(setting) && !name.ends_with("_timeout") && name != "search_path" && name != "row_security" &&
-           name != "application_name" && name != "synchronous_commit";
 }
 
 void set_for_session(const routing::NamedValue &setting) {
@@ -237,11 +233,21 @@ bool encode_session_settings(Ending ending, Buffer *values, Buffer *roles) {
         }
         char number[32];
         routing::encode(*values, routing::NamedValue{setting->name, text_of_value(setting, found.value, number)});
-        if (found.role != GetAuthenticatedUserId() && !is_identity(setting->name))
+        if ((found.role != GetAuthenticatedUserId() || has_default_role()) && !is_identity(setting->name))
             routing::encode(*roles, routing::SettingRole{setting->name, found.role});
     }
     list_free(settings);
     return complete;
+}
+
+// PostgreSQL tracks search_path and row_security itself. A plan can depend on a custom setting only through a function
+// that is wrongly marked IMMUTABLE, but those of PL/pgSQL are custom settings until its first use.
+bool can_change_plans(const config_generic *setting) {
+    const std::string_view name = setting->name;
+    if ((setting->flags & GUC_CUSTOM_PLACEHOLDER) != 0)
+        return name.starts_with("plpgsql.");
+    return !is_transient(setting) && !name.ends_with("_timeout") && name != "search_path" && name != "row_security" &&
+           name != "application_name" && name != "synchronous_commit";
 }
 
 // A sum does not depend on the order of the settings.

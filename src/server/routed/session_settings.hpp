@@ -22,7 +22,9 @@ enum class Ending { none, commit, rollback };
 // their names. Returns false if one was left out because the session's user may not read it.
 bool encode_session_settings(Ending ending, Buffer *values, Buffer *roles);
 
-// Returns a hash of the current values that can make a difference to a plan.
+bool can_change_plans(const config_generic *setting);
+
+// Returns a hash of the current values of such settings.
 uint64 hash_of_plan_settings();
 
 // True if restoring the session's settings needs a privilege.

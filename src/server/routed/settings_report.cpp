@@ -89,7 +89,9 @@ std::string_view settings_to_restore(std::string_view body) {
     routing::Settings expected = reported_settings;
     if (!body.empty() && !routing::decode_message(body, expected))
         reject_router_message();
-    if (planted(Bug::settings_not_reset) || (read_settings(Ending::none) && matches_current(expected)))
+    // A lost role may have been granted again.
+    if (planted(Bug::settings_not_reset) ||
+        (!has_lost_role() && read_settings(Ending::none) && matches_current(expected)))
         return {};
     Buffer encoded = new_buffer();
     routing::encode_message(encoded, expected);

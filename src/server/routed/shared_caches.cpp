@@ -2,7 +2,9 @@
 #include "shared_caches.hpp"
 
 #include "backend_internals.hpp"
+#include "changed_settings.hpp"
 #include "core/planted.hpp"
+#include "routed.hpp"
 #include "session_settings.hpp"
 
 extern "C" {
@@ -43,6 +45,9 @@ bool plans_are_private = false;
 
 post_parse_analyze_hook_type analysis_hook_before_sharing = nullptr;
 
+// The cache of types has them as planned expressions.
+void discard_domain_constraints() { CallSyscacheCallbacks(CONSTROID, 0); }
+
 bool is_word_character(char c) { return isalpha(static_cast<unsigned char>(c)) != 0 || c == '_'; }
 
 // PostgreSQL evaluates a literal such as 'now' or 'today 12:00' once, when it analyzes the statement.
@@ -81,9 +86,11 @@ struct CompiledFunction {
     Oid function;
     uint64 client;   // that has compiled it
     uint64 settings; // 0: that client's calls had different ones
+    uint64 request;  // that has last looked it up
 };
 
 HTAB *compiled_functions = nullptr;
+GucStringAssignHook assign_of_search_path = nullptr;
 
 // SharedInvalidMessageCounter misses the changes of a transaction that is open, or has rolled back.
 uint64 own_schema_changes = 0;
@@ -98,18 +105,57 @@ uint64 hash_of_compiler_settings() {
            hash_of_plan_settings();
 }
 
+// As on a direct connection, a client keeps a function that it has compiled itself.
+void note_other_settings(CompiledFunction *entry, uint64 settings) {
+    const bool is_own = entry->client == client_number;
+    if (!is_own)
+        discard_compiled_function(entry->function);
+    entry->client = client_number;
+    entry->settings = is_own ? 0 : settings;
+}
+
 void check_compiled_function(Oid function) {
     bool is_known = false;
     auto *entry = static_cast<CompiledFunction *>(hash_search(compiled_functions, &function, HASH_ENTER, &is_known));
     const uint64 settings = hash_of_compiler_settings();
-    if (is_known && entry->settings == settings)
+    if (!is_known)
+        entry->client = PG_UINT64_MAX;
+    if (!is_known || entry->settings != settings)
+        note_other_settings(entry, settings);
+    entry->request = routed.ready_count;
+}
+
+// ---- settings that change during a request ----
+
+// A statement looks all its functions up before it calls the first, which may be set_config().
+void recheck_compiled_functions() {
+    HASH_SEQ_STATUS scan;
+    hash_seq_init(&scan, compiled_functions);
+    while (auto *entry = static_cast<CompiledFunction *>(hash_seq_search(&scan)))
+        if (entry->request == routed.ready_count)
+            note_other_settings(entry, 0);
+}
+
+// SET LOCAL leaves no trace in the session's settings, but in the plans. In turn, an earlier client's plan has
+// constants and inlined functions for which that client's settings and role were used. The end of a transaction only
+// undoes assignments that have come here.
+void note_assigned_setting() {
+    if (!IsTransactionState())
         return;
-    if (is_known && entry->client == client_number) {
-        entry->settings = 0;
+    recheck_compiled_functions();
+    if (std::exchange(has_seen_other_settings, true))
         return;
-    }
-    discard_compiled_function(function);
-    *entry = {function, client_number, settings};
+    plans_are_private = true;
+    discard_saved_plans();
+    discard_domain_constraints();
+}
+
+// The SET clause of a function comes before the lookups of that function's calls.
+void assign_shared_search_path(const char *value, void *extra) {
+    static const config_generic *setting = find_setting("search_path");
+    assign_of_search_path(value, extra);
+    if (IsTransactionState() && setting->stack != nullptr && setting->stack->state != GUC_SAVE)
+        recheck_compiled_functions();
 }
 
 // ---- temp_buffers ----
@@ -134,6 +180,10 @@ void share_caches() {
     compiled_functions = hash_create("pg_ha compiled functions", 16, &options, HASH_ELEM | HASH_BLOBS);
     CacheRegisterSyscacheCallback(ATTNUM, count_schema_change, 0);
     CacheRegisterSyscacheCallback(TYPEOID, count_schema_change, 0);
+    assign_of_search_path = std::exchange(as_text(find_setting("search_path"))->assign_hook, assign_shared_search_path);
+    for (config_generic *setting : all_settings())
+        if ((setting->flags & GUC_CUSTOM_PLACEHOLDER) == 0 && can_change_plans(setting))
+            watch_setting(setting, note_assigned_setting);
 }
 
 void note_changed_settings() { plans_are_private = true; }
@@ -144,19 +194,12 @@ void pass_caches_to_client(bool has_other_settings) {
     has_inherited_buffers = NLocBuffer > 0;
     has_seen_other_settings = false;
     const uint64 settings = hash_of_plan_settings();
-    if (plans_are_private || has_other_settings || settings != settings_of_plans)
+    if (plans_are_private || has_other_settings || settings != settings_of_plans) {
         ResetPlanCache();
+        discard_domain_constraints();
+    }
     plans_are_private = false;
     settings_of_plans = settings;
-}
-
-// SET LOCAL leaves no trace in the session's settings, but in the plans. In turn, an earlier client's plan has
-// constants and inlined functions for which that client's settings and role were used.
-void watch_settings_of_plans() {
-    if (compiled_functions == nullptr || has_seen_other_settings || hash_of_plan_settings() == settings_of_plans)
-        return;
-    has_seen_other_settings = plans_are_private = true;
-    discard_generic_plans();
 }
 
 // PostgreSQL analyzes all statements again when a session gets its temporary schema. This backend may have that schema

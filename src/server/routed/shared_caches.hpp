@@ -20,8 +20,7 @@ void pass_caches_to_client(bool has_other_settings);
 // Also if the client resets them before the next client comes.
 void note_changed_settings();
 
-// These have no effect outside a pool. The first follows each statement, which may have changed a setting.
-void watch_settings_of_plans();
+// These have no effect outside a pool.
 void note_new_object(Oid catalog);
 void before_plpgsql_function(Oid function);
 void before_sql_function(Oid function); // also takes a function of any other language

@@ -93,7 +93,6 @@ void after_query(QueryDesc *query) {
                                 is_last_statement(query->plannedstmt, query->sourceText));
     }
     (next_executor_end ? next_executor_end : standard_ExecutorEnd)(query);
-    watch_settings_of_plans();
 }
 
 // ---- utility statements ----
@@ -215,7 +214,6 @@ void run_utility(PlannedStmt *planned, const char *text, bool read_only_tree, Pr
     before_utility(statement);
     next(planned, text, read_only_tree, context, parameters, environment, destination, completion);
     after_utility(kind, statement, planned, text);
-    watch_settings_of_plans();
     if (!is_of_client)
         return;
     const bool has_tag = completion != nullptr && completion->commandTag != CMDTAG_UNKNOWN;
