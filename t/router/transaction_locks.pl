@@ -35,7 +35,8 @@ sub wait_for_standbys {
 
 sub start_cluster {
     $cluster = PgHaCluster->new(@_, settings => "pg_ha.lease_duration = '4s'\npg_ha.min_sync_standbys = 1\n"
-            . "max_connections = 60\npg_ha.reclaim_timeout = '5min'\npg_ha.lock_holder_timeout = 0\n");
+            . "max_connections = 60\npg_ha.reclaim_timeout = '5min'\npg_ha.lock_holder_timeout = 0\n"
+            . "pg_ha.drain_timeout = '2s'\n");
     $cluster->start_all;
     wait_for_standbys();
     direct('CREATE ROLE slow LOGIN', 'CREATE ROLE app', 'CREATE SEQUENCE s', 'CREATE TABLE versions (v int)',
