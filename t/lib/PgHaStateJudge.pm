@@ -183,6 +183,7 @@ sub switch_over {
     my $may_be_pinned = q{SELECT EXISTS (SELECT FROM pg_type WHERE typnamespace = pg_my_temp_schema())
         OR EXISTS (SELECT FROM pg_settings WHERE source = 'session' AND context = 'superuser'
             AND NOT has_parameter_privilege(session_user, name, 'SET') AND NOT has_parameter_privilege(name, 'SET'))};
+    $may_be_pinned .= q{ OR current_setting('default_text_search_config') ~ 'private'} if $run->{has_definer};
     log_out($run, $_->{number}) for grep { $_->{wires}[0]->value($may_be_pinned) ne 'f' } sessions($run);
     push @{ $run->{log} }, 'SWITCHOVER';
     $cluster->switch_over($old);
@@ -225,6 +226,7 @@ sub run {
     $self->failed_backend;
     my %routines;
     PgHaStateScript::statements_of($_->{children} // [], \%routines, {}) for @{ $script->{children} };
+    $run->{has_definer} = grep { /SECURITY DEFINER/ } values %routines;
     $self->run_as_admin(join '; ', "CREATE ROLE $run->{role} LOGIN $script->{attributes} IN ROLE tenant",
         "ALTER ROLE $run->{role} SET search_path = a", 'SET LOCAL check_function_bodies = off', values %routines);
     for my $step (@{ $script->{children} }) {

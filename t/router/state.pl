@@ -30,6 +30,8 @@ GRANT USAGE ON SCHEMA v1, v2 TO shop; GRANT SELECT ON v1.orders, v2.orders TO sh
 CREATE ROLE modest LOGIN SUPERUSER; ALTER ROLE modest SET role = anon;
 CREATE ROLE maiden; CREATE FUNCTION replicate() RETURNS text SECURITY DEFINER
     RETURN set_config('session_replication_role', 'replica', false);
+CREATE FUNCTION search_simply() RETURNS text SECURITY DEFINER
+    RETURN set_config('default_text_search_config', 'simple', false);
 CREATE SEQUENCE a; CREATE SEQUENCE b; CREATE TABLE numbered (v int GENERATED ALWAYS AS IDENTITY);
 CREATE TYPE mood AS ENUM (); CREATE TABLE moods (v mood);
 CREATE SEQUENCE tenant; GRANT SELECT ON tenant TO shop; CREATE SEQUENCE ticket; GRANT USAGE ON ticket TO shop;
@@ -116,6 +118,8 @@ my @cases = (
     [ 'also a role that the session has left',
         [ 'SET ROLE boss', 'SET session_replication_role = replica', 'RESET ROLE' ], '',
         [q{SELECT user, current_setting('session_replication_role')}], 'deputy|replica', user => 'deputy' ],
+    [ 'also one that a function of another role has set', ['SELECT public.search_simply()'], '',
+        [q{SELECT current_setting('default_text_search_config')}], 'pg_catalog.simple', user => 'shop' ],
     [ 'a role outlives its name', ['SET ROLE maiden'], 'ALTER ROLE maiden RENAME TO married',
         ['SELECT user'], 'married' ],
     [ 'a setting outlives the return to a default role',

@@ -117,8 +117,10 @@ bool has_default_role() {
 }
 
 // The check hooks of these two test the current user's privileges on the objects that the value names.
-bool checks_privileges(const config_generic *setting) {
-    return strcmp(setting->name, "default_text_search_config") == 0 || strcmp(setting->name, "temp_tablespaces") == 0;
+bool checks_privileges(config_generic *setting) {
+    if (strcmp(setting->name, "default_text_search_config") == 0)
+        return !std::string_view(*as_text(setting)->variable).starts_with("pg_catalog.");
+    return strcmp(setting->name, "temp_tablespaces") == 0;
 }
 
 void set_for_session(const routing::NamedValue &setting) {
@@ -188,7 +190,7 @@ bool role_may_set(Oid role, const config_generic *setting) {
 
 bool has_privileged_settings() {
     bool found = false;
-    for_each_setting_of_session([&](const config_generic *setting) {
+    for_each_setting_of_session([&](config_generic *setting) {
         found = found || setting->context == PGC_SUSET || checks_privileges(setting);
     });
     return found;
@@ -196,7 +198,7 @@ bool has_privileged_settings() {
 
 bool may_restore_settings() {
     bool allowed = true;
-    for_each_setting_of_session([&](const config_generic *setting) {
+    for_each_setting_of_session([&](config_generic *setting) {
         if (is_transient(setting) || may_set_as(setting->srole, setting))
             return;
         // A SECURITY DEFINER function has set it.
