@@ -184,8 +184,10 @@ void check_row_change(LockSearch *search, const RowChange &change, TransactionId
 }
 
 bool locks_own_table(XLogReaderState *reader) {
+    if (const Oid table = table_of_lock_note(reader); OidIsValid(table))
+        return CheckRelationOidLockedByMe(table, RowShareLock, true);
     if (XLogRecGetRmid(reader) != RM_STANDBY_ID || (XLogRecGetInfo(reader) & ~XLR_INFO_MASK) != XLOG_STANDBY_LOCK)
-        return is_note_of_table_lock(reader);
+        return false;
     const auto *record = reinterpret_cast<const xl_standby_locks *>(XLogRecGetData(reader));
     return std::any_of(record->locks, record->locks + record->nlocks, [](const xl_standby_lock &lock) {
         return lock.dbOid == MyDatabaseId && CheckRelationOidLockedByMe(lock.relOid, AccessShareLock, true) &&

@@ -273,9 +273,9 @@ void before_utility(const Node *statement) {
             fence_this_transaction(); // its xid is taken after the first look at the transaction's end
     } else if (IsA(statement, CopyStmt)) {
         before_read(statement); // of a whole table, without the executor
-    } else if (IsA(statement, LockStmt)) {
-        note_table_lock(reinterpret_cast<const LockStmt *>(statement)->mode);
     }
+    if (IsA(statement, LockStmt) || writes(statement))
+        expect_table_locks();
     admission_lease_is_back();
 }
 

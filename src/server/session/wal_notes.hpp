@@ -6,7 +6,6 @@
 extern "C" {
 #include "postgres.h"
 #include "access/xlogreader.h"
-#include "storage/lockdefs.h"
 }
 
 #include <string_view>
@@ -16,11 +15,11 @@ namespace pg_ha {
 // Returns the end of the record. The note does not count as the transaction's WAL, so no commit waits because of it.
 XLogRecPtr write_note(std::string_view content);
 
-// Before LOCK TABLE. PostgreSQL logs only ACCESS EXCLUSIVE, but a transaction replay must know of each lock that would
-// have waited for a writer.
-void note_table_lock(LOCKMODE mode);
+// PostgreSQL logs only locks in ACCESS EXCLUSIVE mode, but a transaction replay must know of each lock that would have
+// waited for a writer. Only a utility statement takes one. After this call, the commit writes a note for each.
+void expect_table_locks();
 
-// True for such a note of the session's database.
-bool is_note_of_table_lock(XLogReaderState *reader);
+// Returns the table of such a note in the session's database, or InvalidOid.
+Oid table_of_lock_note(XLogReaderState *reader);
 
 } // namespace pg_ha
