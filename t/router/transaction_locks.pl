@@ -162,6 +162,11 @@ $operator->must(q{SET pg_ha.lock_holder_timeout = '4min'})->put(simple('SELECT h
 like(join('', $operator->next_message, $operator->next_message), qr/waits, because process $blocker_pid /,
     'a switchover waits for the holder');
 is($worker->query('INSERT INTO t VALUES (1)'), 'INSERT 0 1; ready I', 'other connections work meanwhile');
+my $newcomer = session('BEGIN')->put(simple('SELECT pg_advisory_xact_lock(77)'));
+$cluster->until_true(60, 'a new holder waits, or has its lock', sub {
+    $newcomer->has_input(0) || direct()->value(q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'Extension'
+        AND query ~ 'lock\(77\)$'});
+});
 is($blocker->query('COMMIT'), $committed, 'the holder commits');
 like($operator->answer, qr/^handed over/, 'and then the switchover happens');
 $primary = $cluster->wait_primary(others());
@@ -185,6 +190,7 @@ safety(is(direct()->value('SELECT pg_try_advisory_xact_lock(42)'), 'f', 'a secon
 safety(is(direct('BEGIN')->query('LOCK versions IN SHARE UPDATE EXCLUSIVE MODE NOWAIT'), 'ERROR 55P03; ready E',
     'nor does a second Ecto'));
 is($second_ecto->answer, 'ERROR 40001; ready E', 'one that was waiting has to retry');
+is($newcomer->answer, 'ERROR 40001; ready E', 'so has one that would have prolonged the wait as a new holder');
 is($ecto->request(run_prepared(''), sync), 'unnamed; SELECT 1; ready T', 'the unnamed statement survives');
 is($detailed->value($state), $state_before, 'so do now(), the role and the settings');
 is($without_snapshot->value('SHOW transaction_isolation'), 'serializable', 'and the isolation level');
@@ -195,7 +201,7 @@ is($detailed->value(q{SELECT current_user, current_setting('app.kept'), current_
     string_agg(objid || mode, ' ') FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()}),
     'app|new|f|7ExclusiveLock', 'the commit ends only what belongs to the transaction');
 isnt($undone->must('ROLLBACK')->value('SHOW work_mem'), '100kB', 'a rollback undoes its settings');
-undef $_ for $second_ecto, $inserter, $slow, @rivals;
+undef $_ for $newcomer, $second_ecto, $inserter, $slow, @rivals;
 
 # -- a switchover that is given up, because the successor does not replay
 wait_for_standbys();
@@ -211,6 +217,33 @@ kill 'CONT', $startup;
 safety(is($inserter->answer, 'ERROR 40001; ready E', 'a waiter cannot use the lock while its holder is away'));
 is($ecto->query('COMMIT'), $committed, 'and the holder continues');
 
+# -- a query on the successor that waits for the holder's lock there
+wait_for_standbys();
+($successor) = others();
+$ecto->must('BEGIN', 'LOCK whole');
+direct('INSERT INTO t VALUES (3)');
+$cluster->poll($successor, q{SELECT count(*) FROM pg_locks WHERE relation = 'whole'::regclass}, 1, 'it has the lock');
+my $report = PgHaWire->new($cluster->node($successor)->{port})->put(simple('SELECT count(*), pg_sleep(50) FROM whole'));
+$cluster->poll($successor, 'SELECT count(*) FROM pg_locks WHERE NOT granted', 1, 'the query waits');
+switch_over($successor);
+is($report->answer, 'ERROR 40001; ready I', 'a query from the time as a standby gives way to a carried lock');
+is($ecto->query('COMMIT'), $committed, 'whose holder continues');
+
+# -- without a drain, a new holder counts too
+wait_for_standbys();
+is($flyway->query('COMMIT'), $committed, 'a holder has survived three switchovers');
+$cluster->sql($primary, $_) for 'ALTER SYSTEM SET pg_ha.drain_timeout = 0', 'SELECT pg_reload_conf()';
+$cluster->poll($primary, 'SHOW pg_ha.drain_timeout', 0, 'the drain is off');
+$ecto->must(with_lock(11));
+is(direct()->query('SELECT ha_switchover()'), $refused, 'a switchover without a drain is refused for a new holder');
+$ecto->must('COMMIT', with_lock(11));
+is(PgHaWire->new($cluster->node((others())[0])->{port})->query('SELECT ha_request_switchover()'), $refused,
+    'so is a relayed one');
+$ecto->must('COMMIT');
+$cluster->sql($primary, $_) for 'ALTER SYSTEM RESET pg_ha.drain_timeout', 'SELECT pg_reload_conf()';
+$cluster->poll($primary, 'SHOW pg_ha.drain_timeout', '2s', 'the drain is on');
+$flyway->must(with_lock(42));
+
 # -- the override
 wait_for_standbys();
 my @holders = map { $_->must('INSERT INTO versions VALUES (1)') } session(with_lock(1)), pooled(with_lock(2));
@@ -224,7 +257,7 @@ $primary = $cluster->wait_primary(others());
 safety(is($_->answer, $ended, 'the session of a holder ends at once')) for @holders;
 like($holders[0]->error('D'), qr/advisory locks, or locks from LOCK TABLE/, 'with the reason');
 is($router->metric('pg_ha_router_sessions_ended_total{reason="transaction_locks"}'), 1, 'and is counted');
-is($flyway->query('COMMIT'), $committed, 'a holder that can be carried has survived all three');
+is($flyway->query('COMMIT'), $committed, 'a holder that can be carried survives');
 is($busy->answer, 'SELECT 0; ready T', 'a running request is repeated in the carried transaction');
 is(direct()->value('SELECT pg_try_advisory_xact_lock(5)'), 'f', 'which has its lock');
 $busy->must('COMMIT');

@@ -18,9 +18,10 @@ constexpr Duration relayed_holder_timeout = std::chrono::seconds(2);
 
 // A relayed switchover has no drain, and so carries no transaction.
 std::string refusal_for_lock_holder() {
-    const SessionSlot *holder = find_long_running_holder();
+    const SessionSlot *holder = find_lock_holder();
     if (holder == nullptr)
         return "";
+    hold_back_new_holders(*holder);
     return std::string(name_of_holder(*holder).text) +
            " holds locks that a relayed switchover cannot carry; pg_ha.end_lock_holders overrides this";
 }

@@ -178,6 +178,11 @@ void describe_restore(void * /*argument*/) { errcontext("restoring the settings 
 
 } // namespace
 
+const char *current_text_of(config_generic *setting) {
+    char number[32];
+    return pstrdup(text_of_value(setting, current_value(setting), number));
+}
+
 const char *reset_text_of(config_generic *setting) {
     char number[32];
     return pstrdup(text_of_value(setting, reset_value(setting), number));
@@ -190,9 +195,8 @@ bool role_may_set(Oid role, const config_generic *setting) {
 
 bool has_privileged_settings() {
     bool found = false;
-    for_each_setting_of_session([&](config_generic *setting) {
-        found = found || setting->context == PGC_SUSET || checks_privileges(setting);
-    });
+    for_each_setting_of_session(
+        [&](config_generic *setting) { found = found || setting->context == PGC_SUSET || checks_privileges(setting); });
     return found;
 }
 

@@ -9,7 +9,8 @@ struct config_generic;
 
 namespace pg_ha {
 
-// Returns the value that RESET gives a setting, in the current memory context.
+// Return a setting's value, and the one that RESET gives it, in the current memory context. Neither is rounded.
+const char *current_text_of(config_generic *setting);
 const char *reset_text_of(config_generic *setting);
 
 // Needs a transaction.

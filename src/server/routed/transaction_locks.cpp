@@ -10,6 +10,7 @@
 #include "sequence_values.hpp"
 #include "session/fence.hpp"
 #include "session/statements.hpp"
+#include "session_settings.hpp"
 #include "shared/guc.hpp"
 #include "shared/own_locks.hpp"
 #include "shared/sessions.hpp"
@@ -21,6 +22,7 @@ extern "C" {
 #include "libpq/libpq-be.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
+#include "storage/procarray.h"
 #include "utils/portal.h"
 #include "utils/snapmgr.h"
 }
@@ -122,16 +124,15 @@ bool is_characteristic_of_transaction(std::string_view setting) {
 
 // Returns false if a setting has two new values, or one that the router must not learn.
 bool encode_settings_of_transaction(Buffer *list) {
-    for (const config_generic *setting : all_settings()) {
+    for (config_generic *setting : all_settings()) {
         if (setting->stack == nullptr || setting->context < PGC_SUSET ||
             is_characteristic_of_transaction(setting->name))
             continue;
         if (setting->stack->state == GUC_SET_LOCAL || (setting->flags & GUC_SUPERUSER_ONLY) != 0 ||
             strcmp(setting->name, "session_authorization") == 0)
             return false;
-        const char *value = GetConfigOption(setting->name, false, false);
         routing::encode(*list, routing::TransactionSetting{.name = setting->name,
-                                                           .value = value != nullptr ? value : "",
+                                                           .value = current_text_of(setting),
                                                            .is_reset = setting->source != PGC_S_SESSION,
                                                            .is_local = setting->stack->state == GUC_LOCAL,
                                                            .by_superuser = setting->scontext == PGC_SUSET,
@@ -190,13 +191,28 @@ void withdraw_holder() {
         resetStringInfo(&transaction_description.bytes);
 }
 
-// An autovacuum that has the table gives way after deadlock_timeout.
+void before_lock_request() {
+    if (!transaction_traits.requests_advisory_locks && transaction_traits.explicit_modes == 0)
+        wait_to_become_holder();
+}
+
+// No gate has stopped a query that began while this server was a standby. It fails as in a conflict with recovery.
+void cancel_other_holders(Oid table, LOCKMODE mode) {
+    LOCKTAG tag;
+    SET_LOCKTAG_RELATION(tag, MyDatabaseId, table);
+    for (const VirtualTransactionId *other = GetLockConflicts(&tag, mode, nullptr); VirtualTransactionIdIsValid(*other);
+         other++)
+        (void)CancelVirtualTransaction(*other, PROCSIG_RECOVERY_CONFLICT_LOCK);
+}
+
 void acquire_table_locks(std::string_view list) {
     const int own_timeout = std::exchange(LockTimeout, std::max(guc_reclaim_timeout_ms, 1));
     for (routing::TableLock lock; routing::decode(list, lock);)
         for (LOCKMODE mode = AccessExclusiveLock; mode >= AccessShareLock; mode--)
-            if ((lock.modes & LOCKBIT_ON(mode)) != 0)
+            if ((lock.modes & LOCKBIT_ON(mode)) != 0 && !ConditionalLockRelationOid(lock.table, mode)) {
+                cancel_other_holders(lock.table, mode);
                 LockRelationOid(lock.table, mode);
+            }
     LockTimeout = own_timeout;
 }
 
@@ -213,8 +229,10 @@ void set_transaction_start(TimestampTz start) {
 void note_utility_of_transaction(const Node *statement) {
     switch (nodeTag(statement)) {
     case T_LockStmt:
-        if (const LOCKMODE mode = reinterpret_cast<const LockStmt *>(statement)->mode; mode != AccessShareLock)
+        if (const LOCKMODE mode = reinterpret_cast<const LockStmt *>(statement)->mode; mode != AccessShareLock) {
+            before_lock_request();
             transaction_traits.explicit_modes |= LOCKBIT_ON(mode);
+        }
         break;
     case T_VariableSetStmt:
         transaction_traits.changes_settings = true;
@@ -248,8 +266,10 @@ void note_function_of_transaction(Oid function) {
         transaction_traits.has_other_state = true;
         break;
     default:
-        if (takes_advisory_lock(function) && !takes_session_advisory_lock(function))
+        if (takes_advisory_lock(function) && !takes_session_advisory_lock(function)) {
+            before_lock_request();
             transaction_traits.requests_advisory_locks = true;
+        }
     }
 }
 

@@ -31,7 +31,7 @@ bool holds_transaction_locks();
 std::string_view carried_transaction();
 
 // Makes the transaction that has just begun equal to the described one. Returns false if another session has one of
-// its advisory locks. It waits for table locks, whose other holders fail at their next gate.
+// its advisory locks. It cancels the other holders of its table locks.
 bool continue_transaction(std::string_view description);
 
 } // namespace pg_ha

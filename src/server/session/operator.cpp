@@ -48,12 +48,20 @@ const pg_ha::Snapshot *hand_over(const char *target) {
 
 void end_drain_on_error(int, Datum) { end_drain(); }
 
+// Without a drain, no transaction is short enough to finish.
+Holders holders_to_wait_for() { return guc_drain_timeout_ms > 0 ? Holders::long_running : Holders::all; }
+
+enum class Waiting { no,
+                     yes };
+
 // Returns why a lock holder stands in the way of a switchover, or null.
-const char *obstacle_of_lock_holders(Holders holders) {
+const char *obstacle_of_lock_holders(Holders holders, Waiting waiting = Waiting::no) {
     CarryObstacle obstacle = CarryObstacle::none;
     const SessionSlot *holder = guc_end_lock_holders ? nullptr : find_blocking_holder(holders, &obstacle);
     if (holder == nullptr)
         return nullptr;
+    if (waiting == Waiting::yes)
+        hold_back_new_holders(*holder);
     return psprintf("%s holds locks that a switchover cannot carry: %s", name_of_holder(*holder).text, describe_obstacle(obstacle));
 }
 
@@ -68,7 +76,7 @@ const char *obstacle_of_lock_holders(Holders holders) {
 void wait_for_lock_holders(const char *obstacle, TimestampTz deadline) {
     if (GetCurrentTimestamp() < deadline)
         ereport(NOTICE, (errmsg("the switchover waits, because %s", obstacle)));
-    for (; obstacle != nullptr; obstacle = obstacle_of_lock_holders(Holders::long_running)) {
+    for (; obstacle != nullptr; obstacle = obstacle_of_lock_holders(holders_to_wait_for(), Waiting::yes)) {
         if (GetCurrentTimestamp() >= deadline)
             refuse_for_lock_holder(obstacle);
         pause_briefly();
@@ -88,7 +96,7 @@ const char *drain_sessions() {
     const TimestampTz since = GetCurrentTimestamp();
     while (transactions_may_finish(Drained::all_sessions, since))
         nap();
-    if (const char *obstacle = obstacle_of_lock_holders(Holders::all))
+    if (const char *obstacle = obstacle_of_lock_holders(Holders::all, Waiting::yes))
         return obstacle;
     session_table->carries_transactions = cluster_carries_transactions();
     while (drain_waits(Drained::all_sessions, since))
@@ -121,7 +129,7 @@ const pg_ha::Snapshot *switch_over_when_possible(const char *target) {
     for (;;) {
         wait_for_reservations(InvalidOid, reserved_locks | reserved_notifications | reserved_tables); // they last for one change of primary
         require_successor(target);
-        if (const char *obstacle = obstacle_of_lock_holders(Holders::long_running)) {
+        if (const char *obstacle = obstacle_of_lock_holders(holders_to_wait_for())) {
             wait_for_lock_holders(obstacle, deadline);
             continue;
         }
@@ -207,7 +215,7 @@ Datum ha_switchover_check(PG_FUNCTION_ARGS) {
     TupleDesc description;
     if (get_call_result_type(fcinfo, nullptr, &description) != TYPEFUNC_COMPOSITE)
         elog(ERROR, "return type must be a row type");
-    const char *obstacle = reply.text[0] != '\0' ? reply.text : obstacle_of_lock_holders(Holders::long_running);
+    const char *obstacle = reply.text[0] != '\0' ? reply.text : obstacle_of_lock_holders(holders_to_wait_for());
     const Datum values[] = {CStringGetTextDatum(reply.detail), CStringGetTextDatum(obstacle ? obstacle : "")};
     const bool nulls[] = {reply.detail[0] == '\0', obstacle == nullptr};
     PG_RETURN_DATUM(HeapTupleGetDatum(heap_form_tuple(BlessTupleDesc(description), const_cast<Datum *>(values), const_cast<bool *>(nulls))));

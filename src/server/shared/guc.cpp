@@ -378,7 +378,7 @@ void define_routing() {
                             "Other advisory locks and notifications wait meanwhile. With 0, such sessions end in a switchover.", &guc_reclaim_timeout_ms,
                             2000, 0, 600000, PGC_SIGHUP, GUC_UNIT_MS, nullptr, nullptr, nullptr);
     DefineCustomIntVariable("pg_ha.lock_holder_timeout", "Sets how long a switchover waits for a transaction whose locks it cannot carry.",
-                            "The switchover is then refused. No other session waits meanwhile.", &guc_lock_holder_timeout_ms, 10000, 0, 240000,
+                            "The switchover is then refused.", &guc_lock_holder_timeout_ms, 10000, 0, 240000,
                             PGC_USERSET, GUC_UNIT_MS, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.end_lock_holders", "Lets a switchover end the routed sessions whose transaction's locks it cannot carry.",
                              "It applies to the session that requests the switchover.", &guc_end_lock_holders, false, PGC_USERSET, 0, nullptr, nullptr,

@@ -3,6 +3,7 @@
 
 #include "drain.hpp"
 #include "guc.hpp"
+#include "refusal.hpp"
 #include "sessions.hpp"
 
 extern "C" {
@@ -106,11 +107,30 @@ SessionSlot *find_blocking_holder(Holders holders, CarryObstacle *obstacle) {
     return nullptr;
 }
 
-SessionSlot *find_long_running_holder() {
+SessionSlot *find_lock_holder() {
     for (SessionSlot &slot : session_slots())
-        if (is_lock_holder(&slot) && is_long_running(slot))
+        if (is_lock_holder(&slot))
             return &slot;
     return nullptr;
+}
+
+// The hold ends by itself, also if the switchover is cancelled.
+void hold_back_new_holders(const SessionSlot &awaited) {
+    constexpr uint64 hold_ns = UINT64CONST(1000000000);
+    if (!TimestampDifferenceExceeds(awaited.holder.transaction_start, GetCurrentTimestamp(),
+                                    guc_lock_holder_timeout_ms))
+        pg_atomic_write_u64(&session_table->no_new_holders_until_ns, boot_now_ns() + hold_ns);
+}
+
+// A transaction that has been held back also waits for the drain, which would not give it time to finish.
+void wait_to_become_holder() {
+    const auto is_held_back = [] {
+        return boot_now_ns() < pg_atomic_read_u64(&session_table->no_new_holders_until_ns);
+    };
+    if (!is_held_back())
+        return;
+    while (is_held_back() || is_draining())
+        nap();
 }
 
 // Other users choose these names, in any encoding, and must not control the operator's terminal with them.

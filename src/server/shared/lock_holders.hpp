@@ -42,8 +42,15 @@ CarryObstacle carry_obstacle_of(SessionSlot *slot, bool cluster_carries);
 enum class Holders { all, long_running };
 SessionSlot *find_blocking_holder(Holders holders, CarryObstacle *obstacle);
 
-// Returns a holder whose transaction is too old to count as short, or null. It raises no error.
-SessionSlot *find_long_running_holder();
+// Returns any holder, or null. It raises no error.
+SessionSlot *find_lock_holder();
+
+// A switchover calls this again and again while it waits for a holder. Unless that holder is unlikely to finish in
+// time, other sessions cannot become holders for a moment: overlapping transactions would never leave a gap.
+void hold_back_new_holders(const SessionSlot &awaited);
+
+// Before the first such lock of a routed transaction. May raise an error.
+void wait_to_become_holder();
 
 // The process ID, user, database and application of a holder. It raises no error.
 struct HolderName {

@@ -90,6 +90,9 @@ struct SessionTable {
     // The last drain was that of a switchover whose successor can continue transactions. Writer: whoever drains.
     volatile bool carries_transactions;
 
+    // Until then, no routed session becomes a lock holder (BOOTTIME). Writer: a switchover that waits for holders.
+    pg_atomic_uint64 no_new_holders_until_ns;
+
     // The end of the newest commit record, which may not be flushed. Writer: each backend, before the fence
     // checks its lease.
     pg_atomic_uint64 newest_commit;
