@@ -158,6 +158,8 @@ void before_user_function(Oid function) {
     const bool has_interpreter = is_procedural && language != get_language_oid("plpgsql", true);
     if (language == ClanguageId)
         before_c_function(row);
+    else if (language == SQLlanguageId)
+        before_sql_function(row);
     ReleaseSysCache(row);
     if (is_procedural && !has_interpreter)
         before_plpgsql_function(function);

@@ -11,7 +11,6 @@ extern "C" {
 #include "access/htup_details.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
-#include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "common/hashfn.h"
@@ -68,15 +67,6 @@ void note_analysis(ParseState *state, Query *query, JumbleState *jumble) {
     plans_are_private = plans_are_private || may_fix_time(state->p_sourcetext);
     if (analysis_hook_before_sharing != nullptr)
         analysis_hook_before_sharing(state, query, jumble);
-}
-
-// The planner analyzes the body of an SQL function that it inlines, and calls no hook for that.
-void note_sql_function(HeapTuple function) {
-    bool is_null = false;
-    const Datum body = SysCacheGetAttr(PROCOID, function, Anum_pg_proc_prosrc, &is_null);
-    char *source = TextDatumGetCString(body); // NOLINT(performance-no-int-to-ptr)
-    plans_are_private = plans_are_private || may_fix_time(source);
-    pfree(source);
 }
 
 // ---- compiled functions ----
@@ -215,19 +205,18 @@ void before_plpgsql_function(Oid function) {
         check_compiled_function(function);
 }
 
-// From PostgreSQL 18 on, SQL functions stay compiled too.
-void before_sql_function(Oid function) {
-    if (compiled_functions == nullptr || function < FirstNormalObjectId || !IsTransactionState())
+// The planner analyzes the body of a function that it inlines, and calls no hook for that. From PostgreSQL 18 on, SQL
+// functions also stay compiled.
+void before_sql_function(HeapTuple row) {
+    if (compiled_functions == nullptr)
         return;
-    HeapTuple row = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
-    if (!HeapTupleIsValid(row))
-        return;
-    const Oid language = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row))->prolang;
-    if (language == SQLlanguageId)
-        note_sql_function(row);
-    ReleaseSysCache(row);
-    if (language == SQLlanguageId && PG_VERSION_NUM >= 180000)
-        check_compiled_function(function);
+    bool is_null = false;
+    const Datum body = SysCacheGetAttr(PROCOID, row, Anum_pg_proc_prosrc, &is_null);
+    char *source = TextDatumGetCString(body); // NOLINT(performance-no-int-to-ptr)
+    plans_are_private = plans_are_private || may_fix_time(source);
+    pfree(source);
+    if (PG_VERSION_NUM >= 180000)
+        check_compiled_function(reinterpret_cast<Form_pg_proc>(GETSTRUCT(row))->oid);
 }
 
 } // namespace pg_ha

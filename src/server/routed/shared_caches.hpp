@@ -7,6 +7,7 @@
 
 extern "C" {
 #include "postgres.h"
+#include "access/htup.h"
 }
 
 namespace pg_ha {
@@ -23,6 +24,6 @@ void note_changed_settings();
 // These have no effect outside a pool.
 void note_new_object(Oid catalog);
 void before_plpgsql_function(Oid function);
-void before_sql_function(Oid function); // also takes a function of any other language
+void before_sql_function(HeapTuple row);
 
 } // namespace pg_ha

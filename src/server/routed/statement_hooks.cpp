@@ -243,19 +243,15 @@ void before_access(ObjectAccessType access, Oid catalog, Oid object, int sub_obj
 
 // PostgreSQL asks this whenever it looks up a function that is not built in, also for triggers and foreign tables.
 bool before_function_lookup(Oid function) {
-    if (is_observed()) {
+    if (is_observed())
         before_user_function(function);
-        before_sql_function(function);
-    }
     return next_function_hook != nullptr && next_function_hook(function);
 }
 
 // It does not ask for a function with SECURITY DEFINER or a SET clause, whose calls come here instead.
 void around_function_call(FmgrHookEventType event, FmgrInfo *function, Datum *state) {
-    if (event == FHET_START && is_observed()) {
+    if (event == FHET_START && is_observed())
         before_user_function(function->fn_oid);
-        before_sql_function(function->fn_oid);
-    }
     if (next_call_hook)
         next_call_hook(event, function, state);
 }
