@@ -8,7 +8,7 @@
 #include "core/version.hpp"
 #include "health.hpp"
 #include "json.hpp"
-#include "tags.hpp"
+#include "core/tags.hpp"
 
 #include <charconv>
 #include <cmath>

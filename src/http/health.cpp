@@ -4,7 +4,7 @@
 // clients where they can work: no for the primary, yes for a standby whose lag nobody can tell.
 #include "health.hpp"
 
-#include "tags.hpp"
+#include "core/tags.hpp"
 
 #include <algorithm>
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "request.hpp"
 
-#include "tags.hpp"
+#include "core/tags.hpp"
 
 #include <algorithm>
 #include <charconv>

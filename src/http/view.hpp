@@ -5,6 +5,7 @@
 #pragma once
 
 #include "core/resources.hpp"
+#include "core/tags.hpp"
 
 #include <cstdint>
 #include <map>
@@ -13,12 +14,6 @@
 #include <vector>
 
 namespace pg_ha {
-
-struct Tag {
-    std::string name, value;
-    bool operator==(const Tag &) const = default;
-};
-using Tags = std::vector<Tag>;
 
 enum class ServerState { starting,
                          running,

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "options.hpp"
 
+#include "core/settings.hpp"
+#include "core/tags.hpp"
 #include "core/version.hpp"
 #include "net/addresses.hpp"
+#include "net/host_name.hpp"
 #include "options_file.hpp"
 #include "os/user_text.hpp"
 
@@ -153,20 +156,36 @@ void read_tls_options(const GivenOptions &given, Options &options) {
         throw UsageError("TLS for clients needs --key-file", "Clients on loopback need no TLS.");
 }
 
+[[noreturn]] void reject_value(const GivenOptions &given, const char *name, std::string_view value, const char *hint) {
+    throw UsageError("invalid value \"" + os::excerpt(value) + "\" for " + given.name_in_message(name), hint);
+}
+
+// Quotes count only around a whole value. Inside one, they would become part of a name.
+bool has_quote(std::string_view text) { return text.find_first_of("'\"") != std::string_view::npos; }
+
+void read_tags(const GivenOptions &given, const std::string &list, ReadPolicy &policy) {
+    const std::optional<Tags> tags = parse_tags(list);
+    if (!tags || has_quote(list))
+        reject_value(given, "tag", list, "Write tags as in pg_ha.tags, such as rack=b, ssd.");
+    for (const Tag &tag : *tags)
+        if (policy.tags.emplace(tag.name, tag.value).first->second != tag.value)
+            throw UsageError("the tag \"" + os::excerpt(tag.name) + "\" is given with two values",
+                             "Remove one. A standby must have all tags.");
+}
+
 void read_balancing_options(const GivenOptions &given, Options &options) {
     options.reads.zone = text_of(given, "zone");
+    if (!options.reads.zone.empty() && !valid_node_name(options.reads.zone))
+        reject_value(given, "zone", options.reads.zone, "Give one pg_ha.zone: 1 to 63 of a-z, 0-9, _ and -.");
     options.reads.lag_bytes_max = std::int64_t{number_of(given, "max-lag", 1 << 30)} << 20;
     options.read_your_writes = given.count("read-your-writes") > 0;
     const std::string consistency = text_of(given, "split-consistency");
     if (consistency != "cluster" && consistency != "router")
         throw UsageError("invalid value for " + given.name_in_message("split-consistency"), "Give cluster or router.");
     options.split_asks_primary = consistency == "cluster";
-    if (given.count("tag") > 0) {
-        for (const std::string &tag : given["tag"].as<std::vector<std::string>>()) {
-            const std::size_t equals = tag.find('=');
-            options.reads.tags[tag.substr(0, equals)] = equals == std::string::npos ? "true" : tag.substr(equals + 1);
-        }
-    }
+    if (given.count("tag") > 0)
+        for (const std::string &list : given["tag"].as<std::vector<std::string>>())
+            read_tags(given, list, options.reads);
     for (const char *name : {"zone", "max-lag", "tag", "read-your-writes"})
         if (options.read_port == 0 && options.split_port == 0 && given.count(name) > 0 && !given[name].defaulted())
             throw UsageError(given.name_in_message(name) + " applies to reads on standbys only",
@@ -183,10 +202,13 @@ void read_pool_entry(const GivenOptions &given, std::string_view entry, PoolLimi
     const bool is_size =
         std::from_chars(value.data(), value.data() + value.size(), size).ptr == value.data() + value.size() &&
         size >= 1 && size <= backends_max;
-    if (name.database.empty() || name.role.empty() || !(is_size || value == "session"))
-        throw UsageError("invalid value \"" + os::excerpt(std::string(entry)) + "\" for " +
-                             given.name_in_message("pool"),
-                         "Write DATABASE/ROLE=SIZE or DATABASE/ROLE=session, such as shop/*=50.");
+    const auto is_name = [](const std::string &text) {
+        const bool is_pattern = text.size() > 1 && text.find('*') != std::string::npos;
+        return !text.empty() && text.find('=') == std::string::npos && !has_quote(text) && !is_pattern;
+    };
+    if (!is_name(name.database) || !is_name(name.role) || !(is_size || value == "session"))
+        reject_value(given, "pool", entry,
+                     "Write DATABASE/ROLE=SIZE or DATABASE/ROLE=session, such as shop/*=50, crm/app=5.");
     if (!limits.sizes.emplace(name, size).second)
         throw UsageError("the pool \"" + os::excerpt(std::string(names)) + "\" is set twice", "Remove one entry.");
 }
@@ -198,8 +220,9 @@ void read_pool_options(const GivenOptions &given, Options &options) {
         throw UsageError("invalid value for " + given.name_in_message("pool-mode"), "Give session or transaction.");
     limits.pools_by_default = mode == "transaction";
     if (given.count("pool") > 0)
-        for (const std::string &entry : given["pool"].as<std::vector<std::string>>())
-            read_pool_entry(given, entry, limits);
+        for (const std::string &list : given["pool"].as<std::vector<std::string>>())
+            for (const std::string &entry : split_list(list))
+                read_pool_entry(given, entry, limits);
     const auto number = [&](const char *name, int most, int least) {
         if (!limits.is_used() && given["pool-mode"].defaulted() && !given[name].defaulted())
             throw UsageError(given.name_in_message(name) + " applies to pools only",
@@ -220,7 +243,7 @@ void read_pool_options(const GivenOptions &given, Options &options) {
 Options options_from(const GivenOptions &given) {
     Options options;
     options.hosts = parse_peers(text_of(given, "hosts"), postgres_port).value_or(std::vector<Endpoint>());
-    if (options.hosts.empty())
+    if (options.hosts.empty() || !std::ranges::all_of(options.hosts, is_host, &Endpoint::host))
         throw UsageError(given.name_in_message("hosts") + " is missing or invalid",
                          "Give a list such as db1:5432,db2:5432,[2001:db8::3]:5432.");
     options.key_file = text_of(given, "key-file");
@@ -269,6 +292,9 @@ void add_options_of_file(const program::options_description &known, GivenOptions
             continue;
         if (!given.places.emplace(line.name, line.place).second && line.name != "tag" && line.name != "pool")
             throw UsageError(given.name_in_message(line.name) + " is set again in " + line.place, "Remove one line.");
+        if (option->format_parameter().starts_with("NAME ") && !line.is_quoted &&
+            line.value.find_first_of(" \t,") != std::string::npos)
+            reject_value(given, line.name.c_str(), line.value, "Give one name. Put a name with blanks into quotes.");
         const bool is_path = option->format_parameter().starts_with("FILE") && !line.value.empty();
         if (option->semantic()->max_tokens() > 0)
             parsed.options.push_back({line.name, {is_path ? (path.parent_path() / line.value).string() : line.value}});

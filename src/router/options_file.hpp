@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The syntax of the file that --config names: lines of "name = value", as in postgresql.conf.
+// The syntax of the file that --config names: lines of "name = value", as in postgresql.conf. A comment begins with
+// #, or as in PgBouncer's file with a semicolon.
 #pragma once
 
 #include <string>
@@ -12,6 +13,7 @@ struct OptionLine {
     std::string name;  // in lower case, with hyphens
     std::string value; // without quotes
     std::string place; // such as: line 3 of "router.conf"
+    bool is_quoted = false;
 };
 
 // Throws UsageError.

@@ -78,6 +78,8 @@ for my $case (
     my ($name, @options) = @$case;
     my $selective = PgHaRouter->new($cluster, options => \@options);
     new_sessions_go_to($selective, join(' ', ($name) x 4), "with @options, $name gets all sessions");
+    $cluster->until_true(60, 'the router logs a tag that no member has',
+        sub { $selective->log_text =~ /no member matches --tag/ }) if $name eq 'london';
     $selective->stop;
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "http/request.hpp"
-#include "http/tags.hpp"
+#include "core/tags.hpp"
 
 #include <gtest/gtest.h>
 

@@ -46,8 +46,21 @@ void Cluster::update() {
     const std::string primary = topology_.primary() ? topology_.primary()->name : "";
     if (std::exchange(logged_primary_, primary) != primary)
         write_log(LogLevel::info, "", primary.empty() ? "no primary is known" : "the primary is \"" + primary + "\"");
+    log_unmatched_option();
     if (advice_changed)
         changed_();
+}
+
+// Such an option has no other sign than reads that go elsewhere.
+void Cluster::log_unmatched_option() {
+    const std::string_view option = topology_.unmatched_option();
+    if (option == logged_option_)
+        return;
+    logged_option_ = option;
+    if (!option.empty())
+        write_log(LogLevel::warning, "",
+                  "no member matches " + std::string(option) +
+                      "\nHINT: Compare it with the members' pg_ha.tags or pg_ha.zone.");
 }
 
 // A position means nothing in another cluster, such as one after pg_upgrade.

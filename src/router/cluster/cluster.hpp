@@ -41,6 +41,7 @@ public:
 private:
     void schedule_update();
     void update();
+    void log_unmatched_option();
     void begin_with_commits_of_primary();
 
     DialSettings dial_settings_;
@@ -51,6 +52,7 @@ private:
     std::map<ServerPointer, Watcher> watchers_;
     std::set<std::string> foreign_clusters_; // that have been logged
     std::string logged_primary_;
+    std::string_view logged_option_; // that no member matches
     routing::Position newest_commit_;
     std::string cluster_of_commit_; // empty: no primary has supplied it
     Timer update_timer_;

@@ -53,7 +53,8 @@ void Topology::take_status(Server &server, std::string_view cluster, const routi
     server.name = status.name;
     server.term = status.term;
     server.takes_writes = status.takes_writes;
-    server.takes_reads = status.takes_reads && matching_tags == policy_.tags.size();
+    server.has_tags = matching_tags == policy_.tags.size();
+    server.takes_reads = status.takes_reads && server.has_tags;
     server.in_own_zone = !policy_.zone.empty() && status.zone == policy_.zone;
     server.is_full = status.is_full;
     server.at_limit = status.at_limit;
@@ -128,6 +129,14 @@ std::vector<ServerPointer> Topology::fit_standbys() {
     if (std::ranges::any_of(fit, &Server::in_own_zone))
         std::erase_if(fit, [](const ServerPointer &server) { return !server->in_own_zone; });
     return fit;
+}
+
+std::string_view Topology::unmatched_option() const {
+    if (!std::ranges::all_of(servers_, [this](const ServerPointer &server) { return counts(*server); }))
+        return "";
+    if (std::ranges::none_of(servers_, &Server::has_tags))
+        return "--tag";
+    return !policy_.zone.empty() && std::ranges::none_of(servers_, &Server::in_own_zone) ? "--zone" : "";
 }
 
 bool Topology::expects_first_primary() const {

@@ -26,6 +26,7 @@ struct Server {
     bool takes_reads = false; // and has the tags
     bool is_full = false;
     bool in_own_zone = false;
+    bool has_tags = false;
     std::uint32_t at_limit = 0;
     std::uint32_t timeline = 0;
     std::uint64_t flushed_lsn = 0;
@@ -71,6 +72,9 @@ public:
     const std::string &cluster() const { return cluster_; }
     const ServerPointer &primary() const { return primary_; } // null: none is known
     const std::vector<ServerPointer> &read_servers() const { return read_servers_; }
+
+    // Returns "--tag" or "--zone" if all members answer, and none of them matches that option. Otherwise it returns "".
+    std::string_view unmatched_option() const;
 
     // True during a major upgrade, when clients wait beyond --wait-timeout.
     bool has_planned_outage(std::chrono::steady_clock::time_point now) const;

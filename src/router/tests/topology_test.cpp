@@ -92,6 +92,22 @@ TEST(Discovery, AMemberThatReplacesAListedHostUnderItsNameIsFound) {
     EXPECT_EQ(topology.servers().back()->address.host, "new");
 }
 
+TEST(Discovery, AnOptionThatNoMemberMatchesIsFoundOnceAllHaveAnswered) {
+    Topology topology(options_of({"--hosts=a,b", "--read-port=1", "--tag=ssd", "--zone=north"}));
+    const auto report = [&topology](std::size_t index, std::string_view tag, std::string_view zone) {
+        std::string tags;
+        routing::encode(tags, routing::NamedValue{tag, "true"});
+        const std::string name = topology.servers().at(index)->address.host;
+        topology.take_status(*topology.servers().at(index), "ours", {.name = name, .zone = zone, .tags = tags});
+        topology.update();
+        return topology.unmatched_option();
+    };
+    EXPECT_EQ(report(0, "disk", "south"), "");
+    EXPECT_EQ(report(1, "disk", "south"), "--tag");
+    EXPECT_EQ(report(1, "ssd", "south"), "--zone");
+    EXPECT_EQ(report(0, "disk", "north"), "");
+}
+
 TEST(Options, UnsafeOrContradictoryOnesAreRefused) {
     for (std::vector<std::string> wrong :
          std::vector<std::vector<std::string>>{{"--listen", "*"},

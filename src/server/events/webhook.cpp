@@ -5,7 +5,7 @@
 // by the command line, which everybody on the host can read.
 #include "webhook.hpp"
 
-#include "http/tags.hpp"
+#include "core/tags.hpp"
 #include "shared/guc.hpp"
 #include "shared/shell.hpp"
 

@@ -10,7 +10,7 @@
 #include "shared/events.hpp"
 #include "shared/health.hpp"
 #include "shared/guc.hpp"
-#include "http/tags.hpp"
+#include "core/tags.hpp"
 #include "net/addresses.hpp"
 #include "shared/restore_command.hpp"
 #include "shared/sessions.hpp"

@@ -11,7 +11,7 @@
 #include "shared/entry.hpp"
 #include "driver/state_file.hpp"
 #include "http/server.hpp"
-#include "http/tags.hpp"
+#include "core/tags.hpp"
 #include "http_view.hpp"
 #include "net/addresses.hpp"
 

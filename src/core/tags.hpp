@@ -3,12 +3,18 @@
 // pg_ha.tags: "noloadbalance, datacenter=ams", free words about a server for whoever asks it over HTTP.
 #pragma once
 
-#include "view.hpp"
-
 #include <optional>
+#include <string>
 #include <string_view>
+#include <vector>
 
 namespace pg_ha {
+
+struct Tag {
+    std::string name, value;
+    bool operator==(const Tag &) const = default;
+};
+using Tags = std::vector<Tag>;
 
 std::string_view trimmed(std::string_view text); // without blanks at either end
 
