@@ -7,6 +7,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCtl;
+use PgHaWire;
 use Test::More;
 
 my $cluster = PgHaCluster->new;
@@ -22,6 +23,12 @@ $cluster->sql('london', q{SELECT ha_fence('rome', 'a test')});
 like(error_of(q{SELECT ha_request_switchover('rome')}), qr/fenced/, "the primary's refusal is passed back");
 $cluster->sql('london', q{SELECT ha_unfence('rome')});
 is($cluster->wait_whole, 'london', 'no refused request has changed the primary');
+
+# The WAL writer flushes only the full pages of this record, so no standby can replay up to the flushed position.
+my $flushed = $cluster->sql('london', 'SELECT pg_current_wal_flush_lsn()');
+my $open = PgHaWire->new($cluster->node('london')->{port})
+    ->must('BEGIN', q{SELECT pg_logical_emit_message(false, 'test', repeat('x', 30000))});
+$cluster->poll('london', "SELECT pg_current_wal_flush_lsn() - '$flushed' > 20000", 't', 'a part of it is flushed');
 
 # Members still replicate from it.
 PgHaCluster::write_file($cluster->data('london') . '/pg_hba.conf', "host replication all 127.0.0.1/32 trust\n");

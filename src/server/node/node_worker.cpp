@@ -293,6 +293,9 @@ void NodeWorker::write_status() {
     if (driver()) {
         Status status = driver()->status();
         membership_->control.update_probes(status);
+        // Without a commit, the WAL writer stops at a page boundary. No successor can replay up to the middle of a record.
+        if (status.handing_over)
+            XLogSetAsyncXactLSN(end_of_last_record());
         if (drain_start_ == 0 && !status.handing_over && std::exchange(owns_drain_, false))
             end_drain();
         if (Text alarm; shared->slots_alarm.read(&alarm))
