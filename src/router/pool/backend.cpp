@@ -48,6 +48,12 @@ Backend::Event Backend::fail(Error error) {
     return Event::failed;
 }
 
+// What a request has committed before it opened another transaction is reported only when that transaction ends.
+bool Backend::reports_on_client_request() const {
+    return steps_.empty() || steps_.front().kind == Step::Kind::discarded ||
+           steps_.front().kind == Step::Kind::rollback;
+}
+
 Backend::Event Backend::take_report(const Piece &piece) {
     const std::string_view body = piece.whole() ? piece.body() : "";
     if (routing::Reached reached; routing::decode_message(body, reached))
@@ -70,8 +76,7 @@ Backend::Event Backend::take_report(const Piece &piece) {
         return Event::unavailable;
     else if (body.starts_with(routing::Cancelled::kind))
         return Event::cancelled;
-    else if (body.starts_with(routing::Settings::kind) && is_reader_ &&
-             (steps_.empty() || steps_.front().kind == Step::Kind::discarded))
+    else if (body.starts_with(routing::Settings::kind) && is_reader_ && reports_on_client_request())
         applied_.settings.clear();
     return steps_.empty() && !(takes_attach_ && routing::is_asynchronous_report(body)) ? Event::answer : Event::none;
 }
@@ -203,8 +208,10 @@ void Backend::discard_answer(const StatementNames &changed) {
 
 void Backend::roll_back() {
     rolls_back_ = !steps_.empty();
-    if (is_ready() && in_transaction_)
+    if (is_ready() && in_transaction_) {
         send_query("ROLLBACK");
+        steps_.back().kind = Step::Kind::rollback;
+    }
 }
 
 void Backend::pass_terminate() {

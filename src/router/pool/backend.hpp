@@ -160,7 +160,7 @@ private:
 
     // An exchange whose answer no session gets. A `closing` ends with CloseComplete, any other with ReadyForQuery.
     struct Step {
-        enum class Kind { required, closing, preparation, discarded };
+        enum class Kind { required, closing, preparation, discarded, rollback };
         Kind kind = Kind::required;
         std::string name{};
         std::string signature{};
@@ -179,6 +179,7 @@ private:
 
     // backend.cpp
     Event fail(Error error);
+    [[nodiscard]] bool reports_on_client_request() const;
     Event take_report(const Piece &piece);
     Event login_piece(const Piece &piece, std::string &to_client);
     Event step_piece(const Piece &piece);
