@@ -173,7 +173,7 @@ sub role_change {
 # The script also has `ports`, the port of each client, and the first `attributes` of the role.
 sub generate {
     my ($seed, $has_switchovers) = @_;
-    my $self = bless { seed => $seed, draws => 0 };
+    my $self = bless { seed => $seed, draws => 0 }, __PACKAGE__;
     my $port = $self->pick(qw(write write write split split read));
     $self->{ports} = [ map { $self->below(8) ? $port : $self->pick(qw(write split read)) } 0 .. 1 + $self->below(2) ];
     $self->{settings} = [ $self->some(2, sub { $self->pick(sort(keys %values), qw(role search_path app.tenant)) }) ];
