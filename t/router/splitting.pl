@@ -143,6 +143,9 @@ like(answers('BEGIN READ ONLY', 'DECLARE c CURSOR FOR SELECT generate_series(1, 
         'FETCH c'), qr/2; FETCH 1; ready T$/, 'a cursor keeps its position');
 like(answers('BEGIN READ ONLY', 'SET app.y = 2', 'COMMIT', 'SHOW app.y', q{SELECT current_setting('app.y'), place()}),
     qr/COMMIT; ready I \/ 2; SHOW.* 2\|standby/, 'a SET outlasts the transaction on both servers');
+like(answers(q{BEGIN READ ONLY; SET work_mem = '7MB'; COMMIT AND CHAIN; RESET work_mem; COMMIT},
+    q{SELECT current_setting('work_mem'), place()}), qr{/ 4MB\|standby},
+    'a SET that the standby has committed before it declined does not remain there');
 like(answers('BEGIN READ ONLY', 'INSERT INTO t VALUES (0)'), qr/ERROR 25006; ready E$/, 'a write fails as always');
 
 # -- cancels and timeouts
