@@ -144,7 +144,7 @@ void Client::begin_session(StartupPacket packet) {
         options.certificate = own_certificate(tls);
     }
     if (packet.takes_long_key)
-        options.cancel_tail = random_bytes(routing::cancel_tail_bytes);
+        options.cancel_tail = context_.cluster.io().random_bytes(routing::cancel_tail_bytes);
     options.client_facts = client_facts(stream_->tls(), options.cancel_tail);
     if (context_.options.pools.is_used() && !packet.replication) {
         const PoolName name = pool_name_of(packet.parameters);

@@ -67,6 +67,20 @@ ClientCounts Clients::counts() {
     return counts;
 }
 
+void Clients::tick() {
+    context_.pooling.tick();
+    if (++ticks_ % (std::chrono::seconds(1) / tick_interval) == 0)
+        balance();
+}
+
+void Clients::follow_topology() {
+    context_.pooling.follow_topology();
+    for (const std::unique_ptr<Client> &client : all_)
+        if (Relay *relay = client->relay())
+            relay->follow_topology();
+}
+
+// Sessions last long, so a standby that returns would get few. Each call moves a tenth of the excess.
 void Clients::balance() {
     const Topology &topology = context_.cluster.topology();
     if (topology.read_servers().empty())

@@ -11,6 +11,8 @@ namespace pg_ha::router {
 
 class Clients {
 public:
+    static constexpr std::chrono::milliseconds tick_interval{100};
+
     explicit Clients(ClientContext &context) : context_(context) {}
 
     void accept(std::shared_ptr<Stream> socket, Port port);
@@ -22,18 +24,21 @@ public:
     bool empty() const { return all_.empty(); }
     ClientCounts counts();
 
-    // Sessions last long, so a standby that returns would get few. Each call moves a tenth of the excess.
-    void balance();
+    // Each applies to the pools and to all sessions: the limits that depend on time, and the advice of the topology.
+    void tick();
+    void follow_topology();
 
     // Near --max-memory, new clients are refused. Beyond it, the largest sessions end.
     void limit_memory();
 
 private:
     Client &add(std::shared_ptr<Stream> socket);
+    void balance();
     void end_largest(std::size_t excess_bytes);
 
     ClientContext &context_;
     std::list<std::unique_ptr<Client>> all_;
+    std::int64_t ticks_ = 0;
     bool lacks_memory_ = false;
 };
 

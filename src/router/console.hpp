@@ -4,8 +4,7 @@
 // the client's login and its privileges before.
 #pragma once
 
-#include "router/io/stream.hpp"
-#include "router/io/timer.hpp"
+#include "router/io/io.hpp"
 #include "router/protocol/wire.hpp"
 
 namespace pg_ha::router {

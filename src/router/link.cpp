@@ -31,10 +31,8 @@ void Link::dialed(Dialer::Result result) {
 }
 
 void Link::derive_keys(const std::shared_ptr<Derivation> &derivation, std::function<void()> done) {
-    if (job_)
-        return;
-    job_ = std::make_shared<Workers::Job>(Workers::Job{[derivation] { derivation->compute(); }, std::move(done)});
-    cluster_.workers().start(job_);
+    if (!job_)
+        job_ = cluster_.io().compute([derivation] { derivation->compute(); }, std::move(done));
 }
 
 void Link::close() {

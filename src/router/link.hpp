@@ -49,7 +49,7 @@ private:
     ServerPointer server_;
     std::unique_ptr<Dialer> dialer_;
     CloseStream stream_;
-    std::shared_ptr<Workers::Job> job_;
+    Io::Operation job_;
 };
 
 } // namespace pg_ha::router

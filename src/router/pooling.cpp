@@ -38,12 +38,16 @@ void Pooling::for_each_backend(
                     visit(*server, name, backend);
 }
 
-std::uint64_t Pooling::new_cancel_key() {
-    const std::string random = random_bytes(sizeof(std::uint32_t));
+std::uint32_t Pooling::random_number() {
+    const std::string random = cluster_.io().random_bytes(sizeof(std::uint32_t));
     std::string_view bytes = random;
-    std::uint32_t secret = 0;
-    routing::decode(bytes, secret);
-    return std::uint64_t{routing::virtual_pid_bit | ++clients_ % routing::virtual_pid_bit} << 32 | secret;
+    std::uint32_t number = 0;
+    routing::decode(bytes, number);
+    return number;
+}
+
+std::uint64_t Pooling::new_cancel_key() {
+    return std::uint64_t{routing::virtual_pid_bit | ++clients_ % routing::virtual_pid_bit} << 32 | random_number();
 }
 
 // ---- admissions ----

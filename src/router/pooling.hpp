@@ -7,8 +7,6 @@
 #include "router/pool/pool.hpp"
 #include "router/session/sharing.hpp"
 
-#include <random>
-
 namespace pg_ha::router {
 
 // What the clients of a database and role have done since the router started. Times are in nanoseconds.
@@ -37,7 +35,7 @@ public:
     [[nodiscard]] const PoolLimits &limits() const { return context_.limits; }
     [[nodiscard]] Instant now() const { return cluster_.dial_settings().io.now(); }
     ServerPools &on(const ServerPointer &server) { return servers_.try_emplace(server, context_).first->second; }
-    [[nodiscard]] const std::map<ServerPointer, ServerPools> &servers() const { return servers_; }
+    [[nodiscard]] const std::map<ServerPointer, ServerPools, ServerOrder> &servers() const { return servers_; }
     void
     for_each_backend(const std::function<void(const Server &, const PoolName &, const PooledBackend &)> &visit) const;
 
@@ -68,19 +66,20 @@ private:
         Instant until;
     };
 
+    std::uint32_t random_number();
     void schedule_serving();
     void report_to(const ServerPointer &server, const ServerPools &pools);
 
     Cluster &cluster_;
     ServerPools::Context context_;
-    std::map<ServerPointer, ServerPools> servers_;
+    std::map<ServerPointer, ServerPools, ServerOrder> servers_;
     bool serving_is_scheduled_ = false;
     std::map<std::pair<const Server *, Digest>, Remembered> admissions_;
     std::set<std::string> paused_;
     std::map<PoolName, WorkHistory> work_;
     Instant period_began_ = now();
     Instant reported_at_;
-    std::uint32_t router_id_ = std::random_device()();
+    std::uint32_t router_id_ = random_number();
     std::uint32_t clients_ = router_id_;
 };
 

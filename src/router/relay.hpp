@@ -61,7 +61,7 @@ private:
 
     // A session's part in the pools. A pooled session never changes its places.
     struct Borrowing {
-        Borrowing(Pooling &all, PoolName own, Loop &io) : pooling(all), name(std::move(own)), login_timer(io) {}
+        Borrowing(Pooling &all, PoolName own, Io &io) : pooling(all), name(std::move(own)), login_timer(io) {}
 
         Pooling &pooling;
         PoolName name;

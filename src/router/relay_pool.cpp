@@ -79,7 +79,7 @@ bool Relay::begin_repeated_login() {
         return false;
     Channel channel;
     if (admission->verifier->keys)
-        channel.nonce = to_base64(random_bytes(18));
+        channel.nonce = to_base64(cluster_.io().random_bytes(18));
     if (SSL *tls = client_.tls())
         channel.certificate_hash = certificate_hash(SSL_get_certificate(tls));
     session_.repeat_login(std::move(admission), std::move(channel));

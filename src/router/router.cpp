@@ -5,6 +5,7 @@
 #include "memory.hpp"
 #include "net/notify.hpp"
 #include "os/log.hpp"
+#include "router/io/system_io.hpp"
 #include "succession.hpp"
 
 #include <boost/asio/signal_set.hpp>
@@ -16,7 +17,6 @@ namespace pg_ha::router {
 
 namespace {
 
-constexpr std::chrono::milliseconds tick_interval{100};
 constexpr std::size_t http_clients_max = 32;
 constexpr std::size_t http_request_bytes_max = 8192;
 constexpr std::size_t spare_descriptors = 512;
@@ -90,25 +90,15 @@ private:
     }
 
     void tick() {
-        tick_timer_.start(tick_interval, [this] { tick(); });
+        tick_timer_.start(Clients::tick_interval, [this] { tick(); });
         clients_.limit_memory();
-        pooling_.tick();
-        if (++ticks_ % (std::chrono::seconds(1) / tick_interval) == 0)
-            clients_.balance();
+        clients_.tick();
         if (context_.successor != nullptr)
             clients_.for_each([](Client &client) { client.hand_over(); });
         if (is_stopping_)
             end_sessions();
         if ((is_stopping_ || is_replaced_) && clients_.empty() && !context_.predecessor)
             io_.stop();
-    }
-
-    void follow_topology() {
-        pooling_.follow_topology();
-        clients_.for_each([](Client &client) {
-            if (Relay *relay = client.relay())
-                relay->follow_topology();
-        });
     }
 
     void accept(std::shared_ptr<Stream> socket, Port port) {
@@ -149,7 +139,7 @@ private:
     // ---- update ----
 
     void start_successor() {
-        cluster_.workers().join();
+        io_.workers().join();
         const int descriptor = program_.start_successor(io_, listeners_.descriptors());
         is_replaced_ = true;
         listeners_.close();
@@ -178,7 +168,7 @@ private:
             listeners_.adopt(descriptor, port);
         const auto received = [this](Handover::Kind kind, std::string_view content, Fd &socket) {
             if (kind == Handover::Kind::session && socket.get() >= 0)
-                clients_.adopt(std::make_shared<Stream>(io_, socket.release()), content);
+                clients_.adopt(std::make_shared<Socket>(io_, socket.release()), content);
         };
         context_.predecessor
             .emplace(io_, inheritance.handover, Handover::Handlers{received, [this] { context_.predecessor.reset(); }})
@@ -239,9 +229,9 @@ private:
 
     Program program_;
     Options options_;
-    Loop io_{options_.threads};
+    SystemIo io_{options_.threads};
     boost::asio::signal_set signals_{io_, SIGTERM, SIGINT, SIGHUP};
-    Cluster cluster_{io_, options_, [this] { follow_topology(); }};
+    Cluster cluster_{io_, options_, [this] { clients_.follow_topology(); }};
     Pooling pooling_{cluster_};
     Counters counters_;
     ClientContext context_{options_, cluster_, pooling_, counters_};
@@ -249,7 +239,6 @@ private:
     std::list<HttpClient> http_clients_;
     Listeners listeners_{io_, [this](std::shared_ptr<Stream> socket, Port port) { accept(std::move(socket), port); }};
     Timer tick_timer_{io_};
-    std::int64_t ticks_ = 0;
 
     // A replaced router has no ports, and exits with its last session.
     bool is_replaced_ = false;

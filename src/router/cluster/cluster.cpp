@@ -12,7 +12,7 @@ constexpr std::chrono::milliseconds avoid_for{5000};
 
 } // namespace
 
-Cluster::Cluster(Loop &io, const Options &options, std::function<void()> changed)
+Cluster::Cluster(Io &io, const Options &options, std::function<void()> changed)
     : dial_settings_{io, options, context_for_servers(options)}, topology_(options), changed_(std::move(changed)),
       update_timer_(io), avoid_timer_(io) {
     schedule_update();

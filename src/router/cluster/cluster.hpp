@@ -4,7 +4,6 @@
 #pragma once
 
 #include "position_rounds.hpp"
-#include "router/io/workers.hpp"
 #include "watcher.hpp"
 
 namespace pg_ha::router {
@@ -12,11 +11,12 @@ namespace pg_ha::router {
 class Cluster {
 public:
     // `changed` is called when an advice of the topology may have changed.
-    Cluster(Loop &io, const Options &options, std::function<void()> changed);
+    Cluster(Io &io, const Options &options, std::function<void()> changed);
 
     const Topology &topology() const { return topology_; }
     const DialSettings &dial_settings() const { return dial_settings_; }
-    Workers &workers() { return workers_; }
+    Io &io() const { return dial_settings_.io; }
+    const Options &options() const { return dial_settings_.options; }
 
     // After a reload has changed the options. Open connections keep their TLS.
     void take_options(TlsContext tls);
@@ -45,11 +45,10 @@ private:
     void begin_with_commits_of_primary();
 
     DialSettings dial_settings_;
-    Workers workers_{dial_settings_.io};
     Topology topology_;
     std::function<void()> changed_;
     std::chrono::milliseconds extra_retry_delay_{};
-    std::map<ServerPointer, Watcher> watchers_;
+    std::map<ServerPointer, Watcher, ServerOrder> watchers_;
     std::set<std::string> foreign_clusters_; // that have been logged
     std::string logged_primary_;
     std::string_view logged_option_; // that no member matches

@@ -5,7 +5,7 @@
 // round that began before it.
 #pragma once
 
-#include "router/io/timer.hpp"
+#include "router/io/io.hpp"
 #include "routing/messages.hpp"
 
 #include <deque>
@@ -20,7 +20,7 @@ public:
         std::function<void(const routing::Position &)> give;
     };
 
-    explicit PositionRounds(Loop &io) : io_(io), watchdog_(io) {}
+    explicit PositionRounds(Io &io) : io_(io), watchdog_(io) {}
 
     // Destroying the waiter ends its wait. Neither function calls a waiter at once.
     void wait(const std::shared_ptr<Waiter> &waiter);
@@ -37,7 +37,7 @@ private:
     void begin_round();
     void watch();
 
-    Loop &io_;
+    Io &io_;
     std::deque<Entry> waiting_;
     std::uint64_t begun_ = 0;
     std::uint64_t answered_ = 0;

@@ -28,7 +28,7 @@ void Topology::take_options(const Options &options) {
     reads_need_commits_ = options.read_your_writes;
     for (const Endpoint &address : options.hosts)
         if (std::ranges::count(servers_, address, &Server::address) == 0)
-            servers_.push_back(std::make_shared<Server>(Server{address}));
+            servers_.push_back(std::make_shared<Server>(Server{address, ++servers_added_}));
     for (const ServerPointer &server : servers_)
         server->is_listed = std::ranges::count(options.hosts, server->address) > 0;
 }
@@ -112,7 +112,7 @@ void Topology::discover() {
     });
     for (const Endpoint &address : wanted)
         if (servers_.size() < discovered_servers_max)
-            servers_.push_back(std::make_shared<Server>(Server{address}));
+            servers_.push_back(std::make_shared<Server>(Server{address, ++servers_added_}));
 }
 
 // A standby that is cut off knows no lag, so the primary's report counts too. One that lags returns at half the limit.

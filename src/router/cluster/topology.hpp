@@ -17,7 +17,8 @@ enum class Contact { none, answers, silent, long_silent }; // the last: for --wa
 // A member, as the status connection to one address shows it.
 struct Server {
     Endpoint address;
-    bool is_listed = false; // in --hosts; the others were discovered
+    std::uint64_t number = 0; // no other Server has had it
+    bool is_listed = false;   // in --hosts; the others were discovered
     Contact contact = Contact::none;
     std::string cluster{};
     std::string name{}; // empty: it has never answered
@@ -50,6 +51,11 @@ struct Server {
     std::size_t read_sessions = 0;
 };
 using ServerPointer = std::shared_ptr<Server>;
+
+// For maps, whose order must not depend on addresses in memory if a simulation is to be repeatable.
+struct ServerOrder {
+    bool operator()(const ServerPointer &one, const ServerPointer &other) const { return one->number < other->number; }
+};
 
 enum class Advice { stay, leave, abandon };
 
@@ -94,6 +100,7 @@ private:
     ReadPolicy policy_;
     bool reads_need_commits_ = false;
     std::vector<ServerPointer> servers_;
+    std::uint64_t servers_added_ = 0;
     std::string cluster_;
     std::uint32_t primary_term_ = 0; // the highest that a primary has had
     ServerPointer primary_;

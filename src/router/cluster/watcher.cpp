@@ -25,7 +25,7 @@ std::chrono::milliseconds retry_delay(int failures) {
 Watcher::Watcher(const DialSettings &settings, const Topology &topology, ServerPointer server,
                  std::chrono::milliseconds &extra_delay, std::function<void()> changed)
     : settings_(settings), topology_(topology), server_(std::move(server)), changed_(std::move(changed)),
-      resolver_(settings.io), timer_(settings.io), extra_delay_(extra_delay) {
+      timer_(settings.io), extra_delay_(extra_delay) {
     timer_.start(extra_delay_, [this] { look_up(); });
 }
 
@@ -42,17 +42,12 @@ void Watcher::look_up() {
     if (address_.port() != 0)
         untried_ = {address_};
     expect_answer();
-    lookup_ = std::make_shared<bool>();
-    resolver_.async_resolve(
-        server_->address.host, std::to_string(server_->address.port), boost::asio::ip::tcp::resolver::numeric_service,
-        settings_.io.locked([this, alive = std::weak_ptr(lookup_)](const boost::system::error_code &error, auto found) {
-            if (alive.expired())
-                return;
-            if (error || found.empty())
-                return fail("its name could not be resolved: " + error.message(), Contact::none);
-            untried_.assign(std::next(found.begin()), found.end());
-            dial(*found.begin());
-        }));
+    lookup_ = settings_.io.resolve(server_->address, [this](std::vector<Address> found, const std::string &failure) {
+        if (found.empty())
+            return fail("its name could not be resolved: " + failure, Contact::none);
+        untried_.assign(std::next(found.begin()), found.end());
+        dial(found.front());
+    });
 }
 
 void Watcher::dial(const Address &address) {
@@ -115,7 +110,7 @@ void Watcher::receive(std::string_view bytes) {
                     write_log(LogLevel::info, address_text(server_->address),
                               "member \"" + server_->name + "\" answers");
             }
-            answered_at_ = std::chrono::steady_clock::now();
+            answered_at_ = settings_.io.now();
             server_->outage_until = status.outage_seconds > 0
                                         ? answered_at_ + std::chrono::seconds(status.outage_seconds)
                                         : std::min(server_->outage_until, answered_at_ + logins_after_outage);
@@ -135,8 +130,7 @@ void Watcher::fail(const std::string &reason, Contact contact) {
     // A host that was silent stays so until it answers, even if its network now reports it as unreachable.
     if (server_->contact < Contact::silent)
         server_->contact = contact;
-    if (server_->contact == Contact::silent &&
-        std::chrono::steady_clock::now() - answered_at_ >= settings_.options.wait_timeout)
+    if (server_->contact == Contact::silent && settings_.io.now() - answered_at_ >= settings_.options.wait_timeout)
         server_->contact = Contact::long_silent;
     if (!untried_.empty()) {
         const Address next = untried_.front();

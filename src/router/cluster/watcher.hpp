@@ -5,7 +5,6 @@
 #pragma once
 
 #include "router/io/dialer.hpp"
-#include "router/io/timer.hpp"
 #include "topology.hpp"
 
 namespace pg_ha::router {
@@ -34,8 +33,7 @@ private:
     const Topology &topology_;
     ServerPointer server_;
     std::function<void()> changed_;
-    boost::asio::ip::tcp::resolver resolver_;
-    std::shared_ptr<bool> lookup_; // its handler holds a weak pointer
+    Io::Operation lookup_;
     std::vector<Address> untried_;
     Address address_;
     std::optional<Dialer> dialer_;

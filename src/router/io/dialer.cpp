@@ -7,18 +7,16 @@
 namespace pg_ha::router {
 
 Dialer::Dialer(const DialSettings &settings, const Address &address, std::string host, std::function<void(Result)> done)
-    : settings_(settings), host_(std::move(host)), done_(std::move(done)), socket_(settings.io) {
-    socket_.async_connect(
-        address, settings.io.locked([alive = std::weak_ptr(self_), this](const boost::system::error_code &error) {
-            if (!alive.expired())
-                error ? fail(error.message()) : connected();
-        }));
+    : settings_(settings), host_(std::move(host)), done_(std::move(done)) {
+    connecting_ = settings.io.connect(address, [this](std::shared_ptr<Stream> stream, const std::string &failure) {
+        if (!stream)
+            return fail(failure);
+        connected(std::move(stream));
+    });
 }
 
-void Dialer::connected() {
-    set_socket_options(socket_.native_handle());
-    socket_.native_non_blocking(true);
-    stream_.reset(std::make_shared<Stream>(settings_.io, socket_.release()));
+void Dialer::connected(std::shared_ptr<Stream> stream) {
+    stream_.reset(std::move(stream));
     if (!settings_.tls)
         return finish();
     stream_->start({.received = [this](std::string_view answer) { tls_answered(answer); },
@@ -58,9 +56,9 @@ void Dialer::finish() {
             return fail(error.what());
         }
     }
-    routing::decode_fields(random_bytes(sizeof(routing::ConnectionId)), result.channel.id);
-    result.channel.nonce = to_base64(random_bytes(18));
-    result.channel.answer_key = random_bytes(routing::answer_key_bytes);
+    routing::decode_fields(settings_.io.random_bytes(sizeof(routing::ConnectionId)), result.channel.id);
+    result.channel.nonce = to_base64(settings_.io.random_bytes(18));
+    result.channel.answer_key = settings_.io.random_bytes(routing::answer_key_bytes);
     result.stream = std::exchange(stream_.stream, nullptr);
     std::exchange(done_, nullptr)(std::move(result));
 }

@@ -3,14 +3,14 @@
 // Opens a connection to a member, up to the end of the TLS handshake.
 #pragma once
 
+#include "io.hpp"
 #include "router/protocol/startup.hpp"
-#include "stream.hpp"
 
 namespace pg_ha::router {
 
 // What all connections to members have in common.
 struct DialSettings {
-    Loop &io;
+    Io &io;
     const Options &options;
     TlsContext tls;
 };
@@ -28,7 +28,7 @@ public:
     Dialer(const DialSettings &settings, const Address &address, std::string host, std::function<void(Result)> done);
 
 private:
-    void connected();
+    void connected(std::shared_ptr<Stream> stream);
     void tls_answered(std::string_view answer);
     void finish();
     void fail(const std::string &reason);
@@ -36,9 +36,8 @@ private:
     const DialSettings &settings_;
     std::string host_;
     std::function<void(Result)> done_;
-    boost::asio::ip::tcp::socket socket_;
+    Io::Operation connecting_;
     CloseStream stream_;
-    std::shared_ptr<Dialer *> self_ = std::make_shared<Dialer *>(this); // handlers hold a weak pointer
 };
 
 } // namespace pg_ha::router

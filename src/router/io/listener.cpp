@@ -91,7 +91,7 @@ std::map<int, Port> Listeners::descriptors() {
 void Listeners::Listener::deliver(std::string_view /*bytes*/) {
     Loop &io = owner.io_;
     if (const int client = accept4(socket.get(), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC); client >= 0)
-        return owner.accepted_(std::make_shared<Stream>(io, client), port);
+        return owner.accepted_(std::make_shared<Socket>(io, client), port);
     if (errno == EAGAIN || errno == ECONNABORTED || errno == EPROTO || socket.get() < 0)
         return;
     write_log(LogLevel::warning, "", "could not accept a connection: " + std::generic_category().message(errno));

@@ -4,8 +4,7 @@
 // refused meanwhile.
 #pragma once
 
-#include "stream.hpp"
-#include "timer.hpp"
+#include "socket.hpp"
 
 namespace pg_ha::router {
 

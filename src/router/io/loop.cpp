@@ -2,7 +2,6 @@
 #include "loop.hpp"
 
 #include "os/signals_blocked.hpp"
-#include "timer.hpp"
 
 #include <boost/asio/post.hpp>
 
@@ -51,7 +50,7 @@ Loop::Thread::Thread() : epoll(epoll_create1(EPOLL_CLOEXEC)), wakeup(eventfd(0, 
         fail_to_poll();
 }
 
-Loop::Loop(std::size_t threads) : threads_(threads) {}
+Loop::Loop(std::size_t threads) : threads_(threads) { now_ = Clock::now(); }
 
 // ---- threads ----
 
@@ -137,8 +136,7 @@ void Loop::in_turn(const std::function<void()> &handlers) {
         const std::scoped_lock held(lock_);
         now_ = Clock::now();
         handlers();
-        for (; !deferred_.empty(); deferred_.pop_front())
-            deferred_.front()();
+        run_deferred();
         written.swap(unflushed_);
         for (const std::shared_ptr<Polled> &socket : written)
             socket->awaits_flush_ = false;
@@ -185,16 +183,12 @@ void Loop::set_alarm() {
         return;
     next_alarm_.expires_at(next_alarm_at_ = alarms_.begin()->first);
     next_alarm_.async_wait(locked([this](const boost::system::error_code &error) {
-        if (!error)
-            ring_alarms();
+        if (error)
+            return;
+        ring_due_alarms();
+        next_alarm_at_ = Clock::time_point::max();
+        set_alarm();
     }));
-}
-
-void Loop::ring_alarms() {
-    while (!alarms_.empty() && alarms_.begin()->first < now_)
-        alarms_.begin()->second->ring();
-    next_alarm_at_ = Clock::time_point::max();
-    set_alarm();
 }
 
 } // namespace pg_ha::router

@@ -7,14 +7,12 @@
 // under the lock, and sends what these have written. The main thread runs Asio, for timers, signals and DNS.
 #pragma once
 
+#include "io.hpp"
 #include "os/descriptor.hpp"
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/steady_timer.hpp>
 
-#include <deque>
-#include <functional>
-#include <map>
 #include <mutex>
 #include <thread>
 
@@ -43,11 +41,8 @@ private:
 };
 
 // Unless a comment says otherwise, a method needs the lock.
-class Loop : public boost::asio::io_context {
+class Loop : public boost::asio::io_context, public Io {
 public:
-    using Clock = std::chrono::steady_clock;
-    using Alarms = std::multimap<Clock::time_point, class Timer *>;
-
     explicit Loop(std::size_t threads);
 
     // Returns after stop(), or with the exception of any thread. Before and after, no lock is needed.
@@ -63,12 +58,6 @@ public:
         };
     }
 
-    // Runs the action later in this turn.
-    void defer(std::function<void()> action) { deferred_.push_back(std::move(action)); }
-
-    // The start of this turn.
-    [[nodiscard]] Clock::time_point now() const { return now_; }
-
     void add(Polled &socket) { socket.thread_ = added_++ % threads_.size(); }
     void remove(Polled &socket, int descriptor);
     void flush_later(Polled &socket);
@@ -80,7 +69,6 @@ public:
     void poll_for(Polled &socket, int descriptor, std::uint32_t events);
 
 private:
-    friend class Timer;
     using Sockets = std::vector<std::shared_ptr<Polled>>;
 
     struct Thread {
@@ -96,19 +84,15 @@ private:
     void serve(Thread &thread);
     void start_threads();
     void stop_threads();
-    void set_alarm();
-    void ring_alarms();
+    void set_alarm() override;
 
     std::mutex lock_;
     std::deque<Thread> threads_;
     std::size_t added_ = 0;
     bool threads_stop_ = false;
-    Clock::time_point now_ = Clock::now();
-    std::deque<std::function<void()>> deferred_;
     Sockets unflushed_;
 
     // Most timers stop long before they are due, and cost no system call.
-    Alarms alarms_;
     boost::asio::steady_timer next_alarm_{*this};
     Clock::time_point next_alarm_at_ = Clock::time_point::max();
 };

@@ -1,28 +1,20 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// A TCP connection, with or without TLS, that never blocks. It reads into its thread's buffer, and has none.
-// Asio's own TLS stream keeps 34 kB for each connection, which is why OpenSSL uses the socket directly here.
+// A connection that never blocks: a Socket, or a connection of the simulator.
 #pragma once
 
-#include "loop.hpp"
 #include "tls.hpp"
 
 #include <boost/asio/ip/tcp.hpp>
 
-#include <atomic>
+#include <functional>
 
 namespace pg_ha::router {
 
 using Address = boost::asio::ip::tcp::endpoint;
 
-// An accepted socket inherits them from its listener.
-void set_socket_options(int descriptor);
-
-// Takes getsockname or getpeername.
-Address address_of_socket(int descriptor, int (*get_name)(int, sockaddr *, socklen_t *));
-
-// Its methods need the loop's lock. After start(), its owner must call close().
-class Stream : public Polled {
+// After start(), its owner must call close().
+class Stream {
 public:
     // None is called from within a method of the stream, or after close().
     struct Handlers {
@@ -35,73 +27,34 @@ public:
         std::function<void()> begins_with_tls{};
     };
 
-    // Takes a non-blocking socket.
-    Stream(Loop &loop, int descriptor);
+    virtual ~Stream() = default;
 
     // May be called again, to hand the stream over.
-    void start(Handlers handlers);
+    virtual void start(Handlers handlers) = 0;
 
     // Returns the connection, for its options. The handshake begins after the current handler.
-    SSL *start_tls(const TlsContext &context);
-    SSL *tls() const { return tls_.get(); }
+    virtual SSL *start_tls(const TlsContext &context) = 0;
+    [[nodiscard]] virtual SSL *tls() const = 0;
 
     // Takes all bytes, and sends them at the end of the turn. A large backlog is sent at once.
-    void send(std::string &bytes);
-    std::size_t backlog() const { return backlog_; }
+    virtual void send(std::string &bytes) = 0;
+    [[nodiscard]] virtual std::size_t backlog() const = 0;
 
     // Sends the backlog now. If a part remains, it returns false, and the handler `drained` follows.
-    bool drain();
+    virtual bool drain() = 0;
 
-    bool peer_has_closed() const { return peer_has_closed_; } // in order, so nothing that it sent was lost
+    // True if the peer has closed the connection in order, so nothing that it sent was lost.
+    [[nodiscard]] virtual bool peer_has_closed() const = 0;
 
     // One more call of `received` may follow a pause.
-    void set_reading(bool reading);
-    void close();
+    virtual void set_reading(bool reading) = 0;
+    virtual void close() = 0;
 
     // If no bytes are on their way, it calls `give` with the socket, and closes the stream if that succeeds.
-    bool give_away(const std::function<bool(int descriptor)> &give);
+    virtual bool give_away(const std::function<bool(int descriptor)> &give) = 0;
 
-    Address peer() const { return address_of_socket(socket_.get(), getpeername); }
-    Address local() const { return address_of_socket(socket_.get(), getsockname); }
-
-private:
-    enum class Outcome { progress, wants_read, wants_write, failed };
-    enum class Input { none, bytes, tls_begins, secured, end };
-
-    std::size_t transfer(char *buffer) override;
-    void deliver(std::string_view bytes) override;
-    void flush() override;
-
-    // These need mutex_.
-    Outcome tls_outcome(int result);
-    Outcome read_some(char *buffer, std::size_t &count);
-    Outcome write_some(std::string_view &bytes);
-    bool has_plain_start();
-    void write();
-    void update_events();
-    void close_socket();
-
-    Loop &loop_;
-    std::shared_ptr<Handlers> handlers_;
-    std::atomic<std::size_t> backlog_ = 0;
-
-    // From transfer() to deliver().
-    std::atomic<Input> input_ = Input::none;
-    bool has_drained_ = false;
-    bool has_buffered_input_ = false; // in OpenSSL, so the socket will not report it
-    bool peer_has_closed_ = false;
-
-    // It protects the rest, because any thread may write while one reads.
-    std::mutex mutex_;
-    Fd socket_;
-    std::unique_ptr<SSL, decltype(&SSL_free)> tls_{nullptr, SSL_free};
-    std::string unsent_;
-    std::string failure_;
-    bool checks_first_byte_ = false;
-    bool shaking_hands_ = false;
-    bool reading_ = true;
-    bool waits_for_room_ = false;
-    bool write_has_failed_ = false;
+    [[nodiscard]] virtual Address peer() const = 0;
+    [[nodiscard]] virtual Address local() const = 0;
 };
 
 // Closes the stream when it goes out of scope, so that no handler outlives its owner.

@@ -4,7 +4,6 @@
 #include "routing/messages.hpp"
 
 #include <openssl/err.h>
-#include <openssl/rand.h>
 #include <openssl/x509v3.h>
 
 #include <cstring>
@@ -106,13 +105,6 @@ std::string client_facts(SSL *connection, std::string_view cancel_tail) {
     std::string encoded;
     routing::encode_fields(encoded, facts);
     return encoded;
-}
-
-std::string random_bytes(std::size_t count) {
-    std::string bytes(count, '\0');
-    if (RAND_bytes(reinterpret_cast<unsigned char *>(bytes.data()), static_cast<int>(count)) != 1)
-        throw std::runtime_error("could not generate random numbers");
-    return bytes;
 }
 
 std::string own_certificate(SSL *connection) {

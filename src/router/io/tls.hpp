@@ -29,7 +29,6 @@ bool has_named_protocol(SSL *connection);
 // The content of Request::client_facts. The connection is null for a client without TLS.
 std::string client_facts(SSL *connection, std::string_view cancel_tail);
 
-std::string random_bytes(std::size_t count);
 std::string own_certificate(SSL *connection);    // in DER
 std::string certificate_hash(X509 *certificate); // for tls-server-end-point (RFC 5929); empty: there is none
 std::string last_tls_error();

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: PostgreSQL
-#include "stream.hpp"
+#include "socket.hpp"
 
 #include "router/protocol/wire.hpp"
 
@@ -33,16 +33,16 @@ Address address_of_socket(int descriptor, int (*get_name)(int, sockaddr *, sockl
     return address;
 }
 
-Stream::Stream(Loop &loop, int descriptor) : loop_(loop), socket_(descriptor) { loop.add(*this); }
+Socket::Socket(Loop &loop, int descriptor) : loop_(loop), socket_(descriptor) { loop.add(*this); }
 
-void Stream::start(Handlers handlers) {
+void Socket::start(Handlers handlers) {
     handlers_ = std::make_shared<Handlers>(std::move(handlers));
     const std::scoped_lock held(mutex_);
     checks_first_byte_ = handlers_->begins_with_tls != nullptr;
     update_events();
 }
 
-SSL *Stream::start_tls(const TlsContext &context) {
+SSL *Socket::start_tls(const TlsContext &context) {
     const std::scoped_lock held(mutex_);
     write();
     tls_.reset(SSL_new(context.get()));
@@ -54,12 +54,12 @@ SSL *Stream::start_tls(const TlsContext &context) {
     return tls_.get();
 }
 
-void Stream::close() {
+void Socket::close() {
     const std::scoped_lock held(mutex_);
     close_socket();
 }
 
-void Stream::close_socket() {
+void Socket::close_socket() {
     if (socket_.get() < 0)
         return;
     write();
@@ -74,7 +74,7 @@ void Stream::close_socket() {
     ::close(socket_.release());
 }
 
-bool Stream::give_away(const std::function<bool(int)> &give) {
+bool Socket::give_away(const std::function<bool(int)> &give) {
     const std::scoped_lock held(mutex_);
     write();
     if (!unsent_.empty() || input_ != Input::none || !give(socket_.get()))
@@ -83,7 +83,7 @@ bool Stream::give_away(const std::function<bool(int)> &give) {
     return true;
 }
 
-void Stream::set_reading(bool reading) {
+void Socket::set_reading(bool reading) {
     if (reading == reading_ || !handlers_)
         return;
     const std::scoped_lock held(mutex_);
@@ -93,13 +93,13 @@ void Stream::set_reading(bool reading) {
         loop_.resume(*this);
 }
 
-void Stream::update_events() {
+void Socket::update_events() {
     loop_.poll_for(*this, socket_.get(), (reading_ ? +EPOLLIN : 0U) | (waits_for_room_ ? +EPOLLOUT : 0U));
 }
 
 // ---- transfers ----
 
-Stream::Outcome Stream::tls_outcome(int result) {
+Socket::Outcome Socket::tls_outcome(int result) {
     if (result == 1)
         return Outcome::progress;
     const int error = SSL_get_error(tls_.get(), result);
@@ -109,7 +109,7 @@ Stream::Outcome Stream::tls_outcome(int result) {
     return Outcome::failed;
 }
 
-Stream::Outcome Stream::read_some(char *buffer, std::size_t &count) {
+Socket::Outcome Socket::read_some(char *buffer, std::size_t &count) {
     if (tls_)
         return tls_outcome(SSL_read_ex(tls_.get(), buffer, read_bytes_max, &count));
     const ssize_t result = recv(socket_.get(), buffer, read_bytes_max, 0);
@@ -120,7 +120,7 @@ Stream::Outcome Stream::read_some(char *buffer, std::size_t &count) {
     return Outcome::failed;
 }
 
-Stream::Outcome Stream::write_some(std::string_view &bytes) {
+Socket::Outcome Socket::write_some(std::string_view &bytes) {
     std::size_t count = 0;
     Outcome outcome = Outcome::progress;
     if (tls_) {
@@ -135,7 +135,7 @@ Stream::Outcome Stream::write_some(std::string_view &bytes) {
 }
 
 // False while no byte has arrived, and if the first one belongs to TLS.
-bool Stream::has_plain_start() {
+bool Socket::has_plain_start() {
     char first = 0;
     if (recv(socket_.get(), &first, 1, MSG_PEEK) < 0 && (errno == EAGAIN || errno == EINTR))
         return false;
@@ -145,7 +145,7 @@ bool Stream::has_plain_start() {
     return first != SSL3_RT_HANDSHAKE;
 }
 
-std::size_t Stream::transfer(char *buffer) {
+std::size_t Socket::transfer(char *buffer) {
     const std::scoped_lock held(mutex_);
     if (socket_.get() < 0)
         return 0;
@@ -172,7 +172,7 @@ std::size_t Stream::transfer(char *buffer) {
     return count;
 }
 
-void Stream::deliver(std::string_view bytes) {
+void Socket::deliver(std::string_view bytes) {
     const std::shared_ptr<Handlers> handlers = handlers_; // a handler may replace them
     if (!handlers)
         return;
@@ -198,7 +198,7 @@ void Stream::deliver(std::string_view bytes) {
         handlers->drained();
 }
 
-void Stream::send(std::string &bytes) {
+void Socket::send(std::string &bytes) {
     if (handlers_) {
         const std::scoped_lock held(mutex_);
         backlog_ = unsent_.append(bytes).size();
@@ -207,16 +207,16 @@ void Stream::send(std::string &bytes) {
     release(bytes);
 }
 
-void Stream::flush() { drain(); }
+void Socket::flush() { drain(); }
 
-bool Stream::drain() {
+bool Socket::drain() {
     const std::scoped_lock held(mutex_);
     write();
     return unsent_.empty();
 }
 
 // A failed write is not reported. The peer's last messages may still be unread, and reading finds the end.
-void Stream::write() {
+void Socket::write() {
     if (unsent_.empty() || waits_for_room_)
         return;
     std::string_view rest = unsent_;
