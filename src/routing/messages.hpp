@@ -41,8 +41,11 @@ inline constexpr Capabilities replays = 64;
 // The router ends a session that loses its transaction's locks, and continues a transaction that a ticket carries.
 inline constexpr Capabilities carries_transactions = 128;
 
+// The server sends WaitsForSessionLock.
+inline constexpr Capabilities reports_lock_waits = 256;
+
 inline constexpr Capabilities own_capabilities =
-    refuses_unreadable | attaches | carries_tickets | replays | carries_transactions;
+    refuses_unreadable | attaches | carries_tickets | replays | carries_transactions | reports_lock_waits;
 
 // Random, for each connection from a router to a server. Zero means none.
 struct ConnectionId {
@@ -332,7 +335,8 @@ struct Cancelled {
 
 // With `attaches`, these reports can come at any time. Like a notice, they are no part of an answer.
 inline bool is_asynchronous_report(std::string_view body) {
-    return body.starts_with(Seen::kind) || body.starts_with(Cancelled::kind);
+    return body.starts_with(Seen::kind) || body.starts_with(Cancelled::kind) ||
+           body.starts_with(WaitsForSessionLock::kind);
 }
 
 // True for the errors that follow from the statement and the data, so that the primary would raise them too.
@@ -629,8 +633,8 @@ template <class... Messages> bool is_message_of(std::string_view body) {
 inline bool is_readable_report(std::string_view body) {
     return is_message_of<Reached, Seen, SequenceValue, Settings, Status, ScramSecret, Started, Declined,
                          ReadTransaction, Mobility, Prepared, Deallocated, ExternalEffects, Unavailable, Outcome,
-                         MayDecline, Cancelled, CustomSetting, SequencesDiscarded, Admitted, NoReplay, SealedKeys>(
-        body);
+                         MayDecline, Cancelled, CustomSetting, SequencesDiscarded, Admitted, NoReplay, SealedKeys,
+                         WaitsForSessionLock>(body);
 }
 
 } // namespace pg_ha::routing

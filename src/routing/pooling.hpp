@@ -39,6 +39,13 @@ struct CheckLogin {
     static auto fields(auto &) { return std::tuple<>(); }
 };
 
+// What the server would answer if a backend exited, and the router logged in again with that backend's credentials.
+enum class Relogin : std::uint8_t {
+    accepted,   // or the server does not say, as release 1.3
+    over_limit, // the role or database would still be at its connection limit, which is not 0
+    refused,    // and no other backend's exit would change that
+};
+
 // From a pooled backend, at the end of its login and after a CheckLogin.
 struct Admitted {
     static constexpr char kind = 'I';
@@ -54,10 +61,19 @@ struct Admitted {
     bool is_superuser = false;
     std::uint32_t role = 0;
     std::uint32_t database = 0;
+    Relogin relogin = Relogin::accepted;
     static auto fields(auto &self) {
         return std::tie(self.fingerprint, self.is_repeatable, self.server_start, self.pid, self.connections_max,
                         self.may_monitor, self.is_superuser, self.role, self.database);
     }
+    static auto appended(auto &self) { return std::tie(self.relogin); }
+};
+
+// From a pooled backend that waits for a session-level advisory lock. Its client will keep the backend once it has the
+// lock, so the backend stops counting toward the pool's size. The report holds until the next ReadyForQuery.
+struct WaitsForSessionLock {
+    static constexpr char kind = 'w';
+    static auto fields(auto &) { return std::tuple<>(); }
 };
 
 // Of one router's pool for a database and role on a server.
