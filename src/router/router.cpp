@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "router.hpp"
 
-#include "clients.hpp"
-#include "memory.hpp"
+#include "router/client/clients.hpp"
+#include "router/options/memory.hpp"
 #include "net/notify.hpp"
 #include "os/log.hpp"
 #include "router/io/system_io.hpp"

@@ -3,7 +3,7 @@
 // The router as a whole: its ports and clients, and its reload, update and shutdown.
 #pragma once
 
-#include "options.hpp"
+#include "router/options/options.hpp"
 
 namespace pg_ha::router {
 

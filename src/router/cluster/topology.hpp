@@ -4,7 +4,7 @@
 // own role at every login and commit. No socket or clock is used here.
 #pragma once
 
-#include "router/options.hpp"
+#include "router/options/options.hpp"
 #include "routing/messages.hpp"
 
 #include <memory>

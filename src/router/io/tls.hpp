@@ -3,7 +3,7 @@
 // The router's two TLS contexts: as a server to its clients, and as a client of the members.
 #pragma once
 
-#include "router/options.hpp"
+#include "router/options/options.hpp"
 #include "routing/client_facts.hpp"
 
 #include <openssl/ssl.h>

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "application.hpp"
-#include "router/clients.hpp"
+#include "router/client/clients.hpp"
 
 namespace pg_ha::router::sim {
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Lines of the options file as users of PgBouncer and of postgresql.conf write them. Each is understood or refused.
-#include "router/options.hpp"
+#include "router/options/options.hpp"
 
 #include <gtest/gtest.h>
 

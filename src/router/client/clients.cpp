@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "clients.hpp"
 
-#include "memory.hpp"
+#include "router/options/memory.hpp"
 #include "os/log.hpp"
 #include "refused_logins.hpp"
 

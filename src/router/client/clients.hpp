@@ -5,7 +5,7 @@
 #pragma once
 
 #include "client.hpp"
-#include "metrics.hpp"
+#include "router/console/metrics.hpp"
 
 namespace pg_ha::router {
 

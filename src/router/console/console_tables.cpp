@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "console_tables.hpp"
 
-#include "client.hpp"
+#include "router/client/client.hpp"
 #include "core/version.hpp"
 #include "router/protocol/text.hpp"
 

@@ -2,7 +2,7 @@
 #include "metrics.hpp"
 
 #include "core/address_text.hpp"
-#include "pooling.hpp"
+#include "router/client/pooling.hpp"
 #include "router/protocol/text.hpp"
 
 namespace pg_ha::router {

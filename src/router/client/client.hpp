@@ -4,7 +4,7 @@
 // request.
 #pragma once
 
-#include "console.hpp"
+#include "router/console/console.hpp"
 #include "router/io/cancellation.hpp"
 #include "router/io/handover.hpp"
 #include "router/io/listener.hpp"

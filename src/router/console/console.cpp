@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "console.hpp"
 
-#include "client.hpp"
+#include "router/client/client.hpp"
 #include "console_tables.hpp"
 #include "os/log.hpp"
 #include "os/user_text.hpp"
