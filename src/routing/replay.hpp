@@ -66,7 +66,7 @@ inline constexpr ObstacleText obstacle_texts[] = {
     {"interrupted", "Its replay was cancelled, exceeded --wait-timeout, or was interrupted too often."},
     {"key_not_authentic", "Its generated keys could not be kept, because they are not sealed by this cluster's secret "
                           "for this role and database."},
-    {"key_expired", "Its generated keys could not be kept, because they are older than 30 s."},
+    {"key_expired", "Its generated keys could not be kept, because they are older than pg_ha.key_lifetime."},
     {"key_in_use", "Its generated keys could not be kept, because another transaction has or may commit them."},
     {"key_not_reserved", "Its generated keys could not be kept, because their sequence cycles, or this server lacks "
                          "the WAL that has reserved them."},

@@ -11,7 +11,8 @@ use PgHaCluster;
 use PgHaWire qw(message simple startup_packet sync);
 use Test::More;
 
-my $cluster = PgHaCluster->new(nodes => ['london'], files => ['wrong_clock.so']);
+my $cluster = PgHaCluster->new(nodes => ['london'], files => ['wrong_clock.so'],
+    settings => "pg_ha.key_lifetime = '30min'\n");
 $cluster->start_first;
 $cluster->sql('london', <<'END');
 CREATE ROLE app LOGIN;
@@ -201,9 +202,12 @@ is(draw($insert, $old_keys), $old_id, 'control: a value is valid after a restart
 like(scalar draw($insert, $keys), $in_use, 'a used one is not');
 $cluster->stop('london');
 {
-    local @ENV{qw(LD_PRELOAD PG_HA_CLOCK_AHEAD)} = ($cluster->dir . '/wrong_clock.so', 31);
+    local @ENV{qw(LD_PRELOAD PG_HA_CLOCK_AHEAD)} = ($cluster->dir . '/wrong_clock.so', 1801);
     $cluster->start('london');
 }
 $cluster->wait_primary;
-like(scalar draw($insert, $old_keys), refusal('older than 30 s'), 'a value expires after 30 s');
+like(scalar draw($insert, $old_keys), refusal('older than pg_ha.key_lifetime'), 'a value expires');
+$cluster->sql('london', $_) for q{ALTER SYSTEM SET pg_ha.key_lifetime = '1h'}, 'SELECT pg_reload_conf()';
+$cluster->poll('london', 'SHOW pg_ha.key_lifetime', '1h', 'the server has reloaded');
+is(draw($insert, $old_keys), $old_id, 'control: with a longer lifetime, it is valid');
 done_testing();

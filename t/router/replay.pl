@@ -17,6 +17,7 @@ use Test::More;
 my $cluster = PgHaCluster->new(settings => <<'END');
 pg_ha.lease_duration = '2s'
 pg_ha.min_sync_standbys = 1
+pg_ha.key_lifetime = '1h'    # the keys wait for the setup of all other cases, and for two failovers
 max_connections = 150
 max_prepared_transactions = 2
 END
@@ -198,7 +199,6 @@ my $long = 'SELECT g, (TABLE %s), pg_sleep(CASE WHEN g = 9000 AND n = 0 THEN 99 
 $partial{$_}->put(simple(sprintf $long, $_))->has_input(60) for keys %partial;
 my $listener = session('listener', 'on')->must('BEGIN');
 $listener->put(simple(sprintf "LISTEN c; COMMIT; $long", 'steady'))->has_input(60);
-my $keys_drawn = time;
 for (@with_keys, [ 'twice', $add_keys ]) {
     my ($name, @requests) = @$_;
     $keys{$name} = rows_of(converse($session{$name} = session($name, 'keep_keys'), 'BEGIN', @requests));
@@ -330,9 +330,6 @@ $cluster->wait_whole;
 fail_over(sub { });
 is($blocked->query('COMMIT'), $committed, 'a replay survives a second failover');
 safety(is(stored('blocked'), '1', 'its row exists once'));
-SKIP: {
-    skip('the keys may have expired on this slow machine', 2) if time - $keys_drawn > 25;
-    check_keys('twice');
-}
+check_keys('twice');
 safety(is($cluster->sql($primary, 'SELECT count(*) - count(DISTINCT a) FROM keyed'), 0, 'no identity exists twice'));
 done_testing();

@@ -33,7 +33,6 @@ namespace {
 
 using routing::ReplayObstacle;
 
-constexpr int64 key_lifetime_us = 30 * USECS_PER_SEC;
 constexpr int64 secret_check_interval_us = 2 * USECS_PER_SEC;
 
 // The content of a routing::SealedKeys.
@@ -138,7 +137,7 @@ bool is_still_connected(const routing::ConnectionId &connection) {
 }
 
 ReplayObstacle refusal_of(const KeysOfRequest &origin) {
-    if (std::abs(GetCurrentTimestamp() - origin.sealed_at) > key_lifetime_us)
+    if (std::abs(GetCurrentTimestamp() - origin.sealed_at) > guc_key_lifetime_s * USECS_PER_SEC)
         return ReplayObstacle::key_expired;
     if (is_still_connected(origin.connection))
         return ReplayObstacle::key_in_use;

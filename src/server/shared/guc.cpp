@@ -70,6 +70,7 @@ int guc_lock_holder_timeout_ms = 0;
 bool guc_end_lock_holders = false;
 bool guc_repeat_requests = true;
 int guc_replay_transactions = replay_off;
+int guc_key_lifetime_s = 0;
 char *guc_repeatable_libraries = nullptr;
 char *guc_hook_command = nullptr;
 char *guc_promotion_command = nullptr;
@@ -388,6 +389,9 @@ void define_routing() {
     DefineCustomEnumVariable("pg_ha.replay_transactions", "Lets pg_ha_router run an open transaction again after a failover.",
                              "With keep_keys, the transaction keeps the sequence values and UUIDs that its client has seen.", &guc_replay_transactions,
                              replay_off, replay_transactions_values, PGC_USERSET, 0, nullptr, nullptr, nullptr);
+    DefineCustomIntVariable("pg_ha.key_lifetime", "Sets how long a transaction replay can keep a generated key.",
+                            "The time counts from the request that has generated the key.", &guc_key_lifetime_s,
+                            30, 1, 3600, PGC_SIGHUP, GUC_UNIT_S, nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.repeatable_libraries", "Lists further libraries whose volatile functions have no effect outside the database.",
                                "pg_ha_router may send a request that calls them again, and share its backend with other clients.",
                                &guc_repeatable_libraries, "", PGC_SUSET, GUC_LIST_INPUT, nullptr, nullptr, nullptr);
