@@ -105,7 +105,16 @@ is_deeply(\@seen, [], 'no log has a secret');
 $cluster->kill_postmaster('london');
 $cluster->until_true(30, 'another server is elected', sub { ask('paris', 'SELECT ha_is_primary()') eq 't' || ask('rome', 'SELECT ha_is_primary()') eq 't' });
 $cluster->wait_gone('london');
-$ctl->says(0, qr{primary (paris|rome)}, 'create on a member that is down starts it, and it comes back as a standby', 'create', options_for('london'), @own);
+unlike($ctl->says(0, qr{would start.*is a member of a cluster already}s, 'create --dry-run on a member that is down',
+    'create', options_for('london'), @own, '--dry-run'), qr{new cluster}, '... would make no new cluster');
+{   # As on a busy host, the server accepts sessions before its node worker has reported.
+    PgHaCluster::append($cluster->data('london') . '/postgresql.conf', "post_auth_delay = 3\n");
+    local $ENV{PGOPTIONS} = '-c post_auth_delay=0';
+    $ctl->says(0, qr{primary (paris|rome)}, 'create on a member that is down starts it, and it comes back as a standby',
+        'create', options_for('london'), @own);
+    PgHaCluster::append($cluster->data('london') . '/postgresql.conf', "post_auth_delay = 0\n");
+    ask('london', 'SELECT pg_reload_conf()');
+}
 note_process('london');
 
 # -- a server that holds data

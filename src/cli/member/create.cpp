@@ -17,8 +17,10 @@
 #include "shared_config.hpp"
 
 #include <algorithm>
+#include <chrono>
 #include <iostream>
 #include <regex>
+#include <thread>
 
 namespace pg_ha::cli {
 
@@ -223,6 +225,28 @@ void start(const Steps &steps, const LocalServer &server, bool running, Undo &un
     });
 }
 
+// A member accepts sessions before its node worker has reported, and until then it looks like a server without a
+// cluster. A former primary may also end the session, to rewind.
+void wait_until_member(const LocalServer &server) {
+    const auto end = std::chrono::steady_clock::now() + std::chrono::minutes(1);
+    std::string why;
+    while (std::chrono::steady_clock::now() < end) {
+        const std::unique_ptr<Session> session = wait_for(server);
+        try {
+            if (is_member(*session))
+                return;
+            why = session->value("SELECT reason FROM " + session->required_schema() + "ha_cluster");
+        } catch (const Failure &failure) {
+            if (failure.status() != exit_unreachable)
+                throw;
+            why = failure.what();
+        }
+        std::this_thread::sleep_for(std::chrono::milliseconds(100));
+    }
+    throw Failure(server.name() + " has the secret of a cluster, but takes no part in it: " + why,
+                  "Run \"pg_hactl doctor\" to find the cause.");
+}
+
 // Returns whether new settings wait for a restart.
 bool set_up(const Steps &steps, const CreateOptions &options, const LocalServer &server, Undo &undo) {
     const bool running = is_running(server);
@@ -255,13 +279,23 @@ bool set_up(const Steps &steps, const CreateOptions &options, const LocalServer 
         steps.take("reload " + server.name(), [&] { session->value("SELECT pg_catalog.pg_reload_conf()"); });
     if (member || running)
         undo.commit();
-    if (!session && !options.dry_run)
+    if (member && !options.dry_run)
+        wait_until_member(server);
+    else if (!session && !options.dry_run)
         session = wait_for(server);
-    if (session && is_member(*session))
+    if (member || (session && is_member(*session)))
         std::cout << server.name() << " is a member of a cluster already\n";
     else
         start_cluster(steps, session.get(), plan, undo);
     return member && running && changes;
+}
+
+// Such a member may have to rewind, and closes its ports for that at any moment.
+bool is_standby_without_stream(const Answer &members) {
+    for (std::size_t row = 0; row < members.rows(); row++)
+        if (members.is_true(row, "is_self"))
+            return !members.is_true(row, "is_primary") && !members.is_true(row, "streaming");
+    return false;
 }
 
 // A site's own role, certificates and networks can only be tried now.
@@ -286,10 +320,12 @@ bool create_cluster(const CreateOptions &options, const LocalServer &server) {
     see_to_unit(steps, server);
     if (options.dry_run)
         return waits;
-    wait_and_show(server, "no primary", [](const Answer &cluster, const Answer &) {
+    bool may_rejoin = false;
+    wait_and_show(server, "no primary", [&may_rejoin](const Answer &cluster, const Answer &members) {
+        may_rejoin = is_standby_without_stream(members);
         return cluster.get(0, "primary_name") && cluster.is_true(0, "quorum");
     });
-    if (options.checks_address && !waits) {
+    if (options.checks_address && !waits && !may_rejoin) {
         connect_to_own_address(server);
         warn_of_members_login(server);
     }
