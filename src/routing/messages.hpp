@@ -274,7 +274,7 @@ struct Status {
     // A routed login has just been refused for lack of connections, so pools close their idle backends.
     bool is_full = false;
 
-    // The same for the pools of the role or database with this OID.
+    // The same for the pools of the role or database with this OID. DROP DATABASE and similar commands also set it.
     std::uint32_t at_limit = 0;
 
     static auto appended(auto &self) {

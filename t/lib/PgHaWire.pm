@@ -6,8 +6,10 @@ package PgHaWire;
 
 use strict;
 use warnings;
+use Digest::SHA qw(hmac_sha256 sha256);
 use Exporter qw(import);
 use IO::Socket::INET;
+use MIME::Base64 qw(decode_base64 encode_base64);
 
 our @EXPORT_OK = qw(message startup_packet simple parse run_prepared extended sync);
 
@@ -94,6 +96,20 @@ sub row_text {
     return join '|', @values;
 }
 
+# Answers a request for the plain password, or a step of SCRAM. It does not check the server's signature.
+sub authenticate {
+    my ($self, $method, $challenge) = @_;
+    my $first = 'n=,r=nonce';
+    return $self->put(message('p', "$self->{password}\0")) if $method == 3;
+    return $self->put(message('p', pack 'Z* N/a*', 'SCRAM-SHA-256', "n,,$first")) if $method == 10;
+    my ($nonce, $salt, $iterations) = $challenge =~ /^r=(.*),s=(.*),i=(\d+)\z/ or return;
+    my $salted = my $round = hmac_sha256(decode_base64($salt) . pack('N', 1), $self->{password});
+    $salted ^= $round = hmac_sha256($round, $self->{password}) for 2 .. $iterations;
+    my ($key, $final) = (hmac_sha256('Client Key', $salted), "c=biws,r=$nonce");
+    my $proof = $key ^ hmac_sha256("$first,$challenge,$final", sha256($key));
+    return $self->put(message('p', "$final,p=" . encode_base64($proof, '')));
+}
+
 # What the message adds to the line of an answer.
 sub describe {
     my ($self, $type, $body) = @_;
@@ -110,8 +126,8 @@ sub describe {
     $self->{notifier} = unpack 'N', $body if $type eq 'A';
     $self->{key} = $body if $type eq 'K';
     if ($type eq 'R' && (my $method = unpack 'N', $body)) {
-        return "authentication $method" unless $method == 3 && defined $self->{password};
-        $self->put(message('p', "$self->{password}\0"));
+        return "authentication $method" unless $method =~ /^(?:3|10|11|12)\z/ && defined $self->{password};
+        $self->authenticate($method, substr $body, 4);
     }
     return $type =~ /^[123AcHKnNRStT]\z/ ? () : $type;
 }

@@ -3,6 +3,7 @@
 
 #include "commit_marks.hpp"
 #include "departure.hpp"
+#include "lock_waits.hpp"
 #include "lost_transaction.hpp"
 #include "replay_guard.hpp"
 #include "session/statements.hpp"
@@ -98,6 +99,7 @@ void before_builtin_function(Oid function) {
     note_function_of_transaction(function);
     if (takes_session_advisory_lock(function)) {
         wait_for_drain();
+        note_function_that_may_wait(function);
         note_lock_change();
         return note_session_state(routing::Pin::advisory_locks);
     }

@@ -50,6 +50,18 @@ uint64 hash_of_login(const char *role, bool has_password) {
     return hash_bytes_extended(reinterpret_cast<const unsigned char *>(text), static_cast<int>(strlen(text)), 0);
 }
 
+bool credentials_are_accepted(Oid user, Oid database, bool has_password, uint64 hash) {
+    HeapTuple row = SearchSysCache1(AUTHOID, ObjectIdGetDatum(user));
+    if (!HeapTupleIsValid(row))
+        return false;
+    const auto *role = reinterpret_cast<Form_pg_authid>(GETSTRUCT(row));
+    const bool is_admitted = role->rolcanlogin && hash_of_login(NameStr(role->rolname), has_password) == hash;
+    ReleaseSysCache(row);
+    return is_admitted && SearchSysCacheExists1(DATABASEOID, ObjectIdGetDatum(database)) &&
+           DatumGetBool(DirectFunctionCall3(has_database_privilege_id_id, ObjectIdGetDatum(user),
+                                            ObjectIdGetDatum(database), CStringGetTextDatum("CONNECT")));
+}
+
 bool passes_through_router(const HbaLine *line) {
     if (line->clientcert != clientCertOff)
         return false;
@@ -172,20 +184,15 @@ void before_login_message(char type, std::string_view body) {
 
 routing::Pin pin_of_login() { return login_pin; }
 
+bool own_login_has_password() { return login_has_password; }
+
+bool own_credentials_are_accepted() {
+    return credentials_are_accepted(GetAuthenticatedUserId(), MyDatabaseId, login_has_password, login_hash);
+}
+
 bool login_is_repeatable(const SessionSlot &slot) {
-    const Oid user = slot.login_role;
-    HeapTuple row = SearchSysCache1(AUTHOID, ObjectIdGetDatum(user));
-    if (!HeapTupleIsValid(row))
-        return false;
-    const auto *role = reinterpret_cast<Form_pg_authid>(GETSTRUCT(row));
-    const bool is_admitted =
-        role->rolcanlogin && hash_of_login(NameStr(role->rolname), slot.has_password) == slot.login_hash;
-    ReleaseSysCache(row);
-    const Oid database = slot.database;
-    return is_admitted && is_member_of_role(user, slot.current_role) &&
-           SearchSysCacheExists1(DATABASEOID, ObjectIdGetDatum(database)) &&
-           DatumGetBool(DirectFunctionCall3(has_database_privilege_id_id, ObjectIdGetDatum(user),
-                                            ObjectIdGetDatum(database), CStringGetTextDatum("CONNECT")));
+    return credentials_are_accepted(slot.login_role, slot.database, slot.has_password, slot.login_hash) &&
+           is_member_of_role(slot.login_role, slot.current_role);
 }
 
 } // namespace pg_ha

@@ -4,6 +4,8 @@
 // concurrent change therefore either shows as an invalidation, or makes every later fingerprint differ.
 #include "login_check.hpp"
 
+#include "database_commands.hpp"
+#include "relogin.hpp"
 #include "routed.hpp"
 #include "session/admission.hpp"
 #include "session_settings.hpp"
@@ -61,6 +63,7 @@ struct LoginCatalogs {
     TimestampTz valid_until = DT_NOEND;
     bool may_monitor = false;
     bool is_superuser = false;
+    ReloginRules relogin{};
 };
 
 LoginCatalogs login_catalogs;
@@ -154,6 +157,7 @@ void read_login_catalogs(SnapshotData *snapshot) {
     if (!routed.is_pooled())
         return;
     found.hash = found.defaults;
+    found.relogin = read_relogin_rules();
     add_cached_row(AUTHNAME, CStringGetDatum(MyProcPort->user_name));
     add_cached_row(DATABASEOID, ObjectIdGetDatum(MyDatabaseId));
     for_each_row(ParameterAclRelationId, snapshot, [](HeapTuple row) { login_catalogs.hash += version_of(row); });
@@ -248,16 +252,20 @@ void report_admission() {
         pqsignal(SIGHUP, note_reload);
     if (ConfigReloadPending)
         has_been_reloaded = 1;
+    // A command that has released the lock has sent its invalidations.
+    const bool database_is_locked = own_database_is_locked();
     update_login_catalogs();
     const LoginCatalogs &found = login_catalogs;
     const TimestampTz now = GetCurrentTimestamp();
     static const uint32 connections_max = unreserved_connections();
-    send_to_router(routing::Admitted{
-        hash_of_numbers({found.hash, found.valid_until < now, static_cast<uint64>(PgReloadTime),
-                         session_table->server_start, RecoveryInProgress(), has_been_reloaded != 0}),
-        (routed.logged_in || own_login_is_repeatable(now)) && !has_been_reloaded && admission_is_open(),
-        session_table->server_start, static_cast<uint32>(MyProcPid), connections_max, found.may_monitor,
-        found.is_superuser, GetAuthenticatedUserId(), MyDatabaseId});
+    const bool is_repeatable = (routed.logged_in || own_login_is_repeatable(now)) && !has_been_reloaded &&
+                               admission_is_open() && !database_is_locked;
+    send_to_router(
+        routing::Admitted{hash_of_numbers({found.hash, found.valid_until < now, static_cast<uint64>(PgReloadTime),
+                                           session_table->server_start, RecoveryInProgress(), has_been_reloaded != 0}),
+                          is_repeatable, session_table->server_start, static_cast<uint32>(MyProcPid), connections_max,
+                          found.may_monitor, found.is_superuser, GetAuthenticatedUserId(), MyDatabaseId,
+                          predict_relogin(found.relogin, found.valid_until < now, database_is_locked)});
 }
 
 } // namespace pg_ha

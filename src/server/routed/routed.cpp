@@ -11,8 +11,10 @@
 #include "prepared_statements.hpp"
 #include "commit_marks.hpp"
 #include "custom_settings.hpp"
+#include "database_commands.hpp"
 #include "departure.hpp"
 #include "handshake.hpp"
+#include "lock_waits.hpp"
 #include "login.hpp"
 #include "lost_transaction.hpp"
 #include "replay_guard.hpp"
@@ -221,6 +223,8 @@ void routed_install() {
     standby_reads_install();
     positions_install();
     client_pids_install();
+    database_commands_install();
+    lock_waits_install();
     login_is_repeatable_hook = login_is_repeatable;
 }
 

@@ -29,6 +29,7 @@ struct RoutedSession {
     std::string_view answer_key{};
     bool carries_tickets = false;
     bool carries_transactions = false;
+    bool reports_lock_waits = false;
     const char *router_address = "";
     uint64 ready_count = 0; // ReadyForQuery messages so far, which is the number of the current request
 

@@ -9,6 +9,7 @@
 #include "status_stream.hpp"
 
 #include "client_facts.hpp"
+#include "database_commands.hpp"
 #include "http/health.hpp"
 #include "httpd/http_view.hpp"
 #include "member/upgrade_marks.hpp"
@@ -32,6 +33,7 @@ extern "C" {
 #include <algorithm>
 #include <csignal>
 #include <poll.h>
+#include <set>
 #include <unistd.h>
 #include <utility>
 
@@ -76,6 +78,28 @@ uint32 planned_outage_seconds() {
     return static_cast<uint32>(std::clamp<int64>(strtoll(until, nullptr, 10) - time(nullptr), 0, PG_INT32_MAX));
 }
 
+// Returns the OID of a role or database, or 0. A status names only one, so several take turns.
+Oid object_whose_backends_yield() {
+    constexpr uint64 turn_ns = uint64{400} * 1000 * 1000; // a router looks at the status several times meanwhile
+    static Oid current = InvalidOid;
+    static uint64 turn_ends = 0;
+    const uint64 now = boot_now_ns();
+    std::set<Oid> objects;
+    if (now < pg_atomic_read_u64(&session_table->at_limit_until_ns))
+        objects.insert(pg_atomic_read_u32(&session_table->at_limit));
+    for (SessionSlot &slot : session_slots())
+        if (const Oid database = database_awaited_by(slot); OidIsValid(database))
+            objects.insert(database);
+    if (objects.empty())
+        return InvalidOid;
+    if (now >= turn_ends || !objects.contains(current)) {
+        const auto next = objects.upper_bound(current);
+        current = next != objects.end() ? *next : *objects.begin();
+        turn_ends = now + turn_ns;
+    }
+    return current;
+}
+
 std::string encoded_status(const HttpView &view, const routing::TlsRules &tls) {
     std::string tags;
     for (const Tag &tag : view.tags)
@@ -91,8 +115,7 @@ std::string encoded_status(const HttpView &view, const routing::TlsRules &tls) {
     status.retry_delay_ms = reconnect_delay_ms();
     status.outage_seconds = planned_outage_seconds();
     status.is_full = boot_now_ns() < pg_atomic_read_u64(&session_table->full_until_ns);
-    if (boot_now_ns() < pg_atomic_read_u64(&session_table->at_limit_until_ns))
-        status.at_limit = pg_atomic_read_u32(&session_table->at_limit);
+    status.at_limit = object_whose_backends_yield();
     status.takes_writes = server_takes_writes(view);
     status.takes_reads = view.known && health({"/replica", {}}, view).value_or(false);
     if (const HttpMember *self = view.first(&HttpMember::self)) {

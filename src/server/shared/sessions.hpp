@@ -47,6 +47,9 @@ struct alignas(PG_CACHE_LINE_SIZE) SessionSlot {
     // Not 0 if the backend has yet to tell its router of a pg_cancel_backend(). Writer: also the caller's backend.
     pg_atomic_uint32 cancel_is_pending;
 
+    // The database whose other backends must exit for the running command, or 0. Direct sessions write it too.
+    pg_atomic_uint32 awaited_database;
+
     // 0 unless the session came through a router. It is written after the fields below, and cleared after the session's
     // last commit.
     pg_atomic_uint32 routed_pid;
