@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/..", $FindBin::Bin;
 use Bench qw(conninfo cpu_us header in_turn median_interval options pgbench resident_bytes);
 use Figures qw(median row sorted thousands);
+use List::Util qw(shuffle);
 use PgHaCluster;
 use PgHaPool qw(backends_of enable_tls key_options segments_to);
 use PgHaWire qw(parse run_prepared simple sync);
@@ -197,8 +198,58 @@ sub scale {
     return Proxies::stop($cluster, @few, @many);
 }
 
+# ---- prepared statements ----------------------------------------------------------------------------
+
+# Like those of Rails, all clients prepare the same queries, each in its own order, as a0, a1 and so on.
+sub prepare_queries {
+    my ($path, $count) = @_;
+    for my $client (log_in($path, 10)) {
+        my @queries = shuffle(0 .. $count - 1);
+        $client->request((map { parse("a$_", "SELECT 1 FROM pgbench_branches WHERE bid = 1 AND bid > -$queries[$_]") }
+            0 .. $#queries), sync) eq 'ready I' or $cluster->give_up('a Parse has failed: ' . $client->error('M'));
+        push @{ $path->{clients} }, $client;
+        push @{ $path->{names} }, [ map { "a$_" } sort { $queries[$a] <=> $queries[$b] } 0 .. $#queries ];
+    }
+    return;
+}
+
+# The clients take turns, each with a random one of the first so many queries.
+sub execute_queries {
+    my ($path, $used, $figures) = @_;
+    my $sample = sub { return map { cpu_us($_) } $path->{backend}, $path->{pid} };
+    my ($end, $count, @before) = (time + $option{seconds}, 0, $sample->());
+    for (; time < $end; $count++) {
+        ask(run_prepared($path->{names}[ $count % 10 ][ rand $used ]) . sync, $path->{clients}[ $count % 10 ]);
+    }
+    my @after = $sample->();
+    push @{ $figures->{backend} }, ($after[0] - $before[0]) / $count;
+    push @{ $figures->{router} }, ($after[1] - $before[1]) / $count;
+    return;
+}
+
+sub statements {
+    my %paths;
+    for my $count (10, 100, 1000) {
+        my $path = $paths{$count} = router(1);
+        prepare_queries($path, $count);
+        $path->{backend} = $path->{clients}[0]->value('SELECT pg_backend_pid()');
+    }
+    my @loads = map { { prepared => $_->[0], used => $_->[1] } } [ 10, 10 ], [ 100, 10 ], [ 1000, 10 ], [ 1000, 1000 ];
+    execute_queries($paths{ $_->{prepared} }, $_->{used}, {}) for @loads;
+    execute_queries($paths{ $_->{prepared} }, $_->{used}, $_) for map { in_turn($_, @loads) } 1 .. $option{rounds};
+    print header('statements of each client', 'in use', 'backend CPU µs per execution', 'ratio (95 % interval)',
+        'router CPU µs per execution', 'ratio (95 % interval)');
+    for my $load (@loads) {
+        print row(thousands($load->{prepared}), thousands($load->{used}),
+            map { (medians('%.1f', $load->{$_}), $load == $loads[0] ? '' : ratio($load->{$_}, $loads[0]{$_})) }
+                qw(backend router));
+    }
+    delete $_->{clients} for values %paths;
+    return Proxies::stop($cluster, values %paths);
+}
+
 my %part = (few => sub { throughput(8) }, many => sub { throughput(1000) }, connections => \&connections,
-    trips => \&round_trips, scale => \&scale);
+    trips => \&round_trips, scale => \&scale, statements => \&statements);
 print "\n", $cluster->must_run(qw(pgbouncer --version)) =~ /^(.*)/, ", $pool_size backends, $option{rounds} rounds\n";
 $part{$_}->() for @ARGV;
 done_testing();
