@@ -12,6 +12,8 @@
 #include "pooling.hpp"
 #include "replay.hpp"
 
+#include <algorithm>
+
 namespace pg_ha::routing {
 
 inline constexpr char message_type = 'h';
@@ -44,8 +46,11 @@ inline constexpr Capabilities carries_transactions = 128;
 // The server sends WaitsForSessionLock.
 inline constexpr Capabilities reports_lock_waits = 256;
 
-inline constexpr Capabilities own_capabilities =
-    refuses_unreadable | attaches | carries_tickets | replays | carries_transactions | reports_lock_waits;
+// A pooled backend follows Attach::statements_of, and sends StatementsForgotten.
+inline constexpr Capabilities stores_statements = 512;
+
+inline constexpr Capabilities own_capabilities = refuses_unreadable | attaches | carries_tickets | replays |
+                                                 carries_transactions | reports_lock_waits | stores_statements;
 
 // Random, for each connection from a router to a server. Zero means none.
 struct ConnectionId {
@@ -572,8 +577,15 @@ inline constexpr std::string_view attach_portal = "pg_ha attach";
 // It reads an AttachedStatement after a Parse of this text, which is the only way to get an unnamed statement.
 inline constexpr std::string_view unnamed_command = "-- pg_ha_router restores the unnamed statement";
 
-// A pooled backend keeps so many statements of other clients, with their plans but without names.
+// Without `stores_statements`, a pooled backend keeps so many statements of other clients, without their names.
 inline constexpr std::size_t parked_statements_max = 500;
+
+inline constexpr std::size_t statement_digest_bytes = 32;
+
+// Any other name depends on the client's encoding, so only its definition can name it.
+inline bool is_ascii_name(std::string_view name) {
+    return std::ranges::all_of(name, [](char c) { return static_cast<unsigned char>(c) < 128; });
+}
 
 struct AttachedStatement {
     static constexpr char kind = 'U';
@@ -590,9 +602,15 @@ struct AttachedStatement {
     std::string_view text{};
     bool from_sql = false; // the text is a PREPARE
     std::string_view contract{};
+
+    // Stored statements with equal digests share a plan. A later Parse, by any client, has a higher version.
+    std::string_view digest{};
+    std::uint64_t version = 0;
+
     static auto fields(auto &self) {
         return std::tie(self.action, self.name, self.place, self.text, self.from_sql, self.contract);
     }
+    static auto appended(auto &self) { return std::tie(self.digest, self.version); }
     [[nodiscard]] bool is_understood() const { return action <= Action::take_stale && place < parked_statements_max; }
 };
 
@@ -611,13 +629,19 @@ struct Attach {
     Pin pin = Pin::none;          // that the router has found, for ha_routed_sessions
     std::int64_t start_time = 0;  // of the transaction that is replayed next
     ReplayPlan replay{};
+
+    // If this cancel key is not 0, `drops_statements` and `statements` change what the backend stores for that client.
+    // The result then replaces all named statements, of which the router has known `former_statements`.
+    std::uint64_t statements_of = 0;
+    std::uint32_t former_statements = UINT32_MAX;
+
     bool operator==(const Attach &) const = default;
     static auto fields(auto &self) {
         return std::tie(self.client, self.resume, self.settings, self.replaces_custom_settings, self.custom_settings,
                         self.drops_statements, self.statements, self.replaces_sequences, self.sequences, self.pin,
                         self.start_time);
     }
-    static auto appended(auto &self) { return std::tie(self.replay); }
+    static auto appended(auto &self) { return std::tie(self.replay, self.statements_of, self.former_statements); }
     [[nodiscard]] bool is_understood() const {
         return is_list_of<CustomSetting>(custom_settings) && is_list_of<AttachedStatement>(statements) &&
                is_list_of<SequenceValue>(sequences);
@@ -634,7 +658,7 @@ inline bool is_readable_report(std::string_view body) {
     return is_message_of<Reached, Seen, SequenceValue, Settings, Status, ScramSecret, Started, Declined,
                          ReadTransaction, Mobility, Prepared, Deallocated, ExternalEffects, Unavailable, Outcome,
                          MayDecline, Cancelled, CustomSetting, SequencesDiscarded, Admitted, NoReplay, SealedKeys,
-                         WaitsForSessionLock>(body);
+                         WaitsForSessionLock, StatementsForgotten>(body);
 }
 
 } // namespace pg_ha::routing

@@ -76,6 +76,13 @@ struct WaitsForSessionLock {
     static auto fields(auto &) { return std::tuple<>(); }
 };
 
+// From a pooled backend, during the Attach of another client: it no longer stores this client's statements.
+struct StatementsForgotten {
+    static constexpr char kind = 'f';
+    std::uint64_t cancel_key = 0;
+    static auto fields(auto &self) { return std::tie(self.cancel_key); }
+};
+
 // Of one router's pool for a database and role on a server.
 struct PoolFigures {
     std::uint32_t router = 0; // random

@@ -61,6 +61,27 @@ for my $state (sort keys %leftovers) {
     like("$answer $message", qr/^FATAL XX000; closed .* has left $state\z/, "it exits if it finds $state");
 }
 
+# -- a backend that stores statements must not drop one that the router does not know
+for my $case ([ 1, qr/^1; SELECT 1; ready I/ ], [ 0, qr/^FATAL XX000; closed .* has left a prepared statement\z/ ]) {
+    my ($known, $expected) = @$case;
+    my ($backend, $settings) = pooled_backend();
+    $backend->must('PREPARE p AS SELECT 1');
+    my $client = pack 'Q> N N n x N x x N/a* N', 2, 0, 0, 0, 0, $settings, 0;
+    my $attach = 'A' . pack 'N/a* x13 C x18 N/a* Q> N', $client, 1, "\0" x 8, 2, $known;
+    my $answer = $backend->request(message('C', "Ppg_ha attach\0"), message('h', $attach), simple('SELECT 1'));
+    like($answer =~ s/h; //gr . ' ' . $backend->error('M'), $expected, "the router knows $known of 1 statements");
+}
+
+# -- a router of release 1.3 parks a statement, and takes it for a client that has another name for it
+{
+    my ($backend) = pooled_backend();
+    $backend->must('PREPARE p AS SELECT 7');
+    my $moves = pack '(N/a*)2', map { pack 'C N/a* x11', @$_ } [ 2, 'p' ], [ 3, 'q' ];
+    my $attach = 'A' . pack 'x18 N/a* x14', $moves;
+    is($backend->request(message('C', "Ppg_ha attach\0"), message('h', $attach), simple('EXECUTE q; EXECUTE p'))
+        =~ s/h; //gr, '7; SELECT 1; ERROR 26000; ready I', 'a parked statement has only its new name');
+}
+
 # -- no hook of the backend sees an object that another session creates
 {
     my $pool = PgHaPool->new($cluster, 1);

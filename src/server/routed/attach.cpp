@@ -13,11 +13,11 @@
 #include "session_settings.hpp"
 #include "session_state.hpp"
 #include "settings_report.hpp"
+#include "stored_statements.hpp"
 
 extern "C" {
 #include "access/parallel.h"
 #include "access/xact.h"
-#include "commands/prepare.h"
 #include "miscadmin.h"
 #include "utils/guc.h"
 #include "utils/portal.h"
@@ -43,14 +43,16 @@ void note_closed_portal(Portal /*portal*/) {
 
 // Most changes of the client need no catalog, and so no transaction.
 void attach_session(const routing::Attach &attach) {
-    if (!routed.is_pooled() && !(attach.client.empty() && attach.resume.empty()))
+    if (!routed.is_pooled() && !(attach.client.empty() && attach.resume.empty() && attach.statements_of == 0))
         reject_router_message();
     routing::PooledClient client;
     const bool changes_client = !attach.client.empty();
     if (changes_client && !routing::decode_fields(attach.client, client))
         reject_router_message();
-    if (changes_client)
+    if (changes_client) {
         change_client(client);
+        exit_on_leftover_statements(attach.former_statements);
+    }
     std::string_view settings = attach.settings;
     if (!attach.resume.empty()) {
         resume_session(attach.resume);
@@ -60,20 +62,23 @@ void attach_session(const routing::Attach &attach) {
             continue_login(login_rules_of_session());
     }
     const bool changes_settings = !settings.empty() || !attach.resume.empty();
+    const bool stores = attach.statements_of != 0;
     const bool needs_transaction =
-        changes_settings || attach.replaces_custom_settings || defines_statements(attach.statements);
+        changes_settings || attach.replaces_custom_settings ||
+        (stores ? needs_catalog_to_store(attach.statements) : defines_statements(attach.statements));
     MemoryContext caller = CurrentMemoryContext;
     if (needs_transaction) {
         SetCurrentStatementStartTimestamp();
         StartTransactionCommand();
     }
-    if (attach.drops_statements)
-        DropAllPreparedStatements();
     if (!settings.empty())
         restore_settings(settings);
     if (attach.replaces_custom_settings)
         replace_custom_settings(attach.custom_settings);
-    restore_statements(attach.statements);
+    if (stores)
+        load_statements(attach);
+    else
+        restore_statements(attach);
     if (needs_transaction) {
         CommitTransactionCommand();
         MemoryContextSwitchTo(caller);

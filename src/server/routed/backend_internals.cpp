@@ -2,13 +2,14 @@
 #include "backend_internals.hpp"
 
 extern "C" {
+#include "common/hashfn.h"
 #include "parser/analyze.h"
 #include "utils/memutils.h"
 #include "plpgsql.h"
 }
 
 #if PG_VERSION_NUM >= 190000
-#error "compare this file and SequenceEntry with dynahash.c, funccache.c, guc.c, plancache.c and sequence.c"
+#error "compare this file and SequenceEntry with dynahash.c, funccache.c, guc.c, plancache.c, prepare.c and sequence.c"
 #endif
 
 namespace pg_ha {
@@ -46,12 +47,17 @@ HTAB *settings_table() {
 }
 #endif
 
+CachedPlanSource *empty_statement() {
+    CachedPlanSource *statement = CreateCachedPlan(nullptr, "", CMDTAG_UNKNOWN);
+    statement->is_complete = true;
+    return statement;
+}
+
 // SaveCachedPlan() appends to a circular list, so the node after the last statement is the head of that list.
 const dlist_node *head_of_saved_statements() {
     static const dlist_node *head = nullptr;
     if (head == nullptr) {
-        CachedPlanSource *sample = CreateCachedPlan(nullptr, "", CMDTAG_UNKNOWN);
-        sample->is_complete = true;
+        CachedPlanSource *sample = empty_statement();
         SaveCachedPlan(sample);
         head = sample->node.next;
         DropCachedPlan(sample);
@@ -71,20 +77,39 @@ HTAB *find_prepared_statements() {
     return table;
 }
 
+// The first fields of HTAB in dynahash.c.
+struct TableStart {
+    void *header;
+    void *directory;
+    HashValueFunc hash;
+};
+
+void (*before_statement_lookup)(const char *name) = nullptr;
+
+// hash_search() computes the hash before it reads the table, so the table may change here.
+uint32 hash_statement_name(const void *name, Size size) {
+    before_statement_lookup(static_cast<const char *>(name));
+    return string_hash(name, size);
+}
+
 } // namespace
 
 CachedPlanSource *newest_saved_statement() { return statement_at(head_of_saved_statements()->prev); }
 
 // As in ResetPlanCache(), a statement that needs no analysis must stay valid.
+void discard_analysis(CachedPlanSource *statement) {
+    if (statement->raw_parse_tree != nullptr && analyze_requires_snapshot(statement->raw_parse_tree))
+        statement->is_valid = false;
+}
+
 void discard_saved_plans() {
     const dlist_node *head = head_of_saved_statements();
     for (dlist_node *node = head->next; node != head; node = node->next) {
         CachedPlanSource *statement = statement_at(node);
         if (statement->gplan != nullptr)
             statement->gplan->is_valid = false;
-        if (statement->parserSetup != nullptr && statement->raw_parse_tree != nullptr &&
-            analyze_requires_snapshot(statement->raw_parse_tree))
-            statement->is_valid = false;
+        if (statement->parserSetup != nullptr)
+            discard_analysis(statement);
     }
 }
 
@@ -111,6 +136,27 @@ HTAB *prepared_statements_table() {
 int64 count_prepared_statements() {
     HTAB *table = find_prepared_statements();
     return table != nullptr ? hash_get_num_entries(table) : 0;
+}
+
+void watch_statement_lookups(void (*before)(const char *name)) {
+    if (find_prepared_statements() == nullptr) {
+        StorePreparedStatement("pg_ha sample", empty_statement(), false);
+        DropPreparedStatement("pg_ha sample", true);
+    }
+    auto *table = reinterpret_cast<TableStart *>(prepared_statements_table());
+    if (table->hash != string_hash)
+        elog(FATAL, "pg_ha: the table of prepared statements has an unknown hash function");
+    before_statement_lookup = before;
+    table->hash = hash_statement_name;
+}
+
+PreparedStatement *enter_prepared_statement(const char *name) {
+    bool exists = false;
+    void *entry = hash_search_with_hash_value(prepared_statements_table(), name, string_hash(name, NAMEDATALEN),
+                                              HASH_ENTER, &exists);
+    if (exists)
+        elog(FATAL, "pg_ha: prepared statement \"%s\" already exists", name);
+    return static_cast<PreparedStatement *>(entry);
 }
 
 // Each portal has a memory context below the one that holds the portals themselves.

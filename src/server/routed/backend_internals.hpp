@@ -7,6 +7,7 @@
 #include "shared/compat.hpp"
 
 extern "C" {
+#include "commands/prepare.h"
 #include "utils/hsearch.h"
 #include "utils/plancache.h"
 }
@@ -39,6 +40,15 @@ PrivateTable find_sequence_table();
 HTAB *prepared_statements_table();
 
 int64 count_prepared_statements();
+
+// From now on, `before` runs whenever PostgreSQL is about to find, add or remove a name in that table.
+void watch_statement_lookups(void (*before)(const char *name));
+
+// Adds a name to that table, without a call of `before`. The caller must fill the entry.
+PreparedStatement *enter_prepared_statement(const char *name);
+
+// The statement is analyzed again at its next use, if its analysis depends on the schema.
+void discard_analysis(CachedPlanSource *statement);
 
 // Returns true if a cursor or any other portal exists.
 bool has_portals();

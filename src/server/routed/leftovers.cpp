@@ -4,6 +4,7 @@
 #include "backend_internals.hpp"
 #include "departure.hpp"
 #include "session_state.hpp"
+#include "stored_statements.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -48,6 +49,8 @@ void exit_on_leftovers() {
         in_own_transaction([] { exit_if(has_temporary_objects(), "a temporary object"); });
 }
 
-void exit_on_leftover_statements(uint32 count) { exit_if(count_prepared_statements() > count, "a prepared statement"); }
+void exit_on_leftover_statements(uint32 count) {
+    exit_if(count_prepared_statements() + count_unused_statements() > count, "a prepared statement");
+}
 
 } // namespace pg_ha

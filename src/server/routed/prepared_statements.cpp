@@ -3,6 +3,7 @@
 
 #include "backend_internals.hpp"
 #include "statement_hooks.hpp"
+#include "stored_statements.hpp"
 #include "transaction_locks.hpp"
 
 extern "C" {
@@ -162,14 +163,7 @@ routing::Contract contract_of(const routing::AttachedStatement &given) {
     return contract;
 }
 
-void restore_statement(const routing::AttachedStatement &given) {
-    const routing::Contract contract = contract_of(given);
-    CachedPlanSource *statement = CreateCachedPlan(nullptr, "", CMDTAG_UNKNOWN);
-    define_statement(statement, given, contract);
-    StorePreparedStatement(in_server_encoding(given.name, contract.encoding), statement, given.from_sql);
-}
-
-// ---- other clients' statements ----
+// ---- other clients' statements, for a router of release 1.3 ----
 
 PreparedStatement parked_statements[routing::parked_statements_max];
 
@@ -180,17 +174,16 @@ void park_statement(const char *name, PreparedStatement *place) {
     (void)hash_search(prepared_statements_table(), name, HASH_REMOVE, nullptr);
 }
 
-// As for a restored statement, only the analysis of a query depends on the schema.
 void take_statement(const char *name, PreparedStatement *place, bool is_stale) {
     CachedPlanSource *statement = std::exchange(place->plansource, nullptr);
     if (statement == nullptr || FetchPreparedStatement(name, false) != nullptr)
         reject_router_message();
-    auto *entry = static_cast<PreparedStatement *>(hash_search(prepared_statements_table(), name, HASH_ENTER, nullptr));
+    PreparedStatement *entry = enter_prepared_statement(name);
     entry->plansource = statement;
     entry->from_sql = place->from_sql;
     entry->prepare_time = place->prepare_time;
-    if (is_stale && statement->raw_parse_tree != nullptr && analyze_requires_snapshot(statement->raw_parse_tree))
-        statement->is_valid = false;
+    if (is_stale)
+        discard_analysis(statement);
 }
 
 // The router uses only ASCII names for these actions.
@@ -227,7 +220,20 @@ void report_prepared(const PlannedStmt *planned, const char *query) {
 }
 
 void report_deallocated(const char *name) {
+    if (name == nullptr)
+        hide_stored_statements();
     send_to_router(routing::Deallocated{name != nullptr ? in_client_encoding(name) : ""});
+}
+
+CachedPlanSource *build_statement(const routing::AttachedStatement &given) {
+    CachedPlanSource *statement = CreateCachedPlan(nullptr, "", CMDTAG_UNKNOWN);
+    define_statement(statement, given, contract_of(given));
+    return statement;
+}
+
+const char *name_of_statement(const routing::AttachedStatement &given) {
+    return routing::is_ascii_name(given.name) ? c_string(given.name)
+                                              : in_server_encoding(given.name, contract_of(given).encoding);
 }
 
 bool defines_statements(std::string_view statements) {
@@ -238,7 +244,10 @@ bool defines_statements(std::string_view statements) {
 }
 
 // Those of PREPARE are defined first, because a parsed EXECUTE takes its columns from one of them.
-void restore_statements(std::string_view statements) {
+void restore_statements(const routing::Attach &attach) {
+    if (attach.drops_statements)
+        DropAllPreparedStatements();
+    const std::string_view statements = attach.statements;
     routing::AttachedStatement given;
     for (std::string_view rest = statements; routing::decode(rest, given);)
         if (given.action != StatementAction::define)
@@ -246,7 +255,7 @@ void restore_statements(std::string_view statements) {
     for (const bool from_sql : {true, false})
         for (std::string_view rest = statements; routing::decode(rest, given);)
             if (given.action == StatementAction::define && given.from_sql == from_sql)
-                restore_statement(given);
+                StorePreparedStatement(name_of_statement(given), build_statement(given), from_sql);
 }
 
 bool restore_unnamed_if_announced() {

@@ -20,10 +20,16 @@ void describe_parsed_statement(Buffer *body);
 void report_prepared(const PlannedStmt *planned, const char *query);
 void report_deallocated(const char *name);
 
-// Both take a list of routing::AttachedStatement. The second needs a transaction if the first returns true, and any
+// Returns a statement that is not saved yet. It needs a transaction, and any error in it must end the session.
+CachedPlanSource *build_statement(const routing::AttachedStatement &given);
+
+// Returns the name in the server's encoding. It needs a transaction unless the name is ASCII.
+const char *name_of_statement(const routing::AttachedStatement &given);
+
+// Both are for an Attach without `statements_of`. The second needs a transaction if the first returns true, and any
 // error in it must end the session.
 bool defines_statements(std::string_view statements);
-void restore_statements(std::string_view statements);
+void restore_statements(const routing::Attach &attach);
 
 // At ParseComplete: returns true if the text was routing::unnamed_command, and the router's statement has replaced it.
 bool restore_unnamed_if_announced();

@@ -20,6 +20,7 @@
 #include "session_role.hpp"
 #include "session_state.hpp"
 #include "shared_caches.hpp"
+#include "stored_statements.hpp"
 #include "transaction_locks.hpp"
 
 extern "C" {
@@ -33,6 +34,7 @@ extern "C" {
 #include "storage/proc.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
+#include "utils/fmgroids.h"
 }
 
 #include <utility>
@@ -233,6 +235,8 @@ void before_access(ObjectAccessType access, Oid catalog, Oid object, int sub_obj
     if (access == OAT_FUNCTION_EXECUTE) {
         fail_if_role_is_lost();
         before_builtin_function(object);
+        if (object == F_PG_PREPARED_STATEMENT)
+            enter_all_stored_statements();
     } else if (access == OAT_TRUNCATE) {
         before_truncate(object);
     } else if (access == OAT_POST_CREATE) {
