@@ -11,7 +11,7 @@ use List::Util qw(sum0);
 use PgHaCluster;
 use PgHaWire qw(simple);
 
-our @EXPORT_OK = qw(backends_of enable_tls key_options logins_of segments_to);
+our @EXPORT_OK = qw(backends_of bytes_to enable_tls key_options logins_of segments_to);
 
 # Takes the arguments of PgHaRouter after the pool size.
 sub new {
@@ -87,12 +87,14 @@ sub logins_of {
     return scalar map { $cluster->log_text($_) =~ /connection authorized: user=\Q$role\E /g } $cluster->names;
 }
 
-# The TCP segments with data that these processes have received on their open connections.
-sub segments_to {
-    my ($cluster, @pids) = @_;
-    my %segments = $cluster->must_run(qw(ss --tcp --info --processes --numeric --oneline))
-        =~ /pid=(\d+),.* data_segs_in:(\d+)/g;
-    return sum0 map { $segments{$_} // $cluster->give_up("process $_ has no connection") } @pids;
+sub tcp_counter {
+    my ($name, $cluster, @pids) = @_;
+    my %counts = $cluster->must_run(qw(ss --tcp --info --processes --numeric --oneline)) =~ /pid=(\d+),.* $name:(\d+)/g;
+    return sum0 map { $counts{$_} // $cluster->give_up("process $_ has no connection") } @pids;
 }
+
+# The TCP segments with data, and the bytes, that these processes have received on their open connections.
+sub segments_to { return tcp_counter('data_segs_in', @_); }
+sub bytes_to { return tcp_counter('bytes_received', @_); }
 
 1;

@@ -68,6 +68,8 @@ Backend::Event Backend::take_report(const Piece &piece) {
         search_from_ = started.position;
     else if (routing::Admitted admitted; routing::decode_message(body, admitted))
         reports_.admitted = admitted;
+    else if (routing::StatementsForgotten forgotten; routing::decode_message(body, forgotten))
+        applied_.statements.note_forgotten(forgotten.cancel_key);
     else if (body.starts_with(routing::Outcome::kind) && std::exchange(awaits_outcome_, false))
         return Event::login_report;
     else if (body.starts_with(routing::ExternalEffects::kind))
@@ -105,6 +107,7 @@ Backend::Event Backend::login_piece(const Piece &piece, std::string &to_client) 
         cluster_ = welcomed.cluster;
         takes_attach_ = (welcomed.capabilities & routing::attaches) != 0;
         guards_replays_ = (welcomed.capabilities & routing::replays) != 0;
+        applied_.statements.stores = is_pooled() && (welcomed.capabilities & routing::stores_statements) != 0;
         stage_ = Stage::login;
     } else if (piece.type == 'E') {
         return fail(read_error(piece.body()));

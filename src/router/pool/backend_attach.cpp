@@ -22,7 +22,9 @@ routing::AttachedStatement definition_of(std::string_view name, const Statement 
     return {.name = name,
             .text = statement.text(),
             .from_sql = statement.message.starts_with('Q'),
-            .contract = statement.contract()};
+            .contract = statement.contract(),
+            .digest = {reinterpret_cast<const char *>(statement.digest.data()), statement.digest.size()},
+            .version = statement.version};
 }
 
 // Leaves the definitions without a contract in `steps`.
@@ -45,7 +47,10 @@ bool Backend::attach(const SessionState &state, const AttachOptions &options) {
     if (in_transaction_)
         return false;
     const Statements &statements = state.statements;
-    HeldStatements::Difference difference = applied_.statements.change_to(statements, is_pooled());
+    const std::uint64_t client = options.client.cancel_key;
+    HeldStatements &held = applied_.statements;
+    HeldStatements::Difference difference =
+        held.stores ? held.load(statements, client, was_attached_to(client)) : held.change_to(statements, is_pooled());
     if (takes_attach_)
         send_attach(state, options, difference);
     else
@@ -84,7 +89,9 @@ void Backend::send_attach(const SessionState &state, const AttachOptions &option
                                changes_client || (!is_read_only_ && applied_.sequences != state.sequences_version),
                            .pin = options.pin,
                            .start_time = options.start_time,
-                           .replay = options.replay};
+                           .replay = options.replay,
+                           .statements_of = difference.statements_of,
+                           .former_statements = difference.former_statements};
     if (has_settings_of(state) && attach == routing::Attach{.pin = applied_.pin})
         return;
     std::string client;

@@ -8,13 +8,8 @@ namespace pg_ha::router {
 
 namespace {
 
-// Any other name depends on the client's encoding.
-bool is_ascii_name(const std::string &name) {
-    return std::ranges::all_of(name, [](char c) { return static_cast<unsigned char>(c) < 128; });
-}
-
 bool can_be_parked(const std::string &name, const Statement &statement) {
-    return !statement.message.empty() && !statement.contract().empty() && is_ascii_name(name);
+    return !statement.message.empty() && !statement.contract().empty() && routing::is_ascii_name(name);
 }
 
 } // namespace
@@ -29,7 +24,7 @@ HeldStatements::Difference HeldStatements::change_to(const Statements &wanted, b
     if (std::exchange(version_, wanted.version()) == wanted.version())
         return difference;
     std::vector<std::string> unwanted = unwanted_names(wanted);
-    if (!std::ranges::all_of(unwanted, is_ascii_name)) {
+    if (!std::ranges::all_of(unwanted, routing::is_ascii_name)) {
         difference.drops_all = true;
         unwanted.clear();
         named_.clear();
@@ -43,6 +38,29 @@ HeldStatements::Difference HeldStatements::change_to(const Statements &wanted, b
     }
     if (named_.size() < wanted.named().size())
         add_missing(wanted, difference.steps);
+    return difference;
+}
+
+HeldStatements::Difference HeldStatements::load(const Statements &wanted, std::uint64_t client, bool is_same_client) {
+    if (is_same_client && version_ == wanted.version())
+        return {};
+    const std::optional<StatementNames> changed = wanted.changed_since(stored_[client]);
+    Difference difference{!changed || !std::ranges::all_of(*changed, routing::is_ascii_name), {}, client, count_};
+    // The backend cannot store a statement without a contract, so such a client always sends all.
+    bool is_stored = wanted.can_be_restored() && !wanted.named().empty();
+    const auto add_step = [&](const std::string &name) {
+        const Statement *statement = wanted.find(name);
+        is_stored = is_stored && (statement == nullptr || !statement->contract().empty());
+        difference.steps.push_back({statement != nullptr ? Action::define : Action::drop, name});
+    };
+    if (difference.drops_all)
+        std::ranges::for_each(wanted.named(), add_step, &Statements::ByName::value_type::first);
+    else
+        std::ranges::for_each(*changed, add_step);
+    stored_[client] = wanted.version();
+    if (!is_stored)
+        stored_.erase(client);
+    note_equal(wanted);
     return difference;
 }
 
@@ -94,7 +112,8 @@ std::uint16_t HeldStatements::park(const Held &statement) {
 }
 
 void HeldStatements::note_equal(const Statements &statements) {
-    if (std::exchange(version_, statements.version()) == statements.version())
+    count_ = static_cast<std::uint32_t>(statements.named().size());
+    if (std::exchange(version_, statements.version()) == statements.version() || stores)
         return;
     for (const std::string &name : unwanted_names(statements))
         named_.erase(name);
@@ -108,7 +127,9 @@ void HeldStatements::note_equal(const Statements &statements) {
 }
 
 void HeldStatements::note_doubt(const std::string &name) {
-    named_[name.substr(0, Statements::name_bytes_max)] = {};
+    if (!stores)
+        named_[name.substr(0, Statements::name_bytes_max)] = {};
+    count_++;
     version_.reset();
 }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The named statements that one backend has, and the steps that turn them into a session's. In a pool, the backend
-// parks those that it no longer needs, so clients share a plan even if they have given it different names.
+// The named statements that one backend has, and the steps that turn them into a session's. A pooled backend stores
+// those of each client, and gets only their changes. One of release 1.3 parks those that it no longer needs.
 #pragma once
 
 #include "statements.hpp"
@@ -23,10 +23,16 @@ public:
     struct Difference {
         bool drops_all = false; // before the steps
         std::vector<Step> steps;
+        std::uint64_t statements_of = 0; // see routing::Attach
+        std::uint32_t former_statements = UINT32_MAX;
     };
 
-    // The caller must carry the result out.
+    bool stores = false; // see routing::stores_statements
+
+    // The caller must carry the result out. The second is for a backend that stores.
     Difference change_to(const Statements &wanted, bool parks);
+    Difference load(const Statements &wanted, std::uint64_t client, bool is_same_client);
+    void note_forgotten(std::uint64_t client) { stored_.erase(client); }
 
     // The backend has made the session's latest changes itself.
     void note_equal(const Statements &statements);
@@ -49,6 +55,8 @@ private:
 
     std::map<std::string, Held> named_;
     std::optional<Version> version_ = 0;
+    std::uint32_t count_ = 0;                 // of the backend's named statements, at most
+    std::map<std::uint64_t, Version> stored_; // by cancel key; it replaces named_ and the parked statements
 
     // By digest and place.
     std::map<std::pair<Digest, std::uint16_t>, Version> parked_;

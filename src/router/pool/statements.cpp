@@ -58,13 +58,13 @@ void Statements::add(std::string_view name, Statement statement) {
         overflowed_ = true;
         return;
     }
-    Statement &kept = named_[std::string(name.substr(0, name_bytes_max))];
+    auto &[kept_name, kept] = *named_.try_emplace(std::string(name.substr(0, name_bytes_max))).first;
     if (bytes_ + size_of(statement) <= bytes_max)
         kept = std::move(statement);
     if (!kept.message.empty())
         kept.digest = digest_of(
             {kept.contract().empty() ? kept.message : kept.message.substr(0, 1), kept.text(), kept.description});
-    kept.version = version_ = next_version();
+    kept.version = version_ = record_change(kept_name);
     bytes_ += size_of(kept);
     lost_ += kept.can_be_restored() ? 0 : 1;
 }
@@ -75,10 +75,27 @@ void Statements::remove(std::string_view name) {
     const auto found = named_.find(name.substr(0, name_bytes_max));
     if (found == named_.end())
         return;
-    version_ = next_version();
+    version_ = record_change(found->first);
     bytes_ -= size_of(found->second);
     lost_ -= found->second.can_be_restored() ? 0 : 1;
     named_.erase(found);
+}
+
+// More changes than statements would cost a backend more than all the statements.
+Version Statements::record_change(const std::string &name) {
+    while (recent_changes_.size() > named_.size())
+        recent_changes_.erase(recent_changes_.begin());
+    return recent_changes_.emplace(next_version(), name).first->first;
+}
+
+std::optional<StatementNames> Statements::changed_since(Version version) const {
+    auto change = recent_changes_.find(version);
+    if (change == recent_changes_.end())
+        return std::nullopt;
+    StatementNames names;
+    while (++change != recent_changes_.end())
+        names.insert(change->second);
+    return names;
 }
 
 void Statements::remove_named() {

@@ -66,10 +66,14 @@ public:
     // Few clients use the unnamed statement after the request that parsed it, and those get an error if it is missing.
     [[nodiscard]] bool can_be_restored() const { return !overflowed_ && lost_ == 0; }
 
-    // Of the named statements.
+    // Of the named statements. The second returns the names added or removed since a recent version of this object.
     [[nodiscard]] Version version() const { return version_; }
+    [[nodiscard]] std::optional<StatementNames> changed_since(Version version) const;
 
 private:
+    Version record_change(const std::string &name);
+
+    std::map<Version, std::string> recent_changes_;
     ByName named_;
     Statement unnamed_;
     Version version_ = 0;

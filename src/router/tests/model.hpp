@@ -49,6 +49,7 @@ struct Database {
     bool searches_outcomes = true;
     routing::Capabilities capabilities = routing::own_capabilities;
     bool attaches_statements = true;
+    std::size_t stored_clients_max = 3;
     std::uint64_t server_start = 1;
     bool refuses_logins = false;
     bool replays = false;
@@ -168,20 +169,38 @@ private:
         report(outcome);
     }
 
+    // Unlike a real backend, it forgets any client, not the oldest.
+    void store_statements(std::uint64_t client) {
+        std::map<std::string, std::string> &stored = stored_[client] = statements;
+        stored.erase("");
+        if (stored.empty())
+            stored_.erase(client);
+        if (stored_.size() <= database_.stored_clients_max)
+            return;
+        const auto forgotten = stored_.begin()->first != client ? stored_.begin() : std::next(stored_.begin());
+        report(routing::StatementsForgotten{forgotten->first});
+        stored_.erase(forgotten);
+    }
+
     void attach(routing::Attach given) {
-        if (given.drops_statements)
+        if (!database_.attaches_statements)
+            given = {.resume = given.resume, .pin = given.pin};
+        if (given.drops_statements || given.statements_of != 0)
             std::erase_if(statements, [](const auto &entry) { return !entry.first.empty(); });
-        for (routing::AttachedStatement each;
-             database_.attaches_statements && routing::decode(given.statements, each);) {
+        if (!given.drops_statements && given.statements_of != 0)
+            statements.merge(stored_.at(given.statements_of));
+        for (routing::AttachedStatement each; routing::decode(given.statements, each);) {
             using Action = routing::AttachedStatement::Action;
             const std::string name(each.name);
             if (each.action == Action::park)
                 parked_[each.place] = statements.at(name);
-            if (each.action == Action::park || each.action == Action::drop)
+            if (each.action == Action::park || each.action == Action::drop || given.statements_of != 0)
                 statements.erase(name);
-            else
+            if (each.action != Action::park && each.action != Action::drop)
                 statements.emplace(name, each.action == Action::define ? each.text : parked_.at(each.place));
         }
+        if (given.statements_of != 0)
+            store_statements(given.statements_of);
         if (routing::Resume wanted; routing::decode_message(given.resume, wanted))
             resume(wanted);
         send('3');
@@ -259,6 +278,7 @@ private:
     char status_ = 'I';
     std::string portal_;
     std::map<int, std::string> parked_;
+    std::map<std::uint64_t, std::map<std::string, std::string>> stored_;
     std::vector<std::string> rows_;
     std::uint64_t request_ = 0;
     std::uint32_t messages_ = 0;
