@@ -15,6 +15,7 @@ use PgHaRoot;
 
 my $systemd = '/lib/systemd/systemd';
 my $boot = dirname(abs_path(__FILE__)) . '/boot_machine';
+my $confined = dirname($boot) . '/confined';
 
 # Why there can be no such machine here; undef: there can.
 sub unavailable {
@@ -97,7 +98,7 @@ sub outer_pid {
 # programs of the system around it.
 sub there {
     my ($self, $limit, @command) = @_;
-    return $self->{root}->run($limit, qw(nsenter -m -p -u -i -C --root --wd -t), $self->{systemd}, '--', @command);
+    return $self->{root}->run($limit, $confined, qw(nsenter -m -p -u -i -C --root --wd -t), $self->{systemd}, '--', @command);
 }
 
 sub systemctl {

@@ -18,7 +18,7 @@ clean_up() {
 # in_common NAME: the commands on standard input, in the system that all machines share.
 # Unlike them, it can reach Debian's mirror.
 in_common() {
-    run_logged "$1" chroot "$dir/common/root" \
+    run_logged "$1" "$root/t/lib/confined" chroot "$dir/common/root" \
         env -i PATH=/usr/lib/ccache:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C \
         DEBIAN_FRONTEND=noninteractive sh -ec "$(cat)" || die 1 "the common system cannot be made"
 }
@@ -32,7 +32,7 @@ prepare_common() {
     mkdir -p "$common"/{root,upper/srv/shared,work}
     mkdir -m 1777 "$common/shared"
     mount -t overlay overlay -o "lowerdir=$bare,upperdir=$common/upper,workdir=$common/work" "$common/root"
-    mount -t proc proc "$common/root/proc"
+    mount -t proc -o ro proc "$common/root/proc" # a package's script may apply kernel settings
     program=$common/root/usr/sbin/policy-rc.d
     printf '#!/bin/sh\nexit 101\n' >"$program"
     chmod 0755 "$program"
@@ -99,8 +99,8 @@ ln -s pts/ptmx dev/ptmx
 mount --move /run run
 pivot_root . mnt
 umount -l /mnt
-export container=pg_ha
-exec /lib/systemd/systemd --log-target=null --show-status=no --crash-reboot=no </dev/null
+unset SYSTEMD_UNIT_PATH
+target=default.target
 END
     ip netns exec "$space-$host" unshare --mount "$root/t/lib/boot_machine" "$machine" "$space-$host" \
         >"$machine/log" 2>&1 &
@@ -113,8 +113,18 @@ on() {
     shift
     systemd=$(pgrep -P "${booted[$host]}") || { say "$host is off: $(cat "$dir/$host/log")" >&2; return 1; }
     [ $# -gt 0 ] || set -- sh -e
-    nsenter -m -p -u -i -n -C -t "$systemd" -- \
+    "$root/t/lib/confined" nsenter -m -p -u -i -n -C -t "$systemd" -- \
         env -i PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C "$@"
+}
+
+# is_confined HOST: its systemd and the commands of "on" cannot change the machine's clock or kernel.  It only reads.
+is_confined() {
+    local process bounding sys_module=16 sys_boot=22 sys_time=25
+    for process in 1 self; do
+        bounding=$(on "$1" sed -n 's/^CapBnd:\s*//p' /proc/$process/status) || return 1
+        (((0x$bounding & (1 << sys_module | 1 << sys_boot | 1 << sys_time)) == 0)) || return 1
+    done
+    [[ $(on "$1" findmnt -no VFS-OPTIONS --target /proc/sys/kernel | tail -n 1) = ro,* ]]
 }
 
 # The machines have no way out, so a directory with the packages that they will need replaces Debian's mirror.
