@@ -661,6 +661,22 @@ END
     chmod 0755, $path or die "chmod: $!";
 }
 
+# After hold_pg_rewind: a rejoin of this node stays in the phase `recovering` while the file `hold_recovering` exists.
+# That phase begins with pg_controldata.
+sub hold_rejoin_recovery {
+    my ($self, $name) = @_;
+    my ($path, $journal) = ("$self->{bindir}/pg_controldata", $self->state_directory($name) . '/rejoin');
+    my $bin = `pg_config --bindir` =~ s/\n//r;
+    write_file("$path.new", <<"END");
+#!/bin/sh
+while [ -e $self->{dir}/hold_recovering ] && grep -qsx 'phase recovering' $journal; do sleep 0.05; done
+exec $bin/pg_controldata "\$@"
+END
+    chmod 0755, "$path.new" or die "chmod: $!";
+    rename "$path.new", $path or die "rename: $!";
+    write_file("$self->{dir}/hold_recovering", '');
+}
+
 # That pg_rewind of this node's rejoin, before it has done anything, and stopped.
 sub halted_rewind {
     my ($self, $name) = @_;

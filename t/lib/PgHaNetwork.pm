@@ -146,6 +146,27 @@ sub cut {
     $self->cut_one_way($other, $one, $service);
 }
 
+# Cuts a node off from all others for at least so many seconds.  Returns how many seconds the cut has lasted at most.
+# One process in the router times it and changes all rules at once, so that a busy machine adds little.
+sub cut_off_for {
+    my ($self, $name, $seconds) = @_;
+    my @links = map { ([ $name, $_ ], [ $_, $name ]) } $self->others($name);
+    my @rules = map { 'pref ' . (100 + ++$self->{cuts}) . " iif $_->[0] to " . $self->host_of($_->[1]) . ' blackhole' } @links;
+    return $self->{root}->must_run(qw(ip netns exec), $self->{router}, $^X, '-MTime::HiRes=sleep,time', '-e', <<'END', $seconds, @rules);
+my ($seconds, @rules) = @ARGV;
+sub change_rules {
+    open my $ip, '|-', qw(ip -batch -) or die "ip: $!\n";
+    print {$ip} "rule $_[0] $_\n" for @rules;
+    close $ip or die "ip has failed\n";
+}
+my $began = time;
+change_rules('add');
+sleep $seconds;
+change_rules('del');
+print time - $began;
+END
+}
+
 sub others {
     my ($self, @names) = @_;
     my %left_out = map { $_ => 1 } @names;

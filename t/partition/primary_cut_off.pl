@@ -75,20 +75,18 @@ $ledger->verify($new);
 # -- all that it sends or is sent is lost for 1.9 s, with a lease of 3 s.  TCP alone would send heartbeats again only 3.3 s after the
 # first that was lost, and the others would elect
 $cluster->sql($new, q{SELECT ha_set('lease_duration', '3s')});
-wait_until($ledger->now, 1);    # until they have promised so
-$term = $cluster->sql($new, 'SELECT term FROM ha_cluster');
-my $cut = $ledger->now;
-$cluster->cut($new, $_) for $cluster->others($new);
-wait_until($cut, 1.9);
-$cluster->heal;
-my $length = ($ledger->now - $cut) / 1e9;
-wait_until($cut, 5);
-$new = $cluster->wait_primary;
-SKIP: {
-    skip "this machine is busy: the cut took $length s", 1 if $length > 2.05;
-    is($cluster->sql($new, 'SELECT term FROM ha_cluster'), $term, 'a short cut costs no failover');
+# A busy machine can prolong the cut.  A failover after such a cut proves nothing, so the cut is then made again.
+my ($length, $term_after);
+for my $attempt (1 .. 5) {
+    wait_until($ledger->now, 1);    # until they have promised so
+    $term = $cluster->sql($new, 'SELECT term FROM ha_cluster');
+    $length = $cluster->cut_off_for($new, 1.9);
+    wait_until($ledger->now, 3.1);
+    $new = $cluster->wait_whole;
+    $term_after = $cluster->sql($new, 'SELECT term FROM ha_cluster');
+    last if $term_after == $term || $length <= 2.05;
 }
-$cluster->wait_ready($new);
+is($term_after, $term, sprintf 'a cut of %.2f s costs no failover', $length);
 
 # -- its cable is out for 3 s and in for 5 s, again and again: only the first time costs a failover
 $cluster->sql($new, qq{SELECT ha_set('$_->[0]', '$_->[1]')}) for [ 'lease_duration', 'auto' ], [ 'min_sync_standbys', 0 ];

@@ -11,7 +11,6 @@ use PgHaSafety;
 use PgHaScenes;
 use PgHaSession;
 use Test::More;
-use Time::HiRes qw(sleep time);
 
 my $cluster = PgHaCluster->new(limit => 900, settings => "autovacuum = off\npg_ha.replication_conninfo = 'user=replicator'\n");
 $cluster->hold_pg_rewind;
@@ -41,17 +40,14 @@ $_->leave for values %said;
 $cluster->poll($_, $reason, qr{^(?!is being)}, "and on $_ no more when its session has ended") for $primary, $third;
 
 # -- a real rewind shows there, too; it is held up so that there is time to look
+$cluster->hold_rejoin_recovery('london');
 $cluster->launch('london');
-my $phase = '';
-$cluster->until_true(60, 'the rejoin of london has begun',
-    sub { sleep 0.001 until ($phase = $cluster->rejoin_phase('london')) || !PgHaCluster::is_running($cluster->postmaster('london')); $phase !~ m{^(requested|hiding)$} });
-SKIP: {
-    my $helper = $cluster->program('london', qr{pg_ha_rejoin\0});
-    skip "recovery was over too soon to be seen (phase $phase)", 2 unless $helper && $phase =~ m{^(recovering|saving)$};
-    kill 'STOP', $helper;
-    $cluster->poll($_, $reason, 'is being rewound', "$_ says that london is being rewound while it still recovers") for $primary, $third;
-    kill 'CONT', $helper;
-}
+$cluster->until_true(60, 'the rejoin of london recovers', sub { $cluster->rejoin_phase('london') eq 'recovering' });
+my $helper = $cluster->program('london', qr{pg_ha_rejoin\0}) or die 'no pg_ha_rejoin';
+kill 'STOP', $helper;
+$cluster->poll($_, $reason, 'is being rewound', "$_ says that london is being rewound while it still recovers") for $primary, $third;
+kill 'CONT', $helper;
+unlink "$cluster->{dir}/hold_recovering" or die "unlink: $!";
 PgHaCluster::write_file("$cluster->{dir}/hold_end", '');
 my $pid = $cluster->halted_rewind('london');
 $cluster->poll($_, $reason, qr{^is being rewound}, "$_ says so while pg_rewind runs") for $primary, $third;
