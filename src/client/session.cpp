@@ -232,6 +232,8 @@ void Session::await_result() const {
     const auto end = std::chrono::steady_clock::now() + answer_timeout_;
     while (answer_timeout_.count() > 0 && ::PQisBusy(connection_.get())) {
         os::leave_if_stopped();
+        if (wait_check_)
+            wait_check_();
         pollfd socket{::PQsocket(connection_.get()), POLLIN, 0};
         if (::poll(&socket, 1, 100) != 1 && std::chrono::steady_clock::now() >= end)
             throw Failure(server() + ": no answer to a query within " + std::to_string(answer_timeout_.count()) + " s",

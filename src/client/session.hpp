@@ -8,6 +8,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -72,6 +73,8 @@ public:
     void send_if_idle(const std::string &query);
     // Zero: none.  A query with a timeout also ends, with os::Stopped, when the process is asked to stop.
     void set_answer_timeout(std::chrono::seconds timeout) { answer_timeout_ = timeout; }
+    // A query with a timeout calls `check` at least every 100 ms while it waits.  If that throws, close the session.
+    void set_wait_check(std::function<void()> check) { wait_check_ = std::move(check); }
 
     // What the server stores instead of a password, so that none appears in its log.  Throws Failure.
     std::string scrambled(const std::string &password, const std::string &role);
@@ -96,6 +99,7 @@ private:
     Answer execute(const std::string &query, const Parameters &parameters, bool print_notices);
 
     std::chrono::seconds answer_timeout_;
+    std::function<void()> wait_check_;
     Kind kind_;
     Conninfo conninfo_;
     std::string permission_hint_;

@@ -393,11 +393,13 @@ sub clone {
     $self->write_node_settings($name);
 }
 
-# A bootstrapped first node with the extension and the table that the writing client uses.
+# A bootstrapped first node with the extension and the table that the writing client uses.  The option after_init
+# of new() is called with the cluster before that node starts.
 sub start_first {
     my ($self) = @_;
     my ($first) = $self->names;
     $self->init($first);
+    $self->{given}{after_init}->($self) if $self->{given}{after_init};
     $self->start($first);
     $self->sql($first, 'CREATE EXTENSION pg_ha');
     $self->sql($first, 'SELECT ha_bootstrap()');

@@ -2,6 +2,7 @@
 #include "data_comparison.hpp"
 
 #include "os/process.hpp"
+#include "relation_names.hpp"
 
 #include <algorithm>
 #include <future>
@@ -15,11 +16,9 @@ using std::chrono::milliseconds;
 using std::chrono::steady_clock;
 
 // The pauses before each further reading. A primary drops or truncates a file a moment after its standbys do.
-constexpr std::array confirmation_pauses = {milliseconds(0), milliseconds(50), milliseconds(500), milliseconds(2500)};
+constexpr std::array confirmation_pauses = {milliseconds(50), milliseconds(500), milliseconds(2500)};
 
-constexpr std::chrono::seconds replay_stall_timeout{60};
 constexpr std::chrono::seconds exclusive_lock_timeout{60};
-constexpr unsigned first_normal_oid = 16384;
 
 // Of databases that exist. CREATE DATABASE may copy files before it writes WAL.
 std::map<RelationId, std::uint64_t> files_of(Connection &member) {
@@ -36,61 +35,30 @@ std::map<RelationId, std::uint64_t> files_of(Connection &member) {
     return blocks;
 }
 
-void await_replay_of(Connection &standby, const std::string &lsn) {
-    std::string replayed;
-    for (auto deadline = steady_clock::now();; std::this_thread::sleep_for(milliseconds(2))) {
-        os::leave_if_stopped();
-        const Answer now = standby.session.ask("SELECT l AS lsn, l >= $1::pg_catalog.pg_lsn AS has_all"
-                                               " FROM pg_catalog.pg_last_wal_replay_lsn() l"
-                                               " WHERE pg_catalog.pg_is_in_recovery()",
-                                               {lsn});
-        if (now.rows() == 0)
-            throw Failure("it has become the primary");
-        if (now.is_true(0, "has_all"))
-            return;
-        if (std::exchange(replayed, now.text(0, "lsn")) != now.text(0, "lsn"))
-            deadline = steady_clock::now() + replay_stall_timeout;
-        if (steady_clock::now() >= deadline)
-            throw Failure("its WAL replay has not advanced for 60 s");
-    }
-}
-
-template <class Work> void on_standby(ComparedMember &standby, Work work) {
-    try {
-        if (standby.connection)
-            work(*standby.connection);
-    } catch (const Failure &failure) {
-        standby.problem = failure.what();
-        standby.connection.reset();
-    }
-}
-
 } // namespace
 
-DataComparison::DataComparison(ComparedMember &primary, std::vector<ComparedMember *> standbys)
-    : primary_(primary), standbys_(std::move(standbys)) {
-    drop_failed_standbys();
-}
+DataComparison::DataComparison(Cluster &cluster, ComparedMember &primary, std::vector<ComparedMember *> standbys,
+                               const WaitReport &report_wait)
+    : primary_(primary), standbys_(std::move(standbys), report_wait), catalog_(cluster, *primary.connection),
+      report_wait_(report_wait) {}
 
-void DataComparison::drop_failed_standbys() {
-    std::erase_if(standbys_, [](const ComparedMember *standby) { return !standby->connection; });
+bool DataComparison::needs(const RelationId &relation) const {
+    return !excused_.contains(relation) && !standbys_.are_all_left_out();
 }
 
 std::map<RelationId, std::uint64_t> DataComparison::list_relations() {
     std::map<RelationId, std::uint64_t> relations = files_of(*primary_.connection);
     await_replay();
-    for (ComparedMember *standby : standbys_)
-        on_standby(*standby, [&relations](Connection &connection) {
-            for (const auto &[id, blocks] : files_of(connection))
-                relations[id] = std::max(relations[id], blocks);
-        });
-    drop_failed_standbys();
+    std::vector<std::map<RelationId, std::uint64_t>> lists(standbys_.size());
+    standbys_.run("list its files", [&lists](std::size_t i, Connection &standby) { lists[i] = files_of(standby); });
+    for (const auto &list : lists)
+        for (const auto &[id, blocks] : list)
+            relations[id] = std::max(relations[id], blocks);
     return relations;
 }
 
 // Empty for an unlogged relation.
-DataComparison::Digests DataComparison::read(ComparedMember &member, const Range &range) {
-    Connection &connection = *member.connection;
+DataComparison::Digests DataComparison::read(Connection &connection, const Range &range) {
     const RelationId &id = range.relation;
     return parse_page_digests(
         connection.session.value("SELECT pg_catalog.encode(" + connection.schema +
@@ -99,29 +67,22 @@ DataComparison::Digests DataComparison::read(ComparedMember &member, const Range
                                   std::to_string(range.first), std::to_string(range.blocks)}));
 }
 
-// Empty for a standby that has failed.
+// Empty for a standby that is left out.
 std::vector<DataComparison::Digests> DataComparison::read_standbys(const Range &range) {
     std::vector<Digests> digests(standbys_.size());
-    std::vector<std::future<void>> readers;
-    for (std::size_t i = 0; i < standbys_.size(); i++)
-        readers.push_back(std::async(std::launch::async, [&, i] {
-            on_standby(*standbys_[i], [&](Connection &) { digests[i] = read(*standbys_[i], range); });
-        }));
-    for (std::future<void> &reader : readers)
-        reader.get();
+    standbys_.run("read its pages", [&](std::size_t i, Connection &standby) { digests[i] = read(standby, range); });
     return digests;
 }
 
 void DataComparison::await_replay() {
-    Connection &primary = *primary_.connection;
-    const std::string lsn = primary.session.value("SELECT " + primary.schema + "ha_flush_wal()");
-    for (ComparedMember *standby : standbys_)
-        on_standby(*standby, [&lsn](Connection &connection) { await_replay_of(connection, lsn); });
+    const std::string lsn = flush_wal(*primary_.connection);
+    standbys_.run("replay the WAL up to " + lsn,
+                  [&lsn](std::size_t, Connection &standby) { await_replay_of(standby.session, lsn); });
 }
 
 void DataComparison::compare(const RelationId &relation, std::uint64_t first_block, std::uint32_t blocks) {
     const Range range{relation, first_block, blocks};
-    std::future<Digests> reader = std::async(std::launch::async, [&] { return read(primary_, range); });
+    std::future<Digests> reader = std::async(std::launch::async, [&] { return read(*primary_.connection, range); });
     const std::vector<Digests> standbys = read_standbys(range);
     const Digests primary = reader.get();
     std::vector<Suspect> suspects;
@@ -132,93 +93,125 @@ void DataComparison::compare(const RelationId &relation, std::uint64_t first_blo
             // One wrong page is enough for each member and relation.
             const bool is_known = standbys[i][page].kind == PageKind::data && primary[page].kind != PageKind::data
                                       ? primary_.wrong.contains(relation)
-                                      : standbys_[i]->wrong.contains(relation);
-            if (!is_known)
+                                      : standbys_[i].wrong.contains(relation);
+            if (!is_known && !undecided_.contains({relation, i}))
                 suspects.emplace_back(first_block + page, i);
         }
     if (!suspects.empty())
-        confirm(relation, std::move(suspects));
-    drop_failed_standbys();
+        confirm({std::move(suspects), range, primary, standbys});
 }
 
-// `suspects` is sorted by block.
-void DataComparison::confirm(const RelationId &relation, std::vector<Suspect> suspects) {
-    Range range{relation};
-    Digests after;
-    std::vector<Digests> standbys;
+// Removes the suspects whose page is consistent now.
+void DataComparison::read_again(Suspicion &suspicion) {
+    Range &range = suspicion.range;
+    range.first = suspicion.suspects.front().first;
+    range.blocks = static_cast<std::uint32_t>(suspicion.suspects.back().first - range.first + 1);
+    const Digests before = read(*primary_.connection, range);
+    await_replay();
+    suspicion.standbys = read_standbys(range);
+    suspicion.primary = read(*primary_.connection, range);
+    std::erase_if(suspicion.suspects, [&](const Suspect &suspect) {
+        const std::size_t page = suspect.first - range.first;
+        const Digests &standby = suspicion.standbys[suspect.second];
+        return before.empty() || standby.empty() || suspicion.primary.empty() ||
+               is_consistent({before[page], standby[page], suspicion.primary[page]});
+    });
+}
+
+// A file that counts only after the readings may have been under construction, and one that counts only before them
+// may have been dropped. The first reading comes before the catalog, because it clears nearly every suspect.
+void DataComparison::confirm(Suspicion suspicion) {
+    const RelationId relation = suspicion.range.relation;
+    read_again(suspicion);
+    if (suspicion.suspects.empty())
+        return;
+    const FileStatus before = catalog_.look_up(relation);
+    if (before.kind == FileStatus::Kind::does_not_count) {
+        excused_.insert(relation);
+        return;
+    }
     for (const milliseconds pause : confirmation_pauses) {
-        std::this_thread::sleep_for(pause);
         if (pause == confirmation_pauses.back())
-            await_drops(range, standbys, suspects);
-        range.first = suspects.front().first;
-        range.blocks = static_cast<std::uint32_t>(suspects.back().first - range.first + 1);
-        const Digests before = read(primary_, range);
-        await_replay();
-        standbys = read_standbys(range);
-        after = read(primary_, range);
-        std::erase_if(suspects, [&](const Suspect &suspect) {
-            const std::size_t page = suspect.first - range.first;
-            const Digests &standby = standbys[suspect.second];
-            return before.empty() || standby.empty() || after.empty() ||
-                   is_consistent({before[page], standby[page], after[page]}, relation.file < first_normal_oid);
-        });
-        if (suspects.empty())
+            await_drops(suspicion);
+        std::this_thread::sleep_for(pause);
+        read_again(suspicion);
+        if (suspicion.suspects.empty())
             return;
     }
-    if (is_being_moved(relation.database))
-        return;
-    for (const auto &[block, index] : suspects) {
-        const std::size_t page = block - range.first;
+    const FileStatus after = catalog_.look_up(relation);
+    if (after.kind == FileStatus::Kind::does_not_count)
+        excused_.insert(relation);
+    else if (after.kind == FileStatus::Kind::unknown)
+        leave_undecided(suspicion, after.reason);
+    else if (before.kind == FileStatus::Kind::unknown)
+        leave_undecided(suspicion, before.reason);
+    else
+        blame(suspicion);
+}
+
+void DataComparison::blame(const Suspicion &suspicion) {
+    const RelationId &relation = suspicion.range.relation;
+    for (const auto &[block, index] : suspicion.suspects) {
+        const std::size_t page = block - suspicion.range.first;
         Digests others;
-        for (const Digests &standby : standbys)
+        for (const Digests &standby : suspicion.standbys)
             if (!standby.empty())
                 others.push_back(standby[page]);
-        const bool blames_primary = is_primary_wrong(after[page], others);
+        const PageDigest &own = suspicion.standbys[index][page];
+        const bool blames_primary = is_primary_wrong(suspicion.primary[page], others);
         if (blames_primary)
-            primary_.wrong.try_emplace(relation, WrongPage{block, after[page]});
-        if (!blames_primary || standbys[index][page].kind == PageKind::invalid)
-            standbys_[index]->wrong.try_emplace(relation, WrongPage{block, standbys[index][page]});
+            primary_.wrong.try_emplace(relation, WrongPage{block, suspicion.primary[page]});
+        if (!blames_primary || own.kind == PageKind::invalid)
+            standbys_[index].wrong.try_emplace(relation, WrongPage{block, own});
+    }
+}
+
+// Such a standby is neither equal nor damaged. Its other files are still compared.
+void DataComparison::leave_undecided(const Suspicion &suspicion, const std::string &reason) {
+    const RelationId &relation = suspicion.range.relation;
+    for (const auto &[block, index] : suspicion.suspects) {
+        undecided_.emplace(relation, index);
+        if (standbys_[index].problem.empty())
+            standbys_[index].problem = "block " + std::to_string(block) + " of " + RelationNames().name_of(relation) +
+                                       " is not the primary's, but only a login to its database shows whether that "
+                                       "file is in use: " +
+                                       reason;
     }
 }
 
 // A standby drops a file when it replays the commit, and the primary only when its wait for the quorum has ended. So
 // this waits for the transactions that hold an exclusive lock now. If they stay, the standby counts as not compared.
-void DataComparison::await_drops(const Range &range, const std::vector<Digests> &standbys,
-                                 const std::vector<Suspect> &suspects) {
-    const auto is_missing = [&](const Suspect &suspect) {
-        return standbys[suspect.second][suspect.first - range.first].kind == PageKind::missing;
+void DataComparison::await_drops(const Suspicion &suspicion) {
+    const auto is_missing = [&suspicion](const Suspect &suspect) {
+        return suspicion.standbys[suspect.second][suspect.first - suspicion.range.first].kind == PageKind::missing;
     };
-    if (std::ranges::none_of(suspects, is_missing))
+    if (std::ranges::none_of(suspicion.suspects, is_missing))
         return;
     Session &primary = primary_.connection->session;
     const std::string locks = " FROM pg_catalog.pg_locks WHERE locktype = 'relation' AND granted"
                               " AND mode = 'AccessExclusiveLock' AND database = $1::oid";
-    const std::string oid = std::to_string(range.relation.database);
+    const std::string oid = std::to_string(suspicion.range.relation.database);
     const std::string holders =
         primary.value("SELECT coalesce(pg_catalog.array_agg(DISTINCT virtualtransaction), '{}')" + locks, {oid});
     const std::string any_left = "SELECT EXISTS (SELECT" + locks + " AND virtualtransaction = ANY ($2::text[]))";
-    const auto deadline = steady_clock::now() + exclusive_lock_timeout;
-    for (; primary.value(any_left, {oid, holders}) == "t"; std::this_thread::sleep_for(milliseconds(100))) {
-        os::leave_if_stopped();
-        if (steady_clock::now() < deadline)
-            continue;
-        for (const Suspect &suspect : suspects)
-            if (is_missing(suspect))
-                on_standby(*standbys_[suspect.second], [](Connection &) {
-                    throw Failure("it lacks pages that a transaction with an exclusive lock may be dropping");
-                });
+    const auto have_ended_within = [&](std::chrono::seconds timeout) {
+        const auto deadline = steady_clock::now() + timeout;
+        for (; primary.value(any_left, {oid, holders}) == "t"; std::this_thread::sleep_for(milliseconds(100))) {
+            os::leave_if_stopped();
+            if (steady_clock::now() >= deadline)
+                return false;
+        }
+        return true;
+    };
+    if (have_ended_within(silent_wait))
         return;
-    }
-}
-
-// ALTER DATABASE SET TABLESPACE and DROP DATABASE change the files long before or after their WAL.
-bool DataComparison::is_being_moved(unsigned database) {
-    return database != 0 &&
-           primary_.connection->session.value(
-               "SELECT NOT EXISTS (SELECT FROM pg_catalog.pg_database WHERE oid = $1::oid)"
-               " OR EXISTS (SELECT FROM pg_catalog.pg_locks WHERE locktype = 'object' AND objid = $1::oid AND granted"
-               " AND classid = 'pg_catalog.pg_database'::pg_catalog.regclass AND mode = 'AccessExclusiveLock')",
-               {std::to_string(database)}) == "t";
+    report_wait_("transactions on " + primary_.address.name + " to release their exclusive locks");
+    if (have_ended_within(exclusive_lock_timeout - silent_wait))
+        return;
+    for (const Suspect &suspect : suspicion.suspects)
+        if (is_missing(suspect))
+            leave_out(standbys_[suspect.second],
+                      "it lacks pages that a transaction with an exclusive lock may be dropping");
 }
 
 } // namespace pg_ha::cli

@@ -3,44 +3,30 @@
 // Compares the pages of the members' relation files. It changes nothing on a member.
 //
 // A page is read once on all members at the same time. If the results differ, it is read again with WAL replay
-// awaited, and counts as wrong only if it differs each time.
+// awaited. It is wrong only if it differs each time, and if its file counts before and after these readings.
 #pragma once
 
-#include "cli/cluster/cluster.hpp"
+#include "compared_standbys.hpp"
+#include "file_catalog.hpp"
 #include "page_comparison.hpp"
-#include "wal_summary.hpp"
 
-#include <map>
+#include <set>
 
 namespace pg_ha::cli {
 
-struct WrongPage {
-    std::uint64_t block = 0;
-    PageDigest digest;
-};
-
-struct ComparedMember {
-    Address address;
-
-    // Absent once the member cannot be compared, and `problem` then has the reason.
-    std::optional<Connection> connection;
-    std::string problem;
-
-    // The first wrong page of each relation.
-    std::map<RelationId, WrongPage> wrong;
-};
-
-// The methods throw Failure if the primary fails. A standby that fails is left out from then on.
+// The methods throw Failure if the primary fails.
 class DataComparison {
 public:
-    DataComparison(ComparedMember &primary, std::vector<ComparedMember *> standbys);
+    DataComparison(Cluster &cluster, ComparedMember &primary, std::vector<ComparedMember *> standbys,
+                   const WaitReport &report_wait);
 
-    // The relations of all members, each with the greatest number of blocks that a member has.
+    // The relation files of all members, each with the greatest number of blocks that a member has.
     std::map<RelationId, std::uint64_t> list_relations();
 
     void compare(const RelationId &relation, std::uint64_t first_block, std::uint32_t blocks);
 
-    [[nodiscard]] bool has_standbys() const { return !standbys_.empty(); }
+    // False once the file has turned out not to count, or no standby is left.
+    [[nodiscard]] bool needs(const RelationId &relation) const;
 
 private:
     using Digests = std::vector<PageDigest>;
@@ -54,16 +40,33 @@ private:
     // A block, and the index of a standby.
     using Suspect = std::pair<std::uint64_t, std::size_t>;
 
-    static Digests read(ComparedMember &member, const Range &range);
+    // The pages that have differed in each reading so far, sorted by block, and the last reading.
+    struct Suspicion {
+        std::vector<Suspect> suspects;
+        Range range;
+        Digests primary;
+        std::vector<Digests> standbys;
+    };
+
+    static Digests read(Connection &connection, const Range &range);
     std::vector<Digests> read_standbys(const Range &range);
     void await_replay();
-    void confirm(const RelationId &relation, std::vector<Suspect> suspects);
-    void await_drops(const Range &range, const std::vector<Digests> &standbys, const std::vector<Suspect> &suspects);
-    bool is_being_moved(unsigned database);
-    void drop_failed_standbys();
+    void read_again(Suspicion &suspicion);
+    void confirm(Suspicion suspicion);
+    void await_drops(const Suspicion &suspicion);
+    void blame(const Suspicion &suspicion);
+    void leave_undecided(const Suspicion &suspicion, const std::string &reason);
 
     ComparedMember &primary_;
-    std::vector<ComparedMember *> standbys_;
+    ComparedStandbys standbys_;
+    FileCatalog catalog_;
+    WaitReport report_wait_;
+
+    // The files that differ and do not count.
+    std::set<RelationId> excused_;
+
+    // The files whose status is unknown, each with the index of a standby on which it differs.
+    std::set<std::pair<RelationId, std::size_t>> undecided_;
 };
 
 } // namespace pg_ha::cli

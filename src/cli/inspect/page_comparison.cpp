@@ -8,9 +8,6 @@ namespace pg_ha::cli {
 
 namespace {
 
-// GiST gives its pages this LSN during a build, and the other access methods leave 0.
-constexpr std::uint64_t index_build_lsn = 1;
-
 std::uint64_t hex_number(std::string_view digits) {
     std::uint64_t value = 0;
     std::from_chars(digits.data(), digits.data() + digits.size(), value, 16);
@@ -39,16 +36,9 @@ bool have_same_content(const PageDigest &one, const PageDigest &other) {
     return has_no_content(one) && has_no_content(other);
 }
 
-bool is_consistent(const PageReadings &page, bool is_from_initdb) {
+bool is_consistent(const PageReadings &page) {
     const auto &[before, standby, after] = page;
     if (have_same_content(before, standby) || have_same_content(after, standby))
-        return true;
-    // An index gets its WAL at the end of its build. A former primary may have the file of a build that has failed.
-    const auto is_from_build = [is_from_initdb](const PageDigest &one, const PageDigest &other) {
-        return !is_from_initdb && one.kind == PageKind::data && one.lsn <= index_build_lsn &&
-               other.kind == PageKind::missing;
-    };
-    if (is_from_build(before, standby) || is_from_build(standby, before))
         return true;
     // The page keeps changing, and replay has just written it. It began with a full image since the last checkpoint.
     return standby.kind == PageKind::data && before.kind != PageKind::invalid && before.lsn < standby.lsn &&

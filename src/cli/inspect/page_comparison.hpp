@@ -22,8 +22,8 @@ struct PageReadings {
     PageDigest primary_after;
 };
 
-// False if the standby's page cannot be a version of the primary's. initdb writes its catalogs without WAL.
-bool is_consistent(const PageReadings &page, bool is_from_initdb);
+// False if the standby's page cannot be a version of the primary's. The file must be one that counts.
+bool is_consistent(const PageReadings &page);
 
 // For a page that is not consistent: whether the primary's is the wrong one.
 bool is_primary_wrong(const PageDigest &primary, const std::vector<PageDigest> &standbys);

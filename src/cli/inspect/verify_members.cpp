@@ -35,6 +35,13 @@ void require_verify_functions(Connection &member) {
                       "the primary, in the database postgres.");
 }
 
+// Each wait for its WAL replay would take the whole delay, so it is compared only on request.
+void require_no_delay(Connection &standby) {
+    const std::string delay = standby.session.value("SHOW recovery_min_apply_delay");
+    if (delay != "0")
+        throw Failure("it delays its WAL replay by " + delay + "; to wait for that, use --member " + standby.name);
+}
+
 // The primary comes first.
 std::list<ComparedMember> connect_members(Cluster &cluster, const std::vector<std::string> &wanted) {
     std::list<ComparedMember> members(1);
@@ -57,36 +64,48 @@ std::list<ComparedMember> connect_members(Cluster &cluster, const std::vector<st
         throw Failure("the cluster has no standby to compare with the primary");
     for (auto standby = std::next(members.begin()); standby != members.end(); ++standby) {
         try {
-            standby->connection.emplace(cluster.connect(standby->address));
+            Connection &connection =
+                standby->connection.emplace(cluster.connect(standby->address, Session::Kind::brief));
+            if (wanted.empty())
+                require_no_delay(connection);
         } catch (const Failure &failure) {
-            standby->problem = failure.what();
+            leave_out(*standby, failure.what());
         }
     }
     return members;
 }
 
 // Returns the bytes that were read on each member.
-std::uint64_t compare_members(std::list<ComparedMember> &members, const VerifyOptions &options) {
+std::uint64_t compare_members(Cluster &cluster, std::list<ComparedMember> &members, const VerifyOptions &options) {
     std::vector<ComparedMember *> standbys;
     for (auto standby = std::next(members.begin()); standby != members.end(); ++standby)
         standbys.push_back(&*standby);
-    DataComparison comparison(members.front(), standbys);
+    std::optional<ProgressLine> progress;
+    DataComparison comparison(cluster, members.front(), standbys, [&progress](const std::string &awaited) {
+        if (progress)
+            progress->end();
+        std::cerr << "waiting for " + awaited + "\n";
+    });
     const std::uint64_t block_bytes = number(members.front().connection->session.value("SHOW block_size"));
     const std::map<RelationId, std::uint64_t> relations = comparison.list_relations();
     std::uint64_t total = 0;
     for (const auto &[id, blocks] : relations)
         total += blocks;
 
-    ProgressLine progress("comparing " + format_bytes(total * block_bytes));
+    progress.emplace("comparing " + format_bytes(total * block_bytes));
     std::uint64_t done = 0;
     for (const auto &[id, blocks] : relations)
-        for (std::uint64_t first = 0; first < blocks && comparison.has_standbys(); first += blocks_per_request) {
+        for (std::uint64_t first = 0; first < blocks; first += blocks_per_request) {
+            if (!comparison.needs(id)) {
+                total -= blocks - first;
+                break;
+            }
             os::leave_if_stopped();
             const auto count = static_cast<std::uint32_t>(std::min<std::uint64_t>(blocks_per_request, blocks - first));
             const auto began = std::chrono::steady_clock::now();
             comparison.compare(id, first, count);
             done += count;
-            progress.show(100 * done / std::max<std::uint64_t>(total, 1));
+            progress->show(100 * done / std::max<std::uint64_t>(total, 1));
             if (options.rate_mb != 0)
                 std::this_thread::sleep_until(
                     began +
@@ -173,7 +192,7 @@ void print_verify_text(const std::list<ComparedMember> &members, const RelationN
 int run_verify_members(const VerifyOptions &options) {
     Cluster cluster(options.conninfo);
     std::list<ComparedMember> members = connect_members(cluster, options.members);
-    const std::uint64_t bytes = compare_members(members, options);
+    const std::uint64_t bytes = compare_members(cluster, members, options);
     if (std::none_of(std::next(members.begin()), members.end(),
                      [](const ComparedMember &standby) { return standby.problem.empty(); }))
         members.front().problem = "no standby was compared";

@@ -20,24 +20,25 @@ TEST(PageComparison, ParsesDigests) {
 }
 
 TEST(PageComparison, AcceptsOnlyVersionsOfThePrimarysPage) {
-    EXPECT_TRUE(is_consistent({page_at(10), page_at(10), page_at(30)}, false));
-    EXPECT_TRUE(is_consistent({page_at(10), page_at(20), page_at(30)}, false));
-    EXPECT_TRUE(is_consistent({page_at(10), missing_page, missing_page}, false));
-    EXPECT_TRUE(is_consistent({zero_page, missing_page, zero_page}, false));
-    EXPECT_FALSE(is_consistent({page_at(10), page_at(5), page_at(30)}, false));
-    EXPECT_FALSE(is_consistent({page_at(10), page_at(40), page_at(30)}, false));
-    EXPECT_FALSE(is_consistent({page_at(10), {PageKind::data, 10, 99}, page_at(10)}, false));
-    EXPECT_FALSE(is_consistent({page_at(10), zero_page, page_at(30)}, false));
-    EXPECT_FALSE(is_consistent({invalid_page, page_at(5), page_at(30)}, false));
-    EXPECT_FALSE(is_consistent({invalid_page, invalid_page, invalid_page}, false));
+    EXPECT_TRUE(is_consistent({page_at(10), page_at(10), page_at(30)}));
+    EXPECT_TRUE(is_consistent({page_at(10), page_at(20), page_at(30)}));
+    EXPECT_TRUE(is_consistent({page_at(10), missing_page, missing_page}));
+    EXPECT_TRUE(is_consistent({zero_page, missing_page, zero_page}));
+    EXPECT_FALSE(is_consistent({page_at(10), page_at(5), page_at(30)}));
+    EXPECT_FALSE(is_consistent({page_at(10), page_at(40), page_at(30)}));
+    EXPECT_FALSE(is_consistent({page_at(10), {PageKind::data, 10, 99}, page_at(10)}));
+    EXPECT_FALSE(is_consistent({page_at(10), zero_page, page_at(30)}));
+    EXPECT_FALSE(is_consistent({invalid_page, page_at(5), page_at(30)}));
+    EXPECT_FALSE(is_consistent({invalid_page, invalid_page, invalid_page}));
 }
 
-TEST(PageComparison, OnlyANewRelationMayHavePagesWithoutWal) {
-    EXPECT_TRUE(is_consistent({page_at(0), missing_page, page_at(0)}, false));
-    EXPECT_TRUE(is_consistent({missing_page, page_at(0), missing_page}, false));
-    EXPECT_FALSE(is_consistent({missing_page, page_at(10), missing_page}, false));
-    EXPECT_FALSE(is_consistent({page_at(0), missing_page, page_at(0)}, true));
-    EXPECT_FALSE(is_consistent({page_at(0), zero_page, page_at(0)}, false));
+// initdb writes such pages, and so does a load with wal_level = minimal. GiST gives them the LSN 1.
+TEST(PageComparison, APageWithoutWalMustNotBeMissing) {
+    EXPECT_FALSE(is_consistent({page_at(0), missing_page, page_at(0)}));
+    EXPECT_FALSE(is_consistent({page_at(1), missing_page, page_at(1)}));
+    EXPECT_FALSE(is_consistent({missing_page, page_at(0), missing_page}));
+    EXPECT_FALSE(is_consistent({missing_page, page_at(10), missing_page}));
+    EXPECT_FALSE(is_consistent({page_at(0), zero_page, page_at(0)}));
 }
 
 TEST(PageComparison, BlamesThePrimaryOnlyWithEvidence) {

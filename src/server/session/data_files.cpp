@@ -144,6 +144,19 @@ ssize_t read_pages(const char *path, BlockNumber first, uint32 count, char *into
     return bytes;
 }
 
+// A hash index grows by writing the last page of its new buckets past shared buffers, before the WAL is flushed. After
+// a crash, only this member may have that page, which the metapage does not know.
+PageDigest digest_in_file(const RelationFile &file, const char *path, BlockNumber block, const char *page,
+                          bool is_from_disk) {
+    const PageDigest digest = digest_of_page(page, block, is_from_disk);
+    if (digest.kind != PageKind::data || !is_unused_hash_page(page))
+        return digest;
+    PGAlignedBlock metapage;
+    if (!copy_dirty_page(file, 0, metapage.data) && read_pages(path, 0, 1, metapage.data) != BLCKSZ)
+        return digest;
+    return hash_index_has_page(metapage.data, block) ? digest : PageDigest{PageKind::empty};
+}
+
 // Buffers come first. A page that is clean then is in the file afterwards.
 void digest_pages(const RelationFile &file, const char *path, BlockNumber first, uint32 count, char *pages,
                   StringInfo out) {
@@ -152,14 +165,14 @@ void digest_pages(const RelationFile &file, const char *path, BlockNumber first,
     for (uint32 i = 0; i < count; i++) {
         is_dirty[i] = copy_dirty_page(file, first + i, pages);
         if (is_dirty[i])
-            digests[i] = digest_of_page(pages, first + i, false);
+            digests[i] = digest_in_file(file, path, first + i, pages, false);
     }
     const ssize_t bytes = read_pages(path, first, count, pages);
     for (uint32 i = 0; i < count; i++) {
         if (!is_dirty[i] && bytes < 0)
             digests[i] = {PageKind::invalid};
         else if (!is_dirty[i] && bytes >= ssize_t{i + 1} * BLCKSZ)
-            digests[i] = digest_of_page(pages + size_t{i} * BLCKSZ, first + i, true);
+            digests[i] = digest_in_file(file, path, first + i, pages + size_t{i} * BLCKSZ, true);
         pq_sendbyte(out, static_cast<uint8>(digests[i].kind));
         pq_sendint64(out, digests[i].lsn);
         pq_sendint32(out, digests[i].crc);

@@ -7,6 +7,7 @@
 extern "C" {
 #include "postgres.h"
 
+#include "access/hash.h"
 #include "access/rmgr.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
@@ -66,7 +67,35 @@ bool has_valid_header(const PageHeaderData &header) {
            header.pd_special == MAXALIGN(header.pd_special);
 }
 
+// Returns the LH_*_PAGE type of a hash index's page, and nothing for any other page.
+std::optional<int> hash_page_type(const char *page) {
+    HashPageOpaqueData opaque = {};
+    memcpy(&opaque, page + BLCKSZ - sizeof(opaque), sizeof(opaque));
+    if (resource_manager_of(page, 0) != RM_HASH_ID)
+        return std::nullopt;
+    return opaque.hasho_flag & LH_PAGE_TYPE;
+}
+
 } // namespace
+
+bool is_unused_hash_page(const char *page) { return hash_page_type(page) == LH_UNUSED_PAGE; }
+
+// The blocks are the metapage, and for each split point its buckets and then its overflow pages. Of the buckets that
+// the newest split point has not used yet, only the last one has a page.
+bool hash_index_has_page(const char *metapage, std::uint32_t block) {
+    HashMetaPageData meta = {};
+    memcpy(&meta, metapage + MAXALIGN(SizeOfPageHeaderData), sizeof(meta));
+    const uint32 split_point = meta.hashm_ovflpoint;
+    // A damaged metapage excuses nothing.
+    if (hash_page_type(metapage) != LH_META_PAGE || split_point == 0 || split_point >= HASH_MAX_SPLITPOINTS)
+        return true;
+    const uint64 buckets = _hash_get_totalbuckets(split_point);
+    const uint64 earlier_overflow_pages = meta.hashm_spares[split_point - 1];
+    const uint64 last_used_bucket = 1 + earlier_overflow_pages + meta.hashm_maxbucket;
+    const uint64 last_bucket = earlier_overflow_pages + buckets;
+    const uint64 last_block = meta.hashm_spares[split_point] + buckets;
+    return block <= last_used_bucket || (block >= last_bucket && block <= last_block);
+}
 
 PageDigest digest_of_page(const char *page, std::uint32_t block, bool is_from_disk) {
     memcpy(masked_page, page, BLCKSZ);
