@@ -134,7 +134,7 @@ $admin->must(q{ALTER ROLE app VALID UNTIL 'infinity'});
     $admin->put(simple('DROP DATABASE shop'));
     $cluster->poll('london', q{SELECT count(*) FROM pg_locks WHERE NOT granted AND locktype = 'relation'}, 1,
         'DROP DATABASE has its lock');
-    is_deeply(check_login($backend), { is_repeatable => 0, relogin => 'refused' }, 'no login passes that lock');
+    is_deeply(check_login($backend), { is_repeatable => 0, relogin => 'over_limit' }, 'no login passes that lock');
     $admin->cancel;
     is($admin->answer, 'ERROR 57014; ready I', 'the command is cancelled');
     is_deeply(check_login($backend), { is_repeatable => 1, relogin => 'accepted' }, 'logins are repeatable again');

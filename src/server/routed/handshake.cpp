@@ -140,6 +140,7 @@ bool accept_router(std::string_view negotiation) {
     if (request.purpose == routing::Purpose::session)
         refuse_unless_serving();
     log_min_messages = log_level;
+    routed.reports_lock_waits = (hello.capabilities & routing::reports_lock_waits) != 0;
     if (request.purpose == routing::Purpose::status)
         stream_status();
     routed.active = true;
@@ -147,7 +148,6 @@ bool accept_router(std::string_view negotiation) {
     routed.answer_key = hello.answer_key;
     routed.carries_tickets = (hello.capabilities & routing::carries_tickets) != 0;
     routed.carries_transactions = (hello.capabilities & routing::carries_transactions) != 0;
-    routed.reports_lock_waits = (hello.capabilities & routing::reports_lock_waits) != 0;
     routed.replays = (hello.capabilities & routing::replays) != 0;
     routed.router_address = MyProcPort->remote_host;
     if (routed.proven) {

@@ -36,11 +36,14 @@ ReloginRules read_relogin_rules() {
 }
 
 routing::Relogin predict_relogin(const ReloginRules &rules, bool has_expired, bool database_is_locked) {
-    if (rules.is_refused || rules.role_limit == 0 || rules.database_limit == 0 || database_is_locked)
+    if (rules.is_refused || rules.role_limit == 0 || rules.database_limit == 0)
         return routing::Relogin::refused;
     // VALID UNTIL applies only to the password.
     if (has_expired && own_login_has_password())
         return routing::Relogin::refused;
+    // The command may come from the group's only session, and then needs only the other backends to exit.
+    if (database_is_locked)
+        return routing::Relogin::over_limit;
     // Each count includes this backend, as it would include its successor.
     if (rules.role_limit > 0 && CountUserBackends(GetAuthenticatedUserId()) > rules.role_limit)
         return routing::Relogin::over_limit;
