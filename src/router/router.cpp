@@ -67,6 +67,10 @@ public:
         tick();
         notify_systemd("READY=1");
         io_.run_all();
+        // Destroying `signals_` restores the default actions, so a repeated signal would kill the exiting router.
+        sigset_t all;
+        sigfillset(&all);
+        sigprocmask(SIG_BLOCK, &all, nullptr);
     }
 
 private:
