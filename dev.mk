@@ -29,11 +29,17 @@ sim: $(BUILD)/build.ninja ## simulate: make sim SEEDS=20000, or replay one with 
 	cmake --build $(BUILD) --target sim
 	$(BUILD)/sim $(if $(SEED),--seed $(SEED) --verbose,--seeds $(SEEDS))
 
+.PHONY: router-sim
+router-sim: $(BUILD)/build.ninja ## the same for the router: make router-sim SEEDS=20000, or SEED=7
+	cmake --build $(BUILD) --target router_sim
+	$(BUILD)/router_sim $(if $(SEED),--seed $(SEED),--seeds $(SEEDS))
+
 PLANTED_SEEDS ?= 100000
 planted: $(BUILD)/build.ninja ## plants each known bug and shows how soon the simulator catches it
-	cmake --build $(BUILD) --target pg_ha_core pg_ha_driver sim_planted
+	cmake --build $(BUILD) --target pg_ha_core pg_ha_driver sim_planted router_sim_injected
 	scripts/check-planted $(BUILD)
 	$(BUILD)/sim_planted --planted --seeds $(PLANTED_SEEDS)
+	$(BUILD)/router_sim_injected --injected --seeds $(PLANTED_SEEDS)
 
 # A second module, in which the negative controls of t/ plant defects on real servers.  Nothing installs it.
 # Only what can have a defect is compiled again; the rest is pg_ha.so's, and two makes must not write it at once.

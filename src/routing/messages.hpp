@@ -43,7 +43,7 @@ inline constexpr Capabilities replays = 64;
 // The router ends a session that loses its transaction's locks, and continues a transaction that a ticket carries.
 inline constexpr Capabilities carries_transactions = 128;
 
-// The server sends WaitsForSessionLock.
+// The server sends WaitsForSessionLock. The router also reads Admitted::relogin.
 inline constexpr Capabilities reports_lock_waits = 256;
 
 // A pooled backend follows Attach::statements_of, and sends StatementsForgotten.
@@ -627,13 +627,14 @@ struct Attach {
     bool replaces_sequences = false;
     std::string_view sequences{}; // a list of SequenceValue
     Pin pin = Pin::none;          // that the router has found, for ha_routed_sessions
-    std::int64_t start_time = 0;  // of the transaction that is replayed next
-    ReplayPlan replay{};
 
-    // If this cancel key is not 0, `drops_statements` and `statements` change what the backend stores for that client.
-    // The result then replaces all named statements, of which the router has known `former_statements`.
-    std::uint64_t statements_of = 0;
+    // If the cancel key `statements_of` is not 0, `drops_statements` and `statements` change what the backend stores
+    // for that client. The result then replaces all named statements, of which the router knew `former_statements`.
     std::uint32_t former_statements = UINT32_MAX;
+    std::uint64_t statements_of = 0;
+
+    std::int64_t start_time = 0; // of the transaction that is replayed next
+    ReplayPlan replay{};
 
     bool operator==(const Attach &) const = default;
     static auto fields(auto &self) {

@@ -3,6 +3,7 @@
 
 #include "os/log.hpp"
 #include "refused_logins.hpp"
+#include "router/session/export.hpp"
 
 namespace pg_ha::router {
 
@@ -25,7 +26,7 @@ Relay *ClientContext::session_to_cancel(std::string_view request) {
     const StartupPacket packet = parse_startup(request);
     const auto known = by_cancel_key.find(packet.cancel_key);
     Relay *relay = known != by_cancel_key.end() ? known->second->relay() : nullptr;
-    if (relay != nullptr && routing::same_secret(relay->session().options().cancel_tail, packet.cancel_tail))
+    if (relay != nullptr && routing::same_secret(relay->core().options().cancel_tail, packet.cancel_tail))
         return relay;
     if (predecessor)
         predecessor->send(Handover::Kind::cancel, request);
@@ -33,7 +34,7 @@ Relay *ClientContext::session_to_cancel(std::string_view request) {
 }
 
 Client::Client(ClientContext &context, std::shared_ptr<Stream> socket, std::function<void()> ended)
-    : context_(context), ended_(std::move(ended)), login_timer_(context.cluster.dial_settings().io) {
+    : context_(context), ended_(std::move(ended)), login_timer_(context.cluster.io()) {
     peer_ = socket->peer();
     stream_.reset(std::move(socket));
 }
@@ -55,8 +56,10 @@ Stream::Handlers Client::stream_handlers() {
 Relay::Handlers Client::relay_handlers() {
     const auto logged_in = [this] {
         login_timer_.stop();
-        if (Relay *own = relay())
-            context_.by_cancel_key[own->session().cancel_key()] = this;
+        if (Relay *own = relay()) {
+            context_.by_cancel_key[own->core().identity.cancel_key()] = this;
+            context_.pooling.forget_refusals(own->core().identity);
+        }
     };
     return {logged_in, [this] { end_session(); }};
 }
@@ -78,7 +81,7 @@ void Client::expect_startup(Port port, std::optional<Refusal> refusal) {
     stream_->start(std::move(handlers));
     login_timer_.start(refusal_ ? short_timeout : context_.options.login_timeout, [this] {
         Error error{"08P01", "the login has taken too long", "", "See --login-timeout of pg_ha_router."};
-        if (const std::optional<Error> refusal = relay_ ? relay_->session().last_refusal() : std::nullopt)
+        if (const std::optional<Error> refusal = relay_ ? relay_->core().last_refusal : std::nullopt)
             error.detail = "The last attempt failed: " + refusal->message + ".";
         if (!relay_)
             return refuse("login_timeout", std::nullopt);
@@ -136,9 +139,13 @@ void Client::begin_session(StartupPacket packet) {
     SessionOptions options{.has_key = !context_.options.key_file.empty(),
                            .keep_passwords = context_.options.keep_passwords,
                            .read_only = port_ == Port::read,
-                           .splits = port_ == Port::split,
+                           .splits = port_ == Port::split && !packet.replication,
                            .client_address = address.substr(0, address.find('%')),
                            .client_port = peer_.port()};
+    options.reports_seen =
+        context_.options.read_your_writes || (context_.options.split_port != 0 && !context_.options.split_asks_primary);
+    if (options.read_only)
+        packet.parameters += zero_terminated("default_transaction_read_only") + zero_terminated("on");
     if (SSL *tls = stream_->tls()) {
         options.client_uses_tls = true;
         options.certificate = own_certificate(tls);
@@ -156,22 +163,19 @@ void Client::begin_session(StartupPacket packet) {
     }
     const std::string rest = startup_.substr(packet.size);
     startup_ = std::string();
-    relay_
-        .emplace(context_.cluster, context_.pooling, context_.counters, *stream_.stream, packet, options,
-                 relay_handlers())
-        .from_client(rest);
+    auto session = std::make_unique<Session>(packet, std::move(options), context_.counters);
+    relay_.emplace(context_.pooling, *stream_.stream, std::move(session), relay_handlers()).from_client(rest);
 }
 
 void Client::end_session() {
     const Relay *own = relay();
     if (own == nullptr)
         return;
-    const Session &session = own->session();
-    if (!session.options().is_for_console || !session.is_logged_in())
+    const SessionCore &session = own->core();
+    if (!session.options().is_for_console || !session.has_logged_in())
         return end();
-    console_ = std::make_unique<Console>(context_, *stream_.stream, pool_name_of(session.parameters()).role,
-                                         session.backend(session.main_place()).reports().admitted.is_superuser,
-                                         [this] { end(); });
+    console_ = std::make_unique<Console>(context_, *stream_.stream, pool_name_of(session.identity.parameters()).role,
+                                         own->session().login().is_superuser(), [this] { end(); });
 }
 
 // The client waits for the end of this connection before it sends its next request. A key that is not known here may
@@ -207,7 +211,7 @@ bool Client::hand_over(std::string_view unread) {
         end();
     if (context_.successor == nullptr || !relay_ || !ended_ || stream_->tls() != nullptr)
         return false;
-    const std::optional<std::string> session = relay_->session().export_idle();
+    const std::optional<std::string> session = export_session(relay_->core());
     if (!session)
         return false;
     std::string handed;
@@ -215,7 +219,7 @@ bool Client::hand_over(std::string_view unread) {
     if (!stream_->give_away(
             [&](int socket) { return context_.successor->send(Handover::Kind::session, handed, socket); }))
         return false;
-    relay_->leave();
+    relay_->end_now(std::nullopt);
     end();
     return true;
 }
@@ -223,14 +227,14 @@ bool Client::hand_over(std::string_view unread) {
 void Client::continue_session(std::string_view handed) {
     stream_->start(stream_handlers());
     HandedSession parts;
-    std::optional<Session> session =
-        routing::decode_fields(handed, parts) ? Session::import_idle(parts.session, context_.counters) : std::nullopt;
+    std::unique_ptr<Session> session =
+        routing::decode_fields(handed, parts) ? import_session(parts.session, context_.counters) : nullptr;
     if (!session)
         return refuse("invalid_input",
                       Error{"57P01", "terminating connection because pg_ha_router was updated", "", "Reconnect."});
-    port_ = session->options().read_only ? Port::read : session->options().splits ? Port::split : Port::write;
-    relay_.emplace(context_.cluster, context_.pooling, *stream_.stream, std::move(*session), relay_handlers())
-        .from_client(parts.unread);
+    const SessionOptions &options = session->core().options();
+    port_ = options.read_only ? Port::read : options.splits ? Port::split : Port::write;
+    relay_.emplace(context_.pooling, *stream_.stream, std::move(session), relay_handlers()).from_client(parts.unread);
 }
 
 // ---- the end ----
@@ -271,16 +275,16 @@ void Client::end() {
     login_timer_.stop();
     if (!ended_)
         return;
-    if (const Session *session = relay_ ? &relay_->session() : nullptr;
-        session != nullptr && session->has_ended() && !session->is_logged_in() && session->last_refusal())
-        note_refused_login(context_.counters, peer_, session->parameters(), *session->last_refusal());
+    if (const SessionCore *session = relay_ ? &relay_->core() : nullptr;
+        session != nullptr && session->has_ended() && !session->has_logged_in() && session->last_refusal)
+        note_refused_login(context_.counters, peer_, session->identity.parameters(), *session->last_refusal);
     std::exchange(ended_, nullptr)();
 }
 
 void Client::forget_cancel_key() {
     if (!relay_)
         return;
-    const auto entry = context_.by_cancel_key.find(relay_->session().cancel_key());
+    const auto entry = context_.by_cancel_key.find(relay_->core().identity.cancel_key());
     if (entry != context_.by_cancel_key.end() && entry->second == this)
         context_.by_cancel_key.erase(entry);
 }

@@ -30,7 +30,7 @@ Error out_of_memory(const char *message) {
 Client &Clients::add(std::shared_ptr<Stream> socket) {
     const auto place = all_.emplace(all_.end());
     *place = std::make_unique<Client>(context_, std::move(socket), [this, place] {
-        context_.cluster.dial_settings().io.defer([this, place] { all_.erase(place); });
+        context_.cluster.io().defer([this, place] { all_.erase(place); });
     });
     return **place;
 }
@@ -89,8 +89,8 @@ void Clients::balance() {
     std::size_t moves = ((most->read_sessions - least->read_sessions) / 2 + 9) / 10;
     for (const std::unique_ptr<Client> &client : all_) {
         Relay *relay = client->relay();
-        const ServerPointer server = relay != nullptr ? relay->read_server() : nullptr;
-        if (!server || !relay->session().can_move())
+        const ServerPointer server = relay != nullptr ? relay->borrower().read_server() : nullptr;
+        if (!server || !relay->core().can_move())
             continue;
         const bool is_excess = moves > 0 && server == most;
         if (is_excess || topology.advice(*server, true) != Advice::stay)

@@ -1,55 +1,72 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// One connection to a member, from dialing to closing. In a pool, it passes from one owner to the next.
+// One connection to a member, from dialing to the exit of its process, with its Backend. Its pool owns it, and lends it
+// to one session at a time. In between, the link answers to the pool.
 #pragma once
 
 #include "router/cluster/cluster.hpp"
-#include "router/protocol/scram.hpp"
+#include "router/io/cancellation.hpp"
+#include "router/pool/backend.hpp"
+#include "router/pool/pool.hpp"
 
 namespace pg_ha::router {
 
-class Link {
+class Link final : public Connection {
 public:
     // Each of these calls may destroy the link.
-    class Owner {
+    class Holder {
     public:
-        virtual void link_connected(Link & /*link*/, const Channel & /*channel*/) {}
-        virtual void link_not_connected(Link & /*link*/, const std::string & /*reason*/) {}
+        virtual void link_connected(Link &link, const Channel &channel) = 0;
+        virtual void link_not_connected(Link &link, const std::string &reason) = 0;
         virtual void link_received(Link &link, std::string_view bytes) = 0;
         virtual void link_closed(Link &link, bool in_order) = 0;
-        virtual void link_drained() {}
+        virtual void link_drained() = 0;
+        virtual void link_has_keys(Link &link) = 0;
 
     protected:
-        ~Owner() = default;
+        ~Holder() = default;
     };
 
-    Link(Cluster &cluster, Owner &owner) : cluster_(cluster), owner_(&owner) {}
-    Link(const Link &) = delete;
-    Link &operator=(const Link &) = delete;
+    Link(Cluster &cluster, PooledBackend &entry, ServerPointer server, const Address &address);
+    ~Link() override;
 
-    // Each owner gets the other's link.
-    static void exchange(std::unique_ptr<Link> &one, std::unique_ptr<Link> &other);
+    Backend backend;
 
-    // False if the server is null, or no longer a member.
-    bool open(const ServerPointer &server);
-    void close();
+    // Null returns the link to its pool.
+    void lend(Holder *holder);
 
-    // Computes the SCRAM keys of this connection's login in another thread, unless that has begun. close() cancels it.
-    void derive_keys(const std::shared_ptr<Derivation> &derivation, std::function<void()> done);
+    // Sends the backend's output. SCRAM keys that its login waits for are computed in another thread.
+    void flush();
 
-    const ServerPointer &server() const { return server_; }
-    bool is_dialing() const { return dialer_ != nullptr; }
-    Stream *stream() const { return stream_.stream.get(); }
+    // A cancel request names a session, so only the request of a session that has ended can be cancelled later.
+    void note_ended_session(std::uint64_t cancel_key, const std::string &tail) { cancel_key_ = {cancel_key, tail}; }
+
+    void check_relogin() override;
+    bool log_out() override;
+    void cancel_request() override;
+
+    [[nodiscard]] PooledBackend &entry() const { return entry_; }
+    [[nodiscard]] const ServerPointer &server() const { return server_; }
+    [[nodiscard]] bool is_dialing() const { return dialer_ != nullptr; }
+    [[nodiscard]] Stream *stream() const { return stream_.stream.get(); }
 
 private:
     void dialed(Dialer::Result result);
+    void received(std::string_view bytes);
+    void closed();
 
     Cluster &cluster_;
-    Owner *owner_;
+    PooledBackend &entry_;
     ServerPointer server_;
+    Holder *holder_ = nullptr;
     std::unique_ptr<Dialer> dialer_;
     CloseStream stream_;
-    Io::Operation job_;
+    Io::Operation derivation_;
+
+    // After log_out().
+    std::size_t discarded_bytes_ = 0;
+    std::optional<std::pair<std::uint64_t, std::string>> cancel_key_;
+    std::unique_ptr<Cancellation> cancellation_;
 };
 
 } // namespace pg_ha::router

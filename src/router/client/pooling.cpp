@@ -15,14 +15,14 @@ constexpr std::chrono::milliseconds pool_report_interval{500};
 } // namespace
 
 Pooling::Pooling(Cluster &cluster)
-    : cluster_(cluster), context_{cluster.dial_settings().options.pools, [this] { return now(); },
+    : cluster_(cluster), context_{cluster.options().pools, [this] { return now(); },
                                   [this](const std::string &database) { return is_paused(database); },
                                   [this] { schedule_serving(); }} {}
 
 void Pooling::schedule_serving() {
     if (std::exchange(serving_is_scheduled_, true))
         return;
-    cluster_.dial_settings().io.defer([this] {
+    cluster_.io().defer([this] {
         serving_is_scheduled_ = false;
         for (auto &[server, pools] : servers_)
             pools.serve();
@@ -67,6 +67,27 @@ std::shared_ptr<Admission> Pooling::admission(const Server &server, const Digest
     return is_valid ? found->second.admission : nullptr;
 }
 
+// ---- refused passwords ----
+
+void Pooling::note_refusal(const Server &server, const Identity &session, const Error &error) {
+    if (refusals_.size() >= admissions_max)
+        refusals_.erase(refusals_.begin());
+    refusals_[session.credentials_key()][{server.number, server.term}] = error;
+}
+
+void Pooling::forget_refusals(const Identity &client) {
+    if (!refusals_.empty())
+        refusals_.erase(client.credentials_key());
+}
+
+const Error *Pooling::refusal(const Server &server, const Identity &session) const {
+    const auto refused = refusals_.empty() ? refusals_.end() : refusals_.find(session.credentials_key());
+    if (refused == refusals_.end())
+        return nullptr;
+    const auto found = refused->second.find({server.number, server.term});
+    return found != refused->second.end() ? &found->second : nullptr;
+}
+
 // ---- the console's commands ----
 
 void Pooling::pause(const std::string &database) {
@@ -103,7 +124,8 @@ void Pooling::report_to(const ServerPointer &server, const ServerPools &pools) {
         report.figures.router = router_id_;
         for (const auto &[key, group] : pool.groups)
             for (const PooledBackend &backend : group->backends)
-                report.backend = backend.admitted.pid != 0 ? backend.id : report.backend;
+                report.backend =
+                    backend.admitted.pid != 0 && backend.state < BackendState::exiting ? backend.id : report.backend;
         if (report.backend != routing::ConnectionId())
             put_routing(reports, report);
     }
@@ -115,7 +137,7 @@ void Pooling::tick() {
     const bool reports = now() - reported_at_ >= pool_report_interval;
     reported_at_ = reports ? now() : reported_at_;
     for (auto &[server, pools] : servers_) {
-        pools.tick({server->is_full, server->at_limit});
+        pools.tick({server->is_full, server->at_limit}, server->contact == Contact::answers);
         if (reports)
             report_to(server, pools);
     }

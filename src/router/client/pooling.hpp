@@ -5,7 +5,8 @@
 
 #include "router/cluster/cluster.hpp"
 #include "router/pool/pool.hpp"
-#include "router/session/sharing.hpp"
+#include "router/session/identity.hpp"
+#include "router/session/repeated_login.hpp"
 
 namespace pg_ha::router {
 
@@ -32,8 +33,8 @@ class Pooling {
 public:
     explicit Pooling(Cluster &cluster);
 
-    [[nodiscard]] const PoolLimits &limits() const { return context_.limits; }
-    [[nodiscard]] Instant now() const { return cluster_.dial_settings().io.now(); }
+    [[nodiscard]] Cluster &cluster() const { return cluster_; }
+    [[nodiscard]] Instant now() const { return cluster_.io().now(); }
     ServerPools &on(const ServerPointer &server) { return servers_.try_emplace(server, context_).first->second; }
     [[nodiscard]] const std::map<ServerPointer, ServerPools, ServerOrder> &servers() const { return servers_; }
     void
@@ -45,9 +46,15 @@ public:
 
     std::uint64_t new_cancel_key();
 
-    // By Session::login_key().
+    // By Identity::login_key().
     void remember(const Server &server, const Digest &login, std::shared_ptr<Admission> admission);
     [[nodiscard]] std::shared_ptr<Admission> admission(const Server &server, const Digest &login) const;
+
+    // The passwords of open sessions that a server has refused. A refusal holds until the next failover, or until a
+    // client logs in with that password.
+    void note_refusal(const Server &server, const Identity &session, const Error &error);
+    void forget_refusals(const Identity &client);
+    [[nodiscard]] const Error *refusal(const Server &server, const Identity &session) const;
 
     // An empty name means all databases.
     void pause(const std::string &database);
@@ -75,6 +82,10 @@ private:
     std::map<ServerPointer, ServerPools, ServerOrder> servers_;
     bool serving_is_scheduled_ = false;
     std::map<std::pair<const Server *, Digest>, Remembered> admissions_;
+
+    // By the credentials, and then by the server's number and term.
+    std::map<Digest, std::map<std::pair<std::uint64_t, std::uint32_t>, Error>> refusals_;
+
     std::set<std::string> paused_;
     std::map<PoolName, WorkHistory> work_;
     Instant period_began_ = now();

@@ -37,7 +37,7 @@ std::vector<std::string> words_of_command(std::string_view text) {
 Console::Console(ClientContext &context, Stream &client, std::string role, bool is_superuser,
                  std::function<void()> ended)
     : context_(context), client_(client), role_(std::move(role)), is_superuser_(is_superuser), ended_(std::move(ended)),
-      pause_timer_(context.cluster.dial_settings().io) {
+      pause_timer_(context.cluster.io()) {
     const auto received = [this](std::string_view bytes) {
         input_ += bytes;
         advance();
@@ -137,7 +137,7 @@ void Console::finish_pause(const std::string &database) {
     std::size_t kept = 0;
     context_.pooling.for_each_backend([&](const Server &, const PoolName &name, const PooledBackend &backend) {
         if (database.empty() || name.database == database)
-            (backend.state == PooledBackend::State::kept ? kept : shared)++;
+            (backend.is_kept && backend.state == BackendState::active ? kept : shared)++;
     });
     if (shared > 0)
         return pause_timer_.start(std::chrono::milliseconds(10), [this, database] {
@@ -146,8 +146,8 @@ void Console::finish_pause(const std::string &database) {
         });
     for (const auto &[key, client] : context_.by_cancel_key)
         if (const Relay *relay = client->relay();
-            relay != nullptr && !relay->session().is_pooled() &&
-            (database.empty() || pool_name_of(relay->session().parameters()).database == database))
+            relay != nullptr && !relay->core().identity.is_pooled() &&
+            (database.empty() || pool_name_of(relay->core().identity.parameters()).database == database))
             kept++;
     if (kept > 0)
         put_error(output_, "WARNING",

@@ -104,47 +104,48 @@ Table clients_table(const ClientContext &context) {
         const Relay *relay = client->relay();
         if (relay == nullptr)
             continue;
-        const Session &session = relay->session();
+        const SessionCore &session = relay->core();
         const Instant now = context.pooling.now();
         routing::ClientFacts facts;
         routing::decode_fields(session.options().client_facts, facts);
-        table.push_back(
-            row_of("C", {.name = pool_name_of(session.parameters()),
-                         .state = session.is_waiting() ? "waiting" : "active",
-                         .address = session.options().client_address,
-                         .port = session.options().client_port,
-                         .local = client->stream().local(),
-                         .connected = client->connected_at(),
-                         .requested = relay->last_request_at(),
-                         .wait_us = static_cast<std::uint64_t>((now - relay->queued_since().value_or(now)) /
-                                                               std::chrono::microseconds(1)),
-                         .id = key >> 32,
-                         .link = session.has_server(session.main_place())
-                                     ? session.backend(session.main_place()).reports().admitted.pid
-                                     : 0,
-                         .tls = facts.tls_version_name,
-                         .application_name = find_parameter(session.parameters(), "application_name").value_or(""),
-                         .reason_to_keep = session.is_pooled() ? session.reason_to_keep() : "session_mode"}));
+        table.push_back(row_of(
+            "C", {.name = pool_name_of(session.identity.parameters()),
+                  .state = relay->session().is_waiting() ? "waiting" : "active",
+                  .address = session.options().client_address,
+                  .port = session.options().client_port,
+                  .local = client->stream().local(),
+                  .connected = client->connected_at(),
+                  .requested = relay->last_request_at(),
+                  .wait_us = static_cast<std::uint64_t>((now - relay->borrower().queued_since().value_or(now)) /
+                                                        std::chrono::microseconds(1)),
+                  .id = key >> 32,
+                  .link = session.main().is_open() ? session.main().reports().admitted.pid : 0,
+                  .tls = facts.tls_version_name,
+                  .application_name = find_parameter(session.identity.parameters(), "application_name").value_or(""),
+                  .reason_to_keep = session.identity.is_pooled() ? session.reason_to_keep() : "session_mode"}));
     }
     return table;
 }
+
+// PgBouncer's names for BackendState. An exiting backend is not listed.
+constexpr std::array backend_states{"new", "active", "idle", "tested", "", "being_canceled"};
 
 Table servers_table(const ClientContext &context) {
     Table table = {row_of("", {})};
     context.pooling.for_each_backend(
         [&table](const Server &server, const PoolName &name, const PooledBackend &backend) {
-            const bool is_idle = backend.state == PooledBackend::State::idle;
+            if (backend.state == BackendState::exiting)
+                return;
+            const bool has_client = backend.state <= BackendState::active;
             table.push_back(row_of("S", {.name = name,
-                                         .state = is_idle                                        ? "idle"
-                                                  : backend.state == PooledBackend::State::login ? "new"
-                                                                                                 : "active",
+                                         .state = backend_states.at(static_cast<std::size_t>(backend.state)),
                                          .address = server.address.host,
                                          .port = server.address.port,
                                          .connected = backend.opened,
                                          .requested = backend.since,
-                                         .close_needed = backend.is_retired,
+                                         .close_needed = backend.is_retired || backend.is_expired,
                                          .id = backend.admitted.pid,
-                                         .link = is_idle ? 0 : backend.client >> 32,
+                                         .link = has_client ? backend.client >> 32 : 0,
                                          .pid = backend.admitted.pid,
                                          .reason_to_keep = backend.reason_to_keep}));
         });
@@ -157,11 +158,10 @@ Table servers_table(const ClientContext &context) {
 struct PoolSum {
     std::size_t clients = 0;
     std::size_t waiting = 0;
-    std::size_t active = 0;
-    std::size_t idle = 0;
-    std::size_t logins = 0;
+    std::array<std::size_t, backend_states.size()> by_state{};
     std::uint64_t longest_wait_us = 0;
-    [[nodiscard]] std::size_t backends() const { return active + idle + logins; }
+    std::size_t backends = 0;
+    [[nodiscard]] std::size_t in(BackendState state) const { return by_state.at(static_cast<std::size_t>(state)); }
 };
 
 // `key_of` decides which pools are added up.
@@ -172,19 +172,18 @@ template <class KeyOf> auto sum_pools(const ClientContext &context, KeyOf key_of
         sums[key_of(name)];
     for (const auto &[key, client] : context.by_cancel_key) {
         const Relay *relay = client->relay();
-        if (relay == nullptr || !relay->session().is_pooled())
+        if (relay == nullptr || !relay->core().identity.is_pooled())
             continue;
-        PoolSum &sum = sums[key_of(pool_name_of(relay->session().parameters()))];
+        PoolSum &sum = sums[key_of(pool_name_of(relay->core().identity.parameters()))];
         sum.clients++;
         sum.waiting += relay->session().is_waiting() ? 1 : 0;
-        const auto waited = (now - relay->queued_since().value_or(now)) / std::chrono::microseconds(1);
+        const auto waited = (now - relay->borrower().queued_since().value_or(now)) / std::chrono::microseconds(1);
         sum.longest_wait_us = std::max(sum.longest_wait_us, static_cast<std::uint64_t>(waited));
     }
     context.pooling.for_each_backend([&](const Server &, const PoolName &name, const PooledBackend &backend) {
         PoolSum &sum = sums[key_of(name)];
-        (backend.state == PooledBackend::State::idle    ? sum.idle
-         : backend.state == PooledBackend::State::login ? sum.logins
-                                                        : sum.active)++;
+        sum.by_state.at(static_cast<std::size_t>(backend.state))++;
+        sum.backends += backend.state != BackendState::exiting ? 1 : 0;
     });
     return sums;
 }
@@ -200,7 +199,7 @@ PoolName whole_name(const PoolName &name) { return name; }
 std::string database_of(const PoolName &name) { return name.database; }
 std::string role_of(const PoolName &name) { return name.role; }
 
-// The router has no states for cancel requests and for backends that await a check.
+// The router has no states for cancel requests.
 Table pools_table(const ClientContext &context) {
     return table_of(sum_pools(context, whole_name), [](const PoolName &name, const PoolSum &sum) -> Row {
         return {{"database", name.database},
@@ -209,13 +208,13 @@ Table pools_table(const ClientContext &context) {
                 {"cl_waiting", sum.waiting},
                 {"cl_active_cancel_req", 0},
                 {"cl_waiting_cancel_req", 0},
-                {"sv_active", sum.active},
+                {"sv_active", sum.in(BackendState::active)},
                 {"sv_active_cancel", 0},
-                {"sv_being_canceled", 0},
-                {"sv_idle", sum.idle},
+                {"sv_being_canceled", sum.in(BackendState::abandoned)},
+                {"sv_idle", sum.in(BackendState::idle)},
                 {"sv_used", 0},
-                {"sv_tested", 0},
-                {"sv_login", sum.logins},
+                {"sv_tested", sum.in(BackendState::checking)},
+                {"sv_login", sum.in(BackendState::login)},
                 {"maxwait", sum.longest_wait_us / microseconds_in_second},
                 {"maxwait_us", sum.longest_wait_us % microseconds_in_second},
                 {"pool_mode", "transaction"}};
@@ -237,7 +236,7 @@ Table databases_table(const ClientContext &context) {
                 {"server_lifetime", limits.lifetime.count()},
                 {"pool_mode", "transaction"},
                 {"max_connections", limits.backends_max},
-                {"current_connections", sum.backends()},
+                {"current_connections", sum.backends},
                 {"current_client_connections", sum.clients},
                 {"paused", context.pooling.is_paused(name)},
                 {"disabled", 0}};
@@ -252,7 +251,7 @@ Table lists_table(const ClientContext &context) {
         {"used_clients", context.by_cancel_key.size()},
         {"free_clients",
          std::max(context.options.connections_max, context.by_cancel_key.size()) - context.by_cancel_key.size()},
-        {"used_servers", sum_pools(context, [](const PoolName &) { return 0; })[0].backends()}};
+        {"used_servers", sum_pools(context, [](const PoolName &) { return 0; })[0].backends}};
     return table_of(counts, [](const std::string &name, std::size_t count) -> Row {
         return {{"list", name}, {"items", count}};
     });

@@ -54,6 +54,21 @@ SSL *Socket::start_tls(const TlsContext &context) {
     return tls_.get();
 }
 
+// TCP sends no keepalives while the end is unacknowledged, so this timeout takes their place.
+void Socket::finish_sending() {
+    const unsigned timeout_ms = 60000;
+    const std::scoped_lock held(mutex_);
+    setsockopt(socket_.get(), IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof(timeout_ms));
+    shuts_down_ = true;
+    write();
+}
+
+void Socket::end_tls() {
+    if (!shaking_hands_ && failure_.empty() && (SSL_get_shutdown(tls_.get()) & SSL_SENT_SHUTDOWN) == 0)
+        SSL_shutdown(tls_.get());
+    ERR_clear_error();
+}
+
 void Socket::close() {
     const std::scoped_lock held(mutex_);
     close_socket();
@@ -63,10 +78,8 @@ void Socket::close_socket() {
     if (socket_.get() < 0)
         return;
     write();
-    if (tls_ && !shaking_hands_ && failure_.empty() && unsent_.empty()) {
-        SSL_shutdown(tls_.get());
-        ERR_clear_error();
-    }
+    if (tls_ && unsent_.empty())
+        end_tls();
     handlers_.reset();
     release(unsent_);
     backlog_ = 0;
@@ -217,8 +230,17 @@ bool Socket::drain() {
 
 // A failed write is not reported. The peer's last messages may still be unread, and reading finds the end.
 void Socket::write() {
-    if (unsent_.empty() || waits_for_room_)
+    if (!unsent_.empty() && !waits_for_room_)
+        write_backlog();
+    if (!shuts_down_ || !unsent_.empty() || socket_.get() < 0)
         return;
+    shuts_down_ = false;
+    if (tls_)
+        end_tls();
+    shutdown(socket_.get(), SHUT_WR);
+}
+
+void Socket::write_backlog() {
     std::string_view rest = unsent_;
     Outcome outcome = write_has_failed_ ? Outcome::failed : Outcome::progress;
     while (!rest.empty() && outcome == Outcome::progress)

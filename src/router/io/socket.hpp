@@ -28,6 +28,7 @@ public:
     void send(std::string &bytes) override;
     std::size_t backlog() const override { return backlog_; }
     bool drain() override;
+    void finish_sending() override;
     bool peer_has_closed() const override { return peer_has_closed_; }
     void set_reading(bool reading) override;
     void close() override;
@@ -49,6 +50,8 @@ private:
     Outcome write_some(std::string_view &bytes);
     bool has_plain_start();
     void write();
+    void write_backlog();
+    void end_tls();
     void update_events();
     void close_socket();
 
@@ -72,6 +75,7 @@ private:
     bool shaking_hands_ = false;
     bool reading_ = true;
     bool waits_for_room_ = false;
+    bool shuts_down_ = false; // once the backlog is sent
     bool write_has_failed_ = false;
 };
 

@@ -43,6 +43,9 @@ public:
     // Sends the backlog now. If a part remains, it returns false, and the handler `drained` follows.
     virtual bool drain() = 0;
 
+    // Sends the end of the stream after the backlog. The peer's remaining bytes and its own end can still be read.
+    virtual void finish_sending() = 0;
+
     // True if the peer has closed the connection in order, so nothing that it sent was lost.
     [[nodiscard]] virtual bool peer_has_closed() const = 0;
 

@@ -74,6 +74,8 @@ Backend::Event Backend::take_report(const Piece &piece) {
         return Event::login_report;
     else if (body.starts_with(routing::ExternalEffects::kind))
         reports_.external_effects = true;
+    else if (body.starts_with(routing::WaitsForSessionLock::kind))
+        reports_.waits_for_session_lock = true;
     else if (body.starts_with(routing::Unavailable::kind))
         return Event::unavailable;
     else if (body.starts_with(routing::Cancelled::kind))
@@ -85,6 +87,7 @@ Backend::Event Backend::take_report(const Piece &piece) {
 
 void Backend::note_ready(const Piece &piece) {
     ready_count_++;
+    reports_.waits_for_session_lock = false;
     in_transaction_ = !piece.whole() || piece.body() != "I";
     if (!in_transaction_ && takes_attach_)
         reports_.external_effects = false;

@@ -68,6 +68,7 @@ public:
         routing::Admitted admitted{};
         bool external_effects = false;
         bool announced_end = false;
+        bool waits_for_session_lock = false;
 
         // The backend may have state or commits that the router does not know of.
         bool has_unreadable = false;
@@ -150,6 +151,7 @@ public:
     [[nodiscard]] const std::string &cluster() const { return cluster_; }
     [[nodiscard]] const Reports &reports() const { return reports_; }
     [[nodiscard]] const Error &error() const { return *error_; }
+    [[nodiscard]] bool has_failed() const { return error_ != nullptr; }
 
     // The number of the first unanswered request, and a position before its commit mark.
     [[nodiscard]] std::uint64_t request_number() const;

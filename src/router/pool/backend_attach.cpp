@@ -3,6 +3,8 @@
 // Attaching a session to a backend: the difference between the session's state and the backend's.
 #include "backend.hpp"
 
+#include "router/protocol/invariant.hpp"
+
 #include <algorithm>
 #include <utility>
 
@@ -88,10 +90,10 @@ void Backend::send_attach(const SessionState &state, const AttachOptions &option
                            .replaces_sequences =
                                changes_client || (!is_read_only_ && applied_.sequences != state.sequences_version),
                            .pin = options.pin,
-                           .start_time = options.start_time,
-                           .replay = options.replay,
+                           .former_statements = difference.former_statements,
                            .statements_of = difference.statements_of,
-                           .former_statements = difference.former_statements};
+                           .start_time = options.start_time,
+                           .replay = options.replay};
     if (has_settings_of(state) && attach == routing::Attach{.pin = applied_.pin})
         return;
     std::string client;
@@ -107,7 +109,7 @@ void Backend::send_attach(const SessionState &state, const AttachOptions &option
     const std::string sequences = attach.replaces_sequences && !is_read_only_ ? state.encoded_sequences() : "";
     attach.client = client;
     attach.sequences = sequences;
-    if (!has_settings_of(state) && options.resume.empty())
+    if (!has_settings_of(state) && options.resume.empty() && !is_injected(InjectedBug::settings_not_attached))
         attach.settings = state.settings;
     if (attach.replaces_custom_settings)
         attach.custom_settings = state.custom_settings;

@@ -3,7 +3,8 @@
 // The queues, and the life of a pooled backend.
 #include "pool.hpp"
 
-#include <algorithm>
+#include "router/protocol/invariant.hpp"
+
 #include <utility>
 
 namespace pg_ha::router {
@@ -11,7 +12,6 @@ namespace pg_ha::router {
 namespace {
 
 using namespace std::chrono_literals;
-using State = PooledBackend::State;
 
 // A lock or a temporary table that lasts only a moment must not cost a new backend.
 constexpr auto kept_after = 100ms;
@@ -21,15 +21,18 @@ constexpr auto idle_without_clients_max = 2s;
 
 constexpr auto idle_on_full_server_max = 100ms;
 
+// The server is then asked again whether the backend could be replaced.
+constexpr auto irreplaceable_for = 5s;
+
+// A client may send a short request and disconnect without reading the answer.
+constexpr auto abandoned_request_time = 1s;
+
+// An idle backend that has not answered for so long has lost its connection.
+constexpr auto leaving_time_max = 5s;
+
 std::uint64_t microseconds_of(Instant::duration time) { return static_cast<std::uint64_t>(time / 1us); }
 
 } // namespace
-
-bool Group::has_backend_to_lend() const {
-    return std::ranges::any_of(backends, [](const PooledBackend &each) {
-        return (each.state == State::idle || each.state == State::active) && !each.is_retired;
-    });
-}
 
 routing::PoolFigures Pool::figures(Instant now) const {
     routing::PoolFigures sum{
@@ -42,7 +45,10 @@ routing::PoolFigures Pool::figures(Instant now) const {
                 sum.longest_wait_us = std::max(sum.longest_wait_us, microseconds_of(now - queue->front()->since));
         }
         for (const PooledBackend &each : group->backends)
-            (each.state == State::idle ? sum.idle : each.reason_to_keep != nullptr ? sum.kept : sum.active)++;
+            if (each.state != BackendState::exiting)
+                (each.state == BackendState::idle ? sum.idle
+                 : each.reason_to_keep != nullptr ? sum.kept
+                                                  : sum.active)++;
     }
     return sum;
 }
@@ -66,32 +72,54 @@ std::shared_ptr<Group> ServerPools::group(const PoolName &name, const Digest &sh
     return found;
 }
 
-bool ServerPools::has_backend_to_lend(const PoolName &name) const {
+bool ServerPools::can_make_room(const PoolName &name) const {
+    const auto can_close = [](const PooledBackend &each) { return each.can_be_lent() && !each.irreplaceable_since; };
     const auto found = pools_.find(name);
-    return found != pools_.end() && std::ranges::any_of(groups_of(&found->second), &Group::has_backend_to_lend);
+    return found != pools_.end() && std::ranges::any_of(groups_of(&found->second), [&](const Group *group) {
+               return std::ranges::any_of(group->backends, can_close);
+           });
 }
 
-bool ServerPools::is_unused() const { return pools_.empty() && backends_ == 0 && first_logins_.use_count() == 1; }
+bool ServerPools::is_unused() const {
+    return pools_.empty() && first_logins_->backends.empty() && first_logins_.use_count() + unpooled_.use_count() == 2;
+}
 
 // ---- backends ----
 
 PooledBackend &ServerPools::add(Group &group, std::uint64_t client) {
-    backends_++;
     PooledBackend &backend =
-        group.backends.emplace_back(PooledBackend{&group, State::kept, context_.now(), context_.now(), client});
-    set_state(backend, State::login);
+        group.backends.emplace_back(PooledBackend{&group, BackendState::login, context_.now(), context_.now(), client});
+    backend.place = std::prev(group.backends.end());
+    count(backend, 1);
     return backend;
 }
 
-void ServerPools::set_state(PooledBackend &backend, State state) {
+// Each change of a backend's group, state or exemption stands between a step of -1 and a step of 1.
+void ServerPools::count(const PooledBackend &backend, int step) {
     Group &group = *backend.group;
-    const State before = std::exchange(backend.state, state);
-    for (std::size_t *count : {&group.shared, &group.pool.shared})
-        *count = *count + (before == State::kept ? 1 : 0) - (state == State::kept ? 1 : 0);
-    if (before == State::idle)
-        std::erase(group.idle, &backend);
-    if (state == State::idle)
-        group.idle.push_back(&backend);
+    if (&group.pool == &no_pool_)
+        return;
+    const auto change = static_cast<std::size_t>(step);
+    (backend.is_leaving() ? leaving_ : backends_) += change;
+    if (backend.is_kept || (backend.irreplaceable_since && !is_injected(InjectedBug::irreplaceable_counted)))
+        return;
+    (backend.is_leaving() ? group.pool.leaving : group.pool.shared) += change;
+    group.shared += backend.is_leaving() ? 0 : change;
+}
+
+void ServerPools::set_state(PooledBackend &backend, BackendState state) {
+    count(backend, -1);
+    if (backend.state == BackendState::idle)
+        std::erase(backend.group->idle, &backend);
+    backend.state = state;
+    backend.since = context_.now();
+    if (state == BackendState::idle) {
+        backend.group->idle.push_back(&backend);
+        backend.is_kept = false;
+    }
+    if (state != BackendState::active)
+        backend.reason_to_keep = nullptr;
+    count(backend, 1);
 }
 
 // The client's previous backend still has its state. Otherwise the warmest one serves, so that the others can expire.
@@ -99,53 +127,95 @@ PooledBackend &ServerPools::lend(Group &group, std::uint64_t client) {
     const auto own = std::find_if(group.idle.rbegin(), group.idle.rend(),
                                   [client](const PooledBackend *each) { return each->client == client; });
     PooledBackend &backend = own != group.idle.rend() ? **own : *group.idle.back();
-    set_state(backend, State::active);
-    backend.since = context_.now();
+    set_state(backend, BackendState::active);
     backend.client = client;
     return backend;
 }
 
 PooledBackend *ServerPools::take_idle(Group &group, std::uint64_t client) {
-    return group.idle.empty() || !group.queue.empty() || !group.urgent.empty() ? nullptr : &lend(group, client);
+    return group.idle.empty() || group.has_waiters() ? nullptr : &lend(group, client);
 }
 
 void ServerPools::finish_login(PooledBackend &backend, Group &group) {
     connections_max_ = backend.admitted.connections_max;
-    std::list<PooledBackend> &from = backend.group->backends;
-    set_state(backend, State::kept);
-    group.backends.splice(group.backends.end(), from, std::ranges::find_if(from, [&backend](const PooledBackend &each) {
-                              return &each == &backend;
-                          }));
+    count(backend, -1);
+    group.backends.splice(group.backends.end(), backend.group->backends, backend.place);
     backend.group = &group;
-    set_state(backend, State::active);
+    backend.state = BackendState::active;
+    count(backend, 1);
+    group.has_refused_password = false;
     ask_for_growth();
 }
 
 void ServerPools::give_back(PooledBackend &backend) {
+    invariant(backend.state == BackendState::active, "a session gives back only a backend that it holds");
     Group &group = *backend.group;
-    set_state(backend, State::idle);
-    backend.since = context_.now();
-    backend.reason_to_keep = nullptr;
-    const bool has_waiters = !group.queue.empty() || !group.urgent.empty();
-    const bool is_surplus = group.pool.shared > group.pool.size + (has_waiters ? context_.limits.reserve : 0);
-    if (std::exchange(group.yields, false) || backend.is_retired || group.pool.is_paused)
-        return remove(backend);
-    if (is_surplus || backends_ - first_logins_->backends.size() > backends_max()) {
+    const bool yields = group.yields && !backend.irreplaceable_since;
+    group.yields = group.yields && !yields;
+    set_state(backend, BackendState::idle);
+    if (backend.is_retired || group.pool.is_paused)
+        return close(backend);
+    if (yields || backend.is_expired)
+        return close_if_replaceable(backend);
+    const bool is_surplus = group.pool.shared > group.pool.size + (group.has_waiters() ? context_.limits.reserve : 0);
+    if (!backend.irreplaceable_since && (is_surplus || backends_ > backends_max())) {
         // An idle backend of another group closes instead, if this group has no other.
         if (group.shared > 1 || !take_from_others(group, groups_of(is_surplus ? &group.pool : nullptr)))
-            return remove(backend);
+            return close_if_replaceable(backend);
     }
-    if (has_waiters && !std::exchange(group.needs_serving, true)) {
-        unserved_.push_back(&group);
-        context_.wants_serving();
-    }
+    if (group.asks_server)
+        check(backend);
+    offer(group);
+}
+
+// ---- closing ----
+
+void ServerPools::check(PooledBackend &idle) {
+    idle.group->asks_server = false;
+    set_state(idle, BackendState::checking);
+    idle.connection->check_relogin();
+}
+
+void ServerPools::close_if_replaceable(PooledBackend &idle) {
+    if (!idle.group->has_clients() || !idle.connection || is_injected(InjectedBug::irreplaceable_closed))
+        return close(idle);
+    idle.is_unwanted = true;
+    check(idle);
+}
+
+// Over a connection limit, the exits of several backends may admit a new client, but the sessions need one of them.
+void ServerPools::finish_check(PooledBackend &backend, routing::Relogin answer) {
+    Group &group = *backend.group;
+    const bool is_last = std::ranges::count_if(group.backends, &PooledBackend::can_be_lent) == 1;
+    const bool is_irreplaceable =
+        answer == routing::Relogin::refused || (answer == routing::Relogin::over_limit && is_last);
+    if ((backend.is_unwanted && !is_irreplaceable) || backend.is_retired || group.pool.is_paused ||
+        !group.has_clients())
+        return close(backend);
+    count(backend, -1);
+    backend.irreplaceable_since = is_irreplaceable ? std::optional(context_.now()) : std::nullopt;
+    backend.is_expired = backend.is_unwanted = false;
+    count(backend, 1);
+    set_state(backend, BackendState::idle);
+    offer(group);
+    ask_for_growth();
+}
+
+void ServerPools::close(PooledBackend &backend) {
+    const bool was_idle = backend.state == BackendState::idle || backend.is_leaving();
+    const bool process_may_run = backend.connection && backend.connection->log_out();
+    if (!process_may_run || backend.group == unpooled_.get() || is_injected(InjectedBug::abandoned_not_counted))
+        return remove(backend);
+    set_state(backend, was_idle ? BackendState::exiting : BackendState::abandoned);
 }
 
 void ServerPools::remove(PooledBackend &backend) {
-    set_state(backend, State::kept);
-    backends_--;
-    backend.group->backends.remove_if([address = &backend](const PooledBackend &each) { return &each == address; });
-    ask_for_growth();
+    Group &group = *backend.group;
+    set_state(backend, BackendState::exiting);
+    count(backend, -1);
+    group.backends.erase(backend.place);
+    if (&group != unpooled_.get())
+        ask_for_growth();
 }
 
 void ServerPools::retire(const std::function<bool(const PoolName &, const PooledBackend &)> &is_affected) {
@@ -154,13 +224,13 @@ void ServerPools::retire(const std::function<bool(const PoolName &, const Pooled
         for (Group *group : groups_of(&pool)) {
             for (PooledBackend &each : group->backends) {
                 each.is_retired = each.is_retired || is_affected(name, each);
-                if (each.is_retired && each.state == State::idle)
+                if (each.is_retired && each.state == BackendState::idle)
                     idle.push_back(&each);
             }
         }
     }
     for (PooledBackend *each : idle)
-        remove(*each);
+        close(*each);
 }
 
 // ---- waiters ----
@@ -170,13 +240,17 @@ void ServerPools::wait(Group &group, Waiter &waiter) {
     waiter.group = &group;
     waiter.since = context_.now();
     waiter.place = queue.insert(queue.end(), &waiter);
-    if (!group.idle.empty() && !std::exchange(group.needs_serving, true)) {
-        unserved_.push_back(&group);
-        context_.wants_serving();
-    }
-    if (group.shared == 0 || &group == first_logins_.get() ||
-        (group.pool.shared < group.pool.size && server_has_room()))
+    offer(group);
+    if (group.shared == 0 || (group.pool.shared < group.pool.size && server_has_room()))
         ask_for_growth();
+}
+
+void ServerPools::offer(Group &group) {
+    if (group.idle.empty() || !group.has_waiters() || group.needs_serving)
+        return;
+    group.needs_serving = true;
+    unserved_.push_back(&group);
+    context_.wants_serving();
 }
 
 void ServerPools::stop_waiting(Waiter &waiter) {
@@ -197,11 +271,11 @@ void ServerPools::ask_for_growth() {
 }
 
 void ServerPools::serve_group(Group &group) {
-    while (!group.idle.empty() && !(group.urgent.empty() && group.queue.empty())) {
+    while (!group.idle.empty() && group.has_waiters()) {
         Waiter &next = *(group.urgent.empty() ? group.queue : group.urgent).front();
         const bool replaces = next.need == Waiter::Need::new_backend;
         if (replaces)
-            remove(*group.idle.front());
+            close(*group.idle.front());
         grant(next, replaces ? add(group, next.client) : lend(group, next.client));
     }
     group.needs_serving = false;
@@ -225,30 +299,59 @@ void ServerPools::expire(Group &group) {
     for (PooledBackend &each : group.backends) {
         // Backends that have started together, as after a failover, do not close together.
         const Instant::duration lifetime = Instant::duration(limits.lifetime) / 1000 * (1000 - each.id.low % 100);
-        each.is_retired = each.is_retired || (limits.lifetime > 0s && now - each.opened >= lifetime);
-        if (each.state == State::active && each.reason_to_keep != nullptr && now - each.since >= kept_after)
-            set_state(each, State::kept);
+        each.is_expired = each.irreplaceable_since ? now - *each.irreplaceable_since >= irreplaceable_for
+                                                   : limits.lifetime > 0s && now - each.opened >= lifetime;
+        if (each.reason_to_keep != nullptr && !each.is_kept && now - each.since >= kept_after) {
+            count(each, -1);
+            each.is_kept = true;
+            count(each, 1);
+        }
     }
     const Pool &pool = group.pool;
     for (PooledBackend *each : std::vector(group.idle)) {
         const Instant::duration idle = now - each->since;
         const bool is_unused = (limits.idle_timeout > 0s && idle >= limits.idle_timeout) ||
                                now - group.had_clients_at >= idle_without_clients_max;
-        if (each->is_retired || pool.is_paused || pool.shared > pool.size ||
-            (is_unused && pool.shared > limits.min_size) ||
-            (shortage_.affects(each->admitted) && idle >= idle_on_full_server_max))
-            remove(*each);
+        const bool is_unwanted = pool.shared > pool.size || (is_unused && pool.shared > limits.min_size) ||
+                                 (shortage_.affects(each->admitted) && idle >= idle_on_full_server_max);
+        if (pool.is_paused)
+            close(*each);
+        else if (each->is_expired || (each->irreplaceable_since ? !group.has_clients() : is_unwanted))
+            close_if_replaceable(*each);
     }
 }
 
-void ServerPools::tick(Shortage shortage) {
+// As on a direct connection, a request outlives its client, unless another client needs its backend's place.
+void ServerPools::watch_exits(Group &group, bool server_answers) {
+    const auto place_is_needed = [&](const PooledBackend &backend) {
+        return group.pool.is_paused || shortage_.affects(backend.admitted) ||
+               std::ranges::any_of(groups_of(server_has_room() ? &group.pool : nullptr), &Group::has_waiters);
+    };
+    for (auto next = group.backends.begin(); next != group.backends.end();) {
+        PooledBackend &each = *next++;
+        const Instant::duration time = context_.now() - each.since;
+        const bool is_abandoned = each.state == BackendState::abandoned;
+        if ((each.is_leaving() && time >= leaving_time_max) ||
+            ((is_abandoned || each.state == BackendState::exiting) && !server_answers)) {
+            remove(each);
+        } else if (is_abandoned && time >= abandoned_request_time && place_is_needed(each) &&
+                   !is_injected(InjectedBug::abandoned_not_cancelled)) {
+            each.since = context_.now();
+            each.connection->cancel_request();
+        }
+    }
+}
+
+void ServerPools::tick(Shortage shortage, bool server_answers) {
     shortage_ = shortage;
+    watch_exits(*first_logins_, server_answers);
     for (auto &[name, pool] : pools_) {
         take_limits(name, pool);
         for (const auto &[key, group] : pool.groups) {
             if (group->has_clients())
                 group->had_clients_at = context_.now();
             expire(*group);
+            watch_exits(*group, server_answers);
         }
         std::erase_if(pool.groups, [](const auto &entry) {
             return !entry.second->has_clients() && entry.second->backends.empty() && !entry.second->needs_serving;

@@ -3,8 +3,6 @@
 // Which group may start another backend. At a limit, the groups that have waiters move toward equal shares.
 #include "pool.hpp"
 
-#include <algorithm>
-
 namespace pg_ha::router {
 
 namespace {
@@ -33,14 +31,16 @@ bool is_starved(const Group &group, Instant now) {
     return next != nullptr && now - next->since >= reserve_after;
 }
 
-auto value_of(const PooledBackend &idle) {
-    return std::tuple(idle.group->has_clients(), idle.group->shared == 1, idle.since);
+// A backend asks the server again only between transactions, so a long transaction outdates its answer.
+bool expects_refusal(const Group &group, Instant now) {
+    return std::ranges::any_of(group.backends, [&](const PooledBackend &each) {
+        const bool is_outdated = each.state == BackendState::active && now - each.since >= reserve_after;
+        return each.can_be_lent() && (group.has_refused_password || (each.irreplaceable_since && !is_outdated));
+    });
 }
 
-// The role or the rules may have changed since this login, so the group's clients may be unable to log in again.
-bool is_irreplaceable(const PooledBackend &idle, const Group &needy) {
-    return idle.group->has_clients() && idle.group->shared == 1 && &idle.group->pool == &needy.pool &&
-           idle.admitted.fingerprint != needy.backends.front().admitted.fingerprint;
+auto value_of(const PooledBackend &idle) {
+    return std::tuple(idle.group->has_clients(), idle.group->shared == 1, idle.since);
 }
 
 } // namespace
@@ -52,10 +52,8 @@ std::size_t ServerPools::backends_max() const {
     return wanted != 0 ? std::min(wanted, of_server) : std::max<std::size_t>(of_server - of_server / 10 - 1, 1);
 }
 
-bool ServerPools::server_has_room() const { return backends_ - first_logins_->backends.size() < backends_max(); }
-
-bool ServerPools::pool_has_room(const Group &group) const {
-    return group.pool.shared < group.pool.size + (is_starved(group, context_.now()) ? context_.limits.reserve : 0);
+std::size_t ServerPools::size_for(const Group &group) const {
+    return group.pool.size + (is_starved(group, context_.now()) ? context_.limits.reserve : 0);
 }
 
 // Null means all pools.
@@ -73,7 +71,7 @@ std::vector<Group *> ServerPools::groups_of(const Pool *pool) const {
     return groups;
 }
 
-// Returns true if it has closed an idle backend. Otherwise a busy one may close when it returns.
+// Returns true if an idle backend is leaving for it. Otherwise a busy one may close when it returns.
 bool ServerPools::take_from_others(const Group &needy, const std::vector<Group *> &among) {
     const std::size_t own = &needy == first_logins_.get() ? 0 : needy.shared - needy.idle.size();
     PooledBackend *spare = nullptr;
@@ -82,10 +80,9 @@ bool ServerPools::take_from_others(const Group &needy, const std::vector<Group *
         if (other == &needy)
             continue;
         const bool has_more = other->shared > (own == 0 ? 0 : own + 1);
-        PooledBackend *oldest = other->idle.empty() ? nullptr : other->idle.front();
-        if (oldest != nullptr &&
-            (has_more || (context_.now() - oldest->since >= spare_after &&
-                          (is_starved(needy, context_.now()) || !is_irreplaceable(*oldest, needy)))) &&
+        const auto found = std::ranges::find_if(other->idle, [](auto *each) { return !each->irreplaceable_since; });
+        PooledBackend *oldest = found != other->idle.end() ? *found : nullptr;
+        if (oldest != nullptr && (has_more || context_.now() - oldest->since >= spare_after) &&
             (spare == nullptr || value_of(*oldest) < value_of(*spare)))
             spare = oldest;
         if (has_more && !other->yields && (largest == nullptr || other->shared > largest->shared))
@@ -95,23 +92,39 @@ bool ServerPools::take_from_others(const Group &needy, const std::vector<Group *
             other->yields = other->yields || (has_more && context_.now() - next->since >= spare_after);
     }
     if (spare != nullptr)
-        remove(*spare);
+        close_if_replaceable(*spare);
     else if (largest != nullptr)
         largest->yields = true;
     return spare != nullptr;
 }
 
-bool ServerPools::make_room(Group &needy) {
-    if (context_.now() < std::max(needy.grows_at, needy.holds_back_until))
+// Open sessions may end for it, so it takes from the group with the most backends.
+bool ServerPools::take_irreplaceable() {
+    std::vector<Group *> groups = groups_of(nullptr);
+    std::erase_if(groups,
+                  [](const Group *each) { return each->idle.empty() || !each->idle.front()->irreplaceable_since; });
+    if (groups.empty())
         return false;
-    while (!pool_has_room(needy) || !server_has_room())
-        if (!take_from_others(needy, groups_of(pool_has_room(needy) ? nullptr : &needy.pool)))
-            return false;
+    close(*std::ranges::max(groups, {}, [](const Group *each) { return each->backends.size(); })->idle.front());
     return true;
 }
 
+bool ServerPools::make_room(Group &needy) {
+    if (context_.now() < std::max(needy.grows_at, needy.holds_back_until) || expects_refusal(needy, context_.now()))
+        return false;
+    while (!pool_has_room(needy))
+        if (!take_from_others(needy, groups_of(&needy.pool)))
+            return false;
+    while (!server_has_room())
+        if (!take_from_others(needy, groups_of(nullptr)) &&
+            !(is_starved(needy, context_.now()) && take_irreplaceable()))
+            return false;
+    return needy.pool.shared + needy.pool.leaving < size_for(needy) && backends_ + leaving_ < backends_max();
+}
+
 PooledBackend *ServerPools::begin_login(Group &group, std::uint64_t client) {
-    return !group.pool.is_paused && make_room(group) ? &add(group, client) : nullptr;
+    const bool has_room = &group == unpooled_.get() || (!group.pool.is_paused && make_room(group));
+    return has_room ? &add(group, client) : nullptr;
 }
 
 // The limit may be that of the role, so the pool's own backends close first. The server's status soon says which limit
@@ -119,9 +132,10 @@ PooledBackend *ServerPools::begin_login(Group &group, std::uint64_t client) {
 void ServerPools::note_refused_login(Group &group, const PoolName *name) {
     const bool can_wait = group.has_backend_to_lend();
     group.grows_at = context_.now() + (can_wait ? 500ms : name != nullptr ? 200ms : 20ms);
+    group.asks_server = can_wait;
     if (name == nullptr || can_wait)
         return;
-    const Pool *own = has_backend_to_lend(*name) ? &pools_.at(*name) : nullptr;
+    const Pool *own = can_make_room(*name) ? &pools_.at(*name) : nullptr;
     const Shortage shortage = shortage_ != Shortage{} ? shortage_ : Shortage{.is_full = own == nullptr};
     std::vector<Group *> rivals = groups_of(nullptr);
     std::erase_if(rivals, [&](const Group *other) {

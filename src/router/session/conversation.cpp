@@ -175,6 +175,22 @@ void Conversation::forget_answered_start() {
     answer_.was_started = answer_.has_arrived = false;
 }
 
+bool Conversation::is_answered_so_far() const {
+    if (requests_.queue().size() != 1 || skipping_ || answer_.inside_message || client_sends_message_)
+        return false;
+    const Request &request = requests_.queue().front();
+    return !request.closed && !request.runs && !request.simple && (request.replies_due == 0 || request.is_skipped);
+}
+
+void Conversation::end_unfinished_request() {
+    transcript.clear();
+    skipping_ = requests_.queue().front().is_skipped;
+    if (skipping_)
+        return;
+    requests_.drop_first();
+    answer_ = {};
+}
+
 void Conversation::remove_statement(std::string_view name) {
     transcript.before_change(state.statements, name);
     state.statements.remove(name);

@@ -21,6 +21,14 @@ public:
     // Passes on the notifications among these messages, and each ParameterStatus that is news to the client.
     void announce(std::string_view messages, std::string &to_client);
 
+    // True if the only request has run nothing, lacks its Sync, and has all its replies or an error.
+    bool is_answered_so_far() const;
+
+    // The first also requires that no transaction block is open. After the second, no server has that request any more.
+    // The client's Sync gets its answer as usual.
+    bool has_unfinished_request() const { return !in_transaction() && is_answered_so_far(); }
+    void end_unfinished_request();
+
     // ---- after the backend has failed; each concerns the first request ----
 
     // Sends the answer of a request that has committed. False, with nothing sent, if a part of it is missing.

@@ -94,6 +94,10 @@ void Requests::answered() {
     if (queue_.empty() || !(queue_.front().closed || (queue_.front().is_skipped && spare_readies_ > 0)))
         return lose_track();
     spare_readies_ -= queue_.front().closed ? 0 : 1;
+    drop_first();
+}
+
+void Requests::drop_first() {
     release_request(queue_.front());
     queue_.pop_front();
 }

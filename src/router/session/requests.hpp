@@ -56,6 +56,7 @@ public:
     void end_copy() { copying_in_ = false; }
     std::optional<StatementChange> confirm_change();
     void forget_answered_start(); // of the first request, which is open
+    void drop_first();
 
     void lose_track();
     bool is_tracked() const { return tracked_; }

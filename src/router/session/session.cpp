@@ -1,6 +1,4 @@
 // SPDX-License-Identifier: PostgreSQL
-//
-// The events of a session, and the messages between its client and its main backend.
 #include "session.hpp"
 
 #include "request_shape.hpp"
@@ -21,121 +19,199 @@ bool begins_request(const Piece &piece) {
 } // namespace
 
 Session::Session(const StartupPacket &startup, SessionOptions options, Counters &counters)
-    : to_client(startup.negotiation), options_(std::move(options)), counters_(counters),
-      parameters_(startup.parameters), replication_(startup.replication),
-      authentication_(std::make_shared<Authentication>(startup.user, options_.has_key)) {
-    transcript().totals = &counters.replay_totals;
-    if (options_.read_only)
-        parameters_ += zero_terminated("default_transaction_read_only") + zero_terminated("on");
-    if (replication_)
-        conversation_.requests().lose_track();
-    if (options_.splits && !replication_)
-        split_ = std::make_unique<Split>();
-    if (options_.pooled_key != 0) {
-        sharing_ = std::make_unique<Sharing>();
-        sharing_->application_name = find_parameter(parameters_, "application_name");
-        cancel_key_ = options_.pooled_key;
-    }
-}
+    : core_(startup, std::move(options), counters),
+      split_(core_.options().splits ? std::make_unique<Split>(core_, recovery_) : nullptr) {}
 
 // ---- from the client ----
 
 void Session::from_client(std::string_view bytes) {
-    while (!has_ended_ && !client_has_terminated_) {
-        if (!logged_in_ && !authentication_->awaits_client()) {
+    while (!core_.has_ended() && !client_has_terminated()) {
+        const bool is_logged_in = core_.has_logged_in();
+        if (!is_logged_in && !core_.identity.authentication().awaits_client()) {
             early_input_ += bytes;
             break;
         }
         const std::optional<Piece> piece =
-            client_frames_.next(bytes, logged_in_ ? routing::message_bytes_max : login_message_bytes_max);
+            core_.client_frames.next(bytes, is_logged_in ? routing::message_bytes_max : login_message_bytes_max);
         if (!piece)
             break;
         client_piece(*piece);
     }
     advance();
-    if (client_frames_.broken() && !has_ended_) {
-        counters_.refused["invalid_input"]++;
+    if (core_.client_frames.broken() && !core_.has_ended()) {
+        core_.counters.refused["invalid_input"]++;
         end_now(Error{"08P01", "invalid message length"});
     }
 }
 
 void Session::client_piece(const Piece &piece) {
+    Conversation &conversation = core_.conversation;
     if (piece.type == 'X') {
-        client_has_terminated_ = true;
-        return forwards_ && has_request() ? main().pass_terminate() : void();
+        client_ = ClientEnd::terminated;
+        if (core_.is(State::forwarding) && core_.has_request())
+            core_.main().pass_terminate();
+        return;
     }
-    if (!logged_in_) {
-        Output output;
-        if (const std::optional<Error> error = authentication_->from_client(piece, output)) {
-            withdraw_admission();
-            return end(error);
-        }
-        to_client += output.to_client;
-        main().to_server += output.to_server;
-        return continue_repeated_login();
-    }
+    if (core_.is(State::logging_in))
+        return login_.take_from_client(piece);
     if (piece.type == 'p')
         return; // a password that the server in the end did not ask for
     if (piece.type == routing::message_type) {
-        counters_.refused["invalid_input"]++;
+        core_.counters.refused["invalid_input"]++;
         return end_now(Error{"08P01", "invalid frontend message type " + std::to_string(routing::message_type)});
     }
     // A server would close the connection without a message, and the request would seem worth a second attempt.
     if (is_too_long_for_server(piece)) {
-        counters_.refused["invalid_input"]++;
+        core_.counters.refused["invalid_input"]++;
         return end_now(Error{"08P01", "invalid message length", "",
                              "PostgreSQL accepts less than 1 GB for a statement with all its parameters."});
     }
-    if (is_between_transactions() && (split_ || is_leaving_ || is_behind()) && begins_request(piece) &&
-        may_interpose()) {
-        forwards_ = false;
-        route_ = split_ ? Route::undecided : Route::main;
+    if (core_.is_between_transactions() && (split_ || is_leaving_ || is_behind()) && begins_request(piece) &&
+        core_.may_interpose()) {
+        core_.detach();
+        if (split_)
+            core_.enter(State::routing);
     }
-    const bool is_sent = forwards_ && !conversation_.is_skipping() && (piece.first || has_message_start_);
-    has_message_start_ = is_sent;
+    const bool forwards = core_.is(State::forwarding);
+    const bool is_sent = forwards && !conversation.is_skipping() && (piece.first || !skips_message_);
+    skips_message_ = !is_sent;
     if (is_sent)
-        main().to_server += piece.bytes;
-    conversation_.from_client(piece, is_sent, to_client);
-    if (!forwards_ && !conversation_.requests().is_tracked())
-        end_moving("protocol", std::nullopt);
+        core_.main().to_server += piece.bytes;
+    conversation.from_client(piece, is_sent, core_.to_client);
+    if (!forwards && !conversation.requests().is_tracked())
+        core_.end("protocol", std::nullopt);
 }
 
 bool Session::takes_client_data() const {
     if (!early_input_.empty())
         return false;
-    const Requests &requests = conversation_.requests();
-    if (forwards_ || conversation_.is_skipping())
+    const Requests &requests = core_.conversation.requests();
+    if (core_.is(State::forwarding) || core_.conversation.is_skipping())
         return requests.queue().size() < Requests::count_max;
     return requests.kept_bytes() < unsent_bytes_max;
 }
 
 void Session::client_closed() {
-    client_has_terminated_ = client_has_closed_ = true;
+    client_ = ClientEnd::closed;
     advance();
+}
+
+std::optional<Place> Session::cancel() {
+    if (!core_.has_logged_in() || core_.has_ended())
+        return std::nullopt;
+    const bool client_waits = recovery_.note_cancel();
+    if (core_.is(State::forwarding))
+        return core_.main_place();
+    if (split_ && split_->reader_is_answering())
+        return core_.second_place();
+    // A request that may have committed must wait for its outcome.
+    if (!client_waits || core_.is(State::resolving))
+        return std::nullopt;
+    if (core_.is(State::reading))
+        split_->return_to_primary("skipped");
+    else
+        recovery_.fail_waiting_requests();
+    advance();
+    return std::nullopt;
+}
+
+bool Session::has_unfinished_request() const {
+    return core_.is(State::forwarding) && core_.conversation.has_unfinished_request() && core_.main().is_ready() &&
+           core_.may_interpose() && !client_has_terminated();
+}
+
+void Session::end_unfinished_request() {
+    if (!has_unfinished_request())
+        return;
+    if (!is_injected(InjectedBug::statements_not_noted))
+        core_.main().note_answered(core_.conversation.state);
+    core_.main().probe();
+    core_.conversation.end_unfinished_request();
+    core_.detach();
+}
+
+// ---- getting a backend ----
+
+bool Session::needs_main() const {
+    if (!core_.has_logged_in())
+        return !login_.waits_for_proof();
+    if (core_.is_for_reader())
+        return recovery_.has_ticket() || split_->read_without_position() != 0;
+    return core_.has_request() || core_.is(State::resolving) || recovery_.has_ticket();
+}
+
+bool Session::wants_backend(Place place) const {
+    if (core_.backend(place).is_open() || core_.has_ended())
+        return false;
+    if (place == core_.main_place())
+        return needs_main() || core_.is(State::replaying);
+    return split_ ? split_->wants_reader() : is_leaving_ && !core_.in_transaction();
+}
+
+void Session::log_in(Place place, Backend &backend, const Channel &channel) {
+    const bool is_main = place == core_.main_place();
+    const bool is_reader = split_ && !is_main;
+    const routing::Resume resume = recovery_.resume_request(is_main);
+    backend = core_.identity.log_in(channel, core_.has_logged_in() && !is_reader ? &resume : nullptr, is_reader);
+    core_.hold(place, backend);
+    if (is_reader)
+        split_->note_new_reader();
+}
+
+void Session::borrow(Place place, Backend &backend) {
+    invariant(backend.can_be_shared(), "a backend that a pool lends is idle, and has no state of another client");
+    core_.hold(place, backend);
+    if (place != core_.main_place())
+        return split_->note_new_reader();
+    pool_client_.take_borrowed();
+    advance();
+}
+
+bool Session::can_give_back(Place place) const {
+    const bool awaits_position = place == core_.main_place() && split_ && split_->read_without_position() != 0;
+    return core_.is_free(place) && !awaits_position;
+}
+
+void Session::keys_derived(Place place) {
+    if (core_.backend(place).keys_derived() != Backend::Event::failed)
+        return;
+    if (place != core_.main_place())
+        return server_lost(place, Loss::closed);
+    main_failed({});
+    advance();
+}
+
+void Session::take_refusal(const Error &error) {
+    core_.last_refusal = error;
+    if (!core_.identity.is_pooled() || !pool_client_.survives(error, false))
+        time_out(error, "resume_failed");
 }
 
 // ---- from the servers ----
 
 void Session::from_server(Place place, std::string_view bytes) {
-    Backend &backend = *backends_[place];
+    Backend &backend = core_.backend(place);
     while (backend.is_open()) {
         const std::optional<Piece> piece = backend.frames.next(bytes);
         if (!piece)
             break;
-        const Backend::Event event = backend.receive(*piece, to_client);
-        if (place == main_)
+        const Backend::Event event = backend.receive(*piece, core_.to_client);
+        if (core_.has_ended())
+            backend.log_out();
+        else if (place == core_.main_place())
             main_event(event, *piece);
         else if (event == Backend::Event::failed || event == Backend::Event::unavailable ||
                  backend.reports().has_unreadable)
             server_lost(place, Loss::closed);
-        else if (event == Backend::Event::answer && reader_is_answering())
-            reader_piece(*piece);
-        else if (event == Backend::Event::ready && reader_is_answering() && !configurations_match())
-            return_to_primary("unavailable");
+        else if (split_)
+            split_->reader_event(event, *piece);
     }
     if (backend.frames.broken())
         server_lost(place, Loss::silent);
-    early_input_.empty() ? advance() : from_client(std::exchange(early_input_, {}));
+    if (early_input_.empty())
+        advance();
+    else
+        from_client(std::exchange(early_input_, {}));
 }
 
 void Session::main_event(Backend::Event event, const Piece &piece) {
@@ -146,233 +222,318 @@ void Session::main_event(Backend::Event event, const Piece &piece) {
         return main_piece(piece);
     case Backend::Event::login_report:
         if (routing::Outcome outcome; routing::decode_message(piece.body(), outcome))
-            return resolve(outcome);
+            return recovery_.resolve(outcome);
         // The settings that a later backend reports are those that it was given.
-        return logged_in_ && piece.body().starts_with(routing::Settings::kind)
-                   ? void()
-                   : conversation_.take_report(piece.body());
+        if (!core_.has_logged_in() || !piece.body().starts_with(routing::Settings::kind))
+            core_.conversation.take_report(piece.body());
+        return;
     case Backend::Event::logged_in:
-        return finish_login();
+        return main_logged_in();
     case Backend::Event::ready:
-        if (!logged_in_)
-            return take_confirmation();
-        take_announcements();
-        return note_primary_position();
+        if (!core_.has_logged_in()) {
+            pool_client_.note_server();
+            return login_.backend_confirmed();
+        }
+        core_.take_announcements();
+        // A new login succeeds only on a primary that has the lease.
+        if (split_ && !split_->note_primary_ready())
+            lose_main(Loss::closed);
+        return;
     case Backend::Event::failed:
-        return login_failed(piece);
+        return main_failed(piece);
     case Backend::Event::unavailable:
-        return main_unavailable(piece);
+        if (routing::Unavailable report;
+            routing::decode_message(piece.body(), report) && recovery_.takes_announced_loss(report))
+            return lose_main(Loss::closed, report);
+        return main_piece(piece);
     case Backend::Event::cancelled:
-        server_cancels_ = server_cancels_ || (route_ == Route::reader && has_request());
+        server_cancels_ = server_cancels_ || (core_.is(State::reading) && core_.has_request());
         return;
     }
 }
 
 void Session::main_piece(const Piece &piece) {
+    Conversation &conversation = core_.conversation;
+    const bool forwards = core_.is(State::forwarding);
     const bool ends_session = piece.type == 'E' && piece.whole() && is_fatal(piece.body());
     // This backend cannot tell whether the client is idle. idle_timeout_ms() covers that.
-    if (ends_session && (!forwards_ || (split_ && split_->primary_seems_idle)) &&
+    if (ends_session && (!forwards || (split_ && split_->primary_seems_idle())) &&
         error_field(piece.body(), 'C') == "57P05")
         return lose_main(Loss::closed, routing::Unavailable{true, true});
-    if (!forwards_) {
+    if (!forwards) {
         if (ends_session)
-            end(read_error(piece.body()));
-        else if (piece.type == 'A' && piece.whole() && !conversation_.client_is_inside_message())
-            to_client += piece.bytes;
-        else if (is_replaying())
-            replayed_piece(piece);
+            core_.end(read_error(piece.body()));
+        else if (piece.type == 'A' && piece.whole() && !conversation.client_is_inside_message())
+            core_.to_client += piece.bytes;
+        else if (replayer_.is_running())
+            recovery_.give_up_replay(replayer_.take_answer(piece));
+        skips_message_ = skips_message_ && !core_.is(State::forwarding);
         return;
     }
-    conversation_.from_server(piece, to_client);
+    conversation.from_server(piece, core_.to_client);
     if (ends_session) {
-        conversation_.flush(to_client);
-        end(std::nullopt);
+        conversation.flush(core_.to_client);
+        core_.main().log_out();
+        core_.end(std::nullopt);
     } else if (piece.type == 'Z') {
-        count_answer();
-        count_unprotected();
-        if (sharing_)
-            sharing_->uses_unlogged_tables = false;
-        main().note_answered(conversation_.state);
-        if (options_.read_only)
-            conversation_.position = main().reports().reached;
+        replayer_.count_unprotected();
+        core_.note_answer(core_.main_place());
+        recovery_.note_answer(core_.main_place());
         if (split_)
-            split_->primary_seems_idle = split_->was_given_up = false;
+            split_->note_primary_answer();
+    } else if (conversation.is_answered_so_far()) {
+        recovery_.note_answer(core_.main_place());
     }
 }
 
-void Session::count_answer() {
-    attempts_ = {};
-    answered_.requests++;
-    answered_.transactions += in_transaction() ? 0 : 1;
+void Session::main_logged_in() {
+    recovery_.backend_logged_in();
+    core_.last_refusal.reset();
+    const bool has_moved = !core_.identity.is_pooled() || pool_client_.note_server();
+    if (!core_.has_logged_in())
+        return login_.backend_logged_in();
+    if (core_.has_ended())
+        return;
+    core_.counters.sessions_moved += has_moved ? 1 : 0;
+    core_.take_announcements();
 }
 
-void Session::note_server_position(std::uint32_t timeline, std::uint64_t lsn) {
-    if (main().is_logged_in() && !conversation_.is_busy())
-        main().note_flushed(timeline, lsn);
+// For a login, or an exchange of the router's own. In that, a shutdown is announced, so 57P01 means
+// pg_terminate_backend().
+void Session::main_failed(const Piece &piece) {
+    const Backend &backend = core_.main();
+    const Error error = backend.error();
+    const std::string &code = error.sqlstate;
+    if (core_.identity.is_pooled() && pool_client_.survives(error, backend.is_logged_in())) {
+        core_.last_refusal = error;
+        return lose_main(Loss::closed, routing::Unavailable{true, piece.type == 'E' && is_fatal(piece.body())});
+    }
+    const bool is_of_server =
+        backend.is_logged_in() ? code == "57P05" : code == "57P01" || code == "57P03" || code == "08001";
+    // A session that moves also waits for the backend that it has left to free its connection slot, and for a router
+    // key to be corrected.
+    if (is_of_server || (core_.has_logged_in() && (!backend.is_welcomed() || is_transient(code)))) {
+        core_.last_refusal = error;
+        lose_main(Loss::closed);
+    } else if (!core_.has_logged_in()) {
+        login_.backend_refused(piece);
+    } else if (code == "57P01") {
+        core_.end(error);
+    } else {
+        core_.end(code == "HA011" ? "commit_lost" : "resume_failed", error);
+    }
+}
+
+void Session::server_lost(Place place, Loss loss) {
+    Backend &backend = core_.backend(place);
+    if (!backend.is_open())
+        return;
+    if (core_.has_ended())
+        backend.close();
+    else if (place == core_.main_place())
+        lose_main(loss);
+    else if (split_)
+        split_->drop_reader();
+    else
+        stay();
+    backend.to_server.clear();
+    advance();
+}
+
+void Session::lose_main(Loss loss, std::optional<routing::Unavailable> announced) {
+    if (core_.has_logged_in()) {
+        recovery_.lose_main(loss, announced, client_has_terminated());
+    } else {
+        core_.close_main();
+        login_.backend_lost();
+    }
+    core_.main().to_server.clear();
 }
 
 // ---- the next step ----
 
 // Runs after each event.
 void Session::advance() {
-    if (is_leaving_ && !has_ended_)
+    if (is_leaving_)
         change_to_successor();
-    if (route_ != Route::main)
-        route_request();
-    if (replay_)
-        start_replay();
-    else if (route_ == Route::main && !forwards_ && has_request())
+    if (core_.is_for_reader())
+        split_->route(!takes_client_data(), client_has_terminated());
+    if (core_.is(State::replaying))
+        recovery_.give_up_replay(replayer_.start());
+    if (core_.is_detached())
+        core_.detach();
+    if (core_.is(State::attaching))
         send_to_main();
-    if (has_ended_)
-        return;
     // A client that is not even authenticated must not cost the pool a backend.
-    if (repeated_admission() != nullptr && main().is_logged_in() && !main().is_ready())
+    const bool checks_login = login_.repeated_admission() && core_.main().is_logged_in() && !core_.main().is_ready();
+    const bool server_has_all = !core_.has_request() || (core_.is(State::forwarding) && client_ == ClientEnd::closed);
+    if (client_has_terminated() && server_has_all && !checks_login)
+        core_.end(std::nullopt);
+    if (pending_end_ && core_.is_between_transactions() && core_.conversation.requests().is_tracked() && !checks_login)
+        core_.end(*pending_end_);
+    if (core_.has_ended())
+        return replayer_.discard();
+    invariant(replayer_.has_replay() == core_.is(State::replaying) || core_.is(State::resolving),
+              "a session has a replay exactly while it is replaying");
+    if (!core_.is(State::forwarding))
         return;
-    if (client_has_terminated_ && (!has_request() || (forwards_ && client_has_closed_)))
-        return end(std::nullopt);
-    if (!is_between_transactions())
-        return;
-    if (pending_end_ && conversation_.requests().is_tracked())
-        return end(*pending_end_);
-    if (const routing::Pin own = pin_of_router();
-        own != main().listed_pin() && forwards_ && may_interpose() && !client_frames_.inside_message())
-        forwards_ = !attach_to(main(), {.pin = own});
-}
-
-bool Session::attach_to(Backend &backend, Backend::AttachOptions options) {
-    if (sharing_)
-        options.client = pooled_client();
-    return backend.attach(replay_ ? replay_->state_before() : conversation_.state, options);
+    invariant(core_.main().is_logged_in(), "a session forwards only to a backend that has logged in");
+    // The server lists the pins that only the router knows.
+    if (const routing::Pin own = core_.pin_of_router();
+        own != core_.main().listed_pin() && core_.is_between_transactions() && core_.may_interpose() &&
+        !core_.client_frames.inside_message() && core_.attach(core_.main(), core_.conversation.state, {.pin = own}))
+        core_.detach();
 }
 
 void Session::send_to_main() {
-    if (!main().is_ready() || yield_to_replays())
+    Backend &backend = core_.main();
+    if (!backend.is_ready() || replayer_.must_yield())
         return;
-    if (!conversation_.in_transaction() && (is_leaving_ || is_behind()))
+    if (!core_.in_transaction() && (is_leaving_ || is_behind()))
         return;
-    if (attach_to(main(), {.needs_unnamed = !replaces_unnamed_statement(first_request()),
-                           .begins_block = has_lost_transaction(),
-                           .pin = pin_of_router(),
-                           .pipelines = is_pooled()}))
+    if (core_.attach(backend, core_.conversation.state,
+                     {.needs_unnamed = !replaces_unnamed_statement(core_.first_request()),
+                      .begins_block = recovery_.has_lost_transaction(),
+                      .pin = core_.pin_of_router(),
+                      .pipelines = core_.identity.is_pooled()}))
         return;
+    invariant(backend.was_attached_to(core_.identity.cancel_key()), "a backend serves only the attached session");
     // Such a backend does not report sequences, so their values would become outdated.
-    if (!main().takes_attach())
-        conversation_.state.sequences.clear();
-    forwards_ = has_message_start_ = true;
-    conversation_.resend(main().to_server);
-    if (client_has_terminated_ && !client_frames_.inside_message())
-        main().pass_terminate();
+    if (!backend.takes_attach())
+        core_.conversation.state.sequences.clear();
+    core_.enter(State::forwarding);
+    skips_message_ = false;
+    core_.conversation.resend(backend.to_server);
+    if (client_has_terminated() && !core_.client_frames.inside_message())
+        backend.pass_terminate();
 }
 
-// True if the router can tell the answer to a request of its own from those to the client's.
-bool Session::may_interpose() const {
-    return conversation_.requests().is_tracked() && !conversation_.requests().may_get_spare_ready();
+// ---- leaving a healthy server ----
+
+void Session::leave_server() {
+    if (split_)
+        split_->leave_reader();
+    else
+        is_leaving_ = core_.main().is_logged_in() && core_.can_move() && !core_.identity.is_pooled();
 }
 
-bool Session::needs_main() const {
-    if (!logged_in_)
-        return !waits_for_own_proof();
-    return unresolved_ || has_ticket() || (route_ == Route::main && has_request()) || read_without_position() != 0;
+void Session::stay() {
+    if (!is_leaving_)
+        return;
+    is_leaving_ = false;
+    core_.second().log_out();
+    advance();
 }
 
-bool Session::wants_server(Place place) const {
-    if (has_server(place) || has_ended_)
-        return false;
-    if (place == main_)
-        return needs_main() || replay_;
-    return split_ ? split_->wants_reader : is_leaving_ && !conversation_.in_transaction();
+void Session::change_to_successor() {
+    const Backend &successor = core_.second();
+    const SessionState &state = core_.conversation.state;
+    if (!core_.can_move() || !core_.main().is_logged_in() || core_.has_ended())
+        return stay();
+    const bool main_is_busy =
+        core_.is(State::forwarding) && (core_.conversation.is_busy() || core_.client_frames.inside_message());
+    if (!successor.is_ready() || core_.in_transaction() || main_is_busy ||
+        core_.conversation.client_is_inside_message())
+        return;
+    if (!successor.takes_attach() && !successor.has_settings_of(state))
+        return stay();
+    // The session may have read more since the successor's login.
+    if (core_.options().read_only)
+        core_.require(core_.position());
+    is_leaving_ = false;
+    core_.close_main();
+    core_.change_to_second();
+    core_.counters.sessions_moved++;
+    if (successor.has_settings_of(state))
+        core_.take_announcements();
 }
 
 // ---- waiting for WAL replay ----
 
+// A statement that was prepared without a Sync may run much later, and must then see the commits up to that time.
 void Session::require_position(const routing::Position &position) {
-    if (is_between_transactions())
-        required_ = std::max(required_, position, routing::is_before);
+    if (routing::is_before(core_.main().reports().reached, position))
+        end_unfinished_request();
+    if (core_.is_between_transactions() && !is_injected(InjectedBug::position_not_required))
+        core_.require(position);
 }
 
-bool Session::is_behind() const { return !split_ && routing::is_before(main().reports().reached, required_); }
+void Session::give_position(const routing::Position &position) {
+    if (split_)
+        split_->give_position(position);
+    advance();
+}
+
+bool Session::is_behind() const {
+    return !split_ && routing::is_before(core_.main().reports().reached, core_.required());
+}
 
 std::optional<Place> Session::waits_for_wal() const {
-    if (forwards_ || !has_request())
-        return std::nullopt;
-    if (!split_)
-        return main().is_logged_in() && !in_transaction() && is_behind() ? std::optional(main_) : std::nullopt;
-    const Read &read = split_->read;
-    const bool waits =
-        read.stage == Read::Stage::needs_wal && routing::is_before(second().reports().reached, read.required);
-    return waits ? std::optional(second_place()) : std::nullopt;
+    if (split_)
+        return split_->waits_for_wal() ? std::optional(core_.second_place()) : std::nullopt;
+    const bool waits = core_.is(State::attaching) && !core_.in_transaction() && is_behind();
+    return waits ? std::optional(core_.main_place()) : std::nullopt;
 }
 
 void Session::probe_wal() {
-    if (const std::optional<Place> place = waits_for_wal(); place && backends_[*place]->is_ready())
-        backends_[*place]->probe();
+    if (const std::optional<Place> place = waits_for_wal(); place && core_.backend(*place).is_ready())
+        core_.backend(*place).probe();
 }
 
 void Session::stop_waiting_for_wal() {
     if (!waits_for_wal())
         return;
-    if (!split_ && sharing_)
-        return can_move() && reason_to_keep() == nullptr ? close_main() : void();
-    if (!split_)
-        return leave_server();
-    if (transaction_needs_reader())
-        split_->read = {.stage = Read::Stage::needs_wal, .is_stale = true};
-    else
-        return_to_primary("behind");
+    if (split_)
+        split_->stop_waiting_for_wal();
+    else if (!core_.identity.is_pooled())
+        leave_server();
+    else if (core_.can_move() && core_.reason_to_keep() == nullptr)
+        core_.close_main();
     advance();
 }
 
-// ---- state ----
+// ---- transaction replay ----
 
-routing::Pin Session::pin_of_router() const {
-    if (main().reports().has_unreadable)
-        return routing::Pin::unreadable_message;
-    if (!conversation_.requests().is_tracked())
-        return replication_ ? routing::Pin::replication : routing::Pin::protocol;
-    return conversation_.state.statements.can_be_restored() ? routing::Pin::none : routing::Pin::prepared_statements;
+// Replays take their locks in another order than the originals. The holder of a lock may thus be waiting for this
+// client inside the application, where PostgreSQL finds no deadlock.
+void Session::time_out_replay() {
+    if (waits_for_own_replay())
+        recovery_.give_up_replay(routing::ReplayObstacle::interrupted);
+    advance();
 }
 
-routing::Pin Session::pin() const {
-    if (sharing_ && sharing_->uses_unlogged_tables)
-        return routing::Pin::unlogged_tables;
-    return conversation_.mobility.pin != routing::Pin::none ? conversation_.mobility.pin : pin_of_router();
-}
-
-routing::Position Session::position() const {
-    return std::max({conversation_.position, main().reports().seen.position, required_}, routing::is_before);
-}
-
-std::size_t Session::memory_bytes() const {
-    return sizeof(*this) + 2 * sizeof(Backend) + parameters_.size() + conversation_.memory_bytes();
+void Session::check_replays(bool has_timed_out) {
+    replayer_.check_others(has_timed_out);
+    advance();
 }
 
 // ---- ending ----
 
 bool Session::is_waiting() const {
-    if (forwards_ || has_ended_ || authentication_->awaits_client() || is_replaying())
+    if (core_.is(State::forwarding) || core_.has_ended() || core_.identity.authentication().awaits_client() ||
+        replayer_.is_running())
         return false;
     // A read that only lacks the primary's answer is like any other request that a server has.
-    return needs_main() && !(route_ == Route::reader && main().is_logged_in());
+    return needs_main() && !(core_.is(State::reading) && core_.main().is_logged_in());
 }
 
 void Session::time_out(const Error &error, const char *reason) {
-    if (logged_in_)
-        return end_moving(reason, error);
-    counters_.refused[reason]++;
-    end(error);
+    core_.end(reason, error);
+    advance();
 }
 
 std::uint32_t Session::idle_timeout_ms() const {
-    if (conversation_.is_busy() || !logged_in_ || has_ended_ || !conversation_.requests().is_tracked())
+    const Conversation &conversation = core_.conversation;
+    if (conversation.is_busy() || !core_.has_logged_in() || core_.has_ended() || !conversation.requests().is_tracked())
         return 0;
-    const routing::Mobility &limits =
-        route_ == Route::reader && second().is_logged_in() ? second().reports().mobility : conversation_.mobility;
-    return in_transaction() ? limits.idle_in_transaction_timeout_ms : limits.idle_timeout_ms;
+    const bool is_on_reader = core_.is(State::reading) && core_.second().is_logged_in();
+    const routing::Mobility &limits = is_on_reader ? core_.second().reports().mobility : conversation.mobility;
+    return core_.in_transaction() ? limits.idle_in_transaction_timeout_ms : limits.idle_timeout_ms;
 }
 
 void Session::time_out_idle() {
-    end(in_transaction() ? Error{"25P03", "terminating connection due to idle-in-transaction timeout"}
-                         : Error{"57P05", "terminating connection due to idle-session timeout"});
+    end_now(core_.in_transaction() ? Error{"25P03", "terminating connection due to idle-in-transaction timeout"}
+                                   : Error{"57P05", "terminating connection due to idle-session timeout"});
 }
 
 void Session::end_between_transactions(const Error &error) {
@@ -381,32 +542,24 @@ void Session::end_between_transactions(const Error &error) {
 }
 
 void Session::end_now(const std::optional<Error> &error) {
-    const Requests &requests = conversation_.requests();
-    const bool has_run = has_request() && std::ranges::any_of(requests.queue(), [](const Request &each) {
+    const Requests &requests = core_.conversation.requests();
+    const bool has_run = core_.has_request() && std::ranges::any_of(requests.queue(), [](const Request &each) {
                              return each.runs || each.simple || each.closed;
                          });
-    const bool may_commit = forwards_ && !options_.read_only && (has_run || !requests.is_tracked());
-    end(may_commit ? std::nullopt : error);
+    const bool may_commit =
+        core_.is(State::forwarding) && !core_.options().read_only && (has_run || !requests.is_tracked());
+    core_.end(may_commit ? std::nullopt : error);
+    replayer_.discard();
 }
 
-// A client takes an error for a rollback, so it gets none while a commit is possible.
-void Session::end(const std::optional<Error> &error) {
-    if (std::exchange(has_ended_, true))
-        return;
-    if (!logged_in_)
-        last_refusal_ = error;
-    if (error && !(unresolved_ && !options_.read_only) && !conversation_.client_is_inside_message())
-        put_error(to_client, "FATAL", *error);
-    // A Terminate must not complete a message of the client.
-    if (!can_give_back(main_))
-        client_frames_.inside_message() ? main().close() : main().log_out();
-    if (!can_give_back(second_place()))
-        second().log_out();
-    forwards_ = is_leaving_ = false;
-    replay_.reset();
-    route_ = Route::main;
-    if (split_)
-        split_->read = {};
+void Session::abort() {
+    for (const Place place : {core_.main_place(), core_.second_place()}) {
+        core_.backend(place).close();
+        core_.backend(place).to_server.clear();
+    }
+    core_.to_client.clear();
+    core_.counters.sessions_ended["internal_error"]++;
+    end_now(std::nullopt);
 }
 
 } // namespace pg_ha::router

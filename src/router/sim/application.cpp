@@ -104,6 +104,17 @@ void Application::begin_round() {
 
 // ---- running ----
 
+void Application::restart_if_stuck() {
+    const auto has_old_password = [this](const auto &entry) {
+        return entry.second && entry.second->secret_version() != site_.database.roles.at(login_.role).secret_version;
+    };
+    if ((workload_ != Workload::nested && workload_ != Workload::migration) ||
+        std::ranges::none_of(connections_, has_old_password))
+        return;
+    disconnect();
+    step_done("restart");
+}
+
 void Application::expect_service() {
     expects_service_ = true;
     if (is_resting_)

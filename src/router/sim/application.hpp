@@ -23,6 +23,9 @@ public:
     // A gentle one never gives up and has no state that keeps a backend, so it costs its pool no backend.
     Application(Site &site, Workload workload, Login login, bool is_gentle);
 
+    // After a new password, open sessions get no further backend, so one that needs two at a time must reconnect.
+    void restart_if_stuck();
+
     // No round begins before expect_service(), which makes a run cheaper.
     void rest() { rests_ = true; }
 

@@ -112,8 +112,8 @@ void Database::send_statuses() {
 std::string Database::status_of(const Member &member) const {
     std::string listed;
     for (const Member &each : members)
-        routing::encode(listed,
-                        routing::ListedMember{std::to_string(each.port), "127.0.0.1", each.port, each.is_up(), 0});
+        routing::encode(listed, routing::ListedMember{std::to_string(each.port), each.port == 2 ? "db2" : "127.0.0.1",
+                                                      each.port, each.is_up(), 0});
     const std::string name = std::to_string(member.port);
     std::string bytes;
     put_routing(bytes, routing::Status{.name = name,

@@ -83,10 +83,11 @@ public:
     std::map<std::string, Process *, std::less<>> locks{{std::string(blocked_lock), nullptr}};
 
     bool replays_transactions = network.one_in(2);
+    bool stores_statements = !network.one_in(3); // otherwise its backends park them, as in release 1.3
     std::uint32_t next_pid = 1000;
 
-    // The sessions whose credentials a member has refused: by timeline, member, cancel key and kind of backend.
-    std::set<std::tuple<std::uint32_t, std::uint16_t, std::uint64_t, bool>> refused_credentials;
+    // How often a member has refused a session's credentials: by timeline, member, cancel key and kind of backend.
+    std::map<std::tuple<std::uint32_t, std::uint16_t, std::uint64_t, bool>, int> refused_credentials;
 
     // Each call draws a new salt.
     void set_password(Role &role, const std::string &password);

@@ -77,7 +77,8 @@ void Network::trace(std::string_view actor, std::string_view text) {
 }
 
 void Network::trace_messages(std::string_view sender, std::string_view bytes) {
-    add_to_digest(bytes);
+    // The content has the versions of statements, which continue from one seed to the next.
+    add_to_digest(std::to_string(bytes.size()));
     if (!is_verbose_)
         return;
     std::string text;
@@ -129,6 +130,11 @@ void Wire::send(std::string &bytes) {
         peer_->expect(std::move(bytes));
     }
     bytes.clear();
+}
+
+void Wire::finish_sending() {
+    if (peer_ != nullptr)
+        peer_->expect("");
 }
 
 void Wire::set_reading(bool reading) {

@@ -81,6 +81,7 @@ public:
     void send(std::string &bytes) override;
     [[nodiscard]] std::size_t backlog() const override { return 0; }
     bool drain() override { return true; }
+    void finish_sending() override;
     [[nodiscard]] bool peer_has_closed() const override { return !was_reset_; }
     void set_reading(bool reading) override;
     void close() override;

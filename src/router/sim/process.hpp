@@ -28,6 +28,9 @@ public:
     // The router gets an error, and the process does not notice.
     void break_connection();
 
+    // The router may give up on a member that is unreachable for long, and then cannot know when the process exits.
+    void note_long_partition() { is_orphan_ = true; }
+
     // Before a switchover ends the process.
     void announce_shutdown();
 
@@ -75,6 +78,7 @@ private:
     void finish_login();
     bool resume(std::string_view body);
     void attach(routing::Attach given);
+    void attach_statements(routing::Attach given);
     void report_admission();
     [[nodiscard]] std::size_t other_backends(bool of_own_role) const;
     [[nodiscard]] Role &role() const { return database_.roles.at(role_name_); }
@@ -120,6 +124,7 @@ private:
     std::string setting_;
     std::map<std::string, std::string> statements_;
     std::map<int, std::string> parked_;
+    std::map<std::uint64_t, std::map<std::string, std::string>> stored_;
     std::string session_lock_;
     bool has_temporary_table_ = false;
     bool was_kept_ = false;

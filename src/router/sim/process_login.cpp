@@ -43,7 +43,8 @@ void Process::greet(std::string_view encoded_request) {
                 each.cancel();
         return exit();
     }
-    report(routing::Welcome{"cluster", "", routing::own_capabilities});
+    report(routing::Welcome{
+        "cluster", "", routing::own_capabilities & ~(database_.stores_statements ? 0 : routing::stores_statements)});
     if (request_.purpose == routing::Purpose::status) {
         stage_ = Stage::status;
         return send_status();
@@ -72,8 +73,10 @@ void Process::authenticate(std::string_view body) {
         send('R', authentication_request(12, server_final(exchange_, *keys)));
         return admit();
     }
+    // A standby may have lagged, so a session that would end otherwise asks it once more.
+    const int attempts_max = request_.resumes && &member_ != database_.primary ? 2 : 1;
     const auto refusal = std::tuple(database_.timeline, member_.port, request_.cancel_key, request_.resumes);
-    network_.require(request_.cancel_key == 0 || database_.refused_credentials.insert(refusal).second,
+    network_.require(request_.cancel_key == 0 || ++database_.refused_credentials[refusal] <= attempts_max,
                      "the router does not repeat credentials that a server has refused");
     fatal({"28P01", "password authentication failed"});
 }
@@ -112,13 +115,18 @@ void Process::report_admission() {
     const std::size_t fingerprint = std::hash<std::string>()(
         std::to_string(role().version) + " " + std::to_string(reloads_) + " " + std::to_string(member_.server_start) +
         (&member_ == database_.primary ? "p" : "s") + (is_reloaded ? "r" : ""));
+    const routing::Relogin relogin = role().connection_limit == 0 || secret_version_ != role().secret_version
+                                         ? routing::Relogin::refused
+                                     : other_backends(true) >= role().connection_limit ? routing::Relogin::over_limit
+                                                                                       : routing::Relogin::accepted;
     report(routing::Admitted{.fingerprint = fingerprint,
                              .is_repeatable = !is_reloaded && secret_version_ == role().secret_version,
                              .server_start = member_.server_start,
                              .pid = pid_,
                              .connections_max = static_cast<std::uint32_t>(database_.max_connections),
                              .role = role().oid,
-                             .database = 1});
+                             .database = 1,
+                             .relogin = relogin});
 }
 
 // Returns false if the process exits.
@@ -162,19 +170,36 @@ void Process::attach(routing::Attach given) {
         return;
     if (!given.settings.empty())
         reported_setting_ = setting_ = setting_in(given.settings);
-    if (given.drops_statements)
+    attach_statements(given);
+    replayed_requests_ = given.replay.requests;
+}
+
+// It stores the statements of only two clients, so that it often forgets one.
+void Process::attach_statements(routing::Attach given) {
+    const std::uint64_t client = given.statements_of;
+    network_.require(client == 0 || given.drops_statements || stored_.contains(client),
+                     "a backend gets changes only for statements that it stores");
+    if (given.drops_statements || client != 0)
         std::erase_if(statements_, [](const auto &entry) { return !entry.first.empty(); });
+    if (!given.drops_statements && client != 0)
+        statements_.merge(stored_[client]);
     for (routing::AttachedStatement each; routing::decode(given.statements, each);) {
         using Action = routing::AttachedStatement::Action;
         const std::string name(each.name);
         if (each.action == Action::park)
             parked_[each.place] = statements_[name];
-        if (each.action == Action::park || each.action == Action::drop)
+        if (each.action == Action::park || each.action == Action::drop || client != 0)
             statements_.erase(name);
-        else
+        if (each.action != Action::park && each.action != Action::drop)
             statements_.emplace(name, each.action == Action::define ? each.text : parked_[each.place]);
     }
-    replayed_requests_ = given.replay.requests;
+    if (client == 0)
+        return;
+    stored_.erase(client);
+    if (stored_.size() >= 2)
+        report(routing::StatementsForgotten{stored_.extract(stored_.begin()).key()});
+    if (statements_.size() > statements_.count(""))
+        (stored_[client] = statements_).erase("");
 }
 
 } // namespace pg_ha::router::sim

@@ -111,7 +111,9 @@ void Process::lock() {
     was_kept_ = was_kept_ || is_of_session;
     if (database_.locks.try_emplace(running_.argument, this).first->second != this) {
         wait_ = Wait::lock;
-        return;
+        if (is_of_session && request_.pooled)
+            report(routing::WaitsForSessionLock{});
+        return wire_->send(output_);
     }
     session_lock_ = is_of_session ? running_.argument : session_lock_;
     complete();
@@ -153,7 +155,7 @@ void Process::complete() {
 }
 
 void Process::fail(const char *sqlstate) {
-    put_error(output_, "ERROR", {sqlstate, "failed"});
+    put_error(output_, "ERROR", {is_lost_ && status_ == 'T' ? "40001" : sqlstate, "failed"});
     tail_.clear();
     before_tail_ = ++messages_;
     rows_.clear();

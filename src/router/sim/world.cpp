@@ -51,6 +51,8 @@ public:
             continue;
         network_.require(are_finished(), "once the faults have ended, each client is served");
         check_end();
+        // This comes last, so it is reported only if the sessions that have ended for it have harmed no other.
+        network_.require(!counters_.sessions_ended.contains("internal_error"), invariants_rule);
         return {network_.violation(), network_.digest(), site_.ledger.acknowledged.size(), std::move(counters_)};
     }
 
@@ -110,11 +112,14 @@ private:
         return plans;
     }
 
+    [[nodiscard]] bool has_workload(Workload workload) const {
+        return std::ranges::count(plans_, workload, &Plans::value_type::first) > 0;
+    }
+
     // A server that is too small for its clients' direct connections is drawn only if all of them share a pool.
     std::size_t draw_max_connections() {
         const bool all_are_pooled = options_.pools.pools_by_default && options_.pools.sizes.empty();
-        const bool keeps_backends = std::ranges::count(plans_, Workload::migration, &Plans::value_type::first) > 0;
-        if (!all_are_pooled || keeps_backends || is_gentle_ || network_.one_in(2))
+        if (!all_are_pooled || has_workload(Workload::migration) || is_gentle_ || network_.one_in(2))
             return 100;
         options_.pools.backends_max = network_.one_in(2) ? 3 : 0;
         return 5;
@@ -136,6 +141,8 @@ private:
             member.replay_paused_until = network_.now() + network_.up_to(1s);
         else if (kind >= 7)
             change_role_or_options();
+        if (member.host.unreachable_until > network_.now() + 1500ms)
+            std::ranges::for_each(member.processes, &Process::note_long_partition);
         for (Process &process : member.processes)
             if ((kind == 5 || kind == 6) && process.is_backend() && network_.one_in(2))
                 kind == 5 ? process.break_connection() : process.terminate();
@@ -148,7 +155,12 @@ private:
         network_.trace("fault", "change " + std::to_string(kind) + " of role " + name);
         if (kind <= 1)
             changed_roles_.insert(name);
-        if (kind <= 1 && is_gentle_)
+        if (kind == 1)
+            for (Application &application : applications_)
+                for (const auto &[number, driver] : application.connections())
+                    if (driver)
+                        driver->must_continue = false;
+        if (kind <= 1 && is_gentle_ && !has_workload(Workload::nested))
             survival_timer_.start(300ms, [this] { mark_sessions_that_must_continue(); });
         if (kind == 0 && !role.password.empty()) {
             database_.set_password(role, role.password + (network_.one_in(2) ? "" : "2"));
@@ -190,6 +202,7 @@ private:
         network_.trace("fault", "the faults end");
         for (auto &[name, role] : database_.roles)
             role.version += std::exchange(role.connection_limit, SIZE_MAX) != SIZE_MAX ? 1 : 0;
+        std::ranges::for_each(applications_, &Application::restart_if_stuck);
         pooling_.resume("");
         options_.wait_timeout = options_.login_timeout = options_.pools.queue_timeout = long_timeout;
     }

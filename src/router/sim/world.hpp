@@ -10,6 +10,8 @@
 
 namespace pg_ha::router::sim {
 
+inline constexpr std::string_view invariants_rule = "the router's own invariants hold";
+
 struct RunResult {
     std::string violation; // empty: all rules have held
     std::uint64_t digest;

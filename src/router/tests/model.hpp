@@ -3,7 +3,7 @@
 // A model of PostgreSQL with pg_ha, as a session sees it. Its SQL is BEGIN, COMMIT, ROLLBACK and "WRITE <row>".
 #pragma once
 
-#include "router/session/session.hpp"
+#include "router/session/export.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -306,14 +306,15 @@ public:
 
     bool step_at(Place place, std::size_t bytes_max) {
         std::optional<Server> &server = servers[place];
-        if (session.wants_server(place)) {
+        if (session.wants_backend(place)) {
             server.emplace(database).signature = signature;
             arrived_[place] = 0;
-            session.server_connected(place, {.id = {1, ++connections_}});
+            session.release(place);
+            session.log_in(place, backends_[place], {.id = {1, ++connections_}});
         }
         if (!server)
             return false;
-        const std::string sent = std::exchange(session.to_server(place), "");
+        const std::string sent = std::exchange(session.core().backend(place).to_server, "");
         if (!sent.empty())
             server->receive(sent);
         const std::string part = server->output.substr(arrived_[place], bytes_max);
@@ -333,10 +334,10 @@ public:
 
     std::string received() {
         std::string types;
-        std::string_view bytes = session.to_client;
+        std::string_view bytes = session.to_client();
         for (Framer frames; const std::optional<Piece> piece = frames.next(bytes);)
             types += piece->type == 'E' ? "E(" + read_error(piece->body()).sqlstate + ")" : std::string{piece->type};
-        session.to_client.clear();
+        session.to_client().clear();
         return types;
     }
 
@@ -347,8 +348,8 @@ public:
 
     // A commit can be lost with its server only if nothing that follows it has been sent.
     void crash(bool loses_commits) {
-        const Place place = session.main_place();
-        while (loses_commits && session.has_server(place) && !database.wal.empty() &&
+        const Place place = session.core().main_place();
+        while (loses_commits && session.core().backend(place).is_open() && !database.wal.empty() &&
                database.wal.back().connection == server_at(place).connection &&
                database.wal.back().answered_from >= arrived_[place])
             database.wal.pop_back();
@@ -356,6 +357,7 @@ public:
     }
 
 private:
+    std::array<Backend, 2> backends_;
     std::array<std::size_t, 2> arrived_{};
     std::uint64_t connections_ = 0;
 };

@@ -34,7 +34,7 @@ protected:
         std::ptrdiff_t most = 0;
         for (const Instant end = now + time; now < end; now += 10ms) {
             if (now.time_since_epoch() % 100ms == 0ms)
-                pools.tick({});
+                pools.tick({}, true);
             pools.serve();
             most = std::max(most, std::ranges::count_if(clients, [](const BusyClient &each) { return each.backend; }));
             for (BusyClient &client : clients)
@@ -45,7 +45,7 @@ protected:
     }
 
     void finish_turn(BusyClient &client, PooledBackend &backend) {
-        if (backend.state == PooledBackend::State::login) {
+        if (backend.state == BackendState::login) {
             logins++;
             backend.admitted.connections_max = 21;
             pools.finish_login(backend, *client.group);
@@ -120,35 +120,35 @@ public:
         const std::size_t commits = database_.wal.size();
         session.from_client(run(name) + message('S'));
         serve(session);
-        return !session.has_ended() && database_.wal.size() == commits + 1 &&
+        return !session.core().has_ended() && database_.wal.size() == commits + 1 &&
                database_.wal.back().rows == std::vector{text};
     }
 
 private:
-    struct Connection {
+    struct Slot {
         std::unique_ptr<Server> server;
-        std::unique_ptr<Backend> backend = std::make_unique<Backend>();
+        Backend backend{};
     };
 
     void serve(Session &session) {
-        while (session.wants_server(0)) {
-            Connection &connection = connections_[random_() % 2];
-            if (connection.backend->is_open() && session.is_logged_in()) {
+        while (session.wants_backend(0)) {
+            Slot &connection = connections_[random_() % 2];
+            if (connection.backend.is_open() && session.core().has_logged_in()) {
                 session.borrow(0, connection.backend);
             } else {
                 connection = {std::make_unique<Server>(database_)};
-                session.server_connected(0, {.id = {1, ++logins_}});
+                session.log_in(0, connection.backend, {.id = {1, ++logins_}});
             }
-            while (!session.to_server(0).empty()) {
-                connection.server->receive(std::exchange(session.to_server(0), ""));
+            while (!session.core().backend(0).to_server.empty()) {
+                connection.server->receive(std::exchange(session.core().backend(0).to_server, ""));
                 const std::string output = std::exchange(connection.server->output, "");
                 const bool fails = random_() % 20 == 0;
                 session.from_server(0, output.substr(0, fails ? random_() % (output.size() + 1) : SIZE_MAX));
                 if (fails)
                     session.server_lost(0, Loss::silent);
             }
-            if (session.can_give_back(0))
-                session.give_back(0, connection.backend);
+            ASSERT_TRUE(session.can_give_back(0) || !connection.backend.is_open());
+            session.release(0);
         }
     }
 
@@ -156,7 +156,7 @@ private:
     Database database_;
     Counters counters_;
     std::deque<Session> sessions_;
-    std::array<Connection, 2> connections_;
+    std::array<Slot, 2> connections_;
     std::map<std::pair<Session *, std::string>, std::string> texts_;
     std::uint64_t logins_ = 0;
 };

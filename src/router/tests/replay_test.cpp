@@ -22,7 +22,7 @@ struct ReplayBench : Bench {
 
     // Until the next backend has got the transaction's first request.
     void start_replay() {
-        while (step() && session.to_server(session.main_place()) != query("BEGIN")) {
+        while (step() && session.core().main().to_server != query("BEGIN")) {
         }
     }
 };
@@ -57,8 +57,7 @@ TEST_F(ReplayScene, ThatLimitIncludesTheStateThatAReplayCopies) {
 
 TEST_F(ReplayScene, APooledClientWithoutABackendWaitsForReplays) {
     ReplayBench idle(*this, {.pooled_key = 1});
-    auto spare = std::make_unique<Backend>();
-    idle.session.give_back(0, spare);
+    idle.session.release(0);
     idle.database.server_start++;
     one.begin_with("WRITE 1");
     one.crash(false);
@@ -105,7 +104,7 @@ TEST_F(ReplayScene, ACancelDuringThatWaitFailsTheReplayedTransaction) {
 TEST_F(ReplayScene, AnIdleTransactionDoesNotTimeOutWithoutAPrimary) {
     one.begin_with("WRITE 1");
     one.crash(false);
-    EXPECT_TRUE(one.session.wants_server(one.session.main_place()));
+    EXPECT_TRUE(one.session.wants_backend(one.session.core().main_place()));
     EXPECT_FALSE(one.session.is_waiting());
 }
 
@@ -114,7 +113,7 @@ TEST_F(ReplayScene, AReplayCrashesAtMostTwoBackends) {
     one.crash(false);
     for (int i = 0; i < 2; i++) {
         one.start_replay();
-        one.session.server_lost(one.session.main_place(), Loss::closed);
+        one.session.server_lost(one.session.core().main_place(), Loss::closed);
     }
     EXPECT_EQ(one.commit(), "E(40001)Z");
     EXPECT_EQ(replays["interrupted"], 1U);
@@ -184,7 +183,7 @@ std::optional<std::string> ask_with_faults(ReplayBench &bench, const std::string
         }
     });
     std::string row;
-    for_each_message(bench.session.to_client,
+    for_each_message(bench.session.to_client(),
                      [&](const Piece &piece) { row += piece.type == 'D' ? piece.body() : ""; });
     const std::string answer = bench.received();
     EXPECT_TRUE(answer.ends_with("CZ") || answer.ends_with("E(40001)Z")) << answer;

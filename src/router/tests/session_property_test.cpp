@@ -28,9 +28,9 @@ public:
 
     void run_session(bool pipelines) {
         bench_.settle();
-        for (int i = 0; i < 12 && !bench_.session.has_ended(); i++)
+        for (int i = 0; i < 12 && !bench_.session.core().has_ended(); i++)
             pipelines ? write_in_pipeline() : chance(2) ? write_alone() : write_in_transaction();
-        findings_.closed += bench_.session.has_ended() ? 1 : 0;
+        findings_.closed += bench_.session.core().has_ended() ? 1 : 0;
         for (int row = 0; row < rows_; row++)
             findings_.doubled += bench_.database.copies_of("WRITE " + std::to_string(row)) > 1 ? 1 : 0;
         for (const auto &[outcome, count] : bench_.counters.interrupted_requests)
@@ -68,8 +68,8 @@ private:
         const auto [request, expected] = request_for(sql);
         const std::string answer = exchange(request);
         const bool is_expected = answer == expected || answer.ends_with("E(40001)Z");
-        findings_.other_errors += is_expected || bench_.session.has_ended() ? 0 : 1;
-        is_unknown_ = is_unknown_ || (bench_.session.has_ended() && answer.find('E') == std::string::npos);
+        findings_.other_errors += is_expected || bench_.session.core().has_ended() ? 0 : 1;
+        is_unknown_ = is_unknown_ || (bench_.session.core().has_ended() && answer.find('E') == std::string::npos);
         return answer == expected;
     }
 

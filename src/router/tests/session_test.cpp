@@ -36,7 +36,7 @@ protected:
 TEST_F(SessionScene, AnIdleSessionNeedsNoServerUntilItsNextRequest) {
     ASSERT_EQ(ask(parse("s", "WRITE 1") + message('S')), "1Z");
     crash(false);
-    EXPECT_FALSE(session.wants_server(0));
+    EXPECT_FALSE(session.wants_backend(0));
     EXPECT_EQ(ask(run("s") + message('S')), "2CZ");
     EXPECT_EQ(counters.sessions_moved, 1U);
 }
@@ -65,7 +65,7 @@ TEST_F(SessionScene, ARequestThatBeginsWithAnAnsweredParseIsSentAgain) {
 TEST_F(SessionScene, ACommitWhoseRowsNeverArrivedEndsWithoutAnError) {
     lose_answer_of(query("WRITE 2"), false);
     EXPECT_EQ(settle(), "");
-    EXPECT_TRUE(session.has_ended());
+    EXPECT_TRUE(session.core().has_ended());
 }
 
 TEST_F(SessionScene, NoTimeoutIsReportedWhileACommitIsPossible) {
@@ -129,7 +129,7 @@ TEST_F(SessionScene, ARequestIsNotRepeatedAfterAnUnreadableReport) {
     session.from_server(0, message(routing::message_type, {&routing::Mobility::kind, 1}));
     crash(false);
     EXPECT_EQ(settle(), "");
-    EXPECT_TRUE(session.has_ended());
+    EXPECT_TRUE(session.core().has_ended());
     EXPECT_EQ(database.copies_of("WRITE 1"), 0U);
 }
 
@@ -149,7 +149,7 @@ TEST_F(SessionScene, ASyncDuringCopyHasNoAnswer) {
     session.from_client(message('d', "1\n") + message('c') + message('S'));
     session.from_server(0, message('C') + message('Z', "I"));
     EXPECT_EQ(received(), "12GCZ");
-    EXPECT_TRUE(session.export_idle());
+    EXPECT_TRUE(export_session(session.core()));
 }
 
 TEST_F(SessionScene, AFailedCopyMayOrMayNotHaveReadItsSync) {
@@ -159,10 +159,10 @@ TEST_F(SessionScene, AFailedCopyMayOrMayNotHaveReadItsSync) {
         session.from_client(message('c') + message('S') + query("WRITE 1"));
         session.from_server(0, failure() + message('Z', "I") + spare);
         received();
-        EXPECT_FALSE(session.export_idle()) << "the query has no answer yet";
+        EXPECT_FALSE(export_session(session.core())) << "the query has no answer yet";
         session.from_server(0, message('C') + message('Z', "I"));
         EXPECT_EQ(received(), "CZ");
-        EXPECT_TRUE(session.export_idle());
+        EXPECT_TRUE(export_session(session.core()));
     }
 }
 
@@ -171,7 +171,7 @@ TEST_F(SessionScene, AFailedCopyInAPipelinePinsTheSession) {
     session.from_server(0, message('1') + message('2') + message('G'));
     session.from_client(message('c') + run("") + message('S'));
     session.from_server(0, failure());
-    EXPECT_FALSE(session.can_move());
+    EXPECT_FALSE(session.core().can_move());
 }
 
 TEST_F(SessionScene, AfterAnErrorAQueryEndsNoRequest) {
@@ -209,7 +209,7 @@ TEST_F(SessionScene, ARequestThatHasOnlyWaitedIsAlwaysSentAgain) {
 TEST_F(SessionScene, AListenerMovesAtOnceAndEndsIfTheServerIgnoresItsTicket) {
     report(routing::Mobility{.pin = routing::Pin::listen});
     report(routing::Unavailable{.ends_session = true, .ticket = "ticket"});
-    EXPECT_TRUE(session.wants_server(0));
+    EXPECT_TRUE(session.wants_backend(0));
     EXPECT_EQ(settle(), "E(57P01)");
     EXPECT_EQ(counters.sessions_ended["listen"], 1U);
 }
@@ -228,7 +228,7 @@ TEST_F(SessionScene, ARequestBeforeTheEndOfTheConnectionRuns) {
     session.client_closed();
     settle();
     EXPECT_EQ(database.copies_of("WRITE 1"), 1U);
-    EXPECT_TRUE(session.has_ended());
+    EXPECT_TRUE(session.core().has_ended());
 }
 
 TEST_F(SessionScene, ABackendIsLeftOnlyForOneThatHasLoggedIn) {
@@ -237,7 +237,7 @@ TEST_F(SessionScene, ABackendIsLeftOnlyForOneThatHasLoggedIn) {
         database.refuses_logins = refuses;
         session.leave_server();
         EXPECT_EQ(ask(run("s") + message('S')), "2CZ");
-        EXPECT_EQ(session.has_server(0), refuses);
+        EXPECT_EQ(session.core().backend(0).is_open(), refuses);
     }
 }
 
@@ -256,8 +256,8 @@ TEST_F(SessionScene, AMessageOverPostgresLimitGetsNoErrorWhileAnEarlierOneMayCom
     std::string bind = "B";
     routing::encode(bind, std::uint32_t{0x3fffffff});
     session.from_client(parse("s", "WRITE 1") + run("s") + bind + std::string(200, ' '));
-    EXPECT_TRUE(session.has_ended());
-    EXPECT_EQ(session.to_client, "");
+    EXPECT_TRUE(session.core().has_ended());
+    EXPECT_EQ(session.to_client(), "");
 }
 
 TEST(Wire, TheLimitsOfMessagesAreThoseOfPostgres) {
@@ -290,25 +290,78 @@ TEST_F(SessionScene, AnExportedSessionIsImportedWhole) {
     report(routing::SequenceValue{9, true, 4, 9});
     report(routing::CustomSetting{"app.tenant"});
     ask(parse("s", "WRITE 1") + message('S'));
-    const std::string bytes = session.export_idle().value_or("");
+    const std::string bytes = export_session(session.core()).value_or("");
     EXPECT_NE(bytes.find("WRITE 1"), std::string::npos);
-    const std::optional<Session> imported = Session::import_idle(bytes, counters);
-    EXPECT_EQ(imported ? imported->export_idle() : std::nullopt, bytes);
-    EXPECT_FALSE(Session::import_idle(bytes.substr(0, bytes.size() - 1), counters));
+    const std::unique_ptr<Session> imported = import_session(bytes, counters);
+    EXPECT_EQ(imported ? export_session(imported->core()) : std::nullopt, bytes);
+    EXPECT_FALSE(import_session(bytes.substr(0, bytes.size() - 1), counters));
 }
 
 TEST_F(SessionScene, ALargeAnswerIsNotHeldBack) {
     session.from_client(query("WRITE 1"));
     session.from_server(0, message('D', std::string(1000, 'x')));
-    EXPECT_EQ(session.to_client, "");
+    EXPECT_EQ(session.to_client(), "");
     session.from_server(0, message('D', std::string(Conversation::held_bytes_max, 'x')));
-    EXPECT_GT(session.to_client.size(), Conversation::held_bytes_max);
+    EXPECT_GT(session.to_client().size(), Conversation::held_bytes_max);
 }
 
 TEST_F(SessionScene, AWaitingClientIsNotReadWithoutLimit) {
     crash(false);
     session.from_client(query(std::string(100000, 'x')));
     EXPECT_FALSE(session.takes_client_data());
+}
+
+TEST_F(SessionScene, TheRouterEndsARequestThatHasOnlyPrepared) {
+    ASSERT_EQ(ask(parse("", "WRITE 1") + message('H')), "1");
+    session.end_unfinished_request();
+    EXPECT_EQ(settle(), "");
+    EXPECT_TRUE(session.core().is(State::idle));
+    crash(false);
+    EXPECT_EQ(ask(run("") + message('S')), "2CZ");
+}
+
+TEST_F(SessionScene, AfterAnErrorInThatRequestItSkipsUpToTheClientsSync) {
+    ask(parse("s", "WRITE 1") + message('S'));
+    ASSERT_EQ(ask(parse("s", "WRITE 3") + message('H')), "E(42P05)");
+    session.end_unfinished_request();
+    EXPECT_TRUE(session.core().is(State::idle));
+    EXPECT_EQ(ask(run("s") + message('S')), "Z");
+    EXPECT_TRUE(database.wal.empty());
+    EXPECT_EQ(ask(run("s") + message('S')), "2CZ");
+}
+
+TEST_F(SessionScene, ACancelThatComesTooLateForAParseFailsNoLaterStatement) {
+    session.from_client(parse("s", "WRITE 1") + message('H'));
+    EXPECT_TRUE(session.cancel());
+    ASSERT_EQ(settle(), "1");
+    lose_answer_of(run("s") + message('S'), true);
+    EXPECT_EQ(settle(), "2CZ");
+}
+
+TEST_F(SessionScene, ItEndsNoRequestThatHasRunOrIsInATransaction) {
+    ask(parse("", "WRITE 1") + run("") + message('H'));
+    EXPECT_FALSE(session.has_unfinished_request());
+    ask(message('S') + query("BEGIN") + parse("", "WRITE 3") + message('H'));
+    EXPECT_FALSE(session.has_unfinished_request());
+}
+
+TEST_F(SessionScene, AStatementThatWasPreparedWithoutSyncWaitsForALaterCommit) {
+    ask(parse("s", "WRITE 1") + message('H'));
+    session.require_position({1, 0, 500});
+    EXPECT_EQ(ask(run("s") + message('S')), "");
+    session.probe_wal();
+    report(routing::Reached{{1, 0, 500}});
+    EXPECT_EQ(settle(), "2CZ");
+}
+
+TEST(SessionStates, AChangeOutsideTheTableIsRefused) {
+    Counters counters;
+    SessionCore core(startup_of_app(), {}, counters);
+    EXPECT_THROW(core.enter(State::replaying), BrokenInvariant);
+    EXPECT_THROW(core.enter(State::forwarding), BrokenInvariant) << "it has no backend";
+    core.enter(State::idle);
+    core.enter(State::ended);
+    EXPECT_THROW(core.enter(State::idle), BrokenInvariant);
 }
 
 TEST_F(SessionScene, AReadWaitsUntilTheServerHasReplayedTheRequiredCommit) {
@@ -319,65 +372,6 @@ TEST_F(SessionScene, AReadWaitsUntilTheServerHasReplayedTheRequiredCommit) {
     session.probe_wal();
     report(routing::Reached{{1, 0, 500}});
     EXPECT_EQ(settle(), "CZ");
-}
-
-class SplitScene : public testing::Test, public Bench {
-protected:
-    SplitScene() : Bench({.splits = true}) {}
-
-    void SetUp() override {
-        ASSERT_EQ(settle(), "RKZ");
-        ASSERT_EQ(ask(query("READ")), "CZ");
-        ASSERT_TRUE(session.is_served_by(1));
-    }
-
-    std::string read(const std::string &request) {
-        session.from_client(request);
-        session.give_position({});
-        return settle();
-    }
-};
-
-TEST_F(SplitScene, AReaderIsDroppedAfterAnUnreadableReport) {
-    session.from_server(1, message(routing::message_type, {&routing::ReadTransaction::kind, 1}));
-    EXPECT_FALSE(session.has_server(1));
-}
-
-TEST_F(SplitScene, AReadThatWaitsForThePrimarysPositionCanBeCancelled) {
-    EXPECT_EQ(ask(query("READ")), "");
-    EXPECT_FALSE(session.cancel());
-    EXPECT_EQ(settle(), "E(57014)Z");
-    EXPECT_EQ(read(query("READ")), "CZ");
-}
-
-TEST_F(SplitScene, ATransactionThatCannotBeReplayedFails) {
-    ASSERT_EQ(read(query("BEGIN")), "CZ");
-    ASSERT_EQ(read(parse("too large to keep", std::string(routing::message_bytes_max, 'x')) + message('S')), "1Z");
-    session.server_lost(1, Loss::closed);
-    EXPECT_EQ(read(query("READ")), "E(40001)Z");
-}
-
-TEST_F(SplitScene, OnlyAPrimaryWithTheLeaseGivesItsPosition) {
-    session.from_client(query("READ"));
-    for (const bool has_lease : {true, false}) {
-        ASSERT_TRUE(session.ask_primary_position());
-        put_routing(server_at(0).output, routing::Seen{{1, 0, 500}, has_lease});
-        settle();
-        EXPECT_EQ(session.take_primary_position().has_value(), has_lease);
-    }
-}
-
-TEST_F(SplitScene, TheReaderCatchesUpWithAnyNumberOfChanges) {
-    for (const int changes : {1, 100}) {
-        ask(parse("old", "READ") + message('S'));
-        read(query("READ"));
-        ASSERT_TRUE(server_at(1).statements.contains("old"));
-        ask(message('C', zero_terminated("Sold")) + parse("kept" + std::to_string(changes), "READ") + message('S'));
-        for (int i = 0; i < changes; i++)
-            ask(parse("s", "READ") + message('C', zero_terminated("Ss")) + message('S'));
-        EXPECT_EQ(read(query("READ")), "CZ");
-        EXPECT_EQ(server_at(1).statements, server_at(0).statements);
-    }
 }
 
 } // namespace

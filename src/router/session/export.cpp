@@ -1,8 +1,5 @@
 // SPDX-License-Identifier: PostgreSQL
-//
-// An idle session as bytes, for a router that takes its client over. That router may be of another release, so these
-// records follow the rules of routing/encoding.hpp.
-#include "session.hpp"
+#include "export.hpp"
 
 namespace pg_ha::router {
 
@@ -50,11 +47,14 @@ struct ExportedSession {
 
 } // namespace
 
-std::optional<std::string> Session::export_idle() const {
-    if (has_ended_ || (sharing_ && main().is_open()) || !can_move() || !is_between_transactions() || !may_interpose() ||
-        !to_client.empty() || !client_frames_.is_between_messages() || conversation_.client_is_inside_message())
+std::optional<std::string> export_session(const SessionCore &core) {
+    const Conversation &conversation = core.conversation;
+    const Identity &identity = core.identity;
+    if (core.has_ended() || (identity.is_pooled() && core.main().is_open()) || !core.can_move() ||
+        !core.is_between_transactions() || !core.may_interpose() || !core.to_client.empty() ||
+        !core.client_frames.is_between_messages() || conversation.client_is_inside_message())
         return std::nullopt;
-    const SessionState &state = conversation_.state;
+    const SessionState &state = conversation.state;
     std::string statements;
     const auto add = [&statements](std::string_view name, const Statement &each) {
         routing::encode(statements, ExportedStatement{name, each.message, each.description, each.needs_contract});
@@ -62,42 +62,41 @@ std::optional<std::string> Session::export_idle() const {
     add("", state.statements.unnamed());
     for (const auto &[name, statement] : state.statements.named())
         add(name, statement);
+    const routing::ConnectionId &last = core.main().is_logged_in() ? core.main().id() : core.previous_backend;
+    const SessionOptions &options = core.options();
     std::string bytes;
-    routing::encode_message(
-        bytes, ExportedSession{login_request({.id = main().is_logged_in() ? main().id() : previous_}, false),
-                               options_.has_key, authentication_->credentials(), parameters_, options_.cancel_tail,
-                               cluster_, conversation_.position, split_ ? position() : required_,
-                               conversation_.mobility, conversation_.parameters, state.settings, state.custom_settings,
-                               statements, state.encoded_sequences()});
+    routing::encode_message(bytes, ExportedSession{identity.request_for(last, true, false), options.has_key,
+                                                   identity.authentication().credentials(), identity.parameters(),
+                                                   options.cancel_tail, identity.cluster(), conversation.position,
+                                                   options.splits ? core.position() : core.required(),
+                                                   conversation.mobility, conversation.parameters, state.settings,
+                                                   state.custom_settings, statements, state.encoded_sequences()});
     return bytes;
 }
 
-std::optional<Session> Session::import_idle(std::string_view bytes, Counters &counters) {
+std::unique_ptr<Session> import_session(std::string_view bytes, Counters &counters) {
     ExportedSession given;
     if (!routing::decode_message(bytes, given))
-        return std::nullopt;
+        return nullptr;
     const routing::Request &request = given.request;
-    Session session({.parameters = std::string(given.startup_parameters), .user = std::string(given.credentials.user)},
-                    {.has_key = given.has_key,
-                     .keep_passwords = request.keeps_passwords,
-                     .read_only = request.read_only,
-                     .splits = request.splitting != routing::Splitting::none,
-                     .client_address = std::string(request.client_address),
-                     .client_port = request.client_port,
-                     .client_uses_tls = request.client_uses_tls,
-                     .reports_seen = request.reports_seen,
-                     .cancel_tail = std::string(given.cancel_tail),
-                     .client_facts = std::string(request.client_facts),
-                     .pooled_key = request.pooled ? request.cancel_key : 0},
-                    counters);
-    session.authentication_->finish_with(given.credentials);
-    session.logged_in_ = true;
-    session.parameters_ = given.startup_parameters;
-    session.cancel_key_ = request.cancel_key;
-    session.previous_ = request.connection;
-    session.cluster_ = given.cluster;
-    session.required_ = given.required;
-    Conversation &conversation = session.conversation_;
+    auto session = std::make_unique<Session>(
+        StartupPacket{.parameters = std::string(given.startup_parameters), .user = std::string(given.credentials.user)},
+        SessionOptions{.has_key = given.has_key,
+                       .keep_passwords = request.keeps_passwords,
+                       .read_only = request.read_only,
+                       .splits = request.splitting != routing::Splitting::none,
+                       .client_address = std::string(request.client_address),
+                       .client_port = request.client_port,
+                       .client_uses_tls = request.client_uses_tls,
+                       .reports_seen = request.reports_seen,
+                       .cancel_tail = std::string(given.cancel_tail),
+                       .client_facts = std::string(request.client_facts),
+                       .pooled_key = request.pooled ? request.cancel_key : 0},
+        counters);
+    SessionCore &core = session->core_;
+    core.previous_backend = request.connection;
+    core.require(given.required);
+    Conversation &conversation = core.conversation;
     conversation.position = given.position;
     conversation.mobility = given.mobility;
     conversation.parameters = given.parameter_statuses;
@@ -108,8 +107,11 @@ std::optional<Session> Session::import_idle(std::string_view bytes, Counters &co
             each.name, {std::string(each.message), std::string(each.description), 0, each.needs_contract});
     for (routing::SequenceValue each; routing::decode(given.sequences, each);)
         conversation.state.take_sequence(each);
-    if (session.is_pooled())
-        session.compute_sharing_key();
+    const std::string cluster(given.cluster);
+    core.identity.authentication().finish_with(given.credentials);
+    core.identity.finish_login(
+        {cluster, request.cancel_key, core.identity.compute_sharing_key(cluster, conversation.state)});
+    core.enter(State::idle);
     return session;
 }
 

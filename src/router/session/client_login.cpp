@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "client_login.hpp"
+
+namespace pg_ha::router {
+
+void ClientLogin::take_from_client(const Piece &piece) {
+    Output output;
+    if (const std::optional<Error> error = core_.identity.authentication().from_client(piece, output)) {
+        if (repeated_)
+            std::exchange(repeated_, nullptr)->withdraw();
+        return core_.end(error);
+    }
+    core_.to_client += output.to_client;
+    if (core_.main().is_open())
+        core_.main().to_server += output.to_server;
+    continue_repetition();
+}
+
+void ClientLogin::admit(std::string_view messages, LoginResult result) {
+    for_each_message(messages, [&](const Piece &piece) {
+        if (std::string_view given = piece.body();
+            piece.type == 'K' && (core_.identity.is_pooled() || routing::decode(given, result.cancel_key))) {
+            std::string key;
+            routing::encode(key, result.cancel_key);
+            return put_message(core_.to_client, 'K', key + core_.options().cancel_tail);
+        }
+        core_.to_client += piece.bytes;
+        if (piece.type == 'S')
+            core_.conversation.parameters += piece.bytes;
+    });
+    put_message(core_.to_client, 'Z', "I");
+    core_.identity.finish_login(std::move(result));
+}
+
+// ---- through a new backend ----
+
+void ClientLogin::backend_logged_in() {
+    Backend &backend = core_.main();
+    const Conversation &conversation = core_.conversation;
+    const routing::Admitted &admitted = backend.reports().admitted;
+    if (core_.options().is_for_console && !admitted.may_monitor)
+        return core_.end(Error{"42501", "permission denied for the console of pg_ha_router", "",
+                               "Grant the role pg_monitor to this user."});
+    is_superuser_ = admitted.is_superuser;
+    LoginResult result{backend.cluster(), core_.identity.cancel_key()};
+    if (core_.identity.is_pooled()) {
+        result.sharing_key = core_.identity.compute_sharing_key(result.cluster, conversation.state);
+        auto verifier = admitted.is_repeatable ? core_.identity.authentication().verifier() : nullptr;
+        if (verifier && core_.reason_to_keep() == nullptr)
+            new_admission_ = std::make_shared<Admission>(
+                Admission{admitted.fingerprint, std::move(verifier), result.cluster, backend.announcements,
+                          conversation.state, conversation.mobility, result.sharing_key});
+    }
+    admit(std::exchange(backend.announcements, {}), std::move(result));
+    backend.note_answered(conversation.state);
+    core_.enter(State::forwarding);
+    if (core_.options().is_for_console)
+        core_.end(std::nullopt);
+}
+
+// The client gets the server's own error.
+void ClientLogin::backend_refused(const Piece &piece) {
+    const Error error = core_.main().error();
+    if (piece.type != 'E' || !piece.whole())
+        return core_.end(error);
+    core_.to_client += core_.main().announcements;
+    core_.to_client += piece.bytes;
+    core_.end(std::nullopt);
+    core_.last_refusal = error;
+}
+
+void ClientLogin::backend_lost() {
+    if (repeated_)
+        std::exchange(repeated_, nullptr)->withdraw();
+    if (!core_.identity.authentication().can_repeat())
+        core_.end(Error{"57P03", "the server became unavailable during the login", "", "Connect again."});
+}
+
+// ---- without a new backend ----
+
+bool ClientLogin::may_repeat() const {
+    return core_.is(State::logging_in) && !has_timed_out_ && !core_.identity.authentication().has_asked_client();
+}
+
+void ClientLogin::repeat(std::shared_ptr<Admission> admission, Channel client_channel) {
+    repeated_ = std::make_unique<RepeatedLogin>(std::move(admission), std::move(client_channel),
+                                                core_.identity.authentication());
+}
+
+bool ClientLogin::waits_for_proof() const {
+    return repeated_ && repeated_->progress() == RepeatedLogin::Progress::needs_proof;
+}
+
+void ClientLogin::backend_confirmed() {
+    if (repeated_)
+        repeated_->take_confirmation(core_.main().reports().admitted, core_.to_client);
+    continue_repetition();
+}
+
+void ClientLogin::time_out_repetition() {
+    has_timed_out_ = true;
+    if (waits_for_proof())
+        repeated_->expire_confirmation();
+    else if (!core_.main().is_open())
+        repeated_.reset();
+}
+
+void ClientLogin::continue_repetition() {
+    if (repeated_ && repeated_->progress() == RepeatedLogin::Progress::needs_server)
+        repeated_.reset();
+    if (!repeated_ || repeated_->progress() != RepeatedLogin::Progress::accepted)
+        return;
+    const std::unique_ptr<RepeatedLogin> login = std::move(repeated_);
+    const Admission &admission = login->admission();
+    core_.conversation.state = admission.state;
+    core_.conversation.mobility = admission.mobility;
+    std::string messages = admission.messages;
+    if (const std::optional<std::string_view> name = core_.identity.plain_application_name()) {
+        std::string status;
+        put_message(status, 'S', zero_terminated("application_name") + zero_terminated(*name));
+        replace_parameter(messages, {'S', true, true, status});
+    }
+    admit(messages, {admission.cluster, core_.identity.cancel_key(), admission.sharing_key, true});
+    core_.enter(State::idle);
+}
+
+} // namespace pg_ha::router

@@ -1,0 +1,235 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "recovery.hpp"
+
+#include "routing/encrypted_answer.hpp"
+
+namespace pg_ha::router {
+
+namespace {
+
+// A request that crashes its backend must not go on to crash every server.
+constexpr int crashes_max = 1;
+
+// After as many, the client gets the server's own error.
+constexpr int interruptions_max = 5;
+
+// SQLSTATE 40001 would ask the client for the second attempt that the router dare not make.
+Error unknown_resolution(const char *detail) {
+    return {"08007", "terminating connection because its server failed or was replaced during a transaction", detail,
+            "The transaction was rolled back in this database. Check its other effects before you run it again."};
+}
+
+Error unknown_effects() { return unknown_resolution("The transaction may have had effects outside the database."); }
+
+const routing::PinText &lost_locks() { return routing::text_of(routing::Pin::transaction_locks); }
+
+Error cancellation() { return {"57014", "canceling statement due to user request"}; }
+
+} // namespace
+
+Error cannot_move(std::string detail) {
+    return {"57P01", "terminating connection because its server is gone and the session cannot move", std::move(detail),
+            "Reconnect."};
+}
+
+// ---- the loss ----
+
+bool Recovery::takes_announced_loss(const routing::Unavailable &report) {
+    ticket_ = report.ticket;
+    const bool can_recover = core_.can_move() && (conversation_.can_resend() || conversation_.can_fail());
+    return report.ends_session || !core_.is(State::forwarding) ||
+           (can_recover && attempts_.interruptions < interruptions_max);
+}
+
+void Recovery::lose_main(Loss loss, std::optional<routing::Unavailable> announced, bool client_has_terminated) {
+    const Backend &lost = core_.main();
+    const bool was_serving = core_.is(State::forwarding);
+    const bool had_own_state = was_serving || !core_.remembers_unlogged_tables();
+    const bool was_replaying = replayer_.is_running();
+    const bool has_crashed = loss == Loss::closed && !announced && !lost.reports().announced_end;
+    if (was_serving && conversation_.has_unfinished_request() && core_.may_interpose())
+        conversation_.end_unfinished_request();
+    if (was_serving && core_.has_request()) {
+        core_.enter(State::resolving);
+        unresolved_ = {lost.request_number(), lost.search_from(), lost.answer_key()};
+        attempts_.interruptions++;
+        attempts_.crashes += has_crashed ? 1 : 0;
+        const bool has_only_waited =
+            announced && announced->before_any_work && conversation_.requests().queue().size() == 1;
+        // A standby writes no mark, and its report of an effect may not have arrived.
+        attempts_.may_have_effects = lost.reports().external_effects ||
+                                     (core_.options().read_only && loss == Loss::silent) ||
+                                     (!conversation_.may_repeat() && !has_only_waited);
+    }
+    core_.close_main();
+    replayer_.stop();
+    const bool is_resolving = core_.is(State::resolving);
+    const bool moves = has_ticket() ? core_.pin_of_router() == routing::Pin::none : core_.can_move();
+    if (was_serving && client_has_terminated && !announced) {
+        core_.end(std::nullopt);
+    } else if ((!moves && had_own_state) || (was_serving && conversation_.client_is_inside_message())) {
+        const routing::PinText &reason = routing::text_of(moves ? routing::Pin::protocol : core_.pin());
+        const bool may_be_busy = !conversation_.requests().is_tracked();
+        core_.end(reason.code, may_be_busy ? std::nullopt : std::optional(cannot_move(reason.reason)));
+    } else if (was_serving && !is_resolving && core_.in_transaction() && lost.reports().external_effects) {
+        core_.end("outcome_unknown", unknown_effects());
+    } else if (conversation_.holds_transaction_locks() && !has_ticket() && !is_resolving) {
+        // Other connections may be working under these locks. A client that waits for an answer learns of it by that.
+        core_.end(lost_locks().code, cannot_move(lost_locks().reason));
+    } else if (!core_.is_for_reader()) {
+        replayer_.yield_next_request();
+        if (was_replaying)
+            give_up_replay(replayer_.count_lost_backend(has_crashed));
+        else
+            replayer_.prepare(core_.can_move() && !has_ticket(), 0);
+    }
+}
+
+void Recovery::take_over_from_reader(std::int64_t start_time) {
+    conversation_.discard_answer();
+    const bool can_continue = conversation_.can_resend() && !attempts_.cancelled;
+    if (can_continue)
+        replayer_.prepare(core_.can_move() && !has_ticket(), start_time);
+    if (!core_.in_transaction())
+        conversation_.transcript.clear();
+    else if (!replayer_.has_replay())
+        give_up_replay(routing::ReplayObstacle::protocol);
+    if (!can_continue) {
+        has_left_standby_ = true;
+        repeat_or_fail();
+        has_left_standby_ = core_.in_transaction();
+    }
+}
+
+// ---- the next backend ----
+
+bool Recovery::has_lost_transaction() const {
+    return core_.in_transaction() && !core_.is_for_reader() && !replayer_.has_replay() &&
+           !is_injected(InjectedBug::lost_transaction_continues);
+}
+
+routing::Resume Recovery::resume_request(bool is_main) const {
+    routing::Resume resume{.settings = conversation_.state.settings,
+                           .position = conversation_.position,
+                           .in_transaction = is_main && has_lost_transaction(),
+                           .previous = core_.previous_backend,
+                           .has_left_standby = has_left_standby_,
+                           .ticket = ticket_,
+                           .replay_obstacle = conversation_.transcript.obstacle()};
+    if (replayer_.has_replay() && core_.options().read_only)
+        resume.position = core_.position();
+    if (core_.is(State::resolving) && !is_injected(InjectedBug::outcome_not_searched)) {
+        resume.first_unanswered = unresolved_.first_request;
+        resume.search_from = unresolved_.search_from;
+    }
+    return resume;
+}
+
+// Returns true if the client has got the whole answer to the request that has committed.
+bool Recovery::takes_commit(const routing::Outcome &outcome) {
+    routing::AnswerEnd answer = outcome.answer;
+    const std::optional<std::string> messages = routing::decrypt_answer(unresolved_.answer_key, answer.messages);
+    if (outcome.verdict != routing::Verdict::committed || outcome.request != unresolved_.first_request || !messages)
+        return false;
+    answer.messages = *messages;
+    return conversation_.complete(answer, core_.to_client);
+}
+
+void Recovery::resolve(const routing::Outcome &outcome) {
+    const auto lose_locks = [this] { core_.end(lost_locks().code, cannot_move(lost_locks().reason)); };
+    if (const routing::PinText &pin = routing::text_of(core_.pin()); has_ticket() && !outcome.takes_ticket)
+        return core_.end(pin.code, cannot_move(pin.reason));
+    if (outcome.continues_transaction) {
+        // The router could not fail a request of a transaction that the backend continues.
+        if (!conversation_.holds_transaction_locks() || attempts_.cancelled || !conversation_.can_resend())
+            return lose_locks();
+        core_.attach(core_.main(), replayer_.state(), {.continues_block = true, .pin = core_.pin_of_router()});
+    } else if (conversation_.holds_transaction_locks() && !core_.is(State::resolving)) {
+        return lose_locks();
+    }
+    if (!core_.is(State::resolving))
+        return;
+    // The effects may be those of a later request in a pipeline.
+    const bool may_have_effects = attempts_.may_have_effects || outcome.external_effects;
+    if (outcome.verdict != routing::Verdict::not_committed) {
+        if (!takes_commit(outcome))
+            return core_.end("outcome_unknown", std::nullopt);
+        core_.counters.interrupted_requests["committed"]++;
+        conversation_.position = core_.main().reports().reached;
+        replayer_.discard();
+        attempts_ = {};
+    }
+    unresolved_ = {};
+    if (is_injected(InjectedBug::wrong_change_of_state))
+        core_.enter(State::forwarding);
+    if (replayer_.has_replay())
+        core_.enter(State::replaying);
+    else
+        core_.detach();
+    conversation_.discard_answer();
+    if (!conversation_.is_busy())
+        return;
+    if (may_have_effects)
+        core_.end("outcome_unknown", unknown_effects());
+    else if (attempts_.crashes > crashes_max)
+        core_.end("not_repeatable", unknown_resolution("Two backends have crashed while they ran the request."));
+    else if (outcome.continues_transaction)
+        core_.counters.interrupted_requests["repeated"]++;
+    else
+        repeat_or_fail();
+}
+
+// ---- requests that have had no effect ----
+
+void Recovery::note_answer(Place place) {
+    attempts_ = {};
+    if (place == core_.main_place())
+        has_left_standby_ = false;
+}
+
+// Inside a transaction, the new backend fails the requests itself, and accepts a ROLLBACK.
+void Recovery::repeat_or_fail() {
+    Counters::ByLabel &interrupted = core_.counters.interrupted_requests;
+    if (attempts_.cancelled && (conversation_.can_fail() || conversation_.can_resend())) {
+        interrupted["failed"]++;
+        return fail_waiting_requests();
+    }
+    if (conversation_.can_resend() || replayer_.has_replay()) {
+        interrupted[replayer_.has_replay() ? "replayed" : core_.in_transaction() ? "failed" : "repeated"]++;
+        return;
+    }
+    if (!conversation_.can_fail())
+        return core_.end("not_repeatable", cannot_move("Its requests were rolled back, and cannot be sent again."));
+    interrupted["failed"]++;
+    const routing::LossText text = routing::text_of_loss(has_left_standby_);
+    conversation_.fail({"40001", text.message, routing::text_of(conversation_.transcript.obstacle()).detail, text.hint},
+                       core_.to_client);
+    attempts_ = {};
+}
+
+// All of a pipeline fails, because its first request may have been a BEGIN.
+void Recovery::fail_waiting_requests() {
+    invariant(!core_.is(State::forwarding) && !core_.is(State::resolving), "no request fails that may commit");
+    // The next backend may be continuing the transaction, and would keep its locks.
+    if (conversation_.holds_transaction_locks())
+        return core_.end(lost_locks().code, cancellation());
+    // A backend that has the transaction would not know of the error.
+    if (replayer_.has_replay() || (core_.main().is_logged_in() && core_.main().in_transaction()))
+        give_up_replay(routing::ReplayObstacle::interrupted);
+    while (core_.has_request() && !core_.has_ended())
+        conversation_.fail(cancellation(), core_.to_client);
+    attempts_ = {};
+}
+
+void Recovery::give_up_replay(Replayer::Failure failure) {
+    if (!failure)
+        return;
+    if (conversation_.transcript.is_of_standby())
+        has_left_standby_ = has_failed_read_ = true;
+    const bool had_begun_answer = replayer_.give_up(*failure);
+    core_.close_main();
+    if (had_begun_answer && !(attempts_.cancelled && conversation_.can_fail()))
+        repeat_or_fail();
+}
+
+} // namespace pg_ha::router

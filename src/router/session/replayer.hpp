@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// An open transaction that has lost its backend, in a failover or on the split port, runs again on the main backend.
+// The client's next request waits for that. A backend whose replay has not matched must never serve anything else.
+#pragma once
+
+#include "replay.hpp"
+#include "session_core.hpp"
+
+namespace pg_ha::router {
+
+class Replayer {
+public:
+    // The caller must call give_up() with it.
+    using Failure = std::optional<routing::ReplayObstacle>;
+
+    explicit Replayer(SessionCore &core) : core_(core) {}
+
+    // The backend that had the transaction is gone. `start_time` is that of a transaction on a standby.
+    void prepare(bool can_move, std::int64_t start_time);
+
+    Failure start();
+    Failure take_answer(const Piece &piece);
+
+    // The replay's backend is closed, and the next one starts over.
+    void stop();
+    Failure count_lost_backend(bool has_crashed);
+
+    // Returns true if the client has a part of an answer, which the replay would have continued.
+    bool give_up(routing::ReplayObstacle obstacle);
+
+    // The transaction has committed, or the session has ended.
+    void discard() { replay_.reset(); }
+
+    // Updates the metric of transactions that could not be replayed.
+    void count_unprotected();
+
+    [[nodiscard]] bool has_replay() const { return replay_ != nullptr; }
+    [[nodiscard]] bool is_running() const { return replay_ && replay_->is_running(); }
+
+    // Returns the state that the next backend needs.
+    [[nodiscard]] const SessionState &state() const {
+        return replay_ ? replay_->state_before() : core_.conversation.state;
+    }
+
+    // ---- the replays of other sessions ----
+
+    // A waiting request could take the locks that another session's transaction had, and change what it has seen. So
+    // after the loss of a backend, the next request lets the replays of other sessions go first.
+    void yield_next_request() { yield_ = core_.options().read_only ? Yield::no : Yield::will; }
+    bool must_yield();
+
+    // While this is true, the caller calls check_others() now and then.
+    [[nodiscard]] bool waits_for_others() const { return yield_ == Yield::waits; }
+    void check_others(bool has_timed_out);
+
+private:
+    enum class Yield { no, will, waits };
+
+    void finish();
+
+    SessionCore &core_;
+    Transcript &transcript_ = core_.conversation.transcript;
+    std::unique_ptr<Replay> replay_;
+    std::int64_t start_time_ = 0;
+    int losses_ = 0;
+    Yield yield_ = Yield::no;
+};
+
+} // namespace pg_ha::router

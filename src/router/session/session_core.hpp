@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// What all parts of a session share: its state, its conversation with the client, and the backends that it holds. It
+// knows none of those parts.
+#pragma once
+
+#include "conversation.hpp"
+#include "counters.hpp"
+#include "identity.hpp"
+#include "router/protocol/invariant.hpp"
+#include "state.hpp"
+
+#include <array>
+#include <utility>
+
+namespace pg_ha::router {
+
+// A session has two places for a backend, 0 and 1. One has its main backend. The second backend is the reader of the
+// split port, or the successor of a main backend that the session is about to leave.
+using Place = std::size_t;
+
+class SessionCore {
+public:
+    SessionCore(const StartupPacket &startup, SessionOptions options, Counters &all_counters);
+    SessionCore(const SessionCore &) = delete;
+    SessionCore &operator=(const SessionCore &) = delete;
+
+    Identity identity;
+    Counters &counters;
+    Conversation conversation;
+    Framer client_frames;
+    std::string to_client;
+
+    // The last refusal of a server since the session began to wait. After a failed login, it is the client's error.
+    std::optional<Error> last_refusal;
+
+    [[nodiscard]] const SessionOptions &options() const { return identity.options(); }
+
+    // ---- the state ----
+
+    // The only function that changes the state. It throws BrokenInvariant for a change that may_change() refuses.
+    void enter(State next);
+
+    // Enters idle, waiting or attaching, whichever describes the session now.
+    void detach();
+
+    [[nodiscard]] bool is(State state) const { return state_ == state; }
+    [[nodiscard]] bool is_detached() const { return state_ >= State::idle && state_ <= State::attaching; }
+    [[nodiscard]] bool is_for_reader() const { return is(State::routing) || is(State::reading); }
+    [[nodiscard]] bool has_ended() const { return is(State::ended); }
+    [[nodiscard]] bool has_logged_in() const { return has_logged_in_; }
+
+    // The second form counts the session under a reason of the metrics.
+    void end(const std::optional<Error> &error);
+    void end(const char *reason, const std::optional<Error> &error);
+
+    // ---- the backends ----
+
+    [[nodiscard]] Place main_place() const { return main_; }
+    [[nodiscard]] Place second_place() const { return 1 - main_; }
+
+    // An empty place has a closed backend.
+    [[nodiscard]] Backend &backend(Place place) const { return *backends_[place]; }
+    [[nodiscard]] Backend &main() const { return backend(main_); }
+    [[nodiscard]] Backend &second() const { return backend(second_place()); }
+    [[nodiscard]] bool is_served_by(Place place) const {
+        return backend(place).is_logged_in() && !backend(place).is_resuming();
+    }
+
+    // The backend must outlive the call of release(). One that is still open then goes to other sessions.
+    void hold(Place place, Backend &backend);
+    void release(Place place);
+
+    void close_main();
+    void change_to_second() { main_ = second_place(); }
+
+    // Returns true if the caller must wait for the backend's event `ready`.
+    bool attach(Backend &backend, const SessionState &state, Backend::AttachOptions options);
+
+    // Passes on what the main backend has announced during its login, or during an exchange of the router's own.
+    void take_announcements();
+
+    // True if the session could do without this backend, and another client could use it.
+    [[nodiscard]] bool is_free(Place place) const;
+
+    // Returns why the session cannot give its main backend back even between transactions, or null.
+    [[nodiscard]] const char *reason_to_keep() const;
+
+    // The next main backend ends this one, if it runs on the same server.
+    routing::ConnectionId previous_backend;
+
+    // Returns true once after the session has closed a main backend that had logged in.
+    bool take_lost_backend() { return std::exchange(has_lost_backend_, false); }
+
+    // ---- the conversation ----
+
+    [[nodiscard]] const Request &first_request() const { return conversation.requests().queue().front(); }
+    [[nodiscard]] bool has_request() const { return conversation.is_busy() && !conversation.is_skipping(); }
+    [[nodiscard]] bool in_transaction() const { return conversation.in_transaction(); }
+    [[nodiscard]] bool is_between_transactions() const { return !conversation.is_busy() && !in_transaction(); }
+
+    // True if the router can tell the answer to a request of its own from those to the client's.
+    [[nodiscard]] bool may_interpose() const {
+        return conversation.requests().is_tracked() && !conversation.requests().may_get_spare_ready();
+    }
+
+    // The client has received this backend's ReadyForQuery.
+    void note_answer(Place place);
+
+    // Returns what the client was answered since the last call.
+    struct Answered {
+        std::uint32_t requests = 0;
+        std::uint32_t transactions = 0;
+    };
+    Answered take_answered() { return std::exchange(answered_, {}); }
+
+    // ---- pins and positions ----
+
+    [[nodiscard]] routing::Pin pin() const;
+    [[nodiscard]] routing::Pin pin_of_router() const;
+    [[nodiscard]] bool can_move() const { return has_logged_in_ && pin() == routing::Pin::none; }
+
+    // True if the session used an unlogged table on a pooled backend that it has given back since.
+    [[nodiscard]] bool remembers_unlogged_tables() const { return remembers_unlogged_tables_; }
+
+    // The client can know of the commits up to here.
+    [[nodiscard]] routing::Position position() const;
+
+    // No read may see less than the required position.
+    void require(const routing::Position &position) { required_ = std::max(required_, position, routing::is_before); }
+    [[nodiscard]] const routing::Position &required() const { return required_; }
+
+private:
+    State state_ = State::logging_in;
+    bool has_logged_in_ = false;
+    bool is_replication_;
+    bool has_lost_backend_ = false;
+    bool remembers_unlogged_tables_ = false;
+    Backend closed_;
+    std::array<Backend *, 2> backends_{&closed_, &closed_};
+    Place main_ = 0;
+    routing::Position required_;
+    Answered answered_;
+};
+
+} // namespace pg_ha::router
