@@ -50,6 +50,19 @@ my @commands = map { PgHaWire->new($direct_port)->put(simple($_)) } 'DROP DATABA
 like($_->answer, qr/^\w+ DATABASE; ready I\z/, 'idle backends yield to each of several commands') for @commands;
 ok($bystander =~ /^\d/ && $admin->value($of_others) eq $bystander, 'those of another database stay');
 
+# -- open sessions
+for ([ 'directly', $direct_port ], [ 'in a pool', $pool->port ]) {
+    my ($how, $port) = @$_;
+    my ($session, $other) = map { PgHaWire->new($port, database => 'three')->must('BEGIN', 'SELECT 1') } 1 .. 2;
+    $_->must('COMMIT') for $session, $other;
+    $other->request(message('X'));
+    is($session->query('CREATE DATABASE own TEMPLATE three STRATEGY file_copy'), 'CREATE DATABASE; ready I',
+        "$how: the only session of a database copies it");
+    is($admin->must('DROP DATABASE own')->query('DROP DATABASE three'), 'ERROR 55006; ready I',
+        "$how: an open session prevents DROP DATABASE");
+    is($session->value('SELECT 1'), 1, "$how: that session continues");
+}
+
 # -- a command that has failed
 probe($warm_pool->port, 'shop');
 my $of_shop = q{SELECT pid FROM pg_stat_activity WHERE datname = 'shop'};

@@ -183,7 +183,7 @@ is(PgHaWire->dial($keyed->port, $remote)->request(greeting(address => '127.0.0.1
     "a client's own Hello does not pass through a router");
 
 # -- which logins move
-sub psql { my @arguments = @_; return PgHaSession->new($cluster, conninfo(@arguments)); }
+sub psql { my @arguments = @_; return PgHaSession->new($cluster, conninfo(@arguments) . ' connect_timeout=60'); }
 my $where = q{SELECT current_user, inet_client_addr(), current_setting('pg_ha.node_name')};
 my @moving = (
     [ 'SCRAM without a key', psql($keyless, 'app'), 'app|127.0.0.1' ],
