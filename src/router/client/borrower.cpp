@@ -168,13 +168,17 @@ bool Borrower::get_main() {
     waiter_.need = session_.login().repeated_admission() != nullptr ? Waiter::Need::existing_backend
                    : session_.pool_client().needs_new_backend()     ? Waiter::Need::new_backend
                                                                     : Waiter::Need::any;
-    PooledBackend *idle =
+    PooledBackend *backend =
         waiter_.need != Waiter::Need::new_backend ? group->server.take_idle(*group, waiter_.client) : nullptr;
-    if (idle != nullptr)
-        use(place, *idle);
+    // Only the login of the next backend ends the session's previous one, so it must not wait for that one's place.
+    if (backend == nullptr && group->has_abandoned(core_.previous_backend) &&
+        !is_injected(InjectedBug::own_backend_awaited))
+        backend = &group->server.add(*group, waiter_.client);
+    if (backend != nullptr)
+        use(place, *backend);
     else
         group->server.wait(*group, waiter_);
-    return idle != nullptr;
+    return backend != nullptr;
 }
 
 // No client waits for a reader's login: the primary answers meanwhile, and the reader serves later requests.

@@ -34,6 +34,12 @@ std::uint64_t microseconds_of(Instant::duration time) { return static_cast<std::
 
 } // namespace
 
+bool Group::has_abandoned(const routing::ConnectionId &id) const {
+    return id != routing::ConnectionId() && std::ranges::any_of(backends, [&id](const PooledBackend &each) {
+               return each.state == BackendState::abandoned && each.id == id;
+           });
+}
+
 routing::PoolFigures Pool::figures(Instant now) const {
     routing::PoolFigures sum{
         .size = static_cast<std::uint32_t>(size), .waits = waits, .waited_us = microseconds_of(waited)};

@@ -121,6 +121,7 @@ struct Group {
     bool asks_server = false;
 
     [[nodiscard]] bool has_clients() const { return self.use_count() > 1; }
+    [[nodiscard]] bool has_abandoned(const routing::ConnectionId &id) const;
     [[nodiscard]] bool has_waiters() const { return !queue.empty() || !urgent.empty(); }
     [[nodiscard]] bool has_backend_to_lend() const {
         return std::ranges::any_of(backends, &PooledBackend::can_be_lent);

@@ -50,8 +50,8 @@ struct ExportedSession {
 std::optional<std::string> export_session(const SessionCore &core) {
     const Conversation &conversation = core.conversation;
     const Identity &identity = core.identity;
-    if (core.has_ended() || (identity.is_pooled() && core.main().is_open()) || !core.can_move() ||
-        !core.is_between_transactions() || !core.may_interpose() || !core.to_client.empty() ||
+    if (core.has_ended() || (identity.is_pooled() && (core.main().is_open() || core.second().is_open())) ||
+        !core.can_move() || !core.is_between_transactions() || !core.may_interpose() || !core.to_client.empty() ||
         !core.client_frames.is_between_messages() || conversation.client_is_inside_message())
         return std::nullopt;
     const SessionState &state = conversation.state;

@@ -173,7 +173,7 @@ bool Session::can_give_back(Place place) const {
 }
 
 void Session::keys_derived(Place place) {
-    if (core_.backend(place).keys_derived() != Backend::Event::failed)
+    if (!core_.backend(place).is_open() || core_.backend(place).keys_derived() != Backend::Event::failed)
         return;
     if (place != core_.main_place())
         return server_lost(place, Loss::closed);

@@ -5,7 +5,8 @@ namespace pg_ha::router::sim {
 
 namespace {
 
-constexpr std::array workload_names{"worker", "idler", "probe", "nested", "impatient", "asyncpg", "migration"};
+constexpr std::array workload_names{"worker",    "idler",   "probe",     "nested",
+                                    "impatient", "asyncpg", "migration", "contender"};
 
 } // namespace
 
@@ -92,6 +93,11 @@ void Application::begin_round() {
             steps_.push_back({i, "READ"});
         add_pause(1s);
         break;
+    case Workload::contender:
+        steps_.insert(steps_.end(), {{0, "BEGIN"}, {0, "LOCK", std::string(Database::contested_lock)}});
+        add_pause(1s);
+        steps_.push_back({0, "COMMIT"});
+        break;
     case Workload::migration:
         steps_.push_back({0, "ACQUIRE", "migration"});
         add_pause(200ms);
@@ -146,13 +152,18 @@ void Application::next_step() {
         driver->prepare_without_sync(step.argument);
     else
         driver->run(step.verb, step.argument, step.count);
-    if (workload_ == Workload::impatient || (!is_gentle_ && !is_last_round_ && timeout_ > 0s))
+    const bool always_gives_up =
+        workload_ == Workload::impatient || (workload_ == Workload::contender && !is_last_round_);
+    if (always_gives_up || (!is_gentle_ && !is_last_round_ && timeout_ > 0s))
         timer_.start(timeout_ > 0s ? timeout_ : 100ms, [this, &own = *driver] { give_up(own); });
 }
 
 void Application::give_up(Driver &driver) {
-    if (workload_ != Workload::impatient && network_.one_in(2))
+    if (workload_ == Workload::contender || (workload_ != Workload::impatient && network_.one_in(2))) {
+        if (workload_ == Workload::contender) // a cancel request cannot end the wait for an outcome
+            timer_.start(500ms, [this, &driver] { give_up(driver); });
         return driver.cancel();
+    }
     driver.disconnect(network_.one_in(2));
     step_done("timeout");
 }
@@ -169,7 +180,8 @@ void Application::fail_round(const std::string &failure) {
                      "once the faults have ended, each client is served: " +
                          std::string(workload_names.at(static_cast<std::size_t>(workload_))) + " got " + failure);
     Driver &first = *connections_[0];
-    const bool rolls_back = workload_ == Workload::worker && first.is_open() && first.in_transaction();
+    const bool rolls_back = (workload_ == Workload::worker || workload_ == Workload::contender) && first.is_open() &&
+                            first.in_transaction();
     const bool keeps_session = is_gentle_ && connections_.size() == 1;
     if (!rolls_back && !keeps_session)
         disconnect();

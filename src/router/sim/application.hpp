@@ -16,6 +16,7 @@ enum class Workload {
     impatient, // waits for a lock that is never released, and disconnects after its own timeout
     asyncpg,   // prepares a statement on each of its connections without Sync, before it uses any
     migration, // holds an advisory lock on one connection, and works on another
+    contender, // has a transaction whose replay waits for a lock, and cancels it
 };
 
 class Application {

@@ -64,6 +64,9 @@ public:
     // No process ever gets this lock before release_blocked_lock().
     static constexpr std::string_view blocked_lock = "blocked";
 
+    // Another session takes this lock between each loss of a transaction and its replay, and never releases it.
+    static constexpr std::string_view contested_lock = "contested";
+
     enum class Stop { switchover, crash, power_loss };
 
     Database(Network &own_network, std::size_t connections);

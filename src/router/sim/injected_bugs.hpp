@@ -26,6 +26,7 @@ enum class InjectedBug : std::uint8_t {
     irreplaceable_counted,
     unfinished_request_kept,
     lock_waiter_counted,
+    own_backend_awaited,
     home_not_released,
     wrong_change_of_state,
 };
@@ -53,6 +54,7 @@ inline constexpr std::array injected_bugs{
     "a backend that cannot be replaced keeps its place in the pool",
     "a request without Sync holds its backend",
     "a backend that waits for a session-level lock counts toward the pool's size",
+    "a session waits for the place of a backend that only its next login would end",
     "a server still counts a session that has ended",
     "a session changes from `resolving` straight to `forwarding`",
 };

@@ -136,6 +136,7 @@ bool Process::resume(std::string_view body) {
     for (Process &previous : member_.processes) {
         if (&previous != this && previous.is_backend() && previous.request_.connection == given.previous) {
             previous.terminate();
+            previous.was_kept_ = true; // PostgreSQL would wait for its exit
             previous.input_.clear();
         }
     }

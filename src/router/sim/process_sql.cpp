@@ -107,6 +107,8 @@ void Process::execute(Statement statement) {
 }
 
 void Process::lock() {
+    if (replayed_requests_ > 0 && running_.argument == Database::contested_lock)
+        running_.argument = Database::blocked_lock;
     const bool is_of_session = running_.verb() == "ACQUIRE";
     was_kept_ = was_kept_ || is_of_session;
     if (database_.locks.try_emplace(running_.argument, this).first->second != this) {
@@ -198,7 +200,7 @@ void Process::ready() {
     request_number_++;
     messages_ = before_tail_ = 0;
     tail_.clear();
-    replayed_requests_ -= replayed_requests_ > 0 ? 1 : 0;
+    replayed_requests_ -= replayed_requests_ > 0 && status_ != 'I' ? 1 : 0;
     is_lost_ = is_lost_ && status_ != 'I';
     if (status_ == 'I' && session_lock_.empty() && !has_temporary_table_)
         owner_.clear();
