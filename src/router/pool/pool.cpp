@@ -337,8 +337,10 @@ void ServerPools::watch_exits(Group &group, bool server_answers) {
         PooledBackend &each = *next++;
         const Instant::duration time = context_.now() - each.since;
         const bool is_abandoned = each.state == BackendState::abandoned;
-        if ((each.is_leaving() && time >= leaving_time_max) ||
-            ((is_abandoned || each.state == BackendState::exiting) && !server_answers)) {
+        // A server that has just returned serves sessions before the router's status connection is back.
+        const bool is_lost =
+            (is_abandoned || each.state == BackendState::exiting) && !server_answers && time >= abandoned_request_time;
+        if (is_lost || (each.is_leaving() && time >= leaving_time_max)) {
             remove(each);
         } else if (is_abandoned && time >= abandoned_request_time && place_is_needed(each) &&
                    !is_injected(InjectedBug::abandoned_not_cancelled)) {
