@@ -43,7 +43,7 @@ inline constexpr std::chrono::seconds silent_wait{3};
 // Flushes the primary's WAL, and returns its end.
 std::string flush_wal(Connection &primary);
 
-// Throws Failure if the server is no standby, or if its WAL replay stands still.
+// Throws Failure if the server is no standby, or if its WAL replay stalls.
 void await_replay_of(Session &standby, const std::string &lsn);
 
 class ComparedStandbys {

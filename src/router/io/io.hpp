@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // All that the router gets from its host: the time, timers, connections, other threads and random bytes. SystemIo is
-// the real host. The simulator has its own, so no code above this interface may read a clock or open a socket.
+// the real host. The simulator has its own, so the code that it runs must not read a clock or open a socket.
 #pragma once
 
 #include "stream.hpp"
