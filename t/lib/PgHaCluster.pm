@@ -907,7 +907,11 @@ sub compare_data {
     my ($self, $primary, $names, @tables) = @_;
     # On a busy machine another may lead by now.
     my $reached = 'CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END';
-    my $end = $self->sql($primary, "SELECT $reached");
+    # A standby takes the open transactions of a crashed primary as running until it replays a standby snapshot. Until
+    # then, amcheck of PostgreSQL 16 and later can report their row versions as broken update chains.
+    my $snapshot = $self->sql($primary, 'SHOW server_version_num') >= 160_000
+        ? 'CASE WHEN NOT pg_is_in_recovery() THEN pg_log_standby_snapshot() END' : 'NULL';
+    my $end = $self->sql($primary, "SELECT coalesce($snapshot, $reached)");
     my $contents = sub { "SELECT count(*), sum(hashtextextended(t::text, 0)) FROM $_[0] t" };    # in any order
     my %original = map { $_ => $self->sql($primary, $contents->($_), 120) } @tables;
     for my $name (@$names) {
