@@ -295,6 +295,26 @@ std::vector<NodeId> voting_readers(const Configuration &current, const Membershi
     return readers;
 }
 
+std::vector<NodeId> voting_witnesses(const Configuration &current) {
+    std::vector<NodeId> witnesses;
+    for (const Member &member : current.members)
+        if (member.voter && member.kind == MemberKind::witness)
+            witnesses.push_back(member.id);
+    return witnesses;
+}
+
+// The step that takes this member's vote, if the remaining voters could elect a successor of the primary now.
+std::optional<MembershipStep> without_vote_of(const Configuration &current, const MembershipFacts &facts, NodeId id,
+                                              const char *why) {
+    MembershipStep step{current, false, current.find(id)->name + why};
+    std::ranges::find(step.next.members, id, &Member::id)->voter = false;
+    std::set<NodeId> others = facts.caught_up;
+    others.erase(facts.self);
+    if (!has_majority(step.next, others))
+        return std::nullopt;
+    return step;
+}
+
 // Takes the vote of a member that only reads, once no commit waits for it.  It keeps it where fewer than three voters would be
 // left, of which none could be lost, or where servers would not outnumber witnesses any more; and until a majority of the others is there.
 std::optional<MembershipStep> reader_step(const Configuration &current, const MembershipFacts &facts) {
@@ -302,23 +322,40 @@ std::optional<MembershipStep> reader_step(const Configuration &current, const Me
     const std::size_t left = current.voter_count() - 1;
     if (readers.empty() || left < 3 || 2 * (data_voters(current) - 1) <= left)
         return std::nullopt;
-    std::set<NodeId> others = facts.caught_up; // who could elect a successor
-    others.erase(facts.self);
-    for (NodeId id : readers) {
-        MembershipStep step{current, false, current.find(id)->name + " is a read replica: it no longer votes"};
-        std::ranges::find(step.next.members, id, &Member::id)->voter = false;
-        if (!contains(current.sync.set, id) && has_majority(step.next, others))
-            return step;
-    }
+    for (NodeId id : readers)
+        if (!contains(current.sync.set, id))
+            if (auto step = without_vote_of(current, facts, id, " is a read replica: it no longer votes"))
+                return step;
     return std::nullopt;
 }
 
-// One voter at a time, but only on the way to an odd number: from an odd count two must be ready, or one to take the place of
-// a member that only reads.
+// A witness votes only to make the number of voters odd. A read replica that still votes gives its vote up first.
+std::optional<MembershipStep> witness_step(const Configuration &current, const MembershipFacts &facts) {
+    if (current.voter_count() % 2 == 1 || !voting_readers(current, facts).empty())
+        return std::nullopt;
+    std::vector<NodeId> witnesses = voting_witnesses(current);
+    std::ranges::stable_partition(witnesses, [&](NodeId id) { return !facts.caught_up.contains(id); });
+    if (witnesses.empty())
+        return std::nullopt;
+    return without_vote_of(current, facts, witnesses.front(),
+                           " no longer votes: the number of voters is odd without it");
+}
+
+// Whether a voter will give its vote up once this learner has one. A witness does so only for a server that keeps up.
+bool replaces_voter(const Configuration &current, const MembershipFacts &facts, NodeId learner) {
+    if (!voting_readers(current, facts).empty())
+        return true;
+    return current.find(learner)->kind == MemberKind::data && facts.ready.contains(learner) &&
+           !voting_witnesses(current).empty() && !planted(Bug::witness_keeps_vote);
+}
+
+// One voter at a time, but only on the way to an odd number: from an odd count two must be ready, or one that
+// replaces a voter.
 std::optional<MembershipStep> voter_step(const Configuration &current, const MembershipFacts &facts) {
     const std::vector<NodeId> ready = ready_to_vote(current, facts);
-    const bool two = current.voter_count() % 2 == 1 && voting_readers(current, facts).empty();
-    if (ready.size() < (two ? 2u : 1u))
+    if (ready.empty())
+        return std::nullopt;
+    if (current.voter_count() % 2 == 1 && ready.size() == 1 && !replaces_voter(current, facts, ready.front()))
         return std::nullopt;
     // A learner in S beside several voters could not answer an election that needs it.
     const auto next = std::ranges::find_if(current.members, [&](const Member &m) { return !m.voter && contains(current.sync.set, m.id); });
@@ -419,6 +456,8 @@ std::optional<MembershipStep> next_step(const Configuration &current, const Memb
     if (auto step = admission_step(current, facts))
         return step;
     if (auto step = reader_step(current, facts))
+        return step;
+    if (auto step = witness_step(current, facts))
         return step;
     return voter_step(current, facts);
 }

@@ -72,6 +72,7 @@ enum class Bug : std::uint8_t {
     unknown_fields_dropped,    // a record is passed on without what a later version has recorded
     pair_without_copies,       // of two servers the second is never waited for
     readers_vote,              // whose operator wants no vote of it, and no commit to wait for it, is a voter like any other
+    witness_keeps_vote,        // a server that arrives after a witness stays a learner
     zones_ignored,             // commits wait for any w of S, though all may be in one zone
     learner_counted,           // who does not vote, or no longer, makes a majority
     minimum_not_kept,          // a standby that is replaced leaves the sync set although min_sync_standbys needs it

@@ -218,6 +218,8 @@ Options draw_options(std::uint64_t seed) {
     if ((o.hosts == 3 || o.hosts == 5) && witness.chance(0.2))
         o.witnesses = static_cast<int>(witness.between(1, o.hosts / 2));
     draw_rare(o);
+    if (o.hosts >= 4 && o.hosts % 2 == 0 && witness.chance(0.3)) // one of them has to end as a learner
+        o.witnesses = static_cast<int>(witness.between(1, o.hosts / 2 - 1));
     Random snapshots(seed ^ 0x8CB92BA72F3D8DD7ull); // of its own, as above
     if (snapshots.chance(0.15))
         o.fault_every[static_cast<std::size_t>(Fault::memory_put_back)] = snapshots.magnitude(o.lease, 8 * o.lease);

@@ -83,6 +83,7 @@ const std::vector<Plant> &plants() {
         in_core("unknown_fields_dropped", Bug::unknown_fields_dropped),
         in_core("pair_without_copies", Bug::pair_without_copies),
         in_core("readers_vote", Bug::readers_vote),
+        in_core("witness_keeps_vote", Bug::witness_keeps_vote),
         in_core("zones_ignored", Bug::zones_ignored),
         in_core("learner_counted", Bug::learner_counted),
         in_core("handover_without_wait", Bug::handover_without_wait),

@@ -60,6 +60,10 @@ std::string World::Electorate::obstacle() const {
     const std::size_t voters = voting_servers + voting_readers + voting_witnesses, waiting = servers - voting_servers;
     if (waiting > (voters % 2 == 1 && voting_readers == 0 ? 1u : 0u))
         return std::to_string(waiting) + " servers wait for a vote";
+    if (voting_witnesses > 0 && waiting > 0)
+        return "a witness votes while a server waits for a vote";
+    if (voting_witnesses > 0 && voters % 2 == 0 && voting_readers == 0)
+        return "a witness makes the number of voters even";
     const bool needed = voters == 3 || voting_servers + voting_readers <= voting_witnesses + 1;
     return voting_readers > 0 && !needed ? "who shall only read votes" : "";
 }
