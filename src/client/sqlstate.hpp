@@ -25,5 +25,6 @@ inline constexpr std::string_view query_canceled = "57014";
 inline constexpr std::string_view admin_shutdown = "57P01";
 inline constexpr std::string_view cannot_connect_now = "57P03";
 inline constexpr std::string_view order_refused = "HA008";
+inline constexpr std::string_view order_unfinished = "HA009";
 
 } // namespace pg_ha::sqlstate

@@ -38,6 +38,8 @@ Keepalive Node::keepalive(bool writes_state, Instant now) {
                                 ? std::min(node.asked_promise(), stored.configuration.lease)
                                 : node.asked_promise();
     heartbeat.primary = node.primary;
+    if (node.acts() && node.office->handover)
+        heartbeat.successor = node.office->handover->announced();
     heartbeat.config_version = (planted(Bug::unsaved_version_sent) ? next : stored).configuration.version;
     heartbeat.self = node.own_report(false);
     heartbeat.self.saves = stored.saves;
@@ -165,6 +167,7 @@ void Keepalive::answer_primary(const Message &message, const Heartbeat &heartbea
         kept->record = std::max(kept->record, heartbeat.config_version);
     }
     HeartbeatReply reply{heartbeat.sent, true, member_.heartbeat.config_version, fresh_report()};
+    reply.from_keepalive = true;
     reply.promised = std::clamp(until - now, Duration{0}, longest);
     out.emplace_back(Send{message.from, std::move(reply), message.term});
 }

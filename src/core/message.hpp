@@ -156,6 +156,9 @@ struct Heartbeat {
     std::vector<MemberReport> table; // a few other rows: news first, then in turn
     std::vector<Rumour> rumours;     // large clusters only
     CommitEvidence evidence{};       // primary only
+
+    // The primary is about to resign for this member. The other voters stop their WAL streams before they reply.
+    NodeId successor = NodeId::none;
 };
 
 struct HeartbeatReply {
@@ -166,6 +169,9 @@ struct HeartbeatReply {
     std::vector<MemberReport> table{}; // both as in a heartbeat, but in large clusters only
     std::vector<Rumour> rumours{};
     std::optional<Duration> promised{}; // so long the sender will vote for nobody else; none: it runs release 1.0
+
+    // The sender is writing its state file, and has only extended its vote hold-off.
+    bool from_keepalive = false;
 };
 
 // "Does this member answer you?  It does not answer me."  (SWIM's ping-req.)

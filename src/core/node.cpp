@@ -194,6 +194,7 @@ void Node::Impl::receive(const Message &message) {
         return refuse(message, hearing);
     peers.connected.insert(message.from);
     heard_from(message.from);
+    election.for_successor.note_message(message.from, now);
     struct Visitor {
         Impl &n;
         const Message &m;
@@ -260,13 +261,14 @@ void Node::Impl::tick() {
         resave();
     if (acts())
         update_lease();
-    if (acts() && office->handover && now >= office->handover->ask_due)
+    if (acts() && office->handover && now >= office->handover->poll_due())
         ask_successor();
     if (role == Role::primary && !may_lead() && now >= office->stand_in.due)
         hand_over_unasked("because its " + why_not_to_lead());
     consider_stepping_down();
     consider_faster_rival();
-    if (role == Role::deposed && !demotion.asked && now >= demotion.due) { // not in the step that deposed it: its vote leaves first
+    // Not in the step that deposed it: its vote leaves first.
+    if (role == Role::deposed && !demotion.asked && now >= demotion.due_after(election.for_successor)) {
         demotion.asked = true;
         out.push_back(Demote{reason});
     }
@@ -292,9 +294,9 @@ Instant Node::Impl::next_deadline() const {
     if (campaign.ballot)
         next = std::min(next, campaign.ballot->deadline);
     if (acts() && office->handover)
-        next = std::min(next, office->handover->ask_due);
+        next = std::min(next, office->handover->poll_due());
     if (role == Role::deposed && !demotion.asked && demotion.due != long_ago)
-        next = std::min(next, demotion.due);
+        next = std::min(next, demotion.due_after(election.for_successor));
     if (acts() && office->lease_until != long_ago && office->lease_until > now)
         next = std::min(next, office->lease_until);
     return next;
@@ -430,9 +432,9 @@ void Node::Impl::sampled(const Sampled &seen) {
     if (campaign.ballot && !campaign.ballot->pre)
         campaign.ballot->allow_for(slowest_flush(configuration(), peers.table, saves.flush_time.recent(now), now));
     judge_self(seen.probes, seen.replay);
-    // The lease was over before, so all acknowledged commits end here.  The WAL writer flushes the asynchronous ones, if it can.
-    if (acts() && office->handover && !office->handover->needs)
-        office->handover->needs = std::max(local.position.lsn, health.disk_hangs_since == never ? seen.newest_commit : Lsn::none);
+    // The WAL writer flushes the asynchronous commits, if it can.
+    if (acts() && office->handover)
+        office->handover->note_wal(local.position, health.disk_hangs_since == never ? seen.newest_commit : Lsn::none);
     if (seen.confirmed != copies.confirmed || seen.confirmed >= local.position.lsn)
         copies.confirmed_grew = now;
     copies.confirmed = seen.confirmed;

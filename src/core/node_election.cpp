@@ -22,7 +22,6 @@ constexpr Duration retry_at_most = milliseconds(500);
 constexpr unsigned ballots_given_way = 2;               // to a voter that is ahead; if it can't win, those who grant decide
 constexpr unsigned ballots_for_timeline = 8;            // then it gives its WAL up
 constexpr Duration stand_in_after = milliseconds(500);  // those that may lead for good have tried by then
-constexpr Duration after_the_vote = milliseconds(20);   // who asked for the switchover shall still hear of it
 constexpr Duration vote_wait_least = milliseconds(250); // covers a slow fdatasync on the voters
 } // namespace
 
@@ -372,7 +371,7 @@ void Node::Impl::decide_vote() {
         persist();
     answer_vote(vote.candidate, vote.request, Refusal::none);
     election.winner_saves_until = saves.took > Duration{0} ? winner_due : long_ago;
-    demotion.due = std::min(demotion.due, now + after_the_vote);
+    demotion.due = std::min(demotion.due, now + Demotion::time_for_answer);
     // Leave the winner time to be counted and heard before standing oneself.
     election.due = may_stand() ? winner_due + jitter(vote_wait()) : never;
 }
@@ -406,7 +405,9 @@ void Node::Impl::on_vote_reply(const Message &message, const VoteReply &reply) {
         return;
     }
     const bool behind = reply.refusal == Refusal::position_behind, ahead = behind && reply.position > local.position;
-    const Member *voter = campaign.ballot->is_costly && can_still_win() ? nullptr : configuration().find(message.from); // to give way to
+    // The primary that has handed over is ahead while a transaction continues there, but its vote is not needed.
+    const bool continues = (campaign.ballot->is_costly || message.from == election.predecessor) && can_still_win();
+    const Member *voter = continues ? nullptr : configuration().find(message.from); // to give way to
     if (ahead && voter && fetches_wal_of(*voter, reply.position))
         return lose_ballot(name_of(message.from) + " is ahead");
     if (ahead && order_stands(now) && election.ballots_lost > 0) { // at first it may be half a record, which recovery gives up

@@ -140,6 +140,8 @@ Instant Node::Impl::defers_until() const {
         return long_ago;
     if (now < election.primary_returns_until)
         return election.primary_returns_until;
+    if (now < election.for_successor.until() && !planted(Bug::successor_not_awaited))
+        return election.for_successor.until();
     if (now < election.receiver_wins_until && !health.own.can_be_promoted())
         return election.receiver_wins_until;
     const Duration longest = leases_for_better_candidate * lease();

@@ -16,8 +16,6 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 namespace {
-constexpr Duration handover_within = seconds(3); // commits wait so long at the most, unless disks are slow
-constexpr Duration ask_successor_first = milliseconds(1), ask_successor_every = milliseconds(5);
 constexpr int leases_between_handovers = 10;           // each attempt may cost as much as a switchover that is given up
 constexpr unsigned doublings_at_most = 5;              // of the time between them
 constexpr Duration wait_for_votes = milliseconds(250); // that of the old primary may be needed
@@ -34,7 +32,7 @@ std::string Node::Impl::obstacle_to_lead(Instant at) const {
     if (role != Role::primary)
         return "this node is not the primary";
     if (office->handover)
-        return "a switchover to " + name_of(office->handover->successor) + " is under way";
+        return "a switchover to " + name_of(office->handover->successor()) + " is under way";
     if (office->lease_until <= at)
         return "the primary is fenced: " + reason;
     return "";
@@ -242,49 +240,67 @@ void Node::Impl::obey(const Command &command) {
 }
 
 void Node::Impl::begin_handover(NodeId to, const std::string &why) {
-    const Duration for_disk = flushes_per_segment * slowest_flush(configuration(), peers.table, saves.flush_time.recent(now), now);
-    office->handover = Handover{to, now, now + handover_within + for_disk, now, {}, why};
+    // After a cancellation, a stopped stream needs a new login. A primary that serves no clients may accept none.
+    const bool accepts_logins = health.own.can_serve && local.promotable;
+    std::set<NodeId> rivals;
+    for (const Member &member : configuration().members)
+        if (accepts_logins && member.voter && member.kind == MemberKind::data && member.id != to && answers(member.id))
+            rivals.insert(member.id);
+    const Duration flush = slowest_flush(configuration(), peers.table, saves.flush_time.recent(now), now);
+    office->handover.emplace(to, rivals, flush, why, now);
     reason = "switching over to " + name_of(to) + " " + why + ": commits wait";
     note("switchover", reason);
     update_lease();
     ask_successor();
 }
 
-// Its heartbeats are too far apart for a wait in which nobody may commit.
 void Node::Impl::ask_successor() {
-    asked(office->handover->successor);
-    send(office->handover->successor, make_heartbeat(office->handover->successor, true));
-    office->handover->ask_due = now + std::clamp(now - office->handover->began, ask_successor_first, ask_successor_every);
+    for (const NodeId member : office->handover->poll(now)) {
+        asked(member);
+        send(member, make_heartbeat(member, true));
+    }
 }
 
-// Nothing is acknowledged since the handover began.  Once the successor has said that it has, and has replayed, what was
-// committed here by then, the term ends by its own primary's word.  Transactions that run on write on; what they write
-// beyond is no commit, and this node is rewound for it.
+// Nothing is acknowledged since the handover began, and the term ends by its own primary's word.  Open transactions
+// write on; what the successor lacks of that is no commit, and this node is rewound for it.
 void Node::Impl::consider_handover() {
-    if (!acts() || !office->handover)
+    const bool has_resigned = role == Role::deposed && now < election.for_successor.until();
+    if (!has_resigned && !(acts() && office->handover))
         return;
-    const Handover h = *office->handover;
-    const MemberTable::Row *row = peers.table.find(h.successor);
-    const Member *member = configuration().find(h.successor);
-    if (!row || !member || row->report.role != Role::standby || liveness(h.successor, now) == Liveness::unreachable)
-        return give_up_handover("it is unreachable");
-    const LocalState &theirs = row->report.local;
-    const bool has_all = h.needs && h.answered && theirs.position.timeline == local.position.timeline && theirs.position.lsn >= *h.needs &&
-                         theirs.replayed >= *h.needs;
-    if (!has_all && !planted(Bug::handover_without_wait)) {
-        if (now >= h.give_up)
-            give_up_handover(h.answered ? "it has not replayed all WAL in time" : "it has not answered in time");
+    std::set<NodeId> others;
+    for (const Member &member : configuration().members)
+        if (member.id != durable.self && peers.connected.contains(member.id) &&
+            liveness(member.id, now) != Liveness::unreachable)
+            others.insert(member.id);
+    if (has_resigned) {
+        // This node may be ahead of every candidate, and can be elected itself only after its restart.
+        if (!wins_election(configuration(), others))
+            election.for_successor.end(now);
         return;
     }
-    send_members(Resign{false, h.successor});
-    send(h.successor, StandNow{});
-    step_down("switched over to " + name_of(h.successor) + " " + h.why);
+    const NodeId successor = office->handover->successor();
+    if (!others.contains(successor) || peers.table.find(successor)->report.role != Role::standby)
+        return give_up_handover("it is unreachable");
+    if (!wins_election(configuration(), others))
+        return give_up_handover("too few voters are reachable to elect it");
+    if (!office->handover->advance(state_of(successor), others, now)) {
+        if (office->handover->is_overdue(now))
+            give_up_handover(office->handover->delay(configuration()));
+        return;
+    }
+    send_members(Resign{false, successor});
+    send(successor, StandNow{});
+    step_down("switched over to " + name_of(successor) + " " + office->handover->why());
     demotion.due = now + wait_for_votes;
+    const Duration flush = slowest_flush(configuration(), peers.table, Duration{0}, now);
+    election.for_successor.begin(successor, durable.term, lease(), flush, now);
 }
 
 void Node::Impl::give_up_handover(const std::string &why) {
-    reason = "switchover to " + name_of(office->handover->successor) + " canceled, " + why + ": this node remains the primary";
+    reason = "switchover to " + name_of(office->handover->successor()) + " canceled, " + why +
+             ": this node remains the primary";
     office->handover.reset();
+    peers.heartbeat_due = now; // stopped streams resume with the next heartbeat
     note("switchover_given_up", reason);
     update_lease();
 }

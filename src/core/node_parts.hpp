@@ -7,11 +7,13 @@
 #include "event.hpp"
 #include "flush_time.hpp"
 #include "gossip.hpp"
+#include "handover.hpp"
 #include "lease.hpp"
 #include "member_table.hpp"
 #include "membership.hpp"
 #include "status.hpp"
 #include "stream_watch.hpp"
+#include "successor_wait.hpp"
 
 #include <map>
 #include <optional>
@@ -178,6 +180,7 @@ struct Election {
     Instant receiver_wins_until = long_ago;   // another member is fetching this node's WAL in order to stand
     Instant primary_returns_until = long_ago; // the primary restarts, and has to be elected again
     Instant relay_again_at = long_ago;
+    SuccessorWait for_successor;
 };
 
 // This node's verdict on itself (node_fitness.cpp).
@@ -194,17 +197,6 @@ struct Health {
     // The defects that events have reported, and when it last had one.
     std::uint32_t reported = 0;
     Instant defect_seen = long_ago;
-};
-
-// The primary hands over: no commit is acknowledged any more, and the successor has all WAL soon.
-struct Handover {
-    NodeId successor = NodeId::none;
-    Instant began = long_ago;
-    Instant give_up = never;
-    Instant ask_due = never;    // the next question how far it is
-    std::optional<Lsn> needs{}; // the end of our WAL when nothing was answered any more
-    std::string why{};
-    bool answered = false; // since it began: it was there a moment ago
 };
 
 // With priority 0, or unfit, it leads no longer than it must, and hands over because of that.
@@ -243,6 +235,11 @@ struct Office {
 struct Demotion {
     Instant due = long_ago; // by a handover: its vote may be needed first
     bool asked = false;
+
+    // The caller of a switchover shall still get its answer.
+    static constexpr Duration time_for_answer = std::chrono::milliseconds(20);
+
+    Instant due_after(const SuccessorWait &wait) const { return std::max(due, wait.until() + time_for_answer); }
 };
 
 // What PostgreSQL waits for at a commit, and was asked to.

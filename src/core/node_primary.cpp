@@ -55,6 +55,8 @@ Heartbeat Node::Impl::make_heartbeat(NodeId to, bool asks) {
     if (heartbeat.asks_nothing)
         peers.last_without_promise = now;
     heartbeat.primary = primary;
+    if (acts() && office->handover)
+        heartbeat.successor = office->handover->announced();
     heartbeat.config_version = configuration().version;
     if (lacks_configuration(to))
         heartbeat.configuration = configuration();
@@ -110,8 +112,8 @@ void Node::Impl::on_heartbeat_reply(const Message &message, const HeartbeatReply
         return;
     if (reply.sent < started || reply.sent > now)
         return; // it answers the process before this one, which has lost its lease
-    if (office->handover && office->handover->successor == message.from && reply.sent >= office->handover->began)
-        office->handover->answered = true;
+    if (office->handover)
+        office->handover->note_reply(message.from, reply, now);
     const bool for_this_lease = reply.promised || reply.config_version >= office->lease_since || planted(Bug::longer_lease_at_once);
     contact.count(message.from, reply, asked_promise(), peers.last_without_promise, for_this_lease, now);
     if (!contact.asks_promise) {
@@ -527,6 +529,7 @@ void Node::Impl::enter_office() {
     promised = {.resigned = promised.resigned}; // the rest was about the primary before
     campaign = {};
     demotion = {};
+    election.for_successor = {};
     office.emplace();
     contact = {};
     copies = {};

@@ -14,8 +14,6 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 
 namespace {
-// How long the others wait for the successor that a primary has named.
-constexpr Duration successor_first = milliseconds(500);
 constexpr Duration primary_restart_timeout = std::chrono::seconds(30); // includes its shutdown checkpoint
 // Heartbeats for which a diverged position must stand still: so long the others read why this node goes.
 constexpr int heartbeats_diverged = 2;
@@ -136,6 +134,10 @@ void Node::Impl::follow(const Message &message, const Heartbeat &heartbeat) {
         following.position = heartbeat.history_confirmed;
         following.position_term = message.term;
     }
+    if (heartbeat.successor != NodeId::none && heartbeat.successor != durable.self && is_voter())
+        election.for_successor.begin(heartbeat.successor, message.term, lease(),
+                                     slowest_flush(configuration(), peers.table, Duration{0}, now), now);
+    election.for_successor.note_heartbeat(heartbeat, message.term, now);
     if (election.due == never && !campaign.ballot)
         schedule_election();
     check_writable();
@@ -241,6 +243,11 @@ void Node::Impl::shut_gate() {
 
 // I4: stream only from the primary of the stored term, and only when our WAL is part of its history.
 void Node::Impl::consider_gate() {
+    if (now < election.for_successor.until()) { // more WAL here could cost the successor this vote
+        if (following.gate_open)
+            shut_gate();
+        return;
+    }
     if (role != Role::standby || campaign.ballot || receives_relay() || following.gate_shutting || settings.kind == MemberKind::witness ||
         primary == NodeId::none || primary == durable.self || following.history.empty() || !local.in_recovery || is_rejoining(local))
         return;
@@ -377,8 +384,11 @@ void Node::Impl::on_resign(const Message &message, const Resign &resign) {
     } else if (resign.successor == message.from) {
         election.primary_returns_until =
             now + primary_restart_timeout + flushes_per_restart * slowest_flush(configuration(), peers.table, Duration{0}, now);
-    } else if (election.due != never) // it is the successor's turn first
-        election.due = std::max(election.due, now + successor_first + jitter(successor_first));
+    } else if (message.term == durable.term) {
+        election.for_successor.begin(resign.successor, message.term, lease(),
+                                     slowest_flush(configuration(), peers.table, Duration{0}, now), now);
+        consider_gate();
+    }
 }
 
 // Does it say that the primary of our term is gone?  Not if that primary has come back since; and a
@@ -414,6 +424,7 @@ void Node::Impl::link_up(NodeId peer) {
 
 void Node::Impl::peer_gone(NodeId peer) {
     peers.connected.erase(peer);
+    election.for_successor.note_gone(peer, now);
     if (peer != primary || acts())
         return;
     promised.primary_gone = true;

@@ -77,9 +77,12 @@ enum class Bug : std::uint8_t {
     learner_counted,           // who does not vote, or no longer, makes a majority
     minimum_not_kept,          // a standby that is replaced leaves the sync set although min_sync_standbys needs it
     // operators
-    handover_without_wait, // a primary hands over before its successor has all its WAL
-    forced_term_is_next,   // who is forced takes a term that the others may reach by elections
-    pause_ignored,         // who is not told to stands although elections are paused
+    handover_without_wait,  // a primary hands over before its successor has all its WAL
+    rivals_keep_streaming,  // ... while the other voters still receive WAL
+    successor_stays_behind, // ... before the successor has the WAL that they have received
+    successor_not_awaited,  // the other voters start an election although the successor is reachable
+    forced_term_is_next,    // who is forced takes a term that the others may reach by elections
+    pause_ignored,          // who is not told to stands although elections are paused
     // fitness
     verdict_ignored,         // an unfit or slow member stands like any other, and an unfit primary stays
     wal_not_relayed,         // a fit standby does not fetch the WAL that an unfit one has

@@ -49,6 +49,7 @@ struct Status {
     Instant lease_until{};         // of this node, if primary
     Duration silence_tolerated{0}; // so long its primary may be silent before it is replaced
     bool handing_over = false;     // of this node: a switchover is under way
+    bool awaits_successor = false; // a switchover's successor is still expected to win
     OrderStatus order;             // of this node
     bool quorum = false;           // this node hears a majority of the voters
     Configuration configuration;

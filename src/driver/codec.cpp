@@ -201,6 +201,7 @@ void put(wire::Message &message, const Heartbeat &in) {
     out.set_acknowledged_timeline(raw(in.evidence.acknowledged.timeline));
     out.set_acknowledged_lsn(raw(in.evidence.acknowledged.lsn));
     out.set_forced_timeline(raw(in.evidence.forced));
+    out.set_successor(raw(in.successor));
     put(*out.mutable_self(), in.self);
     put_news(out, in.table, in.rumours);
     put_outside(out);
@@ -224,6 +225,7 @@ bool get(const wire::Heartbeat &in, Heartbeat &out) {
     out.history_confirmed = static_cast<Lsn>(in.history_confirmed());
     out.evidence.acknowledged = {static_cast<Timeline>(in.acknowledged_timeline()), static_cast<Lsn>(in.acknowledged_lsn())};
     out.evidence.forced = static_cast<Timeline>(in.forced_timeline());
+    out.successor = static_cast<NodeId>(in.successor());
     return get(in.self(), out.self) && get_news(in, out.table, out.rumours) && hear_outside(in, out.self.id);
 }
 
@@ -231,6 +233,7 @@ void put(wire::Message &message, const HeartbeatReply &in) {
     wire::HeartbeatReply &out = *message.mutable_heartbeat_reply();
     out.set_sent_ns(nanoseconds(in.sent));
     out.set_follows(in.follows);
+    out.set_from_keepalive(in.from_keepalive);
     out.set_config_version_term(raw(in.config_version.term));
     out.set_config_version_index(in.config_version.index);
     put(*out.mutable_self(), in.self);
@@ -245,6 +248,7 @@ bool get(const wire::HeartbeatReply &in, HeartbeatReply &out) {
         (in.has_promised_ns() && !decode_promise(in.promised_ns(), out.promised.emplace())))
         return false;
     out.follows = in.follows();
+    out.from_keepalive = in.from_keepalive();
     out.config_version = {static_cast<Term>(in.config_version_term()), in.config_version_index()};
     return get(in.self(), out.self) && get_news(in, out.table, out.rumours) && hear_outside(in, out.self.id);
 }

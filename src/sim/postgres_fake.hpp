@@ -85,6 +85,7 @@ public:
     std::optional<Echo> echo; // pg_ha.echo
     bool wrote_last = false;  // pg_control: it is writable, or was when it ended
     StandbyRule saved_rule;   // postgresql.auto.conf
+    Time flush_delay = 0;     // of its walreceiver, on a busy disk
     WalFiles files;
     void replace_wal(WalPoint copied); // by a rewind or a clone
     void damage_wal(std::uint64_t bytes_before_watermark);
@@ -124,6 +125,7 @@ public:
     Time last_acknowledged = 0; // virtual time of the newest commit a client got success for here
 
     void begin_sessions();
+    void write_in_bulk(Time until);                 // switchover.cpp
     void freeze_in_commit(int step, Time duration); // the machine, as soon as a session has taken that step
     void clock_stood(Time time);
     Time longest_wait() const; // of a commit for the standbys, while the lease runs

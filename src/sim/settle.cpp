@@ -13,7 +13,6 @@ namespace pg_ha::sim {
 
 namespace {
 constexpr int leases_until_writable = 20;
-constexpr int leases_until_whole = 60;
 constexpr Time wait_for_restart = 33 * second; // 30 s on the slowest clock
 } // namespace
 
@@ -281,7 +280,7 @@ void World::liveness_phase() {
         violation(Outcome::stuck, "L7: a whole cluster falls apart by itself: " + why);
     else if (options.slow_flush > 0)
         check_slow_disks();
-    else if (!events_) // the model has no WAL relay
+    else if (!events_ && check_switchover()) // the model has no WAL relay
         check_prediction();
 }
 

@@ -66,7 +66,7 @@ Time World::promotion_flushes() const { return flushes_of_promotion * slow_flush
 // A walreceiver flushes what has arrived during its last flush, and now and then creates a segment.
 Time Postgres::receiver_flush_time() {
     if (world().slow_flush == 0)
-        return world().flush_time();
+        return world().flush_time() + flush_delay;
     const Time now = world().now();
     if (receiver_flush_begins_ < now) {
         receiver_flush_begins_ = std::max(now, receiver_flush_ends_);

@@ -27,6 +27,7 @@ namespace pg_ha::sim {
 
 inline constexpr std::uint16_t peer_port_base = 7432;
 inline constexpr std::uint16_t postgres_port_base = 5432;
+inline constexpr int leases_until_whole = 60;
 
 enum class Outcome : int { good = 0,
                            unsafe = 1,
@@ -122,6 +123,7 @@ private:
     void liveness_phase();
     void check_prediction(); // gray.cpp
     void check_slow_disks(); // slow_disks.cpp
+    bool check_switchover(); // switchover.cpp
     void demand_no_standbys();
     bool settles_within(Time limit, bool wholly);
     std::string obstacle(bool wholly);

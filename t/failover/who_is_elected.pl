@@ -40,8 +40,7 @@ like($cluster->log_text('rome'), qr/though its failover_priority is 0: will swit
 $cluster->start('london');
 my $new = $cluster->wait_primary('london', 'paris');
 $ledger->wait(50, "on $new");
-# An election follows, which the other standby wins if it has received more of the last WAL.
-like($cluster->log_text('rome'), qr/switching over to (?:london|paris) because its failover_priority is 0/, 'it has handed over');
+like($cluster->log_text('rome'), qr/switching over to $new because its failover_priority is 0/, 'it has handed over');
 $cluster->wait_standby_of($_, $new) for grep { $_ ne $new } $cluster->names;
 $cluster->wait_ready($new);
 $ledger->verify($new);

@@ -73,17 +73,16 @@ pop @routers;
 my $router = PgHaRouter->new($cluster, options => [qw(--wait-timeout 60)]);
 my $session = PgHaWire->new($router->port);
 is($session->member, 'london', 'a real router takes the place that has become free');
-$cluster->switch_over('london');
-my $primary = $cluster->wait_primary(qw(paris rome));
-is($session->must('INSERT INTO ledger VALUES (1)')->member, $primary, 'and follows a switchover');
+$cluster->switch_over('london', 'paris');
+is($session->must('INSERT INTO ledger VALUES (1)')->member, 'paris', 'and follows a switchover');
 $cluster->until_true(60, 'the old primary ends its connections', sub { all { has_closed($_) } @routers });
 
-$cluster->wait_standby_of('london', $primary);
+$cluster->wait_standby_of('london', 'paris');
 keep_connected(25, 'a standby takes routers too');
 $cluster->kill_postmaster('london');
 $cluster->until_true(60, 'no process outlives a killed postmaster', sub { !status_processes() });
 $cluster->start('london');
-$cluster->wait_standby_of('london', $primary);
+$cluster->wait_standby_of('london', 'paris');
 unlike($cluster->log_text('london'), qr/PANIC/, 'no status process has ended with a PANIC');
 
 done_testing();

@@ -4,6 +4,7 @@
 #include "client/failure.hpp"
 #include "os/process.hpp"
 #include "client/session.hpp"
+#include "client/sqlstate.hpp"
 #include "cli/output/table.hpp"
 #include "cli/output/json.hpp"
 #include "net/addresses.hpp"
@@ -96,6 +97,8 @@ bool ask_to_hand_over(Cluster &cluster, Connection &member, const char *operatio
         cluster.call(member, operation, {null_if_empty(to)});
         return true;
     } catch (const Failure &failure) {
+        if (failure.sqlstate() == sqlstate::order_unfinished) // the other members will know the outcome
+            return true;
         if (failure.status() != exit_unreachable)
             throw;
         return false;

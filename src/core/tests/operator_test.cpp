@@ -25,6 +25,15 @@ protected:
         answer(2, 1, theirs);
         answer(3, 1, theirs);
     }
+    // The other standby stops its stream.  Both have received all WAL by then, and have replayed it up to `replayed`.
+    void stop_streams(std::uint64_t replayed) {
+        LocalState theirs = report(2, 1).local;
+        theirs.replayed = static_cast<Lsn>(replayed);
+        pass(milliseconds(1));
+        answer(2, 1, theirs);
+        answer(3, 1, theirs);
+        pass(milliseconds(1));
+    }
     void order(const Command &command) { step(command); }
     std::string obstacle(const Command &command) { return node->obstacle(command, now); }
     bool fenced() const {
@@ -46,8 +55,10 @@ TEST_F(Operator, ASwitchoverEndsTheTermWhenTheSuccessorHasAllWal) {
     local.position = position(1, 1200); // what is no commit
     sample();
     all_answer(200);
-    EXPECT_TRUE(sent<Resign>().empty()) << "n2 lacks the last 100 bytes";
+    stop_streams(1000);
+    EXPECT_TRUE(sent<Resign>().empty()) << "n2 has not replayed the last commit";
     all_answer(100);
+    stop_streams(1100);
     ASSERT_EQ(sent<Resign>().size(), 2u);
     EXPECT_EQ(sent<Resign>()[0].successor, id(2));
     EXPECT_EQ(sent<StandNow>().size(), 1u);
@@ -56,6 +67,7 @@ TEST_F(Operator, ASwitchoverEndsTheTermWhenTheSuccessorHasAllWal) {
     hear(2, 2, request(false, 2, local.position));
     ASSERT_EQ(sent<VoteReply>().size(), 1u);
     EXPECT_TRUE(sent<VoteReply>()[0].granted);
+    hear(2, 2, primary_heartbeat(2, 2));
     pass(milliseconds(100));
     EXPECT_EQ(all<Demote>().size(), 1u);
 }
@@ -69,8 +81,14 @@ TEST_F(Operator, ASwitchoverWaitsForAWordOfTheSuccessor) {
     MemberReport self = report(2, 1);
     self.local.replayed = self.local.position.lsn;
     hear(2, 1, HeartbeatReply{before, true, node->durable().configuration.version, self});
+    for (int i = 0; i < 2; ++i) {
+        pass(milliseconds(1));
+        answer(3, 1);
+    }
+    pass(milliseconds(1));
     EXPECT_TRUE(sent<Resign>().empty()) << "it may have died since";
     all_answer();
+    stop_streams(1000);
     EXPECT_EQ(sent<Resign>().size(), 2u);
 }
 

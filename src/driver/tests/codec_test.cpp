@@ -158,6 +158,7 @@ public:
         for (std::size_t i = below(9); i > 0; --i)
             out.table.push_back(report(members_max));
         out.rumours = rumours();
+        out.successor = id<NodeId>();
         return out;
     }
     Body body() {
@@ -166,6 +167,7 @@ public:
             return heartbeat();
         case 1: {
             HeartbeatReply out{Instant(Duration(static_cast<std::int64_t>(number() >> 1))), flag(), {id<Term>(), number()}, report(members_max), {}, rumours()};
+            out.from_keepalive = flag();
             for (std::size_t i = below(9); i > 0; --i)
                 out.table.push_back(report(members_max));
             return out;

@@ -65,6 +65,9 @@ constexpr Duration drain_poll = milliseconds(1);
 constexpr int exit_again = 1; // the postmaster starts the worker again
 constexpr int exit_crash = 2; // the postmaster restarts all processes
 
+// ha_switchover() has to see the outcome of the election before this server restarts.
+constexpr Duration successor_poll = milliseconds(3);
+
 // Others live, and none of them gets WAL from this primary.
 bool shuts_out_standbys(const Status &status) {
     bool somebody = false;
@@ -316,7 +319,8 @@ void NodeWorker::write_status() {
                 pg_atomic_write_u32(&shared->fenced, member.fenced);
         if (snapshot_->node_name[0] == '\0') // not admitted yet
             strlcpy(snapshot_->node_name, guc_node_name, sizeof(snapshot_->node_name));
-        status_due_ = now + 2 * membership_->settings.heartbeat_interval;
+        const bool caller_waits = status.role == Role::deposed && status.awaits_successor;
+        status_due_ = now + (caller_waits ? successor_poll : 2 * membership_->settings.heartbeat_interval);
     } else {
         fill_passive_snapshot(guc_node_name, GetSystemIdentifier(), passive_reason_, snapshot_.get());
     }

@@ -173,6 +173,7 @@ void fill_snapshot(const Status &status, Instant now, Snapshot *out) {
     fill_settings(status.configuration, out->settings);
     out->paused = status.configuration.paused;
     out->handing_over = status.handing_over;
+    out->awaits_successor = status.awaits_successor;
     out->order_holds = status.order.holds;
     put(out->order_ended, status.order.ended);
     if (const Member *ahead = status.configuration.find(status.order.ahead))

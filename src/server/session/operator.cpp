@@ -35,15 +35,35 @@ namespace {
 // of it is not flushed for a long time.
 void end_wal_on_a_record() { XLogFlush(log_empty_message("pg_ha")); }
 
-// Returns the snapshot after the switchover, or after it was given up.
+// Returns the snapshot after the election, after the wait for it has ended, or after the switchover was given up.
 const pg_ha::Snapshot *hand_over(const char *target) {
     end_wal_on_a_record();
     const Reply reply = ask_node_worker(mailbox::Switchover{target});
     refuse_if_told(reply, "cannot switch over");
     XLogFlush(pg_atomic_read_u64(&session_table->newest_commit)); // sooner than the WAL writer
-    return wait_until(reply, "the switchover", [](const pg_ha::Snapshot *s, const void *) {
+    const pg_ha::Snapshot *after = wait_until(reply, "the switchover", [](const pg_ha::Snapshot *s, const void *) {
         return strcmp(s->role, "primary") != 0 || !s->handing_over;
     });
+    // The core limits this wait.
+    while (after->valid && after->awaits_successor) {
+        pfree(const_cast<pg_ha::Snapshot *>(after));
+        nap();
+        after = look_at_snapshot();
+    }
+    return after;
+}
+
+// This server has resigned.
+void require_election_of(const char *target, const pg_ha::Snapshot *after) {
+    if (!after->valid || after->primary_name[0] == '\0')
+        ereport(ERROR, (errcode(errcode_order_unfinished),
+                        errmsg("this server has stepped down, but no successor has been elected yet"),
+                        errdetail("The successor, or a voter that it needs, has failed during the switchover."),
+                        errhint("The election continues. Check ha_cluster on another member.")));
+    if (target != nullptr && strcmp(after->primary_name, target) != 0)
+        ereport(ERROR, (errcode(errcode_order_unfinished),
+                        errmsg("%s was elected instead of %s", after->primary_name, target),
+                        errhint("SELECT * FROM ha_events there shows why. Repeat the switchover there if necessary.")));
 }
 
 void end_drain_on_error(int, Datum) { end_drain(); }
@@ -184,6 +204,7 @@ Datum ha_switchover(PG_FUNCTION_ARGS) {
     if (strcmp(after->role, "primary") == 0)
         ereport(ERROR, (errcode(errcode_order_refused), errmsg("%s", after->reason),
                         errhint("Nothing has been changed. SELECT * FROM ha_members shows the lag of each standby.")));
+    require_election_of(target, after);
     PG_RETURN_DATUM(said(psprintf("handed over in term %u: this server becomes a standby", before->term)));
 }
 

@@ -30,7 +30,7 @@ bool waits_for_client(pid_t pid) {
     return process != nullptr && process->wait_event_info == WAIT_EVENT_CLIENT_READ;
 }
 
-// Another standby than the chosen one can win the election.
+// Another standby wins the election if the chosen one fails.
 bool may_take_over(const MemberRow &member) {
     return !member.self && member.voter && strcmp(member.kind, "data") == 0 &&
            strcmp(member.liveness, "unreachable") != 0;

@@ -117,6 +117,7 @@ struct Snapshot {
     char primary_host[ha_host_bytes];
     int32 primary_port;
     bool quorum, synchronous, failover_possible, configuration_in_force, paused, handing_over, order_holds;
+    bool awaits_successor;
     int32 settings[cluster_settings]; // of the cluster, or setting_not_set: each server goes by its own
     uint32 config_term;
     uint64 config_index;
