@@ -77,6 +77,9 @@ struct Probes {
 
     // How long the newest finished flush of WAL took, if it has ended lately and was slow enough to be measured.
     Duration flush_time{0};
+
+    // One bit for each Defect that an operator has overridden with pg_ha.ignored_checks.
+    std::uint32_t ignored = 0;
 };
 
 // What a standby has measured about its replay.
@@ -151,8 +154,18 @@ struct Fitness {
 
 Fitness assess(const FitnessEvidence &evidence);
 
-// True if it would open, and fail only its standbys or the clients that need an extension or a locale.
-bool would_serve_most_clients(const Fitness &fitness);
+// How many clients a member serves, or would serve, as the primary. This ranks the verdicts.
+enum class Service : std::uint8_t {
+    none,
+    some, // it opens, but may soon fail
+    most, // only the clients of one table, extension or locale fail, or only its standbys
+    all,
+};
+
+Service service_of(const Fitness &fitness);
+
+// False for the defects that are facts of the protocol, and no probe's judgement.
+bool can_be_ignored(Defect defect);
 
 // Nothing for an unknown code.
 std::optional<Defect> defect_with_code(const std::string &code);

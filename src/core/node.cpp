@@ -429,6 +429,7 @@ void Node::Impl::bootstrap(const Bootstrap &event) {
 void Node::Impl::sampled(const Sampled &seen) {
     local = seen.local;
     saves.flush_time.add(seen.probes.flush_time, now);
+    saves.flush_time.note_wal(local.position.lsn, now);
     if (campaign.ballot && !campaign.ballot->pre)
         campaign.ballot->allow_for(slowest_flush(configuration(), peers.table, saves.flush_time.recent(now), now));
     judge_self(seen.probes, seen.replay);

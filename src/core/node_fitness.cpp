@@ -4,6 +4,7 @@
 // failover, and gives up the primary's role when it serves no clients.
 #include "node_impl.hpp"
 #include "node_rejoin.hpp"
+#include "service.hpp"
 #include "unusable_primary.hpp"
 
 namespace pg_ha {
@@ -21,17 +22,6 @@ constexpr unsigned stall_timeout_doublings_max = 4;
 // Each is part of every start or failover, or has events of its own.
 constexpr std::uint32_t defects_without_event = bit_of(Defect::not_ready) | bit_of(Defect::promotion_failed) |
                                                 bit_of(Defect::wal_damaged) | bit_of(Defect::state_file_failed);
-
-// The evidence that heartbeats of every release carry.
-FitnessEvidence evidence_from(const LocalState &state, const Probes &probes) {
-    FitnessEvidence evidence{probes};
-    evidence.standby = state.in_recovery;
-    evidence.wal_damaged = wal_is_damaged(state);
-    evidence.ready = state.position_known && state.promotable;
-    if (state.position.lsn > state.replayed && state.replayed != Lsn::none)
-        evidence.replay.backlog = assumed_replay_time(raw(state.position.lsn) - raw(state.replayed));
-    return evidence;
-}
 
 } // namespace
 
@@ -54,7 +44,8 @@ void Node::Impl::judge_self(const Probes &probes, ReplayProgress replay) {
     evidence.promotion_failed = evidence.ready && !acts() && local.position.timeline < durable.writes_on &&
                                 durable.writes_on <= timeline_of(durable.term);
 
-    const bool disk_hangs = std::ranges::count(probes.findings, Defect::disk_hangs, &Finding::defect) > 0;
+    const bool disk_hangs = std::ranges::count(probes.findings, Defect::disk_hangs, &Finding::defect) > 0 &&
+                            (probes.ignored & bit_of(Defect::disk_hangs)) == 0;
     health.disk_hangs_since = disk_hangs ? std::min(health.disk_hangs_since, now) : never;
     evidence.disk_timed_out = disk_timed_out();
 
@@ -106,21 +97,19 @@ void Node::Impl::report_defects() {
     }
 }
 
-// The member must be this node or have a row. A release before 1.2 sends no verdict.
+// The member must be this node or have a row.
 Fitness Node::Impl::fitness_of(NodeId id) const {
-    if (id == durable.self)
-        return health.own;
-    const MemberReport &report = peers.table.find(id)->report;
-    return report.fitness ? *report.fitness : assess(evidence_from(report.local, {}));
+    return id == durable.self ? health.own : verdict_in(peers.table.find(id)->report);
 }
 
 // ---- elections ----------------------------------------------------------------------------------------
 
-// The fit voter that would open soonest and has, or can fetch, this node's WAL. Null if there is none.
+// Of the voters that are fit, or serve more clients than this node, the one that would open soonest and has, or can
+// fetch, this node's WAL. Null if there is none.
 const Member *Node::Impl::best_fit_rival() const {
     const Member *best = nullptr;
     for (const Member &member : configuration().members) {
-        if (!is_rival(member) || !fitness_of(member.id).can_be_promoted() ||
+        if (!is_rival(member) || !is_better_candidate(fitness_of(member.id), health.own) ||
             state_of(member.id).position.timeline < local.position.timeline)
             continue;
         if (!best || fitness_of(member.id).promotion_time < fitness_of(best->id).promotion_time)
@@ -228,14 +217,8 @@ void Node::Impl::consider_stepping_down() {
     if (!disk_timed_out() && (settings.unfit_timeout == Duration{0} || unserved < settings.unfit_timeout))
         return;
     hand_over_unasked("because this server " + health.own.detail);
-    if (office->handover || !health.own.has(Defect::logins_fail) || planted(Bug::unusable_primary_stays))
-        return;
-    std::map<NodeId, Fitness> reachable;
-    for (const Member &member : configuration().members)
-        if (member.voter && member.id != durable.self && answers(member.id) &&
-            (member.kind == MemberKind::witness || state_of(member.id).position_known))
-            reachable[member.id] = fitness_of(member.id);
-    if (!others_can_replace(configuration(), reachable))
+    if (office->handover ||
+        !must_resign(health.own, configuration(), peers.table, [this](NodeId id) { return answers(id); }))
         return;
     send_members(Resign{});
     step_down("resigned because this server " + health.own.detail);

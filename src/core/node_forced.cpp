@@ -18,6 +18,11 @@ namespace {
 // Elections that members out of sight may hold before they are heard again.
 constexpr std::uint32_t terms_skipped = 16;
 
+// A member that is only not ready yet will stand in a moment.
+bool never_stands(const Fitness &fitness) {
+    return fitness.candidacy == Candidacy::impossible && !fitness.has(Defect::not_ready);
+}
+
 bool leads(Role role) { return role == Role::promoting || role == Role::primary; }
 } // namespace
 
@@ -67,7 +72,8 @@ std::string Node::Impl::forced_obstacle(Instant at) const {
             able.insert(member.id);
         if (able.contains(member.id) && !ahead)
             knowing.insert(member.id);
-        candidate |= data && able.contains(member.id) && member.voter && configuration().may_lead(member) && !wal_is_damaged(theirs);
+        candidate |= data && able.contains(member.id) && member.voter && configuration().may_lead(member) &&
+                     !wal_is_damaged(theirs) && !never_stands(fitness_of(member.id));
     }
     if (candidate && has_majority(configuration(), able) && know_commits(configuration(), sure_of_commits(knowing)))
         return configuration().paused ? "elections are paused, and no data loss is necessary: call ha_failover() without accept_data_loss"

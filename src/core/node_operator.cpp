@@ -7,6 +7,7 @@
 // a wait, a resignation and an election; the others are steps of the configuration.  It must never end a
 // primary before its successor has all its WAL, and whatever goes wrong before leaves the primary as it was.
 #include "node_impl.hpp"
+#include "service.hpp"
 
 #include <algorithm>
 
@@ -69,8 +70,8 @@ std::string Node::Impl::cannot_succeed(const Member &member, Instant at) const {
         return "has damaged WAL";
     if (!theirs.promotable)
         return "has not reached a consistent state";
-    const bool serves_no_clients = !health.own.can_serve || !local.promotable; // the latter during a smart stop
-    if (const Fitness fitness = fitness_of(member.id); !fitness.can_be_promoted() && !(serves_no_clients && would_serve_most_clients(fitness)))
+    const Service own_service = local.promotable ? service_of(health.own) : Service::none; // none during a smart stop
+    if (const Fitness fitness = fitness_of(member.id); !may_replace(fitness, own_service))
         return fitness.detail;
     if (configuration().synchronous && !contains(configuration().sync.set, member.id))
         return "is not in the sync set yet";
@@ -92,7 +93,8 @@ NodeId Node::Impl::best_successor(Instant at, NodeId rather_not) const {
     const auto rank = [&](const Member &m) {
         const LocalState &theirs = peers.table.find(m.id)->report.local;
         // A long query may keep a standby from replaying.
-        return std::tuple(m.id != rather_not, fitness_of(m.id).can_be_promoted(), m.priority, theirs.replayed, theirs.position.lsn);
+        return std::tuple(m.id != rather_not, service_of(fitness_of(m.id)), m.priority, theirs.replayed,
+                          theirs.position.lsn);
     };
     for (const Member &member : configuration().members)
         if (cannot_succeed(member, at).empty() && (!best || rank(member) > rank(*best)))
@@ -281,6 +283,8 @@ void Node::Impl::consider_handover() {
     const NodeId successor = office->handover->successor();
     if (!others.contains(successor) || peers.table.find(successor)->report.role != Role::standby)
         return give_up_handover("it is unreachable");
+    if (const Fitness fitness = fitness_of(successor); fitness.candidacy == Candidacy::impossible)
+        return give_up_handover("it " + fitness.detail);
     if (!wins_election(configuration(), others))
         return give_up_handover("too few voters are reachable to elect it");
     if (!office->handover->advance(state_of(successor), others, now)) {

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// WAL relay. A winner needs all WAL that its voters have. If an unfit or slow voter is ahead, a fit standby fetches
+// WAL relay. A winner needs all WAL that its voters have. If an unfit or slow voter is ahead, a better standby fetches
 // the missing WAL from it over the members' own link, which works even if the voter's PostgreSQL does not.
 //
 // Relayed WAL extends the receiver's own timeline, and is never acknowledged to a primary. So it changes which
 // member wins, but not which commits a winner must have (I3, I5).
 #include "node_impl.hpp"
+#include "service.hpp"
 
 namespace pg_ha {
 
@@ -35,7 +36,7 @@ bool Node::Impl::fetches_wal_of(const Member &donor, Position theirs) {
     if (receives_relay())
         return campaign.relay->donor == donor.id;
     if (!lacks_primary() || now < election.relay_again_at || !is_voter() || !may_lead() || !wal_can_be_relayed() ||
-        !health.own.can_be_promoted() || planted(Bug::wal_not_relayed))
+        planted(Bug::wal_not_relayed))
         return false;
     if (configuration().paused && now >= election.ordered_until)
         return false;
@@ -47,9 +48,7 @@ bool Node::Impl::fetches_wal_of(const Member &donor, Position theirs) {
     const Fitness &fitness = *row->report.fitness;
     if (fitness.has(Defect::wal_damaged) || !row->report.local.position_known || !row->report.local.in_recovery)
         return false;
-    // A fit voter that is ahead normally wins by itself. It may not, if it has priority 0 or reaches no majority.
-    const bool election_overdue = now >= primary_lost_at() + 2 * lease();
-    if (fitness.can_be_promoted() && !opens_much_sooner(health.own, fitness) && !election_overdue)
+    if (!fetches_from(health.own, fitness, now >= primary_lost_at() + 2 * lease()))
         return false;
     campaign.relay = Relay{.donor = donor.id};
     request_wal(complete_position());

@@ -3,6 +3,7 @@
 // Life as primary, the part about the sync set: who of it has what.  Must never call something safe
 // that an election under the record in force could miss.
 #include "node_impl.hpp"
+#include "unusable_primary.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -30,12 +31,16 @@ void Node::Impl::look_for_hanging_streams() {
 }
 
 // Who streams on, who is lost to the sync set.  A primary that was not listening, because it had no lease or
-// stood still, knows nothing against anybody.  Nor does one that fails every login.
+// stood still, knows nothing against anybody.  Nor does one that fails every login, if the others can replace it.
 void Node::Impl::watch_streams() {
     const Duration patience = stream_patience();
-    const Duration for_disk = flushes_per_segment * slowest_flush(configuration(), peers.table, saves.flush_time.recent(now), now);
-    const bool refuses_standbys = health.own.has(Defect::logins_fail) && !planted(Bug::unusable_primary_stays);
-    if (office->lease_until <= now || now - copies.looked_at > patience / 2 || refuses_standbys)
+    const Duration flush = slowest_flush(configuration(), peers.table, saves.flush_time.recent(now), now);
+    const Duration for_disk = flushes_per_segment * flush;
+    const auto has_answered = [this](NodeId id) { return answers(id); };
+    const bool will_resign =
+        settings.unfit_timeout > Duration{0} && must_resign(health.own, configuration(), peers.table, has_answered);
+    const bool keeps_set_in_vain = planted(Bug::sync_set_kept_in_vain) && health.own.has(Defect::logins_fail);
+    if (office->lease_until <= now || now - copies.looked_at > patience / 2 || will_resign || keeps_set_in_vain)
         copies.listening_since = now;
     copies.looked_at = now;
     copies.own_wal.add(local.position.lsn, now, 2 * patience + for_disk);
@@ -45,7 +50,7 @@ void Node::Impl::watch_streams() {
         if (member.id == durable.self || member.kind != MemberKind::data)
             continue;
         StreamWatch &watch = copies.streams[member.id];
-        watch.allow(for_disk);
+        watch.allow(time_for_segment(peers.table.find(member.id), flush));
         if (const MemberTable::Row *row = peers.table.find(member.id); row && row->report.id != NodeId::none) {
             const LocalState &theirs = row->report.local;
             const bool follows = row->report.role == Role::standby && row->report.term == durable.term &&

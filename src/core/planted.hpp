@@ -53,6 +53,9 @@ enum class Bug : std::uint8_t {
     saving_renews_unanswered, // ... a primary renews its lease without answers
     saving_forgets_hold_off,  // ... a standby answers its primary, but does not extend its vote hold-off
     flush_time_ignored,       // no timeout grows with the time of a flush
+    single_flush_multiplied,  // timeouts grow by a multiple of a single slow flush
+    fast_flushes_ignored,     // ... and stay long when the disk is fast again
+    hanging_disk_awaited,     // ... and for a standby that reports a hanging disk
     // configuration
     lower_w_in_postgres_first, // PostgreSQL is loosened before the record
     rules_not_compared,        // commits go on while PostgreSQL waits for less than the record asks
@@ -84,10 +87,15 @@ enum class Bug : std::uint8_t {
     forced_term_is_next,    // who is forced takes a term that the others may reach by elections
     pause_ignored,          // who is not told to stands although elections are paused
     // fitness
-    verdict_ignored,         // an unfit or slow member stands like any other, and an unfit primary stays
-    wal_not_relayed,         // a fit standby does not fetch the WAL that an unfit one has
-    unfit_successor_counted, // failover_possible counts a standby that cannot be promoted
-    unusable_primary_stays,  // a primary that fails every login keeps its role, and drops its standbys
+    verdict_ignored,             // an unfit or slow member stands like any other, and an unfit primary stays
+    wal_not_relayed,             // a fit standby does not fetch the WAL that an unfit one has
+    unfit_successor_counted,     // failover_possible counts a standby that cannot be promoted
+    unusable_primary_stays,      // a primary that fails every login keeps its role, and drops its standbys
+    last_resort_refused,         // a primary that serves no clients stays, although a standby would serve some
+    last_resorts_unranked,       // a member that would serve no clients stands as early as one that would serve most
+    last_resort_fetches_nothing, // ... which does not fetch the WAL of a member that cannot be promoted
+    override_ignored,            // a defect counts although an operator has overridden it
+    sync_set_kept_in_vain,       // a primary that fails every login, and cannot resign, waits for lost standbys
     // identity
     by_hand_forgotten,       // with its state a server forgets that its WAL is that of a promotion by hand
     by_hand_unnoticed,       // a server that was promoted by hand, and has ended before it noted that, starts as who it was

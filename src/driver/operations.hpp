@@ -33,6 +33,7 @@ inline constexpr Operation operations[] = {
     {"switchover", "SELECT @ha_switchover($1::text) AS result"},
     {"request_switchover", "SELECT @ha_request_switchover($1::text) AS result"},
     {"report_damage", "SELECT @ha_report_damage($1::text)", Privilege::superuser},
+    {"clear_damage", "SELECT @ha_clear_damage() AS result", Privilege::superuser},
     {"switchover_check", "SELECT * FROM @ha_switchover_check($1::text)"},
     {"failover", "SELECT @ha_failover(NULL::text, $1::boolean) AS result"},
     {"failover_check", "SELECT * FROM @ha_failover_check()"},

@@ -29,6 +29,9 @@ Time Copies::patience() const {
 }
 
 bool Copies::runs(Host &host) const {
+    // A winner cannot know that this verdict is false, and does not make commits wait for the member.
+    if (std::ranges::count(host.postgres.probed.findings, Defect::postmaster_hangs, &Finding::defect) > 0)
+        return false;
     return host.powered && !host.blocked(Lane::worker) && !host.saves() && host.disk.full_until <= world_.now() &&
            stalled_until_[static_cast<std::size_t>(host.index)] <= world_.now() && host.driver() &&
            host.impostor == NodeId::none && host.postgres.postmaster && !host.postgres.rewinding() &&

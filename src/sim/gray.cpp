@@ -36,7 +36,8 @@ bool Postgres::suffers(Gray::Kind kind) const { return gray.kind == kind && worl
 
 // No probe finds a promotion that will hang.
 void Postgres::add_evidence(Sampled &sample) const {
-    sample.probes.flush_time = Duration{world().slow_flush};
+    sample.probes = probed;
+    sample.probes.flush_time = std::max(probed.flush_time, Duration{world().slow_flush});
     if (suffers(Gray::Kind::read_only))
         sample.probes.findings.push_back({Defect::write_failed, "has a read-only file system"});
     if (suffers(Gray::Kind::missing_extension) && in_recovery)

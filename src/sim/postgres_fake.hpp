@@ -97,6 +97,7 @@ public:
 
     // -- processes
     Gray gray;
+    Probes probed;           // what its probes report besides, rightly or not (verdicts.cpp)
     bool postmaster = false; // accepts connections, will restart children
     bool in_recovery = true;
     bool unexplained = false; // its WAL is of later timelines than its state knew, though perhaps rightly

@@ -124,6 +124,10 @@ private:
     void check_prediction(); // gray.cpp
     void check_slow_disks(); // slow_disks.cpp
     bool check_switchover(); // switchover.cpp
+    bool check_verdicts();   // verdicts.cpp, like the next three
+    void check_false_verdicts(Random &chance);
+    void check_hanging_disks(Random &chance);
+    bool writes_resume(const Host *failed, Time limit);
     void demand_no_standbys();
     bool settles_within(Time limit, bool wholly);
     std::string obstacle(bool wholly);

@@ -44,7 +44,7 @@ unlike($last_words, qr/crash|corrupt/, '... and hears of no crash');
 $session->end;
 $cluster->wait_home($primary);
 
-like($cluster->alter_system($standby, 'SET pg_ha.ignored_checks = disk_full'), qr/neither a readiness check.*HINT/s,
+like($cluster->alter_system($standby, 'SET pg_ha.ignored_checks = wal_damaged'), qr/neither a readiness check.*HINT/s,
     'other defects cannot be ignored');
 $cluster->wait_status(qr/^1: degraded.*$third differs from $standby/s, 'now the others differ');
 $cluster->alter_system($standby, q{SET pg_ha.ignored_checks = 'shop.region'});

@@ -154,6 +154,29 @@ const char *result_of(const ComparedMember &member) {
     return member.problem.empty() ? "equal" : "not_compared";
 }
 
+// A member that equals the primary would serve its clients no worse. A primary that differs is no measure.
+void clear_marks_of_equal(Cluster &cluster, std::list<ComparedMember> &members) {
+    if (!members.front().wrong.empty())
+        return;
+    Connection &primary = *members.front().connection;
+    const auto marked = primary.session.try_ask("SELECT name FROM " + primary.schema +
+                                                "ha_fitness WHERE 'data_damaged' = ANY (reasons)");
+    for (std::size_t row = 0; marked && row < marked->rows(); row++)
+        for (const ComparedMember &member : members) {
+            const std::string &name = member.address.name;
+            if (name != marked->text(row, "name") || !member.wrong.empty() || !member.problem.empty())
+                continue;
+            try {
+                Connection connection = cluster.connect(member.address);
+                cluster.call(connection, "clear_damage");
+                std::cerr << "NOTICE:  " << name << " is no longer marked as damaged\n";
+            } catch (const Failure &failure) {
+                std::cerr << "WARNING:  " << name << " is still marked as damaged: " << failure.what()
+                          << "\nHINT:  Call ha_clear_damage() there.\n";
+            }
+        }
+}
+
 void print_verify_json(const std::list<ComparedMember> &members, const RelationNames &names, std::uint64_t bytes) {
     Json all = Json::array();
     for (const ComparedMember &member : members) {
@@ -200,6 +223,7 @@ int run_verify_members(const VerifyOptions &options) {
     for (const ComparedMember &member : members)
         if (!member.wrong.empty())
             mark_as_damaged(cluster, member, names);
+    clear_marks_of_equal(cluster, members);
     (options.json ? print_verify_json : print_verify_text)(members, names, bytes);
     if (std::ranges::any_of(members, [](const ComparedMember &member) { return !member.wrong.empty(); }))
         return exit_failed;

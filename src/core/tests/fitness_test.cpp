@@ -121,7 +121,7 @@ protected:
             step(Tick{});
             hear(3, 1, HeartbeatReply{now, true, disk.configuration.version, report_of_3()});
             MemberReport second = report(2, 1);
-            second.fitness = standby_with(finding(Defect::disk_full));
+            second.fitness = standby_with(finding(Defect::write_failed));
             hear(2, 1, HeartbeatReply{now, true, disk.configuration.version, second});
         }
     }
@@ -356,10 +356,10 @@ TEST_F(Verdicts, AStandbyThatLacksAnExtensionIsBetterThanAPrimaryThatHangs) {
     EXPECT_EQ(sent<Resign>().at(0).successor, id(3));
 }
 
-TEST_F(Verdicts, ItStaysWithoutAFitStandby) {
+TEST_F(Verdicts, ItStaysWithoutAStandbyThatWouldServeClients) {
     start_and_lead();
     probes = finding(Defect::postmaster_hangs);
-    of_3 = standby_with(finding(Defect::disk_full));
+    of_3 = standby_with(finding(Defect::write_failed));
     lead_for(seconds(30));
     EXPECT_TRUE(has_lease());
     EXPECT_TRUE(sent<Resign>().empty());

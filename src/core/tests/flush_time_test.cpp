@@ -18,18 +18,19 @@ TEST(FlushTimeTest, IgnoresFastFlushesAndHangs) {
     EXPECT_EQ(Duration{0}, time.recent(flush_epoch));
 }
 
-TEST(FlushTimeTest, KeepsTheSlowestWhileOthersComeClose) {
+TEST(FlushTimeTest, TheRareFlushesOfAnIdleMemberConfirmEachOther) {
     FlushTime time;
     time.add(slow_flush, flush_epoch);
     time.add(slow_flush * 3 / 4, flush_epoch + std::chrono::seconds(150));
-    EXPECT_EQ(slow_flush, time.recent(flush_epoch + std::chrono::seconds(300)));
+    EXPECT_EQ(slow_flush * 3 / 4, time.recent(flush_epoch + std::chrono::seconds(300)));
 }
 
 TEST(FlushTimeTest, ForgetsASlowFlushOnceTheDiskIsFaster) {
     FlushTime time;
     time.add(slow_flush, flush_epoch);
     time.add(slow_flush / 10, flush_epoch + std::chrono::seconds(150));
-    EXPECT_EQ(Duration{0}, time.recent(flush_epoch + std::chrono::seconds(210)));
+    EXPECT_EQ(slow_flush / 10, time.recent(flush_epoch + std::chrono::seconds(210)));
+    EXPECT_EQ(Duration{0}, time.recent(flush_epoch + std::chrono::seconds(350)));
 }
 
 } // namespace

@@ -23,6 +23,7 @@
 #include "first_checkpoint.hpp"
 #include "history_archiving.hpp"
 #include "probes/catalog_scan.hpp"
+#include "probes/own_login.hpp"
 #include "readiness/readiness.hpp"
 #include "rejoin_watch.hpp"
 #include "retention.hpp"
@@ -247,6 +248,7 @@ void pg_ha_manager_main(Datum) {
         timeout = std::min(timeout, watch_archive());
         timeout = std::min(timeout, archive_histories());
         timeout = std::min(timeout, scan_catalogs());
+        timeout = std::min(timeout, schedule_own_login());
         timeout = std::min(timeout, config::keep_worker());
         timeout = std::min(timeout, readiness::schedule_checks());
         forward_backup_note();

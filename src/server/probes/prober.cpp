@@ -2,6 +2,7 @@
 #include "prober.hpp"
 
 #include "driver/outside.hpp"
+#include "ignored_checks.hpp"
 #include "probe_log.hpp"
 #include "shared/damage.hpp"
 #include "shared/guc.hpp"
@@ -118,6 +119,7 @@ Probes Prober::results(bool standby) const {
         probes.findings.push_back({Defect::logins_fail, "fails every login: check the server log"});
     std::ranges::copy(readiness_.findings(), std::back_inserter(probes.findings));
     probes.flush_time = flushes_.finished();
+    probes.ignored = ignored_defects();
     const PostmasterHealth health = postmaster_ ? postmaster_->health() : PostmasterHealth::normal;
     if (health == PostmasterHealth::hangs)
         probes.findings.push_back({Defect::postmaster_hangs, "accepts no connections: its postmaster hangs"});

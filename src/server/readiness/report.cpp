@@ -5,6 +5,7 @@
 
 #include "config/server.hpp"
 #include "probes/client_profile.hpp"
+#include "probes/ignored_checks.hpp"
 #include "readiness.hpp"
 
 extern "C" {
@@ -17,25 +18,23 @@ namespace pg_ha::readiness {
 
 namespace {
 
-char *ignored_checks = nullptr;
-
-std::vector<std::string> names_in(const char *list) { return split_list(config::lower_case(list)); }
-
 bool is_name_of_check(const std::string &name) {
     if (const std::optional<Defect> defect = defect_with_code(name))
-        return is_of_readiness(*defect);
+        return can_be_ignored(*defect);
     return std::ranges::count(client_profile_entries, name, config::lower_case) > 0 ||
            name.find('.') != std::string::npos; // a custom setting
 }
 
 bool check_ignored_checks(char **value, void **, GucSource) {
     const Failure failure = run_cpp([value] {
-        for (const std::string &name : names_in(*value))
+        for (const std::string &name : check_names_in(*value))
             if (!is_name_of_check(name))
                 throw std::runtime_error(name);
     });
     if (failure.failed) {
-        GUC_check_errdetail("\"%s\" is neither a readiness check nor a setting that members compare.", failure.text);
+        GUC_check_errdetail("\"%s\" is neither a readiness check, nor a defect that can be ignored, nor a setting that "
+                            "members compare.",
+                            failure.text);
         GUC_check_errhint("Use a name that \"pg_hactl status\" shows, such as weak_commits or search_path.");
     }
     return !failure.failed;
@@ -44,13 +43,13 @@ bool check_ignored_checks(char **value, void **, GucSource) {
 } // namespace
 
 void define_setting() {
-    DefineCustomStringVariable("pg_ha.ignored_checks", "Lists readiness checks and differences that are not reported.",
-                               nullptr, &ignored_checks, "", PGC_SIGHUP, GUC_LIST_INPUT, check_ignored_checks, nullptr,
+    DefineCustomStringVariable("pg_ha.ignored_checks", "Lists defects and differences that are not reported.", nullptr,
+                               &guc_ignored_checks, "", PGC_SIGHUP, GUC_LIST_INPUT, check_ignored_checks, nullptr,
                                nullptr);
 }
 
 bool is_ignored(const std::string &name) {
-    return std::ranges::count(names_in(ignored_checks), config::lower_case(name)) > 0;
+    return std::ranges::count(check_names_in(guc_ignored_checks), config::lower_case(name)) > 0;
 }
 
 ReadinessReport newest_report() {
@@ -62,9 +61,7 @@ Round::Round() : previous_(newest_report()) {
     report.round = previous_.round + 1;
     report.startable_files = previous_.startable_files;
     report.loaded_rules = previous_.loaded_rules;
-    for (const std::string &name : names_in(ignored_checks))
-        if (const std::optional<Defect> defect = defect_with_code(name))
-            report.ignored |= bit_of(*defect);
+    report.ignored = ignored_defects();
 }
 
 bool Round::add(Defect defect, const std::string &detail, const std::string &explanation) {

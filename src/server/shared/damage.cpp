@@ -11,6 +11,7 @@ extern "C" {
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
+#include "storage/ipc.h"
 #include "storage/proc.h"
 
 extern PGDLLIMPORT bool ignore_checksum_failure; // in no header before PostgreSQL 16
@@ -37,6 +38,9 @@ constexpr std::array<std::string_view, 4> storage_readers = {"md.c", "fd.c", "sl
 
 emit_log_hook_type log_hook_before_damage = nullptr;
 
+// Whether this process has logged an error of the storage.
+bool has_met_storage_fault = false;
+
 template <class Names> bool is_raised_in(const Names &source_files, const ErrorData *error) {
     return error->filename != nullptr && std::ranges::count(source_files, std::string_view(error->filename)) > 0;
 }
@@ -58,15 +62,31 @@ void notice_error(ErrorData *error) {
         report_damage(error->message != nullptr ? error->message : "");
     const bool is_unreadable = is_corruption || ERRCODE_TO_CATEGORY(state) == ERRCODE_SYSTEM_ERROR;
     const bool is_storage_fault = is_damage || (is_unreadable && is_raised_in(storage_readers, error));
-    if (is_storage_fault && error->elevel >= ERROR && is_logging_in())
+    if (!is_storage_fault || error->elevel < ERROR)
+        return;
+    has_met_storage_fault = true;
+    if (is_logging_in())
         pg_atomic_fetch_add_u32(&shared->failed_logins, 1);
+}
+
+void forget_failed_logins() {
+    pg_atomic_write_u32(&shared->failed_logins, 0);
+    pg_atomic_write_u32(&shared->own_login_failed, 0);
+}
+
+// Any other error proves nothing against the server.
+void end_own_login(int /*status*/, Datum /*argument*/) {
+    if (has_met_storage_fault)
+        pg_atomic_write_u32(&shared->own_login_failed, 1);
+    else
+        forget_failed_logins();
 }
 
 // The last step of a login commits its transaction.
 void notice_login(XactEvent event, void * /*argument*/) {
     if (event == XACT_EVENT_COMMIT && is_logging_in() && shared != nullptr &&
         pg_atomic_read_u32(&shared->failed_logins) != 0)
-        pg_atomic_write_u32(&shared->failed_logins, 0);
+        forget_failed_logins();
 }
 
 // A rewind also leaves a backup label, but keeps most pages.
@@ -114,6 +134,10 @@ const char *reported_damage() {
     return shared->damage;
 }
 
-bool logins_fail() { return pg_atomic_read_u32(&shared->failed_logins) >= failed_logins_min; }
+bool client_logins_fail() { return pg_atomic_read_u32(&shared->failed_logins) >= failed_logins_min; }
+
+void begin_own_login() { before_shmem_exit(end_own_login, 0); }
+
+bool logins_fail() { return client_logins_fail() && pg_atomic_read_u32(&shared->own_login_failed) != 0; }
 
 } // namespace pg_ha

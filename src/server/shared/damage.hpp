@@ -22,7 +22,13 @@ bool clear_damage();
 // The text of the report, or null.
 const char *reported_damage();
 
-// The newest logins have all failed for a fault of this server.
+// The clients' newest logins have all failed for a fault of the storage, perhaps of only one database.
+bool client_logins_fail();
+
+// Makes this process the server's own login (probes/own_login.hpp). Its outcome counts when it exits.
+void begin_own_login();
+
+// The server's own login has failed too.
 bool logins_fail();
 
 } // namespace pg_ha

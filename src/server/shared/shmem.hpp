@@ -470,6 +470,7 @@ struct Shared {
     pg_atomic_uint32 damage_state;
     char damage[100];
     pg_atomic_uint32 failed_logins; // since the last successful one
+    pg_atomic_uint32 own_login_failed;
 
     // -- probes.
     // Where the postmaster probe connects from. Writer: its thread in the node worker. Readers: new backends.
