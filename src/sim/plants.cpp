@@ -93,7 +93,7 @@ const std::vector<Plant> &plants() {
         in_core("rivals_keep_streaming", Bug::rivals_keep_streaming),
         in_core("successor_stays_behind", Bug::successor_stays_behind),
         in_core("successor_not_awaited", Bug::successor_not_awaited),
-        in_core("forced_term_is_next", Bug::forced_term_is_next, 2531),
+        in_core("forced_term_is_next", Bug::forced_term_is_next, 2042),
         in_core("pause_ignored", Bug::pause_ignored),
         in_core("by_hand_forgotten", Bug::by_hand_forgotten),
         in_core("by_hand_unnoticed", Bug::by_hand_unnoticed, 17910),

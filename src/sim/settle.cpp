@@ -129,6 +129,8 @@ std::string World::member_obstacle(Host &h, Host &primary, const Status &truth) 
         return std::string("is ") + to_string(status.role) + ": " + status.reason;
     if (!h.witness() && (!h.postgres.streaming() || h.postgres.upstream() != primary.index))
         return "does not stream from the primary: " + status.reason;
+    if (!h.witness() && wal.position(h.postgres.wal).timeline != wal.position(primary.postgres.wal).timeline)
+        return "has not reached the primary's timeline"; // until then the primary rightly drops it from the sync set
     if (h.postgres.hangs())
         return "its WAL stream hangs";
     if (const MemberReport *told = primary.driver()->node().report(h.id()); !h.witness() && !(told && told->local.streaming))
