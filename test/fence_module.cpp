@@ -74,8 +74,8 @@ Datum fence_bench(PG_FUNCTION_ARGS) {
                 elog(ERROR, "the lease has ended");
             continue;
         }
-        fence_transaction_event(XACT_EVENT_PRE_COMMIT, nullptr);
-        fence_transaction_event(XACT_EVENT_COMMIT, nullptr);
+        fence_transaction_event(XACT_EVENT_PRE_COMMIT);
+        fence_transaction_event(XACT_EVENT_COMMIT);
     }
     const uint64 end = monotonic_ns();
     XactLastRecEnd = before;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// _PG_init and nothing else: settings, shared memory, the WAL gate, the fence, the workers, in this
+// _PG_init and nothing else: settings, the hooks (hooks.cpp), the WAL gate, the workers, in this
 // order.  Nothing is written here: `postgres -C setting` comes this far too.  The one exception is a rejoin
 // that was cut off: it is finished before shared memory exists.  The start gate runs when that is
 // set up, which is before recovery, at a start and in every crash restart.
@@ -8,49 +8,30 @@
 // With pg_ha.mode = observe there are settings and one worker, and nothing of all the rest.
 #include "backup/backup.hpp"
 #include "config/config.hpp"
+#include "hooks.hpp"
 #include "readiness/readiness.hpp"
 #include "repository/repository.hpp"
 #include "routed/routed.hpp"
-#include "routed/sequence_reservations.hpp"
-#include "routed/upgrade_notes.hpp"
 #include "session/admission.hpp"
-#include "session/upgrade_hold.hpp"
 #include "shared/compat.hpp"
 #include "stream/failover_slots.hpp"
-#include "session/cancelled_wait.hpp"
-#include "session/fence.hpp"
 #include "stream/gate.hpp"
-#include "session/reservation_gates.hpp"
-#include "session/restart_notice.hpp"
 #include "session/rewind_source.hpp"
-#include "shared/control_file.hpp"
-#include "shared/damage.hpp"
-#include "shared/drain.hpp"
 #include "shared/guc.hpp"
 #include "shared/planted_module.hpp"
-#include "start/early_workers.hpp"
 #include "start/layout_check.hpp"
 #include "start/library_guard.hpp"
-#include "start/promotion_guard.hpp"
 #include "start/recovery_limits.hpp"
 #include "start/rejoin.hpp"
 #include "start/restart.hpp"
 #include "shared/restore_command.hpp"
 #include "shared/sample_store.hpp"
-#include "shared/sessions.hpp"
 #include "shared/shmem.hpp"
 #include "shared/workers.hpp"
 #include "start/settings_trial.hpp"
-#include "start/start_gate.hpp"
-#include "session/statements.hpp"
-#include "stream/replay_waits.hpp"
-#include "stream/spare_segments.hpp"
+#include "stream/archive_hold.hpp"
 #include "stream/sync_rule.hpp"
-#include "stream/wal_check.hpp"
 #include "shared/standing.hpp"
-#include "manager/waiting_commits.hpp"
-#include "probes/catalog_scan.hpp"
-#include "probes/probe_log.hpp"
 #include "node/rejoin_voter.hpp"
 #include "node/removal.hpp"
 
@@ -163,43 +144,23 @@ void _PG_init(void) {
     if (only_observes())
         return register_worker("pg_ha observer", "pg_ha_observer_main", BGWORKER_SHMEM_ACCESS, BgWorkerStart_ConsistentState);
     repository_export_directory();
+    install_hooks();
     restart_install();
     require_server_version();
-    layout_check_install();
+    check_layout_of_settings();
     rejoin_at_start(rejoin_voter_main);
-    control_file_install();
     recovery_limits_at_start();
     warn_as_first_process();
-    sessions_install();
-    shmem_register_hooks(before_recovery);
     gate_install();
-    spare_segments_install();
-    fence_install();
-    cancelled_wait_install();
-    statements_install();
-    drain_install();
-    sequence_reservations_install();
+    archive_hold_install();
     routed_install();
-    reservations_install();
-    reservation_gates_install();
-    upgrade_notes_install();
     admission_install();
-    upgrade_hold_install();
     rewind_source_install();
-    waiting_commits_install();
     sync_rule_install();
     restore_command_install();
     failover_slots_install();
-    early_workers_install();
-    promotion_guard_install();
-    wal_check_install();
-    probe_log_install();
-    damage_install();
-    catalog_changes_install();
-    replay_waits_install();
     config::install();
     backup::install();
-    restart_notice_install();
     readiness::install();
     register_workers();
 }

@@ -9,4 +9,9 @@ namespace pg_ha::backup {
 void define_settings();
 void install();
 
+// For hooks.cpp.
+void request_state();
+void create_state();
+void publish_first_status();
+
 } // namespace pg_ha::backup

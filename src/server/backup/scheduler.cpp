@@ -300,32 +300,22 @@ void step() {
         config::emit(LOG, std::string("pg_ha: could not check the backup schedule: ") + failure.text);
 }
 
-shmem_request_hook_type next_request_hook = nullptr;
-shmem_startup_hook_type next_startup_hook = nullptr;
+} // namespace
 
-void request_state() {
-    if (next_request_hook != nullptr)
-        next_request_hook();
-    RequestAddinShmemSpace(MAXALIGN(sizeof(BackupState)));
-}
+void install() { config::share_worker({is_wanted, step}); }
+
+void request_state() { RequestAddinShmemSpace(MAXALIGN(sizeof(BackupState))); }
 
 void create_state() {
     bool found = false;
     backup_state = static_cast<BackupState *>(ShmemInitStruct("pg_ha backup", sizeof(BackupState), &found));
     if (!found)
         memset(static_cast<void *>(backup_state), 0, sizeof(BackupState));
-    if (next_startup_hook != nullptr)
-        next_startup_hook();
-    if (!found) // a restored copy has the setting, but is not a member
-        backup_state->status.write(empty_backup_status(is_wanted() && pg_atomic_read_u32(&shared->armed) != 0));
 }
 
-} // namespace
-
-void install() {
-    next_request_hook = std::exchange(shmem_request_hook, request_state);
-    next_startup_hook = std::exchange(shmem_startup_hook, create_state);
-    config::share_worker({is_wanted, step});
+// A restored copy has the setting, but is not a member.
+void publish_first_status() {
+    backup_state->status.write(empty_backup_status(is_wanted() && pg_atomic_read_u32(&shared->armed) != 0));
 }
 
 } // namespace pg_ha::backup

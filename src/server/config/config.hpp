@@ -4,6 +4,7 @@
 #pragma once
 
 #include "shared/shmem.hpp"
+#include "shared/hook_arguments.hpp"
 
 namespace pg_ha::config {
 
@@ -11,6 +12,14 @@ namespace pg_ha::config {
 void define_setting();
 bool install_in_trial();
 void install();
+
+// For hooks.cpp.
+void request_state();
+void create_state();
+void after_authentication(Port *port, int status);
+void around_utility(UtilityCall &call);
+void before_drop(ObjectAccessType access, Oid catalog, Oid object);
+void at_transaction_end(XactEvent event);
 
 // Other work that needs the database postgres. The worker runs while `is_wanted`, and calls `step` every 50 ms outside
 // a transaction. `step` must not wait.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Installs the setting, the shared memory and the hooks of the cluster-wide configuration. The hooks warn about ALTER
+// The setting, the shared memory and the hooks of the cluster-wide configuration. The hooks warn about ALTER
 // SYSTEM, and keep statements from emptying the store, which would remove the rules for logins on every member.
 #include "config.hpp"
 
@@ -29,47 +29,8 @@ namespace pg_ha::config {
 
 namespace {
 
-shmem_request_hook_type next_request_hook = nullptr;
-shmem_startup_hook_type next_startup_hook = nullptr;
-ClientAuthentication_hook_type next_authentication_hook = nullptr;
-ProcessUtility_hook_type next_utility_hook = nullptr;
-object_access_hook_type next_access_hook = nullptr;
-
-void request_state() {
-    if (next_request_hook != nullptr)
-        next_request_hook();
-    RequestAddinShmemSpace(MAXALIGN(sizeof(ConfigState)));
-}
-
-void create_state() {
-    bool found = false;
-    config_state = static_cast<ConfigState *>(ShmemInitStruct("pg_ha config", sizeof(ConfigState), &found));
-    if (!found) {
-        memset(static_cast<void *>(config_state), 0, sizeof(ConfigState));
-        ConfigStatus status = {};
-        status.version = strtoll(loaded_stamp, nullptr, 10);
-        strlcpy(status.stamp, loaded_stamp, sizeof(status.stamp));
-        config_state->status.write(status);
-    }
-    if (next_startup_hook != nullptr)
-        next_startup_hook();
-}
-
 // PostgreSQL 15 does not count a superuser in has_rolreplication().
 bool may_replicate(Oid role) { return superuser_arg(role) || has_rolreplication(role); }
-
-void after_authentication(Port *port, int status) {
-    if (next_authentication_hook != nullptr)
-        next_authentication_hook(port, status);
-    if (status != STATUS_OK)
-        return;
-    // Clients may have taken every connection, and the change may be the one that raises max_connections.
-    if (port->application_name != nullptr && strcmp(port->application_name, peer_application_name) == 0 &&
-        may_replicate(get_role_oid(port->user_name, true)))
-        open_reserved_connections();
-    admit_client(port);
-    keep_parsed_rules();
-}
 
 bool is_in_use() { return loaded_stamp[0] != '\0' && pg_atomic_read_u32(&shared->armed) != 0; }
 
@@ -103,10 +64,44 @@ const RangeVar *endangered_view(const ::Node *statement) {
     return makeRangeVarFromNameList(reinterpret_cast<List *>(change->object));
 }
 
-void around_utility(PlannedStmt *planned, const char *query, bool read_only_tree, ProcessUtilityContext context,
-                    ParamListInfo parameters, QueryEnvironment *environment, DestReceiver *destination,
-                    QueryCompletion *completion) {
-    const ::Node *statement = planned->utilityStmt;
+} // namespace
+
+void define_setting() {
+    DefineCustomStringVariable(version_setting,
+                               "The version of the cluster's configuration that this server has loaded.",
+                               "pg_ha writes it to pg_ha.cluster.conf.", &loaded_stamp, "", PGC_SIGHUP,
+                               GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_AUTO_FILE, nullptr, nullptr, nullptr);
+}
+
+void install() { prepare_fallback(); }
+
+void request_state() { RequestAddinShmemSpace(MAXALIGN(sizeof(ConfigState))); }
+
+void create_state() {
+    bool found = false;
+    config_state = static_cast<ConfigState *>(ShmemInitStruct("pg_ha config", sizeof(ConfigState), &found));
+    if (!found) {
+        memset(static_cast<void *>(config_state), 0, sizeof(ConfigState));
+        ConfigStatus status = {};
+        status.version = strtoll(loaded_stamp, nullptr, 10);
+        strlcpy(status.stamp, loaded_stamp, sizeof(status.stamp));
+        config_state->status.write(status);
+    }
+}
+
+void after_authentication(Port *port, int status) {
+    if (status != STATUS_OK)
+        return;
+    // Clients may have taken every connection, and the change may be the one that raises max_connections.
+    if (port->application_name != nullptr && strcmp(port->application_name, peer_application_name) == 0 &&
+        may_replicate(get_role_oid(port->user_name, true)))
+        open_reserved_connections();
+    admit_client(port);
+    keep_parsed_rules();
+}
+
+void around_utility(UtilityCall &call) {
+    const ::Node *statement = call.planned->utilityStmt;
     if (IsA(statement, AlterSystemStmt) && pg_atomic_read_u32(&shared->armed) != 0)
         raise_on_failure(
             [statement] { keep_library_preloaded(reinterpret_cast<const AlterSystemStmt *>(statement)->setstmt); });
@@ -117,36 +112,15 @@ void around_utility(PlannedStmt *planned, const char *query, bool read_only_tree
         const Oid relation = RangeVarGetRelid(view, NoLock, true);
         raise_on_failure([relation] { protect_store(relation); });
     }
-    const ProcessUtility_hook_type next = next_utility_hook != nullptr ? next_utility_hook : standard_ProcessUtility;
-    next(planned, query, read_only_tree, context, parameters, environment, destination, completion);
+    call.proceed();
     if (change != nullptr && change->kind == VAR_SET_VALUE)
         raise_on_failure([change] { warn_of_alter_system(change); });
 }
 
-void before_drop(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument) {
-    if (next_access_hook != nullptr)
-        next_access_hook(access, catalog, object, column, argument);
+void before_drop(ObjectAccessType access, Oid catalog, Oid object) {
     if (access == OAT_DROP && catalog == RelationRelationId && is_in_use() &&
         get_rel_relkind(object) == RELKIND_MATVIEW)
         raise_on_failure([object] { protect_store(object); });
-}
-
-} // namespace
-
-void define_setting() {
-    DefineCustomStringVariable(version_setting,
-                               "The version of the cluster's configuration that this server has loaded.",
-                               "pg_ha writes it to pg_ha.cluster.conf.", &loaded_stamp, "", PGC_SIGHUP,
-                               GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_AUTO_FILE, nullptr, nullptr, nullptr);
-}
-
-void install() {
-    next_request_hook = std::exchange(shmem_request_hook, request_state);
-    next_startup_hook = std::exchange(shmem_startup_hook, create_state);
-    next_authentication_hook = std::exchange(ClientAuthentication_hook, after_authentication);
-    next_utility_hook = std::exchange(ProcessUtility_hook, around_utility);
-    next_access_hook = std::exchange(object_access_hook, before_drop);
-    prepare_fallback();
 }
 
 } // namespace pg_ha::config

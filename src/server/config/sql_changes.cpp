@@ -36,23 +36,8 @@ namespace {
 
 bool transaction_has_change = false;
 
-void at_transaction_end(XactEvent event, void *) {
-    if (!transaction_has_change)
-        return;
-    if (event == XACT_EVENT_PRE_PREPARE)
-        ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-                        errmsg("cannot PREPARE a transaction that has changed the cluster's configuration")));
-    if (event == XACT_EVENT_COMMIT)
-        wake_worker();
-    if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT)
-        transaction_has_change = false;
-}
-
 // The primary applies a change when it becomes visible. That must not be before the quorum has it.
 void note_change() {
-    static bool registered = false;
-    if (!std::exchange(registered, true))
-        RegisterXactCallback(at_transaction_end, nullptr);
     transaction_has_change = true;
     if (synchronous_commit < SYNCHRONOUS_COMMIT_ON)
         (void)set_config_option("synchronous_commit", "on", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, ERROR,
@@ -139,6 +124,18 @@ StoredVersion version_numbered(int64 number) {
 }
 
 } // namespace
+
+void at_transaction_end(XactEvent event) {
+    if (!transaction_has_change)
+        return;
+    if (event == XACT_EVENT_PRE_PREPARE)
+        ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+                        errmsg("cannot PREPARE a transaction that has changed the cluster's configuration")));
+    if (event == XACT_EVENT_COMMIT)
+        wake_worker();
+    if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT)
+        transaction_has_change = false;
+}
 
 } // namespace pg_ha::config
 

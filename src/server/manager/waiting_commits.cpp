@@ -43,8 +43,6 @@ constexpr long look_again_ms = 100;
 constexpr long stop_poll_ms = 5;
 constexpr uint64 stop_timeout_ns = UINT64CONST(3000000000);
 
-ClientAuthentication_hook_type earlier_hook = nullptr;
-
 // Runs at any moment in a session; calls nothing but what a signal handler may.
 void close_connection(SIGNAL_ARGS) {
     int saved = errno;
@@ -52,13 +50,6 @@ void close_connection(SIGNAL_ARGS) {
     if (waits && !lease_holds() && fence_wait_left_ms() == 0)
         shutdown(MyProcPort->sock, SHUT_RDWR);
     errno = saved;
-}
-
-void authentication(Port *port, int status) {
-    if (earlier_hook)
-        earlier_hook(port, status);
-    if (status == STATUS_OK && !am_walsender)
-        pqsignal(SIGUSR2, close_connection);
 }
 
 struct Writers {
@@ -102,9 +93,9 @@ void finish_stop_despite_waiting_commits() {
     }
 }
 
-void waiting_commits_install() {
-    earlier_hook = ClientAuthentication_hook;
-    ClientAuthentication_hook = authentication;
+void waiting_commits_at_login(int status) {
+    if (status == STATUS_OK && !am_walsender)
+        pqsignal(SIGUSR2, close_connection);
 }
 
 // Whose handler finds that it does not wait any more does nothing.

@@ -22,7 +22,6 @@ namespace {
 
 constexpr int scanner_wait_ms = 5000;
 
-object_access_hook_type access_hook_before_probes = nullptr;
 uint64 databases_changed_here = 0;
 
 // DROP DATABASE WITH (FORCE) fails for a role that may not terminate the scanner, so it waits for it instead.
@@ -37,9 +36,9 @@ void wait_for_scanner(Oid database) {
     }
 }
 
-void note_catalog_change(ObjectAccessType access, Oid catalog, Oid object, int column, void *argument) {
-    if (access_hook_before_probes != nullptr)
-        access_hook_before_probes(access, catalog, object, column, argument);
+} // namespace
+
+void note_catalog_change(ObjectAccessType access, Oid catalog, Oid object) {
     if (access != OAT_POST_CREATE && access != OAT_POST_ALTER && access != OAT_DROP)
         return;
     if (catalog == ExtensionRelationId || catalog == CollationRelationId)
@@ -51,21 +50,13 @@ void note_catalog_change(ObjectAccessType access, Oid catalog, Oid object, int c
 }
 
 // After a rollback the request stays, and costs one needless scan.
-void request_scan_at_commit(XactEvent event, void *) {
+void request_scan_at_commit(XactEvent event) {
     if (event != XACT_EVENT_COMMIT || databases_changed_here == 0)
         return;
     pg_atomic_fetch_or_u64(&shared->databases_changed, databases_changed_here);
     databases_changed_here = 0;
     if (Latch *latch = shared->manager_latch)
         SetLatch(latch);
-}
-
-} // namespace
-
-void catalog_changes_install() {
-    access_hook_before_probes = object_access_hook;
-    object_access_hook = note_catalog_change;
-    RegisterXactCallback(request_scan_at_commit, nullptr);
 }
 
 } // namespace pg_ha

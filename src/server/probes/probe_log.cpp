@@ -17,8 +17,6 @@ namespace pg_ha {
 
 namespace {
 
-emit_log_hook_type log_hook_before_probes = nullptr;
-
 // The probe's backend exits before it gets a PGPROC.
 bool serves_probe() {
     if (MyProcPort == nullptr || MyProc != nullptr || shared == nullptr)
@@ -28,19 +26,9 @@ bool serves_probe() {
            memcmp(source.address, &MyProcPort->raddr.addr, source.length) == 0;
 }
 
-void omit_probe_from_log(ErrorData *message) {
-    if (message->elevel == LOG && serves_probe())
-        message->output_to_server = false;
-    else if (log_hook_before_probes != nullptr)
-        log_hook_before_probes(message);
-}
-
 } // namespace
 
-void probe_log_install() {
-    log_hook_before_probes = emit_log_hook;
-    emit_log_hook = omit_probe_from_log;
-}
+bool is_message_of_probe(const ErrorData *message) { return message->elevel == LOG && serves_probe(); }
 
 void announce_probe_source(const SocketAddress &source) {
     ProbeSource announced = {};

@@ -4,10 +4,12 @@
 #pragma once
 
 #include "sockets.hpp"
+#include "shared/hook_arguments.hpp"
 
 namespace pg_ha {
 
-void probe_log_install();
+// For hooks.cpp.
+bool is_message_of_probe(const ErrorData *message);
 
 // Publishes the source address of the probe's connection. It only writes to shared memory, so a thread may call it.
 void announce_probe_source(const SocketAddress &source);

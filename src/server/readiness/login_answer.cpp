@@ -20,8 +20,6 @@ namespace pg_ha::readiness {
 
 namespace {
 
-ClientAuthentication_hook_type hook_before_answer = nullptr;
-
 // PostgreSQL checks these attributes after the authentication. In doubt, it gets to decide.
 bool surely_may_replicate(const char *name) {
     HeapTuple row = SearchSysCache1(AUTHNAME, CStringGetDatum(name));
@@ -33,6 +31,8 @@ bool surely_may_replicate(const char *name) {
     return may;
 }
 
+} // namespace
+
 void answer_test_login(Port *port, int status) {
     if (status == STATUS_OK && am_walsender && !am_db_walsender && port->application_name != nullptr &&
         strcmp(port->application_name, test_login_name) == 0 && surely_may_replicate(port->user_name)) {
@@ -42,12 +42,6 @@ void answer_test_login(Port *port, int status) {
         pq_flush();
         proc_exit(0);
     }
-    if (hook_before_answer != nullptr)
-        hook_before_answer(port, status);
 }
-
-} // namespace
-
-void login_answer_install() { hook_before_answer = std::exchange(ClientAuthentication_hook, answer_test_login); }
 
 } // namespace pg_ha::readiness

@@ -4,10 +4,13 @@
 // pg_stat_replication shows, and does not wait where sessions are held.
 #pragma once
 
+#include "shared/hook_arguments.hpp"
+
 namespace pg_ha::readiness {
 
 inline constexpr char test_login_name[] = "pg_ha login test";
 
-void login_answer_install();
+// For hooks.cpp.
+void answer_test_login(Port *port, int status);
 
 } // namespace pg_ha::readiness

@@ -8,7 +8,7 @@
 
 namespace pg_ha::readiness {
 
-// From _PG_init. install() comes after all other login hooks.
+// From _PG_init.
 void define_setting();
 void install();
 

@@ -126,10 +126,7 @@ void run_checks() {
 
 } // namespace
 
-void install() {
-    note_files_of_start();
-    login_answer_install();
-}
+void install() { note_files_of_start(); }
 
 long schedule_checks() {
     static BackgroundWorkerHandle *handle = nullptr;

@@ -30,8 +30,7 @@ namespace {
 
 uint8 client_cancel_tail[routing::cancel_tail_bytes] = {};
 PgBackendSSLStatus client_tls = {};
-needs_fmgr_hook_type lookup_hook_before_facts = nullptr;
-fmgr_hook_type call_hook_before_facts = nullptr;
+bool shows_client_tls = false;
 
 uint16 tls_version_of(int setting) {
     return setting == PG_TLS_ANY ? 0 : static_cast<uint16>(TLS1_VERSION + setting - PG_TLS1_VERSION);
@@ -71,20 +70,6 @@ PGFunction sslinfo_substitute(Oid oid) {
                 found = substitute;
     ReleaseSysCache(function);
     return found;
-}
-
-bool hooks_sslinfo(Oid function) {
-    return (lookup_hook_before_facts != nullptr && lookup_hook_before_facts(function)) ||
-           sslinfo_substitute(function) != nullptr;
-}
-
-void substitute_sslinfo(FmgrHookEventType event, FmgrInfo *function, Datum *state) {
-    if (call_hook_before_facts != nullptr)
-        call_hook_before_facts(event, function, state);
-    if (event != FHET_START || function->fn_nargs != 0)
-        return;
-    if (const PGFunction substitute = sslinfo_substitute(function->fn_oid))
-        function->fn_addr = substitute;
 }
 
 void change_activity(void (*change)()) {
@@ -159,6 +144,15 @@ void take_client_facts() {
                         errhint("Let the client use a later version of TLS.")));
 }
 
+bool hooks_sslinfo(Oid function) { return shows_client_tls && sslinfo_substitute(function) != nullptr; }
+
+void substitute_sslinfo(FmgrInfo *function) {
+    if (!shows_client_tls || function->fn_nargs != 0)
+        return;
+    if (const PGFunction substitute = sslinfo_substitute(function->fn_oid))
+        function->fn_addr = substitute;
+}
+
 void publish_client_facts(SessionSlot *slot) {
     memcpy(slot->cancel_tail, client_cancel_tail, sizeof(client_cancel_tail));
     const bool is_known = routed.proven && (!routed.request.client_uses_tls || client_tls.ssl_version[0] != '\0');
@@ -168,8 +162,7 @@ void publish_client_facts(SessionSlot *slot) {
         MyBEEntry->st_ssl = routed.request.client_uses_tls;
         *MyBEEntry->st_sslstatus = client_tls;
     });
-    lookup_hook_before_facts = std::exchange(needs_fmgr_hook, hooks_sslinfo);
-    call_hook_before_facts = std::exchange(fmgr_hook, substitute_sslinfo);
+    shows_client_tls = true;
 }
 
 bool has_cancel_tail_of(const SessionSlot &slot) {

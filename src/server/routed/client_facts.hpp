@@ -5,6 +5,7 @@
 
 #include "routing/client_facts.hpp"
 #include "shared/sessions.hpp"
+#include "shared/hook_arguments.hpp"
 
 namespace pg_ha {
 
@@ -21,5 +22,9 @@ void publish_client_facts(SessionSlot *slot);
 
 // True if this cancel request has the end of that session's key.
 bool has_cancel_tail_of(const SessionSlot &slot);
+
+// For hooks.cpp.
+bool hooks_sslinfo(Oid function);
+void substitute_sslinfo(FmgrInfo *function);
 
 } // namespace pg_ha

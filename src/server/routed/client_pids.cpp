@@ -24,8 +24,6 @@ namespace pg_ha {
 
 namespace {
 
-ExecutorStart_hook_type executor_start_before_pids = nullptr;
-object_access_hook_type access_before_pids = nullptr;
 bool query_signals_backends = false;
 
 bool signals_backend(Oid function) { return function == F_PG_CANCEL_BACKEND || function == F_PG_TERMINATE_BACKEND; }
@@ -118,24 +116,16 @@ void redirect_call(ExprState *expression, ExprEvalStep *step, void * /*context*/
         step->d.func.fn_addr = signal_session;
 }
 
-void note_signal_function(ObjectAccessType access, Oid catalog, Oid object, int sub_object, void *argument) {
-    if (access == OAT_FUNCTION_EXECUTE && signals_backend(object))
-        query_signals_backends = true;
-    if (access_before_pids)
-        access_before_pids(access, catalog, object, sub_object, argument);
-}
-
-void start_with_client_pids(QueryDesc *query, int flags) {
-    (executor_start_before_pids ? executor_start_before_pids : standard_ExecutorStart)(query, flags);
-    if (std::exchange(query_signals_backends, false))
-        visit_expression_steps(query, redirect_call, nullptr);
-}
-
 } // namespace
 
-void client_pids_install() {
-    executor_start_before_pids = std::exchange(ExecutorStart_hook, start_with_client_pids);
-    access_before_pids = std::exchange(object_access_hook, note_signal_function);
+void note_signal_function(Oid function) {
+    if (signals_backend(function))
+        query_signals_backends = true;
+}
+
+void redirect_signal_calls(QueryDesc *query) {
+    if (std::exchange(query_signals_backends, false))
+        visit_expression_steps(query, redirect_call, nullptr);
 }
 
 // Another backend may happen to have the client's ID. The two are exchanged, so that no other sender gets it.

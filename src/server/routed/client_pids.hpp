@@ -4,11 +4,15 @@
 // ID wherever the session is now, and PostgreSQL checks the caller's privileges as always.
 #pragma once
 
+#include "shared/hook_arguments.hpp"
+
 #include <string_view>
 
 namespace pg_ha {
 
-void client_pids_install();
+// For hooks.cpp.
+void note_signal_function(Oid function);
+void redirect_signal_calls(QueryDesc *query);
 
 // Takes and returns the body of a NotificationResponse. The session's own notification gets the client's ID.
 std::string_view with_client_pid(std::string_view notification);

@@ -19,7 +19,6 @@ namespace pg_ha {
 
 namespace {
 
-ProcessUtility_hook_type utility_before_database_commands = nullptr;
 bool awaits_database = false;
 
 const DefElem *find_database_option(const List *options, std::string_view name) {
@@ -63,30 +62,6 @@ void stop_awaiting_database() {
     awaits_database = false;
 }
 
-void run_database_command(PlannedStmt *planned, const char *text, bool read_only_tree, ProcessUtilityContext context,
-                          ParamListInfo parameters, QueryEnvironment *environment, DestReceiver *destination,
-                          QueryCompletion *completion) {
-    if (const char *name = database_to_vacate(planned->utilityStmt); name != nullptr && MyBackendType == B_BACKEND) {
-        pg_atomic_write_u32(&own_session_slot()->awaited_database, get_database_oid(name, true));
-        awaits_database = true;
-    }
-    (utility_before_database_commands ? utility_before_database_commands : standard_ProcessUtility)(
-        planned, text, read_only_tree, context, parameters, environment, destination, completion);
-    stop_awaiting_database();
-}
-
-// A command that fails, or whose backend exits, aborts its transaction or subtransaction.
-void end_database_command(XactEvent event, void * /*argument*/) {
-    if (event == XACT_EVENT_ABORT)
-        stop_awaiting_database();
-}
-
-void end_nested_database_command(SubXactEvent event, SubTransactionId /*own*/, SubTransactionId /*parent*/,
-                                 void * /*argument*/) {
-    if (event == SUBXACT_EVENT_ABORT_SUB)
-        stop_awaiting_database();
-}
-
 bool has_pooled_backend(Oid database) {
     return std::ranges::any_of(session_slots(), [database](SessionSlot &slot) {
         const bool is_used = pg_atomic_read_u32(&slot.routed_pid) != 0;
@@ -97,10 +72,25 @@ bool has_pooled_backend(Oid database) {
 
 } // namespace
 
-void database_commands_install() {
-    utility_before_database_commands = std::exchange(ProcessUtility_hook, run_database_command);
-    RegisterXactCallback(end_database_command, nullptr);
-    RegisterSubXactCallback(end_nested_database_command, nullptr);
+void run_database_command(UtilityCall &call) {
+    if (const char *name = database_to_vacate(call.planned->utilityStmt);
+        name != nullptr && MyBackendType == B_BACKEND) {
+        pg_atomic_write_u32(&own_session_slot()->awaited_database, get_database_oid(name, true));
+        awaits_database = true;
+    }
+    call.proceed();
+    stop_awaiting_database();
+}
+
+// A command that fails, or whose backend exits, aborts its transaction or subtransaction.
+void end_database_command(XactEvent event) {
+    if (event == XACT_EVENT_ABORT)
+        stop_awaiting_database();
+}
+
+void end_nested_database_command(SubXactEvent event) {
+    if (event == SUBXACT_EVENT_ABORT_SUB)
+        stop_awaiting_database();
 }
 
 // InitPostgres() takes this lock. A standby allows its mode too.

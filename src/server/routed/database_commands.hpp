@@ -6,13 +6,16 @@
 #pragma once
 
 #include "routed.hpp"
+#include "shared/hook_arguments.hpp"
 
 namespace pg_ha {
 
 struct SessionSlot;
 
-// Observes the commands of all sessions, also of direct ones.
-void database_commands_install();
+// For hooks.cpp. They observe the commands of all sessions, also of direct ones.
+void run_database_command(UtilityCall &call);
+void end_database_command(XactEvent event);
+void end_nested_database_command(SubXactEvent event);
 
 // True if a login to this backend's database would wait now. Needs no transaction, and never waits.
 bool own_database_is_locked();

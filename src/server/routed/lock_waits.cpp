@@ -15,8 +15,6 @@ namespace pg_ha {
 
 namespace {
 
-ExecutorRun_hook_type executor_run_before_lock_waits = nullptr;
-
 // A cursor or a PL/pgSQL expression can make a prepared call in any later request of its transaction.
 bool transaction_has_lock_call = false;
 uint64 request_with_lock_report = 0;
@@ -34,24 +32,16 @@ void report_lock_wait() {
     pq_flush();
 }
 
-// It is a template because versions of PostgreSQL differ in the arguments.
-template <class... Arguments> void run_query_with_lock_report(Arguments... arguments) {
-    if (transaction_has_lock_call)
-        report_lock_wait();
-    (executor_run_before_lock_waits ? executor_run_before_lock_waits : standard_ExecutorRun)(arguments...);
-}
-
-void forget_lock_calls(XactEvent event, void * /*argument*/) {
-    if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
-        transaction_has_lock_call = false;
-}
-
 } // namespace
 
-void lock_waits_install() {
-    executor_run_before_lock_waits = ExecutorRun_hook;
-    ExecutorRun_hook = run_query_with_lock_report;
-    RegisterXactCallback(forget_lock_calls, nullptr);
+void report_possible_lock_wait() {
+    if (transaction_has_lock_call)
+        report_lock_wait();
+}
+
+void forget_lock_calls(XactEvent event) {
+    if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT || event == XACT_EVENT_PREPARE)
+        transaction_has_lock_call = false;
 }
 
 void note_function_that_may_wait(Oid function) {

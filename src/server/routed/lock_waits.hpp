@@ -5,10 +5,13 @@
 #pragma once
 
 #include "routed.hpp"
+#include "shared/hook_arguments.hpp"
 
 namespace pg_ha {
 
-void lock_waits_install();
+// For hooks.cpp.
+void report_possible_lock_wait();
+void forget_lock_calls(XactEvent event);
 
 // PostgreSQL is preparing a call of this built-in function.
 void note_function_that_may_wait(Oid function);

@@ -36,7 +36,6 @@ namespace pg_ha {
 
 namespace {
 
-ClientAuthentication_hook_type hook_before_login = nullptr;
 routing::Pin login_pin = routing::Pin::none;
 bool method_is_checked = false;
 bool login_has_password = false;
@@ -98,29 +97,6 @@ const char *scram_keys_of_login(const Port *port) {
     return strrchr(secret, '$') + 1;
 }
 
-// With these keys and the exchange that it has relayed, a router can log in as the client. So a peer that has not
-// proved the router key must never get them.
-void after_authentication(Port *port, int status) {
-    if (hook_before_login)
-        hook_before_login(port, status);
-    if (!routed.active || status != STATUS_OK)
-        return;
-    check_method();
-    if (routed.request.resumes || routed.request.splitting == routing::Splitting::standby)
-        remember_server_values();
-    const UserAuth method = port->hba->auth_method;
-    login_has_password = method == uaSCRAM || method == uaMD5 || method == uaPassword;
-    login_hash = hash_of_login(port->user_name, login_has_password);
-    const char *keys = scram_keys_of_login(port);
-    note_login(keys != nullptr || method == uaTrust);
-    if (keys != nullptr && routed.proven && !routed.request.resumes)
-        send_to_router(routing::ScramSecret{keys});
-    // A relayed MD5 exchange reveals nothing that the router could use again.
-    const bool has_password = routed.request.keeps_passwords && !(routed.proven && port->hba->auth_method == uaMD5);
-    if (keys == nullptr && port->hba->auth_method != uaTrust && !has_password)
-        login_pin = routing::Pin::password;
-}
-
 void release_slot(int /*code*/, Datum argument) {
     auto *slot = reinterpret_cast<SessionSlot *>(argument); // NOLINT(performance-no-int-to-ptr)
     pg_atomic_write_u64(&slot->brief_state_start, 0);
@@ -170,7 +146,26 @@ void finish_login() {
 
 } // namespace
 
-void login_install() { hook_before_login = std::exchange(ClientAuthentication_hook, after_authentication); }
+// With these keys and the exchange that it has relayed, a router can log in as the client. So a peer that has not
+// proved the router key must never get them.
+void after_routed_authentication(Port *port, int status) {
+    if (!routed.active || status != STATUS_OK)
+        return;
+    check_method();
+    if (routed.request.resumes || routed.request.splitting == routing::Splitting::standby)
+        remember_server_values();
+    const UserAuth method = port->hba->auth_method;
+    login_has_password = method == uaSCRAM || method == uaMD5 || method == uaPassword;
+    login_hash = hash_of_login(port->user_name, login_has_password);
+    const char *keys = scram_keys_of_login(port);
+    note_login(keys != nullptr || method == uaTrust);
+    if (keys != nullptr && routed.proven && !routed.request.resumes)
+        send_to_router(routing::ScramSecret{keys});
+    // A relayed MD5 exchange reveals nothing that the router could use again.
+    const bool has_password = routed.request.keeps_passwords && !(routed.proven && port->hba->auth_method == uaMD5);
+    if (keys == nullptr && port->hba->auth_method != uaTrust && !has_password)
+        login_pin = routing::Pin::password;
+}
 
 void before_login_message(char type, std::string_view body) {
     restore_tls_of_router();

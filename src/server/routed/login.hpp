@@ -4,12 +4,14 @@
 #pragma once
 
 #include "routing/messages.hpp"
+#include "shared/hook_arguments.hpp"
 
 namespace pg_ha {
 
 struct SessionSlot;
 
-void login_install();
+// For hooks.cpp.
+void after_routed_authentication(Port *port, int status);
 
 // For each message that is sent before the first ReadyForQuery. May end the session.
 void before_login_message(char type, std::string_view body);

@@ -22,8 +22,10 @@ routing::Position position_on(TimeLineID timeline, XLogRecPtr lsn) {
     return {timeline, cached.timeline_start, lsn};
 }
 
+} // namespace
+
 // A commit without WAL of its own, as on an unlogged table, changes nothing on a standby and is flushed late.
-void publish_commit(XactEvent event, void * /*argument*/) {
+void publish_commit(XactEvent event) {
     static bool changes_standbys = false;
     if (event == XACT_EVENT_PRE_COMMIT)
         changes_standbys = XactLastRecEnd != InvalidXLogRecPtr && TransactionIdIsValid(GetTopTransactionIdIfAny());
@@ -34,10 +36,6 @@ void publish_commit(XactEvent event, void * /*argument*/) {
            !pg_atomic_compare_exchange_u64(&session_table->newest_commit, &newest, XactLastCommitEnd)) {
     }
 }
-
-} // namespace
-
-void positions_install() { RegisterXactCallback(publish_commit, nullptr); }
 
 routing::Position visible_position() {
     routing::Position position = current_position();

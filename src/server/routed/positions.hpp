@@ -5,10 +5,12 @@
 
 #include "routing/messages.hpp"
 #include "session/token.hpp"
+#include "shared/hook_arguments.hpp"
 
 namespace pg_ha {
 
-void positions_install();
+// For hooks.cpp.
+void publish_commit(XactEvent event);
 
 // On a primary: a position at or after each commit that a client can know of, even with synchronous_commit = off.
 routing::Position visible_position();

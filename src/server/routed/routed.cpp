@@ -218,13 +218,7 @@ void routed_install() {
     routed_methods = *plain_methods;
     routed_methods.putmessage = put_message;
     PqCommMethods = &routed_methods;
-    login_install();
     statement_hooks_install();
-    standby_reads_install();
-    positions_install();
-    client_pids_install();
-    database_commands_install();
-    lock_waits_install();
     login_is_repeatable_hook = login_is_repeatable;
 }
 

@@ -15,9 +15,7 @@ extern "C" {
 
 namespace pg_ha {
 
-// From _PG_init: after fence_install(), so that the fence counts a commit mark as the transaction's WAL, and before
-// admission_install(), so that a router can repeat a login that is refused there.
-void routed_install();
+void routed_install(); // from _PG_init
 
 struct RoutedSession {
     bool active = false;    // the connection is a router's

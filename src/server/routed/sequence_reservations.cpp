@@ -16,10 +16,8 @@ extern "C" {
 
 namespace pg_ha {
 
-namespace {
-
 // With a transaction ID and WAL of its own, the commit waits like any other, and its record follows the reservation.
-void cover_reservations(XactEvent event, void * /*argument*/) {
+void cover_reservations(XactEvent event) {
     if (event != XACT_EVENT_PRE_COMMIT || !fence_has_this_transaction() || synchronous_commit == SYNCHRONOUS_COMMIT_OFF)
         return;
     if (XactLastRecEnd != InvalidXLogRecPtr && TransactionIdIsValid(GetTopTransactionIdIfAny()))
@@ -33,10 +31,6 @@ void cover_reservations(XactEvent event, void * /*argument*/) {
     (void)GetTopTransactionId();
     XactLastRecEnd = write_note("sequence");
 }
-
-} // namespace
-
-void sequence_reservations_install() { RegisterXactCallback(cover_reservations, nullptr); }
 
 // A sequence that a subtransaction has created is gone after its rollback.
 XLogRecPtr end_of_reservation(Oid sequence) {

@@ -5,6 +5,8 @@
 // sessions.
 #pragma once
 
+#include "shared/hook_arguments.hpp"
+
 extern "C" {
 #include "postgres.h"
 #include "access/xlogdefs.h"
@@ -12,9 +14,8 @@ extern "C" {
 
 namespace pg_ha {
 
-// From _PG_init: after fence_install(), so that the fence sees the commit that this file causes, and before
-// routed_install(), so that this commit gets no commit mark. It has no effect, so a router may repeat its request.
-void sequence_reservations_install();
+// For hooks.cpp.
+void cover_reservations(XactEvent event);
 
 // Returns the end of the last WAL record of a sequence that the transaction has used, which covers all values drawn so
 // far. It is zero if the sequence is not logged.

@@ -42,8 +42,6 @@ bool has_seen_other_settings = false;
 // Some plan is right only for the current client.
 bool plans_are_private = false;
 
-post_parse_analyze_hook_type analysis_hook_before_sharing = nullptr;
-
 // The cache of types has them as planned expressions.
 void discard_domain_constraints() { CallSyscacheCallbacks(CONSTROID, 0); }
 
@@ -61,12 +59,6 @@ bool may_fix_time(const char *text) {
                 return true;
     }
     return false;
-}
-
-void note_analysis(ParseState *state, Query *query, JumbleState *jumble) {
-    plans_are_private = plans_are_private || may_fix_time(state->p_sourcetext);
-    if (analysis_hook_before_sharing != nullptr)
-        analysis_hook_before_sharing(state, query, jumble);
 }
 
 // ---- compiled functions ----
@@ -160,9 +152,13 @@ bool check_shared_temp_buffers(int *value, void **extra, GucSource source) {
 
 } // namespace
 
+void note_analysis(const ParseState *state) {
+    if (compiled_functions != nullptr)
+        plans_are_private = plans_are_private || may_fix_time(state->p_sourcetext);
+}
+
 void share_caches() {
     settings_of_plans = hash_of_plan_settings();
-    analysis_hook_before_sharing = std::exchange(post_parse_analyze_hook, note_analysis);
     check_of_temp_buffers = std::exchange(as_int(find_setting("temp_buffers"))->check_hook, check_shared_temp_buffers);
     HASHCTL options = {};
     options.keysize = sizeof(Oid);

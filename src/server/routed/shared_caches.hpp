@@ -5,6 +5,8 @@
 // may discard them at any time, so discarding too many is safe.
 #pragma once
 
+#include "shared/hook_arguments.hpp"
+
 extern "C" {
 #include "postgres.h"
 #include "access/htup.h"
@@ -25,5 +27,8 @@ void note_changed_settings();
 void note_new_object(Oid catalog);
 void before_plpgsql_function(Oid function);
 void before_sql_function(HeapTuple row);
+
+// For hooks.cpp.
+void note_analysis(const ParseState *state);
 
 } // namespace pg_ha

@@ -30,11 +30,6 @@ namespace pg_ha {
 
 namespace {
 
-ExecutorStart_hook_type executor_start_before_reads = nullptr;
-ProcessUtility_hook_type utility_before_reads = nullptr;
-object_access_hook_type access_before_reads = nullptr;
-emit_log_hook_type log_before_reads = nullptr;
-
 bool in_read_only_block = false;
 bool block_keeps_results = false;
 bool is_declining = false;
@@ -55,14 +50,6 @@ bool takes_only_reads() { return routed.logged_in && routed.request.splitting ==
     ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
                     errmsg("the request began on a standby, but needs the primary"),
                     errhint("Retry the transaction, or use the router's write port for it.")));
-}
-
-// Each write may pass here first, and must not fill the log.
-void before_log_entry(ErrorData *error) {
-    if (error->sqlerrcode == ERRCODE_T_R_SERIALIZATION_FAILURE && std::exchange(is_declining, false))
-        error->output_to_server = false;
-    else if (log_before_reads)
-        log_before_reads(error);
 }
 
 void report_block() {
@@ -101,21 +88,6 @@ bool has_successor(const QueryDesc *query) {
     return query->sourceText == debug_query_string && !is_last_statement(query->plannedstmt, query->sourceText);
 }
 
-void before_read(QueryDesc *query, int flags) {
-    if (takes_only_reads()) {
-        if (!RecoveryInProgress() || !only_reads(query->plannedstmt) || (!in_read_only_block && has_successor(query)))
-            decline();
-        // The router has not waited for WAL replay, because the request began with a snapshot.
-        if (request_with_snapshot == routed.ready_count)
-            decline();
-        if (in_read_only_block && IsolationUsesXactSnapshot() && !std::exchange(block_has_snapshot, true)) {
-            block_keeps_results = true;
-            report_block();
-        }
-    }
-    (executor_start_before_reads ? executor_start_before_reads : standard_ExecutorStart)(query, flags);
-}
-
 // These are stable and parallel safe, but describe the server or its running transactions.
 bool describes_server(std::string_view function) {
     for (const std::string_view prefix : {"pg_available_", "pg_current_", "pg_get_replication_", "pg_postmaster_",
@@ -144,17 +116,6 @@ bool function_only_reads(Oid function) {
         send_to_router(routing::MayDecline{});
     return (volatility != PROVOLATILE_VOLATILE || in_read_only_block) &&
            (language == SQLlanguageId || language == get_language_oid("plpgsql", true));
-}
-
-void before_function(ObjectAccessType access, Oid catalog, Oid object, int sub_object, void *argument) {
-    if (access == OAT_FUNCTION_EXECUTE && takes_only_reads()) {
-        if (object == F_SET_CONFIG && in_read_only_block)
-            keep_results_of_block();
-        else if (!function_only_reads(object))
-            decline();
-    }
-    if (access_before_reads)
-        access_before_reads(access, catalog, object, sub_object, argument);
 }
 
 // ---- utility statements ----
@@ -223,29 +184,7 @@ void replace_settings(const char *hex) {
     ExitOnAnyError = exits_on_error;
 }
 
-void run_reading_utility(PlannedStmt *planned, const char *text, bool read_only_tree, ProcessUtilityContext context,
-                         ParamListInfo parameters, QueryEnvironment *environment, DestReceiver *destination,
-                         QueryCompletion *completion) {
-    if (takes_only_reads()) {
-        const char *settings = context == PROCESS_UTILITY_TOPLEVEL ? settings_in(planned->utilityStmt) : nullptr;
-        if (settings != nullptr)
-            return replace_settings(settings);
-        if (!accept_utility(planned->utilityStmt))
-            decline();
-    }
-    const ProcessUtility_hook_type next = utility_before_reads ? utility_before_reads : standard_ProcessUtility;
-    next(planned, text, read_only_tree, context, parameters, environment, destination, completion);
-}
-
 // ---- transactions ----
-
-void end_read_only_block(XactEvent event, void * /*argument*/) {
-    if (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT)
-        return;
-    if (block_has_snapshot)
-        request_with_snapshot = routed.ready_count;
-    in_read_only_block = block_keeps_results = block_has_snapshot = is_declining = false;
-}
 
 // A function discards an error before it rolls back, so only a context callback sees the SQLSTATE. This one is the
 // outermost, and may therefore stay.
@@ -257,10 +196,59 @@ void watch_errors() {
     *end = &watcher;
 }
 
+} // namespace
+
+// Each write may pass here first, and must not fill the log.
+bool is_error_of_declined_request(const ErrorData *error) {
+    return error->sqlerrcode == ERRCODE_T_R_SERIALIZATION_FAILURE && std::exchange(is_declining, false);
+}
+
+void decline_query_unless_read(QueryDesc *query) {
+    if (takes_only_reads()) {
+        if (!RecoveryInProgress() || !only_reads(query->plannedstmt) || (!in_read_only_block && has_successor(query)))
+            decline();
+        // The router has not waited for WAL replay, because the request began with a snapshot.
+        if (request_with_snapshot == routed.ready_count)
+            decline();
+        if (in_read_only_block && IsolationUsesXactSnapshot() && !std::exchange(block_has_snapshot, true)) {
+            block_keeps_results = true;
+            report_block();
+        }
+    }
+}
+
+void decline_function_unless_read(Oid function) {
+    if (takes_only_reads()) {
+        if (function == F_SET_CONFIG && in_read_only_block)
+            keep_results_of_block();
+        else if (!function_only_reads(function))
+            decline();
+    }
+}
+
+void run_reading_utility(UtilityCall &call) {
+    if (takes_only_reads()) {
+        const char *settings =
+            call.context == PROCESS_UTILITY_TOPLEVEL ? settings_in(call.planned->utilityStmt) : nullptr;
+        if (settings != nullptr)
+            return replace_settings(settings);
+        if (!accept_utility(call.planned->utilityStmt))
+            decline();
+    }
+    call.proceed();
+}
+
+void end_read_only_block(XactEvent event) {
+    if (event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT)
+        return;
+    if (block_has_snapshot)
+        request_with_snapshot = routed.ready_count;
+    in_read_only_block = block_keeps_results = block_has_snapshot = is_declining = false;
+}
+
 // A function may have caught an error that only a standby raises, as for an unlogged table. Without an error, the
 // client has rolled back to a savepoint.
-void after_caught_error(SubXactEvent event, SubTransactionId /*own*/, SubTransactionId /*parent*/,
-                        void * /*argument*/) {
+void after_caught_error(SubXactEvent event) {
     if (!takes_only_reads())
         return;
     if (event == SUBXACT_EVENT_START_SUB)
@@ -269,17 +257,6 @@ void after_caught_error(SubXactEvent event, SubTransactionId /*own*/, SubTransac
     if (event == SUBXACT_EVENT_ABORT_SUB && sqlstate != 0 && !IsAbortedTransactionBlockState() &&
         !routing::is_same_on_all_servers(unpack_sql_state(sqlstate)))
         send_to_router(routing::Declined{});
-}
-
-} // namespace
-
-void standby_reads_install() {
-    executor_start_before_reads = std::exchange(ExecutorStart_hook, before_read);
-    utility_before_reads = std::exchange(ProcessUtility_hook, run_reading_utility);
-    access_before_reads = std::exchange(object_access_hook, before_function);
-    log_before_reads = std::exchange(emit_log_hook, before_log_entry);
-    RegisterXactCallback(end_read_only_block, nullptr);
-    RegisterSubXactCallback(after_caught_error, nullptr);
 }
 
 } // namespace pg_ha

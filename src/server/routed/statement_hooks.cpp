@@ -45,12 +45,6 @@ namespace {
 
 using routing::Pin;
 
-ExecutorStart_hook_type next_executor_start = nullptr;
-ExecutorEnd_hook_type next_executor_end = nullptr;
-ProcessUtility_hook_type next_utility_hook = nullptr;
-object_access_hook_type next_access_hook = nullptr;
-needs_fmgr_hook_type next_function_hook = nullptr;
-fmgr_hook_type next_call_hook = nullptr;
 GucRealCheckHook next_seed_check = nullptr;
 
 // An object that names the temporary schema by its number does not set XACT_FLAGS_ACCESSEDTEMPNAMESPACE.
@@ -69,35 +63,6 @@ void refuse_write_of_read_only_session() {
                         errmsg("cannot commit changes through the read port of pg_ha_router"),
                         errhint("Connect to the router's write port.")));
 }
-
-// ---- queries ----
-
-void before_query(QueryDesc *query, int flags) {
-    fail_if_transaction_is_lost();
-    if (is_observed()) {
-        fail_if_role_is_lost();
-        check_query_for_replay(query->plannedstmt);
-        before_tables_of_query(query->plannedstmt->rtable);
-    }
-    (next_executor_start ? next_executor_start : standard_ExecutorStart)(query, flags);
-    if (is_observed())
-        watch_generated_keys(query);
-}
-
-// Only a simple query runs with the very string that the client sent. In the extended protocol, the tag of a query is
-// sent before the commit.
-void after_query(QueryDesc *query) {
-    if (is_observed() && query->sourceText == debug_query_string && query->plannedstmt->canSetTag) {
-        const CommandTag tag = query->operation == CMD_SELECT
-                                   ? CMDTAG_SELECT
-                                   : CreateCommandTag(reinterpret_cast<Node *>(query->plannedstmt));
-        note_statement_finished(tag, query->estate->es_processed,
-                                is_last_statement(query->plannedstmt, query->sourceText));
-    }
-    (next_executor_end ? next_executor_end : standard_ExecutorEnd)(query);
-}
-
-// ---- utility statements ----
 
 bool is_plpgsql(const DoStmt *block) {
     ListCell *cell = nullptr;
@@ -199,25 +164,70 @@ void after_utility(NodeTag kind, const Node *statement, const PlannedStmt *plann
     }
 }
 
-void run_utility(PlannedStmt *planned, const char *text, bool read_only_tree, ProcessUtilityContext context,
-                 ParamListInfo parameters, QueryEnvironment *environment, DestReceiver *destination,
-                 QueryCompletion *completion) {
-    const ProcessUtility_hook_type next = next_utility_hook ? next_utility_hook : standard_ProcessUtility;
+// The seed outlasts a local setting, a function's SET clause and a rollback.
+bool before_new_seed(double *value, void **extra, GucSource source) {
+    if (source == PGC_S_SESSION && routed.reports())
+        note_lasting_state(Pin::random_seed);
+    return next_seed_check(value, extra, source);
+}
+
+} // namespace
+
+// A comment after the last semicolon counts as a further statement, which is the safe mistake.
+bool is_last_statement(const PlannedStmt *planned, const char *text) {
+    if (planned->stmt_location < 0 || planned->stmt_len <= 0)
+        return planned->stmt_location >= 0;
+    const char *rest = text + planned->stmt_location + planned->stmt_len;
+    return rest[strspn(rest, "; \t\r\n")] == '\0';
+}
+
+void statement_hooks_install() {
+    next_seed_check = std::exchange(as_real(find_setting("seed"))->check_hook, before_new_seed);
+}
+
+void before_routed_query(QueryDesc *query) {
+    fail_if_transaction_is_lost();
+    if (is_observed()) {
+        fail_if_role_is_lost();
+        check_query_for_replay(query->plannedstmt);
+        before_tables_of_query(query->plannedstmt->rtable);
+    }
+}
+
+void after_start_of_routed_query(QueryDesc *query) {
+    if (is_observed())
+        watch_generated_keys(query);
+}
+
+// Only a simple query runs with the very string that the client sent. In the extended protocol, the tag of a query is
+// sent before the commit.
+void before_end_of_routed_query(QueryDesc *query) {
+    if (is_observed() && query->sourceText == debug_query_string && query->plannedstmt->canSetTag) {
+        const CommandTag tag = query->operation == CMD_SELECT
+                                   ? CMDTAG_SELECT
+                                   : CreateCommandTag(reinterpret_cast<Node *>(query->plannedstmt));
+        note_statement_finished(tag, query->estate->es_processed,
+                                is_last_statement(query->plannedstmt, query->sourceText));
+    }
+}
+
+void run_routed_utility(UtilityCall &call) {
     if (!is_observed())
-        return next(planned, text, read_only_tree, context, parameters, environment, destination, completion);
-    Node *statement = planned->utilityStmt;
-    const bool is_of_client = context == PROCESS_UTILITY_TOPLEVEL;
+        return call.proceed();
+    Node *statement = call.planned->utilityStmt;
+    const bool is_of_client = call.context == PROCESS_UTILITY_TOPLEVEL;
     const bool chains = IsA(statement, TransactionStmt) && as<TransactionStmt>(statement)->chain;
     const CommandTag default_tag = CreateCommandTag(statement);
     const NodeTag kind = nodeTag(statement);
-    const bool ends_query = is_of_client && is_last_statement(planned, text);
+    const bool ends_query = is_of_client && is_last_statement(call.planned, call.text);
     if (is_of_client)
         note_statement_started();
     before_utility(statement);
-    next(planned, text, read_only_tree, context, parameters, environment, destination, completion);
-    after_utility(kind, statement, planned, text);
+    call.proceed();
+    after_utility(kind, statement, call.planned, call.text);
     if (!is_of_client)
         return;
+    const QueryCompletion *completion = call.completion;
     const bool has_tag = completion != nullptr && completion->commandTag != CMDTAG_UNKNOWN;
     note_statement_finished(chains    ? CMDTAG_UNKNOWN
                             : has_tag ? completion->commandTag
@@ -225,11 +235,7 @@ void run_utility(PlannedStmt *planned, const char *text, bool read_only_tree, Pr
                             has_tag ? completion->nprocessed : 0, ends_query);
 }
 
-// ---- functions and transactions ----
-
-void before_access(ObjectAccessType access, Oid catalog, Oid object, int sub_object, void *argument) {
-    if (next_access_hook)
-        next_access_hook(access, catalog, object, sub_object, argument);
+void before_routed_access(ObjectAccessType access, Oid catalog, Oid object) {
     if (!is_observed())
         return;
     if (access == OAT_FUNCTION_EXECUTE) {
@@ -245,29 +251,12 @@ void before_access(ObjectAccessType access, Oid catalog, Oid object, int sub_obj
     }
 }
 
-// PostgreSQL asks this whenever it looks up a function that is not built in, also for triggers and foreign tables.
-bool before_function_lookup(Oid function) {
+void before_routed_function(Oid function) {
     if (is_observed())
         before_user_function(function);
-    return next_function_hook != nullptr && next_function_hook(function);
 }
 
-// It does not ask for a function with SECURITY DEFINER or a SET clause, whose calls come here instead.
-void around_function_call(FmgrHookEventType event, FmgrInfo *function, Datum *state) {
-    if (event == FHET_START && is_observed())
-        before_user_function(function->fn_oid);
-    if (next_call_hook)
-        next_call_hook(event, function, state);
-}
-
-// The seed outlasts a local setting, a function's SET clause and a rollback.
-bool before_new_seed(double *value, void **extra, GucSource source) {
-    if (source == PGC_S_SESSION && routed.reports())
-        note_lasting_state(Pin::random_seed);
-    return next_seed_check(value, extra, source);
-}
-
-void at_transaction_event(XactEvent event, void * /*argument*/) {
+void at_routed_transaction_event(XactEvent event) {
     if (event == XACT_EVENT_PRE_COMMIT)
         read_rules_of_login();
     if (!is_observed())
@@ -297,27 +286,6 @@ void at_transaction_event(XactEvent event, void * /*argument*/) {
         mark_commit();
     else
         mark_two_phase();
-}
-
-} // namespace
-
-// A comment after the last semicolon counts as a further statement, which is the safe mistake.
-bool is_last_statement(const PlannedStmt *planned, const char *text) {
-    if (planned->stmt_location < 0 || planned->stmt_len <= 0)
-        return planned->stmt_location >= 0;
-    const char *rest = text + planned->stmt_location + planned->stmt_len;
-    return rest[strspn(rest, "; \t\r\n")] == '\0';
-}
-
-void statement_hooks_install() {
-    next_executor_start = std::exchange(ExecutorStart_hook, before_query);
-    next_executor_end = std::exchange(ExecutorEnd_hook, after_query);
-    next_utility_hook = std::exchange(ProcessUtility_hook, run_utility);
-    next_access_hook = std::exchange(object_access_hook, before_access);
-    next_function_hook = std::exchange(needs_fmgr_hook, before_function_lookup);
-    next_call_hook = std::exchange(fmgr_hook, around_function_call);
-    next_seed_check = std::exchange(as_real(find_setting("seed"))->check_hook, before_new_seed);
-    RegisterXactCallback(at_transaction_event, nullptr);
 }
 
 } // namespace pg_ha

@@ -40,13 +40,6 @@ void leave_upgrade_note(int /*status*/, Datum /*argument*/) {
         (void)!write(file.get(), &note, sizeof(note));
 }
 
-// A child of the postmaster inherits no exit callback.
-void register_upgrade_note(XactEvent /*event*/, void * /*argument*/) {
-    static bool is_registered = false;
-    if (!std::exchange(is_registered, true))
-        on_shmem_exit(leave_upgrade_note, 0);
-}
-
 template <class Predicate> std::optional<UpgradeNote> find_upgrade_note(Predicate matches) {
     const Fd file(open(upgrade_sessions_file, O_RDONLY | O_CLOEXEC));
     std::array<UpgradeNote, 256> notes;
@@ -59,7 +52,12 @@ template <class Predicate> std::optional<UpgradeNote> find_upgrade_note(Predicat
 
 } // namespace
 
-void upgrade_notes_install() { RegisterXactCallback(register_upgrade_note, nullptr); }
+// A child of the postmaster inherits no exit callback.
+void register_upgrade_note() {
+    static bool is_registered = false;
+    if (!std::exchange(is_registered, true))
+        on_shmem_exit(leave_upgrade_note, 0);
+}
 
 void note_marked_request(std::uint64_t request) { last_marked_request = request; }
 

@@ -10,7 +10,8 @@
 
 namespace pg_ha {
 
-void upgrade_notes_install(); // from _PG_init
+// For hooks.cpp.
+void register_upgrade_note();
 
 // Before each commit mark of this backend.
 void note_marked_request(std::uint64_t request);

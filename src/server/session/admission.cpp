@@ -55,8 +55,6 @@ constexpr int wait_ms_max = 1000;
 constexpr int64 lease_missed_ms = 500; // after its end: by then the others have elected, if they can
 constexpr int failover_ms_max = 500;
 
-ClientAuthentication_hook_type earlier_hook = nullptr;
-
 // ---- the reasons, in the order in which they are told ----------------------------------------------------
 
 struct Reason {
@@ -138,17 +136,6 @@ const char *show_in_hot_standby() {
     return this_session == is_read_only || RecoveryInProgress() ? "on" : "off";
 }
 
-// The transaction that sets up a session ends before its client is told the settings; what its role and database
-// want is known by then.  With PGC_S_OVERRIDE a SET of the session's own counts more, and a rollback changes nothing.
-void end_of_transaction(XactEvent event, void *) {
-    if (this_session != to_be_read_only || event != XACT_EVENT_PRE_COMMIT)
-        return;
-    this_session = is_read_only;
-    setting_is_ours = !DefaultXactReadOnly;
-    if (setting_is_ours)
-        SetConfigOption(read_only_setting, "on", PGC_USERSET, PGC_S_OVERRIDE);
-}
-
 // ---- the door -----------------------------------------------------------------------------------------------
 
 // A server that is being rewound to this one.
@@ -179,33 +166,6 @@ void wait_for_successor() {
     const uint64 end = lost + Min(fence_wait_ms(), failover_ms_max) * UINT64CONST(1000000);
     while (pg_atomic_read_u64(&shared->primary_lost_ns) != 0 && RecoveryInProgress() && !is_fenced_member() && boot_now_ns() < end)
         nap();
-}
-
-void authentication(Port *port, int status) {
-    if (earlier_hook)
-        earlier_hook(port, status);
-    if (status != STATUS_OK || !shared || pg_atomic_read_u32(&shared->armed) == 0 || always_streams())
-        return;
-    if (rewinds(port)) {
-        open_reserved_connections(); // all clients may be waiting for just this server
-        hurry_checkpoint_for_rewind();
-    }
-    wait_for_successor();
-    if (is_open())
-        return;
-    bool privileged = !am_db_walsender && always_let_in(port);
-    if (privileged && !is_fenced())
-        return;
-    Snapshot *seen = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));
-    bool open = wait_until(is_open, wait_ms(), seen);
-    const Reason *reason = open ? nullptr : first_reason();
-    if (reason && privileged)
-        this_session = to_be_read_only;
-    else if (reason)
-        ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
-                        errmsg("sessions are not accepted now: %s", reason->text(seen)), detail_role(seen),
-                        reason->hint(seen)));
-    pfree(seen);
 }
 
 } // namespace
@@ -239,9 +199,42 @@ void admission_end_if_fenced() {
 
 void admission_install() {
     as_bool(guc_find(standby_setting))->show_hook = show_in_hot_standby;
-    RegisterXactCallback(end_of_transaction, nullptr);
-    earlier_hook = ClientAuthentication_hook;
-    ClientAuthentication_hook = authentication;
+}
+
+// The transaction that sets up a session ends before its client is told the settings; what its role and database
+// want is known by then.  With PGC_S_OVERRIDE a SET of the session's own counts more, and a rollback changes nothing.
+void admission_at_transaction_event(XactEvent event) {
+    if (this_session != to_be_read_only || event != XACT_EVENT_PRE_COMMIT)
+        return;
+    this_session = is_read_only;
+    setting_is_ours = !DefaultXactReadOnly;
+    if (setting_is_ours)
+        SetConfigOption(read_only_setting, "on", PGC_USERSET, PGC_S_OVERRIDE);
+}
+
+void admission_at_login(Port *port, int status) {
+    if (status != STATUS_OK || !shared || pg_atomic_read_u32(&shared->armed) == 0 || always_streams())
+        return;
+    if (rewinds(port)) {
+        open_reserved_connections(); // all clients may be waiting for just this server
+        hurry_checkpoint_for_rewind();
+    }
+    wait_for_successor();
+    if (is_open())
+        return;
+    bool privileged = !am_db_walsender && always_let_in(port);
+    if (privileged && !is_fenced())
+        return;
+    Snapshot *seen = static_cast<Snapshot *>(palloc0(sizeof(Snapshot)));
+    bool open = wait_until(is_open, wait_ms(), seen);
+    const Reason *reason = open ? nullptr : first_reason();
+    if (reason && privileged)
+        this_session = to_be_read_only;
+    else if (reason)
+        ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
+                        errmsg("sessions are not accepted now: %s", reason->text(seen)), detail_role(seen),
+                        reason->hint(seen)));
+    pfree(seen);
 }
 
 } // namespace pg_ha

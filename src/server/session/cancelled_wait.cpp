@@ -33,7 +33,6 @@ namespace {
 
 volatile sig_atomic_t guarded = 0;
 volatile sig_atomic_t let_go = 0;
-ClientAuthentication_hook_type earlier_hook = nullptr;
 
 // Calls nothing but what a signal handler may.
 bool let_client_go() {
@@ -64,21 +63,14 @@ template <class... Given> void terminate(Given... given) {
         die(given...);
 }
 
+} // namespace
+
 // Before libraries of the session, such as PostGIS, put handlers of their own in front.
-void authentication(Port *port, int status) {
-    if (earlier_hook)
-        earlier_hook(port, status);
+void cancelled_wait_at_login(int status) {
     if (status != STATUS_OK || am_walsender)
         return;
     pqsignal(SIGINT, cancel);
     pqsignal(SIGTERM, terminate);
-}
-
-} // namespace
-
-void cancelled_wait_install() {
-    earlier_hook = ClientAuthentication_hook;
-    ClientAuthentication_hook = authentication;
 }
 
 void guard_wait() {

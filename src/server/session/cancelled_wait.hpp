@@ -5,7 +5,8 @@
 
 namespace pg_ha {
 
-void cancelled_wait_install(); // from _PG_init
+// For hooks.cpp.
+void cancelled_wait_at_login(int status);
 
 void guard_wait(); // this transaction will wait for the standbys, if it gets that far
 bool client_was_let_go();

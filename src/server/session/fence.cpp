@@ -271,7 +271,7 @@ XLogRecPtr fence_record_end(XLogRecPtr start) {
     }
 }
 
-void fence_transaction_event(XactEvent event, void *) {
+void fence_transaction_event(XactEvent event) {
     switch (event) {
     case XACT_EVENT_PRE_COMMIT:
         before_commit();
@@ -294,10 +294,6 @@ void fence_transaction_event(XactEvent event, void *) {
     case XACT_EVENT_PARALLEL_ABORT:
         break; // the leader commits
     }
-}
-
-void fence_install() {
-    RegisterXactCallback(fence_transaction_event, nullptr);
 }
 
 } // namespace pg_ha

@@ -12,8 +12,6 @@ extern "C" {
 
 namespace pg_ha {
 
-void fence_install(); // from _PG_init
-
 bool fence_applies();               // this server is a member of a cluster, and this process no autovacuum worker
 void fence_check(const char *what); // ERROR 25006 unless the lease holds or comes back within pg_ha.fence_wait
 void fence_this_transaction();      // looked at when it ends, although it may never take an xid
@@ -29,8 +27,8 @@ struct LastCommit {
 };
 LastCommit fence_last_commit();
 
-// What RegisterXactCallback() gets; here for the benchmark.
-void fence_transaction_event(XactEvent event, void *);
+// For hooks.cpp.
+void fence_transaction_event(XactEvent event);
 // The end of the WAL record that starts at `start` and is flushed; UINT64_MAX if it can't be read.
 XLogRecPtr fence_record_end(XLogRecPtr start);
 

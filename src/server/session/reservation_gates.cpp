@@ -40,12 +40,6 @@ namespace {
 // The gate of the functions that show locks. No reservation has this bit.
 constexpr Reserved lock_observers = 128;
 
-ExecutorStart_hook_type executor_hook_before_gates = nullptr;
-object_access_hook_type access_hook_before_gates = nullptr;
-ProcessUtility_hook_type utility_hook_before_gates = nullptr;
-needs_fmgr_hook_type lookup_hook_before_gates = nullptr;
-fmgr_hook_type call_hook_before_gates = nullptr;
-
 Reserved passed_gates = 0;
 bool has_run_notify = false; // in this transaction
 
@@ -69,23 +63,6 @@ bool gates_apply() { return fence_applies() && !proc_exit_inprogress && !planted
 bool tables_are_reserved() {
     return is_reserved(MyDatabaseId, reserved_tables) && OidIsValid(MyDatabaseId) && gates_apply() &&
            !RecoveryInProgress();
-}
-
-// The transaction cannot wait instead, because the returning session needs the lock.
-void check_table_locks() {
-    if (!tables_are_reserved())
-        return;
-    end_overdue_reservations();
-    Oid taken = InvalidOid;
-    for_each_own_table_lock([&taken](Oid table, LOCKMASK modes) {
-        if (is_table_reserved(table, modes))
-            taken = table;
-    });
-    if (OidIsValid(taken))
-        ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-                        errmsg("could not keep a lock on the relation with OID %u", taken),
-                        errdetail("A transaction that holds a conflicting lock is moving in a switchover."),
-                        errhint("Retry the transaction.")));
 }
 
 void pass_gate(Reserved gate) {
@@ -116,11 +93,6 @@ bool may_lock_tables(Node *statement) {
            IsA(statement, ReindexStmt) || GetCommandLogLevel(statement) != LOGSTMT_ALL;
 }
 
-void gate_query(QueryDesc *query, int flags) {
-    (executor_hook_before_gates ? executor_hook_before_gates : standard_ExecutorStart)(query, flags);
-    check_table_locks();
-}
-
 bool holds_advisory_locks() {
     bool found = false;
     for_each_own_lock(
@@ -144,35 +116,23 @@ void check_locks_from_standby() {
                  errhint("Reconnect. Take advisory locks only on the primary.")));
 }
 
-// PostgreSQL calls this at least once in each transaction that runs the function.
-void gate_function(ObjectAccessType access, Oid catalog, Oid object, int sub_object, void *argument) {
-    if (access_hook_before_gates)
-        access_hook_before_gates(access, catalog, object, sub_object, argument);
-    if (access != OAT_FUNCTION_EXECUTE)
-        return;
-    check_locks_from_standby();
-    if (object == F_PG_NOTIFY)
-        has_run_notify = true;
-    else if (takes_advisory_lock(object))
-        pass_gate(reserved_locks);
-    else if (shows_locks(object) && !IsParallelWorker())
-        pass_gate(lock_observers);
-}
+} // namespace
 
-void gate_utility(PlannedStmt *planned, const char *text, bool read_only_tree, ProcessUtilityContext context,
-                  ParamListInfo parameters, QueryEnvironment *environment, DestReceiver *destination,
-                  QueryCompletion *completion) {
-    check_locks_from_standby();
-    has_run_notify = has_run_notify || IsA(planned->utilityStmt, NotifyStmt);
-    const bool is_of_block = IsA(planned->utilityStmt, TransactionStmt);
-    if (tables_are_reserved() && MyBackendType == B_BACKEND && may_lock_tables(planned->utilityStmt)) {
-        check_table_locks();
-        wait_for_reservations(MyDatabaseId, reserved_tables);
-    }
-    (utility_hook_before_gates ? utility_hook_before_gates : standard_ProcessUtility)(
-        planned, text, read_only_tree, context, parameters, environment, destination, completion);
-    if (!is_of_block)
-        check_table_locks();
+// The transaction cannot wait instead, because the returning session needs the lock.
+void check_table_locks() {
+    if (!tables_are_reserved())
+        return;
+    end_overdue_reservations();
+    Oid taken = InvalidOid;
+    for_each_own_table_lock([&taken](Oid table, LOCKMASK modes) {
+        if (is_table_reserved(table, modes))
+            taken = table;
+    });
+    if (OidIsValid(taken))
+        ereport(ERROR, (errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+                        errmsg("could not keep a lock on the relation with OID %u", taken),
+                        errdetail("A transaction that holds a conflicting lock is moving in a switchover."),
+                        errhint("Retry the transaction.")));
 }
 
 void note_c_function(Oid function) {
@@ -186,21 +146,32 @@ void note_c_function(Oid function) {
     ReleaseSysCache(row);
 }
 
-bool gate_lookup(Oid function) {
-    note_c_function(function);
-    return lookup_hook_before_gates != nullptr && lookup_hook_before_gates(function);
+// PostgreSQL calls this at least once in each transaction that runs the function.
+void gate_function(Oid function) {
+    check_locks_from_standby();
+    if (function == F_PG_NOTIFY)
+        has_run_notify = true;
+    else if (takes_advisory_lock(function))
+        pass_gate(reserved_locks);
+    else if (shows_locks(function) && !IsParallelWorker())
+        pass_gate(lock_observers);
 }
 
-// A function with SECURITY DEFINER or a SET clause comes here instead.
-void gate_call(FmgrHookEventType event, FmgrInfo *function, Datum *state) {
-    if (event == FHET_START)
-        note_c_function(function->fn_oid);
-    if (call_hook_before_gates)
-        call_hook_before_gates(event, function, state);
+void gate_utility(UtilityCall &call) {
+    check_locks_from_standby();
+    has_run_notify = has_run_notify || IsA(call.planned->utilityStmt, NotifyStmt);
+    const bool is_of_block = IsA(call.planned->utilityStmt, TransactionStmt);
+    if (tables_are_reserved() && MyBackendType == B_BACKEND && may_lock_tables(call.planned->utilityStmt)) {
+        check_table_locks();
+        wait_for_reservations(MyDatabaseId, reserved_tables);
+    }
+    call.proceed();
+    if (!is_of_block)
+        check_table_locks();
 }
 
 // At XACT_EVENT_COMMIT, listeners can already read the transaction's notifications.
-void gate_transaction(XactEvent event, void * /*argument*/) {
+void gate_transaction(XactEvent event) {
     if (event == XACT_EVENT_PRE_COMMIT) {
         check_locks_from_standby();
         start_reclaim_timeout();
@@ -214,17 +185,6 @@ void gate_transaction(XactEvent event, void * /*argument*/) {
         if (passed_gates != 0)
             publish_gates(0);
     }
-}
-
-} // namespace
-
-void reservation_gates_install() {
-    executor_hook_before_gates = std::exchange(ExecutorStart_hook, gate_query);
-    access_hook_before_gates = std::exchange(object_access_hook, gate_function);
-    utility_hook_before_gates = std::exchange(ProcessUtility_hook, gate_utility);
-    lookup_hook_before_gates = std::exchange(needs_fmgr_hook, gate_lookup);
-    call_hook_before_gates = std::exchange(fmgr_hook, gate_call);
-    RegisterXactCallback(gate_transaction, nullptr);
 }
 
 // The caller of ha_switchover() is not terminated, so its advisory locks make the caller of this function time out.

@@ -9,11 +9,16 @@
 #pragma once
 
 #include "reservations.hpp"
+#include "shared/hook_arguments.hpp"
 
 namespace pg_ha {
 
-// From _PG_init, after routed_install(), so that a session waits for a drain first, and for the lease afterwards.
-void reservation_gates_install();
+// For hooks.cpp.
+void check_table_locks();
+void note_c_function(Oid function);
+void gate_function(Oid function);
+void gate_utility(UtilityCall &call);
+void gate_transaction(XactEvent event);
 
 // After reserve(): true once no transaction of this database is left that had passed a gate before. Terminates those
 // that use advisory locks, because they may wait for the caller's, and those of any database that read pg_locks.

@@ -71,9 +71,6 @@ struct ReservationTable {
 };
 
 ReservationTable *reservation_table = nullptr;
-shmem_request_hook_type request_hook_before_reservations = nullptr;
-shmem_startup_hook_type startup_hook_before_reservations = nullptr;
-void (*redo_before_reservations)(XLogReaderState *) = nullptr;
 
 // Reservations from the previous primary may remain when this one's sessions leave.
 std::size_t reservations_max() { return std::size_t{2} * MaxBackends; }
@@ -172,45 +169,6 @@ void load_reservations() {
             apply_reservation(record);
 }
 
-// Each timeline begins with a record of this resource manager.
-void redo_reservations(XLogReaderState *reader) {
-    redo_before_reservations(reader);
-    ReservationRecord record;
-    const bool is_change = (XLogRecGetInfo(reader) & ~XLR_INFO_MASK) == XLOG_NOOP &&
-                           routing::decode_fields({XLogRecGetData(reader), XLogRecGetDataLen(reader)}, record);
-    if (!is_change && reservations().empty())
-        return;
-    TimeLineID timeline = 0;
-    (void)GetCurrentReplayRecPtr(&timeline);
-    LWLockAcquire(reservation_table->lock, LW_EXCLUSIVE);
-    remove_reservations([timeline](const Reservation &each) { return each.record.timeline < timeline; });
-    if (is_change)
-        apply_reservation(record);
-    LWLockRelease(reservation_table->lock);
-}
-
-void request_reservation_table() {
-    if (request_hook_before_reservations)
-        request_hook_before_reservations();
-    RequestAddinShmemSpace(reservation_table_bytes());
-    RequestNamedLWLockTranche(reservations_name, 1);
-}
-
-void create_reservation_table() {
-    if (startup_hook_before_reservations)
-        startup_hook_before_reservations();
-    bool found = false;
-    reservation_table =
-        static_cast<ReservationTable *>(ShmemInitStruct(reservations_name, reservation_table_bytes(), &found));
-    if (found)
-        return;
-    reservation_table->lock = &GetNamedLWLockTranche(reservations_name)->lock;
-    pg_atomic_init_u32(&reservation_table->count, 0);
-    pg_atomic_init_u64(&reservation_table->deadline_ns, 0);
-    pg_atomic_init_u64(&reservation_table->last_deadline_ns, 0);
-    load_reservations();
-}
-
 ReservationRecord record_of_ticket(std::string_view ticket) {
     unsigned char digest[SHA256_DIGEST_LENGTH];
     if (SHA256(reinterpret_cast<const unsigned char *>(ticket.data()), ticket.size(), digest) == nullptr)
@@ -258,10 +216,38 @@ void expire_reservations() {
 
 } // namespace
 
-void reservations_install() {
-    request_hook_before_reservations = std::exchange(shmem_request_hook, request_reservation_table);
-    startup_hook_before_reservations = std::exchange(shmem_startup_hook, create_reservation_table);
-    redo_before_reservations = std::exchange(RmgrTable[RM_XLOG_ID].rm_redo, redo_reservations);
+void request_reservation_table() {
+    RequestAddinShmemSpace(reservation_table_bytes());
+    RequestNamedLWLockTranche(reservations_name, 1);
+}
+
+void create_reservation_table() {
+    bool found = false;
+    reservation_table =
+        static_cast<ReservationTable *>(ShmemInitStruct(reservations_name, reservation_table_bytes(), &found));
+    if (found)
+        return;
+    reservation_table->lock = &GetNamedLWLockTranche(reservations_name)->lock;
+    pg_atomic_init_u32(&reservation_table->count, 0);
+    pg_atomic_init_u64(&reservation_table->deadline_ns, 0);
+    pg_atomic_init_u64(&reservation_table->last_deadline_ns, 0);
+    load_reservations();
+}
+
+// Each timeline begins with a record of this resource manager.
+void redo_reservations(XLogReaderState *reader) {
+    ReservationRecord record;
+    const bool is_change = (XLogRecGetInfo(reader) & ~XLR_INFO_MASK) == XLOG_NOOP &&
+                           routing::decode_fields({XLogRecGetData(reader), XLogRecGetDataLen(reader)}, record);
+    if (!is_change && reservations().empty())
+        return;
+    TimeLineID timeline = 0;
+    (void)GetCurrentReplayRecPtr(&timeline);
+    LWLockAcquire(reservation_table->lock, LW_EXCLUSIVE);
+    remove_reservations([timeline](const Reservation &each) { return each.record.timeline < timeline; });
+    if (is_change)
+        apply_reservation(record);
+    LWLockRelease(reservation_table->lock);
 }
 
 bool reserve(std::string_view ticket, Reserved what, std::string_view table_locks) {

@@ -6,6 +6,8 @@
 // A reservation must never be redeemed after another session has been allowed past it, on any server.
 #pragma once
 
+#include "shared/hook_arguments.hpp"
+
 extern "C" {
 #include "postgres.h"
 #include "storage/lock.h"
@@ -15,7 +17,10 @@ extern "C" {
 
 namespace pg_ha {
 
-void reservations_install();
+// For hooks.cpp.
+void request_reservation_table();
+void create_reservation_table();
+void redo_reservations(XLogReaderState *reader);
 
 // What other sessions of the database must wait with, as a set of bits.
 using Reserved = uint8;

@@ -19,8 +19,6 @@ namespace pg_ha {
 
 namespace {
 
-ClientAuthentication_hook_type earlier_hook = nullptr;
-
 // It replaces quickdie(), because no log hook sees a message that is only for the client. If the message blocks, the
 // postmaster kills this process, as it does with quickdie().
 void quit_with_reason(int signal) {
@@ -36,15 +34,11 @@ void quit_with_reason(int signal) {
     _exit(2);
 }
 
-void replace_quit_handler(Port *port, int status) {
-    if (earlier_hook != nullptr)
-        earlier_hook(port, status);
+} // namespace
+
+void replace_quit_handler() {
     if (MyBackendType == B_BACKEND)
         pqsignal(SIGQUIT, quit_with_reason);
 }
-
-} // namespace
-
-void restart_notice_install() { earlier_hook = std::exchange(ClientAuthentication_hook, replace_quit_handler); }
 
 } // namespace pg_ha

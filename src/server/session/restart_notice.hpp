@@ -6,6 +6,7 @@
 
 namespace pg_ha {
 
-void restart_notice_install();
+// For hooks.cpp.
+void replace_quit_handler();
 
 } // namespace pg_ha

@@ -28,7 +28,6 @@ namespace pg_ha {
 
 namespace {
 
-ExecutorRun_hook_type hook_before_file_list = nullptr;
 char *own_segments = nullptr;
 
 // The member has the segments from `first` to the one before `with_fork`.
@@ -87,25 +86,23 @@ bool is_file_list(const QueryDesc *query) {
            TupleDescAttr(query->tupDesc, 2)->atttypid == BOOLOID;
 }
 
-// The parameters after the first differ between versions of PostgreSQL.
-template <class... Parameters> void run_with_filter(QueryDesc *query, Parameters... parameters) {
-    DestReceiver *client = query->dest;
-    FileListFilter filter = {{pass_file, begin_list, end_list, nullptr, DestRemote}, client, {}};
-    if (own_segments[0] != '\0' && is_file_list(query) &&
-        sscanf(own_segments, "%llu-%llu", &filter.own.first, &filter.own.with_fork) == 2)
-        query->dest = &filter.receiver;
-    (hook_before_file_list ? hook_before_file_list : standard_ExecutorRun)(query, parameters...);
-    query->dest = client;
-}
-
 } // namespace
 
 void rewind_source_install() {
     DefineCustomStringVariable(own_segments_setting, "The WAL segments that the target of pg_rewind has.", nullptr,
                                &own_segments, "", PGC_BACKEND,
                                GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE, nullptr, nullptr, nullptr);
-    hook_before_file_list = ExecutorRun_hook;
-    ExecutorRun_hook = run_with_filter;
+}
+
+void filter_file_list(QueryDesc *query) {
+    OwnSegments own;
+    if (own_segments[0] == '\0' || !is_file_list(query) ||
+        sscanf(own_segments, "%llu-%llu", &own.first, &own.with_fork) != 2)
+        return;
+    auto *filter =
+        static_cast<FileListFilter *>(MemoryContextAlloc(query->estate->es_query_cxt, sizeof(FileListFilter)));
+    *filter = {{pass_file, begin_list, end_list, nullptr, DestRemote}, query->dest, own};
+    query->dest = &filter->receiver;
 }
 
 void hurry_checkpoint_for_rewind() {

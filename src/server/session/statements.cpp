@@ -58,10 +58,6 @@ namespace pg_ha {
 
 namespace {
 
-ExecutorStart_hook_type earlier_executor_hook = nullptr;
-ProcessUtility_hook_type earlier_utility_hook = nullptr;
-object_access_hook_type earlier_access_hook = nullptr;
-
 bool applies() {
     return fence_applies() && !IsParallelWorker() && !RecoveryInProgress();
 }
@@ -134,26 +130,6 @@ void before_read(const Node *statement) {
 
 // ---- executor --------------------------------------------------------------------------------------------
 
-void executor_start(QueryDesc *query, int flags) {
-    if (is_standby())
-        admission_end_if_fenced();
-    end_session_if_refused();
-    PlannedStmt *planned = query->plannedstmt;
-    if (fence_applies() && (!CommandIsReadOnly(planned) || reads_tables(planned)))
-        wait_for_drain();
-    if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && applies()) {
-        if (!CommandIsReadOnly(planned))
-            before_write(reinterpret_cast<Node *>(planned));
-        else if ((guc_fence_reads != fence_reads_off || !is_settled()) && reads_tables(planned))
-            before_read(reinterpret_cast<Node *>(planned));
-        admission_lease_is_back();
-    } else if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && is_standby() && !CommandIsReadOnly(planned)) {
-        refuse_on_standby(reinterpret_cast<Node *>(planned));
-    }
-    ExecutorStart_hook_type next = earlier_executor_hook ? earlier_executor_hook : standard_ExecutorStart;
-    next(query, flags);
-}
-
 // ---- functions -------------------------------------------------------------------------------------------
 
 bool shows_without_commit(Oid function) {
@@ -196,21 +172,6 @@ void refuse_promotion() {
                     errmsg("cannot execute pg_promote() on a member of a pg_ha cluster"),
                     errdetail("A member becomes the primary only through pg_ha."),
                     errhint("%s", manual_promotion_hint)));
-}
-
-// PostgreSQL asks here whenever an expression that calls the function is made ready to run.
-void object_access(ObjectAccessType access, Oid catalog, Oid object, int sub_object, void *argument) {
-    if (earlier_access_hook)
-        earlier_access_hook(access, catalog, object, sub_object, argument);
-    if (access != OAT_FUNCTION_EXECUTE)
-        return;
-    if (is_standby() && promotes(object) && !planted(Bug::manual_promotion))
-        refuse_promotion();
-    if (!shows_without_commit(object) || !applies())
-        return;
-    if (!lease_holds())
-        fence_check(psprintf("execute %s()", get_func_name(object)));
-    fence_this_transaction();
 }
 
 // ---- utility statements -----------------------------------------------------------------------------------
@@ -279,34 +240,6 @@ void before_utility(const Node *statement) {
     admission_lease_is_back();
 }
 
-void utility(PlannedStmt *planned, const char *query, bool read_only_tree, ProcessUtilityContext context,
-             ParamListInfo parameters, QueryEnvironment *environment, DestReceiver *destination,
-             QueryCompletion *completion) {
-    const Node *statement = planned->utilityStmt;
-    bool fenced = applies();
-    if (is_standby())
-        admission_end_if_fenced();
-    if (!IsA(statement, TransactionStmt)) // a failed ROLLBACK would hide the refusal from the application
-        end_session_if_refused();
-    if (IsA(statement, AlterSystemStmt) && fence_applies())
-        keep_sync_setting(reinterpret_cast<const AlterSystemStmt *>(statement));
-    if (fence_applies() && (begins_block(statement) || IsA(statement, CopyStmt) || writes(statement)))
-        wait_for_drain();
-    if (fenced)
-        before_utility(statement);
-    else if (is_standby() && writes(statement))
-        refuse_on_standby(statement);
-    bool finished_prepared = fenced && finishes_prepared(statement);
-    bool committed = finished_prepared && commits_prepared(statement);
-    bool copies = fenced && copies_sequences(statement);
-    ProcessUtility_hook_type next = earlier_utility_hook ? earlier_utility_hook : standard_ProcessUtility;
-    next(planned, query, read_only_tree, context, parameters, environment, destination, completion);
-    if (finished_prepared)
-        fence_prepared_finished(committed);
-    if (copies)
-        reset_copied_sequences(statement);
-}
-
 } // namespace
 
 bool takes_session_advisory_lock(Oid function) {
@@ -341,13 +274,58 @@ bool takes_advisory_lock(Oid function) {
     }
 }
 
-void statements_install() {
-    earlier_executor_hook = ExecutorStart_hook;
-    ExecutorStart_hook = executor_start;
-    earlier_utility_hook = ProcessUtility_hook;
-    ProcessUtility_hook = utility;
-    earlier_access_hook = object_access_hook;
-    object_access_hook = object_access;
+void fence_query(QueryDesc *query, int flags) {
+    if (is_standby())
+        admission_end_if_fenced();
+    end_session_if_refused();
+    PlannedStmt *planned = query->plannedstmt;
+    if (fence_applies() && (!CommandIsReadOnly(planned) || reads_tables(planned)))
+        wait_for_drain();
+    if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && applies()) {
+        if (!CommandIsReadOnly(planned))
+            before_write(reinterpret_cast<Node *>(planned));
+        else if ((guc_fence_reads != fence_reads_off || !is_settled()) && reads_tables(planned))
+            before_read(reinterpret_cast<Node *>(planned));
+        admission_lease_is_back();
+    } else if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 && is_standby() && !CommandIsReadOnly(planned)) {
+        refuse_on_standby(reinterpret_cast<Node *>(planned));
+    }
+}
+
+// PostgreSQL asks here whenever an expression that calls the function is made ready to run.
+void fence_function(Oid object) {
+    if (is_standby() && promotes(object) && !planted(Bug::manual_promotion))
+        refuse_promotion();
+    if (!shows_without_commit(object) || !applies())
+        return;
+    if (!lease_holds())
+        fence_check(psprintf("execute %s()", get_func_name(object)));
+    fence_this_transaction();
+}
+
+void fence_utility(UtilityCall &call) {
+    const Node *statement = call.planned->utilityStmt;
+    bool fenced = applies();
+    if (is_standby())
+        admission_end_if_fenced();
+    if (!IsA(statement, TransactionStmt)) // a failed ROLLBACK would hide the refusal from the application
+        end_session_if_refused();
+    if (IsA(statement, AlterSystemStmt) && fence_applies())
+        keep_sync_setting(reinterpret_cast<const AlterSystemStmt *>(statement));
+    if (fence_applies() && (begins_block(statement) || IsA(statement, CopyStmt) || writes(statement)))
+        wait_for_drain();
+    if (fenced)
+        before_utility(statement);
+    else if (is_standby() && writes(statement))
+        refuse_on_standby(statement);
+    bool finished_prepared = fenced && finishes_prepared(statement);
+    bool committed = finished_prepared && commits_prepared(statement);
+    bool copies = fenced && copies_sequences(statement);
+    call.proceed();
+    if (finished_prepared)
+        fence_prepared_finished(committed);
+    if (copies)
+        reset_copied_sequences(statement);
 }
 
 } // namespace pg_ha

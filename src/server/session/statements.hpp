@@ -3,13 +3,18 @@
 // What a statement has to pass before it begins.  See statements.cpp.
 #pragma once
 
+#include "shared/hook_arguments.hpp"
+
 extern "C" {
 #include "postgres.h"
 }
 
 namespace pg_ha {
 
-void statements_install(); // from _PG_init
+// For hooks.cpp.
+void fence_query(QueryDesc *query, int flags);
+void fence_function(Oid object);
+void fence_utility(UtilityCall &call);
 
 bool takes_session_advisory_lock(Oid function);
 

@@ -25,8 +25,10 @@ constexpr uint64 held_client_timeout_ns = UINT64CONST(3000000000);
 
 bool is_held_for_upgrade() { return access(upgrade_hold_file, F_OK) == 0; }
 
+} // namespace
+
 // PostgreSQL has no hook for all processes that open a database, but each ends InitPostgres() with a commit.
-void wait_for_upgrade(XactEvent event, void * /*argument*/) {
+void wait_for_upgrade(XactEvent event) {
     static bool has_passed = false;
     if (event != XACT_EVENT_PRE_COMMIT || !OidIsValid(MyDatabaseId) || std::exchange(has_passed, true) ||
         IsParallelWorker() || !is_held_for_upgrade())
@@ -47,9 +49,5 @@ void wait_for_upgrade(XactEvent event, void * /*argument*/) {
                             errhint("If \"pg_hactl upgrade\" was interrupted, run it again.")));
     sigaction(SIGTERM, &own_handler, nullptr);
 }
-
-} // namespace
-
-void upgrade_hold_install() { RegisterXactCallback(wait_for_upgrade, nullptr); }
 
 } // namespace pg_ha

@@ -4,8 +4,11 @@
 // change a page, and the old version could then no longer use the file. WAL streaming needs no database, and goes on.
 #pragma once
 
+#include "shared/hook_arguments.hpp"
+
 namespace pg_ha {
 
-void upgrade_hold_install(); // from _PG_init
+// For hooks.cpp.
+void wait_for_upgrade(XactEvent event);
 
 } // namespace pg_ha

@@ -28,8 +28,19 @@ struct TableLockNote {
 
 bool may_have_table_locks = false;
 
+} // namespace
+
+XLogRecPtr write_note(std::string_view content) {
+    const XLogRecPtr own_wal_end = XactLastRecEnd;
+    XLogBeginInsert();
+    XLogRegisterData(const_cast<char *>(content.data()), static_cast<int>(content.size()));
+    const XLogRecPtr end = XLogInsert(RM_XLOG_ID, XLOG_NOOP);
+    XactLastRecEnd = own_wal_end;
+    return end;
+}
+
 // A lock that a rollback has released does not count, like the rows of an aborted transaction.
-void note_table_locks(XactEvent event, void * /*argument*/) {
+void note_table_locks(XactEvent event) {
     if (!std::exchange(may_have_table_locks, false) ||
         (event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE))
         return;
@@ -45,23 +56,7 @@ void note_table_locks(XactEvent event, void * /*argument*/) {
         (void)write_note(TableLockNote{.table = lfirst_oid(cell)}.bytes());
 }
 
-} // namespace
-
-XLogRecPtr write_note(std::string_view content) {
-    const XLogRecPtr own_wal_end = XactLastRecEnd;
-    XLogBeginInsert();
-    XLogRegisterData(const_cast<char *>(content.data()), static_cast<int>(content.size()));
-    const XLogRecPtr end = XLogInsert(RM_XLOG_ID, XLOG_NOOP);
-    XactLastRecEnd = own_wal_end;
-    return end;
-}
-
-void expect_table_locks() {
-    static bool is_registered = false;
-    if (!std::exchange(is_registered, true))
-        RegisterXactCallback(note_table_locks, nullptr);
-    may_have_table_locks = true;
-}
+void expect_table_locks() { may_have_table_locks = true; }
 
 Oid table_of_lock_note(XLogReaderState *reader) {
     TableLockNote note;

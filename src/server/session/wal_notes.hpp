@@ -3,6 +3,8 @@
 // WAL records that change no data, for facts that PostgreSQL does not log.
 #pragma once
 
+#include "shared/hook_arguments.hpp"
+
 extern "C" {
 #include "postgres.h"
 #include "access/xlogreader.h"
@@ -21,5 +23,8 @@ void expect_table_locks();
 
 // Returns the table of such a note in the session's database, or InvalidOid.
 Oid table_of_lock_note(XLogReaderState *reader);
+
+// For hooks.cpp.
+void note_table_locks(XactEvent event);
 
 } // namespace pg_ha

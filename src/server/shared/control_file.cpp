@@ -29,27 +29,6 @@ constexpr int cheap_checkpoint_buffers = 1024;
 constexpr XLogRecPtr cheap_checkpoint_wal = XLogRecPtr{32} * 1024 * 1024;
 
 ControlFileData *control_file = nullptr;
-shmem_startup_hook_type hook_before_control_file = nullptr;
-void (*redo_after_checkpoints)(XLogReaderState *) = nullptr;
-
-void find_control_file() {
-    if (hook_before_control_file)
-        hook_before_control_file();
-    bool found = false;
-    control_file = static_cast<ControlFileData *>(ShmemInitStruct("Control File", sizeof(ControlFileData), &found));
-    if (!found)
-        elog(FATAL, "pg_ha: could not find the control file in shared memory");
-}
-
-void note_checkpoints(XLogReaderState *record) {
-    const uint8 kind = XLogRecGetInfo(record) & ~XLR_INFO_MASK;
-    if (kind == XLOG_CHECKPOINT_ONLINE || kind == XLOG_CHECKPOINT_SHUTDOWN) {
-        CheckPoint checkpoint;
-        memcpy(&checkpoint, XLogRecGetData(record), sizeof(checkpoint));
-        pg_atomic_write_u64(&shared->replayed_checkpoint_redo, checkpoint.redo);
-    }
-    redo_after_checkpoints(record);
-}
 
 bool has_many_dirty_buffers() {
     int dirty = 0;
@@ -69,9 +48,20 @@ bool has_custom_resource_manager() {
 
 } // namespace
 
-void control_file_install() {
-    hook_before_control_file = std::exchange(shmem_startup_hook, find_control_file);
-    redo_after_checkpoints = std::exchange(RmgrTable[RM_XLOG_ID].rm_redo, note_checkpoints);
+void find_control_file() {
+    bool found = false;
+    control_file = static_cast<ControlFileData *>(ShmemInitStruct("Control File", sizeof(ControlFileData), &found));
+    if (!found)
+        elog(FATAL, "pg_ha: could not find the control file in shared memory");
+}
+
+void note_checkpoints(XLogReaderState *record) {
+    const uint8 kind = XLogRecGetInfo(record) & ~XLR_INFO_MASK;
+    if (kind == XLOG_CHECKPOINT_ONLINE || kind == XLOG_CHECKPOINT_SHUTDOWN) {
+        CheckPoint checkpoint;
+        memcpy(&checkpoint, XLogRecGetData(record), sizeof(checkpoint));
+        pg_atomic_write_u64(&shared->replayed_checkpoint_redo, checkpoint.redo);
+    }
 }
 
 ControlFileData *shared_control_file() { return control_file; }

@@ -3,6 +3,8 @@
 // PostgreSQL's control file in shared memory, and the checkpoints that it does not show yet.
 #pragma once
 
+#include "hook_arguments.hpp"
+
 extern "C" {
 #include "postgres.h"
 #include "catalog/pg_control.h"
@@ -10,7 +12,9 @@ extern "C" {
 
 namespace pg_ha {
 
-void control_file_install(); // from _PG_init
+// For hooks.cpp.
+void find_control_file();
+void note_checkpoints(XLogReaderState *record);
 
 // A writer needs ControlFileLock. A reader of a single field does not.
 ControlFileData *shared_control_file();

@@ -36,8 +36,6 @@ constexpr std::array<std::string_view, 6> page_checks = {"bufmgr.c",   "bufpage.
                                                          "hashutil.c", "gistutil.c", "verify_nbtree.c"};
 constexpr std::array<std::string_view, 4> storage_readers = {"md.c", "fd.c", "slru.c", "relmapper.c"};
 
-emit_log_hook_type log_hook_before_damage = nullptr;
-
 // Whether this process has logged an error of the storage.
 bool has_met_storage_fault = false;
 
@@ -47,9 +45,29 @@ template <class Names> bool is_raised_in(const Names &source_files, const ErrorD
 
 bool is_logging_in() { return MyProcPort != nullptr && MyProc != nullptr && IsInitProcessingMode(); }
 
-void notice_error(ErrorData *error) {
-    if (log_hook_before_damage != nullptr)
-        log_hook_before_damage(error);
+void forget_failed_logins() {
+    pg_atomic_write_u32(&shared->failed_logins, 0);
+    pg_atomic_write_u32(&shared->own_login_failed, 0);
+}
+
+// Any other error proves nothing against the server.
+void end_own_login(int /*status*/, Datum /*argument*/) {
+    if (has_met_storage_fault)
+        pg_atomic_write_u32(&shared->own_login_failed, 1);
+    else
+        forget_failed_logins();
+}
+
+// A rewind also leaves a backup label, but keeps most pages.
+bool is_new_copy() {
+    char label[1024] = {};
+    return read_start_of(BACKUP_LABEL_FILE, label, sizeof(label) - 1) > 0 &&
+           strstr(label, "\nBACKUP METHOD: pg_rewind") == nullptr;
+}
+
+} // namespace
+
+void notice_damage(const ErrorData *error) {
     // The postmaster logs while it has no shared memory.
     if (error->elevel < WARNING || !IsUnderPostmaster || MyProc == nullptr || shared == nullptr)
         return;
@@ -69,39 +87,11 @@ void notice_error(ErrorData *error) {
         pg_atomic_fetch_add_u32(&shared->failed_logins, 1);
 }
 
-void forget_failed_logins() {
-    pg_atomic_write_u32(&shared->failed_logins, 0);
-    pg_atomic_write_u32(&shared->own_login_failed, 0);
-}
-
-// Any other error proves nothing against the server.
-void end_own_login(int /*status*/, Datum /*argument*/) {
-    if (has_met_storage_fault)
-        pg_atomic_write_u32(&shared->own_login_failed, 1);
-    else
-        forget_failed_logins();
-}
-
 // The last step of a login commits its transaction.
-void notice_login(XactEvent event, void * /*argument*/) {
+void notice_login(XactEvent event) {
     if (event == XACT_EVENT_COMMIT && is_logging_in() && shared != nullptr &&
         pg_atomic_read_u32(&shared->failed_logins) != 0)
         forget_failed_logins();
-}
-
-// A rewind also leaves a backup label, but keeps most pages.
-bool is_new_copy() {
-    char label[1024] = {};
-    return read_start_of(BACKUP_LABEL_FILE, label, sizeof(label) - 1) > 0 &&
-           strstr(label, "\nBACKUP METHOD: pg_rewind") == nullptr;
-}
-
-} // namespace
-
-void damage_install() {
-    log_hook_before_damage = emit_log_hook;
-    emit_log_hook = notice_error;
-    RegisterXactCallback(notice_login, nullptr);
 }
 
 void damage_at_start() {

@@ -6,9 +6,13 @@
 // It goes by SQLSTATE, and must never count an error that a user has raised or another server has sent.
 #pragma once
 
+#include "hook_arguments.hpp"
+
 namespace pg_ha {
 
-void damage_install();
+// For hooks.cpp.
+void notice_damage(const ErrorData *error);
+void notice_login(XactEvent event);
 
 // Postmaster, before recovery.
 void damage_at_start();

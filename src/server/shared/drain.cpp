@@ -57,16 +57,14 @@ void mark_transaction(TimestampTz start) {
     transaction_is_marked = start != 0;
 }
 
-void unmark_at_transaction_end(XactEvent event, void * /*argument*/) {
+} // namespace
+
+void unmark_at_transaction_end(XactEvent event) {
     transaction_is_held = false;
     if (transaction_is_marked &&
         (event == XACT_EVENT_COMMIT || event == XACT_EVENT_PREPARE || event == XACT_EVENT_ABORT))
         mark_transaction(0);
 }
-
-} // namespace
-
-void drain_install() { RegisterXactCallback(unmark_at_transaction_end, nullptr); }
 
 bool begin_drain() {
     uint64 before = pg_atomic_read_u64(&session_table->drain_until_ns);

@@ -4,6 +4,8 @@
 // It only spares clients an error. No guarantee depends on it, and each wait here ends by itself.
 #pragma once
 
+#include "hook_arguments.hpp"
+
 extern "C" {
 #include "postgres.h"
 }
@@ -12,7 +14,8 @@ namespace pg_ha {
 
 struct SessionSlot;
 
-void drain_install(); // from _PG_init
+// For hooks.cpp.
+void unmark_at_transaction_end(XactEvent event);
 
 // ---- for the process that drains ----
 

@@ -21,31 +21,10 @@ SessionTable *session_table = nullptr;
 
 namespace {
 
-shmem_request_hook_type request_hook_before_sessions = nullptr;
-shmem_startup_hook_type startup_hook_before_sessions = nullptr;
-
 // PostgreSQL aligns the table to a cache line, and the slots follow it.
 constexpr std::size_t slots_offset = TYPEALIGN(alignof(SessionSlot), sizeof(SessionTable));
 
 std::size_t session_table_bytes() { return slots_offset + MaxBackends * sizeof(SessionSlot); }
-
-void request_session_table() {
-    if (request_hook_before_sessions)
-        request_hook_before_sessions();
-    RequestAddinShmemSpace(session_table_bytes());
-}
-
-void create_session_table() {
-    if (startup_hook_before_sessions)
-        startup_hook_before_sessions();
-    bool found = false;
-    session_table = static_cast<SessionTable *>(ShmemInitStruct("pg_ha sessions", session_table_bytes(), &found));
-    if (found)
-        return;
-    memset(static_cast<void *>(session_table), 0, session_table_bytes());
-    if (!pg_strong_random(&session_table->server_start, sizeof(session_table->server_start)))
-        ereport(FATAL, (errmsg("pg_ha: could not generate a random number")));
-}
 
 void wake_all_at(pg_atomic_uint32 *futex) {
     syscall(SYS_futex, &futex->value, FUTEX_WAKE, INT_MAX, nullptr, nullptr, 0);
@@ -53,9 +32,16 @@ void wake_all_at(pg_atomic_uint32 *futex) {
 
 } // namespace
 
-void sessions_install() {
-    request_hook_before_sessions = std::exchange(shmem_request_hook, request_session_table);
-    startup_hook_before_sessions = std::exchange(shmem_startup_hook, create_session_table);
+void request_session_table() { RequestAddinShmemSpace(session_table_bytes()); }
+
+void create_session_table() {
+    bool found = false;
+    session_table = static_cast<SessionTable *>(ShmemInitStruct("pg_ha sessions", session_table_bytes(), &found));
+    if (found)
+        return;
+    memset(static_cast<void *>(session_table), 0, session_table_bytes());
+    if (!pg_strong_random(&session_table->server_start, sizeof(session_table->server_start)))
+        ereport(FATAL, (errmsg("pg_ha: could not generate a random number")));
 }
 
 std::span<SessionSlot> session_slots() {

@@ -122,7 +122,9 @@ struct SessionTable {
 
 extern SessionTable *session_table;
 
-void sessions_install(); // from _PG_init
+// For hooks.cpp.
+void request_session_table();
+void create_session_table();
 
 std::span<SessionSlot> session_slots();
 SessionSlot *own_session_slot(); // of a client backend or walsender, after its authentication

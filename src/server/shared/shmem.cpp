@@ -26,38 +26,20 @@ Shared *shared = nullptr;
 
 namespace {
 
-shmem_request_hook_type earlier_request_hook = nullptr;
-shmem_startup_hook_type earlier_startup_hook = nullptr;
-void (*before_recovery_)() = nullptr;
 uint64 lease_looked_ns_ = 0;
 
-void request_memory() {
-    if (earlier_request_hook)
-        earlier_request_hook();
+} // namespace
+
+void request_shared() {
     RequestAddinShmemSpace(MAXALIGN(sizeof(Shared)));
     RequestNamedLWLockTranche(watermark_tranche, 1);
 }
 
-void startup_memory() {
-    if (earlier_startup_hook)
-        earlier_startup_hook();
+void create_shared() {
     bool found = false;
     shared = static_cast<Shared *>(ShmemInitStruct("pg_ha", sizeof(Shared), &found));
-    if (found)
-        return;
-    memset(static_cast<void *>(shared), 0, sizeof(Shared));
-    if (!IsUnderPostmaster)
-        before_recovery_();
-}
-
-} // namespace
-
-void shmem_register_hooks(void (*before_recovery)()) {
-    before_recovery_ = before_recovery;
-    earlier_request_hook = shmem_request_hook;
-    shmem_request_hook = request_memory;
-    earlier_startup_hook = shmem_startup_hook;
-    shmem_startup_hook = startup_memory;
+    if (!found)
+        memset(static_cast<void *>(shared), 0, sizeof(Shared));
 }
 
 void require_library() {

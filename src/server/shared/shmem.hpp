@@ -510,8 +510,10 @@ struct Shared {
 extern Shared *shared; // null when not preloaded, or with pg_ha.mode = observe
 
 // shmem.cpp
-// shmem_request_hook and shmem_startup_hook; from _PG_init.  `before_recovery` is called in the postmaster on new memory.
-void shmem_register_hooks(void (*before_recovery)());
+// For hooks.cpp.
+void request_shared();
+void create_shared();
+
 void require_library();         // raises an ERROR if there is no `shared`
 uint64 boot_now_ns();           // CLOCK_BOOTTIME, vDSO, ~25 ns
 void make_readable(char *text); // bytes that are no character in this database's encoding become question marks

@@ -2,7 +2,7 @@
 //
 // A walreceiver that is refused says so in its own log and ends, and the next one does the same.  People look at
 // ha_members, so the text goes to the node worker.  Whatever ends a walreceiver is an error that it reports, so the
-// hook for reported errors, set in walreceivers only, misses no cause.
+// hook for reported errors, used in walreceivers only, misses no cause.
 #include "stream_error.hpp"
 
 #include "shmem.hpp"
@@ -17,14 +17,14 @@ namespace pg_ha {
 
 namespace {
 
-emit_log_hook_type earlier_hook = nullptr;
+bool keeps_stream_errors = false;
+
+} // namespace
 
 // The first line of what the primary said, if it said anything.  libpq puts the severity before that, in any language
 // with a colon and two spaces behind it.
-void keep(ErrorData *error) {
-    if (earlier_hook)
-        earlier_hook(error);
-    if (error->elevel < ERROR || !error->message)
+void keep_stream_error(const ErrorData *error) {
+    if (!keeps_stream_errors || error->elevel < ERROR || !error->message)
         return;
     const char *said = strstr(error->message, ":  ");
     StreamError newest = {pg_atomic_read_u32(&shared->gate_connected), {}};
@@ -33,11 +33,8 @@ void keep(ErrorData *error) {
     shared->stream_error.write(newest);
 }
 
-} // namespace
-
 void watch_stream_errors() {
-    earlier_hook = emit_log_hook;
-    emit_log_hook = keep;
+    keeps_stream_errors = true;
 }
 
 void forget_stream_error() {

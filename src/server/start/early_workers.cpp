@@ -16,13 +16,7 @@ extern "C" {
 
 namespace pg_ha {
 
-namespace {
-
-emit_log_hook_type earlier_hook = nullptr;
-
-void ask_for_workers(ErrorData *message) {
-    if (earlier_hook)
-        earlier_hook(message);
+void ask_for_workers(const ErrorData *message) {
     if (!AmStartupProcess() || message->elevel >= ERROR)
         return;
     // Not before: the postmaster looks for "redo has begun", and then for "sessions may come in".  Woken too early it may miss the first
@@ -30,13 +24,6 @@ void ask_for_workers(ErrorData *message) {
     // PerformWalRecovery() sets the replay position just before it sends the first signal, and logs nothing in between.
     if (!shared->node_latch && GetXLogReplayRecPtr(nullptr) != InvalidXLogRecPtr)
         SendPostmasterSignal(PMSIGNAL_BACKGROUND_WORKER_CHANGE);
-}
-
-} // namespace
-
-void early_workers_install() {
-    earlier_hook = emit_log_hook;
-    emit_log_hook = ask_for_workers;
 }
 
 } // namespace pg_ha

@@ -5,8 +5,11 @@
 // server for gone.
 #pragma once
 
+#include "shared/hook_arguments.hpp"
+
 namespace pg_ha {
 
-void early_workers_install(); // from _PG_init
+// For hooks.cpp.
+void ask_for_workers(const ErrorData *message);
 
 } // namespace pg_ha

@@ -30,8 +30,6 @@ namespace pg_ha {
 
 namespace {
 
-shmem_startup_hook_type earlier_memory_hook = nullptr;
-
 // The size of something in the running server, and what the headers of the build make of it.
 struct Measure {
     const char *what;
@@ -55,14 +53,16 @@ void refuse_layout(const char *what) {
                             "Until then, run the PostgreSQL release that pg_ha was built with.")));
 }
 
+} // namespace
+
 // The fields of a text setting follow those that all settings share. One of our own is compared, because another
 // extension may have redirected one of PostgreSQL's.
-void check_settings() {
+void check_layout_of_settings() {
     if (as_text(find_setting("pg_ha.node_name"))->variable != &guc_node_name)
         refuse_layout("settings");
 }
 
-void check_shared_memory() {
+void check_layout_of_shared_memory() {
     const auto senders = static_cast<std::size_t>(max_wal_senders);
     const auto slots = static_cast<std::size_t>(max_replication_slots);
     const auto *first_process = reinterpret_cast<const char *>(ProcGlobal->allProcs);
@@ -84,20 +84,6 @@ void check_shared_memory() {
     if (differing.len > 0)
         refuse_layout(differing.data);
     pfree(differing.data);
-}
-
-void at_shared_memory() {
-    if (earlier_memory_hook)
-        earlier_memory_hook();
-    check_shared_memory();
-}
-
-} // namespace
-
-void layout_check_install() {
-    check_settings();
-    earlier_memory_hook = shmem_startup_hook;
-    shmem_startup_hook = at_shared_memory;
 }
 
 } // namespace pg_ha

@@ -5,8 +5,9 @@
 
 namespace pg_ha {
 
-// From _PG_init, after pg_ha's settings are defined and before anything else uses those structs. Checks what can be
-// known then, and the rest when shared memory is set up.
-void layout_check_install();
+// From _PG_init, after pg_ha's settings are defined and before anything else uses those structs.
+void check_layout_of_settings();
+// For hooks.cpp.
+void check_layout_of_shared_memory();
 
 } // namespace pg_ha

@@ -7,7 +7,7 @@
 // Recovery ends when the startup process has received SIGUSR2 and finds the file. A handler in front of PostgreSQL's
 // passes the signal on only while the node worker has asked for a promotion.
 //
-// Everything but the installation of the two hooks runs in the startup process. No object here has a destructor.
+// Everything runs in the startup process. No object here has a destructor.
 #include "promotion_guard.hpp"
 
 #include "core/planted.hpp"
@@ -33,8 +33,6 @@ namespace pg_ha {
 
 namespace {
 
-emit_log_hook_type earlier_log_hook = nullptr;
-void (*earlier_redo_start)() = nullptr;
 struct sigaction postgres_action;
 char ignored_message[512];
 
@@ -117,6 +115,8 @@ void guard_trigger_file() {
 
 // ---- the first moment in the startup process -----------------------------------------------------------
 
+} // namespace
+
 void guard_startup_process() {
     static bool guarded_already = false;
     if (guarded_already || !AmStartupProcess() || planted(Bug::manual_promotion))
@@ -124,32 +124,6 @@ void guard_startup_process() {
     guarded_already = true;
     guard_signal();
     guard_trigger_file();
-}
-
-// The startup process logs the state of the control file before it reads any WAL. No other hook runs that early: after
-// a clean shutdown it waits for WAL, and can be promoted, before redo starts. A message below LOG may come before
-// PostgreSQL has installed its signal handlers.
-void at_log_message(ErrorData *message) {
-    if (message->elevel == LOG)
-        guard_startup_process();
-    if (earlier_log_hook)
-        earlier_log_hook(message);
-}
-
-// With log_min_messages = fatal or panic no message comes.
-void at_redo_start() {
-    guard_startup_process();
-    if (earlier_redo_start)
-        earlier_redo_start();
-}
-
-} // namespace
-
-void promotion_guard_install() {
-    earlier_log_hook = emit_log_hook;
-    emit_log_hook = at_log_message;
-    earlier_redo_start = RmgrTable[RM_XLOG_ID].rm_startup;
-    RmgrTable[RM_XLOG_ID].rm_startup = at_redo_start;
 }
 
 } // namespace pg_ha

@@ -5,6 +5,7 @@
 
 namespace pg_ha {
 
-void promotion_guard_install(); // from _PG_init
+// For hooks.cpp. Acts once, and only in the startup process. PostgreSQL's signal handlers must be installed.
+void guard_startup_process();
 
 } // namespace pg_ha

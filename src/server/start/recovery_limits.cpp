@@ -33,7 +33,6 @@ namespace pg_ha {
 
 namespace {
 
-shmem_startup_hook_type earlier_limits_hook = nullptr;
 char request_file[MAXPGPATH];
 bool restart_failed = false; // the workers inherit it
 std::array<std::optional<std::uint32_t>, recovery_parameter_names.size()> command_line_limits;
@@ -75,16 +74,6 @@ void restart_for_request(int code, Datum) {
                       errhint("Fix the errors that pg_file_settings and pg_hba_file_rules show, then restart this server.")));
 }
 
-// Not in _PG_init: `postgres -C setting` comes that far, and must change nothing.
-void watch_for_request() {
-    static bool first_cycle = true;
-    if (earlier_limits_hook)
-        earlier_limits_hook();
-    if (std::exchange(first_cycle, false))
-        (void)unlink(request_file);
-    on_shmem_exit(restart_for_request, 0);
-}
-
 } // namespace
 
 void request_limits(const RecoveryParameters &limits) {
@@ -124,6 +113,14 @@ void lower_limits_in_wal(const RecoveryParameters &configured) {
 
 bool is_lowering_limits() { return !RecoveryInProgress() && limits_in_wal() != running_limits(); }
 
+// Not in _PG_init: `postgres -C setting` comes that far, and must change nothing.
+void watch_for_limits_request() {
+    static bool first_cycle = true;
+    if (std::exchange(first_cycle, false))
+        (void)unlink(request_file);
+    on_shmem_exit(restart_for_request, 0);
+}
+
 void recovery_limits_at_start() {
     if (IsUnderPostmaster)
         return;
@@ -131,8 +128,6 @@ void recovery_limits_at_start() {
         if (find_setting(recovery_parameter_names[i])->source == PGC_S_ARGV)
             command_line_limits[i] = running_limits()[i];
     snprintf(request_file, sizeof(request_file), "%s/limits", state_directory());
-    earlier_limits_hook = shmem_startup_hook;
-    shmem_startup_hook = watch_for_request;
     if (!starts_as_standby())
         return;
     raise_to_request();

@@ -27,4 +27,7 @@ void lower_limits_in_wal(const RecoveryParameters &configured);
 // True on a primary after that call.
 bool is_lowering_limits();
 
+// For hooks.cpp.
+void watch_for_limits_request();
+
 } // namespace pg_ha

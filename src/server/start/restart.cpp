@@ -57,9 +57,6 @@ char *first_error = nullptr; // shared with the startup process
 // Not null if this postmaster was executed with the previous settings.
 const char *failure_before = nullptr;
 
-emit_log_hook_type log_hook_before_restart = nullptr;
-shmem_startup_hook_type shmem_hook_before_restart = nullptr;
-
 std::string previous_settings_file() { return std::string(state_directory()) + "/previous_settings"; }
 
 // ---- signals ----
@@ -113,14 +110,6 @@ bool block_signals_unless_stopped() {
 }
 
 // ---- the fallback ----
-
-void keep_first_error(ErrorData *error) {
-    const bool fails_start = error->elevel >= FATAL && (!IsUnderPostmaster || AmStartupProcess());
-    if (fails_start && first_error[0] == '\0' && error->message != nullptr)
-        strlcpy(first_error, error->message, first_error_size);
-    if (log_hook_before_restart)
-        log_hook_before_restart(error);
-}
 
 // The lock file keeps the postmaster's status until the last exit callback.
 bool has_finished_starting() {
@@ -208,17 +197,6 @@ void restart_at_exit(int code, Datum) {
         start_with_previous_settings();
 }
 
-// Not in _PG_init: `postgres -C setting` comes that far and must change nothing, and a rejoin executes the postmaster
-// once more from there.
-void clean_up_after_restart() {
-    if (shmem_hook_before_restart)
-        shmem_hook_before_restart();
-    unsetenv(previous_settings_variable);
-    unsetenv(failure_variable);
-    if (const Failure failure = run_cpp(remove_previous_settings); failure.failed)
-        ereport(WARNING, (errmsg("pg_ha: %s", failure.text)));
-}
-
 const char *copy_of_variable(const char *name) {
     const char *value = getenv(name);
     return value != nullptr ? strdup(value) : nullptr;
@@ -229,10 +207,24 @@ void watch_start() {
     if (page == MAP_FAILED)
         ereport(FATAL, (errmsg("pg_ha: could not map shared memory: %m")));
     first_error = static_cast<char *>(page);
-    log_hook_before_restart = std::exchange(emit_log_hook, keep_first_error);
 }
 
 } // namespace
+
+void keep_first_error(const ErrorData *error) {
+    const bool fails_start = error->elevel >= FATAL && (!IsUnderPostmaster || AmStartupProcess());
+    if (fails_start && first_error != nullptr && first_error[0] == '\0' && error->message != nullptr)
+        strlcpy(first_error, error->message, first_error_size);
+}
+
+// Not in _PG_init: `postgres -C setting` comes that far and must change nothing, and a rejoin executes the postmaster
+// once more from there.
+void clean_up_after_restart() {
+    unsetenv(previous_settings_variable);
+    unsetenv(failure_variable);
+    if (const Failure failure = run_cpp(remove_previous_settings); failure.failed)
+        ereport(WARNING, (errmsg("pg_ha: %s", failure.text)));
+}
 
 void restart_install() {
     if (IsUnderPostmaster)
@@ -245,7 +237,6 @@ void restart_install() {
     if (previous_settings != nullptr)
         watch_start();
     install_signal_handlers();
-    shmem_hook_before_restart = std::exchange(shmem_startup_hook, clean_up_after_restart);
     on_proc_exit(restart_at_exit, 0);
 }
 

@@ -4,6 +4,8 @@
 // itself again under its process ID. If it then fails to start, it starts once more with the previous settings.
 #pragma once
 
+#include "shared/hook_arguments.hpp"
+
 #include <string>
 
 namespace pg_ha {
@@ -18,5 +20,9 @@ void begin_restart();
 
 // Why this postmaster runs with the previous settings, or null if it does not.
 const char *restart_failure();
+
+// For hooks.cpp.
+void keep_first_error(const ErrorData *error);
+void clean_up_after_restart();
 
 } // namespace pg_ha

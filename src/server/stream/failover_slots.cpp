@@ -134,7 +134,7 @@ long keep_slot() {
 
 // ---- in PostgreSQL's worker that copies ---------------------------------------------------------------------------
 
-emit_log_hook_type earlier_hook = nullptr;
+bool copies_slots = false;
 XLogRecPtr primary_is_at = InvalidXLogRecPtr; // with the slot that has ended the worker
 
 // Finds the next LSN in a text, and moves `text` behind it.  InvalidXLogRecPtr if there is none.
@@ -150,18 +150,6 @@ XLogRecPtr next_lsn_in(const char *&text) {
         text += strspn(text, digits);
     }
     return InvalidXLogRecPtr;
-}
-
-// Only the error has the primary's position.  It is an internal error with two LSNs: the slot's own, and an earlier one.
-void note_copy_ahead(ErrorData *error) {
-    if (earlier_hook)
-        earlier_hook(error);
-    if (error->elevel != ERROR || error->sqlerrcode != ERRCODE_INTERNAL_ERROR || !error->detail || !MyReplicationSlot)
-        return;
-    const char *rest = error->detail;
-    const XLogRecPtr first = next_lsn_in(rest), second = next_lsn_in(rest);
-    if (first != second && std::max(first, second) == MyReplicationSlot->data.confirmed_flush)
-        primary_is_at = std::min(first, second);
 }
 
 // The new primary had an older copy than this server, and the consumer is away.  Each time PostgreSQL would end its worker at
@@ -182,11 +170,20 @@ void move_copy_back(int, Datum) {
 
 } // namespace
 
+// Only the error has the primary's position.  It is an internal error with two LSNs: the slot's own, and an earlier one.
+void note_copy_ahead(const ErrorData *error) {
+    if (!copies_slots || error->elevel != ERROR || error->sqlerrcode != ERRCODE_INTERNAL_ERROR || !error->detail || !MyReplicationSlot)
+        return;
+    const char *rest = error->detail;
+    const XLogRecPtr first = next_lsn_in(rest), second = next_lsn_in(rest);
+    if (first != second && std::max(first, second) == MyReplicationSlot->data.confirmed_flush)
+        primary_is_at = std::min(first, second);
+}
+
 void watch_slot_copier() {
     if (MyBackendType == B_BACKEND) // pg_sync_replication_slots(): whoever calls it is told
         return;
-    earlier_hook = emit_log_hook;
-    emit_log_hook = note_copy_ahead;
+    copies_slots = true;
     before_shmem_exit(move_copy_back, static_cast<Datum>(0));
 }
 

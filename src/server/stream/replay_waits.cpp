@@ -40,9 +40,6 @@ namespace {
 
 constexpr long replay_wait_us = 100000;
 
-void (*next_tablespace_redo)(XLogReaderState *) = nullptr;
-void (*next_xlog_redo)(XLogReaderState *) = nullptr;
-
 bool replays_as_member() { return StandbyMode && pg_atomic_read_u32(&shared->armed) != 0; }
 
 bool is_record(XLogReaderState *record, uint8 kind) { return (XLogRecGetInfo(record) & ~XLR_INFO_MASK) == kind; }
@@ -122,15 +119,6 @@ void wait_for_tablespace(const char *location) {
     ereport(LOG, (errmsg("pg_ha: replay continues: tablespace directory \"%s\" is usable now", location)));
 }
 
-void redo_tablespace(XLogReaderState *record) {
-    if (is_record(record, XLOG_TBLSPC_CREATE) && replays_as_member()) {
-        const char *location = reinterpret_cast<const xl_tblspc_create_rec *>(XLogRecGetData(record))->ts_path;
-        if (location[0] != '\0') // an in-place tablespace has no location
-            wait_for_tablespace(location);
-    }
-    next_tablespace_redo(record);
-}
-
 // ---- limits ----
 
 // PostgreSQL would pause here and exit at a promotion, or exit at once if it does not accept sessions yet.
@@ -146,22 +134,22 @@ void wait_for_limits(const xl_parameter_change &primary) {
         pause_replay_briefly();
 }
 
-void redo_xlog(XLogReaderState *record) {
+} // namespace
+
+void wait_before_tablespace_record(XLogReaderState *record) {
+    if (is_record(record, XLOG_TBLSPC_CREATE) && replays_as_member()) {
+        const char *location = reinterpret_cast<const xl_tblspc_create_rec *>(XLogRecGetData(record))->ts_path;
+        if (location[0] != '\0') // an in-place tablespace has no location
+            wait_for_tablespace(location);
+    }
+}
+
+void wait_before_xlog_record(XLogReaderState *record) {
     if (is_record(record, XLOG_PARAMETER_CHANGE) && EnableHotStandby && replays_as_member()) {
         xl_parameter_change primary;
         memcpy(&primary, XLogRecGetData(record), sizeof(primary));
         wait_for_limits(primary);
     }
-    next_xlog_redo(record);
-}
-
-} // namespace
-
-void replay_waits_install() {
-    next_tablespace_redo = RmgrTable[RM_TBLSPC_ID].rm_redo;
-    RmgrTable[RM_TBLSPC_ID].rm_redo = redo_tablespace;
-    next_xlog_redo = RmgrTable[RM_XLOG_ID].rm_redo;
-    RmgrTable[RM_XLOG_ID].rm_redo = redo_xlog;
 }
 
 } // namespace pg_ha

@@ -28,15 +28,8 @@ extern "C" {
 
 namespace pg_ha {
 
-namespace {
-
-void (*earlier_startup)() = nullptr;
-void (*earlier_cleanup)() = nullptr;
-
 // Undoes what archive_at_start() has prepared for a promotion without replay.
-void start_of_replay() {
-    if (earlier_startup)
-        earlier_startup();
+void segments_at_start_of_replay() {
     TimeLineID timeline;
     (void)GetXLogReplayRecPtr(&timeline);
     forget_kept_segment_names(timeline);
@@ -45,9 +38,7 @@ void start_of_replay() {
 
 // The last record is replayed, and the walreceiver has ended.  Not for a promotion by hand: if that breaks off, another server
 // gets the number, and its timeline would find files here that are not its own.
-void end_of_replay() {
-    if (earlier_cleanup)
-        earlier_cleanup();
+void segments_at_end_of_replay() {
     TimeLineID replayed;
     const XLogRecPtr end = GetXLogReplayRecPtr(&replayed);
     const TimeLineID won = pg_atomic_read_u32(&shared->won_timeline);
@@ -57,16 +48,6 @@ void end_of_replay() {
     keep_last_segment_name(replayed, end);
     if (won > 2) // no history file comes before that of timeline 2
         hold_wal_archiving();
-}
-
-} // namespace
-
-void spare_segments_install() {
-    archive_hold_install();
-    earlier_startup = RmgrTable[RM_XLOG_ID].rm_startup;
-    RmgrTable[RM_XLOG_ID].rm_startup = start_of_replay;
-    earlier_cleanup = RmgrTable[RM_XLOG_ID].rm_cleanup;
-    RmgrTable[RM_XLOG_ID].rm_cleanup = end_of_replay;
 }
 
 // WAL has no gaps, so behind a segment without any there is none.  Where the first one has some, such as half a record, all are left

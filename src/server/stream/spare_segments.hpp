@@ -10,8 +10,9 @@ extern "C" {
 
 namespace pg_ha {
 
-// For the end of this server's own recovery.
-void spare_segments_install();
+// For hooks.cpp.
+void segments_at_start_of_replay();
+void segments_at_end_of_replay();
 
 // Only where no other process writes WAL here.  PANICs if pg_wal cannot be flushed, as PostgreSQL does.
 void keep_spare_segments(TimeLineID left, TimeLineID begun, XLogRecPtr fork);

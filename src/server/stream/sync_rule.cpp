@@ -81,31 +81,12 @@ struct Report {
 Report *reports = nullptr;
 Report *my_report = nullptr;
 
-shmem_request_hook_type earlier_request_hook = nullptr;
-shmem_startup_hook_type earlier_startup_hook = nullptr;
-ClientAuthentication_hook_type earlier_authentication_hook = nullptr;
-emit_log_hook_type earlier_log_hook = nullptr;
 GucStringAssignHook earlier_assign_hook = nullptr;
 GucStringCheckHook earlier_check_hook = nullptr;
 bool last_foreign = false; // what this process read last was not written by us
 
 Size reports_size() {
     return mul_size(MaxBackends, sizeof(Report));
-}
-
-void request_memory() {
-    if (earlier_request_hook)
-        earlier_request_hook();
-    RequestAddinShmemSpace(reports_size());
-}
-
-void startup_memory() {
-    if (earlier_startup_hook)
-        earlier_startup_hook();
-    bool found = false;
-    reports = static_cast<Report *>(ShmemInitStruct("pg_ha synchronous_standby_names", reports_size(), &found));
-    if (!found)
-        memset(static_cast<void *>(reports), 0, reports_size());
 }
 
 uint64 hash_of(const char *value) {
@@ -156,15 +137,6 @@ bool check(char **value, void **extra, GucSource source) {
 // What a reload of the postmaster says of a changed setting is what the file holds: nothing, here.
 constexpr const char *changed_message = "parameter \"%s\" changed to \"%s\"";
 
-void leave_out_of_log(ErrorData *error) {
-    if (earlier_log_hook)
-        earlier_log_hook(error);
-    // Shared memory last: the postmaster logs also while it has none, and reloads only when it has.
-    if (!IsUnderPostmaster && error->message_id && strcmp(error->message_id, changed_message) == 0 &&
-        strstr(error->message, "\"synchronous_standby_names\"") && is_managed())
-        error->output_to_server = false;
-}
-
 void assign(const char *value, void *extra) {
     if (!IsUnderPostmaster && is_managed() && strcmp(SyncRepStandbyNames, value) != 0)
         ereport(LOG, (errmsg("pg_ha: synchronous_standby_names is \"%s\" now", value)));
@@ -183,26 +155,6 @@ void assign(const char *value, void *extra) {
 void unregister(int, Datum) {
     pg_atomic_write_u32(&my_report->pid, 0);
     my_report = nullptr;
-}
-
-void authentication(Port *port, int status) {
-    if (earlier_authentication_hook)
-        earlier_authentication_hook(port, status);
-    if (!am_walsender || !reports || my_report)
-        return;
-    my_report = &reports[backend_index()];
-    pg_atomic_write_u32(&my_report->named, 0);
-    pg_atomic_write_u64(&my_report->value_hash, 0);
-    pg_atomic_write_u64(&my_report->assigned_ns, 0);
-    pg_atomic_write_u64(&my_report->replaced_ns, 0);
-    strlcpy(my_report->name, port->application_name ? port->application_name : "", sizeof(my_report->name));
-    pg_write_barrier();
-    pg_atomic_write_u32(&my_report->pid, static_cast<uint32>(MyProcPid));
-    on_shmem_exit(unregister, 0);
-    pg_memory_barrier(); // registered before the file is read
-    ConfigReloadPending = true;
-    if (status == STATUS_OK && my_report->name[0] != '\0')
-        replace_namesake(my_report->name);
 }
 
 Report *find_report(int pid) {
@@ -236,21 +188,47 @@ bool checkpointer_does_something_else() {
 } // namespace
 
 void sync_rule_install() {
-    earlier_request_hook = shmem_request_hook;
-    shmem_request_hook = request_memory;
-    earlier_startup_hook = shmem_startup_hook;
-    shmem_startup_hook = startup_memory;
-    earlier_authentication_hook = ClientAuthentication_hook;
-    ClientAuthentication_hook = authentication;
-
-    earlier_log_hook = emit_log_hook;
-    emit_log_hook = leave_out_of_log;
-
     config_string *setting = as_text(guc_find("synchronous_standby_names"));
     earlier_assign_hook = setting->assign_hook;
     setting->assign_hook = assign;
     earlier_check_hook = setting->check_hook;
     setting->check_hook = check;
+}
+
+void sync_rule_request_memory() {
+    RequestAddinShmemSpace(reports_size());
+}
+
+void sync_rule_create_memory() {
+    bool found = false;
+    reports = static_cast<Report *>(ShmemInitStruct("pg_ha synchronous_standby_names", reports_size(), &found));
+    if (!found)
+        memset(static_cast<void *>(reports), 0, reports_size());
+}
+
+void sync_rule_filter_log(ErrorData *error) {
+    // Shared memory last: the postmaster logs also while it has none, and reloads only when it has.
+    if (!IsUnderPostmaster && error->message_id && strcmp(error->message_id, changed_message) == 0 &&
+        strstr(error->message, "\"synchronous_standby_names\"") && is_managed())
+        error->output_to_server = false;
+}
+
+void sync_rule_at_login(Port *port, int status) {
+    if (!am_walsender || !reports || my_report)
+        return;
+    my_report = &reports[backend_index()];
+    pg_atomic_write_u32(&my_report->named, 0);
+    pg_atomic_write_u64(&my_report->value_hash, 0);
+    pg_atomic_write_u64(&my_report->assigned_ns, 0);
+    pg_atomic_write_u64(&my_report->replaced_ns, 0);
+    strlcpy(my_report->name, port->application_name ? port->application_name : "", sizeof(my_report->name));
+    pg_write_barrier();
+    pg_atomic_write_u32(&my_report->pid, static_cast<uint32>(MyProcPid));
+    on_shmem_exit(unregister, 0);
+    pg_memory_barrier(); // registered before the file is read
+    ConfigReloadPending = true;
+    if (status == STATUS_OK && my_report->name[0] != '\0')
+        replace_namesake(my_report->name);
 }
 
 bool sync_rule_walsender_is(int pid, const char *name) {

@@ -4,6 +4,8 @@
 // See sync_rule.cpp.
 #pragma once
 
+#include "shared/hook_arguments.hpp"
+
 extern "C" {
 #include "postgres.h"
 }
@@ -11,6 +13,12 @@ extern "C" {
 namespace pg_ha {
 
 void sync_rule_install(); // from _PG_init, before workers are registered
+
+// For hooks.cpp.
+void sync_rule_request_memory();
+void sync_rule_create_memory();
+void sync_rule_filter_log(ErrorData *error);
+void sync_rule_at_login(Port *port, int status);
 
 // Has this walsender connected with that application_name?
 bool sync_rule_walsender_is(int pid, const char *name);

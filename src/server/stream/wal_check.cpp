@@ -37,10 +37,10 @@ namespace {
 
 constexpr long restart_poll_us = 10000;
 
-void (*next_cleanup)() = nullptr;
-
 // Where replay stood when the stream was requested. PostgreSQL reports that much as flushed before any WAL comes.
 XLogRecPtr stream_floor = InvalidXLogRecPtr;
+
+} // namespace
 
 // The node worker triggers a promotion only after replay is complete, unless replay waits for the trigger itself,
 // as on a delayed standby. A triggered promotion cannot be cancelled, so the server has to restart.
@@ -58,15 +58,6 @@ void check_end_of_replay() {
             pg_usleep(restart_poll_us);
         }
     }
-    if (next_cleanup)
-        next_cleanup();
-}
-
-} // namespace
-
-void wal_check_install() {
-    next_cleanup = RmgrTable[RM_XLOG_ID].rm_cleanup;
-    RmgrTable[RM_XLOG_ID].rm_cleanup = check_end_of_replay;
 }
 
 void check_local_wal() {

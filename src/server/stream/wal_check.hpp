@@ -7,8 +7,8 @@
 
 namespace pg_ha {
 
-// From _PG_init, after everything else that runs at the end of replay: this check has to run first.
-void wal_check_install();
+// For hooks.cpp.
+void check_end_of_replay();
 
 // A walreceiver, when it starts.
 void check_local_wal();
