@@ -61,7 +61,12 @@ template <class Value> bool wrap_hook(AssignHook<Value> &hook) {
     static std::size_t count = 0;
     if (hook == nullptr || hook == &note_assignment<Value>) {
         hook = note_watched_assignment<Value>;
-    } else if (count < wrapped_hooks_max) {
+    } else if (count == wrapped_hooks_max) { // or a plan could reach a client with other settings
+        ereport(FATAL, (errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+                        errmsg("pg_ha cannot watch more than %zu settings of one type that have an assign hook",
+                               wrapped_hooks_max),
+                        errhint("Use session mode for this database, or preload fewer libraries.")));
+    } else {
         wrapped_hooks<Value>[count] = hook;
         hook = wrappers_of<Value>(std::make_index_sequence<wrapped_hooks_max>())[count++];
     }
