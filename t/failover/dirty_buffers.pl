@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCrash;
+use PgHaCtl;
 use PgHaSafety;
 use PgHaScenes;
 use Test::More;
@@ -127,6 +128,26 @@ sub rewind_after_crash {
     return;
 }
 
+# A restartpoint that is older than the primary's last checkpoint would make the successor hurry its first checkpoint.
+sub switchover_during_restartpoint {
+    my $old = dirty_buffers();
+    $cluster->sql($old, 'CHECKPOINT');
+    my $checkpoint = $cluster->sql($old, 'SELECT pg_current_wal_flush_lsn()');
+    my $logs = logs_from_now();
+    for my $standby (others($old)) {
+        $cluster->poll($standby, "SELECT pg_last_wal_replay_lsn() >= '$checkpoint'", 't', "$standby has a checkpoint");
+        $cluster->try_sql($standby, q{SET statement_timeout = 1000; SELECT pg_backup_start('spread')});
+        $cluster->wait_log($standby, qr/restartpoint starting: force wait/, "$standby begins a spread restartpoint",
+            $logs->{$standby});
+    }
+    my $ctl = PgHaCtl->new($cluster);
+    $ctl->says(0, qr/is the primary of term/, 'a switchover without a target', 'switchover', '-d', $ctl->conninfo);
+    my $new = $cluster->wait_whole;
+    my ($as_standby) = $cluster->log_text($new, $logs->{$new}) =~ /\A(.*?)received promote request/s;
+    is(scalar(() = $as_standby =~ /restartpoint complete/g), 2, 'the successor finishes it, and another, beforehand');
+    return;
+}
+
 # The new primary dies before its first checkpoint is complete. The first one is killed again when it has just marked
 # its recovery as ended.
 sub two_crashes {
@@ -167,6 +188,7 @@ stop_under_load();
 stop_in_maintenance_mode();
 killed_while_stopping();
 rewind_after_crash();
+switchover_during_restartpoint();
 two_crashes();
 $cluster->end;
 

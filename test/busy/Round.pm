@@ -40,6 +40,14 @@ sub note {
     return;
 }
 
+# A busy standby is in a spread restartpoint most of the time. The request outlasts the statement.
+sub begin_restartpoints {
+    my ($self) = @_;
+    $self->{cluster}->try_ask($_, q{SET statement_timeout = 100; SELECT pg_backup_start('spread')})
+        for grep { $_ ne $self->{primary} } $self->{cluster}->names;
+    return;
+}
+
 sub warm_up {
     my ($self) = @_;
     my ($cluster, $primary) = @$self{qw(cluster primary)};
@@ -47,7 +55,9 @@ sub warm_up {
     $self->{run} = start_ledger($cluster, '--accounts', $self->{accounts}, qw(--pause-us 0 --stand-ins 0));
     my $length = max($self->{warm_up} - $self->{loaded}, min($calm, $self->{warm_up}));
     my $measured = min($baseline, $length / 2);
+    $cluster->ask($primary, 'CHECKPOINT') if $self->{fault} eq 'switchover';
     sleep $length - $measured + rand 0.5;    # out of step with the tools' timers
+    $self->begin_restartpoints if $self->{fault} eq 'switchover';
     my ($dirty, $checkpoint) = split /\|/, $cluster->ask($primary,
         q{SELECT (SELECT count(*) FROM pg_buffercache WHERE isdirty), checkpoint_lsn - '0/0'
             FROM pg_control_checkpoint()});

@@ -9,6 +9,7 @@
 #include "cli/output/json.hpp"
 #include "net/addresses.hpp"
 #include "routed_sessions.hpp"
+#include "switchover_checkpoints.hpp"
 #include "verdicts.hpp"
 
 #include <algorithm>
@@ -103,19 +104,6 @@ bool ask_to_hand_over(Cluster &cluster, Connection &member, const char *operatio
             throw;
         return false;
     }
-}
-
-// Who hands over replays its WAL from the last checkpoint on before it follows.  Not every role may order one; and a disk that
-// hangs is a reason to hand over.
-void request_checkpoint(Cluster &cluster, Connection &primary) {
-    primary.session.value("SELECT pg_catalog.set_config('statement_timeout', '30s', false)");
-    try {
-        cluster.call(primary, "checkpoint");
-    } catch (const Failure &failure) {
-        if (failure.status() == exit_unreachable)
-            throw;
-    }
-    primary.session.value("SELECT pg_catalog.set_config('statement_timeout', '300s', false)");
 }
 
 // Prints and returns what the readiness checks have found.  Without a `successor`, any standby may take over.
@@ -317,15 +305,14 @@ void switch_over(Cluster &cluster, const std::string &to, bool ends_lock_holders
     }
     const std::vector<Address> servers = live_servers(*asked);
     warn_of_readiness(*asked, to);
-    if (!no_login)
-        request_checkpoint(cluster, *asked);
+    const std::string target = no_login ? to : checkpoint_before_switchover(cluster, *asked, to);
     const Successor before{asked->name, term_of(asked->session, asked->schema)};
     if (ends_lock_holders)
         set_end_lock_holders(asked->session, true);
     const auto begun = Clock::now();
     bool answered = false;
     try {
-        answered = ask_to_hand_over(cluster, *asked, no_login ? "request_switchover" : "switchover", to);
+        answered = ask_to_hand_over(cluster, *asked, no_login ? "request_switchover" : "switchover", target);
     } catch (const Failure &) {
         if (no_login && !standby_that_relays(cluster)) // the primary had only just failed
             std::rethrow_exception(no_login);
