@@ -124,11 +124,15 @@ cmp_ok($own->{ $paths{$_} } // 0, '>', $others->{ $paths{$_} } // 0, "only londo
 $ctl->says(0, qr/^london has the same data as $primary/m, 'these pages are no damage of a standby', @verify);
 $cluster->switch_over($primary, 'london');
 is($cluster->wait_whole, 'london', 'london is the primary again');
+# A WAL record after the resignation makes the old primary rejoin, and it may then get london's surplus pages.
+$cluster->wait_standby_of($primary, 'london');
+my ($standby) = grep { $_ ne $primary } qw(paris rome);
 $ctl->says(0, qr/^paris has the same data as london.*^rome has the same/ms, '... nor of the primary', @verify);
 
 # -- the page that reserves a hash index's buckets counts once the metapage knows it
 $cluster->sql('london', 'INSERT INTO hashed SELECT generate_series(1, 1500)');
-change_relation($cluster, 'rome', 'london', 'hashed_index', sub { truncate $_[0], (-s $_[0]) - 8192 or die "$!\n" });
-$ctl->says(1, qr/^rome differs: block \d+ of postgres: public.hashed_index .* is missing$/m,
+change_relation($cluster, $standby, 'london', 'hashed_index',
+    sub { truncate $_[0], (-s $_[0]) - 8192 or die "$!\n" });
+$ctl->says(1, qr/^$standby differs: block \d+ of postgres: public.hashed_index .* is missing$/m,
     'a hash index that lacks its last page is damaged', @verify);
 done_testing();
