@@ -348,7 +348,7 @@ report_results() {
 
 # ---- the last release ----------------------------------------------------------------------------
 
-last_release=50a6f2d0
+last_release=84465e19
 
 # stage_release COMMIT DIR: builds a release once, below build/old, and stages it as this tree is staged.  Only the release's
 # behavior matters, so it is compiled without optimization, which is faster.
