@@ -121,7 +121,7 @@ void Postgres::accept(int standby) {
               .false_claim = diverged,
               .connection = sender.connection + 1,
               .sent = other.wal.lsn};
-    if (other.has_lost_wal() && world().wal.position(other.files.mark).timeline > world().wal.position(wal).timeline)
+    if (other.has_lost_wal() && world().wal.position(other.files.mark).timeline > timeline_of(other.receiver_.term))
         other.files.mark = other.wal; // as src/server/stream/wal_check.cpp
     Receiver &receiver = other.receiver_;
     receiver.connected = true;

@@ -270,7 +270,7 @@ char *gated_identify_system(WalReceiverConn *conn, TimeLineID *primary_tli, More
     refuse_if_diverged(*primary_tli, history);
     if (strtoull(system, nullptr, 10) == GetSystemIdentifier()) { // PostgreSQL refuses any other server next
         install_upstream_history(*primary_tli, history);
-        forget_later_timelines(*primary_tli);
+        forget_later_timelines();
     }
     pg_atomic_write_u64(&shared->stream_silent_since_ns, boot_now_ns());
     return system;

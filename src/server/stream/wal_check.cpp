@@ -95,11 +95,12 @@ void check_local_wal() {
     watermark_store();
 }
 
-// A member follows a lower timeline only under a new identity, which has acknowledged nothing. It could never
-// stream up to a watermark on a higher timeline.
-void forget_later_timelines(TimeLineID primary_timeline) {
-    change_wal_state([primary_timeline](WalState &state) {
-        if (state.mark.reported.timeline <= primary_timeline)
+// A member follows a lower term only under a new identity, which has acknowledged nothing. It could never stream up to
+// a watermark on a higher timeline. The upstream server's own timeline proves nothing: it may be an old copy.
+void forget_later_timelines() {
+    const uint32 term = pg_atomic_read_u32(&shared->gate_term);
+    change_wal_state([term](WalState &state) {
+        if (term == 0 || state.mark.reported.timeline <= term)
             return;
         state.mark.reported = state.readable;
         state.lost = state.complete_to = {};

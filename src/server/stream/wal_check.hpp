@@ -13,8 +13,8 @@ void check_end_of_replay();
 // A walreceiver, when it starts.
 void check_local_wal();
 
-// A walreceiver that is about to follow a primary on this timeline.
-void forget_later_timelines(TimeLineID primary_timeline);
+// A walreceiver that is about to follow the primary for which the gate is open.
+void forget_later_timelines();
 
 // A walreceiver, before it requests a stream for which recovery has asked from `requested` on.
 void note_stream_start(WalPosition requested);

@@ -187,6 +187,7 @@ constexpr Regression regressions[] = {
     {"OnlyReadReplicasAreLeftWhole", 6312652},            // World::heal_core
     {"RecordInsertedBeforeItIsFlushed", 6329250},         // Postgres::insert
     {"RecordInsertedBeforeItIsFlushedToo", 6395385},      // likewise
+    {"OldCopyOfPrimaryLowersNoWatermark", 4894},          // Postgres::accept
     {"PriorityRaisedWithoutAPrimary", 6411273},           // Node::Impl::stands_in
     {"SecondForcedPromotionFails", 6600993},              // reason_to_keep
     {"StandbyRestoredWhileThePrimarySaves", 7002761},     // note_unprocessed
