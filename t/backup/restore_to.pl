@@ -64,6 +64,9 @@ my $outcome = q{SELECT outcome || ' ' || member FROM ha_backup_history WHERE kin
 $cluster->until_true(180, 'a scheduled test has ended', sub { $cluster->sql($third, $outcome) ne '' });
 is($cluster->sql($third, $outcome), "ok $standby", 'the standby tests a restore right after a failover');
 wait_until_older($third, $cluster->sql($third, 'SELECT now()'));
+# The primary itself must add nothing to the repository from here on.
+$cluster->sql($third, q{SELECT ha_config_set('archive_timeout', '1h')}, 60);
+$cluster->archive_all($third);
 my $archive = archive();
 {
     local $ENV{PGCLIENTENCODING} = 'auto';    # valid for clients, but not for a server

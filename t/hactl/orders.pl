@@ -113,7 +113,7 @@ $pid = $ctl->start("$dir/lost.log", 'switchover', '--to', $deaf, '-d', $all);
 my $cut = 0;
 $cluster->until_true(90, 'its session is ended, or it was done before', sub {
     $cut = $cluster->sql($primary, "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity"
-        . " WHERE application_name = 'pg_hactl' AND query LIKE '%ha_switchover%'");
+        . " WHERE application_name = 'pg_hactl' AND query LIKE '%ha_switchover(%'");
     return $cut || !PgHaCluster::is_running($pid);
 });
 kill 'CONT', @receiver;
