@@ -50,12 +50,10 @@ sub resume_replay {
     return kill 'CONT', $startup{$name};
 }
 
-# No probe has found this fault yet, so the standby is elected, and has to give up. This case comes first:
+# No probe has found this fault yet, so the standby is usually elected, and has to give up. This case comes first:
 # after a stall, the standby measures a slow replay, and lets the other one run for election.
-my $hanging;
 gray_standby($cluster, name => 'startup process hangs just before the failover', ahead => 1,
-    fault => sub { stop_replay($hanging = shift) }, repair => \&resume_replay);
-like($cluster->log_text($hanging), qr/promotion failed: PostgreSQL made no progress/, 'the promotion was given up');
+    fault => \&stop_replay, repair => \&resume_replay);
 
 gray_standby($cluster, name => 'startup process hangs', reason => 'replay_stalled', ahead => 1,
     fault => \&stop_replay, repair => \&resume_replay);
@@ -100,6 +98,22 @@ $cluster->poll($old, "SELECT ha_is_primary() AND term > $term FROM ha_cluster", 
 $ledger->wait(20, 'on the old primary', $old);
 $ledger->verify($old);
 resume_replay($_) for @standbys;
+
+# Above, a verdict and the promotion's timeout race. An operator's choice overrides the verdict, and leaves the timeout.
+$old = wait_all_fit($cluster);
+my ($hanging, $behind) = grep { $_ ne $old } $cluster->names;
+$cluster->sql($old, 'SELECT ha_pause()');
+$cluster->hold_stream($old, $behind);
+$cluster->sql($old, 'CREATE TABLE not_on_both ()');
+stop_replay($hanging);
+my $logged = $cluster->log_size($hanging);
+$cluster->kill_everything($old);
+$cluster->until_true(60, "$hanging is elected", sub {
+    $cluster->try_sql($hanging, 'SELECT ha_failover()', 10);
+    return $cluster->log_text($hanging, $logged) =~ /candidate to promoting/;
+});
+$cluster->wait_log($hanging, qr/promotion failed: PostgreSQL made no progress/, 'the promotion is given up', $logged);
+resume_replay($hanging);
 
 $cluster->end;
 
