@@ -247,7 +247,7 @@ void World::liveness_phase() {
         run_until(now() + options.lease / 2);
         bool all_up = true;
         for (const std::unique_ptr<Host> &h : hosts_)
-            all_up &= h->driver() && !h->postgres.rewinding() && !h->blocked(Lane::worker);
+            all_up &= h->driver() && !h->postgres.rewinding() && !h->blocked(Lane::worker) && !h->saves();
         if (all_up || stopped())
             break;
     }
