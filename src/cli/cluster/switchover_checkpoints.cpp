@@ -45,7 +45,7 @@ std::string checkpoint_before_switchover(Cluster &cluster, Connection &primary, 
     if (!try_checkpoint(cluster, primary))
         return to;
     try {
-        const std::string prepared = prepare_successor(cluster, primary, to.empty() ? std::nullopt : std::optional(to));
+        std::string prepared = prepare_successor(cluster, primary, to.empty() ? std::nullopt : std::optional(to));
         // Among equal standbys, the primary would choose the one that happens to be ahead by now.
         if (!prepared.empty() && !cluster.call(primary, "switchover_check", {prepared}).get(0, "obstacle"))
             return prepared;
