@@ -324,4 +324,16 @@ for my $where (sort keys %unfinished) {
     is($client->value('TABLE documents'), 'zeta', 'the end of an idle backend ends no client');
 }
 
+# -- a borrowed backend closes, because the role has changed since its login
+{
+    my $client = $pool->client->must('INSERT INTO staging VALUES (7)');
+    $admin->must('ALTER ROLE app SUPERUSER',
+        q{SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE usename = 'app'});
+    my $superuser = $pool->client->must('SELECT 1');
+    $admin->must('ALTER ROLE app NOSUPERUSER');
+    my $logged = $cluster->log_size('london');
+    like($client->query('SELECT v FROM staging WHERE v = 7'), qr/7/, 'a client with an unlogged table continues');
+    like($cluster->log_text('london', $logged), qr/closing a backend that has logged in before/, 'on another backend');
+}
+
 done_testing();

@@ -44,7 +44,8 @@ bool Recovery::takes_announced_loss(const routing::Unavailable &report) {
 void Recovery::lose_main(Loss loss, std::optional<routing::Unavailable> announced, bool client_has_terminated) {
     const Backend &lost = core_.main();
     const bool was_serving = core_.is(State::forwarding);
-    const bool had_own_state = was_serving || !core_.remembers_unlogged_tables();
+    // Unlogged tables belong to the server. PoolClient::note_server() ends the session if that changes.
+    const bool had_own_state = !core_.remembers_unlogged_tables();
     const bool was_replaying = replayer_.is_running();
     const bool has_crashed = loss == Loss::closed && !announced && !lost.reports().announced_end;
     if (was_serving && conversation_.has_unfinished_request() && core_.may_interpose())
