@@ -298,8 +298,9 @@ sub cancel { return $_[0]->below(3) ? undef : $_[0]->either_protocol('SELECT pub
 sub sequence {
     my ($self) = @_;
     my $table = "$self->{name}_a.ticket";
-    return $self->either_protocol($self->pick("INSERT INTO $table DEFAULT VALUES",
-        map { "SELECT $_ = max(id) FROM $table" } 'lastval()', "currval('${table}_id_seq')"));
+    my $text = $self->pick("INSERT INTO $table DEFAULT VALUES",
+        map { "SELECT $_ = max(id) FROM $table" } 'lastval()', "currval('${table}_id_seq')");
+    return $self->either_protocol($text, ($text =~ /^INSERT/ ? 'draws_value' : 'reads_value') => 1);
 }
 
 sub pin {

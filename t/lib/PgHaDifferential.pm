@@ -6,6 +6,7 @@
 #
 # These differences are documented in docs/router.md, and are only counted:
 #   lost transaction   a transaction block that stays open through a switchover fails with 40001
+#   lost value         currval() and lastval() lack a value that a lost transaction has drawn
 #   pinned session     a session with state that cannot move ends with its server
 #   failed replay      on the split port, a read-only block needs the primary, which contradicts an earlier answer
 package PgHaDifferential;
@@ -123,6 +124,7 @@ sub documented {
     my $outcome = outcome($messages);
     return 'pinned session' if $pair->{lost_pin} && $outcome =~ /^(?:57P01 )?closed\z/;
     return 'lost transaction' if $step->{after_loss} && $outcome eq '40001 E';
+    return 'lost value' if $pair->{lost_value} && $step->{reads_value};
     return 'failed replay' if $pair->{port} eq 'split' && $pair->{snapshot} && $pair->{read_only}
         && any { $_->[0] eq 'E' && $_->[1] =~ /\0C40001\0/ && $_->[1] !~ /\0Rexec_stmt_raise\0/ } @$messages;
     return;
@@ -133,6 +135,7 @@ sub finish_step {
     my ($self, $pair, $step) = @_;
     my $conversation = $pair->{conversation};
     @$pair{qw(snapshot read_only)} = (0, scalar $step->{text} =~ /READ ONLY/) if $conversation->status eq 'I';
+    $pair->{has_drawn} = 0 if $conversation->status eq 'I';
     $pair->{$_} ||= $step->{$_} for qw(snapshot pins);
     my $routed = receive($pair->{routed}, $step);
     push @{ $pair->{log} }, "$step->{text}  -> " . outcome($routed);
@@ -141,8 +144,10 @@ sub finish_step {
     if (my $reason = documented($pair, $step, $routed)) {
         $self->{counts}{$reason}++;
         $pair->{is_over} = $reason ne 'lost transaction';
+        $pair->{lost_value} ||= $pair->{has_drawn};
         return;
     }
+    @$pair{qw(has_drawn lost_value)} = (1, 0) if $step->{draws_value} && outcome($routed) =~ /^[IT]\z/;
     my $direct = receive($pair->{direct}->put($step->{bytes}), $step);
     die "the reference server has not answered: $step->{text}\n" if $direct->[-1][0] ne 'Z';
     $conversation->learn($step, $direct);
