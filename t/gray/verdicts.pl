@@ -70,6 +70,25 @@ mark_standbys();
 $ctl->says(0, qr/paris has the same data/, 'verify passes', 'verify', '-d', $ctl->conninfo);
 $cluster->poll('london', defects_of($_), '', "... and clears the mark of $_", 10) for @standbys;
 
+# -- a primary that was compared with no standby keeps its mark
+sub delay_standbys {
+    my ($delay) = @_;
+    for my $name (@standbys) {
+        $cluster->sql($name, $_) for "ALTER SYSTEM SET recovery_min_apply_delay = '$delay'", 'SELECT pg_reload_conf()';
+        $cluster->poll($name, 'SHOW recovery_min_apply_delay', $delay, "$name has a delay of $delay");
+    }
+    return;
+}
+$cluster->sql('london', $_) for 'SELECT ha_pause()', q{SELECT ha_report_damage('invalid page')};
+$cluster->poll('london', defects_of('london'), 'data_damaged', 'london is marked');
+delay_standbys('1ms');
+$ctl->says(3, qr/paris was not compared.*rome was not compared/s, 'verify compares nothing', 'verify', '-d',
+    $ctl->conninfo);
+is($cluster->sql('london', 'SELECT ha_clear_damage()'), 't', '... and leaves the mark');
+delay_standbys(0);
+$cluster->poll('london', defects_of('london'), '', 'an operator has cleared it');
+$cluster->sql('london', 'SELECT ha_resume()');
+
 # -- an operator overrides a verdict
 mark_standbys();
 my $obstacle = q{SELECT coalesce(obstacle, 'none') FROM ha_switchover_check('paris')};
