@@ -333,11 +333,11 @@ std::optional<MembershipStep> reader_step(const Configuration &current, const Me
 std::optional<MembershipStep> witness_step(const Configuration &current, const MembershipFacts &facts) {
     if (current.voter_count() % 2 == 1 || !voting_readers(current, facts).empty())
         return std::nullopt;
-    std::vector<NodeId> witnesses = voting_witnesses(current);
-    std::ranges::stable_partition(witnesses, [&](NodeId id) { return !facts.caught_up.contains(id); });
+    const std::vector<NodeId> witnesses = voting_witnesses(current);
     if (witnesses.empty())
         return std::nullopt;
-    return without_vote_of(current, facts, witnesses.front(),
+    const auto lagging = std::ranges::find_if(witnesses, [&](NodeId id) { return !facts.caught_up.contains(id); });
+    return without_vote_of(current, facts, lagging != witnesses.end() ? *lagging : witnesses.front(),
                            " no longer votes: the number of voters is odd without it");
 }
 
