@@ -185,7 +185,18 @@ $cluster->hactl_says($primary, 1, qr/repository host cannot run pgBackRest as .*
 section_succeeds($failed, 'A repository host',
     'ssh://pgbackrest@backup1/var/lib/pgbackrest' => "$location -o cmd-ssh=$dir/ssh -o pg1-host-port=$ssh_port");
 $cluster->archive_all($primary);
-$cluster->backup_now($primary);
+
+# The host's lock is taken when the backup archives its history file, as by the server's archiver.
+# The name of the lock file depends on pgBackRest's version.
+write_program("$dir/bin/pgbackrest", <<"END");
+PATH='$ENV{PATH}'
+case " \$* " in *' archive-push '*) mkdir $dir/collided 2>/dev/null &&
+    exec flock $dir/host_lock/main-archive.lock flock $dir/host_lock/main-archive-1.lock pgbackrest "\$@";; esac
+exec pgbackrest "\$@"
+END
+start_backup($primary, 'colliding', "PATH=$dir/bin:$ENV{PATH}");
+like(output_of('colliding', qr/^status/m), qr/^status 0/m, 'a backup waits for the archive lock of the host');
+ok(-e "$dir/collided", 'which it has found taken');
 $latest = $cluster->backup_now($primary);
 is(labels($failed), $latest, 'the repository host takes and expires backups');
 like(PgHaCluster::read_file("$dir/host/backup/main/backup.info"), qr/\ASalted__/, 'which are encrypted');

@@ -4,6 +4,7 @@
 #include "cli/host/programs.hpp"
 #include "cli/output/json.hpp"
 #include "cli/output/progress_line.hpp"
+#include "client/wait.hpp"
 #include "driver/repository_file.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
@@ -23,8 +24,10 @@ namespace pg_ha::cli {
 namespace {
 
 constexpr std::chrono::seconds ssh_test_timeout{60};
+constexpr std::chrono::seconds archive_lock_timeout{60};
 constexpr int file_missing_error = 55;
 constexpr int crypto_error = 95;
+constexpr int no_valid_repository_error = 103;
 constexpr std::string_view redacted = "<redacted>";
 constexpr const char *host_options_variable = "PG_HA_PGBACKREST_OPTIONS";
 
@@ -177,6 +180,24 @@ std::string run_pgbackrest(const Repository &repository, const PgBackRestCall &c
                                   " failed: " + pgbackrest_message(without_credentials(ran.output, repository)),
                               "", WIFEXITED(ran.status) ? WEXITSTATUS(ran.status) : -1);
     return ran.output;
+}
+
+// A repository host accepts one archive-push at a time, and PostgreSQL's archiver may be running one. pgBackRest does
+// not wait for that lock, and has no exit status of its own for it.
+void archive_file(const Repository &repository, const std::vector<std::string> &arguments) {
+    const PgBackRestCall call = {"archive-push", arguments};
+    const auto is_archived = [&] {
+        try {
+            run_pgbackrest(repository, call);
+            return true;
+        } catch (const PgBackRestError &error) {
+            if (error.code() != no_valid_repository_error)
+                throw;
+            return false;
+        }
+    };
+    if (repository.option("repo1-host").empty() || !poll_until(archive_lock_timeout, is_archived))
+        run_pgbackrest(repository, call);
 }
 
 std::vector<std::string> list_names(const Repository &repository, const std::string &directory) {

@@ -40,6 +40,9 @@ struct PgBackRestCall {
 // Returns its output. Throws PgBackRestError with pgBackRest's message, or Failure if it is not installed.
 std::string run_pgbackrest(const Repository &repository, const PgBackRestCall &call);
 
+// Runs archive-push, also while the server archives.
+void archive_file(const Repository &repository, const std::vector<std::string> &arguments);
+
 // The paths below are relative to the repository. A missing directory is empty.
 std::vector<std::string> list_names(const Repository &repository, const std::string &directory);
 

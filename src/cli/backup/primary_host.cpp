@@ -81,7 +81,7 @@ Retention PrimaryHost::retention() {
 void PrimaryHost::archive_history() {
     const std::string file = server_.directory + "/pg_wal/" + history_file_name(insertion_timeline(local_.session));
     if (os::exists(file))
-        run_pgbackrest(repository_, {"archive-push", {"--pg1-path=" + server_.directory, file}});
+        archive_file(repository_, {"--pg1-path=" + server_.directory, file});
 }
 
 // Until a new primary has marked the WAL that its predecessor has not archived, the slot pg_ha_archive holds that WAL.

@@ -26,7 +26,7 @@ void write_writer(const Repository &repository, const std::string &cluster, std:
                                     {"cluster", cluster},
                                     {"retention", retention},
                                     {"released_timeline", released_timeline}}));
-    run_pgbackrest(repository, {"archive-push", {file}});
+    archive_file(repository, {file});
 }
 
 } // namespace

@@ -51,7 +51,7 @@ Lineage lineage_in(const std::string &wal, std::uint32_t timeline) {
 
 void push_wal_file(const Repository &repository, const std::string &wal, const std::string &name) {
     std::cout << "archiving " << name << std::endl;
-    run_pgbackrest(repository, {"archive-push", {wal + name}});
+    archive_file(repository, {wal + name});
 }
 
 // Downwards, so that a restore finds all new timelines or none.
