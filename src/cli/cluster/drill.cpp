@@ -2,6 +2,7 @@
 #include "drill.hpp"
 
 #include "cli/host/account.hpp"
+#include "client/wait.hpp"
 #include "core/address_text.hpp"
 #include "connection_option.hpp"
 #include "drill_client.hpp"
@@ -30,11 +31,8 @@ constexpr auto step_patience = std::chrono::seconds(120);
 constexpr unsigned rows_between = 100; // written before, between and after the switchovers
 
 void wait_until(const std::string &what, const std::function<bool()> &true_now) {
-    for (const auto end = Clock::now() + step_patience; !true_now(); ::usleep(20000)) {
-        os::leave_if_stopped();
-        if (Clock::now() >= end)
-            throw Failure("timed out waiting until " + what, "Run \"pg_hactl doctor\" on that host to find the cause.");
-    }
+    if (!poll_until(step_patience, true_now))
+        throw Failure("timed out waiting until " + what, "Run \"pg_hactl doctor\" on that host to find the cause.");
 }
 
 bool healthy(Cluster &cluster) {
@@ -99,9 +97,8 @@ std::uint64_t compare(Cluster &cluster, const Conninfo &writer, const DrillClien
         conninfo.set_server(members.text(row, "postgres_host"), members.text(row, "postgres_port"));
         Session session(conninfo);
         std::uint64_t here = 0;
-        const auto end = Clock::now() + std::chrono::seconds(30); // a standby replays what it has received
-        while ((here = client.missing_on(session)) != 0 && Clock::now() < end)
-            os::wait_a_second();
+        // A standby replays what it has received.
+        (void)poll_until(std::chrono::seconds(30), [&] { return (here = client.missing_on(session)) == 0; });
         std::cout << members.text(row, "name") << ": " << here << " of " << client.acknowledged() << " acknowledged rows are missing" << std::endl;
         missing += here;
     }

@@ -2,6 +2,7 @@
 #include "operator.hpp"
 
 #include "client/failure.hpp"
+#include "client/wait.hpp"
 #include "os/process.hpp"
 #include "client/session.hpp"
 #include "client/sqlstate.hpp"
@@ -79,14 +80,15 @@ std::optional<Successor> wait_for_successor(Cluster cluster, const std::vector<A
             // it restarts as a standby, is not open yet, or lets us not in
         }
     };
-    for (; !successor && Clock::now() < end; ::usleep(successor ? 0 : 20000)) {
+    (void)poll_until(std::chrono::ceil<std::chrono::milliseconds>(end - Clock::now()), [&] {
         attempt([&] { cluster.visit(knows); });
         for (const Address &address : servers)
             attempt([&] {
                 Connection server = cluster.connect(address);
                 knows(server);
             });
-    }
+        return successor.has_value();
+    });
     return successor;
 }
 

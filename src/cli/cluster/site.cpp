@@ -2,6 +2,7 @@
 #include "site.hpp"
 
 #include "client/failure.hpp"
+#include "client/wait.hpp"
 #include "connection_option.hpp"
 #include "net/addresses.hpp"
 #include "operator.hpp"
@@ -58,19 +59,21 @@ void set_voter(Cluster &cluster, const SiteServer &server, bool on) {
 // why_not: empty when it has come about.
 View wait_until(Cluster &cluster, const std::string &what, const std::function<std::string(const View &)> &why_not) {
     std::string why, said;
-    for (const auto end = std::chrono::steady_clock::now() + patience; std::chrono::steady_clock::now() < end; os::wait_a_second()) {
+    View view;
+    const auto has_come_about = [&] {
         try {
-            View view = look(cluster);
+            view = look(cluster);
             why = why_not(view);
-            if (why.empty())
-                return view;
         } catch (const Failure &failure) { // it restarts as a standby
             why = failure.what();
         }
-        if (why != said)
+        if (!why.empty() && why != said)
             std::cout << "  waiting: " << (said = why) << std::endl;
-    }
-    throw Failure("timed out waiting until " + what + ": " + why, site_go_on);
+        return why.empty();
+    };
+    if (!poll_until(patience, has_come_about))
+        throw Failure("timed out waiting until " + what + ": " + why, site_go_on);
+    return view;
 }
 
 // Of those that were chosen, all but one of an even number.

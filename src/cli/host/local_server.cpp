@@ -4,6 +4,7 @@
 #include "account.hpp"
 #include "cli/command/command_line.hpp"
 #include "client/failure.hpp"
+#include "client/wait.hpp"
 #include "driver/repository_file.hpp"
 #include "driver/state_file.hpp"
 #include "libraries.hpp"
@@ -341,13 +342,13 @@ void start_without_delay(const LocalServer &server) {
         const AsRoot root;
         must(command, "could not start " + server.name());
     }
-    const auto begun = std::chrono::steady_clock::now();
-    for (std::string lock; !(lock = os::read_text(server.directory + "/postmaster.pid")).ends_with("\nready   \n"); ::usleep(10000)) {
-        os::leave_if_stopped();
-        if (std::chrono::steady_clock::now() - begun > std::chrono::seconds(lock.empty() ? 20 : 300))
-            throw Failure("could not start " + server.name() + ":\n" + os::last_lines(end_of_log(server)),
-                          "These are the last lines of \"" + server.log_file() + "\".");
-    }
+    const auto lock = [&server] { return os::read_text(server.directory + "/postmaster.pid"); };
+    const auto is_ready = [&lock] { return lock().ends_with("\nready   \n"); };
+    if (!poll_until(std::chrono::seconds(20), is_ready))
+        (void)poll_until(std::chrono::seconds(280), [&] { return lock().empty() || is_ready(); });
+    if (!is_ready())
+        throw Failure("could not start " + server.name() + ":\n" + os::last_lines(end_of_log(server)),
+                      "These are the last lines of \"" + server.log_file() + "\".");
 }
 
 bool comes_back(const LocalServer &server) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "compared_standbys.hpp"
 
+#include "client/wait.hpp"
 #include "os/process.hpp"
 
 #include <future>
@@ -27,25 +28,26 @@ std::string flush_wal(Connection &primary) {
 }
 
 void await_replay_of(Session &standby, const std::string &lsn) {
-    using std::chrono::steady_clock;
     std::string replayed;
-    for (auto deadline = steady_clock::now();; std::this_thread::sleep_for(std::chrono::milliseconds(2))) {
-        os::leave_if_stopped();
+    bool has_all = false;
+    const auto has_advanced = [&] {
         const Answer now = standby.ask("SELECT l AS lsn, l >= $1::pg_catalog.pg_lsn AS has_all"
                                        " FROM pg_catalog.pg_last_wal_replay_lsn() l"
                                        " WHERE pg_catalog.pg_is_in_recovery()",
                                        {lsn});
         if (now.rows() == 0)
             throw Failure("it has become the primary");
-        if (now.is_true(0, "has_all"))
-            return;
-        if (now.text(0, "lsn") != replayed) {
-            replayed = now.text(0, "lsn");
-            deadline = steady_clock::now() + replay_stall_timeout;
-        }
-        if (steady_clock::now() >= deadline)
-            throw Failure("its WAL replay has not advanced for 60 s");
-    }
+        has_all = now.is_true(0, "has_all");
+        return std::exchange(replayed, now.text(0, "lsn")) != now.text(0, "lsn");
+    };
+    auto deadline = std::chrono::steady_clock::now();
+    (void)poll_until(no_timeout, [&] {
+        if (has_advanced())
+            deadline = std::chrono::steady_clock::now() + replay_stall_timeout;
+        return has_all || std::chrono::steady_clock::now() >= deadline;
+    });
+    if (!has_all)
+        throw Failure("its WAL replay has not advanced for 60 s");
 }
 
 ComparedStandbys::ComparedStandbys(std::vector<ComparedMember *> members, WaitReport report_wait)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "data_comparison.hpp"
 
+#include "client/wait.hpp"
 #include "os/process.hpp"
 #include "relation_names.hpp"
 
@@ -195,13 +196,7 @@ void DataComparison::await_drops(const Suspicion &suspicion) {
         primary.value("SELECT coalesce(pg_catalog.array_agg(DISTINCT virtualtransaction), '{}')" + locks, {oid});
     const std::string any_left = "SELECT EXISTS (SELECT" + locks + " AND virtualtransaction = ANY ($2::text[]))";
     const auto have_ended_within = [&](std::chrono::seconds timeout) {
-        const auto deadline = steady_clock::now() + timeout;
-        for (; primary.value(any_left, {oid, holders}) == "t"; std::this_thread::sleep_for(milliseconds(100))) {
-            os::leave_if_stopped();
-            if (steady_clock::now() >= deadline)
-                return false;
-        }
-        return true;
+        return poll_until(timeout, [&] { return primary.value(any_left, {oid, holders}) != "t"; });
     };
     if (have_ended_within(silent_wait))
         return;

@@ -3,6 +3,7 @@
 
 #include "cli/host/programs.hpp"
 #include "cli/host/trial.hpp"
+#include "client/wait.hpp"
 #include "core/address_text.hpp"
 #include "create.hpp"
 #include "client/failure.hpp"
@@ -60,11 +61,10 @@ void lock_volume(const Fd &lock, const std::string &directory) {
             fail("lock", directory + ".lock");
         return locked && !member_runs(directory);
     };
-    for (bool said = false; !is_ours(); os::wait_a_second()) {
-        if (!said)
-            std::cerr << "waiting: another container is using \"" << directory << "\"" << std::endl;
-        said = true;
-    }
+    if (is_ours())
+        return;
+    std::cerr << "waiting: another container is using \"" << directory << "\"" << std::endl;
+    (void)poll_until(no_timeout, is_ours);
 }
 
 // The server that has left it is gone, but in this container its number may be another process's: PostgreSQL would not start,

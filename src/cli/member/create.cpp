@@ -4,6 +4,7 @@
 #include "cli/host/programs.hpp"
 #include "cli/host/trial.hpp"
 #include "client/failure.hpp"
+#include "client/wait.hpp"
 #include "driver/state_file.hpp"
 #include "host_software.hpp"
 #include "invitation.hpp"
@@ -228,23 +229,23 @@ void start(const Steps &steps, const LocalServer &server, bool running, Undo &un
 // A member accepts sessions before its node worker has reported, and until then it looks like a server without a
 // cluster. A former primary may also end the session, to rewind.
 void wait_until_member(const LocalServer &server) {
-    const auto end = std::chrono::steady_clock::now() + std::chrono::minutes(1);
     std::string why;
-    while (std::chrono::steady_clock::now() < end) {
+    const auto takes_part = [&] {
         const std::unique_ptr<Session> session = wait_for(server);
         try {
             if (is_member(*session))
-                return;
+                return true;
             why = session->value("SELECT reason FROM " + session->required_schema() + "ha_cluster");
         } catch (const Failure &failure) {
             if (failure.status() != exit_unreachable)
                 throw;
             why = failure.what();
         }
-        std::this_thread::sleep_for(std::chrono::milliseconds(100));
-    }
-    throw Failure(server.name() + " has the secret of a cluster, but takes no part in it: " + why,
-                  "Run \"pg_hactl doctor\" to find the cause.");
+        return false;
+    };
+    if (!poll_until(std::chrono::minutes(1), takes_part))
+        throw Failure(server.name() + " has the secret of a cluster, but takes no part in it: " + why,
+                      "Run \"pg_hactl doctor\" to find the cause.");
 }
 
 // Returns whether new settings wait for a restart.

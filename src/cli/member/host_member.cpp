@@ -4,6 +4,7 @@
 #include "cli/host/libraries.hpp"
 #include "client/failure.hpp"
 #include "client/member_password.hpp"
+#include "client/wait.hpp"
 #include "driver/password_file.hpp"
 #include "driver/state_file.hpp"
 #include "os/files.hpp"
@@ -20,7 +21,6 @@ namespace pg_ha::cli {
 
 namespace {
 
-constexpr std::chrono::milliseconds request_poll_interval{20};
 
 // Relative paths are relative to the data directory, as for the server.
 std::string file_setting(const LocalServer &server, const char *name) {
@@ -173,13 +173,13 @@ void stop_host_server(const LocalServer &server) {
 
 MemberReply complete_request(const Credentials &credentials, const Member &member, RequestKind kind,
                              const std::string &value, std::chrono::seconds timeout) {
-    const auto deadline = std::chrono::steady_clock::now() + timeout;
-    for (;; std::this_thread::sleep_for(request_poll_interval)) {
-        MemberReply reply = send_request(credentials, member.peer, {kind, member.name, value});
+    MemberReply reply;
+    (void)poll_until(timeout, [&] {
+        reply = send_request(credentials, member.peer, {kind, member.name, value});
         os::leave_if_stopped();
-        if (reply.status != ReplyStatus::pending || std::chrono::steady_clock::now() >= deadline)
-            return reply;
-    }
+        return reply.status != ReplyStatus::pending;
+    });
+    return reply;
 }
 
 } // namespace pg_ha::cli

@@ -11,6 +11,7 @@
 #include "cli/host/member_settings.hpp"
 #include "client/failure.hpp"
 #include "cli/output/consent.hpp"
+#include "client/wait.hpp"
 #include "driver/operations.hpp"
 #include "driver/rejoin_journal.hpp"
 #include "driver/state_echo.hpp"
@@ -18,7 +19,6 @@
 #include "member_router.hpp"
 #include "member_traces.hpp"
 #include "os/files.hpp"
-#include "os/process.hpp"
 #include "setup.hpp"
 
 #include <iostream>
@@ -119,23 +119,22 @@ Remaining check_cluster_can_spare(const HostMember &member) {
 // The primary refuses for one lease after the stop, and may itself be new.
 void remove_from_cluster(const HostMember &member) {
     const Credentials credentials = member.credentials();
-    const auto deadline = std::chrono::steady_clock::now() + removal_timeout;
     std::string reason;
-    do {
+    const auto is_removed = [&] {
         try {
             ReachedPrimary primary = reach_primary(member);
             const MemberReply reply = complete_request(credentials, peer_of(primary), RequestKind::remove_member,
                                                        std::to_string(raw(member.state.self)), removal_timeout);
-            if (reply.status == ReplyStatus::done)
-                return;
             reason = reply.text;
+            return reply.status == ReplyStatus::done;
         } catch (const Failure &failure) {
             reason = failure.what();
+            return false;
         }
-        os::wait_a_second();
-    } while (std::chrono::steady_clock::now() < deadline);
-    throw Failure("the cluster has not removed " + member.name() + ": " + reason,
-                  "The server is stopped. Run the same command again, or start the server to stay a member.");
+    };
+    if (!poll_until(removal_timeout, is_removed))
+        throw Failure("the cluster has not removed " + member.name() + ": " + reason,
+                      "The server is stopped. Run the same command again, or start the server to stay a member.");
 }
 
 void make_standby(const LocalServer &server) {
@@ -161,19 +160,18 @@ bool is_acting_primary(const LocalServer &server) {
 
 // A demoted primary restarts with crash recovery. If it is stopped before that is done, join cannot keep its data.
 void wait_for_recovery(const LocalServer &server, bool was_primary) {
-    const auto deadline = std::chrono::steady_clock::now() + recovery_timeout;
-    for (bool said = false; has_postmaster(server) && std::chrono::steady_clock::now() < deadline;
-         os::wait_a_second()) {
+    const auto may_stop = [&] {
         try {
-            if (Session(server.conninfo()).value("SELECT pg_catalog.pg_is_in_recovery()") == "t" || !was_primary)
-                return;
+            return !has_postmaster(server) ||
+                   Session(server.conninfo()).value("SELECT pg_catalog.pg_is_in_recovery()") == "t" || !was_primary;
         } catch (const Failure &failure) {
-            if (!was_primary && failure.sqlstate() != sqlstate::cannot_connect_now)
-                return;
+            return !was_primary && failure.sqlstate() != sqlstate::cannot_connect_now;
         }
-        if (!std::exchange(said, true))
-            std::cout << "  waiting until it has finished its recovery" << std::endl;
-    }
+    };
+    if (may_stop())
+        return;
+    std::cout << "  waiting until it has finished its recovery" << std::endl;
+    (void)poll_until(recovery_timeout, may_stop);
 }
 
 void leave_as_standby(const LocalServer &server, const std::optional<HostMember> &member, const LeaveOptions &options) {

@@ -7,6 +7,7 @@
 // The values travel only over the peer port (net/member_request.hpp). The primary's SQL port gets a SCRAM verifier.
 #include "cli/cluster/cluster.hpp"
 #include "client/failure.hpp"
+#include "client/wait.hpp"
 #include "driver/password_file.hpp"
 #include "host_member.hpp"
 #include "invitation.hpp"
@@ -23,7 +24,6 @@ namespace pg_ha::cli {
 namespace {
 
 constexpr std::chrono::seconds password_replay_timeout{10};
-constexpr std::chrono::milliseconds password_poll_interval{50};
 constexpr const char *rotation_lock = "8099547302466711412"; // an arbitrary key for an advisory lock
 constexpr const char *repeat_rotation = "No member is locked out. Fix the cause, and run the same command again.";
 
@@ -216,19 +216,18 @@ std::string members_behind(Connection &primary, const std::vector<std::string> &
     const std::string query = "SELECT m.name FROM " + primary.schema + "ha_members m, " + primary.schema +
                               "ha_members p WHERE p.is_self AND m.kind = 'data' AND NOT m.is_self AND NOT coalesce("
                               "m.timeline = p.timeline AND m.replayed_lsn >= $1::pg_catalog.pg_lsn, false)";
-    const auto deadline = std::chrono::steady_clock::now() + password_replay_timeout;
-    for (;; std::this_thread::sleep_for(password_poll_interval)) {
-        os::leave_if_stopped();
+    std::string names;
+    (void)poll_until(password_replay_timeout, [&] {
         const Answer behind = primary.session.ask(query, {lsn});
-        std::string names;
+        names.clear();
         bool awaited = false;
         for (std::size_t row = 0; row < behind.rows(); row++) {
             names += (names.empty() ? "" : ", ") + behind.text(row, "name");
             awaited = awaited || std::ranges::count(without, behind.text(row, "name")) == 0;
         }
-        if (!awaited || std::chrono::steady_clock::now() >= deadline)
-            return names;
-    }
+        return !awaited;
+    });
+    return names;
 }
 
 // A member that lacks the change could become the primary, so the old password stays on file until all have it.

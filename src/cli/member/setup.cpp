@@ -4,6 +4,7 @@
 #include "cli/host/reach.hpp"
 #include "client/failure.hpp"
 #include "cli/host/volumes.hpp"
+#include "client/wait.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "cli/cluster/status.hpp"
@@ -189,15 +190,18 @@ Session superuser_session(const LocalServer &server) {
 }
 
 std::unique_ptr<Session> wait_for(const LocalServer &server) {
-    for (const auto end = Clock::now() + std::chrono::minutes(1);; ::usleep(100000)) { // whoever started it has waited
-        os::leave_if_stopped();
+    std::unique_ptr<Session> session;
+    const auto accepts_login = [&] {
         try {
-            return std::make_unique<Session>(superuser_session(server));
+            session = std::make_unique<Session>(superuser_session(server));
         } catch (const Failure &failure) {
-            if (Clock::now() >= end || refuses_login(failure) || failure.status() != exit_unreachable)
+            if (refuses_login(failure) || failure.status() != exit_unreachable)
                 throw;
         }
-    }
+        return session != nullptr;
+    };
+    // Whoever started it has waited. After the timeout, a last attempt throws the reason.
+    return poll_until(std::chrono::minutes(1), accepts_login) ? std::move(session) : std::make_unique<Session>(superuser_session(server));
 }
 
 Conninfo login_to_watch(const LocalServer &server) {
@@ -215,8 +219,7 @@ void wait_and_show(const LocalServer &server, const std::string &what, const Eno
     std::optional<Conninfo> conninfo;
     const auto begun = Clock::now();
     auto enough_since = Clock::time_point::max();
-    while (Clock::now() < begun + start_patience) {
-        os::leave_if_stopped();
+    const auto is_shown = [&] {
         try {
             if (!conninfo)
                 conninfo = login_to_watch(server);
@@ -227,7 +230,7 @@ void wait_and_show(const LocalServer &server, const std::string &what, const Eno
                 if (defective.empty() || Clock::now() - enough_since >= defects_may_pass) {
                     std::cout << "\n"
                               << format_status(view, judge(view)) << std::flush;
-                    return;
+                    return true;
                 }
             }
             why = view.cluster.text(0, "reason");
@@ -241,9 +244,10 @@ void wait_and_show(const LocalServer &server, const std::string &what, const Eno
         }
         if (why != said && Clock::now() > begun + silence)
             std::cout << "  waiting: " << (said = why) << std::endl;
-        ::usleep(100000);
-    }
-    throw Failure(what + ": " + why, "Run \"pg_hactl doctor\" to find the cause.");
+        return false;
+    };
+    if (!poll_until(start_patience, is_shown))
+        throw Failure(what + ": " + why, "Run \"pg_hactl doctor\" to find the cause.");
 }
 
 } // namespace pg_ha::cli

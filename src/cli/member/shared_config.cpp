@@ -2,15 +2,14 @@
 #include "shared_config.hpp"
 
 #include "client/failure.hpp"
+#include "client/wait.hpp"
 #include "member_traces.hpp"
 #include "os/files.hpp"
-#include "os/process.hpp"
 #include "server_settings.hpp"
 
 #include <iostream>
 #include <regex>
 #include <sstream>
-#include <thread>
 
 namespace pg_ha::cli {
 
@@ -157,13 +156,10 @@ void wait_for_shared_configuration(Session &member) {
     const std::string query = "SELECT FROM " + member.required_schema() +
                               "ha_config_members WHERE member = current_setting('pg_ha.node_name')"
                               " AND NOT up_to_date AND NOT delayed AND problem IS NULL";
-    const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(30);
-    while (std::chrono::steady_clock::now() < end) {
-        os::leave_if_stopped();
-        if (const auto waiting = member.try_ask(query); !waiting || waiting->rows() == 0)
-            return;
-        std::this_thread::sleep_for(std::chrono::milliseconds(100));
-    }
+    (void)poll_until(std::chrono::seconds(30), [&] {
+        const auto waiting = member.try_ask(query);
+        return !waiting || waiting->rows() == 0;
+    });
 }
 
 } // namespace pg_ha::cli

@@ -2,9 +2,9 @@
 #include "journal_files.hpp"
 
 #include "client/failure.hpp"
+#include "client/wait.hpp"
 #include "member/kept_data.hpp"
 #include "os/files.hpp"
-#include "os/process.hpp"
 
 #include <algorithm>
 #include <fcntl.h>
@@ -89,10 +89,9 @@ void JournalFiles::check_no_command_runs() const {
 
 Fd JournalFiles::lock_step() const {
     Fd lock(open_lock_file(directory(), "/member.lock"));
-    for (bool is_first = true; !try_flock(lock, LOCK_EX, directory()); is_first = false) {
-        if (is_first)
-            std::cout << "waiting for the step of an earlier run" << std::endl;
-        os::wait_a_second();
+    if (const auto is_locked = [&] { return try_flock(lock, LOCK_EX, directory()); }; !is_locked()) {
+        std::cout << "waiting for the step of an earlier run" << std::endl;
+        (void)poll_until(no_timeout, is_locked);
     }
     return Fd(lock.release());
 }

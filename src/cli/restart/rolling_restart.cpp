@@ -12,6 +12,7 @@
 #include "cli/cluster/rolling.hpp"
 #include "cli/config/change.hpp"
 #include "cli/host/account.hpp"
+#include "client/wait.hpp"
 #include "os/process.hpp"
 #include "own_values.hpp"
 #include "survey.hpp"
@@ -123,12 +124,13 @@ private:
 Survey RollingRestart::wait_until(const Obstacle &obstacle_of,
                                   const std::function<Failure(const Failure &)> &at_timeout, unsigned seconds) {
     const auto start = Clock::now(), end = start + std::chrono::seconds(seconds);
-    for (std::string said;; os::wait_a_second()) {
+    std::string said;
+    std::optional<Survey> survey;
+    (void)poll_until(no_timeout, [&] {
         try {
-            Survey survey = take_survey(cluster_);
-            const std::string obstacle = obstacle_of(survey);
+            const std::string obstacle = obstacle_of(survey.emplace(take_survey(cluster_)));
             if (obstacle.empty())
-                return survey;
+                return true;
             throw Failure(obstacle);
         } catch (const Failure &obstacle) {
             os::leave_if_stopped();
@@ -138,8 +140,10 @@ Survey RollingRestart::wait_until(const Obstacle &obstacle_of,
                 obstacle.status() == exit_unreachable && Clock::now() - start < usual_restart_time;
             if (!may_be_restarting && std::exchange(said, obstacle.what()) != obstacle.what())
                 std::cout << "  waiting: " << said << std::endl;
+            return false;
         }
-    }
+    });
+    return std::move(survey).value();
 }
 
 Survey RollingRestart::first_survey() {
@@ -298,12 +302,7 @@ bool RollingRestart::stays_down(const Address &address) {
             return failure.sqlstate() == sqlstate::unable_to_connect;
         }
     };
-    for (const auto end = Clock::now() + std::chrono::seconds(options_.patience); Clock::now() < end;) {
-        if (!is_down())
-            return false;
-        os::wait_a_second();
-    }
-    return true;
+    return !poll_until(std::chrono::seconds(options_.patience), std::not_fn(is_down));
 }
 
 // A postmaster that fails with the cluster's new settings restores the previous ones, so a second start can succeed.
