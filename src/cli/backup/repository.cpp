@@ -25,6 +25,11 @@ std::string attachment_file(const Repository &own) { return own.config_file() + 
 
 } // namespace
 
+bool is_our_command(const std::string &command) {
+    return command.empty() || command == archive_command_when_off ||
+           command.find(backup_directory_variable) != std::string::npos;
+}
+
 std::string Repository::stanza() const { return std::string(stanza_in(id)); }
 
 std::string Repository::config_file() const {

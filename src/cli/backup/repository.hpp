@@ -22,6 +22,12 @@ using RepositoryOptions = std::map<std::string, std::string>;
 // For the other side of an SSH connection. The site's /etc/pgbackrest.conf may be unreadable, or for another cluster.
 inline constexpr const char *no_config_file = "/dev/null";
 
+inline constexpr const char *archive_command_when_off = ": pg_ha backups are off";
+inline constexpr const char *default_archive_timeout = "61s"; // an odd value, by which --off recognizes it
+
+// Whether this archive_command or restore_command is empty, or comes from pg_hactl.
+bool is_our_command(const std::string &command);
+
 struct Repository {
     std::string state_directory;
     std::string id; // the value of pg_ha.backup_repository

@@ -23,8 +23,6 @@ namespace pg_ha::cli {
 namespace {
 
 // It succeeds, so that no WAL piles up while archive_mode stays on.
-constexpr const char *archive_command_when_off = ": pg_ha backups are off";
-constexpr const char *default_archive_timeout = "61s"; // an odd value, by which --off recognizes it
 
 struct BackupSetup : RepositoryArguments {
     std::string directory;
@@ -44,11 +42,6 @@ struct Archiving {
     bool has_timeout = false;
     bool has_library = false;
 };
-
-bool is_our_command(const std::string &command) {
-    return command.empty() || command == archive_command_when_off ||
-           command.find(backup_directory_variable) != std::string::npos;
-}
 
 // The other tool's command is not shown, because it may contain a password.
 void examine_member(Connection &member, bool replace, Archiving &archiving) {

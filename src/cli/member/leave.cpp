@@ -5,6 +5,7 @@
 //
 // Must never leave a writable server at a member's address: standby.signal is written before pg_ha is removed from
 // the libraries. Only the last data member becomes an ordinary server.
+#include "cli/backup/repository.hpp"
 #include "cli/cluster/connection_option.hpp"
 #include "cli/cluster/operator.hpp"
 #include "cli/cluster/status.hpp"
@@ -174,6 +175,21 @@ void wait_for_recovery(const LocalServer &server, bool was_primary) {
     (void)poll_until(recovery_timeout, may_stop);
 }
 
+// Before the consent, because the passphrase may exist nowhere else.
+void announce_end_of_backups(const LocalServer &server, bool is_last) {
+    if (!newest_repository(server.state_directory()))
+        return;
+    const Repository repository = host_repository(server);
+    if (is_last)
+        std::cout << "Backups and WAL archiving end. Stanza " << repository.stanza() << " in " << repository.location()
+                  << " keeps the existing backups.\n"
+                  << std::flush;
+    if (!repository.option("repo1-cipher-pass").empty())
+        std::cerr << "WARNING:  this host's copy of the backups' passphrase is removed, and no backup can be restored "
+                     "without the passphrase\nHINT:  Unless you have a copy, save \""
+                  << repository.config_file() << "\" first.\n";
+}
+
 void leave_as_standby(const LocalServer &server, const std::optional<HostMember> &member, const LeaveOptions &options) {
     const bool tells_cluster = member && !options.local_only;
     const auto check = [&] {
@@ -185,6 +201,7 @@ void leave_as_standby(const LocalServer &server, const std::optional<HostMember>
         std::cerr << "WARNING:  without " << member->name() << ", the cluster has no automatic failover until you add "
                   << (rest.data < 2 ? "a server" : "a server or a witness") << "\n";
     std::cout << server.name() << " leaves its cluster. It keeps its data, and is stopped.\n" << std::flush;
+    announce_end_of_backups(server, false);
     options.consent.require("Leave the cluster?");
 
     const Steps steps(options.consent.dry_run);
@@ -259,7 +276,8 @@ std::vector<std::string> dissolve_cluster(const HostMember &member, const Consen
               << "which ends its sessions.\n";
     if (member.members().size() > 1)
         std::cout << "Stop the witnesses afterwards, and remove their state directories.\n";
-    std::cout << std::flush;
+    std::cout << "Routers stop working, so clients must connect to this server directly.\n" << std::flush;
+    announce_end_of_backups(server, true);
     consent.require("Dissolve the cluster?");
 
     const Steps steps(consent.dry_run);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "member_traces.hpp"
 
+#include "cli/backup/repository.hpp"
 #include "cli/host/libraries.hpp"
 #include "cli/host/member_settings.hpp"
 #include "driver/state_echo.hpp"
@@ -39,6 +40,22 @@ std::set<std::string> pg_ha_settings_in(const std::string &text) {
     std::erase_if(names, [](const std::string &name) { return !name.starts_with("pg_ha."); });
     return names;
 }
+
+// The commands of pg_ha's backups need the library and the state directory.
+std::set<std::string> backup_settings_in(const std::string &text) {
+    std::map<std::string, std::string> values = values_in(text);
+    const auto is_ours = [&values](const char *name) { return !values[name].empty() && is_our_command(values[name]); };
+    std::set<std::string> names;
+    if (is_ours("archive_command"))
+        names = {"archive_command", "archive_mode"};
+    if (is_ours("archive_command") && values["archive_timeout"] == default_archive_timeout)
+        names.insert("archive_timeout");
+    if (is_ours("restore_command"))
+        names.insert("restore_command");
+    return names;
+}
+
+std::string without_backups(const std::string &text) { return without_settings(text, backup_settings_in(text)); }
 
 std::string without_pg_ha_settings(const std::string &text) { return without_settings(text, pg_ha_settings_in(text)); }
 
@@ -91,7 +108,7 @@ std::string without_member_rules(const std::string &text) {
 
 std::string with_cluster_settings_inlined(const std::string &text, const std::string &cluster_settings) {
     std::string inlined;
-    for (const std::string &line : lines_with_ends(cluster_settings))
+    for (const std::string &line : lines_with_ends(without_backups(cluster_settings)))
         if (!line.starts_with('#'))
             inlined += line;
     std::string result;
@@ -133,7 +150,8 @@ void remove_library(const LocalServer &server) {
     for (const std::string &entry : others)
         list +=
             (list.empty() ? "" : ", ") + (entry.find_first_of(", ") == std::string::npos ? entry : '"' + entry + '"');
-    const std::string with_override = edit_settings(os::read_for_edit(file), {{libraries_setting, list}});
+    const std::string with_override =
+        edit_settings(without_backups(os::read_for_edit(file)), {{libraries_setting, list}});
     os::write_file(file, with_override);
 
     const std::string managed = cluster_settings_of(server);
@@ -208,6 +226,10 @@ std::vector<std::string> kept_traces(const LocalServer &server, const std::strin
             names += (names.empty() ? "" : ", ") + name;
     if (!names.empty())
         kept.push_back("these settings in postgresql.auto.conf: " + names);
+    if (os::exists(server.directory + "/PG_VERSION") && server.setting("archive_mode").value_or("off") != "off" &&
+        server.setting("archive_command").value_or("").empty() &&
+        server.setting("archive_library").value_or("").empty())
+        kept.emplace_back("your own archive_mode, without an archive_command: set one or turn it off, or WAL piles up");
     if (!pg_ha_settings_in(os::read_for_edit(server.config_file)).empty())
         kept.push_back("your own pg_ha settings in " + server.config_file + ", which have no effect");
     return kept;

@@ -3,6 +3,7 @@
 // Removing from a host's files what create, join and the server have added. Each function can be repeated.
 //
 // Must never change what clients see: the cluster-wide settings and pg_hba.conf lines become the server's own.
+// Nothing that it keeps may depend on what it removes.
 #pragma once
 
 #include "cli/host/local_server.hpp"
@@ -16,7 +17,7 @@ namespace pg_ha::cli {
 std::string without_member_rules(const std::string &text);
 
 // The text of postgresql.conf with pg_ha's block dissolved, and `cluster_settings` in place of the include line.
-// pg_ha's own settings and shared_preload_libraries are left out.
+// pg_ha's own settings, those of its backups, and shared_preload_libraries are left out.
 std::string with_cluster_settings_inlined(const std::string &text, const std::string &cluster_settings);
 
 // The files that remove_library() and remove_member_rules() replace. Throws Failure if one cannot be replaced.
