@@ -38,7 +38,8 @@ const char *to_string(Refusal refusal) {
 
 const char *to_string(Rejection rejection) {
     switch (rejection) {
-    case Rejection::name_in_use: return "another member has this pg_ha.node_name; if it is permanently lost, run ha_remove_member() on the primary";
+    case Rejection::name_in_use:
+        return "another member has this pg_ha.node_name, or this address and port; if it is permanently lost, run ha_remove_member() on the primary";
     case Rejection::wrong_system: return "its data directory is not a clone of this cluster (system identifier differs)";
     case Rejection::stale_incarnation: return "its state directory is an old copy";
     case Rejection::cloned_identity: return "another server runs with the same identity";

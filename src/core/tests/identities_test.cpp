@@ -283,6 +283,20 @@ TEST_F(Identities, ASilentMemberIsNotReplacedBeforeItIsUnreachable) {
     EXPECT_NE(node->durable().configuration.find(id(2)), nullptr) << "it was back in time";
 }
 
+TEST_F(Identities, TheAddressOfALiveMemberAdmitsNoOther) {
+    start_as_primary();
+    answer(2, 1);
+    answer(3, 1);
+    out.clear();
+    for (const int holder : {1, 2})
+        hear(9, 1, JoinRequest{{id(9), "w", MemberKind::witness, false, node->durable().configuration.find(id(holder))->peer, {}, 0}, 0});
+    EXPECT_EQ(sent<Rejected>().size(), 2u);
+    now += seconds(3);
+    answer(3, 1);
+    hear(9, 1, JoinRequest{{id(9), "w", MemberKind::witness, false, node->durable().configuration.find(id(2))->peer, {}, 0}, 0});
+    EXPECT_EQ(sent<Rejected>().size(), 2u) << "a new host may get the address of a lost one";
+}
+
 // A copy of a member that is down may have all that the member has, but not its place: an operator says that it is gone.
 TEST_F(Identities, AMemberIsNotReplacedFromElsewhere) {
     start_as_primary();

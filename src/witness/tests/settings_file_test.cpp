@@ -3,6 +3,8 @@
 // The configuration file: what is taken, what is refused, and that a refusal names its key.
 #include "witness/settings_file.hpp"
 
+#include "os/files.hpp"
+
 #include <gtest/gtest.h>
 
 #include <map>
@@ -158,6 +160,8 @@ TEST(SettingsFile, AReloadTakesWhatMayChangeAndNamesTheRest) {
     EXPECT_EQ(running.node_name, "w");
 }
 
-TEST(SettingsFile, TheExampleIsAGoodConfiguration) {
-    EXPECT_EQ(read_settings(PG_HA_SOURCE_DIR "/src/witness/pg_ha_witness.conf").size(), 1u);
+TEST(SettingsFile, TheExampleLacksOnlyItsAddresses) {
+    const std::string example = os::read_whole_file(PG_HA_SOURCE_DIR "/src/witness/pg_ha_witness.conf");
+    EXPECT_NE(error_of(example), "");
+    EXPECT_EQ(parse("peers = db1\nadvertise_address = w\n" + example).size(), 1u);
 }
