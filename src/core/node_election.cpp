@@ -411,8 +411,8 @@ void Node::Impl::on_vote_reply(const Message &message, const VoteReply &reply) {
     if (ahead && voter && fetches_wal_of(*voter, reply.position))
         return lose_ballot(name_of(message.from) + " is ahead");
     if (ahead && order_stands(now) && election.ballots_lost > 0) { // at first it may be half a record, which recovery gives up
-        end_order(name_of(message.from) + " has more WAL (up to " + to_string(reply.position) + ", here up to " +
-                      to_string(local.position) + ")",
+        end_order(name_of(message.from) + " has more WAL (up to " + in_words(reply.position) + ", here up to " +
+                      in_words(local.position) + ")",
                   message.from);
         return lose_ballot(name_of(message.from) + " is ahead");
     }

@@ -66,8 +66,8 @@ std::string Node::Impl::forced_obstacle(Instant at) const {
         const bool ahead = data && theirs.position_known && theirs.position > local.position && !configuration().out_of_play(member);
         const bool incomplete = wal_is_damaged(theirs) || (!theirs.promotable && theirs.replayed >= theirs.position.lsn); // it needs WAL that is gone
         if (ahead && !incomplete)
-            return member.name + " has more WAL (up to " + to_string(theirs.position) + ", here up to " +
-                   to_string(local.position) + "): fail over to that server instead";
+            return member.name + " has more WAL (up to " + in_words(theirs.position) + ", here up to " +
+                   in_words(local.position) + "): fail over to that server instead";
         if (!row->report.cannot_save && (!data || (theirs.position_known && theirs.in_recovery)))
             able.insert(member.id);
         if (able.contains(member.id) && !ahead)
@@ -99,7 +99,7 @@ std::string Node::Impl::forced_price() const {
     std::string price = has_all ? "this node has every acknowledged commit, as far as it knows (configuration " +
                                       std::to_string(raw(configuration().version.term)) + "." +
                                       std::to_string(configuration().version.index) + ")"
-                                : "acknowledged commits after " + to_string(local.position) + " are lost";
+                                : "acknowledged commits after " + in_words(local.position) + " are lost";
     if (!has_all && following.position > local.position.lsn)
         price += ", and such commits exist: a primary was last known to be at " + to_string(following.position);
     if (wal_is_damaged(local))

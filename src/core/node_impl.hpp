@@ -29,6 +29,9 @@
 
 namespace pg_ha {
 
+// For operators: "0/1A2B3C40 on timeline 5".
+inline std::string in_words(Position position) { return to_string(position.lsn) + " on timeline " + std::to_string(raw(position.timeline)); }
+
 constexpr Duration order_holds = std::chrono::seconds(60); // as long as ha_failover() waits
 constexpr std::uint64_t rounds_between_link_reports = 5;   // they are bulky
 

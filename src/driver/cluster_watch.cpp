@@ -72,8 +72,10 @@ void ClusterWatch::look_at_primary(const Status &status, Instant now, std::vecto
             continue;
         const bool same = member.member.name == last_.name && member.report.term == last_.term;
         if (!same) {
+            const bool was_self = std::ranges::any_of(status.members, [this](const MemberStatus &one) { return one.self && one.member.name == last_.name; });
+            const char *unseen = was_self ? "elected after this server had stepped down or stopped" : "elected while this server was down";
             const PrimaryLoss why = last_.name.empty() ? PrimaryLoss{.text = "the first primary that this server has seen"}
-                                    : heard_ == never  ? PrimaryLoss{.text = "elected while this server was down"}
+                                    : heard_ == never  ? PrimaryLoss{.text = unseen}
                                     : loss_.known()    ? loss_
                                                        : heartbeat_timeout_of(last_.name);
             changes.push_back({"new_primary", why.text, last_.name, member.member.name, heard_ == never ? Duration{-1} : now - heard_,

@@ -89,6 +89,11 @@ int run_failover(const FailoverOptions &options) {
     Connection standby = cluster.connect(address);
     const Answer check = check_failover(cluster, standby);
     const std::optional<std::string> obstacle = check.get(0, "obstacle");
+    if (obstacle && standby.session.value("SELECT pg_catalog.pg_is_in_recovery()") == "f")
+        throw Failure(address.name + " is a primary that cannot acknowledge commits, and only a standby can be forced",
+                      "Nothing has been changed. If the other voters are permanently lost, power them off. Then "
+                      "restart PostgreSQL on " +
+                          address.name + ", wait a few seconds, and run this command again.");
     if (obstacle && !view.cluster.is_true(0, "paused"))
         throw Failure("cannot force a failover to " + address.name + ": " + *obstacle,
                       "Nothing has been changed. \"pg_hactl status\" shows the state of each member.");

@@ -284,7 +284,7 @@ TEST_F(Order, EndsWithTheNameOfTheServerThatHasMoreWal) {
     ASSERT_TRUE(asks());
     refuse(Refusal::position_behind, position(1, 1500));
     EXPECT_FALSE(state().holds);
-    EXPECT_EQ(state().ended, "n3 has more WAL (up to 1/0/5DC, here up to 1/0/3E8)");
+    EXPECT_EQ(state().ended, "n3 has more WAL (up to 0/5DC on timeline 1, here up to 0/3E8 on timeline 1)");
     EXPECT_EQ(state().ahead, id(3));
     EXPECT_FALSE(asks(seconds(70))) << "nobody waits for an election any more";
     EXPECT_EQ(role(), Role::standby);

@@ -117,7 +117,7 @@ void NodeWorker::answer_failover(uint32 request, bool accepted) {
             ereport(WARNING, (errmsg("pg_ha: FORCED FAILOVER by an operator: this server becomes the primary of term %u",
                                      raw(status.term)),
                               errdetail("Unreachable voters: %s. Accepted: %s.", forced.missing.c_str(), forced.price.c_str()),
-                              errhint("Rewind or re-clone any former primary before you use it again.")));
+                              errhint("A former primary rejoins as a standby once it reaches this server. Until then, keep clients away from it.")));
         else
             forced.obstacle = status.reason;
     }

@@ -127,7 +127,7 @@ Datum ha_failover(PG_FUNCTION_ARGS) {
     const pg_ha::Snapshot *snapshot = wait_until_primary(reply, ordered);
     if (!ordered)
         ereport(WARNING, (errmsg("accepted: %s", reply.text),
-                          errhint("Rewind or re-clone any former primary before you use it again.")));
+                          errhint("A former primary rejoins as a standby once it reaches this server. Until then, keep clients away from it.")));
     PG_RETURN_TEXT_P(cstring_to_text(
         psprintf("%s is the primary of term %u", snapshot->node_name, static_cast<unsigned>(snapshot->term))));
 }
