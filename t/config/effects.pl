@@ -114,6 +114,18 @@ subtest 'pasted lines' => sub {
         for ['set'], [qw(config set)];
 };
 
+subtest 'a value that its library turns out to refuse' => sub {
+    config(0, $everywhere, 'is accepted without the library', qw(set auto_explain.log_min_duration=5sec));
+    my ($standby) = grep { $_ ne $cluster->wait_whole && $_ ne 'rome' } $cluster->names;
+    my $restart = sub { alter_system($standby, @_); $cluster->stop($standby); $cluster->start($standby); };
+    $restart->('SET shared_preload_libraries = pg_ha, auto_explain');
+    $ctl->comes_to_say(0, qr{$standby.*auto_explain.log_min_duration is ignored}, 'and is then reported', 'config', 'show');
+    config(0, qr{in effect}, 'a valid one', qw(set auto_explain.log_min_duration=5s));
+    $ctl->comes_to_say(0, qr{\A(?!.*is ignored)}s, 'is not', 'config', 'show');
+    $restart->('RESET shared_preload_libraries');
+    $cluster->wait_whole;
+};
+
 subtest 'a value that needs a restart' => sub {
     config(0, qr{is stored on .*\nA restart is pending}, 'is not yet in effect', qw(set shared_buffers=20MB));
     $ctl->says(0, qr{\A(?!.*WARNING)}s, 'and is no cause for a warning', qw(restart --rolling --dry-run));

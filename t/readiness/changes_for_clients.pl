@@ -32,6 +32,14 @@ $cluster->try_change('`ALTER SYSTEM SET synchronous_commit = off`',
 PgHaRouter->new($cluster, options => [ '--key-file', $cluster->state_directory('london') . '/router/key' ]);
 like($cluster->hactl(qw(config set pg_ha.routers=off)), qr/^1: .*Routers use this member/s,
     'routers cannot be turned off while they are connected');
+my $key_file = $cluster->dir . '/router.key';
+PgHaCluster::write_file($key_file, 'ab' x 32 . "\n");
+chmod 0600, $key_file;
+like($cluster->hactl(qw(config set), "pg_ha.router_key_file=$key_file"), qr/^1: .*none of the present router keys/s,
+    'nor can their key be replaced');
+PgHaCluster::append($key_file, PgHaCluster::read_file($cluster->state_directory('london') . '/router/key'));
+like($cluster->hactl(qw(config set), "pg_ha.router_key_file=$key_file"), qr/^0: /, 'but a key can be added');
+like($cluster->hactl(qw(config undo)), qr/^0: /, 'and removed');
 $cluster->try_change('`pg_hactl config set ssl=off`, with routers',
     make => sub { $cluster->hactl(qw(config set ssl=off)) },
     says => qr/^1: .*Routers use this member.*HINT/s);

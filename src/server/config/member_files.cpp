@@ -177,6 +177,19 @@ void fall_back(int code, Datum) {
     });
 }
 
+// A value for a library that was not loaded could not be checked when it was stored.
+bool is_ignored_value(const std::string &name, const std::string &value) {
+    const config_generic *setting = setting_named(name);
+    if (name.find('.') == std::string::npos || (setting != nullptr && setting->source >= PGC_S_FILE))
+        return false;
+    int result = 0;
+    guarded([&] {
+        result = set_config_option(name.c_str(), value.c_str(), PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET, false,
+                                   DEBUG5, false);
+    });
+    return result == 0;
+}
+
 } // namespace
 
 std::string read_config_file(const std::string &path) {
@@ -261,6 +274,9 @@ std::string find_drift(const Version &version) {
         found.push_back(in_quotes(ConfigFileName) + " does not include " + managed_name);
     for (const Line &line : overrides_in(read_lines()))
         found.push_back(line.name + " is overridden by " + line.source());
+    for (const auto &[name, value] : version.content.settings)
+        if (is_ignored_value(name, value))
+            found.push_back(name + " is ignored, because its library does not accept that name or value");
     return joined(found);
 }
 

@@ -161,6 +161,7 @@ const Names &examined_settings() {
                      "post_auth_delay",
                      "ssl",
                      "pg_ha.routers",
+                     "pg_ha.router_key_file",
                      "huge_pages",
                      "logging_collector",
                      "log_directory",

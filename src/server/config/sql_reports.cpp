@@ -219,8 +219,8 @@ bool read_drift(HealthRow *row) {
         strlcpy(row->problem, joined(problems).c_str(), sizeof(row->problem));
         if (!problems.empty())
             strlcpy(row->hint,
-                    "See the view ha_config_members. Remove an override with ALTER SYSTEM RESET, or repair "
-                    "a member's files with SELECT ha_config_apply().",
+                    "See ha_config_members. Remove an override with ALTER SYSTEM RESET, correct a value "
+                    "with pg_hactl config, or repair the files with SELECT ha_config_apply().",
                     sizeof(row->hint));
     });
     make_readable(row->problem);

@@ -4,6 +4,7 @@
 #include "config.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
+#include "routing/router_key.hpp"
 #include "rules.hpp"
 #include "server.hpp"
 #include "shared/compat.hpp"
@@ -254,6 +255,23 @@ void check_log_file(const Settings &values) {
                       "Create the directory on every member, and let the server's user write to it.");
 }
 
+// Empty if the file cannot be read.
+std::vector<routing::Key> accepted_router_keys() {
+    std::vector<routing::Key> keys;
+    (void)run_cpp([&keys] { keys = routing::read_key_file(router_key_file()); });
+    return keys;
+}
+
+void check_router_keys(std::string new_file) {
+    const std::vector<routing::Key> before = accepted_router_keys();
+    const Swapped file(guc_router_key_file, new_file.data());
+    const std::vector<routing::Key> after = accepted_router_keys();
+    if (!before.empty() && std::ranges::find_first_of(before, after) == before.end())
+        throw Refusal("the new pg_ha.router_key_file has none of the present router keys",
+                      "Routers use this member, and could no longer connect.",
+                      "Add the routers' key to that file on every member, or stop the routers first.");
+}
+
 } // namespace
 
 bool install_in_trial() {
@@ -278,7 +296,10 @@ TrialResult try_settings(const Lines &lines, const Names &changed) {
     if (values.empty())
         throw Refusal("shared_preload_libraries would lack pg_ha", "A member accepts no writes without the library.",
                       "Add pg_ha to the list.");
-    check_values(values, changed, member_needs());
+    const Needs needs = member_needs();
+    check_values(values, changed, needs);
+    if (needs.has_routers && changed.contains("pg_ha.router_key_file"))
+        check_router_keys(values.at("pg_ha.router_key_file"));
     check_shared_memory(trial.shared_memory_mb(), values.at("huge_pages") == "on");
     if (values.at("logging_collector") == "on" &&
         any_changed(changed, {"logging_collector", "log_directory", "log_filename"}))
