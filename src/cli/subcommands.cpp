@@ -4,6 +4,8 @@
 // cluster/uri.cpp is a short example. The overview, the shell completion and the man page follow this table.
 #include "subcommands.hpp"
 
+#include "cli/doctor/unfinished.hpp"
+
 namespace pg_ha::cli {
 
 // Declares the function where the table names it, so that a subcommand needs no header and no #include here.
@@ -21,8 +23,10 @@ std::span<const Subcommand> subcommands() {
         {"leave", COMMAND(leave_command), "Take the server on this host out of its cluster"},
         {"rotate", COMMAND(rotate_command), "Change the cluster secret and the replication password"},
         {"run", COMMAND(container_command), "Run a member as the entry point of a container"},
-        {"status", COMMAND(status_command), "Show the health of the cluster and its members"},
-        {"watch", COMMAND(watch_command), "Show the status repeatedly"},
+        {"status", [](CommandLine &line) { return status_command(line, unfinished_commands); },
+         "Show the health of the cluster and its members"},
+        {"watch", [](CommandLine &line) { return watch_command(line, unfinished_commands); },
+         "Show the status repeatedly"},
         {"doctor", COMMAND(doctor_command), "Check this host and the cluster for problems"},
         {"verify", COMMAND(verify_command), "Compare the data of each standby with the primary's"},
         {"events", COMMAND(events_command), "Show the event history of the members"},

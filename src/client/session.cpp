@@ -341,6 +341,8 @@ std::string Session::required_schema() {
         return *found;
     if (only_observes())
         throw Failure("pg_ha only observes on " + server(), "\"pg_hactl observed\" on that host shows what it would have done.");
+    if (ask("SELECT FROM pg_catalog.pg_settings WHERE name = 'pg_ha.node_name'").rows() == 0)
+        throw Failure(server() + " has not loaded pg_ha, and is not a member of a cluster", not_a_member_hint, exit_unreachable);
     throw Failure("database \"" + value("SELECT pg_catalog.current_database()") + "\" of " + server() + " has no extension pg_ha",
                   "Name another database with dbname=, or run CREATE EXTENSION pg_ha there.", exit_unreachable);
 }

@@ -20,6 +20,11 @@ struct pg_result;
 namespace pg_ha {
 inline namespace client {
 
+// "create" on a reinstalled host would start a second cluster at a member's address.
+inline constexpr const char *not_a_member_hint =
+    "If the cluster exists, run \"pg_hactl join HOST\" on that server's host, with another member as HOST. Run "
+    "\"pg_hactl create\" only for a new cluster.";
+
 using Parameters = std::vector<std::optional<std::string>>; // std::nullopt is NULL
 
 class Answer {

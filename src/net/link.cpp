@@ -95,6 +95,7 @@ void Link::connected(const boost::system::error_code &error) {
 }
 
 void Link::connect_failed(const boost::system::error_code &error) {
+    refusal_.clear();
     const bool refused_by_kernel = error == asio::error::connection_refused;
     network_.log(NetLogLevel::debug, {}, "could not connect to peer " + describe() + ": " + error.message());
     ++failures_;
@@ -158,6 +159,7 @@ void Link::greeted(std::string_view payload) {
 
 void Link::found(const Greeting &peer) {
     offer_ = 0;
+    refusal_.clear();
     peer_ = peer;
     home_ = target_;
     lost_ = gone_told_ = false;
@@ -189,6 +191,7 @@ void Link::refused(const std::string &what) {
         channel_->close();
     channel_.reset();
     lost_ = false;
+    refusal_ = what;
     ++refusals_;
     wait_and_dial(pace_refused(), true);
 }

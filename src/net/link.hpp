@@ -40,6 +40,7 @@ public:
     NodeId peer() const { return peer_.id; } // as of the last handshake
     const std::string &peer_name() const { return peer_.name; }
     const std::shared_ptr<Channel> &channel() const { return channel_; }
+    const std::string &refusal() const { return refusal_; } // why the last dial was answered, and gave no link
 
     void on_secured() override;
     void on_frame(std::string_view payload) override;
@@ -91,6 +92,7 @@ private:
     unsigned refusals_ = 0;         // in a row: connected, but to nobody to whom a link is missing
     unsigned offer_ = 0;            // which proof, see Tls
     std::string not_taken_because_; // the offers before this one
+    std::string refusal_;
 };
 
 } // namespace pg_ha

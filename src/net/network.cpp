@@ -153,6 +153,13 @@ std::vector<std::string> Network::without_certificate() const {
     return names;
 }
 
+std::string Network::refusal_at(const Endpoint &peer) const {
+    for (const std::shared_ptr<Link> &link : links_)
+        if (link->endpoint() == peer)
+            return link->refusal();
+    return "";
+}
+
 const Link *Network::established_link(NodeId peer) const {
     for (const std::shared_ptr<Link> &link : links_)
         if (link->established() && link->peer() == peer)

@@ -33,6 +33,7 @@ public:
     void set_seeds(const std::vector<Endpoint> &seeds);
     void set_credentials(const Credentials &credentials);
     std::vector<std::string> without_certificate() const;
+    std::string refusal_at(const Endpoint &peer) const;
     void flush_dirty();
     bool has_unsent() const;
 

@@ -155,6 +155,8 @@ std::vector<std::string> Runtime::without_certificate() const {
     return impl_->network ? impl_->network->without_certificate() : std::vector<std::string>{};
 }
 
+std::string Runtime::refusal_at(const Endpoint &peer) const { return impl_->network ? impl_->network->refusal_at(peer) : ""; }
+
 bool Runtime::is_open() const { return impl_->network != nullptr; }
 
 void Runtime::watch(int fd, std::function<void()> ready) { impl_->watch(fd, std::move(ready)); }

@@ -67,6 +67,8 @@ public:
     void set_seeds(const std::vector<Endpoint> &seeds);
     // Peers that have proven the secret, where a certificate would do.
     std::vector<std::string> without_certificate() const;
+    // Why there is no link although something answers at this address. Empty if there is a link, or no answer.
+    std::string refusal_at(const Endpoint &peer) const;
 
     // Call `ready` whenever fd is readable.  The fd stays the caller's, but becomes non-blocking.
     void watch(int fd, std::function<void()> ready);

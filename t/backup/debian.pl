@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # Root tests a restore and opens a scratch server beside one of Debian's clusters, whose configuration is not in the
-# backup. Its pg_wal is a link, and its WAL needs a replication origin.
+# backup. Its pg_wal is a link, and its WAL needs a replication origin. Then the server leaves.
 use strict;
 use warnings;
 use FindBin;
@@ -52,5 +52,27 @@ ok(-l "$data/pg_wal" && !-l "$scratch->{directory}/data/pg_wal", 'and has a pg_w
 like(run(qw(pg_hactl restore --remove)), qr/^Removed/, 'it can be removed');
 is_deeply(host_files(), $files, 'the configuration and the PID file of the cluster are unchanged');
 is(run('find', '/var/lib/postgresql/wal', '-name', '00000002*'), '', 'its pg_wal has nothing of a copy');
+
+# -- the last server leaves, with an encrypted repository and the data that a restore has set aside
+PgHaCluster::write_file("$dir/secrets", "cipher-pass=only here\n");
+run(qw(pg_hactl backup setup --stanza second --secrets), "$dir/secrets");
+my @kept = map { "$data.$_" } qw(before_restore_1 restore);
+run(qw(runuser -u postgres -- mkdir), @kept);
+my ($status, $out, $err) = PgHaCluster::run_command(240, qw(pg_hactl leave --yes));
+like("$status $out", qr{^0 .*Backups and WAL archiving end\. Stanza second in \Q$dir\E/repository}s,
+    'leave says that backups end, and where they are');
+like($err, qr/WARNING: .*passphrase.*\nHINT:/, 'it warns of the passphrase');
+like($out, qr/^  \Q$_\E\b/m, "it names $_") for @kept;
+is(sql(q{SELECT string_agg(name, ' ') FROM pg_file_settings WHERE name ~ '^(archive_(command|timeout)|restore_)'}), '',
+    'no setting of the backups is left');
+like($out, qr/^  your own archive_mode, without an archive_command/m, "the site's archive_mode is kept, and named");
+like((PgHaCluster::run_command(60, qw(pg_hactl status)))[2], qr/HINT: .*pg_hactl join.*pg_hactl create/,
+    'status names the commands that make it a member');
+like((PgHaCluster::run_command(60, qw(pg_hactl join 10.77.0.1)))[2], qr/cannot join itself\nHINT: +Name another/,
+    'join recognizes its own server');
+run('pg_ctlcluster', $major, qw(main stop));
+run('touch', "$data/pg_hactl.clone");
+like((PgHaCluster::run_command(60, qw(pg_hactl status)))[2], qr/copy of the data .* is unfinished\nHINT:/,
+    'status names an unfinished command while no server answers');
 
 done_testing();

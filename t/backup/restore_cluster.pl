@@ -36,6 +36,14 @@ my ($killed) = $cluster->with_step_replaced('rome', 'retire', 'kill -KILL $RESTO
     sub { $cluster->run_documented('paris', $restore, $time) });
 is_deeply([ $killed, scalar(my @retired = $cluster->old_directories) ], [ 137, 2 ],
     'the restore is killed when it has stopped two members');
+my $finish = qr{restore to .* is unfinished.* run on paris: pg_hactl restore --cluster --to '\Q$time\E'};
+for my $name ($cluster->names) {
+    my $report = ($cluster->hactl($name, 'doctor'))[1];
+    like($report, $name eq 'paris' ? $finish : qr{started on paris is unfinished}, "doctor on $name says so");
+    unlike($report, qr{Start it}, '... and does not advise a start that would fail');
+}
+my @status = ("$cluster->{bindir}/pg_hactl", 'status', '-d', "host=$cluster->{dir} port=" . $cluster->node('rome')->{port});
+like((PgHaCluster::run_command(60, @status))[1], qr{started on paris is unfinished}, 'so does status on the last server');
 must_run_documented('paris', $restore, $time);
 $cluster->all_have_rows($until_then, 'has exactly the rows that were acknowledged until then');
 is($cluster->wait_whole, 'paris', 'the member that ran the command is the primary');

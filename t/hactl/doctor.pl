@@ -140,10 +140,32 @@ mended($asks, sub { put_first('host replication postgres 127.0.0.1/32 trust'); s
     [ 'an archiver that fails', sub { set($primary, "archive_command = 'false'"); $cluster->sql($primary, 'SELECT pg_switch_wal()') },
         qr{^MEND +archive +$primary: the archiver fails at}m ]);
 
+sub add_job {
+    my ($file, $line, @names) = @_;
+    PgHaCluster::append($cluster->data($_) . "/$file", "$line\n") for @names;
+    kill 'HUP', map { $cluster->postmaster($_) } @names;
+    return;
+}
+for my $job ([ 'pg_hba.conf', 'local all job peer map=jobs' ], [ 'pg_ident.conf', 'jobs cron job' ]) {
+    my $shown = $job->[1] =~ s/ /  /gr;
+    mended($asks, sub { add_job(@$job, $asks, $closed) },
+        [ "a local job in $job->[0]", sub { add_job(@$job, $primary) }, qr{^MEND +clients +$asks: its $job->[0] lacks .*: $shown}m ]);
+}
+
 # -- a server that is down, as it is told there and elsewhere
 mended('rome', sub { $_[0] =~ /Start it: (.* start)\b/ ? $cluster->must_run('sh', '-c', "$1 >/dev/null") : fail("no command in: $_[0]") },
     [ 'a server that is down', sub { $cluster->stop('rome') }, qr{^MEND +server .*does not run\. Start it}m ]);
 $cluster->adopt('rome');
 mended('paris', sub { $cluster->start('rome') }, [ 'the same, as another sees it', sub { $cluster->stop('rome') },
         qr{^MEND +ports +\w+: receives no heartbeats from rome\. Start}m ]);
+
+# -- a member's host is reinstalled, and gets a cluster of its own
+$cluster->stop('rome');
+rename $_, "$_.lost" or die "$_: $!\n" for $cluster->data('rome'), $cluster->state_directory('rome');
+$ctl->says(0, qr{primary rome}, 'a second cluster', 'create', '-D', $cluster->data('rome'), $ctl->own_settings('rome'), qw(--advertise-address 127.0.0.1),
+    map { ('-c', $_) } 'unix_socket_directories=' . $cluster->dir, qw(listen_addresses=127.0.0.1 pg_ha.listen_addresses=127.0.0.1 fsync=off));
+$cluster->adopt('rome');
+$ctl->comes_to_say(1, qr{^  rome: its address answers, but it does not know this cluster}m, 'status names it',
+    'status', '-d', 'host=127.0.0.1 port=' . $cluster->node('paris')->{port});
+$ctl->says(1, qr{^MEND +ports +rome: .*it does not know this cluster.*pg_hactl leave there}m, 'so does doctor', doctor('paris'));
 done_testing();

@@ -24,8 +24,6 @@ namespace pg_ha::cli {
 
 namespace {
 
-using Clock = std::chrono::steady_clock;
-
 constexpr const char *table = "public.pg_ha_drill";
 constexpr auto step_patience = std::chrono::seconds(120);
 constexpr unsigned rows_between = 100; // written before, between and after the switchovers

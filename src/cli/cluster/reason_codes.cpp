@@ -22,6 +22,7 @@ constexpr ReasonForms reason_forms[] = {
     {Reason::lower_limits, "lower_limits", "not follow "},
     {Reason::read_replica, "read_replica", "pg_ha.voter is off"},
     {Reason::removal_planned, "removal_planned", "is due for removal"},
+    {Reason::link_refused, "link_refused", "its address answers, but"},
 };
 
 } // namespace

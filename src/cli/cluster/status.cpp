@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "status.hpp"
 
+#include "client/local_socket.hpp"
 #include "reason_codes.hpp"
 #include "cli/output/json.hpp"
 #include "core/address_text.hpp"
@@ -89,7 +90,8 @@ std::string format_members(const View &view) {
 std::string note_of(const Answer &members, std::size_t row) {
     const std::string reason = members.text(row, "reason");
     const bool current = is_alive(members, row) ? role_of(members, row) != "deposed"
-                                                : has_reason(members, row, Reason::rejoining) || has_reason(members, row, Reason::removal_planned);
+                                                : has_reason(members, row, Reason::rejoining) || has_reason(members, row, Reason::removal_planned) ||
+                                                      has_reason(members, row, Reason::link_refused);
     return current || reason.empty() ? reason : "last known: " + reason;
 }
 
@@ -172,9 +174,39 @@ std::string now_text() {
     return text;
 }
 
+// None if the user has named another host, or may not read this host's files.
+std::vector<UnfinishedCommand> unfinished_here(const StatusOptions &options, Cluster *reached) {
+    try {
+        const char *variable = std::getenv("PGHOST");
+        const std::string named = options.conninfo.get("host"), host = named.empty() && variable ? variable : named;
+        if (reached ? !reached->is_local() : !host.empty() && !is_socket(host))
+            return {};
+        const std::string directory = reached ? reached->connect().session.value("SHOW data_directory") : "";
+        return options.find_unfinished(find_local_server(directory));
+    } catch (const std::runtime_error &) {
+        os::leave_if_stopped();
+        return {};
+    }
+}
+
+// An unfinished command may be the reason why no server answers.
+View look_with_journals(const StatusOptions &options) {
+    Cluster cluster(options.conninfo);
+    try {
+        View view = look(cluster);
+        view.unfinished = unfinished_here(options, &cluster);
+        return view;
+    } catch (const Failure &failure) {
+        const std::vector<UnfinishedCommand> unfinished = unfinished_here(options, nullptr);
+        if (unfinished.empty())
+            throw;
+        throw Failure(failure.what() + ("\n" + unfinished.front().text), unfinished.front().hint, failure.status());
+    }
+}
+
 std::string round_of_watch(const StatusOptions &options, int &status) {
     try {
-        const View view = look(options.conninfo);
+        const View view = look_with_journals(options);
         const Health health = judge(view);
         status = health.status;
         return options.json ? format_json(view, health) : format_status(view, health);
@@ -210,6 +242,8 @@ Health judge(const View &view) {
         health.obstacles.push_back(problem);
         health.status = exit_no_primary;
     };
+    for (const UnfinishedCommand &command : view.unfinished)
+        degraded(command.text + ". " + command.hint);
     const Answer &cluster = view.cluster, &members = view.members;
     for (std::size_t row = 0; row < members.rows(); row++) {
         const std::string name = members.text(row, "name"), liveness = members.text(row, "liveness");
@@ -254,6 +288,8 @@ std::string format_status(const View &view, const Health &health) {
     std::string text = format_summary(view, health);
     for (const std::string &problem : health.problems)
         text += "  ! " + problem + "\n";
+    if (!view.cluster.is_true(0, "quorum"))
+        text += "  Start the missing voters. If they are permanently lost, \"pg_hactl failover\" shows what a forced failover would lose.\n";
     text += format_fixes(view.verdicts);
     if (const std::string time = expected_failover_time(view.verdicts); !time.empty())
         text += "  expected failover time: " + time + "\n";
@@ -295,7 +331,7 @@ View look(const Conninfo &conninfo) {
 }
 
 int run_status(const StatusOptions &options) {
-    const View view = look(options.conninfo);
+    const View view = look_with_journals(options);
     const Health health = judge(view);
     write_out(options.json ? format_json(view, health) : format_status(view, health));
     return health.status;
@@ -320,8 +356,9 @@ int run_watch(const StatusOptions &options) {
     }
 }
 
-Action status_command(CommandLine &line) {
+Action status_command(CommandLine &line, FindUnfinished find_unfinished) {
     StatusOptions status;
+    status.find_unfinished = find_unfinished;
     std::string conninfo;
     line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
     line.flag("json", status.json, "print one JSON object with all columns of ha_cluster, ha_members and ha_fitness");
@@ -335,8 +372,9 @@ Action status_command(CommandLine &line) {
     return with_members(run_status, status, conninfo);
 }
 
-Action watch_command(CommandLine &line) {
+Action watch_command(CommandLine &line, FindUnfinished find_unfinished) {
     StatusOptions status;
+    status.find_unfinished = find_unfinished;
     std::string conninfo;
     line.option("dbname,d", "CONNINFO", conninfo, any_members_help);
     line.flag("json", status.json, "print one JSON object with all columns of ha_cluster, ha_members and ha_fitness");

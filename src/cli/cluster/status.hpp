@@ -7,6 +7,8 @@
 #pragma once
 
 #include "backup_summary.hpp"
+#include "cli/command/command_line.hpp"
+#include "cli/host/local_server.hpp"
 #include "client/failure.hpp"
 #include "client/session.hpp"
 #include "cluster.hpp"
@@ -17,6 +19,11 @@
 
 namespace pg_ha::cli {
 
+struct UnfinishedCommand {
+    std::string text, hint;
+};
+using FindUnfinished = std::vector<UnfinishedCommand> (*)(const LocalServer &);
+
 struct View {
     Answer cluster{{}, {}};  // one row of ha_cluster
     Answer members{{}, {}};  // rows of ha_members
@@ -24,7 +31,8 @@ struct View {
     Verdicts verdicts;
     BackupSummary backups;
     std::string cluster_json, members_json, troubles_json;
-    std::string asked; // name of the member
+    std::string asked;                         // name of the member
+    std::vector<UnfinishedCommand> unfinished; // on this host; only status and watch look for them
 };
 
 struct Health {
@@ -46,10 +54,15 @@ struct StatusOptions {
     bool json = false;
     double interval = 2; // of watch, seconds
     unsigned count = 0;  // of watch; 0: without end
+    FindUnfinished find_unfinished = nullptr;
 };
 View look(Cluster &cluster); // throws Failure with exit_unreachable
 View look(const Conninfo &conninfo);
 int run_status(const StatusOptions &options);
 int run_watch(const StatusOptions &options);
+
+// The journals belong to higher layers, so the caller says how to read them.
+Action status_command(CommandLine &line, FindUnfinished find_unfinished);
+Action watch_command(CommandLine &line, FindUnfinished find_unfinished);
 
 } // namespace pg_ha::cli

@@ -37,7 +37,7 @@ Uris client_uris(const Answer &members, int libpq) {
 int run_uri(const UriOptions &options) {
     const Answer members = look(options.conninfo).members;
     if (members.rows() == 0)
-        throw Failure("the server is not a member of a cluster", "Run \"pg_hactl create\" for a new cluster, or \"pg_hactl join\" to join one.");
+        throw Failure("the server is not a member of a cluster", not_a_member_hint);
     const Uris uris = client_uris(members, ::PQlibVersion());
     if (options.json)
         std::cout << json_line({{"writes", uris.writes}, {"reads", uris.reads}});

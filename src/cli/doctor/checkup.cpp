@@ -283,6 +283,9 @@ void check_clients(const std::vector<ServerFacts> &servers, Report &report) {
             report.find("clients", server.name, text + admitting, "These clients might be refused after a failover." + fix);
         if (!rejecting.empty())
             report.find("clients", server.name, text + rejecting, "These clients might be let in after a failover." + fix);
+        for (const std::string &mapping : missing_rules(primary->mappings, server.mappings))
+            report.find("clients", server.name, "its pg_ident.conf lacks this line of " + primary->name + ": " + mapping,
+                        "That user might be refused after a failover." + fix);
         std::string extra;
         for (const std::string &rule : missing_rules(server.clients, primary->clients))
             extra += (extra.empty() ? "" : "; ") + rule;

@@ -21,7 +21,9 @@
 #include "cli/member/setup.hpp"
 #include "cli/cluster/status.hpp"
 #include "cli/output/table.hpp"
+#include "unfinished.hpp"
 
+#include <algorithm>
 #include <iostream>
 #include <utility>
 
@@ -116,16 +118,19 @@ std::set<std::string> members_that_refuse(const LocalServer &server, const View 
     std::set<std::string> names;
     try {
         const std::optional<HostMember> self = find_host_member(server);
-        for (const MemberInfo &member : members_of(view.members))
-            if (self && member.gone && why_unreachable(member.peer).empty() &&
-                send_request(self->credentials(), member.peer, {RequestKind::check_secret, member.name, ""}).status == ReplyStatus::not_authenticated)
-                names.insert(member.name);
-    } catch (const Failure &) {
-        return {}; // the host's checks report a secret that cannot be read
+        for (const MemberInfo &member : members_of(view.members)) {
+            if (!self || !member.gone || !why_unreachable(member.peer).empty())
+                continue;
+            const MemberReply reply = send_request(self->credentials(), member.peer, {RequestKind::check_secret, member.name, ""});
+            if (reply.status != ReplyStatus::not_authenticated)
+                continue;
+            names.insert(member.name);
+            report.find("ports", member.name, "its port is open, but it and this member do not accept each other's secret or certificate: " + reply.text,
+                        "If a rotation has left one of them out, run pg_hactl rotate --invitation FILE there, with the output of pg_hactl invite on the "
+                        "primary. If that host was reinstalled and has a cluster of its own, run pg_hactl leave there, and then pg_hactl join.");
+        }
+    } catch (const Failure &) { // the host's checks report a secret that cannot be read
     }
-    for (const std::string &name : names)
-        report.find("ports", name, "its port is open, but it and this member do not accept each other's secret or certificate",
-                    "If a rotation has left one of them out, run pg_hactl rotate --invitation FILE there, with the output of pg_hactl invite on the primary.");
     return names;
 }
 
@@ -149,7 +154,7 @@ void check_running(const LocalServer &server, Report &report) {
         const std::string why = cluster                ? "this server is not an active member: " + cluster->text(0, "reason")
                                 : here.only_observes() ? "pg_ha only observes here (pg_ha.mode)"
                                                        : "this server has no extension pg_ha, or has not loaded it";
-        return report.find("cluster", "", why, "Run pg_hactl create for a new cluster, or pg_hactl join HOST to join one.");
+        return report.find("cluster", "", why, not_a_member_hint);
     }
     const View view = look(server.conninfo());
     const std::set<std::string> refusing = members_that_refuse(server, view, report);
@@ -172,7 +177,14 @@ int run_doctor(const DoctorOptions &options) {
     const LocalServer server = find_local_server(options.directory);
     const bool running = is_running(server);
     Report report;
-    check_host(server, running, report);
+    std::vector<UnfinishedCommand> unfinished;
+    report.attempt("commands", [&] { unfinished = unfinished_commands(server); });
+    if (running || unfinished.empty()) // otherwise its advice, such as to start the server, would not work
+        check_host(server, running, report);
+    if (std::ranges::count(report.findings(), "commands", &Finding::about) == 0)
+        report.look("commands", "no restore, upgrade or copy is unfinished on this host");
+    for (const UnfinishedCommand &command : unfinished)
+        report.find("commands", "", command.text, command.hint);
     if (running) {
         try {
             check_running(server, report);

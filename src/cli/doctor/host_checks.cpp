@@ -2,6 +2,7 @@
 #include "host_checks.hpp"
 
 #include "cli/host/volumes.hpp"
+#include "client/session.hpp"
 #include "driver/state_file.hpp"
 #include "client/failure.hpp"
 #include "cli/host/member_settings.hpp"
@@ -31,7 +32,7 @@ constexpr unsigned spare_percent = 10;
 void check_server(const LocalServer &server, bool running, Report &report) {
     report.look("server", "runs, with pg_ha loaded");
     if (!server.exists())
-        return report.find("server", "", server.name() + " does not exist", "Run pg_hactl create for a new cluster, or pg_hactl join HOST to join one.");
+        return report.find("server", "", server.name() + " does not exist", not_a_member_hint);
     if (!lists_library(server.setting("shared_preload_libraries").value_or(""), "pg_ha"))
         report.find("server", "", "shared_preload_libraries lacks pg_ha: this server would start without it",
                     "Add it and restart, or let pg_hactl create or pg_hactl join do it.");

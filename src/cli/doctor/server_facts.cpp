@@ -56,6 +56,7 @@ public:
         attempt("clients", [&] {
             facts_.errors_in_hba = errors_in_hba(session_);
             facts_.clients = client_rules(session_, members_role);
+            facts_.mappings = ident_mappings(session_);
         });
         attempt("clocks", [this] { read_clock(); });
         attempt("slots", [this] { read_slots(); });

@@ -165,17 +165,26 @@ Settings common_settings(const ReadSetting &present) {
 }
 
 // Without options: some are passwords.
-ClientRules client_rules(Session &server, const std::string &members_role) {
-    const auto lines = server.try_ask("SELECT pg_catalog.concat_ws('  ', type, pg_catalog.array_to_string(database, ','), pg_catalog.array_to_string(user_name, ','),"
-                                      " pg_catalog.concat_ws(' ', address, netmask), auth_method) AS line FROM pg_catalog.pg_hba_file_rules"
-                                      " WHERE address !~ '^(127[.]|::1$|localhost$)' AND 'replication' <> ALL (database) AND user_name <> ARRAY[$1]",
-                                      {members_role});
+static ClientRules lines_in(const std::optional<Answer> &lines) {
     if (!lines)
         return std::nullopt;
     std::set<std::string> rules;
     for (std::size_t row = 0; row < lines->rows(); row++)
         rules.insert(lines->text(row, "line"));
     return rules;
+}
+
+ClientRules client_rules(Session &server, const std::string &members_role) {
+    return lines_in(server.try_ask("SELECT pg_catalog.concat_ws('  ', type, pg_catalog.array_to_string(database, ','), pg_catalog.array_to_string(user_name, ','),"
+                                   " NULLIF(pg_catalog.concat_ws(' ', address, netmask), ''), auth_method,"
+                                   " (SELECT o FROM pg_catalog.unnest(options) o WHERE o LIKE 'map=%' LIMIT 1)) AS line FROM pg_catalog.pg_hba_file_rules"
+                                   " WHERE type IS NOT NULL AND 'replication' <> ALL (database) AND user_name <> ARRAY[$1]",
+                                   {members_role}));
+}
+
+ClientRules ident_mappings(Session &server) {
+    return lines_in(server.try_ask("SELECT pg_catalog.concat_ws('  ', map_name, sys_name, pg_username) AS line"
+                                   " FROM pg_catalog.pg_ident_file_mappings WHERE error IS NULL"));
 }
 
 std::vector<std::string> missing_rules(const ClientRules &theirs, const ClientRules &own) {

@@ -39,9 +39,10 @@ std::string http_address_like(const std::string &theirs, const std::string &adve
 // What every member has, beyond what it has already.
 Settings common_settings(const ReadSetting &present);
 
-// Lines of pg_hba.conf for clients on other hosts.  Nothing: the role may not see them.
+// Lines of pg_hba.conf for clients, also for jobs on the server's own host.  Nothing: the role may not see them.
 using ClientRules = std::optional<std::set<std::string>>;
 ClientRules client_rules(Session &server, const std::string &members_role);
+ClientRules ident_mappings(Session &server);                                               // the lines of pg_ident.conf
 std::vector<std::string> missing_rules(const ClientRules &theirs, const ClientRules &own); // none where one is not known
 
 // Of the members' role.

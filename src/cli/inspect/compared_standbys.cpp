@@ -5,7 +5,6 @@
 #include "os/process.hpp"
 
 #include <future>
-#include <thread>
 
 namespace pg_ha::cli {
 

@@ -21,7 +21,6 @@
 #include <chrono>
 #include <iostream>
 #include <regex>
-#include <thread>
 
 namespace pg_ha::cli {
 
@@ -145,8 +144,9 @@ void make_role(Session &session, const Plan &plan, bool exists, Undo &undo) {
     // To see the cluster, to be asked for its files by those who join and by doctor, and for pg_rewind.
     session.ask("GRANT CONNECT ON DATABASE postgres TO " + plan.role);
     session.ask("GRANT pg_monitor TO " + plan.role);
-    session.ask("GRANT SELECT ON pg_catalog.pg_hba_file_rules, pg_catalog.pg_file_settings TO " + plan.role);
-    session.ask("GRANT EXECUTE ON FUNCTION pg_catalog.pg_hba_file_rules(), pg_catalog.pg_show_all_file_settings(), pg_catalog.pg_ls_dir(text,boolean,boolean), "
+    session.ask("GRANT SELECT ON pg_catalog.pg_hba_file_rules, pg_catalog.pg_ident_file_mappings, pg_catalog.pg_file_settings TO " + plan.role);
+    session.ask("GRANT EXECUTE ON FUNCTION pg_catalog.pg_hba_file_rules(), pg_catalog.pg_ident_file_mappings(), "
+                "pg_catalog.pg_show_all_file_settings(), pg_catalog.pg_ls_dir(text,boolean,boolean), "
                 "pg_catalog.pg_stat_file(text,boolean), pg_catalog.pg_read_binary_file(text), "
                 "pg_catalog.pg_read_binary_file(text,bigint,bigint,boolean) TO " +
                 plan.role);

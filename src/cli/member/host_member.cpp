@@ -15,12 +15,10 @@
 #include <cstring>
 #include <deque>
 #include <set>
-#include <thread>
 
 namespace pg_ha::cli {
 
 namespace {
-
 
 // Relative paths are relative to the data directory, as for the server.
 std::string file_setting(const LocalServer &server, const char *name) {

@@ -193,7 +193,8 @@ int run_invite(const InviteOptions &options) {
     Session member(server.conninfo());
     const auto secret = ask_for_secret(member);
     if (!secret)
-        throw Failure(server.name() + " is not a member of a cluster", "Create a cluster first: pg_hactl create.");
+        throw Failure(server.name() + " is not a member of a cluster",
+                      "If the cluster exists, take the invitation from one of its members. Run \"pg_hactl create\" only for a new cluster.");
     Conninfo login = login_of(member);
     // A new member needs the password that the primary accepts, which a delayed standby may not accept yet.
     if (!other_passwords(server.state_directory()).empty())

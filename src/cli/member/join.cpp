@@ -433,7 +433,8 @@ void tell_missing_clients(const Join &join) {
     std::cout << "\nLines for clients that pg_hba.conf has on " << join.clone.from.get("host") << ", and not here:\n";
     for (const std::string &rule : missing)
         std::cout << "    " << rule << "\n";
-    std::cout << "Copy them to " << join.server.setting("hba_file").value_or("pg_hba.conf") << " and reload, or these clients cannot log in after a failover.\n";
+    std::cout << "Copy them to " << join.server.setting("hba_file").value_or("pg_hba.conf") << " and reload, or these clients cannot log in after a failover.\n"
+              << "A line with map= also needs that map's lines in pg_ident.conf.\n";
 }
 
 // A template may have replaced pg_hba.conf.  Lines that admit the role in another way are left alone.
@@ -489,11 +490,21 @@ JoinOptions with_host(JoinOptions options, const Endpoint &host) {
     return options;
 }
 
-JoinOptions with_reachable_seed(const JoinOptions &options) {
-    if (options.seeds.size() < 2)
+// A reinstalled host may find its own name in a command that was written for the first installation.
+JoinOptions with_reachable_seed(const LocalServer &server, const JoinOptions &options) {
+    std::vector<Endpoint> seeds = options.seeds;
+    if (server.exists() && !seeds.empty()) {
+        const auto port = number(overlay(options.settings, settings_of(server))("port").value_or("5432"));
+        std::erase_if(seeds, [port](const Endpoint &seed) { return seed.port == port && is_this_host(seed.host); });
+        if (seeds.empty())
+            throw Failure(address_text(options.seeds.front()) + " is this server, which cannot join itself",
+                          "Name another member of the cluster. Do not run \"pg_hactl create\" here if the cluster exists.");
+    }
+    if (seeds.empty())
         return options;
-    const auto found = std::ranges::find_if(options.seeds, [](const Endpoint &seed) { return why_unreachable(seed).empty(); });
-    return found == options.seeds.end() ? options : with_host(options, *found);
+    const auto is_reachable = [&seeds](const Endpoint &seed) { return seeds.size() == 1 || why_unreachable(seed).empty(); };
+    const auto found = std::ranges::find_if(seeds, is_reachable);
+    return with_host(options, found == seeds.end() ? seeds.front() : *found);
 }
 
 // A member needs no invitation, so the file may be deleted, or a failed download may have emptied it.
@@ -554,7 +565,7 @@ int run_join(JoinOptions options) {
     else if (done_before(server))
         start_member(server, options);
     else
-        add_member(server, with_reachable_seed(options), {});
+        add_member(server, with_reachable_seed(server, options), {});
     return exit_done;
 }
 

@@ -17,7 +17,6 @@
 
 #include <algorithm>
 #include <iostream>
-#include <thread>
 
 namespace pg_ha::cli {
 

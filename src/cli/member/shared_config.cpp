@@ -29,6 +29,10 @@ constexpr const char *shareable_settings =
     "  'synchronized_standby_slots', 'shared_preload_libraries', 'max_connections', 'max_worker_processes',"
     "  'max_wal_senders', 'max_prepared_transactions', 'max_locks_per_transaction')";
 
+constexpr const char *rules_for_other_hosts =
+    "SELECT FROM pg_hba_file_rules WHERE address !~ '^(127[.]|::1$|localhost$)'"
+    " AND 'replication' <> ALL (database) AND user_name <> ARRAY[$1]";
+
 struct SharedContent {
     Settings settings{};
     std::string hba{};
@@ -116,7 +120,7 @@ void copy_configuration(const LocalServer &server) {
     const Answer settings = session.ask(shareable_settings);
     for (std::size_t row = 0; row < settings.rows(); row++)
         content.settings[settings.text(row, "name")] = settings.text(row, "setting");
-    if (const ClientRules rules = client_rules(session, members_role); rules && !rules->empty())
+    if (session.ask(rules_for_other_hosts, {members_role}).rows() > 0)
         read_rules(server, content);
     if (!store_content(session, content, false).empty()) {
         content = acceptable_part(session, content);

@@ -183,6 +183,9 @@ StepReply take_member_step(const LocalServer &server, const StepRequest &request
     check_can_swap(server.directory);
     const Fd lock = restore_files_of(server).lock_step();
     switch (request.kind) {
+    case MemberStep::claim:
+        claim_member(server, request);
+        return {};
     case MemberStep::retire:
         return retire_member(server, request);
     case MemberStep::archive:

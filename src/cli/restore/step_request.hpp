@@ -15,8 +15,9 @@ enum class MemberStep : std::uint8_t {
     follow = 4,        // copies the leader's data, and starts the server
     list_old_data = 5, // changes nothing
     remove_old_data = 6,
+    claim = 7, // only writes the member's journal, as retire does first
 };
-constexpr MemberStep last_value(MemberStep /*any*/) { return MemberStep::remove_old_data; }
+constexpr MemberStep last_value(MemberStep /*any*/) { return MemberStep::claim; }
 
 struct StepRequest {
     MemberStep kind = MemberStep::check;

@@ -121,6 +121,12 @@ struct UpgradeJournal {
     static void keys(auto &self, auto &key) { key.required("stage", self.stage); }
 };
 
+inline bool is_unfinished(const UpgradeMemberJournal &member, const UpgradeJournal &coordinator) {
+    const bool is_upgraded = member.phase == UpgradePhase::installed && member.has_admitted &&
+                             (coordinator.stage == UpgradeStage::none || coordinator.stage >= UpgradeStage::analyzed);
+    return !is_upgraded && member.phase != UpgradePhase::rolled_back;
+}
+
 // The numbers are sent.
 enum class UpgradeStep : std::uint8_t {
     check = 1,

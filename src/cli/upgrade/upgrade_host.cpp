@@ -25,9 +25,12 @@ std::string sibling_bindir(const std::string &bindir, const UpgradePlan &plan) {
 
 } // namespace
 
+JournalFiles upgrade_files_of(const LocalServer &server) {
+    return {versionless_path(server), "upgrade", "docs/major-upgrade.md"};
+}
+
 UpgradeHost::UpgradeHost(LocalServer server)
-    : files{versionless_path(server), "upgrade", "docs/major-upgrade.md"},
-      journal(files.read<UpgradeMemberJournal>("member")), found_(std::move(server)) {
+    : files(upgrade_files_of(server)), journal(files.read<UpgradeMemberJournal>("member")), found_(std::move(server)) {
     if (journal.phase == UpgradePhase::none)
         files.check_has_only({"journal", "member"});
 }

@@ -11,6 +11,8 @@
 
 namespace pg_ha::cli {
 
+JournalFiles upgrade_files_of(const LocalServer &server);
+
 class UpgradeHost {
 public:
     // Reads the journal, which may be missing.

@@ -53,12 +53,9 @@ void flush_member(const LocalServer &server) {
 
 UpgradeReply inspect_member(const UpgradeHost &host) {
     const UpgradeMemberJournal &journal = host.journal;
-    const UpgradeStage stage = host.files.read<UpgradeJournal>("journal").stage;
-    const bool is_upgraded = journal.phase == UpgradePhase::installed && journal.has_admitted &&
-                             (stage == UpgradeStage::none || stage >= UpgradeStage::analyzed);
     UpgradeReply reply = {.kept_data = {host.files.directory()},
                           .has_admitted = journal.has_admitted,
-                          .is_unfinished = !is_upgraded && journal.phase != UpgradePhase::rolled_back};
+                          .is_unfinished = is_unfinished(journal, host.files.read<UpgradeJournal>("journal"))};
     for (const auto &[name, directory] : journal.outer)
         if (const std::string kept = unused_version(host).beside(directory); os::exists(kept))
             reply.kept_data.push_back(kept);

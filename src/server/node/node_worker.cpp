@@ -306,6 +306,11 @@ void NodeWorker::write_status() {
         add_to_reason(status, replay_problem_);
         add_to_reason(status, slow_restore());
         add_to_reason(status, links_by_secret(runtime_.without_certificate()));
+        for (MemberStatus &member : status.members)
+            if (const std::string refusal = runtime_.refusal_at(member.member.peer); !refusal.empty() && member.liveness == Liveness::unreachable) {
+                member.report.reason = "its address answers, but " + refusal;
+                member.reason_codes += member.reason_codes.empty() ? "link_refused" : ",link_refused";
+            }
         look_for_rejoins(somebody_is_away(status));
         raise_alarm(status.alarm);
         for (const RemovalPlan::Notice &notice : remove_lost_members(*driver(), status, now))
