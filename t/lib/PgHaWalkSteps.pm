@@ -1,0 +1,279 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# What the operator does in each step of PgHaWalkPlan.pm, as the manual describes it. A step prepares its main command,
+# and returns it as a hash:
+#
+#   host, command    where and what to type
+#   after            a function for the operator's remaining work, once the command has succeeded
+#   may_refuse       the manual allows exit status 1, and the cluster must then be as it was
+#   needs_primary    a repetition has to run on the primary of that time
+#   journal          the subcommand that finishes it after an interruption
+#   degrades         it leaves the cluster degraded on purpose
+#   leaves           its host is no member afterwards
+#   is_boundary      it begins or ends the cluster, so no status is defined while it is unfinished
+package PgHaWalkSteps;
+
+use strict;
+use warnings;
+use List::Util qw(first);
+use PgHaCluster;
+use PgHaDebianHosts;
+
+sub on_primary {
+    my ($site, $arguments, %more) = @_;
+    return { host => $site->primary, command => "pg_hactl $arguments", needs_primary => 1, %more };
+}
+
+sub on_standby {
+    my ($site, $arguments, %more) = @_;
+    return { host => $site->standby, command => "pg_hactl $arguments", %more };
+}
+
+# ---- members ----
+
+sub forget_server {
+    my ($site, $host) = @_;
+    $site->{servers} = [ grep { $_ ne $host } $site->servers ];
+    return;
+}
+
+sub wait_until_lost {
+    my ($site, $name) = @_;
+    my $query = "SELECT liveness FROM ha_members WHERE name = '$name'";
+    return $site->expect('loss_unnoticed', "the primary calls $name unreachable",
+        sub { $site->sql($site->primary, $query) eq 'unreachable' });
+}
+
+sub lose {
+    my ($site, $name) = @_;
+    $site->power_off($name);
+    return wait_until_lost($site, $name);
+}
+
+# After an uninstallation, the next cluster begins with the data of the last server.
+sub create {
+    my ($site) = @_;
+    my $host = delete $site->{last_server} // $site->build('db1');
+    my $after = sub {
+        $site->{servers} = [$host];
+        $site->must_sql($host, 'CREATE TABLE IF NOT EXISTS ledger (id bigint PRIMARY KEY, port int)');
+    };
+    return { host => $host, command => 'pg_hactl create --restart --cluster-name walk', after => $after,
+        is_boundary => 1 };
+}
+
+# If doctor has printed a command for a further server, that is typed.
+sub join_from {
+    my ($site, $host, %more) = @_;
+    my $command = delete $site->{printed_join} // 'pg_hactl join ' . $site->standby;
+    return { host => $host, command => $command, after => sub { push @{ $site->{servers} }, $host }, %more };
+}
+
+sub join_new_host {
+    my ($site) = @_;
+    my %is_used = map { $_ => 1 } $site->servers, $site->{former} // ();
+    return join_from($site, $site->build(first { !$is_used{$_} } PgHaDebianHosts::servers()));
+}
+
+sub leave {
+    my ($site, $host) = @_;
+    my $after = sub { forget_server($site, $host); $site->{former} = $host };
+    return { host => $host, command => 'pg_hactl leave --yes', after => $after, leaves => 1 };
+}
+
+sub uninstall {
+    my ($site) = @_;
+    while ($site->servers > 1) {
+        my $standby = $site->standby;
+        $site->must_run($standby, 'pg_hactl leave --yes');
+        forget_server($site, $standby);
+    }
+    my ($last) = $site->servers;
+    my $after = sub {
+        $site->power_off(grep { $_ ne $last } $site->hosts->running);
+        @$site{qw(servers marks last_server former printed_join)} = ([], [], $last);
+        $site->{stanza_is_foreign} = -e $site->hosts->repository . '/archive/main';
+    };
+    return { host => $last, command => 'pg_hactl leave --yes', after => $after, leaves => 1, is_boundary => 1 };
+}
+
+sub remove {
+    my ($site, $name) = @_;
+    lose($site, $name);
+    return on_primary($site, "remove $name", after => sub { forget_server($site, $name) });
+}
+
+sub rebuild {
+    my ($site, $host) = @_;
+    $site->build($host);
+    wait_until_lost($site, $host);
+    return { host => $host, command => 'pg_hactl join ' . $site->primary };
+}
+
+sub copy_secret_command {
+    my ($site) = @_;
+    return sprintf 'ssh %s cat /var/lib/postgresql/%d/main.pg_ha/secret'
+        . ' | install -o pg_ha_witness -m 0600 /dev/stdin /var/lib/pg_ha_witness/secret', $site->primary, $site->major;
+}
+
+sub add_witness {
+    my ($site) = @_;
+    $site->build('witness');
+    my $peers = join ', ', map { "$_:7432" } $site->servers;
+    PgHaCluster::write_file($site->hosts->path('witness', '/etc/pg_ha_witness.conf'), <<"END");
+node_name = witness
+advertise_address = witness
+peers = $peers
+state_directory = /var/lib/pg_ha_witness/state
+secret_file = /var/lib/pg_ha_witness/secret
+END
+    return { host => 'witness', command => copy_secret_command($site) . ' && systemctl start pg_ha_witness' };
+}
+
+# ---- backups and restores ----
+
+sub backup_setup {
+    my ($site) = @_;
+    my $consent = $site->{stanza_is_foreign} ? ' --take-over' : '';
+    return on_standby($site, "backup setup --repository /mnt/backups$consent",
+        after => sub { @$site{qw(marks stanza_is_foreign)} = ([], 0) });
+}
+
+sub restorable_from {
+    my ($site) = @_;
+    return $site->sql($site->primary, q{SELECT date_part('epoch', restorable_from) FROM ha_backups});
+}
+
+sub with_backup {
+    my ($site, $place, $arguments) = @_;
+    return $place->($site, $arguments, may_refuse => !restorable_from($site));
+}
+
+# $choose picks one of the marks that the status shows as restorable. Without one, the target is "latest".
+sub restore {
+    my ($site, $choose) = @_;
+    my $from = restorable_from($site) or return on_standby($site, 'restore --cluster --to latest', may_refuse => 1);
+    my $mark = $choose->(grep { $_->{epoch} >= $from } @{ $site->{marks} })
+        // { time => 'latest', rows => [ $site->rows->owed ] };
+    $site->rows->announce_loss(@{ $mark->{rows} });
+    my $after = sub {
+        $site->must_run('witness', copy_secret_command($site) . ' && systemctl restart pg_ha_witness')
+            if $site->model->{witness};
+    };
+    return on_standby($site, "restore --cluster --to '$mark->{time}' --confirm walk",
+        after => $after, journal => 'restore');
+}
+
+# ---- failovers and upgrades ----
+
+# The survivor keeps the rows that it has. $after gets the other members.
+sub force_failover {
+    my ($site, $after) = @_;
+    my $survivor = $site->standby;
+    my @lost = grep { $_ ne $survivor } $site->members;
+    my %is_owed = map { $_ => 1 } $site->rows->owed;
+    $site->rows->announce_loss(grep { $is_owed{$_} } $site->row_ids($survivor));
+    $site->power_off(@lost);
+    $site->expect('command_fails', "$survivor allows a forced failover",
+        sub { $site->sql($survivor, 'SELECT obstacle IS NULL FROM ha_failover_check()') eq 't' });
+    return { host => $survivor, command => 'pg_hactl failover --accept-data-loss', after => sub { $after->(@lost) } };
+}
+
+sub remove_lost {
+    my ($site, @lost) = @_;
+    for my $name (@lost) {
+        wait_until_lost($site, $name);
+        $site->must_run($site->primary, "pg_hactl remove $name");
+        forget_server($site, $name);
+    }
+    return;
+}
+
+sub upgrade {
+    my ($site, $options) = @_;
+    require PgHaUpgrade;    # it needs both versions
+    PgHaUpgrade::drop_column_versions($site, $site->primary);
+    $site->{rows_before_upgrade} = [ $site->rows->owed ];
+    return on_primary($site, 'upgrade --yes --to ' . ($site->hosts->majors)[1] . $options,
+        journal => 'upgrade', after => sub { $site->{marks} = [] });
+}
+
+sub roll_back {
+    my ($site) = @_;
+    $site->rows->announce_loss(@{ $site->{rows_before_upgrade} });
+    return on_standby($site, 'upgrade --rollback --accept-data-loss --yes',
+        journal => 'upgrade', after => sub { $site->{marks} = [] });
+}
+
+# Each change has a value that the previous one had not.
+sub config_set {
+    my ($format, @values) = @_;
+    return sub { on_standby($_[0], 'config set ' . sprintf $format, $values[ $_[0]{changes}{$format}++ % @values ]) };
+}
+
+my %steps = (
+    'create' => \&create,
+    'join' => \&join_new_host,
+    # The cluster may have been restored to a time before this server left.
+    'join-former' => sub { join_from($_[0], $_[0]{former}, may_refuse => 1) },
+    'leave-standby' => sub { leave($_[0], $_[0]->standby) },
+    'leave-primary' => sub { leave($_[0], $_[0]->primary) },
+    'uninstall' => \&uninstall,
+    'remove' => sub { remove($_[0], $_[0]->standby) },
+    'rebuild-standby' => sub { rebuild($_[0], $_[0]->standby) },
+    'rebuild-primary' => sub { rebuild($_[0], $_[0]->primary) },
+    'witness-add' => \&add_witness,
+    'witness-remove' => sub { remove($_[0], 'witness') },
+    'reinit-running' => sub { on_standby($_[0], 'reinit --yes') },
+    'reinit-stopped' => sub {
+        my ($site) = @_;
+        $site->must_run($site->standby, 'systemctl stop ' . $site->unit);
+        return on_standby($site, 'reinit --yes');
+    },
+    'rotate' => sub { on_standby($_[0], 'rotate') },
+    'config-set' => config_set('work_mem=%dMB', 5 .. 9),
+    'config-set-hba' => config_set(q{--hba 'host shop app%d samenet scram-sha-256'}, 1 .. 99),
+    'config-set-memory' => config_set('shared_buffers=%dMB', 17 .. 20),
+    'config-set-limit' => config_set('max_connections=%d', 120, 80),
+    'config-set-schedule' => config_set('pg_ha.backup_interval=%s', '1d', '0'),
+    'config-undo' => sub { on_standby($_[0], 'config undo', may_refuse => 1) },
+    'config-undo-to-first' => sub { on_standby($_[0], 'config undo --to-version 1', may_refuse => 1) },
+    'config-undo-to-empty' => sub { on_standby($_[0], 'config undo --to-version 0', may_refuse => 1) },
+    'backup-setup' => \&backup_setup,
+    'backup-setup-again' => sub { on_standby($_[0], 'backup setup --keep-full 1') },
+    'backup-off' => sub { on_standby($_[0], 'backup setup --off') },
+    'backup-now' => sub { on_primary($_[0], 'backup now') },
+    'backup-list' => sub { on_standby($_[0], 'backup list') },
+    'backup-check' => sub { with_backup($_[0], \&on_primary, 'backup check') },
+    'backup-expire' => sub { on_primary($_[0], 'backup expire --yes') },
+    'backup-verify' => sub { with_backup($_[0], \&on_standby, 'backup verify') },
+    'backup-rehearse' => sub { with_backup($_[0], \&on_standby, 'backup rehearse --directory /var/lib/postgresql') },
+    'restore-scratch' => sub { with_backup($_[0], \&on_standby, 'restore --to latest') },
+    'restore-recent' => sub { restore($_[0], sub { $_[-2] // $_[-1] }) },
+    'restore-oldest' => sub { restore($_[0], sub { $_[0] }) },
+    'restore-latest' => sub { restore($_[0], sub { undef }) },
+    'restore-cleanup' => sub { on_standby($_[0], 'restore cleanup --yes') },
+    'switchover' => sub { on_standby($_[0], 'switchover') },
+    'failover-return' => sub { my ($site) = @_; force_failover($site, sub { $site->boot(@_) }) },
+    'failover-remove' => sub { my ($site) = @_; force_failover($site, sub { remove_lost($site, @_) }) },
+    'restart-pending' => sub { on_standby($_[0], 'restart --rolling') },
+    'restart-all' => sub {
+        on_standby($_[0], "restart --rolling --all --command 'ssh {host} systemctl restart ${\ $_[0]->unit }'");
+    },
+    'upgrade-link' => sub { upgrade($_[0], '') },
+    'upgrade-copy' => sub { upgrade($_[0], ' --copy') },
+    'upgrade-rollback' => \&roll_back,
+    'upgrade-cleanup' => sub { on_primary($_[0], 'upgrade cleanup --yes') },
+    'stop' => sub { +{ host => $_[0]->standby, command => 'systemctl stop ' . $_[0]->unit, degrades => 1 } },
+    'pause' => sub { on_standby($_[0], 'pause', degrades => 1) },
+    'fence' => sub { on_primary($_[0], 'fence ' . $_[0]->standby, degrades => 1, may_refuse => 1) },
+);
+
+sub names { my @names = sort keys %steps; return @names; }
+
+sub prepare {
+    my ($site, $name) = @_;
+    return $steps{$name}->($site);
+}
+
+1;
