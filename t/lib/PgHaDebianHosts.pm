@@ -104,9 +104,10 @@ sub start_over {
 
 sub running { my @names = sort keys %{ $_[0]{running} }; return @names; }
 
-# Installs the host from scratch, with an empty cluster of this major version, and boots it.
+# Installs the host from scratch, with an empty cluster of this major version, and boots it. To save time, the hosts of
+# one image have copies of one cluster, with the same system identifier.
 sub build {
-    my ($self, $name, $major) = @_;
+    my ($self, $name, $major, $image) = @_;
     my $machine = "$self->{dir}/$name";
     $self->power_off($name);
     remove_tree($machine);
@@ -115,6 +116,7 @@ sub build {
     my %variables = (
         host => $name, major => $major, client => $client, logs => "$self->{logs}/$name",
         programs => "$self->{dir}/programs", repository => $self->repository, new_major => ($self->majors)[-1],
+        image => "$self->{dir}/$image-$major.tar",
         foreign_prefix => $newest =~ m{/usr/lib/postgresql/} ? '' : dirname($newest),
     );
     PgHaCluster::write_file("$machine/prepare",

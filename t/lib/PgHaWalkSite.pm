@@ -116,7 +116,7 @@ sub files {
 sub build {
     my ($self, $host) = @_;
     $self->note("$host is installed from scratch");
-    $self->hosts->build($host, $self->major);
+    $self->hosts->build($host, $self->major, $self->servers ? 'joining' : 'first');
     $self->{installed}{$host} = [ $self->files($host) ];
     return $host;
 }

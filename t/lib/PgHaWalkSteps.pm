@@ -56,7 +56,10 @@ sub create {
     my $host = delete $site->{last_server} // $site->build('db1');
     my $after = sub {
         $site->{servers} = [$host];
-        $site->must_sql($host, 'CREATE TABLE IF NOT EXISTS ledger (id bigint PRIMARY KEY, port int)');
+        $site->must_sql($host, <<'END');
+CREATE TABLE IF NOT EXISTS ledger (id bigint PRIMARY KEY, port int);
+CREATE TABLE IF NOT EXISTS pages WITH (fillfactor = 10) AS SELECT 0 AS n, repeat('x', 500) FROM generate_series(1, 300)
+END
     };
     return { host => $host, command => 'pg_hactl create --restart --cluster-name walk', after => $after,
         is_boundary => 1 };
@@ -271,8 +274,10 @@ my %steps = (
 
 sub names { my @names = sort keys %steps; return @names; }
 
+# The client's rows fill few pages. A real application leaves many dirty ones, so that checkpoints take time.
 sub prepare {
     my ($site, $name) = @_;
+    $site->sql($site->primary, 'UPDATE pages SET n = n + 1') if $site->servers;
     return $steps{$name}->($site);
 }
 
