@@ -26,9 +26,6 @@ sub can_fail_over { my ($m) = @_; return $m->{servers} >= 3 || $m->{servers} == 
 sub has_standby { my ($m) = @_; return $m->{servers} >= 2; }
 sub has_backups { my ($m) = @_; return $m->{backups}; }
 
-# A rolling restart refuses two servers without a witness.
-sub can_restart { my ($m) = @_; return $m->{servers} != 2 || $m->{witness}; }
-
 sub sets { my (%values) = @_; return sub { @{ $_[0] }{ keys %values } = values %values }; }
 
 sub changes_servers {
@@ -76,8 +73,7 @@ my %steps = (
     'config-undo' => { weight => 3 },
     'config-undo-to-first' => {},
     'config-undo-to-empty' => { weight => 1 },
-    'backup-setup' => { weight => 25, when => sub { !$_[0]{backups} && can_restart(@_) }, then => sets(backups => 1),
-        lines => 6 },
+    'backup-setup' => { weight => 25, when => sub { !$_[0]{backups} }, then => sets(backups => 1), lines => 6 },
     'backup-setup-again' => { weight => 1, when => \&has_backups, lines => 2 },
     'backup-off' => { when => \&has_backups, then => sub { $_[0]{backups} = 0; ends_way_back_by_backup(@_) } },
     'backup-now' => { when => \&has_backups, ms => 2000 },
@@ -91,8 +87,8 @@ my %steps = (
     'failover-return' => { when => \&has_standby },
     'failover-remove' => { weight => 1, when => \&has_standby,
         then => sets(servers => 1, witness => 0, way_back => 0) },
-    'restart-pending' => { when => \&can_restart, lines => 4 },
-    'restart-all' => { when => \&can_restart, lines => 5 },
+    'restart-pending' => { when => \&can_fail_over, lines => 4 },
+    'restart-all' => { when => \&can_fail_over, lines => 5 },
     'upgrade-link' => { when => \&can_upgrade, then => upgrades(0), lines => 32 },
     'upgrade-copy' => { when => \&can_upgrade, then => upgrades(1), lines => 32 },
     'upgrade-rollback' => { weight => 15, when => sub { $_[0]{way_back} },
@@ -183,15 +179,12 @@ sub shrink {
         return 1;
     };
     # Most findings need only a new cluster, and few of the steps before the last one.
-    my @new_cluster = qw(create join join);
-    my @earlier = map { { step => $_ } } @shortest[ 0 .. $#shortest - 1 ];
-    my $last = $shortest[-1];
-    for my $beginning (\@new_cluster, []) {
+    for my $beginning (['create'], [qw(create join join)], []) {
+        my ($last, @earlier) = ($shortest[-1], map { { step => $_ } } @shortest[ 0 .. $#shortest - 1 ]);
         PgHaStateJudge::shrink_list(\@earlier, sub {
             my @steps = map { $_->{step} } @earlier;
             $try->(@$beginning, (grep { !@$beginning || !/^(?:create|join)\b/ } @steps), $last);
         });
-        ($last, @earlier) = ($shortest[-1], map { { step => $_ } } @shortest[ 0 .. $#shortest - 1 ]);
     }
     for my $at (reverse 0 .. $#shortest) {
         $try->(map { $_ == $at ? $shortest[$_] =~ s/:.*//r : $shortest[$_] } 0 .. $#shortest);

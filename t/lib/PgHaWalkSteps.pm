@@ -15,9 +15,10 @@ package PgHaWalkSteps;
 
 use strict;
 use warnings;
-use List::Util qw(first);
+use List::Util qw(first uniq);
 use PgHaCluster;
 use PgHaDebianHosts;
+use PgHaWalkPlan;
 
 sub on_primary {
     my ($site, $arguments, %more) = @_;
@@ -135,11 +136,16 @@ END
 
 # ---- backups and restores ----
 
+# A rolling restart needs a failover. Without one, the operator restarts the standby and then the primary.
 sub backup_setup {
     my ($site) = @_;
-    my $consent = $site->{stanza_is_foreign} ? ' --take-over' : '';
-    return on_standby($site, "backup setup --repository /mnt/backups$consent",
-        after => sub { @$site{qw(marks stanza_is_foreign)} = ([], 0) });
+    my @restarted = PgHaWalkPlan::can_fail_over($site->model) ? () : uniq($site->standby, $site->primary);
+    my $options = (@restarted ? ' --no-restart' : '') . ($site->{stanza_is_foreign} ? ' --take-over' : '');
+    my $after = sub {
+        @$site{qw(marks stanza_is_foreign)} = ([], 0);
+        $site->must_run($_, 'systemctl restart ' . $site->unit) for @restarted;
+    };
+    return on_standby($site, "backup setup --repository /mnt/backups$options", after => $after);
 }
 
 sub restorable_from {

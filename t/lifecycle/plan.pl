@@ -36,7 +36,7 @@ sub fails {
 }
 my @long = qw(create:kill@2 join witness-add rotate backup-setup:int@1 join restore-recent switchover config-set
     restore-cleanup leave-standby:int@3);
-is("@{[ PgHaWalkPlan::shrink(\@long, \&fails, 20) ]}", 'create join join backup-setup leave-standby',
+is("@{[ PgHaWalkPlan::shrink(\@long, \&fails, 20) ]}", 'create join backup-setup leave-standby',
     'a failing list is shrunk to the steps that matter');
 is("@{[ PgHaWalkPlan::shrink(\@long, sub { return }, 20) ]}", "@long", 'control: not if no other list fails');
 
