@@ -172,10 +172,10 @@ sub check_archiver {
 }
 
 sub check_backups {
-    my ($self, $status, $are_set_up) = @_;
-    my ($site, $primary) = ($self->{site}, $status->{cluster}{primary_name});
+    my ($self, $primary, $are_set_up) = @_;
+    my $site = $self->{site};
     $site->finding('archiving_fails', 'backups were set up, and have ended')
-        if $are_set_up && !$status->{backups}{configured};
+        if $are_set_up && $site->must_sql($primary, 'SELECT configured FROM ha_backups') ne 't';
     my $segment = $self->check_archiver($primary, 'archiving_fails');
     return if !$are_set_up;
     $site->finding('archiving_fails', "archive_mode is off on $primary") if !$segment;
@@ -186,14 +186,16 @@ sub check_backups {
     return $result->{status} == 0 || $site->finding('backup_fails', $result->{report});
 }
 
+# The successor must do all of a primary's work, without help from the lost host.
 sub check_failover {
-    my ($self, $primary) = @_;
+    my ($self, $primary, $has_backups) = @_;
     my $site = $self->{site};
     $site->power_off($primary);
     my $successor = $site->expect('failover_fails', "a member has replaced $primary", sub { $site->find_primary });
-    $site->boot($primary);
     $self->check_writes($successor);
-    return $self->check_rows($successor);
+    $self->check_rows($successor);
+    $self->check_backups($successor, $has_backups);
+    return $site->boot($primary);
 }
 
 # A busy machine can cause a failover at any time. That is no finding, but it spoils a check that needs the primary.
@@ -221,12 +223,12 @@ sub check_cluster {
         $self->check_writes($primary);
         $site->rows->end_loss if $is_finished;
         $self->check_rows($primary);
-        $self->check_backups($status, $has_backups);
+        $self->check_backups($primary, $has_backups);
     });
     delete $site->{printed_join};
     return $self->check_advice_for_few_members($site->primary) if $status->{health} ne 'healthy';
     return if !$self->probes('failover');
-    $self->check_failover($site->primary);
+    $self->check_failover($site->primary, $has_backups);
     return $self->settle;
 }
 

@@ -72,15 +72,14 @@ $site->rows->announce_loss;
 my $with_probes = PgHaWalkJudge->new($site);
 for my $case ([ 'backup', 'backup_fails' ], [ 'archive', 'archiving_fails', 2 ]) {
     my ($directory, $code, $timeout) = @$case;
-    my $status = $judge->settle;
+    $primary = $site->primary;
     $site->must_run($primary, "chmod -R a-w /mnt/backups/$directory");
-    finds($code, "the repository's $directory directory is read-only", sub { $with_probes->check_backups($status, 1) },
+    finds($code, "the repository's $directory directory is read-only", sub { $with_probes->check_backups($primary, 1) },
         $timeout);
     $site->must_run($primary, "chmod -R u+w /mnt/backups/$directory");
 }
 take_steps('backup-off');
-my $status = $judge->settle;
-finds('archiving_fails', 'backups have ended unnoticed', sub { $judge->check_backups($status, 1) });
+finds('archiving_fails', 'backups have ended unnoticed', sub { $judge->check_backups($site->primary, 1) });
 
 # -- status and doctor
 {
