@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # The fixes that "status" and "doctor" print, as an operator would copy them into a shell. It reads the hints for their
-# commands only, and never for what they say.
+# commands and hosts only, and never for what they say.
 package PgHaWalkAdvice;
 
 use strict;
 use warnings;
-use List::Util qw(uniq);
+use List::Util qw(first uniq);
 
 # A command ends with its quotation, its sentence, or before one of these words.
 my $prose = qr/(?:again|and|as|first|for|here|if|in|on|or|there|to|with)\b(?![=-])/;
@@ -19,6 +19,12 @@ sub commands_in {
     my ($hint) = @_;
     my ($sequence) = $hint =~ /($command(?:"?[;,] then "?$command)*)/ or return;
     return $sequence =~ s/'[^']*'//gr =~ / [A-Z]{3,}\b/ ? () : $sequence =~ /($command)/g;
+}
+
+# The one of these hosts that a hint names just before its command, as in "Run on db2: pg_hactl ...".
+sub host_in {
+    my ($hint, @hosts) = @_;
+    return first { $hint =~ /\b$_[:,] (?:run )?"?$command/ } @hosts;
 }
 
 # The options take the place of the answers at a terminal.
@@ -44,14 +50,16 @@ sub collect {
             @{ $status->{troubles} // [] };
         push @of_cluster, map { { host => $host, problem => $_, hint => $_ } } @{ $status->{problems} // [] };
     }
-    $_->{line} = join ' && ', map { with_consent($_) } commands_in($_->{hint}) for @of_hosts, @of_cluster;
+    for my $advice (@of_hosts, @of_cluster) {
+        $advice->{line} = join ' && ', map { with_consent($_) } commands_in($advice->{hint});
+        $advice->{host} = host_in($advice->{hint}, @hosts) // $advice->{host};
+    }
     return (@of_hosts, @of_cluster);
 }
 
 sub describe {
     my (@advice) = @_;
-    return join '', uniq map { "$_->{host}: $_->{problem}" . ($_->{hint} eq $_->{problem} ? '' : ". $_->{hint}") . "\n" }
-        @advice;
+    return join '', uniq map { "$_->{host}: " . join('. ', uniq @$_{qw(problem hint)}) . "\n" } @advice;
 }
 
 1;

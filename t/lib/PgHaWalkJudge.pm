@@ -77,7 +77,8 @@ HAVING bool_and(liveness = 'alive' AND (kind = 'witness' OR is_primary OR stream
    AND (SELECT failover_possible FROM ha_cluster) = (count(*) >= 3 AND count(*) FILTER (WHERE kind = 'data') >= 2)
 END
     return if !all { $site->sql($_, 'SELECT 1') } @servers;
-    my $status = $site->inspect($primary, 'status') or return;
+    my $status = $site->inspect($primary, 'status');
+    return if !$status || !$status->{health};
     return $status if $status->{health} eq 'healthy';
     return if $status->{health} ne 'degraded' || $status->{cluster}{paused};
     return has_too_few_members($status) && @{ $status->{problems} } == 1 ? $status : undef;

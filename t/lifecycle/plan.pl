@@ -52,4 +52,5 @@ my %commands = (
     'Check its storage.' => [],
 );
 is_deeply([ PgHaWalkAdvice::commands_in($_) ], $commands{$_}, "the commands in: $_") for sort keys %commands;
+is(PgHaWalkAdvice::host_in('db1 is down. Run on db2: pg_hactl resume', qw(db1 db2)), 'db2', 'and its host');
 done_testing();
