@@ -191,6 +191,7 @@ sub check_backups {
 sub check_failover {
     my ($self, $primary, $has_backups) = @_;
     my $site = $self->{site};
+    $site->dirty_pages($primary);
     $site->power_off($primary);
     my $successor = $site->expect('failover_fails', "a member has replaced $primary", sub { $site->find_primary });
     $self->check_writes($successor);

@@ -173,6 +173,12 @@ sub standby {
     return (first { $_ ne $primary } sort $self->servers) // $primary;
 }
 
+# The client's rows fill few pages. A real application leaves many dirty ones, so that checkpoints take time.
+sub dirty_pages {
+    my ($self, $primary) = @_;
+    return $self->sql($primary, 'SELECT count(*) FROM (SELECT FROM pages FOR UPDATE) locked');
+}
+
 sub row_ids {
     my ($self, $host) = @_;
     return split /\n/, $self->must_sql($host, 'SELECT id FROM ledger');

@@ -59,7 +59,7 @@ sub create {
         $site->{servers} = [$host];
         $site->must_sql($host, <<'END');
 CREATE TABLE IF NOT EXISTS ledger (id bigint PRIMARY KEY, port int);
-CREATE TABLE IF NOT EXISTS pages WITH (fillfactor = 10) AS SELECT 0 AS n, repeat('x', 500) FROM generate_series(1, 300)
+CREATE TABLE IF NOT EXISTS pages WITH (fillfactor = 10) AS SELECT repeat('x', 400) FROM generate_series(1, 1500)
 END
     };
     return { host => $host, command => 'pg_hactl create --restart --cluster-name walk', after => $after,
@@ -242,7 +242,7 @@ my %steps = (
     'rotate' => sub { on_standby($_[0], 'rotate') },
     'config-set' => config_set('work_mem=%dMB', 5 .. 9),
     'config-set-hba' => config_set(q{--hba 'host shop app%d samenet scram-sha-256'}, 1 .. 99),
-    'config-set-memory' => config_set('shared_buffers=%dMB', 17 .. 20),
+    'config-set-memory' => config_set('shared_buffers=%dMB', 33 .. 36),
     'config-set-limit' => config_set('max_connections=%d', 120, 80),
     'config-set-schedule' => config_set('pg_ha.backup_interval=%s', '1d', '0'),
     'config-undo' => sub { on_standby($_[0], 'config undo', may_refuse => 1) },
@@ -280,10 +280,9 @@ my %steps = (
 
 sub names { my @names = sort keys %steps; return @names; }
 
-# The client's rows fill few pages. A real application leaves many dirty ones, so that checkpoints take time.
 sub prepare {
     my ($site, $name) = @_;
-    $site->sql($site->primary, 'UPDATE pages SET n = n + 1') if $site->servers;
+    $site->dirty_pages($site->primary) if $site->servers;
     return $steps{$name}->($site);
 }
 
