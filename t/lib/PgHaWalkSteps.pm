@@ -5,7 +5,7 @@
 #
 #   host, command    where and what to type
 #   after            a function for the operator's remaining work, once the command has succeeded
-#   may_refuse       the manual allows exit status 1, and the cluster must then be as it was
+#   may_refuse       the manual allows exit status 1, and the step then has no effect on the model
 #   needs_primary    a repetition has to run on the primary of that time
 #   journal          the subcommand that finishes it after an interruption
 #   degrades         it leaves the cluster degraded on purpose
@@ -199,19 +199,19 @@ sub remove_lost {
 }
 
 sub upgrade {
-    my ($site, $options) = @_;
+    my ($site, $copies) = @_;
     require PgHaUpgrade;    # it needs both versions
     PgHaUpgrade::drop_column_versions($site, $site->primary);
-    $site->{rows_before_upgrade} = [ $site->rows->owed ];
-    return on_primary($site, 'upgrade --yes --to ' . ($site->hosts->majors)[1] . $options,
+    $site->{before_upgrade} = { rows => [ $site->rows->owed ], has_way_back => $copies || restorable_from($site) };
+    return on_primary($site, 'upgrade --yes --to ' . ($site->hosts->majors)[1] . ($copies ? ' --copy' : ''),
         journal => 'upgrade', after => sub { $site->{marks} = [] });
 }
 
 sub roll_back {
     my ($site) = @_;
-    $site->rows->announce_loss(@{ $site->{rows_before_upgrade} });
+    $site->rows->announce_loss(@{ $site->{before_upgrade}{rows} });
     return on_standby($site, 'upgrade --rollback --accept-data-loss --yes',
-        journal => 'upgrade', after => sub { $site->{marks} = [] });
+        may_refuse => !$site->{before_upgrade}{has_way_back}, journal => 'upgrade', after => sub { $site->{marks} = [] });
 }
 
 # Each change has a value that the previous one had not.
@@ -269,8 +269,8 @@ my %steps = (
     'restart-all' => sub {
         on_standby($_[0], "restart --rolling --all --command 'ssh {host} systemctl restart ${\ $_[0]->unit }'");
     },
-    'upgrade-link' => sub { upgrade($_[0], '') },
-    'upgrade-copy' => sub { upgrade($_[0], ' --copy') },
+    'upgrade-link' => sub { upgrade($_[0], 0) },
+    'upgrade-copy' => sub { upgrade($_[0], 1) },
     'upgrade-rollback' => \&roll_back,
     'upgrade-cleanup' => sub { on_primary($_[0], 'upgrade cleanup --yes') },
     'stop' => sub { +{ host => $_[0]->standby, command => 'systemctl stop ' . $_[0]->unit, degrades => 1 } },

@@ -50,7 +50,7 @@ sub with_output_changed {
     return;
 }
 
-take_steps(qw(create backup-setup join join));
+take_steps(qw(create backup-setup join witness-add));
 
 # -- rows
 my $primary = $site->primary;

@@ -16,7 +16,7 @@ use Test::More;
 PgHaBackup::skip_without_pgbackrest();
 if (my $reason = PgHaDebianHosts::unavailable()) { plan skip_all => $reason; }
 
-my %lengths = (1 => 7, 2 => 7);    # by seed
+my %lengths = (61 => 3, 321 => 6);    # by seed
 
 local @SIG{qw(INT TERM)} = (sub { exit 1 }) x 2;
 my $hosts = PgHaDebianHosts->new;
