@@ -23,6 +23,7 @@ my @servers = map { "db$_" } 1 .. 5;
 my %address = ((map { $_ => '10.78.0.' . s/db//r } @servers), witness => '10.78.0.9');
 my $client = '10.78.0.254';
 my $command_timeout = 600;
+my @instances;
 my @environment = qw(env -i --default-signal -C / PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C);
 
 my $install_programs = <<'END';
@@ -56,13 +57,18 @@ sub must_run {
     return $out;
 }
 
+# The hosts end with the process, at the latest after the option "limit", in seconds.
 sub new {
-    my ($class) = @_;
+    my ($class, %options) = @_;
     my ($dir, $group) = ("$ENV{PG_HA_TMP}/hosts.d", "pg_ha-test-$$");
-    my $self = bless { dir => $dir, group => $group, majors => [ map { PgHaCluster::major($_) } bindirs() ] }, $class;
+    my $self = bless { owner => $$, dir => $dir, group => $group }, $class;
+    $self->{majors} = [ map { PgHaCluster::major($_) } bindirs() ];
     umask 022;
     PgHaCluster::become_subreaper();
     $self->{root} = PgHaRoot->new(sub { PgHaMachine::remove_groups($group) });
+    push @instances, $self;
+    $SIG{$_} = sub { die "ended by SIG$_[0]\n" } for qw(INT TERM HUP ALRM);
+    alarm($options{limit} // 0);
     make_path($dir);
     must_run(qw(mount -t tmpfs -o mode=755 none), $dir);
     must_run(qw(unshare --mount sh -ec), 'mount -t cgroup2 none "$0"; mkdir "$0/$1"', $dir, $group);
@@ -205,10 +211,13 @@ sub run {
     return \%result;
 }
 
-sub end {
-    my ($self) = @_;
-    $self->power_off($self->running);
-    return $self->{root}->leave;
+END {
+    local $? = $?;
+    alarm 0;
+    for my $self (grep { $_->{owner} == $$ } @instances) {
+        $self->power_off($self->running);
+        $self->{root}->leave;
+    }
 }
 
 1;

@@ -211,7 +211,8 @@ sub roll_back {
     my ($site) = @_;
     $site->rows->announce_loss(@{ $site->{before_upgrade}{rows} });
     return on_standby($site, 'upgrade --rollback --accept-data-loss --yes',
-        may_refuse => !$site->{before_upgrade}{has_way_back}, journal => 'upgrade', after => sub { $site->{marks} = [] });
+        may_refuse => !$site->{before_upgrade}{has_way_back}, journal => 'upgrade',
+        after => sub { $site->{marks} = [] });
 }
 
 # Each change has a value that the previous one had not.

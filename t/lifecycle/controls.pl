@@ -16,9 +16,7 @@ use Test::More;
 PgHaBackup::skip_without_pgbackrest();
 if (my $reason = PgHaDebianHosts::unavailable()) { plan skip_all => $reason; }
 
-local @SIG{qw(INT TERM)} = (sub { exit 1 }) x 2;
-my $hosts = PgHaDebianHosts->new;
-END { local $? = $?; $hosts->end if $hosts; }
+my $hosts = PgHaDebianHosts->new(limit => 1800);
 my $walk = PgHaWalk->new(hosts => $hosts, directory => "$ENV{PG_HA_TMP}/controls",
     without => [qw(probe-backup probe-failover)]);
 my ($site, $judge) = ($walk->site, $walk->judge);

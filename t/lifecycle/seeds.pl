@@ -18,9 +18,7 @@ if (my $reason = PgHaDebianHosts::unavailable()) { plan skip_all => $reason; }
 
 my %lengths = (61 => 3, 321 => 6);    # by seed
 
-local @SIG{qw(INT TERM)} = (sub { exit 1 }) x 2;
-my $hosts = PgHaDebianHosts->new;
-END { local $? = $?; $hosts->end if $hosts; }
+my $hosts = PgHaDebianHosts->new(limit => 1800);
 
 for my $seed (sort keys %lengths) {
     my @steps = PgHaWalkPlan::generate($seed, $lengths{$seed}, 'upgrade');

@@ -29,9 +29,7 @@ die "only these of the steps are possible in this order: @possible\n" if @possib
 if (my $reason = PgHaDebianHosts::unavailable()) { die "$reason\n"; }
 
 STDOUT->autoflush(1);
-local @SIG{qw(INT TERM HUP)} = (sub { exit 130 }) x 3;
 my $hosts = PgHaDebianHosts->new;
-END { local $? = $?; $hosts->end if $hosts; }
 
 sub walk {
     my ($name, $on_step, @steps) = @_;
