@@ -2,9 +2,10 @@
 #include "clone_target.hpp"
 
 #include "client/failure.hpp"
+#include "client/wait.hpp"
 #include "member/replacement.hpp"
+#include "os/descriptor.hpp"
 #include "os/files.hpp"
-#include "os/process.hpp"
 #include "member/wal_files.hpp"
 
 #include <algorithm>
@@ -14,18 +15,14 @@
 #include <iostream>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <system_error>
 #include <unistd.h>
 
 namespace pg_ha::cli {
 
 namespace {
 
-constexpr int patience = 5; // seconds, for programs of an interrupted run to notice that they are alone
-
-[[noreturn]] void fail(const std::string &what, const std::string &path) {
-    throw std::system_error(errno, std::generic_category(), "could not " + what + " \"" + path + "\"");
-}
+// For the programs of an interrupted run to notice that they are alone.
+constexpr std::chrono::seconds clone_lock_timeout{5};
 
 } // namespace
 
@@ -105,15 +102,16 @@ void CloneTarget::lock() {
     fd_ = ::open(marker_.c_str(), O_RDWR | O_CREAT | O_APPEND, 0600);
     if (fd_ < 0)
         fail("open", marker_);
-    for (int waited = 0; ::flock(fd_, LOCK_EX | LOCK_NB) != 0; waited++) {
-        if (errno != EWOULDBLOCK && errno != EINTR)
+    const auto try_lock = [this] {
+        const bool is_locked = ::flock(fd_, LOCK_EX | LOCK_NB) == 0;
+        if (!is_locked && errno != EWOULDBLOCK && errno != EINTR)
             fail("lock", marker_);
-        if (waited == 0)
-            std::cerr << "waiting for another clone into this directory to end\n";
-        if (waited >= patience)
-            throw Failure("another pg_hactl clone is running in \"" + directory_ + "\"");
-        os::wait_a_second();
-    }
+        return is_locked;
+    };
+    if (!try_lock())
+        std::cerr << "waiting for another clone into this directory to end\n";
+    if (!poll_until(clone_lock_timeout, try_lock))
+        throw Failure("another pg_hactl clone is running in \"" + directory_ + "\"");
     // Whoever held it may have removed the file, and then it is not the marker any more.
     struct stat ours, there;
     if (::fstat(fd_, &ours) != 0 || ::stat(marker_.c_str(), &there) != 0 || ours.st_ino != there.st_ino)
@@ -150,9 +148,7 @@ void CloneTarget::remove_leftovers() {
     read_marker(); // whoever was at work may have written on
     if (os::exists(directory_ + "/PG_VERSION"))
         throw Failure("another pg_hactl clone has just finished in \"" + directory_ + "\"");
-    for (const auto &[place, made_by_us] : places_)
-        remove_from(place, made_by_us);
-    os::remove_tree(copy());
+    discard_copy();
     for (const std::string &name : moved_)
         os::remove_tree(directory_ + "/" + name);
     moved_.clear();
