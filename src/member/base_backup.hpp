@@ -15,7 +15,7 @@ inline namespace member_files {
 struct BaseBackup {
     std::string program_directory;
     std::string conninfo; // without a password, which any user could read in the command line
-    std::string directory;
+    std::string directory = {};
     std::string wal_directory = {}; // empty: inside the copy
 
     // From the source's location of a tablespace to the directory for its copy.

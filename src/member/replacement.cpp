@@ -8,7 +8,6 @@
 #include "os/room.hpp"
 
 #include <filesystem>
-#include <stdexcept>
 #include <system_error>
 
 namespace pg_ha {
@@ -114,14 +113,6 @@ void move_all_but_wal_and_version(const std::string &from, const std::string &to
     move_entries(names, from, to);
 }
 
-bool can_be_renamed(const std::string &directory) {
-    return !keeps_data_inside(directory) && !os::is_on_overlay(os::existing_part_of(directory));
-}
-
-void copy_mode(const std::string &from, const std::string &to) {
-    std::filesystem::permissions(to, std::filesystem::status(from).permissions());
-}
-
 } // namespace
 
 void move_entry(const std::string &name, const std::string &from, const std::string &to) {
@@ -133,13 +124,10 @@ void move_named_entries(const std::vector<std::string> &names, const std::string
     move_entries(names, from, to);
 }
 
-void take_out(const std::string &data, const std::string &place, ControlFile control_file) {
+void take_out(const std::string &data, const std::string &place) {
     make_directory_like(data, place);
     move_entry("pg_wal", data, place);
-    if (control_file == ControlFile::stays)
-        take_out_global_files(data + "/global", place + "/global");
-    else
-        move_entry("global", data, place);
+    move_entry("global", data, place);
     move_entries(data_subdirectories, data, place);
 }
 
@@ -173,36 +161,26 @@ void put_everything_in(const std::string &place, const std::string &directory) {
     move_entry("PG_VERSION", place, directory);
 }
 
-void set_contents_aside(const std::string &directory, const std::string &place) {
-    const std::string partial = place + ".partial";
-    if (can_be_renamed(directory) && !os::exists(partial)) {
-        os::move(directory, place);
-        os::make_directory(directory, 0700);
-        return;
-    }
-    make_kept_directory(partial);
-    copy_mode(directory, partial);
-    take_everything_out(directory, partial);
-    os::move(partial, place);
+std::string hidden_directory(const std::string &data) { return data + "/pg_ha.rejoin"; }
+
+void hide(const std::string &data) {
+    const std::string hidden = hidden_directory(data);
+    make_directory_like(data, hidden);
+    move_entry("pg_wal", data, hidden);
+    take_out_global_files(data + "/global", hidden + "/global");
+    move_entries(data_subdirectories, data, hidden);
+    for (const char *name : {"/PG_VERSION", "/postgresql.auto.conf"}) // recovery there needs ALTER SYSTEM's settings
+        if (os::exists(data + name))
+            os::copy_file(data + name, hidden + name);
 }
 
-void move_contents_in(const std::string &place, const std::string &directory) {
-    const std::string partial = place + ".partial";
-    const auto has_control_file = [](const std::string &path) { return os::exists(path + "/global/pg_control"); };
-    if (os::exists(place) ? os::exists(directory) && !contents_of(directory).empty()
-                          : has_control_file(partial) && has_control_file(directory))
-        throw std::runtime_error("\"" + directory + "\" has been filled again, so its former contents stay in \"" +
-                                 (os::exists(place) ? place : partial) + "\"; move one of them away");
-    if (os::exists(place) && can_be_renamed(directory))
-        return os::move(place, directory);
-    if (os::exists(place))
-        os::move(place, partial);
-    if (!os::exists(partial))
+void bring_back(const std::string &data) {
+    const std::string hidden = hidden_directory(data);
+    if (!os::exists(hidden))
         return;
-    os::make_directory(directory, 0700);
-    copy_mode(partial, directory);
-    put_everything_in(partial, directory);
-    remove_kept_directory(partial);
+    put_in(hidden, data);
+    os::remove_tree(hidden); // with the settings that pg_rewind has copied from its source
+    os::sync_directory(data);
 }
 
 std::string find_inner_mount_point(const std::string &data) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Replaces the data of a stopped server. Rejoins, clones, joins and restores all move their files with these functions.
+// Moves the entries of a stopped server's data directory. server_data.hpp adds its tablespaces and a separate pg_wal.
 //
 // The data directory may be a mount point, or on an overlay. pg_wal leaves first and arrives last, so a server
 // cannot start with a mixture. Each function can be interrupted and repeated, is durable when it returns, and throws
@@ -8,7 +8,6 @@
 #pragma once
 
 #include <array>
-#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -28,11 +27,8 @@ void move_entry(const std::string &name, const std::string &from, const std::str
 // The same for several entries, with one flush of the two directories.
 void move_named_entries(const std::vector<std::string> &names, const std::string &from, const std::string &to);
 
-// Whether a copy of the control file stays behind. A postmaster needs it to get as far as loading pg_ha.
-enum class ControlFile : std::uint8_t { leaves, stays };
-
 // Moves PostgreSQL's directories to `place`. Settings, certificates and logs stay.
-void take_out(const std::string &data, const std::string &place, ControlFile control_file);
+void take_out(const std::string &data, const std::string &place);
 
 // The reverse, with the backup label. The caller makes sure that `data` has no other server's directories.
 void put_in(const std::string &place, const std::string &data);
@@ -44,13 +40,15 @@ std::vector<std::string> contents_of(const std::string &directory);
 void take_everything_out(const std::string &directory, const std::string &place);
 void put_everything_in(const std::string &place, const std::string &directory);
 
-// Empties a directory into the kept directory `place`. That is one rename where the directory can be renamed. Elsewhere
-// the contents are collected in PLACE.partial, which shows that a move was interrupted.
-void set_contents_aside(const std::string &directory, const std::string &place);
+// A rejoin takes PostgreSQL's directories out to a place inside the data directory, where pg_rewind cannot overwrite
+// the server's own files. A copy of the control file stays, so that a start gets as far as loading pg_ha.
+std::string hidden_directory(const std::string &data);
+void hide(const std::string &data);
+void bring_back(const std::string &data);
 
-// The reverse, with the mode of `place`. Also empties a PLACE.partial, and does nothing if neither exists. Throws
-// std::runtime_error if the directory has other contents.
-void move_contents_in(const std::string &place, const std::string &directory);
+// What a rejoin keeps in the data directory until it has finished.
+inline constexpr std::array rejoin_entries = {"pg_ha.rejoin",   "pg_ha.clone",  "pg_ha.old",  "pg_ha.changes",
+                                              "pg_ha.manifest", "pg_ha.places", "pg_ha.links"};
 
 // An entry of take_out() that is a mount point, and so cannot move. Empty if there is none.
 std::string find_inner_mount_point(const std::string &data);

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "shared_relations.hpp"
 
-#include "clone_places.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "replacement.hpp"
+#include "server_data.hpp"
 
 #include <algorithm>
 #include <fcntl.h>
@@ -73,7 +73,8 @@ std::vector<std::string> find_shared_relations(const std::string &data, const st
             search.visit(name, name);
     for (const auto &[oid, directory] : tablespaces_here(data)) {
         const fs::path link = "pg_tblspc/" + oid;
-        search.visit(link / versions_in(directory, data).at(0), link / versions_in(directory, old_data).at(0));
+        search.visit(link / directories_of_version(directory, major_version_of(data)).at(0),
+                     link / directories_of_version(directory, major_version_of(old_data)).at(0));
     }
     return search.others;
 }

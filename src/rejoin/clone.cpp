@@ -6,12 +6,12 @@
 #include "clone.hpp"
 
 #include "clone_origin.hpp"
-#include "member/base_backup.hpp"
-#include "member/clone_places.hpp"
 #include "member/kept_data.hpp"
 #include "client/tool_conninfo.hpp"
 #include "os/files.hpp"
-#include "member/hiding.hpp"
+#include "member/replacement.hpp"
+#include "member/wal_files.hpp"
+#include "os/descriptor.hpp"
 #include "increment.hpp"
 #include "os/process.hpp"
 #include "os/progress.hpp"
@@ -20,16 +20,29 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <stdexcept>
 
 namespace pg_ha::rejoin {
 
 namespace {
 
-std::string copy_directory(const RejoinJournal &j) { return j.data_directory + "/pg_ha.clone"; }
 std::string old_directory(const RejoinJournal &j) { return j.data_directory + "/pg_ha.old"; }
-std::string changes_directory(const RejoinJournal &j) { return changes_in(j.data_directory); }
+std::string notes_directory(const RejoinJournal &j) { return j.data_directory + "/pg_ha.places"; }
 std::string manifest(const RejoinJournal &j) { return j.data_directory + "/pg_ha.manifest"; }
+
+// The links in pg_ha.places lead to the outer directories in which a copy may have parts.
+OuterDirectories noted_places(const RejoinJournal &journal) {
+    OuterDirectories places;
+    if (os::exists(notes_directory(journal)))
+        for (const std::string &name : os::entries(notes_directory(journal)))
+            places[name] = os::link_target(notes_directory(journal) + "/" + name);
+    return places;
+}
+
+ServerData staged(const RejoinJournal &journal, const std::string &suffix) {
+    return {journal.data_directory + "/pg_ha" + suffix, suffix, major_version_of(journal.data_directory), noted_places(journal), true};
+}
 
 constexpr std::uint64_t room_for_wal = 64 << 20; // that is written meanwhile, on a disk of its own
 
@@ -43,7 +56,7 @@ std::vector<Tablespace> known_tablespaces(const RejoinJournal &journal, const Cl
 }
 
 // What the primary does not tell is taken to be as big there as it is here.
-void require_room(const RejoinJournal &journal, const std::vector<Tablespace> &tablespaces, const ClonePlaces &places) {
+void require_room(const RejoinJournal &journal, const std::vector<Tablespace> &tablespaces, const OuterDirectories &places) {
     os::RoomNeeded room;
     room.add(journal.data_directory, bytes_in_use(journal.data_directory));
     if (places.contains("pg_wal"))
@@ -63,19 +76,17 @@ void require_room(const RejoinJournal &journal, const std::vector<Tablespace> &t
 struct Plan {
     CloneSource source;
     std::vector<Tablespace> tablespaces;
-    ClonePlaces places;
+    ServerData copy;
 };
 
-// Tablespaces go to `in` their places, a `pg_wal` on a disk of its own always to where the copy has it.
-void take_backup(const RejoinJournal &journal, const Plan &plan, const std::string &directory, std::string in(const std::string &place),
-                 const std::vector<std::string> &options = {}) {
-    BaseBackup backup = {journal.program_directory, for_command_line(plan.source.conninfo), directory};
+// The WAL always goes to the copy's part, because pg_combinebackup leaves a link out.
+void take_backup(const RejoinJournal &journal, const Plan &plan, const ServerData &target, const std::vector<std::string> &options = {}) {
+    BaseBackup backup = {journal.program_directory, for_command_line(plan.source.conninfo)};
     backup.options = options;
     backup.options.push_back("--label=" + clone_label(plan.source.name));
-    if (plan.places.contains("pg_wal"))
-        backup.wal_directory = copy_in(plan.places.at("pg_wal"));
-    for (const Tablespace &tablespace : plan.tablespaces)
-        backup.tablespaces[tablespace.location] = in(plan.places.at(tablespace.oid));
+    target.stage(backup, plan.tablespaces);
+    if (plan.copy.outer.contains("pg_wal"))
+        backup.wal_directory = plan.copy.part_of(plan.copy.outer.at("pg_wal"));
     os::Progress progress(tell_primary(journal, plan.source.conninfo, true));
     const os::Ran ran = take_base_backup(backup, os::Echo::on, [&progress](const std::string &line) { return progress.hear(line); });
     if (ran.status != 0)
@@ -83,9 +94,10 @@ void take_backup(const RejoinJournal &journal, const Plan &plan, const std::stri
 }
 
 void remove_copies(const RejoinJournal &journal) {
-    for (const std::string &made : {copy_directory(journal), changes_directory(journal), links_for_old_copy(journal), manifest(journal)})
-        os::remove_tree(made);
-    remove_copies_in_places(journal.data_directory);
+    for (const char *suffix : {".clone", ".changes"})
+        staged(journal, suffix).remove();
+    os::remove_tree(links_for_old_copy(journal));
+    os::remove_tree(manifest(journal));
 }
 
 // False: everything has to be copied.
@@ -93,16 +105,17 @@ bool copy_changes(const RejoinJournal &journal, const Plan &plan) {
     const std::optional<OldCopy> old = find_old_copy(journal);
     if (!old)
         return false;
+    const ServerData changes = staged(journal, ".changes");
     try {
         const auto shortened = [&](Lsn to) { return shortened_relations(plan.source.conninfo, old->begin.lsn, to); };
         const std::set<std::string> whole = shortened(static_cast<Lsn>(~0ull));
         os::write_file(manifest(journal), manifest_of(journal.data_directory, journal.system_identifier, *old, whole));
-        take_backup(journal, plan, changes_directory(journal), changes_in, {"--incremental=" + manifest(journal)});
-        if (!std::ranges::includes(whole, shortened(begin_of_backup(changes_directory(journal)))))
+        take_backup(journal, plan, changes, {"--incremental=" + manifest(journal)});
+        if (!std::ranges::includes(whole, shortened(begin_of_backup(changes.place))))
             throw std::runtime_error("a table was truncated during the copy");
-        os::say("copied " + std::to_string(os::tree_bytes(changes_directory(journal)) >> 20) + " MB that have changed since " + to_string(old->begin));
-        combine(journal, *old, changes_directory(journal), plan.places, copy_directory(journal));
-        os::remove_tree(changes_directory(journal));
+        os::say("copied " + std::to_string(os::tree_bytes(changes.place) >> 20) + " MB that have changed since " + to_string(old->begin));
+        combine(journal, *old, changes, plan.copy);
+        changes.remove();
         os::remove_tree(manifest(journal));
         return true;
     } catch (const std::runtime_error &error) {
@@ -120,41 +133,89 @@ void give_up_identity(const std::string &data, const std::string &state_director
     os::remove_tree(data + "/pg_ha.echo");
 }
 
+// A link leaves `old` only after its files have gone, so a repetition cannot remove the copy's files.
+void empty_outer_directories(const std::string &old, const ServerData &copy) {
+    for (const auto &[oid, directory] : tablespaces_here(old))
+        remove_directories_of_version(directory, copy.major);
+    os::remove_tree(old + "/pg_tblspc");
+    os::sync_directory(old);
+    const auto wal = copy.outer.find("pg_wal");
+    if (wal == copy.outer.end() || !os::exists(copy.part_of(wal->second)) || !os::exists(old + "/pg_wal"))
+        return;
+    for (const std::string &file : os::entries(wal->second))
+        if (is_made_in_pg_wal(file))
+            os::remove_tree(wal->second + "/" + file);
+    os::sync_directory(wal->second);
+    os::move(old + "/pg_wal", copy.place + "/pg_wal"); // the link as it was
+}
+
 } // namespace
+
+OuterDirectories find_clone_places(const std::string &data, const std::vector<Tablespace> &tablespaces) {
+    OuterDirectories here = outer_directories(data), places;
+    if (auto wal = here.extract("pg_wal"))
+        places.insert(std::move(wal));
+    std::set<std::string> of_primary, own;
+    for (const Tablespace &tablespace : tablespaces)
+        of_primary.insert(tablespace.location);
+    for (const auto &[oid, place] : here)
+        own.insert(place);
+    for (const Tablespace &tablespace : tablespaces) {
+        std::string place = here[tablespace.oid];
+        if (place.empty() || (place != tablespace.location && of_primary.contains(place)))
+            place = tablespace.location; // made since, or after the histories parted
+        if (!own.contains(place) && !directories_of_version(place, major_version_of(data)).empty())
+            throw std::runtime_error("directory \"" + place + "\", where a tablespace of the primary would go, is in use");
+        places[tablespace.oid] = place;
+    }
+    return places;
+}
 
 void make_clone(const RejoinJournal &journal) {
     remove_clone_leftovers(journal);
     Plan plan{find_clone_source(journal), {}, {}};
     plan.tablespaces = known_tablespaces(journal, plan.source);
-    plan.places = find_clone_places(journal.data_directory, plan.tablespaces);
-    require_room(journal, plan.tablespaces, plan.places);
-    note_clone_places(journal.data_directory, plan.places);
-    if (copy_changes(journal, plan))
-        return;
-    note_clone_places(journal.data_directory, plan.places);
-    take_backup(journal, plan, copy_directory(journal), copy_in);
+    const OuterDirectories places = find_clone_places(journal.data_directory, plan.tablespaces);
+    require_room(journal, plan.tablespaces, places);
+    os::make_directory(notes_directory(journal), 0700);
+    for (const auto &[name, place] : places) {
+        os::make_directory(place, 0700);
+        os::make_link(place, notes_directory(journal) + "/" + name);
+    }
+    plan.copy = staged(journal, ".clone");
+    if (!copy_changes(journal, plan))
+        take_backup(journal, plan, plan.copy);
 }
 
 void swap_clone(const RejoinJournal &journal, const std::string &state_directory) {
     const std::string data = journal.data_directory, hidden = hidden_directory(data);
-    if (!os::exists(copy_directory(journal)) && !os::exists(hidden))
+    ServerData copy = staged(journal, ".clone");
+    if (!os::exists(copy.place) && !os::exists(hidden))
         return; // all is in its place, and the old server may be gone
     if (!os::exists(old_directory(journal))) {
         hide(data);
         os::move(hidden, old_directory(journal));
     }
-    if (os::exists(copy_directory(journal))) {
-        if (!is_copy_of_elected_primary(os::read_text(copy_directory(journal) + "/backup_label"), journal, state_directory))
+    if (os::exists(copy.place)) {
+        if (!is_copy_of_elected_primary(os::read_text(copy.place + "/backup_label"), journal, state_directory))
             give_up_identity(data, state_directory);
-        os::move(copy_directory(journal), hidden);
+        os::move(copy.place, hidden);
     }
-    bring_up_copies(data, old_directory(journal), hidden);
+    copy.place = hidden;
+    empty_outer_directories(old_directory(journal), copy);
+    // Only the copy's links know the primary's OIDs for certain: see known_tablespaces().
+    copy.outer = outer_directories(hidden);
+    for (auto &[name, directory] : copy.outer)
+        if (directory == copy.part_of(parent_of(directory)))
+            directory = parent_of(directory);
+    copy.install(data);
     bring_back(data);
 }
 
 void remove_clone_leftovers(const RejoinJournal &journal) {
     os::remove_tree(old_directory(journal));
     remove_copies(journal);
+    os::remove_tree(notes_directory(journal));
 }
 
 } // namespace pg_ha::rejoin

@@ -5,8 +5,13 @@
 #pragma once
 
 #include "driver/rejoin_journal.hpp"
+#include "member/server_data.hpp"
 
 namespace pg_ha::rejoin {
+
+// Each tablespace and a separate pg_wal keep the directory that the old server had for them. Throws std::runtime_error
+// if the directory for a new tablespace has another server's files.
+OuterDirectories find_clone_places(const std::string &data_directory, const std::vector<Tablespace> &tablespaces);
 
 // The copy, whole and durable, beside the old directories and inside the places that they have elsewhere.  Throws
 // std::runtime_error; nothing of the old server is touched by then, whatever happens.

@@ -3,7 +3,7 @@
 // The file begins with a line that names the rejoin. Each entry is a length, a space, a path and a zero byte.
 #include "file_lengths.hpp"
 
-#include "member/clone_places.hpp"
+#include "member/server_data.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 
@@ -42,7 +42,7 @@ FileLengths measure_data_directory(const std::string &data) {
         if (!tablespace.is_symlink() || !tablespace.is_directory())
             continue;
         lengths[tablespace.path().string().substr(data.size())] = 0;
-        for (const std::string &version : versions_in(tablespace.path(), data))
+        for (const std::string &version : directories_of_version(tablespace.path(), major_version_of(data)))
             measure_files(data, tablespace.path() / version, lengths);
     }
     return lengths;
@@ -50,11 +50,8 @@ FileLengths measure_data_directory(const std::string &data) {
 
 // With the link in place, the next pg_rewind would also remove other files from the tablespace's directory.
 void remove_new_file(const std::string &data, const std::filesystem::path &path) {
-    if (std::filesystem::is_symlink(path)) {
-        for (const std::string &version : versions_in(path, data))
-            os::remove_tree(path / version);
-        os::sync_directory(path);
-    }
+    if (std::filesystem::is_symlink(path))
+        remove_directories_of_version(path, major_version_of(data));
     os::remove_tree(path);
 }
 

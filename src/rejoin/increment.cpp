@@ -123,21 +123,21 @@ std::string manifest_of(const std::string &data, std::uint64_t system_identifier
 
 std::string links_for_old_copy(const RejoinJournal &journal) { return journal.data_directory + "/pg_ha.links"; }
 
-void combine(const RejoinJournal &journal, const OldCopy &old, const std::string &changes, const ClonePlaces &places, const std::string &to) {
-    require_one_history(old, changes);
+void combine(const RejoinJournal &journal, const OldCopy &old, const ServerData &changes, const ServerData &copy) {
+    require_one_history(old, changes.place);
     const auto checksums = [&](const std::string &data) { return read_control_data(journal.program_directory, data).checksums; };
-    if (checksums(changes) != checksums(journal.data_directory)) // PostgreSQL would only warn
+    if (checksums(changes.place) != checksums(journal.data_directory)) // PostgreSQL would only warn
         throw std::runtime_error("this server and the primary differ in whether data checksums are enabled");
     const std::string links = links_for_old_copy(journal);
     os::make_directory(links, 0700);
     for (const char *name : {"PG_VERSION", "global", "base", "pg_tblspc"})
         os::make_link(journal.data_directory + "/" + name, links + "/" + name);
     os::write_file(links + "/backup_label", label_of(old));
-    std::vector<std::string> command = {journal.program_directory + "/pg_combinebackup", "--no-manifest", "-o", to};
-    for (const auto &[name, place] : places)
+    std::vector<std::string> command = {journal.program_directory + "/pg_combinebackup", "--no-manifest", "-o", copy.place};
+    for (const auto &[name, place] : copy.outer)
         if (name != "pg_wal")
-            command.push_back("--tablespace-mapping=" + changes_in(place) + "=" + copy_in(place));
-    command.insert(command.end(), {links, changes});
+            command.push_back("--tablespace-mapping=" + changes.part_of(place) + "=" + copy.part_of(place));
+    command.insert(command.end(), {links, changes.place});
     const os::Ran ran = os::run(command);
     os::remove_tree(links);
     if (ran.status != 0)

@@ -8,7 +8,7 @@
 #pragma once
 
 #include "driver/rejoin_journal.hpp"
-#include "member/clone_places.hpp"
+#include "member/server_data.hpp"
 
 #include <optional>
 #include <set>
@@ -31,8 +31,7 @@ std::string manifest_of(const std::string &data_directory, std::uint64_t system_
 Lsn begin_of_backup(const std::string &directory);
 
 std::string links_for_old_copy(const RejoinJournal &journal); // as long as combine() works
-// `changes`: a backup by that manifest, which goes.  Both become the copy at `to`.  Throws std::runtime_error.
-void combine(const RejoinJournal &journal, const OldCopy &old, const std::string &changes, const ClonePlaces &places,
-             const std::string &to);
+// `changes`: a backup by that manifest, which goes.  Both become `copy`.  Throws std::runtime_error.
+void combine(const RejoinJournal &journal, const OldCopy &old, const ServerData &changes, const ServerData &copy);
 
 } // namespace pg_ha::rejoin

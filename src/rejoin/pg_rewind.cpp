@@ -4,7 +4,7 @@
 #include "archive.hpp"
 #include "client/conninfo.hpp"
 #include "client/tool_conninfo.hpp"
-#include "member/hiding.hpp"
+#include "member/replacement.hpp"
 #include "os/files.hpp"
 #include "rewind.hpp"
 #include "member/wal_files.hpp"

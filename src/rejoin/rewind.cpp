@@ -25,7 +25,7 @@
 #include "member/flush.hpp"
 #include "os/file_system.hpp"
 #include "os/files.hpp"
-#include "member/hiding.hpp"
+#include "member/replacement.hpp"
 #include "kept_wal.hpp"
 #include "os/process.hpp"
 #include "os/progress.hpp"

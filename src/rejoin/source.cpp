@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "source.hpp"
 
-#include "member/clone_places.hpp"
+#include "member/server_data.hpp"
 #include "client/failure.hpp"
 #include "client/session.hpp"
 #include "client/tool_conninfo.hpp"
@@ -216,7 +216,7 @@ void make_tablespace_directories(const RejoinJournal &journal, const std::string
     for (const Tablespace &tablespace : ask_tablespaces(source)) {
         if (os::exists(links + "/" + tablespace.oid))
             continue;
-        if (is_occupied(tablespace.location, journal.data_directory))
+        if (!directories_of_version(tablespace.location, major_version_of(journal.data_directory)).empty())
             throw CannotRewind("directory \"" + tablespace.location + "\", where a tablespace of the primary would go, is in use");
         if (os::exists(tablespace.location))
             continue;

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "driver/rejoin_journal.hpp"
-#include "member/clone_places.hpp"
+#include "member/server_data.hpp"
 #include "os/progress.hpp"
 
 #include <cstdint>

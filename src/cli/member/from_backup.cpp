@@ -6,6 +6,7 @@
 #include "cli/backup/wal_archive.hpp"
 #include "cli/output/table.hpp"
 #include "client/failure.hpp"
+#include "member/server_data.hpp"
 #include "os/files.hpp"
 
 #include <algorithm>
@@ -107,13 +108,6 @@ void make_tablespace_directories(const CloneSource &source) {
     }
 }
 
-// pgBackRest restores pg_wal as a directory.
-void link_wal_directory(const std::string &wal_directory, const std::string &copy) {
-    os::make_directory(wal_directory, 0700);
-    os::remove_tree(copy + "/pg_wal");
-    os::make_link(wal_directory, copy + "/pg_wal");
-}
-
 } // namespace
 
 bool restore_backup(NewServer &server, const std::string &copy) {
@@ -148,8 +142,8 @@ bool restore_backup(NewServer &server, const std::string &copy) {
     test_segments(repository, segments, copy);
     copy_configuration_files(source, copy);
     make_tablespace_directories(server.source);
-    if (!server.options.wal_directory.empty())
-        link_wal_directory(server.options.wal_directory, copy);
+    if (!server.options.wal_directory.empty()) // pgBackRest restores pg_wal as a directory
+        ServerData{.place = copy, .outer = {{"pg_wal", server.options.wal_directory}}}.fill_outer_directories();
     return true;
 }
 

@@ -8,6 +8,7 @@
 //
 // Must never replace data that has acknowledged commits which the primary lacks (I13).
 #include "client/failure.hpp"
+#include "client/wait.hpp"
 #include "cli/output/consent.hpp"
 #include "core/wal_safety.hpp"
 #include "driver/password_file.hpp"
@@ -26,13 +27,11 @@
 #include <functional>
 #include <iostream>
 #include <sstream>
-#include <thread>
 
 namespace pg_ha::cli {
 
 namespace {
 
-constexpr std::chrono::milliseconds reinit_poll_interval{200};
 constexpr std::chrono::seconds reinit_start_timeout{120};
 
 // A postmaster notices within a minute that its data directory is gone.
@@ -116,11 +115,10 @@ void check_outcome(const HostMember &member) {
 void await_in_place(const HostMember &member, ReachedPrimary &primary) {
     const auto begun = std::chrono::steady_clock::now();
     std::string shown;
-    for (;; std::this_thread::sleep_for(reinit_poll_interval)) {
-        os::leave_if_stopped();
+    const auto has_ended = [&] {
         const RejoinJournal journal = read_rejoin_journal(member.state_directory);
         if (!is_under_way(journal))
-            return check_outcome(member);
+            return true;
         const bool late = std::chrono::steady_clock::now() - begun > reinit_start_timeout;
         if (!has_postmaster(member.server) || (late && journal.phase == RejoinPhase::requested))
             throw Failure("the server does not carry out the re-clone",
@@ -132,9 +130,12 @@ void await_in_place(const HostMember &member, ReachedPrimary &primary) {
                 !reason.empty() && reason != std::exchange(shown, reason))
                 std::cout << "  " << member.name() << " " << reason << std::endl;
         } catch (const Failure &) { // the re-clone survives a failover, and the role may lack pg_monitor
-            continue;
+            return false;
         }
-    }
+        return false;
+    };
+    if (poll_until(std::chrono::milliseconds::max(), has_ended))
+        check_outcome(member);
 }
 
 // False if the server does not accept the request, so that it has to be stopped.
@@ -269,13 +270,8 @@ Settings remembered_settings(const HostMember &member, ReachedPrimary &primary) 
 void await_unreachable(const HostMember &member, ReachedPrimary &primary) {
     const std::string query =
         "SELECT FROM " + primary.schema + "ha_members WHERE name = $1 AND liveness <> 'unreachable'";
-    const auto deadline = std::chrono::steady_clock::now() + lost_server_timeout;
-    while (primary.session.ask(query, {member.name()}).rows() > 0) {
-        os::leave_if_stopped();
-        if (std::chrono::steady_clock::now() >= deadline)
-            throw Failure("a server still runs as " + member.name(), "Stop it, and run the same command again.");
-        std::this_thread::sleep_for(reinit_poll_interval);
-    }
+    if (!poll_until(lost_server_timeout, [&] { return primary.session.ask(query, {member.name()}).rows() == 0; }))
+        throw Failure("a server still runs as " + member.name(), "Stop it, and run the same command again.");
 }
 
 bool has_interrupted_join(const LocalServer &server) { return os::exists(server.directory + "/pg_hactl.clone"); }
@@ -322,6 +318,8 @@ int join_again(const HostMember &member, ReachedPrimary &primary, const ReinitOp
     join.own_invitation = {text_of(member.credentials().secret), password->role, password->passwords.front()};
     std::optional<SetAside> rest;
     if (!has_interrupted_join(server)) { // join removes its own leftovers
+        if (!consent.dry_run)
+            undo_interrupted_set_aside(server.directory);
         check_tablespace_directories(primary);
         if (os::exists(server.directory + "/base") || os::exists(server.directory + "/global"))
             rest.emplace(server.directory, "");

@@ -15,18 +15,29 @@ namespace {
 
 constexpr std::string_view aside_suffix = ".before_join";
 
-std::string numbered_aside(const std::string &directory, int number) {
-    return kept_directory(directory, std::string(aside_suffix) + (number == 1 ? "" : std::to_string(number)));
+std::string numbered_suffix(int number) {
+    return std::string(aside_suffix) + (number == 1 ? "" : std::to_string(number));
 }
 
-int asides_of(const std::string &directory) {
-    int count = 0;
-    while (os::exists(numbered_aside(directory, count + 1)))
-        count++;
-    return count;
+int next_number(const std::string &directory) {
+    int number = 1;
+    while (os::exists(kept_directory(directory, numbered_suffix(number))))
+        number++;
+    return number;
 }
 
-std::string next_aside(const std::string &directory) { return numbered_aside(directory, asides_of(directory) + 1); }
+std::string next_aside(const std::string &directory) {
+    return kept_directory(directory, numbered_suffix(next_number(directory)));
+}
+
+// The data that was set aside to `place`, with its WAL directory if that was set aside as well.
+ServerData found_aside(const std::string &place, const std::string &wal_link) {
+    const std::string target = os::link_target(wal_link);
+    const std::size_t suffix = target.rfind(aside_suffix);
+    if (suffix == std::string::npos || target.find('/', suffix) != std::string::npos)
+        return {place};
+    return {.place = place, .suffix = target.substr(suffix), .outer = {{"pg_wal", target.substr(0, suffix)}}};
+}
 
 std::string behind_link(const std::string &path) {
     return os::link_target(path).empty() ? path : std::filesystem::weakly_canonical(path).string();
@@ -35,7 +46,7 @@ std::string behind_link(const std::string &path) {
 } // namespace
 
 SetAside::SetAside(const std::string &directory, const std::string &wal_directory)
-    : directory_(behind_link(directory)), place_(next_aside(directory_)),
+    : directory_(behind_link(directory)), old_{next_aside(directory_)},
       wal_link_(os::link_target(directory + "/pg_wal")) {
     if (const std::string mount_point = find_inner_mount_point(directory_); !mount_point.empty())
         throw Failure("\"" + mount_point + "\" is a file system of its own, so the empty server cannot be set aside",
@@ -50,45 +61,31 @@ SetAside::SetAside(const std::string &directory, const std::string &wal_director
                                                    : "in a directory that the server's user cannot write") +
                           ", so the empty server in it cannot be set aside",
                       "Choose an empty or new directory for the WAL with --waldir, such as one on that disk.");
-    wal_ = wal;
-    wal_place_ = next_aside(wal);
-}
-
-void SetAside::move() const {
-    set_contents_aside(directory_, place_);
-    if (wal_.empty())
-        return;
-    set_contents_aside(wal_, wal_place_);
-    os::make_link(wal_place_, place_ + "/pg_wal");
+    old_.suffix = numbered_suffix(next_number(wal));
+    old_.outer["pg_wal"] = wal;
 }
 
 void SetAside::move_back() const {
-    if (!wal_.empty()) {
-        move_contents_in(wal_place_, wal_);
-        if (os::exists(place_))
-            os::make_link(wal_, place_ + "/pg_wal");
-    }
-    move_contents_in(place_, directory_);
-    if (!wal_.empty())
+    old_.install_all(directory_);
+    if (!old_.outer.empty())
         os::make_link(wal_link_, directory_ + "/pg_wal");
 }
 
 void undo_interrupted_set_aside(const std::string &directory) {
     const std::string real = behind_link(directory);
-    move_contents_in(next_aside(real), real);
+    const std::string place = next_aside(real);
+    found_aside(place, place + ".partial/pg_wal").install_all(real);
 }
 
 std::string last_set_aside(const std::string &directory) {
     const std::string real = behind_link(directory);
-    const int count = asides_of(real);
-    return count == 0 ? "" : numbered_aside(real, count);
+    const int number = next_number(real) - 1;
+    return number == 0 ? "" : kept_directory(real, numbered_suffix(number));
 }
 
 std::string former_wal_directory(const std::string &directory) {
     const std::string aside = last_set_aside(directory);
-    const std::string target = aside.empty() ? "" : os::link_target(aside + "/pg_wal");
-    const std::size_t suffix = target.rfind(aside_suffix);
-    return suffix == std::string::npos ? "" : target.substr(0, suffix);
+    return aside.empty() ? "" : found_aside(aside, aside + "/pg_wal").outer["pg_wal"];
 }
 
 } // namespace pg_ha::cli

@@ -6,7 +6,7 @@
 // Must never remove anything.
 #pragma once
 
-#include <string>
+#include "member/server_data.hpp"
 
 namespace pg_ha::cli {
 
@@ -16,23 +16,20 @@ public:
     SetAside(const std::string &directory, const std::string &wal_directory);
 
     // Where the data will be.
-    const std::string &place() const { return place_; }
+    const std::string &place() const { return old_.place; }
 
     // The directory that pg_wal leads to, if that is set aside as well. Otherwise empty.
-    const std::string &vacated_wal_directory() const { return wal_; }
+    std::string vacated_wal_directory() const { return old_.outer.empty() ? "" : old_.outer.at("pg_wal"); }
 
-    void move() const;
+    void move() const { old_.set_all_aside(directory_); }
 
     // The data directory and the WAL directory must be empty or missing again.
     void move_back() const;
 
 private:
     std::string directory_;
-    std::string place_;
-
+    ServerData old_;
     std::string wal_link_;
-    std::string wal_;
-    std::string wal_place_;
 };
 
 // Makes the server whole again if a move() or move_back() was interrupted. Does nothing otherwise.

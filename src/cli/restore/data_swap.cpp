@@ -5,23 +5,21 @@
 #include "cli/host/programs.hpp"
 #include "cli/member/server_settings.hpp"
 #include "client/failure.hpp"
+#include "client/wait.hpp"
 #include "core/recovery_parameters.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "os/room.hpp"
-#include "member/hiding.hpp"
 #include "member/kept_data.hpp"
 #include "member/library_guard.hpp"
 #include "member/replacement.hpp"
 #include "member/running.hpp"
-#include "member/wal_files.hpp"
 
 #include <algorithm>
 #include <array>
 #include <cctype>
 #include <cstring>
 #include <filesystem>
-#include <thread>
 
 namespace pg_ha::cli {
 
@@ -39,39 +37,8 @@ constexpr std::array files_of_old_data = {"backup_label",    "tablespace_map", "
 std::string path_in(const std::string &directory, const std::string &name) { return directory + "/" + name; }
 
 // Another major version may use the same directory.
-bool is_tablespace_version(const std::string &name) {
-    return name.starts_with("PG_" + std::to_string(local_version() / 10000) + "_") && !name.ends_with(".partial");
-}
-
-bool is_wal_entry(const std::string &name) { return is_made_in_pg_wal(name) || name == "pg_ha.watermark"; }
-
-// An earlier run may have chosen already. pg_rewind overwrites what is inside.
-std::string outer_aside(const std::string &directory, const std::string &restore_id) {
-    const std::string beside = os::real_path(directory) + old_data_infix + restore_id;
-    const std::string inside = directory + "/pg_ha" + old_data_infix + restore_id;
-    return os::exists(inside) || (!os::exists(beside) && keeps_data_inside(directory)) ? inside : beside;
-}
-
-void set_outer_directory_aside(const std::string &name, const std::string &directory, const std::string &old,
-                               const std::string &restore_id) {
-    const bool is_wal = name == "pg_wal";
-    const std::string aside = outer_aside(directory, restore_id);
-    os::make_directory(aside, 0700);
-    for (const std::string &entry : os::entries(directory))
-        if (is_wal ? is_wal_entry(entry) : is_tablespace_version(entry))
-            move_entry(entry, directory, aside);
-    const std::string links = is_wal ? old : old + "/pg_tblspc";
-    os::make_directory(links, 0700);
-    os::make_link(aside, path_in(links, name));
-}
-
-// A postmaster removes postmaster.pid a moment before it exits.
-bool keeps_running(const std::string &data) {
-    const auto deadline = std::chrono::steady_clock::now() + postmaster_exit_timeout;
-    for (; member_runs(data); std::this_thread::sleep_for(std::chrono::milliseconds(10)))
-        if (std::chrono::steady_clock::now() >= deadline)
-            return true;
-    return false;
+std::vector<std::string> own_versions_in(const std::string &tablespace) {
+    return directories_of_version(tablespace, static_cast<unsigned>(local_version() / 10000));
 }
 
 // The member's own files may be elsewhere, and may name its data directory.
@@ -96,12 +63,6 @@ bool is_restore_id(const std::string &text) {
 
 } // namespace
 
-OuterDirectories outer_directories(const std::string &data) {
-    OuterDirectories outer = find_clone_places(data, {});
-    outer.merge(tablespaces_here(data));
-    return outer;
-}
-
 std::string tablespace_directory(const std::string &data, const OuterDirectories &outer, const std::string &oid) {
     const auto found = outer.find(oid);
     return found != outer.end() ? found->second : os::real_path(data) + ".tablespaces/" + oid;
@@ -110,8 +71,8 @@ std::string tablespace_directory(const std::string &data, const OuterDirectories
 void check_can_swap(const std::string &data) {
     std::string mount_point = find_inner_mount_point(os::real_path(data));
     for (const auto &[oid, directory] : tablespaces_here(data))
-        for (const std::string &name : os::entries(directory))
-            if (is_tablespace_version(name) && os::is_mount_point(path_in(directory, name)))
+        for (const std::string &name : own_versions_in(directory))
+            if (os::is_mount_point(path_in(directory, name)))
                 mount_point = path_in(directory, name);
     if (!mount_point.empty())
         throw Failure("\"" + mount_point + "\" is a mount point, so its old data cannot be set aside",
@@ -124,9 +85,9 @@ void check_has_no_stale_tablespace(const std::string &data) {
         return;
     const OuterDirectories used = tablespaces_here(data);
     for (const std::string &oid : os::entries(parent))
-        if (const std::string directory = path_in(parent, oid);
-            !(used.contains(oid) && used.at(oid) == directory) && std::filesystem::is_directory(directory) &&
-            std::ranges::any_of(os::entries(directory), is_tablespace_version))
+        if (const std::string directory = path_in(parent, oid); !(used.contains(oid) && used.at(oid) == directory) &&
+                                                                std::filesystem::is_directory(directory) &&
+                                                                !own_versions_in(directory).empty())
             throw Failure("\"" + directory + "\" has a tablespace that the server does not use", "Move it away.");
 }
 
@@ -152,28 +113,31 @@ std::string old_data_directory(const std::string &data, const std::string &resto
     return kept_directory(data, old_data_infix + restore_id);
 }
 
-void set_old_data_aside(const LocalServer &server, const OuterDirectories &outer, const std::string &restore_id) {
+ServerData old_data(const std::string &data, const OuterDirectories &outer, const std::string &restore_id) {
+    return {old_data_directory(data, restore_id), old_data_infix + restore_id, major_version_of(data), outer};
+}
+
+void set_old_data_aside(const LocalServer &server, const ServerData &old) {
     const std::string &data = server.directory;
-    const std::string old = old_data_directory(data, restore_id);
-    make_kept_directory(old);
-    move_entry("pg_wal", data, old);
-    if (keeps_running(data)) {
-        move_entry("pg_wal", old, data);
+    make_kept_directory(old.place);
+    move_entry("pg_wal", data, old.place);
+    // A postmaster removes postmaster.pid a moment before it exits.
+    if (!poll_until(postmaster_exit_timeout, [&data] { return !member_runs(data); })) {
+        move_entry("pg_wal", old.place, data);
         throw Failure("the server in \"" + data + "\" was started again", "Stop whatever starts it.");
     }
-    take_out(data, old, ControlFile::leaves); // without it, a postmaster exits before it loads a library
+    old.set_aside(data); // without the control file, a postmaster exits before it loads a library
     for (const char *name : rejoin_entries)
-        move_entry(name, data, old);
+        move_entry(name, data, old.place);
     for (const char *name : files_of_old_data)
-        move_entry(name, data, old);
-    for (const auto &[name, directory] : outer)
-        set_outer_directory_aside(name, directory, old, restore_id);
-    configure_old_data(server, old);
+        move_entry(name, data, old.place);
+    old.link_to_parts();
+    configure_old_data(server, old.place);
 }
 
 void set_new_server_aside(const std::string &data) {
     if (!contents_of(data).empty())
-        set_contents_aside(os::real_path(data), old_data_directory(data, new_restore_id()));
+        old_data(data, {}, new_restore_id()).set_all_aside(os::real_path(data));
 }
 
 void check_is_vacant(const std::string &data, const std::string &copy) {
@@ -184,38 +148,16 @@ void check_is_vacant(const std::string &data, const std::string &copy) {
             "the member out with --without.");
 }
 
-// No rename replaces a directory by a link, so the new link waits under another name.
-void install_tablespaces(const std::string &links, const std::string &data, const OuterDirectories &outer) {
-    for (const std::string &name : os::entries(links)) {
-        const std::string oid = name.substr(0, name.find('.'));
-        const std::string link = path_in(links, oid);
-        const std::string directory = tablespace_directory(data, outer, oid);
-        if (os::link_target(link) == directory)
-            continue;
-        os::make_directory(parent_of(directory), 0700);
-        os::make_directory(directory, 0700);
-        if (os::exists(link))
-            for (const std::string &version : os::entries(link))
-                move_entry(version, link, directory);
-        os::make_link(directory, link + ".new");
-        os::remove_tree(link);
-        os::move(link + ".new", link);
-    }
-}
-
-void install_data(const std::string &copy, const std::string &data, const OuterDirectories &outer) {
-    if (os::exists(data + "/pg_wal"))
-        return;
-    if (os::exists(copy + "/pg_tblspc"))
-        install_tablespaces(copy + "/pg_tblspc", data, outer);
-    const std::string wal = copy + "/pg_wal";
-    if (outer.contains("pg_wal") && os::link_target(wal).empty()) {
-        if (os::exists(wal))
-            put_everything_in(wal, outer.at("pg_wal"));
-        os::remove_tree(wal);
-        os::make_link(outer.at("pg_wal"), wal);
-    }
-    put_in(copy, data);
+// After an interruption, a link may have the name OID.new.
+ServerData finished_copy(const std::string &place, const std::string &data, OuterDirectories outer) {
+    if (const std::string links = place + "/pg_tblspc"; os::exists(links))
+        for (const std::string &name : os::entries(links))
+            if (const std::string oid = name.substr(0, name.find('.')); !outer.contains(oid)) {
+                outer[oid] = tablespace_directory(data, {}, oid);
+                os::make_directory(parent_of(outer[oid]), 0700);
+                os::make_directory(outer[oid], 0700);
+            }
+    return {.place = place, .major = major_version_of(data), .outer = outer, .is_copy = true};
 }
 
 std::vector<std::string> old_data_directories(const std::string &data) {
@@ -234,7 +176,7 @@ void remove_old_data(const std::string &old_directory) {
     outer["pg_wal"] = os::link_target(old_directory + "/pg_wal");
     for (const auto &[name, directory] : outer)
         if (directory.ends_with(suffix))
-            os::remove_tree(directory);
+            remove_kept_directory(directory);
     remove_kept_directory(old_directory);
 }
 

@@ -7,17 +7,12 @@
 #pragma once
 
 #include "cli/host/local_server.hpp"
-#include "member/clone_places.hpp"
+#include "member/server_data.hpp"
 
 #include <string>
 #include <vector>
 
 namespace pg_ha::cli {
-
-// The member's directories outside the data directory, by tablespace OID or "pg_wal".
-using OuterDirectories = ClonePlaces;
-
-OuterDirectories outer_directories(const std::string &data);
 
 // Where a tablespace goes. One that the member no longer has gets a directory beside the data directory.
 std::string tablespace_directory(const std::string &data, const OuterDirectories &outer, const std::string &oid);
@@ -35,9 +30,10 @@ std::uint64_t data_bytes(const std::string &data);
 std::string new_restore_id();
 
 std::string old_data_directory(const std::string &data, const std::string &restore_id);
+ServerData old_data(const std::string &data, const OuterDirectories &outer, const std::string &restore_id);
 
 // The result is a complete data directory, which starts read-only and without pg_ha.
-void set_old_data_aside(const LocalServer &server, const OuterDirectories &outer, const std::string &restore_id);
+void set_old_data_aside(const LocalServer &server, const ServerData &old);
 
 // Empties the directory of a server that holds no data.
 void set_new_server_aside(const std::string &data);
@@ -45,11 +41,9 @@ void set_new_server_aside(const std::string &data);
 // Throws Failure if another program has filled the data directory since, before `copy` was installed.
 void check_is_vacant(const std::string &data, const std::string &copy);
 
-// Moves each tablespace of a copy's pg_tblspc to its tablespace_directory(). One that the replay has created is a
-// directory in pg_tblspc, which standbys and pgBackRest refuse.
-void install_tablespaces(const std::string &links, const std::string &data, const OuterDirectories &outer);
-
-void install_data(const std::string &copy, const std::string &data, const OuterDirectories &outer);
+// The copy in `place`, ready to be installed. Creates the tablespace_directory() of each tablespace that `outer` lacks.
+// One that the replay has created is still a directory in pg_tblspc, which standbys and pgBackRest refuse.
+ServerData finished_copy(const std::string &place, const std::string &data, OuterDirectories outer);
 
 // Of all restores, oldest first.
 std::vector<std::string> old_data_directories(const std::string &data);

@@ -8,7 +8,6 @@
 #include "confirmation.hpp"
 #include "journal.hpp"
 #include "member/kept_data.hpp"
-#include "member/replacement.hpp"
 #include "os/files.hpp"
 #include "restored_copy.hpp"
 
@@ -47,7 +46,7 @@ public:
         : Procedure("restore"), options_(options), server_(std::move(server)) {}
 
 private:
-    // Only the stage `installing` outlasts a run, in the name that move_contents_in() gives the copy.
+    // Only the stage `installing` outlasts a run, in the name that install_all() gives the copy.
     enum : Stage { copying = 1, copied, installing, installed };
 
     std::vector<Step> open() override;
@@ -139,12 +138,12 @@ void FirstServerRestore::make_copy() {
 void FirstServerRestore::install() const {
     const std::string copy = restored_copy_directory(server_);
     if (plan_) {
-        install_tablespaces(copy + "/pg_tblspc", server_.directory, tablespaces_here(copy));
+        finished_copy(copy, server_.directory, tablespaces_here(copy)).fill_outer_directories();
         stop_host_server(server_);
         check_is_new_host(server_);
         set_new_server_aside(server_.directory);
     }
-    move_contents_in(copy, os::real_path(server_.directory));
+    ServerData{copy}.install_all(os::real_path(server_.directory));
     remove_kept_directory(restore_directory(server_));
 }
 

@@ -94,7 +94,7 @@ void check_outer_directories(const LocalServer &server, const StepRequest &reque
 } // namespace
 
 void check_has_data_directory(const LocalServer &server) {
-    if (!os::exists(server.directory + "/PG_VERSION"))
+    if (major_version_of(server.directory) == 0)
         throw Failure("there is no data directory in \"" + server.directory + "\"",
                       "The member's settings are lost with it. Restore on another member with --without, and run "
                       "\"pg_hactl join\" here afterwards. If no member is left, see --all-hosts-lost.");

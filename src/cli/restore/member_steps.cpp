@@ -10,7 +10,6 @@
 #include "client/member_password.hpp"
 #include "client/tool_conninfo.hpp"
 #include "last_wal.hpp"
-#include "member/base_backup.hpp"
 #include "member/kept_data.hpp"
 #include "os/files.hpp"
 #include "restored_copy.hpp"
@@ -46,7 +45,7 @@ StepReply retire_member(const LocalServer &server, const StepRequest &request) {
     MemberJournal journal = claim_member(server, request);
     if (journal.stage == MemberStage::retiring) {
         stop_host_server(server);
-        set_old_data_aside(server, journal.outer, journal.restore_id);
+        set_old_data_aside(server, old_data(server.directory, journal.outer, journal.restore_id));
         const std::string state_directory = server.state_directory() + "/";
         for (const char *name : state_of_old_data)
             os::remove_tree(state_directory + name);
@@ -78,27 +77,28 @@ StepReply archive_member_wal(const LocalServer &server, const StepRequest &reque
 
 std::string cloned_copy_directory(const LocalServer &server) { return restore_directory(server) + "/clone"; }
 
-// On the tablespace's own disk.
-std::string tablespace_copy_in(const std::string &directory) { return directory + "/pg_ha.restoring"; }
+ServerData cloned_copy(const LocalServer &server, const OuterDirectories &outer) {
+    return {.place = cloned_copy_directory(server), .suffix = ".restoring", .outer = outer, .is_copy = true};
+}
 
 void copy_from_leader(const LocalServer &server, const MemberJournal &journal, const RestoreMember &leader) {
-    const std::string copy = cloned_copy_directory(server);
-    os::remove_tree(copy);
     const HostMember member = {server, server.state_directory(), {}};
     Conninfo login = member.login();
     login.set_server(leader.host, std::to_string(leader.port));
     use_accepted_password(member.state_directory, login);
     Session source(login);
-    const Answer tablespaces = source.ask_verbatim(
+    const Answer found = source.ask_verbatim(
         "SELECT oid, location FROM pg_catalog.pg_tablespace, pg_catalog.pg_tablespace_location(oid) AS location "
         "WHERE location LIKE '/%'");
-    BaseBackup backup = {program_directory(), for_command_line(login.text()), copy};
-    for (std::size_t row = 0; row < tablespaces.rows(); row++) {
-        const std::string place =
-            tablespace_copy_in(tablespace_directory(server.directory, journal.outer, tablespaces.text(row, "oid")));
-        os::remove_tree(place);
-        backup.tablespaces[tablespaces.text(row, "location")] = place;
+    ServerData copy = cloned_copy(server, journal.outer);
+    std::vector<member_files::Tablespace> tablespaces;
+    for (std::size_t row = 0; row < found.rows(); row++) {
+        const std::string oid = found.text(row, "oid");
+        tablespaces.push_back({oid, found.text(row, "location")});
+        copy.outer[oid] = tablespace_directory(server.directory, journal.outer, oid);
     }
+    BaseBackup backup = {program_directory(), for_command_line(login.text())};
+    copy.stage(backup, tablespaces);
     ProgressDisplay display(false);
     const auto hear = [&display](const std::string &line) { return display.hear(line); };
     const os::Ran ran = take_base_backup(backup, os::Echo::off, hear);
@@ -221,11 +221,10 @@ void install_member_data(const LocalServer &server, const std::string &copy) {
     MemberJournal journal = read_member_journal(server);
     if (journal.outer.size() > journal.outer.count("pg_wal"))
         detach_from_tablespaces(old_data_directory(server.directory, journal.restore_id));
-    install_data(copy, server.directory, journal.outer);
-    os::remove_tree(cloned_copy_directory(server));
+    if (!os::exists(server.directory + "/pg_wal")) // "pg_hactl join" may have filled the data directory
+        finished_copy(copy, server.directory, journal.outer).install(server.directory);
+    cloned_copy(server, outer_directories(server.directory)).remove();
     remove_restored_copy(server);
-    for (const auto &[oid, directory] : tablespaces_here(server.directory))
-        os::remove_tree(tablespace_copy_in(directory));
     journal.stage = MemberStage::installed;
     write_journal(server, journal);
 }

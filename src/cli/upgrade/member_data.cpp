@@ -78,12 +78,11 @@ void build_new_data(const UpgradeHost &host, bool is_primary) {
             transfer_relations(shared, old / shared.old_directory, data / directory,
                                copies ? Transfer::copy : Transfer::link);
     os::sync_trees(directories_of(data));
-    host.new_data().adopt_wal_directory();
 }
 
 // One of the old version's shared files, or empty. A time in the future is from before a correction of the clock.
 std::string file_written_after(std::filesystem::file_time_type time, const SharedRelations &shared,
-                               const KeptVersion &old) {
+                               const ServerData &old) {
     for (const auto &[directory, relations] : shared)
         for (const auto &file : std::filesystem::directory_iterator(old.path_of(relations.old_directory)))
             if (relations.has(file.path().filename()) && file.last_write_time() > time &&
@@ -123,7 +122,7 @@ void stop_old_version(UpgradeHost &host, bool is_primary) {
     os::remove_tree(server.directory + "/" + upgrade_sessions_file);
     set_mark(server, upgrade_stop_file);
     control(server, "stop");
-    if (outer_places(server.directory) != host.journal.outer)
+    if (outer_directories(server.directory) != host.journal.outer)
         throw Failure("a tablespace was created or dropped during the upgrade");
     if (!is_primary)
         if (const ControlData data = read_control_data(server.installation.directory, server.directory);
@@ -143,7 +142,7 @@ void pack_new_version(const UpgradeHost &host, std::filesystem::file_time_type s
     SharedRelations shared;
     std::vector<std::string> paths = find_shared_relations(data, old, shared);
     // The standbys would lack that change.
-    if (const std::string file = file_written_after(stopped, shared, {old, host.journal.plan.from, {}}); !file.empty())
+    if (const std::string file = file_written_after(stopped, shared, {old}); !file.empty())
         throw Failure("file \"" + file + "\" was written while pg_upgrade ran",
                       "Disable the preloaded library or the program that writes to this table.");
     paths.emplace_back("pg_wal");
@@ -167,10 +166,10 @@ void install_new_version(UpgradeHost &host, bool is_primary) {
     const LocalServer server = host.new_server();
     build_new_data(host, is_primary);
     host.enter(UpgradePhase::old_leaves);
-    host.old_data().take_out_of(old.directory);
+    host.old_data().set_aside(old.directory);
     host.enter(UpgradePhase::new_arrives);
     set_mark(old, upgrade_hold_file);
-    host.new_data().put_into(old.directory);
+    host.new_data().install(old.directory);
     move_entry(upgrade_sessions_file, host.new_data().place, old.directory);
     rename_cluster(old, server);
     bind_state_to_data(server, host.journal.plan.timeline);
@@ -210,7 +209,7 @@ void check_old_version(const UpgradeHost &host) {
         throw Failure("the cluster has been restored or re-created since the upgrade",
                       "Restore a backup of the old version instead.");
     for (const auto &[name, directory] : host.journal.outer)
-        if (const std::string kept = host.old_data().beside(directory); !os::exists(kept))
+        if (const std::string kept = host.old_data().part_of(directory); !os::exists(kept))
             throw Failure("the old data in \"" + kept + "\" is gone",
                           "Stop this member, and leave it out with --without.");
     const LocalServer old = host.old_server();
@@ -282,14 +281,14 @@ void return_to_old_version(UpgradeHost &host) {
     const UpgradePhase &phase = host.journal.phase;
     if (phase == new_arrives || phase == new_leaves) {
         rename_cluster(host.new_server(), server);
-        host.new_data().take_out_of(server.directory);
+        host.new_data().set_aside(server.directory);
         host.enter(old_returns);
     } else if (phase == old_leaves) {
-        host.old_data().take_out_of(server.directory);
+        host.old_data().set_aside(server.directory);
         host.enter(old_returns);
     }
     if (phase == old_returns)
-        host.old_data().put_into(server.directory);
+        host.old_data().install(server.directory);
     if (phase == old_returns || phase == stopping) {
         enable_old_control_file(server);
         if (phase == old_returns)
@@ -314,7 +313,7 @@ void finish_rollback(UpgradeHost &host) {
         discard_unused_version(host);
 }
 
-KeptVersion unused_version(const UpgradeHost &host) {
+ServerData unused_version(const UpgradeHost &host) {
     return host.journal.phase == UpgradePhase::installed ? host.old_data() : host.new_data();
 }
 
@@ -323,9 +322,10 @@ void discard_unused_version(UpgradeHost &host) {
     host.journal.is_discarding = true;
     host.store();
     // A journal may be outdated: the member can have been restored or re-cloned with the other version since.
-    const KeptVersion unused = unused_version(host);
+    const ServerData unused = unused_version(host);
     if (host.journal.phase != UpgradePhase::installed && !host.journal.has_admitted)
-        unused.remove_from_tablespaces();
+        for (const auto &[name, directory] : unused.outer) // pg_upgrade builds inside the tablespaces
+            remove_directories_of_version(directory, unused.major);
     unused.remove();
     const std::string directory = host.files.directory();
     for (const std::string &name : os::entries(directory))

@@ -34,7 +34,7 @@ void return_to_old_version(UpgradeHost &host);
 void finish_rollback(UpgradeHost &host);
 
 // The data of the version that is not in use. The second function also removes the journals.
-KeptVersion unused_version(const UpgradeHost &host);
+ServerData unused_version(const UpgradeHost &host);
 void discard_unused_version(UpgradeHost &host);
 
 } // namespace pg_ha::cli

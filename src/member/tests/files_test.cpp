@@ -2,7 +2,7 @@
 //
 // Copies are whole and real, names appear only with the whole content, and repeating any of it is harmless.
 #include "os/files.hpp"
-#include "member/hiding.hpp"
+#include "member/replacement.hpp"
 #include "os/tests/support.hpp"
 
 #include <sys/stat.h>

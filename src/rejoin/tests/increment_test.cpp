@@ -29,7 +29,7 @@ protected:
     }
     std::string refusal(const OldCopy &old) {
         try {
-            combine(journal_, old, root_ + "/changes", {}, root_ + "/copy");
+            combine(journal_, old, {root_ + "/changes"}, {root_ + "/copy"});
         } catch (const std::runtime_error &error) {
             return error.what();
         }

@@ -3,13 +3,10 @@
 // A clone takes the place of the old server, also on the disks that this has for WAL and tablespaces, and may be cut
 // off also while what is old is removed.
 #include "rejoin/clone.hpp"
-#include "member/clone_places.hpp"
+#include "member/tests/interruption.hpp"
+#include "member/tests/recorded_operations.hpp"
 #include "os/files.hpp"
 #include "os/tests/support.hpp"
-
-#include <csignal>
-#include <sys/wait.h>
-#include <unistd.h>
 
 namespace pg_ha::rejoin {
 
@@ -47,10 +44,12 @@ protected:
             fs::create_symlink(root_ + "/space-" + oid, data_ + "/pg_tblspc/" + oid);
         }
         places_ = find_clone_places(data_, {{"16384", root_ + "/space-16384", {}}, {"16390", root_ + "/made", {}}});
-        note_clone_places(data_, places_);
+        fs::create_directory(data_ + "/pg_ha.places");
+        for (const auto &[name, place] : places_)
+            fs::create_symlink(place, data_ + "/pg_ha.places/" + name);
         for (const char *oid : {"16384", "16390"}) {
-            os::spill(copy_in(places_[oid]) + "/PG_15_1/5/1", "new");
-            fs::create_symlink(copy_in(places_[oid]), data_ + "/pg_ha.clone/pg_tblspc/" + oid);
+            os::spill(places_[oid] + "/pg_ha.clone/PG_15_1/5/1", "new");
+            fs::create_symlink(places_[oid] + "/pg_ha.clone", data_ + "/pg_ha.clone/pg_tblspc/" + oid);
         }
     }
     void expect_new() const {
@@ -62,6 +61,7 @@ protected:
         EXPECT_EQ("../wal", fs::read_symlink(data_ + "/pg_wal"));
         EXPECT_EQ(root_ + "/space-16384", fs::read_symlink(data_ + "/pg_tblspc/16384"));
         EXPECT_EQ(root_ + "/made", fs::read_symlink(data_ + "/pg_tblspc/16390"));
+        EXPECT_EQ(2U, os::entries(data_ + "/pg_tblspc").size());
         EXPECT_EQ("own", os::slurp(root_ + "/wal/lost+found/file")) << "what is not PostgreSQL's stays";
         EXPECT_EQ("before the upgrade", os::slurp(root_ + "/space-16385/PG_14_1/5/1"));
         for (const char *gone :
@@ -72,7 +72,7 @@ protected:
     }
     std::string data_, state_;
     RejoinJournal journal_;
-    ClonePlaces places_;
+    OuterDirectories places_;
 };
 
 TEST_F(SwapTest, TheCloneTakesThePlaceAndNothingIsLeft) {
@@ -86,28 +86,40 @@ TEST_F(SwapTest, TheCloneTakesThePlaceAndNothingIsLeft) {
 }
 
 TEST_F(SwapTest, KilledAtAnyMomentItIsFinishedByTheNextRun) {
-    int killed = 0;
-    for (bool ended = false; !ended && killed < 100; killed++) {
+    const interruption::Steps steps = {[this] { swap_clone(journal_, state_); }, [this] { remove_clone_leftovers(journal_); }};
+    int operation = 1;
+    for (bool ended = false; !ended; operation++) {
         TearDown();
         SetUp();
-        const pid_t child = ::fork();
-        if (child == 0) {
-            swap_clone(journal_, state_);
-            remove_clone_leftovers(journal_);
-            ::_exit(0);
-        }
-        ::usleep(static_cast<useconds_t>(killed) * 3000);
-        ended = ::waitpid(child, nullptr, WNOHANG) == child;
-        if (!ended) {
-            ::kill(child, SIGKILL);
-            ::waitpid(child, nullptr, 0);
-        }
+        ended = interruption::run_until_killed_at(operation, steps) == steps.size();
+        interruption::run_from(0, steps);
+        expect_new();
+        ASSERT_FALSE(HasFailure()) << "killed at operation " << operation;
+    }
+    EXPECT_GT(operation, 50);
+}
+
+TEST_F(SwapTest, IsDurableBeforeTheWalArrives) {
+    const interruption::FlushWatch watch(data_ + "/pg_wal");
+    swap_clone(journal_, state_);
+    EXPECT_TRUE(watch.unflushed.empty());
+}
+
+TEST_F(SwapTest, OneOfRelease13IsFinished) {
+    in_each_state_of_1_3("rejoin", root_, [this](std::size_t) {
         swap_clone(journal_, state_);
         remove_clone_leftovers(journal_);
         expect_new();
-        ASSERT_FALSE(HasFailure()) << "killed after " << killed * 3 << " ms";
-    }
-    EXPECT_GT(killed, 1);
+    });
+}
+
+// A role that may only replicate cannot ask for the primary's tablespaces, so the notes have this server's OIDs.
+TEST_F(SwapTest, ATablespaceMayHaveBeenCreatedAgainInTheSameDirectory) {
+    fs::rename(data_ + "/pg_ha.clone/pg_tblspc/16384", data_ + "/pg_ha.clone/pg_tblspc/16400");
+    swap_clone(journal_, state_);
+    remove_clone_leftovers(journal_);
+    EXPECT_EQ("new", os::slurp(data_ + "/pg_tblspc/16400/PG_15_1/5/1"));
+    EXPECT_EQ((std::vector<std::string>{"16390", "16400"}), os::entries(data_ + "/pg_tblspc"));
 }
 
 TEST_F(SwapTest, GivenUpBeforeNothingIsLeftOfTheCopy) {
@@ -124,7 +136,7 @@ TEST_F(SwapTest, ATablespaceTakesNoPlaceThatIsInUse) {
     os::spill(root_ + "/strange/PG_15_1/5/1", "somebody's");
     EXPECT_THROW(find_clone_places(data_, {{"16390", root_ + "/strange", {}}}), std::runtime_error);
     // Made on both sides since the histories parted: numbers and places cross.
-    const ClonePlaces crossed =
+    const OuterDirectories crossed =
         find_clone_places(data_, {{"16384", root_ + "/space-16385", {}}, {"16385", root_ + "/space-16384", {}}});
     EXPECT_EQ(root_ + "/space-16385", crossed.at("16384"));
     EXPECT_EQ(root_ + "/space-16384", crossed.at("16385"));
