@@ -4,7 +4,7 @@
 #include "cli/host/programs.hpp"
 #include "os/files.hpp"
 #include "pgbackrest.hpp"
-#include "member/clone_places.hpp"
+#include "member/server_data.hpp"
 #include "member/wal_files.hpp"
 #include "resource_managers.hpp"
 
@@ -57,9 +57,7 @@ void restore_files(const Repository &repository, const RestorePlan &plan, const 
 // pgBackRest would leave the files of a tablespace that the replay has created outside the data directory.
 void empty_tablespaces(const std::string &data_directory) {
     for (const auto &[oid, directory] : tablespaces_here(data_directory))
-        for (const std::string &name : os::entries(directory))
-            if (name.starts_with("PG_" + std::to_string(local_version() / 10000) + "_"))
-                os::remove_tree(std::string(directory).append("/").append(name));
+        remove_directories_of_version(directory, static_cast<unsigned>(local_version() / 10000));
 }
 
 // Without its CREATE TABLESPACE record, a tablespace gets a directory only with its first table.

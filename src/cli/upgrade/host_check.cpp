@@ -107,7 +107,7 @@ void check_directories(const UpgradeHost &host, std::uint64_t catalog_bytes) {
     os::RoomNeeded room;
     room.add(data, catalog_copies * catalog_bytes + upgrade_wal_bytes + (copies ? os::tree_bytes(data + "/base") : 0));
     for (const auto &[name, directory] : host.journal.outer) {
-        for (const std::string &kept : {host.old_data().beside(directory), host.new_data().beside(directory)})
+        for (const std::string &kept : {host.old_data().part_of(directory), host.new_data().part_of(directory)})
             if (os::exists(kept))
                 throw Failure("\"" + kept + "\" exists", "Move it away.");
         if (!directories_of_version(directory, host.journal.plan.to).empty())

@@ -7,7 +7,7 @@
 #pragma once
 
 #include "cli/procedure/stored_record.hpp"
-#include "member/clone_places.hpp"
+#include "member/server_data.hpp"
 
 namespace pg_ha::cli {
 
@@ -77,7 +77,7 @@ struct UpgradeMemberJournal {
     UpgradePhase phase = UpgradePhase::none;
     std::string old_bindir, new_bindir;
     std::string old_directory;
-    ClonePlaces outer;
+    OuterDirectories outer;
 
     // The new version may have changed the shared files, and may have commits of clients.
     bool has_admitted = false;

@@ -37,7 +37,7 @@ void UpgradeHost::begin(const UpgradePlan &plan) {
     journal.old_bindir = superuser_session(found_).value("SELECT setting FROM pg_config WHERE name = 'BINDIR'");
     journal.new_bindir = plan.new_bindir.empty() ? sibling_bindir(journal.old_bindir, plan) : plan.new_bindir;
     journal.old_directory = found_.directory;
-    journal.outer = outer_places(found_.directory);
+    journal.outer = outer_directories(found_.directory);
 }
 
 void UpgradeHost::enter(UpgradePhase phase) {
@@ -60,13 +60,6 @@ LocalServer UpgradeHost::server() const {
     if (journal.phase == UpgradePhase::none)
         return found_;
     return journal.phase == UpgradePhase::installed ? new_server() : old_server();
-}
-
-ClonePlaces outer_places(const std::string &data) {
-    ClonePlaces outer = tablespaces_here(data);
-    if (!os::link_target(data + "/pg_wal").empty())
-        outer["pg_wal"] = os::real_path(data + "/pg_wal");
-    return outer;
 }
 
 bool has_login_triggers(const std::string &data) { return number(os::read_text(data + "/PG_VERSION")) >= 17; }

@@ -7,7 +7,7 @@
 #include "cli/procedure/journal_files.hpp"
 #include "client/session.hpp"
 #include "journal.hpp"
-#include "member/version_swap.hpp"
+#include "member/server_data.hpp"
 
 namespace pg_ha::cli {
 
@@ -28,19 +28,20 @@ public:
     // The one that runs, or is to run.
     [[nodiscard]] LocalServer server() const;
 
-    [[nodiscard]] KeptVersion old_data() const { return {path("old"), journal.plan.from, journal.outer}; }
-    [[nodiscard]] KeptVersion new_data() const { return {path("new"), journal.plan.to, journal.outer}; }
+    [[nodiscard]] ServerData old_data() const { return data_of("old", journal.plan.from); }
+    [[nodiscard]] ServerData new_data() const { return data_of("new", journal.plan.to); }
     [[nodiscard]] std::string path(const std::string &name) const { return files.directory() + "/" + name; }
 
     JournalFiles files;
     UpgradeMemberJournal journal;
 
 private:
+    [[nodiscard]] ServerData data_of(const std::string &name, unsigned major) const {
+        return {path(name), ".upgrade_" + std::to_string(major), major, journal.outer};
+    }
+
     LocalServer found_;
 };
-
-// The WAL directory, if it is outside the data directory, and the tablespaces.
-ClonePlaces outer_places(const std::string &data);
 
 // True if the version of this data directory has them, and the setting event_triggers.
 bool has_login_triggers(const std::string &data);

@@ -60,7 +60,7 @@ UpgradeReply inspect_member(const UpgradeHost &host) {
                           .has_admitted = journal.has_admitted,
                           .is_unfinished = !is_upgraded && journal.phase != UpgradePhase::rolled_back};
     for (const auto &[name, directory] : journal.outer)
-        if (const std::string kept = unused_version(host).beside(directory); os::exists(kept))
+        if (const std::string kept = unused_version(host).part_of(directory); os::exists(kept))
             reply.kept_data.push_back(kept);
     return reply;
 }
