@@ -57,7 +57,7 @@ UpgradeReply inspect_member(const UpgradeHost &host) {
                           .has_admitted = journal.has_admitted,
                           .is_unfinished = is_unfinished(journal, host.files.read<UpgradeJournal>("journal"))};
     for (const auto &[name, directory] : journal.outer)
-        if (const std::string kept = unused_version(host).beside(directory); os::exists(kept))
+        if (const std::string kept = unused_version(host).part_of(directory); os::exists(kept))
             reply.kept_data.push_back(kept);
     return reply;
 }
