@@ -29,14 +29,97 @@ sub rejects_column_versions {
 }
 
 sub drop_column_versions {
-    my ($cluster, $primary) = @_;
+    my ($cluster, $primary, $database) = @_;
     return if !rejects_column_versions();
-    return $cluster->sql($primary, q{UPDATE pg_attribute SET attoptions = NULL WHERE attoptions::text ~ 'pg_attver'});
+    return psql($cluster, $primary, $database // 'postgres',
+        q{UPDATE pg_attribute SET attoptions = NULL WHERE attoptions::text ~ 'pg_attver'});
+}
+
+# Runs each statement of the script in a transaction of its own.
+sub psql {
+    my ($cluster, $name, $database, $script) = @_;
+    my $node = $cluster->node($name);
+    PgHaCluster::write_file("$cluster->{dir}/script.sql", $script);
+    return $cluster->must_run("$cluster->{bindir}/psql", qw(-XAtq -v ON_ERROR_STOP=1 -U postgres), '-h', $node->{host},
+        '-p', $node->{port}, '-d', $database, '-f', "$cluster->{dir}/script.sql");
+}
+
+sub have_same_icu {
+    my ($old, $new) = map { (PgHaCluster::run_command(60, 'ldd', "$_/postgres"))[1] =~ /(libicuuc\S+) =>/ }
+        @bindir{qw(old new)};
+    return $old eq $new;
 }
 
 sub new {
     my ($class, %options) = @_;
     return $class->SUPER::new(limit => 1700, bindir => $bindir{old}, %options);
+}
+
+sub initdb_options {
+    my ($self) = @_;
+    return ($self->SUPER::initdb_options, @{ $self->{given}{initdb} // [] });
+}
+
+# For all programs that the test starts from now on. The name is such as "es_AR.UTF-8".
+sub make_locale {
+    my ($self, $name) = @_;
+    my ($language, $charset) = split /[.]/, $name;
+    $ENV{LOCPATH} = "$self->{dir}/locales";    ## no critic (RequireLocalizedPunctuationVars)
+    mkdir $ENV{LOCPATH};
+    return $self->must_run('localedef', '-i', $language, '-f', $charset, "$ENV{LOCPATH}/$name");
+}
+
+# An upgrade restores the schema on each member, and once more in pg_upgrade.
+sub hactl {
+    my ($self, $name, @arguments) = @_;
+    return PgHaCluster::run_command(1200, $self->hactl_command($name, @arguments));
+}
+
+# The table "news" gets its rows from a server outside the cluster, and has no key that would hide a doubled row.
+sub subscribe {
+    my ($self, $primary, $port) = @_;
+    my $data = "$self->{dir}/publisher";
+    $self->must_run('cp', '-aT', $self->new_data_directory, $data);
+    PgHaCluster::append("$data/postgresql.conf",
+        "port = $port\nlisten_addresses = '127.0.0.1'\nunix_socket_directories = ''\nfsync = off\nwal_level = logical\n");
+    $self->{nodes}{publisher} = { name => 'publisher', host => '127.0.0.1', port => $port, data => $data,
+        log => "$data.log", family => [], command => [ "$bindir{old}/postgres", '-D', $data ] };
+    $self->start('publisher');
+    $self->sql($_, 'CREATE TABLE news (id int)') for 'publisher', $primary;
+    $self->sql('publisher', 'CREATE PUBLICATION news FOR TABLE news');
+    $self->sql($primary, "CREATE SUBSCRIPTION reader CONNECTION 'host=127.0.0.1 port=$port' PUBLICATION news");
+    $self->poll($primary, 'SELECT srsubstate FROM pg_subscription_rel', 'r', 'the subscription has copied its table');
+    $self->sql('publisher', 'INSERT INTO news VALUES (1)');
+    return $self->poll($primary, 'TABLE news', 1, 'and applies changes');
+}
+
+# Runs the SQL of the closing task that has this pattern, as it is printed.
+sub run_task {
+    my ($self, $name, $result, $pattern) = @_;
+    my @tasks = grep { /$pattern/ } @{ $result->{tasks} };
+    is(scalar @tasks, 1, "one closing task has $pattern") or return;
+    return $self->psql($name, 'postgres', $tasks[0] =~ /run(?: one by one)?: (.*)/s);
+}
+
+# From now on, the command reaches the other members through an sshd on this port.
+sub start_ssh {
+    my ($self, $port) = @_;
+    my $dir = $self->dir;
+    $self->must_run(qw(ssh-keygen -q -t ed25519 -N), '', '-f', "$dir/$_") for qw(host_key user_key);
+    PgHaCluster::write_file("$dir/sshd_config", <<"END");
+ListenAddress 127.0.0.1:$port
+HostKey $dir/host_key
+AuthorizedKeysFile $dir/user_key.pub
+AuthenticationMethods publickey
+StrictModes no
+PidFile none
+SetEnv "PATH=$ENV{PATH}" LOCPATH=$dir/locales
+END
+    $self->start_program('sshd', $ENV{PG_HA_SSHD}, qw(-D -e -f), "$dir/sshd_config");
+    PgHaCluster::write_file("$dir/known_hosts", "[127.0.0.1]:$port " . PgHaCluster::read_file("$dir/host_key.pub"));
+    $self->{ssh} = "ssh -F /dev/null -i $dir/user_key -o UserKnownHostsFile=$dir/known_hosts -p $port";
+    return $self->until_true(60, 'sshd answers',
+        sub { (PgHaCluster::run_command(20, split(' ', $self->{ssh}), '127.0.0.1', 'true'))[0] == 0 });
 }
 
 # On one host, each member needs its own directory for the tablespace.
@@ -90,6 +173,7 @@ sub member_command {
     my ($self) = @_;
     my ($first) = $self->names;
     my $prefix = $self->{wrapper} ? "sh $self->{wrapper} {name} " : '';
+    $prefix .= "$self->{ssh} {host} " if $self->{ssh};
     return ('--command', "$prefix$self->{bindir}/pg_hactl {arguments} -D " . $self->data($first) =~ s/$first/{name}/r);
 }
 
@@ -98,7 +182,8 @@ sub member_command {
 sub replacing_step {
     my ($self, $name, $step, $script, $code) = @_;
     local $self->{wrapper} = "$self->{dir}/wrapper";
-    my $request = unpack 'H*', 'kind' . chr { flush => 5, stop_old => 6, install => 7, admit => 8 }->{$step};
+    my $request = unpack 'H*',
+        'kind' . chr { check => 1, flush => 5, stop_old => 6, install => 7, admit => 8 }->{$step};
     PgHaCluster::write_file($self->{wrapper},
         qq{case "\$*" in "$name "*$request*) shift; $script; exit;; esac\nshift\nexec "\$@"\n});
     return $code->();

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "cluster_check.hpp"
 
-#include "cli/backup/writer.hpp"
+#include "cli/backup/primary_host.hpp"
 #include "cli/member/host_member.hpp"
 #include "cli/member/setup.hpp"
 #include "os/files.hpp"
@@ -12,30 +12,15 @@ namespace pg_ha::cli {
 
 namespace {
 
-constexpr unsigned first_major_that_keeps_slots = 17;
 constexpr std::chrono::seconds settle_timeout{15};
 
-void check_replication_state(Session &session, const UpgradePlan &plan, const UpgradeOptions &options,
-                             std::vector<std::string> &warnings) {
-    // pg_upgrade demands that a slot has consumed all WAL, but can check that only after the shutdown.
+// pg_upgrade demands that a slot has consumed all WAL, but can check that only after the shutdown.
+void check_logical_slots(Session &session, const UpgradePlan &plan) {
     const auto idle =
         first_column(session, "SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT active");
     if (plan.from >= first_major_that_keeps_slots && !idle.empty())
         throw Failure("logical slot \"" + idle.front() + "\" has no consumer, so it would lag behind",
                       "Start its consumer, or drop the slot.");
-    const std::string lost =
-        session.value("SELECT coalesce(string_agg(what, ', ' ORDER BY what), '') FROM ("
-                      "SELECT format('%s slot \"%s\"', slot_type, slot_name) FROM pg_replication_slots"
-                      " WHERE NOT temporary AND NOT starts_with(slot_name, 'pg_ha_') AND (slot_type = 'physical' OR $1)"
-                      " UNION ALL SELECT format('the position of subscription \"%s\"', subname) FROM pg_subscription "
-                      "WHERE $1) l(what)",
-                      {plan.from < first_major_that_keeps_slots ? "true" : "false"});
-    if (lost.empty())
-        return;
-    if (!options.accepts_slot_loss)
-        throw Failure("the upgrade would lose " + lost,
-                      "Drop them, or add --accept-slot-loss and set them up again afterwards.");
-    warnings.push_back("the upgrade loses " + lost);
 }
 
 void check_members(Session &session, const UpgradePlan &plan) {
@@ -50,20 +35,19 @@ void check_members(Session &session, const UpgradePlan &plan) {
             throw Failure(name + " is running, so it cannot be left out", "Stop it first.");
 }
 
-// ha_routed_sessions may be missing before ALTER EXTENSION pg_ha UPDATE.
-void warn_of_connections(Session &session, std::vector<std::string> &warnings) {
-    const std::string schema = session.required_schema();
-    for (const std::string &name :
-         first_column(session, "SELECT application_name FROM pg_stat_replication JOIN (SELECT pid FROM pg_stat_activity"
-                               " WHERE datid IS NULL) a USING (pid) EXCEPT SELECT name FROM " +
-                                   schema + "ha_members"))
-        warnings.push_back("\"" + name + "\" streams WAL but is no member, and needs a new base backup afterwards");
-    const auto ending = session.try_ask("SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend'"
-                                        " AND application_name !~ '^pg_ha' AND pid NOT IN (SELECT pid FROM " +
-                                        schema + "ha_routed_sessions WHERE can_move)");
-    if (ending && ending->text(0, "count") != "0")
-        warnings.push_back(
-            "sessions on the primary that no router can move will end (now: " + ending->text(0, "count") + ")");
+// A late rollback restores the last backup, and replays all WAL after it.
+bool has_backup_for_rollback(const LocalServer &server, const UpgradePlan &plan) {
+    PrimaryHost primary(server.directory);
+    const Retention retention = primary.retention(); // it refuses the stanza of another cluster
+    if (plan.copies || read_stanza(primary.repository()).backups.empty())
+        return false;
+    if (const RestorableSpan span = primary.read_archive_view().span(); span.backups.empty())
+        throw Failure("a rollback could not restore the tables: " + span.problem,
+                      R"(Run "pg_hactl backup now", or add --copy.)");
+    if (retention.seconds == 0 && retention.full_backups == 1)
+        throw Failure("the backup after the upgrade would expire the one that a rollback needs",
+                      R"(Run "pg_hactl backup setup --keep-full 2", or add --copy.)");
+    return true;
 }
 
 } // namespace
@@ -121,15 +105,14 @@ void check_left_out(const Configuration &cluster, const std::vector<std::string>
                       R"(They could elect a primary of the other version. Repair them, or run "pg_hactl remove".)");
 }
 
-ClusterFindings check_cluster(const LocalServer &server, const UpgradePlan &plan, const UpgradeOptions &options) {
+ClusterFindings check_cluster(const LocalServer &server, const UpgradePlan &plan) {
     ClusterFindings findings;
     Session session = upgrade_session(server);
     if (const auto prepared = first_column(session, "SELECT gid FROM pg_prepared_xacts"); !prepared.empty())
         throw Failure("transaction \"" + prepared.front() + "\" is prepared, and pg_upgrade cannot keep it",
                       "Commit or roll back each transaction in pg_prepared_xacts.");
-    check_replication_state(session, plan, options, findings.warnings);
+    check_logical_slots(session, plan);
     check_members(session, plan);
-    warn_of_connections(session, findings.warnings);
     if (archives_wal(session)) {
         const std::string file = unarchived_file(server);
         wait_for_none(
@@ -141,11 +124,7 @@ ClusterFindings check_cluster(const LocalServer &server, const UpgradePlan &plan
             findings.warnings.emplace_back("pg_ha does not manage the WAL archive: prepare it for the new version, and "
                                            "take a base backup afterwards");
     }
-    if (plan.has_repository) {
-        const Repository repository = host_repository(server);
-        require_writer(repository, plan.cluster);
-        findings.has_backup = !read_stanza(repository).backups.empty();
-    }
+    findings.has_backup = plan.has_repository && has_backup_for_rollback(server, plan);
     return findings;
 }
 

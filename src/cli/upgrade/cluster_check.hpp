@@ -12,9 +12,9 @@ UpgradePlan plan_upgrade(const LocalServer &server, const UpgradeOptions &option
 
 struct ClusterFindings {
     std::vector<std::string> warnings;
-    bool has_backup = false;
+    bool has_backup = false; // from which a late rollback can restore the tables
 };
-ClusterFindings check_cluster(const LocalServer &server, const UpgradePlan &plan, const UpgradeOptions &options);
+ClusterFindings check_cluster(const LocalServer &server, const UpgradePlan &plan);
 
 // The data members outside `included` keep the other version, and must be unable to elect a primary.
 void check_left_out(const Configuration &cluster, const std::vector<std::string> &included);

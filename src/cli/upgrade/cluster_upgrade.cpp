@@ -3,6 +3,7 @@
 
 #include "cli/procedure/procedure.hpp"
 #include "cluster_check.hpp"
+#include "losses.hpp"
 #include "member/control_data.hpp"
 #include "member/upgrade_marks.hpp"
 #include "member_data.hpp"
@@ -14,6 +15,7 @@
 #include <cmath>
 #include <fcntl.h>
 #include <iostream>
+#include <mutex>
 #include <thread>
 
 namespace pg_ha::cli {
@@ -61,6 +63,10 @@ private:
     void roll_back();
 
     void check_host(const std::string &name);
+    void accept_schema_changes(const std::vector<std::string> &changes);
+    void record_losses(const UpgradeReply &reply);
+    void accept_losses();
+    [[nodiscard]] std::vector<std::string> tasks() const;
     void prepare_members();
     void pause();
     void stop_primary();
@@ -79,7 +85,10 @@ private:
     std::unique_ptr<UpgradeHosts> hosts_;
     std::unique_ptr<NewCluster> new_cluster_;
     std::map<std::string, PlannerStatistics> statistics_; // by database
-    std::vector<std::string> tasks_;                      // for the operator
+    std::string role_defaults_;
+    std::mutex losses_mutex_;
+    std::map<std::string, UpgradeLoss> losses_; // of all members, by what is lost
+    std::vector<std::string> database_tasks_;
     bool has_backup_ = false;
     bool has_rolled_back_ = false;
     bool was_archiving_ = false;
@@ -121,13 +130,14 @@ std::vector<ProcedureStep> ClusterUpgrade::steps() {
         all, [this](Host name) { install(name); });
     add("confirm", "wait until the standbys confirm commits", here, [this](Host) { await_standbys(); });
     stages = {admitting, serving};
-    add("admit_reads", "admit clients", standbys, [this](Host name) { hosts_->take(name, UpgradeStep::admit); });
+    add("admit_reads", "admit clients", standbys,
+        [this](Host name) { record_losses(hosts_->take(name, UpgradeStep::admit)); });
     add("admit_writes", "admit clients", here, [this](Host) { admit_on_primary(); });
     stages = {serving, plan_.has_repository ? analyzed : done};
     add("resume", "resume failover and archiving", here,
         [this](Host) { hosts_->take_on_primary(UpgradeStep::resume); });
     add("analyze", "analyze all databases", here,
-        [this](Host) { tasks_ = hosts_->take_on_primary(UpgradeStep::analyze).notes; });
+        [this](Host) { database_tasks_ = hosts_->take_on_primary(UpgradeStep::analyze).notes; });
     stages = {analyzed, done};
     if (plan_.has_repository)
         add("backup", "take a full backup", here, [this](Host) { hosts_->take_on_primary(UpgradeStep::back_up); });
@@ -157,6 +167,7 @@ void ClusterUpgrade::take_up_earlier_run() {
     journal_.stage = std::max(journal.stage, earlier.has_admitted ? UpgradeStage::admitting : UpgradeStage::begun);
     if (is_past_admission() && earlier.phase == UpgradePhase::installed) {
         plan_ = earlier.plan;
+        journal_.schema_changes = journal.schema_changes;
         return;
     }
     journal_.stage = UpgradeStage::begun;
@@ -182,26 +193,65 @@ std::vector<ProcedureStep> ClusterUpgrade::open() {
 void ClusterUpgrade::prepare() {
     // This starts a server that has lost power, and reaches one that an earlier run has left out.
     if (journal_.stage >= UpgradeStage::serving && !options_.consent.dry_run)
-        for (const std::string &name : hosts_->names())
-            if (is_unfinished() || hosts_->take(name, UpgradeStep::inspect).is_unfinished) {
+        for (const std::string &name : hosts_->names()) {
+            const UpgradeReply state = hosts_->take(name, UpgradeStep::inspect);
+            record_losses(state);
+            if (is_unfinished() || state.is_unfinished) {
                 std::cout << name << ": admit clients" << std::endl;
                 hosts_->take(name, UpgradeStep::admit);
             }
+        }
     if (is_past_admission())
         return;
-    const ClusterFindings findings = check_cluster(server_, plan_, options_);
+    const ClusterFindings findings = check_cluster(server_, plan_);
     has_backup_ = findings.has_backup;
     for (const std::string &warning : findings.warnings)
         warn(warning);
 }
 
 void ClusterUpgrade::check_host(const std::string &name) {
-    std::cout << "checking " << name << (name == plan_.primary ? ", with a trial restore of the schema" : "")
-              << std::endl;
+    std::cout << "checking " << name << ", with a trial restore of the schema" << std::endl;
     const UpgradeReply reply = hosts_->take(name, UpgradeStep::check);
     rehearsal_seconds_ += reply.rehearsal_seconds;
     for (const std::string &note : reply.notes)
         warn(std::string(name).append(": ").append(note));
+    accept_schema_changes(reply.schema_changes);
+    record_losses(reply);
+    if (name == hosts_->names().back())
+        accept_losses();
+}
+
+void ClusterUpgrade::accept_schema_changes(const std::vector<std::string> &changes) {
+    std::string lines;
+    for (const std::string &change : changes)
+        lines += "\n  " + change;
+    if (!changes.empty() && !options_.accepts_schema_changes)
+        throw Failure("the trial restore differs from the original:" + lines,
+                      "Change or drop these objects. Or add --accept-schema-changes, and repair them afterwards.");
+    for (const std::string &change : changes) {
+        warn("the upgrade changes " + change);
+        journal_.schema_changes.push_back(change);
+    }
+}
+
+void ClusterUpgrade::record_losses(const UpgradeReply &reply) {
+    const std::scoped_lock lock(losses_mutex_);
+    for (const UpgradeLoss &loss : reply.losses)
+        losses_[loss.what] = loss;
+}
+
+// The list is made again for the result, when the positions are known.
+void ClusterUpgrade::accept_losses() {
+    const auto losses = std::exchange(losses_, {});
+    std::string refused;
+    for (const auto &[what, loss] : losses)
+        if (loss.needs_consent && !options_.accepts_slot_loss)
+            refused += (refused.empty() ? "" : ", ") + what;
+    if (!refused.empty())
+        throw Failure("the upgrade would lose " + refused,
+                      "Drop them, or add --accept-slot-loss, which prints the commands that set them up again.");
+    for (const auto &[what, loss] : losses)
+        warn("the upgrade loses " + loss.text());
 }
 
 void ClusterUpgrade::announce() const {
@@ -261,13 +311,16 @@ void ClusterUpgrade::pause() {
         },
         standby_timeout, "Let it catch up, or stop it and leave it out with --without.");
     for (const std::string &name : hosts_->names())
-        hosts_->take(name, UpgradeStep::flush);
+        record_losses(hosts_->take(name, UpgradeStep::flush));
+    accept_losses();
     session.ask("SELECT " + schema + "ha_pause()");
     const UpgradePlan now = plan_upgrade(server_, options_);
     if (now.timeline != plan_.timeline ||
         !std::ranges::equal(now.members, plan_.members, {}, &UpgradeMember::name, &UpgradeMember::name))
         throw Failure("the primary or the members have changed since the checks");
-    check_cluster(server_, plan_, options_);
+    if (const ClusterFindings findings = check_cluster(server_, plan_); has_backup_ && !findings.has_backup)
+        throw Failure("the backup for a rollback has been deleted since the checks");
+    role_defaults_ = export_role_defaults(server_);
     was_archiving_ = archives_wal(session);
     was_synchronous_ = session.value("SELECT write_quorum > 1 FROM " + schema + "ha_cluster") == "t";
     os::write_file(server_.directory + "/" + upgrade_notice_file,
@@ -335,12 +388,13 @@ void ClusterUpgrade::await_standbys() {
     Session writer = upgrade_session(server);
     writer.set_answer_timeout(standby_timeout);
     writer.ask("SET synchronous_commit = remote_apply");
+    import_role_defaults(writer, role_defaults_);
     writer.ask("SELECT pg_logical_emit_message(true, 'pg_ha', '')");
     wait_for_none(obstacle, standby_timeout, hint);
 }
 
 void ClusterUpgrade::admit_on_primary() {
-    hosts_->take(own_name_, UpgradeStep::admit);
+    record_losses(hosts_->take(own_name_, UpgradeStep::admit));
     if (stopped_at_)
         downtime_seconds_ = std::round(std::chrono::duration<double>(Clock::now() - *stopped_at_).count() * 10) / 10;
     os::remove_tree(package_);
@@ -371,6 +425,19 @@ std::string ClusterUpgrade::state_hint() const {
                                : R"(The cluster may be down: run the upgrade again, or "pg_hactl upgrade --rollback".)";
 }
 
+// What the operator has to do once the new version serves.
+std::vector<std::string> ClusterUpgrade::tasks() const {
+    std::vector<std::string> tasks;
+    if (!is_past_admission())
+        return tasks;
+    for (const auto &[what, loss] : losses_)
+        tasks.push_back("Lost: " + loss.text());
+    for (const std::string &change : journal_.schema_changes)
+        tasks.push_back("Changed: " + change);
+    tasks.insert(tasks.end(), database_tasks_.begin(), database_tasks_.end());
+    return tasks;
+}
+
 Json ClusterUpgrade::details() const {
     return {{"from", plan_.from == 0 ? Json() : Json(plan_.from)},
             {"to", options_.to},
@@ -378,7 +445,7 @@ Json ClusterUpgrade::details() const {
             {"expected_downtime_seconds", rehearsal_seconds_ > 0 ? Json(expected_seconds()) : Json()},
             {"downtime_seconds", downtime_seconds_ ? Json(*downtime_seconds_) : Json()},
             {"rolled_back", has_rolled_back_},
-            {"tasks", tasks_}};
+            {"tasks", tasks()}};
 }
 
 void ClusterUpgrade::report() const {
@@ -397,7 +464,7 @@ void ClusterUpgrade::report() const {
         if (std::ranges::count(hosts_->names(), member.name) == 0)
             std::cout << "- If " << member.name << " returns, run the upgrade on " << plan_.primary
                       << " again, without --without.\n";
-    for (const std::string &task : tasks_)
+    for (const std::string &task : tasks())
         std::cout << "- " << task << "\n";
     // A resumed run has not looked for a backup.
     if (plan_.copies || (stopped_at_ ? has_backup_ : plan_.has_repository))

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "host_check.hpp"
 
+#include "cli/backup/info.hpp"
 #include "cli/backup/pgbackrest.hpp"
 #include "cli/host/libraries.hpp"
 #include "cli/host/trial.hpp"
@@ -10,11 +11,13 @@
 #include "cli/output/table.hpp"
 #include "core/version.hpp"
 #include "debian_move.hpp"
+#include "losses.hpp"
 #include "member/kept_data.hpp"
 #include "member/replacement.hpp"
 #include "new_cluster.hpp"
 #include "os/files.hpp"
 #include "os/room.hpp"
+#include "schema_comparison.hpp"
 
 #include <filesystem>
 
@@ -28,17 +31,52 @@ constexpr std::uint64_t upgrade_wal_bytes = std::uint64_t{64} << 20;
 // The new catalogs, their WAL or dump, and the package for the standbys.
 constexpr std::uint64_t catalog_copies = 3;
 
-constexpr const char *collation_versions =
-    "SELECT 'the default collation' AS name, pg_database_collation_actual_version(oid) AS version FROM pg_database"
-    " WHERE datname = current_database() UNION ALL"
-    " SELECT 'collation ' || oid::regcollation, pg_collation_actual_version(oid) FROM pg_collation"
-    " WHERE collprovider <> 'd' AND oid IN (SELECT unnest(indcollation) FROM pg_index)";
+// The collations that any object uses. pg_depend omits the built-in ones.
+constexpr const char *collation_versions = R"(
+    SELECT 'the default collation' AS name, format('DATABASE %I REFRESH COLLATION', datname) AS refresh,
+        datcollversion AS recorded, pg_database_collation_actual_version(oid) AS actual
+    FROM pg_database WHERE datname = current_database() UNION ALL
+    SELECT 'collation ' || oid::regcollation, format('COLLATION %s REFRESH', oid::regcollation),
+        collversion, pg_collation_actual_version(oid)
+    FROM pg_collation WHERE collprovider <> 'd' AND oid IN (
+        SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_collation'::regclass
+        UNION SELECT attcollation FROM pg_attribute WHERE NOT attisdropped UNION SELECT typcollation FROM pg_type
+        UNION SELECT rngcollation FROM pg_range UNION SELECT unnest(partcollation) FROM pg_partitioned_table
+        UNION SELECT (regexp_matches(tree, ':inputcollid (\d+)', 'g'))[1]::oid FROM (
+            SELECT concat(indexprs, indpred) FROM pg_index UNION ALL SELECT partexprs::text FROM pg_partitioned_table
+            UNION ALL SELECT conbin::text FROM pg_constraint UNION ALL SELECT adbin::text FROM pg_attrdef) e(tree)))";
+
+// PostgreSQL loads these only when they are needed, so the trial server starts without them.
+constexpr std::array library_settings = {"session_preload_libraries", "local_preload_libraries", "archive_library"};
 
 // What all databases need of an installation.
 struct DatabaseNeeds {
-    std::set<std::string> extensions, libraries;
+    std::set<std::string> extensions;
+    std::map<std::string, std::string> libraries; // each with one of its users
     std::uint64_t catalog_bytes = 0;
 };
+
+void add_libraries_of_settings(const LocalServer &server, DatabaseNeeds &needs) {
+    Session session = upgrade_session(server);
+    for (const std::string setting : library_settings) {
+        const auto add = [&](const std::string &list, const std::string &owner) {
+            for (const std::string &name : path_entries(list)) {
+                const bool is_plugin = setting == "local_preload_libraries" && name.find('/') == std::string::npos;
+                needs.libraries[(is_plugin ? "$libdir/plugins/" : "") + name] = setting + owner;
+            }
+        };
+        add(server.setting(setting).value_or(""), "");
+        const Answer stored = session.ask(
+            "SELECT substr(s, length($1) + 2) AS list, concat(' of role ' || nullif(setrole, 0)::regrole,"
+            " ' in database ' || quote_ident(datname), CASE WHEN (setrole, setdatabase) = (0, 0) THEN ' of all roles' "
+            "END)"
+            " AS owner FROM pg_db_role_setting LEFT JOIN pg_database d ON d.oid = setdatabase, unnest(setconfig) s"
+            " WHERE starts_with(s, $1 || '=')",
+            {setting});
+        for (std::size_t row = 0; row < stored.rows(); row++)
+            add(stored.text(row, "list"), stored.text(row, "owner"));
+    }
+}
 
 DatabaseNeeds database_needs(const LocalServer &server) {
     DatabaseNeeds needs;
@@ -48,13 +86,12 @@ DatabaseNeeds database_needs(const LocalServer &server) {
             needs.extensions.insert(name);
         for (const std::string &name :
              first_column(session, "SELECT DISTINCT probin FROM pg_proc WHERE oid >= 16384 AND probin IS NOT NULL"))
-            needs.libraries.insert(name);
+            needs.libraries[name] = "a function in database \"" + database + "\"";
         needs.catalog_bytes +=
             number(session.value("SELECT sum(pg_total_relation_size(oid)) FROM pg_class"
                                  " WHERE oid < 16384 AND relkind = 'r' AND relname <> 'pg_largeobject'"));
     }
-    for (const std::string &name : path_entries(server.setting("session_preload_libraries").value_or("")))
-        needs.libraries.insert(name);
+    add_libraries_of_settings(server, needs);
     return needs;
 }
 
@@ -139,36 +176,68 @@ void check_software(const NewCluster &trial, const DatabaseNeeds &needs) {
         if (std::ranges::count(available, name) == 0)
             throw Failure("the new version lacks extension \"" + name + "\"", hint);
     // A transform needs the libraries of its type and its language, whose names are shorter.
-    std::vector<std::string> libraries(needs.libraries.begin(), needs.libraries.end());
-    std::ranges::stable_sort(libraries, {}, &std::string::size);
-    try {
-        for (const std::string &name : libraries)
+    std::vector<std::pair<std::string, std::string>> libraries(needs.libraries.begin(), needs.libraries.end());
+    std::ranges::stable_sort(libraries, {}, [](const auto &library) { return library.first.size(); });
+    for (const auto &[name, user] : libraries)
+        try {
             session.ask(session.value("SELECT format('LOAD %L', $1::text)", {name}));
-    } catch (const Failure &failure) {
-        throw Failure(std::string("the new version cannot load a library: ") + failure.what(), hint);
+        } catch (const Failure &failure) {
+            throw Failure("the new version cannot load a library for " + user + ": " + failure.what(), hint);
+        }
+}
+
+// In another sort order, an index or a partitioned table gives wrong results without any error. The upgrade would
+// also overwrite the recorded version, from which PostgreSQL warns of an earlier change.
+void check_collations(const LocalServer &server, const NewCluster &trial, const std::string &database) {
+    const Answer used = upgrade_session(server, database).ask(collation_versions);
+    const Answer restored = Session(trial.conninfo(database)).ask(collation_versions);
+    std::map<std::string, std::string> new_versions;
+    for (std::size_t row = 0; row < restored.rows(); row++)
+        new_versions[restored.text(row, "name")] = restored.text(row, "actual");
+    for (std::size_t row = 0; row < used.rows(); row++) {
+        const std::string actual = used.text(row, "actual");
+        const std::string recorded = used.get(row, "recorded").value_or(actual);
+        const std::string use =
+            "database \"" + database + "\" uses " + used.text(row, "name") + " in version " + recorded;
+        if (recorded != actual)
+            throw Failure(use + ", but this host has version " + used.text(row, "actual"),
+                          "Give all hosts the same ICU and C library. Rebuild the indexes and check the partitions "
+                          "that use it, and then run ALTER " +
+                              used.text(row, "refresh") + " VERSION.");
+        // Only a temporary table or an invalid index uses a collation that the trial does not.
+        if (const auto found = new_versions.find(used.text(row, "name"));
+            found != new_versions.end() && found->second != actual)
+            throw Failure(use + ", which the new installation lacks",
+                          "Indexes and partitions could give wrong results. Install a build with the same ICU and C "
+                          "library, or upgrade with logical replication.");
     }
 }
 
-// An index in another sort order gives wrong results without any error.
-void check_collations(const LocalServer &server, const NewCluster &trial) {
-    const std::string query = std::string("SELECT name || ' in version ' || version FROM (") + collation_versions +
-                              ") c WHERE version IS NOT NULL";
-    for (const std::string &database : database_names(server)) {
-        Session old_session = upgrade_session(server, database);
-        Session new_session(trial.conninfo(database));
-        const std::vector<std::string> present = first_column(new_session, query);
-        for (const std::string &collation : first_column(old_session, query))
-            if (std::ranges::count(present, collation) == 0)
-                throw Failure(("database \"" + database + "\" uses ")
-                                  .append(collation)
-                                  .append(", which the new installation lacks"),
-                              "Its indexes could give wrong results. Install a build with the same ICU and C library, "
-                              "or upgrade with logical replication.");
-    }
+void note_changed_defaults(const LocalServer &server, const NewCluster &trial, std::vector<std::string> &notes) {
+    const std::string old_defaults = upgrade_session(server).value(
+        "SELECT json_object_agg(name, boot_val) FROM pg_settings WHERE source = 'default' AND context <> 'internal'");
+    const std::string changes =
+        Session(trial.conninfo("postgres"))
+            .value("SELECT coalesce(string_agg(format('%s (%L to %L)', name, value, boot_val), ', ' ORDER BY name), '')"
+                   " FROM pg_settings JOIN json_each_text($1) ON key = name WHERE value <> boot_val",
+                   {old_defaults});
+    if (!changes.empty())
+        notes.push_back("these settings get the new version's default: " + changes);
 }
 
-// Returns the seconds of the work that pg_upgrade will repeat.
-double rehearse(const UpgradeHost &host, const std::string &directory, const DatabaseNeeds &needs, bool is_primary) {
+// ha_routed_sessions may be missing before ALTER EXTENSION pg_ha UPDATE.
+void note_ending_sessions(const LocalServer &server, std::vector<std::string> &notes) {
+    Session session = upgrade_session(server);
+    const auto ending = session.try_ask("SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend'"
+                                        " AND application_name !~ '^pg_ha' AND pid NOT IN (SELECT pid FROM " +
+                                        session.required_schema() + "ha_routed_sessions WHERE can_move)");
+    if (ending && ending->text(0, "count") != "0")
+        notes.push_back("sessions that no router can move will end (now: " + ending->text(0, "count") + ")");
+}
+
+// The standbys will get the primary's new catalogs, so only those are compared.
+void rehearse(const UpgradeHost &host, const std::string &directory, const DatabaseNeeds &needs, bool is_primary,
+              UpgradeReply &reply) {
     const LocalServer server = host.old_server();
     const NewCluster trial(host, directory);
     std::filesystem::create_hard_link(server.directory + "/base/" + os::entries(server.directory + "/base").at(0) +
@@ -178,16 +247,21 @@ double rehearse(const UpgradeHost &host, const std::string &directory, const Dat
     trial.stop();
     trial.start();
     check_software(trial, needs);
-    if (!is_primary)
-        return 0;
-    trial.stop();
-    const auto start = std::chrono::steady_clock::now();
-    trial.check();
-    trial.start();
-    trial.restore_schema();
-    const std::chrono::duration<double> took = std::chrono::steady_clock::now() - start;
-    check_collations(server, trial);
-    return took.count();
+    note_changed_defaults(server, trial, reply.notes);
+    if (is_primary) {
+        const SchemaComparison comparison(server, trial);
+        trial.stop();
+        const auto start = std::chrono::steady_clock::now();
+        trial.check();
+        trial.start();
+        trial.restore_schema();
+        reply.rehearsal_seconds = std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count();
+        reply.schema_changes = comparison.differences();
+    } else {
+        trial.restore_schema();
+    }
+    for (const std::string &database : database_names(server))
+        check_collations(server, trial, database);
 }
 
 } // namespace
@@ -201,13 +275,16 @@ UpgradeReply check_upgrade_host(const UpgradeHost &host, bool is_primary) {
     check_installation(installation, plan.to);
     check_running_server(server, is_primary);
     check_new_settings(server, installation);
-    if (plan.has_repository)
+    if (plan.has_repository) {
         if (const std::string problem = version_problem(pgbackrest_version(), static_cast<int>(plan.to));
             !problem.empty())
             throw Failure(problem, "Update pgBackRest on all hosts.");
+        read_stanza(host_repository(server)); // in a late rollback, each host restores its own tables
+    }
     const DatabaseNeeds needs = database_needs(server);
     check_directories(host, needs.catalog_bytes);
-    UpgradeReply reply;
+    UpgradeReply reply = {.losses = find_losses(host, is_primary)};
+    note_ending_sessions(server, reply.notes);
     if (check_can_rename(server, host.new_server()))
         reply.notes.push_back(host.new_server().name() + " has no tables, and will be dropped");
     if (host.new_server().directory != server.directory)
@@ -226,7 +303,7 @@ UpgradeReply check_upgrade_host(const UpgradeHost &host, bool is_primary) {
         os::sync_directory(os::existing_part_of(scratch.directory()));
     };
     try {
-        reply.rehearsal_seconds = rehearse(host, directory, needs, is_primary);
+        rehearse(host, directory, needs, is_primary, reply);
         clear();
     } catch (const std::exception &) {
         clear();

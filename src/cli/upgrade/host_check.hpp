@@ -7,7 +7,8 @@
 
 namespace pg_ha::cli {
 
-// On the primary, this includes "pg_upgrade --check" and a trial restore of the schema. Throws Failure.
+// This includes a trial restore of the schema, because its objects need files of the host. The primary also runs
+// "pg_upgrade --check", and compares the restored schema with the original. Throws Failure.
 UpgradeReply check_upgrade_host(const UpgradeHost &host, bool is_primary);
 
 } // namespace pg_ha::cli

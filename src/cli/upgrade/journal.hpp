@@ -56,6 +56,31 @@ struct UpgradePlan {
     }
 };
 
+// Something that the upgrade does not carry over.
+struct UpgradeLoss {
+    std::string what;
+
+    // With a replication origin, the remedy continues with that origin's position, and then with its end.
+    std::string remedy, remedy_end;
+    unsigned origin = 0;
+
+    bool needs_consent = false; // by --accept-slot-loss
+    std::string position = "LAST_POSITION";
+
+    [[nodiscard]] std::string text() const {
+        return what + ". " + remedy + (origin == 0 ? "" : "'" + position + "'" + remedy_end);
+    }
+
+    static void keys(auto &self, auto &key) {
+        key.required("what", self.what);
+        key.required("remedy", self.remedy);
+        key.required("remedy_end", self.remedy_end);
+        key.required("origin", self.origin);
+        key.required("needs_consent", self.needs_consent);
+        key.required("position", self.position);
+    }
+};
+
 // A phase is stored before its work begins. The numbers are stored.
 enum class UpgradePhase : std::uint8_t {
     none = 0,
@@ -88,6 +113,8 @@ struct UpgradeMemberJournal {
     // A cleanup has begun, so there is no way back.
     bool is_discarding = false;
 
+    std::vector<UpgradeLoss> losses;
+
     static void keys(auto &self, auto &key) {
         key.required("plan", self.plan);
         key.required("member", self.member);
@@ -99,6 +126,7 @@ struct UpgradeMemberJournal {
         key.required("has_admitted", self.has_admitted);
         key.required("has_restored", self.has_restored);
         key.required("is_discarding", self.is_discarding);
+        key.optional("losses", self.losses);
     }
 };
 
@@ -117,8 +145,12 @@ constexpr UpgradeStage last_value(UpgradeStage /*any*/) { return UpgradeStage::d
 // On the coordinating host.
 struct UpgradeJournal {
     UpgradeStage stage = UpgradeStage::none;
+    std::vector<std::string> schema_changes; // that the operator has accepted
 
-    static void keys(auto &self, auto &key) { key.required("stage", self.stage); }
+    static void keys(auto &self, auto &key) {
+        key.required("stage", self.stage);
+        key.optional("schema_changes", self.schema_changes);
+    }
 };
 
 // The numbers are sent.
@@ -148,7 +180,10 @@ struct UpgradeRequest {
     std::string sender;
     UpgradePlan plan;
 
-    [[nodiscard]] bool only_checks() const { return kind <= UpgradeStep::check_rollback; }
+    // Such a step has a timeout. A rehearsal has none, because its time depends on the schema.
+    [[nodiscard]] bool only_checks() const {
+        return kind == UpgradeStep::inspect || kind == UpgradeStep::check_rollback;
+    }
 
     static void keys(auto &self, auto &key) {
         key.required("kind", self.kind);
@@ -161,6 +196,8 @@ struct UpgradeRequest {
 struct UpgradeReply {
     std::vector<std::string> notes{}; // warnings of a check, or tasks for the operator
     double rehearsal_seconds = 0;
+    std::vector<std::string> schema_changes{};
+    std::vector<UpgradeLoss> losses{};
 
     // Of inspect. check_rollback reports only has_admitted.
     std::vector<std::string> kept_data{};
@@ -173,6 +210,8 @@ struct UpgradeReply {
         key.required("kept_data", self.kept_data);
         key.required("has_admitted", self.has_admitted);
         key.required("is_unfinished", self.is_unfinished);
+        key.optional("schema_changes", self.schema_changes);
+        key.optional("losses", self.losses);
     }
 };
 

@@ -3,6 +3,7 @@
 
 #include "cli/member/server_settings.hpp"
 #include "client/failure.hpp"
+#include "losses.hpp"
 #include "member/control_data.hpp"
 #include "member/wal_files.hpp"
 #include "os/files.hpp"
@@ -58,15 +59,17 @@ std::string first_error(const std::string &output) {
 
 } // namespace
 
-// pg_upgrade takes the encoding and the locale from the old cluster by itself.
+// pg_upgrade takes each database's encoding and locale from the old cluster, but only after it has restored the roles.
+// Their names keep their bytes if the new server has the encoding of the database from which they are dumped.
 NewCluster::NewCluster(const UpgradeHost &host, std::string directory)
     : old_(host.old_server()), installation_{host.journal.new_bindir}, directory_(std::move(directory)) {
     Session session = upgrade_session(old_);
-    superuser_ = session.value("SELECT rolname FROM pg_roles WHERE oid = 10");
+    superuser_ = session.ask_verbatim("SELECT rolname FROM pg_roles WHERE oid = 10").text(0, "rolname");
     const ControlData control = read_control_data(old_.installation.directory, old_.directory);
     std::vector<std::string> initdb = {installation_.program("initdb"), "--pgdata=" + directory_,
                                        "--username=" + superuser_};
-    initdb.insert(initdb.end(), {"--auth=trust", "--no-sync", "--no-locale", "--encoding=UTF8"});
+    initdb.insert(initdb.end(),
+                  {"--auth=trust", "--no-sync", "--no-locale", "--encoding=" + session.value("SHOW server_encoding")});
     initdb.push_back("--wal-segsize=" + std::to_string(control.segment_bytes >> 20));
     if (control.checksums != "0")
         initdb.emplace_back("--data-checksums");
@@ -82,7 +85,7 @@ NewCluster::NewCluster(const UpgradeHost &host, std::string directory)
     run_or_fail({installation_.program("pg_resetwal"), "-l", first_wal, directory_}, "pg_resetwal has failed");
 
     Settings settings = {{"listen_addresses", ""}, {"fsync", "off"}, {"port", private_port}};
-    const Answer inherited = session.ask(inherited_settings);
+    const Answer inherited = session.ask_verbatim(inherited_settings);
     for (std::size_t row = 0; row < inherited.rows(); row++)
         settings[inherited.text(row, "name")] = inherited.text(row, "setting");
     os::write_file(directory_ + "/postgresql.auto.conf", edit_settings("", settings));
@@ -99,8 +102,10 @@ NewCluster::~NewCluster() {
 // The old server keeps its WAL for the archive, in case of a rollback. The check logs in with the caller's password.
 void NewCluster::run_pg_upgrade(const std::vector<std::string> &options) const {
     std::vector<std::string> command = {"/usr/bin/env", "--chdir=" + directory_};
-    for (const char *variable : {"PGHOST", "PGHOSTADDR", "PGSERVICE", "PGOPTIONS", "PGTARGETSESSIONATTRS"})
+    for (const char *variable :
+         {"PGCLIENTENCODING", "PGDATESTYLE", "PGHOST", "PGHOSTADDR", "PGSERVICE", "PGTARGETSESSIONATTRS", "PGTZ"})
         command.insert(command.end(), {"-u", variable});
+    command.push_back(std::string("PGOPTIONS=") + dump_options);
     command.insert(command.end(),
                    {installation_.program("pg_upgrade"), "--link", "--no-sync", "--username=" + superuser_});
     command.insert(command.end(), {"-b", old_.installation.directory, "-d", old_.directory});
@@ -137,17 +142,17 @@ Conninfo NewCluster::conninfo(const std::string &database) const {
     conninfo.set_server(sockets_, private_port);
     conninfo.set("user", superuser_);
     conninfo.set("dbname", database);
+    conninfo.set("options", dump_options);
     return conninfo;
 }
 
 void NewCluster::restore_schema() const {
     const std::string file = directory_ + "/schema";
     const auto dump = [&](const char *program, const std::string &database, std::vector<std::string> command) {
-        Conninfo source = old_.conninfo();
+        Conninfo source = upgrade_conninfo(old_, database);
         source.set("user", superuser_);
-        source.set("dbname", database);
-        command.insert(command.begin(),
-                       {installation_.program(program), "--binary-upgrade", "--quote-all-identifiers"});
+        command.insert(command.begin(), {"/usr/bin/env", "-u", "PGCLIENTENCODING", installation_.program(program),
+                                         "--binary-upgrade", "--quote-all-identifiers"});
         command.insert(command.end(), {"--no-tablespaces", "--no-sync", "-w", "-d", source.text(), "-f", file});
         run_or_fail(command, "could not dump the schema of database \"" + database + "\"");
     };
@@ -168,6 +173,13 @@ void NewCluster::restore_schema() const {
             throw Failure("the new version cannot restore the schema of database \"" + database + "\":\n" +
                               first_error(ran.output),
                           hint);
+    }
+    try {
+        Session target(conninfo("postgres"));
+        import_role_defaults(target, export_role_defaults(old_));
+    } catch (const Failure &failure) {
+        throw Failure(std::string("the new version rejects a setting of ALTER ROLE ALL: ") + failure.what(),
+                      "Remove it with ALTER ROLE ALL RESET.");
     }
 }
 

@@ -96,7 +96,10 @@ Action upgrade_command(CommandLine &line) {
     line.option("new-bindir", "DIRECTORY", options.new_bindir,
                 "its programs on each host (default: the old directory, with the new version's number)");
     line.flag("copy", options.copies, "copy the tables instead of linking them, so that a rollback needs no backup");
-    line.flag("accept-slot-loss", options.accepts_slot_loss, "give up slots and subscriptions that cannot be kept");
+    line.flag("accept-slot-loss", options.accepts_slot_loss,
+              "give up slots, origins and subscriptions that cannot be kept");
+    line.flag("accept-schema-changes", options.accepts_schema_changes,
+              "accept the differences that the trial restore finds");
     line.flag("rollback", rolls_back, "return to the old version");
     line.flag("accept-data-loss", options.accepts_data_loss, "with --rollback: discard the commits since the upgrade");
     line.flag("json", options.json, "print the result as one JSON object");

@@ -3,12 +3,11 @@
 
 #include "cli/member/setup.hpp"
 #include "client/failure.hpp"
+#include "client/wait.hpp"
 #include "debian_move.hpp"
 #include "member/upgrade_marks.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
-
-#include <thread>
 
 namespace pg_ha::cli {
 
@@ -71,13 +70,17 @@ ClonePlaces outer_places(const std::string &data) {
 
 bool has_login_triggers(const std::string &data) { return number(os::read_text(data + "/PG_VERSION")) >= 17; }
 
-Session upgrade_session(const LocalServer &server, const std::string &database) {
+Conninfo upgrade_conninfo(const LocalServer &server, const std::string &database) {
     Conninfo conninfo = server.conninfo();
     conninfo.set("dbname", database);
     conninfo.set("application_name", upgrade_application_name);
-    if (has_login_triggers(server.directory))
-        conninfo.set("options", "-c event_triggers=off");
-    return Session(conninfo);
+    conninfo.set("options",
+                 dump_options + std::string(has_login_triggers(server.directory) ? " -c event_triggers=off" : ""));
+    return conninfo;
+}
+
+Session upgrade_session(const LocalServer &server, const std::string &database) {
+    return Session(upgrade_conninfo(server, database));
 }
 
 std::vector<std::string> first_column(Session &session, const std::string &query) {
@@ -132,20 +135,17 @@ void stop_in_directory(const Installation &installation, const std::string &data
 
 void wait_for_none(const std::function<std::string()> &obstacle, std::chrono::seconds timeout,
                    const std::string &hint) {
-    const auto start = std::chrono::steady_clock::now();
-    for (std::string reason;; os::leave_if_stopped()) {
+    std::string reason;
+    const auto is_gone = [&] {
         try {
             reason = obstacle();
         } catch (const Failure &failure) {
             reason = failure.what();
         }
-        if (reason.empty())
-            return;
-        const auto waited = std::chrono::steady_clock::now() - start;
-        if (waited >= timeout)
-            throw Failure(reason, hint);
-        std::this_thread::sleep_for(std::chrono::milliseconds(waited < std::chrono::seconds(2) ? 10 : 200));
-    }
+        return reason.empty();
+    };
+    if (!poll_until(timeout, is_gone))
+        throw Failure(reason, hint);
 }
 
 } // namespace pg_ha::cli

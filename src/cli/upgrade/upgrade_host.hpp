@@ -11,6 +11,14 @@
 
 namespace pg_ha::cli {
 
+inline constexpr unsigned first_major_that_keeps_slots = 17;
+
+// These settings decide how the constants of a dump are written and read. As options of each connection, they
+// override the different values that the two servers, a role or a database may have.
+inline constexpr const char *dump_options =
+    "-c lc_monetary=C -c array_nulls=on -c transform_null_equals=off -c DateStyle=ISO -c IntervalStyle=postgres"
+    " -c TimeZone=UTC -c default_transaction_read_only=off";
+
 class UpgradeHost {
 public:
     // Reads the journal, which may be missing.
@@ -46,6 +54,7 @@ ClonePlaces outer_places(const std::string &data);
 bool has_login_triggers(const std::string &data);
 
 // A superuser's session that the new version accepts before it admits clients. It must then read no user's table.
+Conninfo upgrade_conninfo(const LocalServer &server, const std::string &database);
 Session upgrade_session(const LocalServer &server, const std::string &database = "postgres");
 
 // The first column of each row.

@@ -5,6 +5,7 @@
 #include "cli/member/host_member.hpp"
 #include "debian_move.hpp"
 #include "host_check.hpp"
+#include "losses.hpp"
 #include "member/flush.hpp"
 #include "member/kept_data.hpp"
 #include "member_data.hpp"
@@ -56,7 +57,8 @@ UpgradeReply inspect_member(const UpgradeHost &host) {
     const UpgradeStage stage = host.files.read<UpgradeJournal>("journal").stage;
     const bool is_upgraded = journal.phase == UpgradePhase::installed && journal.has_admitted &&
                              (stage == UpgradeStage::none || stage >= UpgradeStage::analyzed);
-    UpgradeReply reply = {.kept_data = {host.files.directory()},
+    UpgradeReply reply = {.losses = journal.losses,
+                          .kept_data = {host.files.directory()},
                           .has_admitted = journal.has_admitted,
                           .is_unfinished = !is_upgraded && journal.phase != UpgradePhase::rolled_back};
     for (const auto &[name, directory] : journal.outer)
@@ -123,11 +125,18 @@ void change_member(UpgradeHost &host, const UpgradeRequest &request) {
     const bool is_primary = request.member == request.plan.primary;
     switch (request.kind) {
     case flush:
-        return flush_member(host.server());
+        require_phase(host, UpgradePhase::prepared);
+        flush_member(host.server());
+        host.journal.losses = find_losses(host, is_primary);
+        return host.store();
     case stop_old:
         require_phase(host, UpgradePhase::prepared);
         host.journal.plan = request.plan;
-        return stop_old_version(host, is_primary);
+        stop_old_version(host, is_primary);
+        add_origin_positions(host.journal.losses, host.journal.old_directory);
+        if (!host.journal.losses.empty())
+            host.store();
+        return;
     case install:
         require_phase(host, UpgradePhase::stopping);
         host.journal.plan = request.plan;
@@ -175,7 +184,7 @@ UpgradeReply answer_without_journal(const UpgradeHost &host, const UpgradeReques
 UpgradeReply take_upgrade_step(const LocalServer &server, const UpgradeRequest &request) {
     using enum UpgradeStep;
     const JournalFiles files = UpgradeHost(server).files;
-    if (request.only_checks() && request.member != request.sender)
+    if (request.kind <= check_rollback && request.member != request.sender)
         files.check_no_command_runs();
     const Fd lock(request.kind == prepare || os::exists(files.directory()) ? files.lock_step().release() : -1);
     UpgradeHost host(server);
@@ -201,7 +210,7 @@ UpgradeReply take_upgrade_step(const LocalServer &server, const UpgradeRequest &
     if (request.kind == analyze)
         return analyze_databases(host.server());
     change_member(host, request);
-    return {};
+    return {.losses = host.journal.losses};
 }
 
 // In maintenance mode, only the former primary starts an election by itself. This one cannot lose a commit.

@@ -19,6 +19,7 @@ struct UpgradeOptions {
     std::string new_bindir;
     bool copies = false;
     bool accepts_slot_loss = false;
+    bool accepts_schema_changes = false;
     bool accepts_data_loss = false;
 
     // The options that a later command needs too, for a shell.
