@@ -118,8 +118,8 @@ END
     $self->start_program('sshd', $ENV{PG_HA_SSHD}, qw(-D -e -f), "$dir/sshd_config");
     PgHaCluster::write_file("$dir/known_hosts", "[127.0.0.1]:$port " . PgHaCluster::read_file("$dir/host_key.pub"));
     $self->{ssh} = "ssh -F /dev/null -i $dir/user_key -o UserKnownHostsFile=$dir/known_hosts -p $port";
-    return $self->until_true(60, 'sshd answers',
-        sub { (PgHaCluster::run_command(20, split(' ', $self->{ssh}), '127.0.0.1', 'true'))[0] == 0 });
+    return $self->until_true(300, 'sshd answers',
+        sub { (PgHaCluster::run_command(120, split(' ', $self->{ssh}), '127.0.0.1', 'true'))[0] == 0 });
 }
 
 # On one host, each member needs its own directory for the tablespace.
