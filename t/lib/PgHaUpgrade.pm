@@ -81,7 +81,8 @@ sub subscribe {
     my $data = "$self->{dir}/publisher";
     $self->must_run('cp', '-aT', $self->new_data_directory, $data);
     PgHaCluster::append("$data/postgresql.conf",
-        "port = $port\nlisten_addresses = '127.0.0.1'\nunix_socket_directories = ''\nfsync = off\nwal_level = logical\n");
+        "port = $port\nlisten_addresses = '127.0.0.1'\nunix_socket_directories = ''\n"
+            . "fsync = off\nwal_level = logical\n");
     $self->{nodes}{publisher} = { name => 'publisher', host => '127.0.0.1', port => $port, data => $data,
         log => "$data.log", family => [], command => [ "$bindir{old}/postgres", '-D', $data ] };
     $self->start('publisher');

@@ -170,7 +170,8 @@ safety(is($cluster->sql('london', 'INSERT INTO fees DEFAULT VALUES RETURNING fee
     '15.00|t', 'the defaults have their values'));
 like(($cluster->try_sql('london', q{INSERT INTO fees VALUES ('501')}))[2], qr/violates/, 'and so has the limit');
 is($cluster->sql('london', q{SELECT count(*) FROM pg_roles WHERE rolname = U&'mu\00F1oz'}), 1, 'a role has its name');
-is($cluster->sql($_, 'SHOW search_path'), 'public, "odd, name"', "$_ has the settings of all roles") for $cluster->names;
+is($cluster->sql($_, 'SHOW search_path'), 'public, "odd, name"', "$_ has the settings of all roles")
+    for $cluster->names;
 
 my @logical = $old < 17 ? ('logical slot "cdc" on london', 'subscription "reader".*Do not just enable it') : ();
 for my $pattern ('physical slot "cascade" on rome', 'standby "pg_receivewal" of rome', 'origin "provider"', @logical,

@@ -108,7 +108,8 @@ END
         my $before = dump_of($cluster, 'london', 'before');
         cmp_ok(-s $before, '>', 10_000_000, "$variant: the dump has the regression database");
 
-        my $result = $cluster->must_upgrade('london', "$variant: the upgrade works", qw(--accept-slot-loss --accept-schema-changes));
+        my $result = $cluster->must_upgrade('london', "$variant: the upgrade works",
+            qw(--accept-slot-loss --accept-schema-changes));
         is_deeply([ grep { /^Changed/ && !/$not_dumped/ } @{ $result->{tasks} } ], [],
             'the rehearsal has found only what pg_dump leaves out');
         $cluster->runs('new');

@@ -32,7 +32,8 @@ constexpr const char *lost_subscriptions = R"(
     SELECT format('the position of subscription "%s" in database "%s"', subname, datname) AS what, roident AS origin,
         'Do not just enable it: it would discard all changes. ' || CASE WHEN roident IS NULL
             THEN 'It has not copied all its tables. Drop it, empty its tables, and create it again.'
-            ELSE format('In database %I, run one by one: SELECT pg_replication_origin_advance(''pg_'' || oid, ', datname)
+            ELSE format('In database %I, run one by one: SELECT pg_replication_origin_advance(''pg_'' || oid, ',
+                datname)
         END AS remedy,
         format(') FROM pg_subscription WHERE subname = %1$L AND subdbid = %3$s;'
             ' ALTER SUBSCRIPTION %1$I SET (slot_name = pg_ha_no_slot); ALTER SUBSCRIPTION %1$I ENABLE;'
