@@ -6,7 +6,7 @@
 #include "cli/host/member_settings.hpp"
 #include "driver/state_echo.hpp"
 #include "driver/watermark_block.hpp"
-#include "member/kept_data.hpp"
+#include "member/kept_list.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "server_settings.hpp"
@@ -209,11 +209,10 @@ void remove_pg_ha_settings(const LocalServer &server) {
 std::vector<std::string> kept_traces(const LocalServer &server, const std::string &state_directory,
                                      const std::string &secret_file) {
     std::vector<std::string> kept;
-    if (os::exists(server.directory + "/PG_VERSION")) {
+    if (os::exists(server.directory + "/PG_VERSION"))
         kept.push_back("the data in " + server.directory);
-        for (const std::string &suffix : kept_suffixes(server.directory, ".before_join"))
-            kept.push_back(kept_directory(server.directory, suffix) + ", which pg_hactl has set aside");
-    }
+    for (const auto &[path, content] : list_kept_directories(server.directory))
+        kept.push_back(std::string(path).append(", ").append(content));
     if (os::exists(state_directory + "/diverged"))
         kept.push_back(state_directory + "/diverged, the WAL that was saved before a rewind or re-clone");
     else if (os::exists(state_directory))
