@@ -22,8 +22,6 @@ namespace pg_ha::cli {
 
 namespace {
 
-// It succeeds, so that no WAL piles up while archive_mode stays on.
-constexpr const char *archive_command_when_off = ": pg_ha backups are off";
 constexpr const char *default_archive_timeout = "61s"; // an odd value, by which --off recognizes it
 
 struct BackupSetup : RepositoryArguments {
@@ -270,8 +268,10 @@ int turn_backups_off(const LocalServer &server) {
         return exit_done;
     }
     std::map<std::string, std::optional<std::string>> settings = {{repository_setting, std::nullopt}};
-    if (is_our_command(primary.session.value("SELECT reset_val FROM pg_catalog.pg_settings"
-                                             " WHERE name = 'archive_command'")))
+    if (is_our_command(primary.session.value("SELECT coalesce((SELECT pg_catalog.min(cluster_value) FROM " +
+                                             primary.schema +
+                                             "ha_config c WHERE c.name = s.name), reset_val)"
+                                             " FROM pg_catalog.pg_settings s WHERE name = 'archive_command'")))
         settings["archive_command"] = archive_command_when_off;
     if (is_our_command(primary.session.value("SHOW restore_command")))
         settings["restore_command"] = std::nullopt;

@@ -199,7 +199,8 @@ bool roll_back_settings(Cluster &cluster, const std::vector<std::string> &names,
     const std::string earlier = cluster.call(primary, "config_at", {time}).text(0, "settings");
     std::string settings = current.parts.settings.value_or("");
     for (const std::string &name : names)
-        settings = with_setting_of(earlier, settings, name);
+        if (name != "archive_mode") // it prevents no start, and backups need it
+            settings = with_setting_of(earlier, settings, name);
     if (settings == current.parts.settings)
         return false;
     wait_until_loaded(cluster, replace_config(cluster, current, {.settings = settings}));

@@ -53,8 +53,8 @@ void wait_for_config(Cluster &cluster);
 using Overrides = std::set<std::pair<std::string, std::string>>;
 Overrides config_overrides(Cluster &cluster);
 
-// Returns these settings to the values that the cluster had for them at that time, in seconds since 1970.
-// False if it had the same.
+// Returns these settings, except archive_mode, to the values that the cluster had for them at that time, in seconds
+// since 1970. False if it had the same.
 bool roll_back_settings(Cluster &cluster, const std::vector<std::string> &names, const std::string &time);
 
 } // namespace pg_ha::cli
