@@ -14,6 +14,7 @@
 #include "pgbackrest.hpp"
 #include "primary_host.hpp"
 #include "record.hpp"
+#include "restore_point.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -68,6 +69,7 @@ public:
     Backup take() {
         try {
             host_.claim();
+            finish_first_checkpoint();
             copy();
             confirm();
             host_.archive_history();
@@ -93,6 +95,19 @@ private:
             return options_.type;
         std::cerr << "taking a full backup, because backup " << base->label << " is incomplete\n";
         return "full";
+    }
+
+    // pgBackRest refuses a control file of an earlier timeline, and the first checkpoint after a promotion is spread.
+    void finish_first_checkpoint() {
+        Session &session = host_.local().session;
+        if (number(session.value("SELECT timeline_id FROM pg_catalog.pg_control_checkpoint()")) ==
+            insertion_timeline(session))
+            return;
+        if (!options_.scheduled)
+            std::cerr << "waiting for the first checkpoint of the new primary\n";
+        session.ask("SET statement_timeout = 0");
+        host_.cluster().call(host_.local(), "checkpoint");
+        session.ask("SET statement_timeout = '300s'");
     }
 
     void copy() {
