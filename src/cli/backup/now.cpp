@@ -126,8 +126,9 @@ private:
         try {
             run_pgbackrest(repository_, call);
         } catch (const PgBackRestError &error) {
+            const bool is_full = is_repository_full(repository_, error);
             remove_own_files(earlier);
-            throw Failure(error.what(), "If the repository is full, \"pg_hactl backup expire\" frees space.");
+            throw Failure(error.what(), is_full ? "\"pg_hactl backup expire\" frees space in the repository." : "");
         } catch (const os::Stopped &) {
             clean_up_interruption(earlier);
             throw;

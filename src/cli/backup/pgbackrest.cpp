@@ -26,6 +26,7 @@ namespace {
 constexpr std::chrono::seconds ssh_test_timeout{60};
 constexpr std::chrono::seconds archive_lock_timeout{60};
 constexpr int file_missing_error = 55;
+constexpr int file_write_error = 64;
 constexpr int crypto_error = 95;
 constexpr int no_valid_repository_error = 103;
 constexpr std::string_view redacted = "<redacted>";
@@ -198,6 +199,14 @@ void archive_file(const Repository &repository, const std::vector<std::string> &
     };
     if (repository.option("repo1-host").empty() || !poll_until(archive_lock_timeout, is_archived))
         run_pgbackrest(repository, call);
+}
+
+// The free space shows neither a quota nor another host's disk. A backup may also end because its WAL did not fit.
+bool is_repository_full(const Repository &repository, const PgBackRestError &error) {
+    constexpr std::uint64_t segment_bytes = 16 << 20;
+    const std::string location = repository.location();
+    return error.code() == file_write_error ||
+           (location.starts_with('/') && os::exists(location) && os::free_bytes(location) < segment_bytes);
 }
 
 std::vector<std::string> list_names(const Repository &repository, const std::string &directory) {

@@ -43,6 +43,9 @@ std::string run_pgbackrest(const Repository &repository, const PgBackRestCall &c
 // Runs archive-push, also while the server archives.
 void archive_file(const Repository &repository, const std::vector<std::string> &arguments);
 
+// Whether that error comes from a lack of space, as far as this host can tell.
+bool is_repository_full(const Repository &repository, const PgBackRestError &error);
+
 // The paths below are relative to the repository. A missing directory is empty.
 std::vector<std::string> list_names(const Repository &repository, const std::string &directory);
 
