@@ -48,7 +48,8 @@ void protect_store(Oid relation) {
     throw Refusal(
         "cannot remove the cluster's configuration while it is in use",
         "Every member would lose these settings and rules for logins.",
-        "Copy what you need from ha_config_current to each member's files, then run SELECT ha_config_undo(0).",
+        "End any backups with \"pg_hactl backup setup --off\". Copy what you need from ha_config_current to each "
+        "member's files, then run SELECT ha_config_undo(0).",
         ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST);
 }
 

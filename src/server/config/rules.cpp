@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "rules.hpp"
 
+#include "driver/repository_file.hpp"
+
 #include <algorithm>
 #include <cstdlib>
 
@@ -129,6 +131,23 @@ void check_limits(const Examination &settings, const Needs &needs) {
                                std::to_string(least) + ".");
 }
 
+std::string value_in(const Settings &settings, const std::string &name) {
+    return settings.contains(name) ? settings.at(name) : "";
+}
+
+// The setting that keeps WAL from reaching the backup repository. Null if there is none.
+const char *setting_against_backups(const Settings &settings) {
+    const std::string id = value_in(settings, repository_setting);
+    const std::string mode = lower_case(value_in(settings, "archive_mode"));
+    if (id.empty())
+        return repository_setting;
+    if (mode != "on" && mode != "always")
+        return "archive_mode";
+    if (value_in(settings, "archive_command").find(id) == std::string::npos)
+        return "archive_command";
+    return value_in(settings, "archive_library").empty() ? nullptr : "archive_library";
+}
+
 } // namespace
 
 std::optional<Refusal> refusal_of_name(const std::string &name) {
@@ -200,6 +219,28 @@ void check_worker_slots(long missing, const Names &changed) {
         throw Refusal("max_worker_processes would leave no slot for some workers of pg_ha",
                       "Preloaded libraries and settings such as pg_ha.http_port add workers.",
                       "Raise max_worker_processes by at least " + std::to_string(missing) + " in the same change.");
+}
+
+void check_backups_continue(const Settings &before, const Settings &after) {
+    const char *name = setting_against_backups(after);
+    const bool turns_off =
+        !after.contains(repository_setting) && value_in(after, "archive_command") == archive_command_when_off;
+    if (name != nullptr && !turns_off && setting_against_backups(before) == nullptr)
+        throw Refusal(std::string("this change of ") + name + " would end the backups",
+                      "\"pg_hactl backup setup\" has set it.",
+                      "Keep its value. To end backups, run \"pg_hactl backup setup --off\" first.");
+}
+
+bool keep_backup_setup(const Settings &current, Settings &restored) {
+    if (value_in(current, repository_setting) == value_in(restored, repository_setting))
+        return false;
+    for (const char *name : {repository_setting, "archive_mode", "archive_command", "archive_library",
+                             "archive_timeout", "restore_command"}) {
+        restored.erase(name);
+        if (current.contains(name))
+            restored[name] = current.at(name);
+    }
+    return true;
 }
 
 } // namespace pg_ha::config

@@ -31,4 +31,11 @@ void check_values(const Settings &values, const Names &changed, const Needs &nee
 // `missing` workers of pg_ha would have no slot, and the catalog scan is the first to lose its slot. Throws a Refusal.
 void check_worker_slots(long missing, const Names &changed);
 
+// Throws a Refusal if the change ends backups in another way than "pg_hactl backup setup --off" does.
+void check_backups_continue(const Settings &before, const Settings &after);
+
+// An undo neither ends backups nor returns to an earlier setup, whose archive has a gap by now. If `restored` has
+// another setup, it gets the archive settings of `current`, and the result is true.
+bool keep_backup_setup(const Settings &current, Settings &restored);
+
 } // namespace pg_ha::config

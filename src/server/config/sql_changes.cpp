@@ -4,6 +4,7 @@
 // validated, and stores it in the caller's transaction. No file changes before the commit.
 #include "blocks.hpp"
 #include "member_files.hpp"
+#include "rules.hpp"
 #include "shared/compat.hpp"
 #include "shared/refusal.hpp"
 #include "sql_values.hpp"
@@ -82,6 +83,7 @@ template <class Edit> Datum change_configuration(FunctionCallInfo fcinfo, const 
         number = newest.version.number;
         if (draft.content == newest.version.content && draft.protocol.empty())
             return;
+        check_backups_continue(newest.version.content.settings, draft.content.settings);
         clean_text(settings_text(draft.content.settings), "the settings"); // for its limit
         if (data_members().empty())
             throw Refusal("this server does not know the cluster's members yet", "", "Try again.",
@@ -179,8 +181,16 @@ Datum ha_config_undo(PG_FUNCTION_ARGS) {
     return change_configuration(fcinfo, [fcinfo](Draft &draft) {
         const StoredVersion restored = version_numbered(PG_ARGISNULL(0) ? draft.newest.undo_to : PG_GETARG_INT64(0));
         draft.content = restored.version.content;
+        const bool keeps_backups = keep_backup_setup(draft.newest.version.content.settings, draft.content.settings);
+        if (keeps_backups && !PG_ARGISNULL(0))
+            emit(NOTICE, "the settings of backups and WAL archiving stay as they are", "",
+                 "\"pg_hactl backup setup\" changes them, and its option --off ends backups.");
         if (!PG_ARGISNULL(0))
             return;
+        if (keeps_backups)
+            throw Refusal("a change by \"pg_hactl backup setup\" cannot be undone", "",
+                          "Run that command again, with --off to end backups. To undo earlier changes, name a version.",
+                          ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
         draft.protocol = draft.newest.undo_protocol;
         if (draft.content == draft.newest.version.content && draft.protocol.empty())
             throw Refusal("there is no change to undo", "", "The view ha_config_history lists the versions.",
