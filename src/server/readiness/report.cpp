@@ -68,7 +68,7 @@ bool Round::add(Defect defect, const std::string &detail, const std::string &exp
     if (ignores(defect))
         return false;
     const bool is_first = (report.suspected & bit_of(defect)) == 0;
-    const bool is_confirmed = (previous_.suspected & bit_of(defect)) != 0;
+    const bool is_confirmed = was_suspected(defect);
     report.suspected |= bit_of(defect);
     if (!is_first || !is_confirmed)
         return is_confirmed;

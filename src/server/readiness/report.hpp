@@ -21,6 +21,7 @@ public:
     bool add(Defect defect, const std::string &detail, const std::string &explanation = "");
 
     bool ignores(Defect defect) const { return (report.ignored & bit_of(defect)) != 0; }
+    bool was_suspected(Defect defect) const { return (previous_.suspected & bit_of(defect)) != 0; }
     void publish();
 
     ReadinessReport report{};

@@ -3,6 +3,7 @@
 // Schedules the checks, and runs them.
 #include "readiness.hpp"
 
+#include "archiving.hpp"
 #include "connections.hpp"
 #include "login_answer.hpp"
 #include "next_start.hpp"
@@ -109,6 +110,7 @@ void run_checks() {
     profile_settings(round);
     check_member_logins(round);
     check_routers(round);
+    check_archiving(round);
     guarded([] {
         BackgroundWorkerInitializeConnection(config::home_database, nullptr, BGWORKER_BYPASS_ALLOWCONN);
         SetConfigOption("default_transaction_isolation", "read committed", PGC_SUSET, PGC_S_OVERRIDE);

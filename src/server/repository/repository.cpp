@@ -42,6 +42,16 @@ constexpr std::chrono::seconds probe_timeout{90};
 constexpr long probe_poll_us = 5000;
 constexpr std::size_t probe_output_max = 4096;
 
+// The readiness check lets pgBackRest give up a connection after 10 s, so that an error comes before this timeout.
+constexpr std::chrono::seconds check_timeout{40};
+
+constexpr const char *quiet_pgbackrest = R"(exec pgbackrest --config="$PG_HA_FILE" --log-level-console=off )"
+                                         "--log-level-stderr=error --no-log-timestamp </dev/null ";
+
+struct ProbeTimeout : std::runtime_error {
+    ProbeTimeout() : std::runtime_error("pgBackRest did not finish in time") {}
+};
+
 bool check_repository_id(char **value, void **, GucSource) {
     if (**value == '\0' || is_repository_id(*value))
         return true;
@@ -94,17 +104,20 @@ private:
 };
 
 // Returns the command's output, or throws it. The values in `variables` are never parsed by the shell.
-std::string run_probe_command(std::string command, const std::vector<std::string> &variables) {
+std::string run_probe_command(std::string command, const std::vector<std::string> &variables,
+                              std::chrono::seconds timeout = probe_timeout) {
     const Fd output(::memfd_create("pg_ha probe", MFD_CLOEXEC));
     const pid_t child = output.get() < 0 ? 0 : run_shell(command.data(), variables, output.get());
     if (child == 0)
         throw std::runtime_error("could not start a shell");
-    const auto deadline = std::chrono::steady_clock::now() + probe_timeout;
+    end_shell_on_quit(child);
+    const auto deadline = std::chrono::steady_clock::now() + timeout;
     int status = -1;
     while (::waitpid(child, &status, WNOHANG) == 0) {
-        if (QueryCancelPending != 0 || ProcDiePending != 0 || std::chrono::steady_clock::now() > deadline) {
+        if (QueryCancelPending != 0 || ProcDiePending != 0 || ShutdownRequestPending != 0 ||
+            std::chrono::steady_clock::now() > deadline) {
             end_shell(child);
-            throw std::runtime_error("pgBackRest did not finish in time");
+            throw ProbeTimeout();
         }
         pg_usleep(probe_poll_us);
     }
@@ -121,8 +134,7 @@ struct Probe {
 // A marker is an empty stanza. The name of pg_hactl's own is that of `marker` before its last hyphen. The member writes
 // only where it has found that one, so it creates no directory on a host that lacks the repository.
 Probe probe_repository(const std::string &id, const std::string &marker, bool keep) {
-    const std::string pgbackrest = R"(exec pgbackrest --config="$PG_HA_FILE" --log-level-console=off )"
-                                   "--log-level-stderr=error --no-log-timestamp </dev/null ";
+    const std::string pgbackrest = quiet_pgbackrest;
     Probe probe;
     try {
         probe.version = run_probe_command("exec pgbackrest version", {});
@@ -140,6 +152,17 @@ Probe probe_repository(const std::string &id, const std::string &marker, bool ke
         probe.error = error.what();
     }
     return probe;
+}
+
+// Empty unless the repository is a directory of this host.
+std::string local_repository_in(const std::string &config) {
+    const std::string option = "\nrepo1-path=";
+    const std::size_t found = config.find(option);
+    if (found == std::string::npos || config.find("\nrepo1-type=") != std::string::npos ||
+        config.find("\nrepo1-host=") != std::string::npos)
+        return "";
+    const std::size_t begin = found + option.size();
+    return config.substr(begin, config.find('\n', begin) - begin);
 }
 
 // Another program's output may be in any encoding.
@@ -168,6 +191,33 @@ void ensure_repository_file() {
     const std::string id = guc_backup_repository;
     if (const std::string path = repository_path(state_directory(), id); !id.empty() && !os::exists(path))
         write_repository_file(path, fetch_from_others(id));
+}
+
+// A child tests the directory too, because a network file system may hang.
+const char *why_repository_is_unusable() {
+    const std::string id = guc_backup_repository;
+    const std::string file = repository_path(state_directory(), id);
+    if (!os::exists(file))
+        return "it lacks the configuration file of the backup repository";
+    const std::string directory = local_repository_in(os::read_text(file));
+    const std::vector<std::string> variables = {"PG_HA_FILE=" + file, "PG_HA_STANZA=" + std::string(stanza_in(id)),
+                                                "PG_HA_PATH=" + directory};
+    const char *reason = "pgBackRest is not installed";
+    try {
+        run_probe_command("exec pgbackrest version", {}, check_timeout);
+        reason = "it cannot read the backup repository";
+        const std::string list = std::string(quiet_pgbackrest) + R"(--io-timeout=10 repo-ls "archive/$PG_HA_STANZA")";
+        if (run_probe_command(list, variables, check_timeout).find("archive.info") == std::string::npos)
+            return "the backup repository is not mounted, or has lost the stanza";
+        reason = "it cannot write to the backup repository";
+        if (!directory.empty())
+            run_probe_command(R"(test -w "$PG_HA_PATH/archive/$PG_HA_STANZA")", variables, check_timeout);
+        return nullptr;
+    } catch (const ProbeTimeout &) {
+        return nullptr;
+    } catch (const std::runtime_error &) {
+        return reason;
+    }
 }
 
 } // namespace pg_ha

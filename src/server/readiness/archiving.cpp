@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "archiving.hpp"
+
+#include "repository/repository.hpp"
+#include "shared/entry.hpp"
+#include "shared/guc.hpp"
+#include "shared/health.hpp"
+
+extern "C" {
+#include "access/xlog.h"
+#include "utils/guc.h"
+}
+
+#include <algorithm>
+
+namespace pg_ha::readiness {
+
+namespace {
+
+// Each test of the repository is a login there.
+constexpr std::uint32_t rounds_per_repository_test = 3;
+
+const char *why_settings_prevent_archiving() {
+    const char *library = nullptr;
+    guarded([&library] { library = GetConfigOption("archive_library", false, false); });
+    const std::string_view repository = guc_backup_repository;
+    const std::string_view command = XLogArchiveCommand;
+    if (!XLogArchivingActive())
+        return repository.empty() ? nullptr : "backups are set up, but archive_mode is off until a restart";
+    if (library[0] == '\0' && command.empty())
+        return "archive_mode is on, but archive_command is empty";
+    if (!repository.empty() && (library[0] != '\0' || command.find(repository) == std::string_view::npos))
+        return "its archive_command or archive_library is not that of the backups";
+    return nullptr;
+}
+
+bool archiver_keeps_failing() {
+    HealthTable health = {};
+    return read_health(&health) && std::ranges::any_of(health.rows, [](const HealthRow &row) {
+               return std::string_view(row.name) == "archive_failure_seconds" && row.problem[0] != '\0';
+           });
+}
+
+} // namespace
+
+void check_archiving(Round &round) {
+    const bool stays_standby = RecoveryInProgress() && (!guc_voter || guc_failover_priority == 0);
+    if (round.ignores(Defect::cannot_archive) || (stays_standby && !XLogArchivingAlways()))
+        return;
+    const char *reason = why_settings_prevent_archiving();
+    const bool is_test_due =
+        round.report.round % rounds_per_repository_test == 1 || round.was_suspected(Defect::cannot_archive);
+    if (reason == nullptr && guc_backup_repository[0] != '\0' && is_test_due)
+        reason = why_repository_is_unusable();
+    if (reason == nullptr && archiver_keeps_failing())
+        reason = "archive_command keeps failing, and its log says why";
+    if (reason != nullptr)
+        round.add(Defect::cannot_archive, std::string("cannot archive WAL: ") + reason);
+}
+
+} // namespace pg_ha::readiness
