@@ -6,7 +6,8 @@
 #
 # - each of those times that the status shows has a plan, and a plan that is run returns the rows of its time;
 # - only damage and an explicit deletion have shortened the span within the retention;
-# - the way back from each restore has a plan until the cleanup.
+# - the way back from each restore has a plan until the cleanup, since no history lasts 30 days;
+# - the last backup that has passed a restore test is kept, and keeps no other.
 #
 # "scripts/soak backup-model" runs many seeds. Without a seed, the history has each kind of step once.
 use strict;
@@ -14,12 +15,13 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use Digest::MD5 qw(md5);
+use JSON::PP qw(decode_json);
 use PgHaSpare;
 use Test::More;
 use Time::HiRes qw(time);
 
 my ($seed, $length) = @ARGV;
-my @script = defined $seed ? () : qw(full switchover copy diff restore failover cleanup delete damage incr);
+my @script = defined $seed ? () : qw(verify full switchover copy diff restore failover cleanup delete damage incr);
 $seed //= 0;
 
 # Perl's generator also serves the harness, for names of files.
@@ -29,7 +31,7 @@ sub pick { my (@choices) = @_; return $choices[ unpack('N', md5("$seed " . $draw
 my $retention = pick(0, 30, 3600);
 my $cluster = PgHaSpare->new(limit => 1800, settings => "autovacuum = off\npg_ha.backup_retention = $retention\n");
 my $repository = $cluster->repository;
-my ($primary, $host, $next_row) = ('london', 'spare', 1);
+my ($primary, $host, $next_row, $keep_full, $tested) = ('london', 'spare', 1, pick(1, 2));
 my (@rows, @marks, @restorable, @ways_back, @history);
 my %count = (plans => 0, restores => 0);
 
@@ -86,6 +88,26 @@ sub delete_backup {
     return;
 }
 
+sub has_happened { my ($pattern) = @_; return scalar grep {/$pattern/} @history; }
+
+sub test_restore {
+    my ($status, $out, $err) = $cluster->hactl($primary, qw(backup verify --json));
+    ok($status == 0 || has_happened('damage'), 'the restore test passes') or diag("$out$err");
+    $tested = decode_json($out)->{backup} if $status == 0;
+    return;
+}
+
+# Damage can make a backup useless, and a restore takes the results of the tests back in time.
+sub check_holds {
+    my ($step) = @_;
+    return if has_happened('damage|restore');
+    my @backups = $cluster->backups($primary);
+    ok(scalar(grep { $_->{label} eq $tested } @backups), 'the tested backup is kept') if $tested;
+    cmp_ok(scalar(grep { $_->{type} eq 'full' } @backups), '<=', $keep_full + ($tested ? 1 : 0), 'no other is held')
+        if $step eq 'full' && $retention == 0;
+    return;
+}
+
 my %steps = (
     (map { my $type = $_; ($type => sub { $cluster->backup_now($primary, '--type', $type) }) } qw(full diff incr)),
     switchover => \&switch_over,
@@ -95,6 +117,7 @@ my %steps = (
     copy => sub { },
     damage => \&damage,
     delete => \&delete_backup,
+    verify => \&test_restore,
 );
 
 sub run_plan {
@@ -119,6 +142,7 @@ sub take_step {
     push @history, $step;
     note("step $step");
     $steps{$step}->();
+    check_holds($step);
     write_row();
     my ($time, $epoch) = split /[|]/, $cluster->sql($primary, q{SELECT now(), date_part('epoch', now())});
     push @marks, { time => $time, epoch => $epoch, to => [$time], rows => "@rows" };
@@ -141,7 +165,7 @@ sub take_step {
     return;
 }
 
-$cluster->start_with_backups('--keep-full', pick(1, 2));
+$cluster->start_with_backups('--keep-full', $keep_full);
 $cluster->add_spare('spare', $repository);
 @script = map { pick(sort(keys %steps), qw(full full copy restore)) } 1 .. $length // 14 if !@script;
 for my $step ('full', @script) {

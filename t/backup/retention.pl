@@ -6,6 +6,7 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
+use PgHaManual;
 use PgHaSpare;
 use Test::More;
 
@@ -30,12 +31,27 @@ kept('neither deletes it', @extra);
 says(0, qr/next full backup deletes full backup $extra[2]/, 'a lower count names its effect',
     qw(backup setup --keep-full 1));
 
-# -- the last sound backup
+# -- the tested backup keeps its own WAL, and neither later WAL nor other backups
 says(0, qr/has passed/, 'a backup passes its test', qw(backup verify));
+my $tested = $extra[2];
+$cluster->write_rows('london', 9);
+my $between = sql('SELECT pg_walfile_name(pg_current_wal_lsn())');
+@extra = map { backup() } 1 .. 3;
+kept('the backups after it expire', $tested, $extra[2]);
+is_deeply([ glob "$repository/archive/main/*/*/$between*" ], [], 'and so does the WAL between them');
+$cluster->poll('london', "SELECT date_part('epoch', restorable_from) FROM ha_backups",
+    ($cluster->backups('london'))[1]{stop} + 1, 'the span begins with the newest backup');
+my ($target) = map {/--to (.*)/} map { $_->{text} } PgHaManual::commands_of('docs/backups.md', 'Retention');
+$cluster->restores_rows('london', '1', 'the tested backup still restores its own time',
+    split ' ', $target =~ s/LABEL/$tested/r);
+sql('DELETE FROM ledger WHERE id = 9');
+
+# -- the last sound backup
+says(0, qr/has passed/, 'a later backup passes its test', qw(backup verify));
 sql('CREATE TABLE broken (n int PRIMARY KEY)');
 sql("UPDATE pg_index SET indisready = $_ WHERE indrelid = 'broken'::regclass; COMMIT;"
     . " INSERT INTO broken VALUES (${_}::int)") for qw(false true);
-says(0, qr/deleting the expired full backup $extra[0]/, 'a backup names what it deletes', qw(backup now));
+says(0, qr/deleting the expired full backup $tested/, 'a backup names what it deletes', qw(backup now));
 says(1, qr/pg_amcheck has failed/, 'it fails its test', qw(backup verify));
 my $newest = backup();
 like($cluster->labels('london'), qr/^$extra[2] /, 'the next backup leaves the sound one');

@@ -28,27 +28,30 @@ std::vector<Backup> named_backups(const RepositoryInfo &info, const std::string 
     return backups;
 }
 
-Catalog without_backups(Catalog catalog, const std::vector<Backup> &deleted) {
-    std::erase_if(catalog.info.backups,
-                  [&](const Backup &backup) { return std::ranges::count(deleted, backup.label, &Backup::label) > 0; });
+// Leaves the backups that keep all later WAL.
+Catalog without_backups(Catalog catalog, const Expiry &expiry) {
+    std::erase_if(catalog.info.backups, [&](const Backup &backup) {
+        return backup.label < expiry.first_with_wal ||
+               std::ranges::count(expiry.expired, backup.label, &Backup::label) > 0;
+    });
     return catalog;
 }
 
-void confirm_and_delete(const ExpireOptions &options, const Repository &repository, const std::vector<Backup> &backups,
+void confirm_and_delete(const ExpireOptions &options, const Repository &repository, const Expiry &expiry,
                         const std::vector<std::string> &unfinished, const std::string &consequence) {
-    if (backups.empty() && unfinished.empty()) {
+    if (expiry.expired.empty() && unfinished.empty()) {
         std::cout << "No backup has expired. To delete one earlier, add --backup LABEL.\n";
         return;
     }
     for (const std::string &label : unfinished)
         std::cout << "delete the files of failed backup " << label << "\n";
-    print_deletions(std::cout, "delete", backups);
-    std::cout << "delete the WAL before the oldest remaining backup\n" << consequence << std::flush;
+    print_deletions(std::cout, "delete", expiry.expired);
+    std::cout << "delete the WAL that no remaining backup needs\n" << consequence << std::flush;
     options.consent.require("Delete them permanently?");
     if (options.consent.dry_run)
         return;
     delete_unfinished_backups(repository, unfinished);
-    delete_backups(repository, backups);
+    delete_backups(repository, expiry.expired, expiry.first_with_wal);
     std::cout << "deleted\n";
 }
 
@@ -57,21 +60,21 @@ void expire_on_primary(const ExpireOptions &options) {
     host.lock(false);
     const Retention retention = host.retention();
     const ArchiveView view = host.read_archive_view();
-    const Expiry expiry = choose_expiry(view.catalog, view.lineage, retention);
-    const std::vector<Backup> backups =
-        options.label.empty() ? expiry.expired : named_backups(view.catalog.info, options.label);
+    Expiry expiry = choose_expiry(view.catalog, view.lineage, retention);
+    if (!options.label.empty())
+        expiry.expired = named_backups(view.catalog.info, options.label);
     const char *hint = "To delete it anyway, add --force.";
     for (const auto &[label, reason] : expiry.held) {
         const std::string text = std::string("backup ").append(label).append(" is kept because ").append(reason);
-        if (std::ranges::count(backups, label, &Backup::label) > 0)
+        if (std::ranges::count(expiry.expired, label, &Backup::label) > 0)
             throw Failure(text, hint);
         std::cout << text << "\n";
     }
     const RestorableSpan left =
-        restorable_span(without_backups(view.catalog, backups), view.lineage.timeline, view.first_unarchived);
+        restorable_span(without_backups(view.catalog, expiry), view.lineage.timeline, view.first_unarchived);
     if (left.backups.empty() && !options.label.empty())
         throw Failure("no other backup can be restored up to the present", hint);
-    confirm_and_delete(options, host.repository(), backups, unfinished_backups(host.repository(), view.catalog.info),
+    confirm_and_delete(options, host.repository(), expiry, unfinished_backups(host.repository(), view.catalog.info),
                        left.backups.empty() ? ""
                                             : "The times from " + time_text(left.since) + " on stay restorable.\n");
 }
@@ -83,7 +86,7 @@ void expire_by_force(const ExpireOptions &options) {
     const Repository repository = host_repository(server);
     require_writer(repository, cluster_id_of(server));
     const RepositoryInfo info = read_stanza(repository);
-    confirm_and_delete(options, repository, named_backups(info, options.label), {},
+    confirm_and_delete(options, repository, {.expired = named_backups(info, options.label)}, {},
                        "With --force, pg_hactl does not check whether a restore needs them.\n");
 }
 

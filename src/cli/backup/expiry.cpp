@@ -14,9 +14,6 @@ namespace {
 
 constexpr std::int64_t seconds_of_day = 86'400;
 
-// With weekly restore tests, the tested backup is normally a little older than the retention.
-constexpr std::size_t overdue_full_backups_max = 2;
-
 // Keeps the WAL of that many full backups.
 void run_expire(const Repository &repository, const std::string &label, std::uint64_t full_backups_with_wal) {
     PgBackRestCall call{"expire",
@@ -77,18 +74,22 @@ std::string retention_warning(const Expiry &expiry, const Retention &retention) 
         return "no backup expires until \"pg_hactl backup setup --keep-full COUNT\" sets the stanza's retention";
     if (expiry.overdue_full_backups <= overdue_full_backups_max)
         return "";
-    return std::to_string(expiry.overdue_full_backups) + " full backups have not expired; backup " +
-           expiry.held.begin()->first + " is kept because " + expiry.held.begin()->second;
+    const auto &[label, reason] = *expiry.held.lower_bound(expiry.first_with_wal);
+    return std::to_string(expiry.overdue_full_backups) + " full backups have not expired; backup " + label +
+           " is kept because " + reason;
 }
 
-void delete_backups(const Repository &repository, const std::vector<Backup> &backups) {
+void delete_backups(const Repository &repository, const std::vector<Backup> &backups, const std::string &first_with_wal) {
     for (const Backup &backup : backups)
         if (std::ranges::count(backups, backup.prior, &Backup::label) == 0)
             run_expire(repository, backup.label, keep_all);
     if (backups.empty()) // each run also corrects the list of backups, which is counted next
         run_expire(repository, "", keep_all);
-    // pgBackRest deletes each WAL file whose name sorts before the oldest backup's, on whichever timeline.
-    const RepositoryInfo info = read_stanza(repository);
+    // pgBackRest deletes each WAL file whose name sorts before that backup's, on whichever timeline. It spares only
+    // those that an older backup needs to become consistent.
+    RepositoryInfo info = read_stanza(repository);
+    for (std::vector<Backup> *list : {&info.backups, &info.other_backups})
+        std::erase_if(*list, [&](const Backup &backup) { return backup.label < first_with_wal; });
     const auto first = std::ranges::min_element(info.backups, {}, &Backup::start_wal);
     if (!info.backups.empty() && first == info.backups.begin() &&
         (!backups.empty() || info.oldest_wal < first->start_wal))

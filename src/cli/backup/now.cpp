@@ -167,7 +167,7 @@ private:
         session.ask("SELECT pg_catalog.pg_logical_emit_message(true, 'pg_ha', 'backup'::pg_catalog.text)");
     }
 
-    // The new backup is good even if the expiry fails. Returns true if a backup may have been deleted.
+    // The new backup is good even if the expiry fails. Returns true if the restorable span may have changed.
     bool expire(const ArchiveView &view) {
         try {
             const Retention retention = host_.retention();
@@ -175,8 +175,8 @@ private:
             if (const std::string warning = retention_warning(expiry, retention); !warning.empty())
                 warn(warning);
             print_deletions(std::cerr, "deleting the expired", expiry.expired);
-            delete_backups(repository_, expiry.expired);
-            return !expiry.expired.empty();
+            delete_backups(repository_, expiry.expired, expiry.first_with_wal);
+            return !expiry.expired.empty() || view.catalog.info.backups.front().label < expiry.first_with_wal;
         } catch (const PgBackRestError &error) {
             warn(error.what());
             return true;

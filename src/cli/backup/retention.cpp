@@ -13,6 +13,9 @@ namespace {
 // A second cluster counts as running for so long after its last archived commit.
 constexpr WallTime second_writer_timeout = one_second * 7 * 24 * 3600;
 
+// No hold keeps WAL for longer than this beyond the retention.
+constexpr WallTime hold_limit = one_second * 30 * 24 * 3600;
+
 // A label begins with that of its full backup, and labels sort by age.
 std::string full_label_of(const std::string &label) { return label.substr(0, label.find('_')); }
 
@@ -29,23 +32,31 @@ public:
         // One backup with a clock that has jumped ahead must not expire the whole span.
         const WallTime span = retention.seconds * one_second;
         horizon_ = (span > 0 && now_ - previous > 2 * span ? previous : now_) - span;
+        hold_horizon_ = std::min(horizon_, previous) - hold_limit;
     }
 
-    Expiry decide() {
+    // The full backup before which no hold keeps WAL.
+    [[nodiscard]] std::string limit_of_holds() const {
+        return full_label_of(std::min(base_for(lineage_, hold_horizon_), oldest_counted_full()));
+    }
+
+    Expiry decide(const std::string &limit) {
         needed_ = {base_for(lineage_, horizon_), oldest_counted_full()};
-        hold_tested_backup();
         visit_abandoned_timelines();
         const std::string oldest_needed = full_label_of(*needed_.begin());
-        for (const auto &[label, reason] : expiry_.held)
-            needed_.insert(label);
+        limit_holds(limit);
+        hold_tested_backup();
+        expiry_.first_with_wal = full_label_of(*needed_.begin());
         for (const Backup &backup : all_backups(catalog_.info)) {
-            if (backup.label < full_label_of(*needed_.begin()))
-                expiry_.expired.push_back(backup);
-            else if (backup.label < oldest_needed && backup.type == "full")
+            if (backup.label < expiry_.first_with_wal) {
+                if (!is_held(backup))
+                    expiry_.expired.push_back(backup);
+            } else if (backup.label < oldest_needed && backup.type == "full") {
                 expiry_.overdue_full_backups++;
-            else if (is_surplus_differential(backup))
+            } else if (is_surplus_differential(backup)) {
                 std::ranges::copy(with_dependents(catalog_.info.backups, backup.label),
                                   std::back_inserter(expiry_.expired));
+            }
         }
         return expiry_;
     }
@@ -79,13 +90,43 @@ private:
         return "";
     }
 
+    // Whether a held backup is this one, or is based on it.
+    [[nodiscard]] bool is_held(const Backup &backup) const {
+        return std::ranges::any_of(with_dependents(catalog_.info.backups, backup.label),
+                                   [this](const Backup &dependent) { return expiry_.held.contains(dependent.label); });
+    }
+
+    // The backup of an abandoned timeline is of no use without its WAL. The last one with sound pages is.
+    void limit_holds(const std::string &limit) {
+        expiry_.held.erase(expiry_.held.begin(), expiry_.held.lower_bound(limit));
+        for (const auto &[label, reason] : expiry_.held)
+            needed_.insert(label);
+        for (; *needed_.begin() < limit; needed_.erase(needed_.begin())) {
+            if (!needed_.begin()->empty())
+                expiry_.held[*needed_.begin()] = "later backups have pages with wrong checksums";
+            needed_.insert(limit);
+        }
+    }
+
+    // If later backups fail their test, only this one may lead to the present. So it keeps the later WAL for a while.
     void hold_tested_backup() {
         const std::vector<Backup> &backups = catalog_.info.backups;
-        const auto tested = std::ranges::find(backups, retention_.tested_label, &Backup::label);
-        if (tested != backups.end() && leads_to(lineage_, *tested, *tested))
-            expiry_.held[retention_.tested_label] = "it is the last one that has passed \"pg_hactl backup verify\"";
-        else if (retention_.is_test_failing && !backups.empty())
-            expiry_.held[backups.front().label] = "\"pg_hactl backup verify\" has failed, and no backup has passed it";
+        auto held = std::ranges::find(backups, retention_.tested_label, &Backup::label);
+        const bool has_passed = held != backups.end() && leads_to(lineage_, *held, *held);
+        if (!has_passed && (!retention_.is_test_failing || backups.empty()))
+            return;
+        held = has_passed ? held : backups.begin();
+        expiry_.held.try_emplace(held->label,
+                                 has_passed ? "it is the last one that has passed \"pg_hactl backup verify\""
+                                            : "\"pg_hactl backup verify\" has failed, and no backup has passed it");
+        const auto needed = std::ranges::find(backups, *needed_.begin(), &Backup::label);
+        const auto is_overdue = [&](const Backup &backup) {
+            return backup.type == "full" && backup.label >= full_label_of(held->label) &&
+                   backup.label < full_label_of(needed->label);
+        };
+        if (retention_.is_test_failing && needed != backups.end() && leads_to(lineage_, *held, *needed) &&
+            std::cmp_less_equal(std::ranges::count_if(backups, is_overdue), overdue_full_backups_max))
+            needed_.insert(held->label);
     }
 
     // A timeline needs no backup of its own if a failover has continued all of its WAL.
@@ -118,7 +159,7 @@ private:
             needed_.insert(std::max(oldest->label, base_for(branch, horizon_)));
         if (fork != nullptr && fork->is_restore && branch.timeline >= retention_.released_timeline)
             expiry_.held[std::max(oldest->label, base_for(branch, end_of_time))] =
-                "it is the way back to " + name + ", until \"pg_hactl restore cleanup\"";
+                "it is the way back to " + name + ", until \"pg_hactl restore cleanup\" or for 30 more days";
         if (last_abandoned_commit(catalog_, lineage_, branch.timeline) >
             std::max(abandoned, now_ - second_writer_timeout))
             expiry_.held[oldest->label] = "another cluster has recently archived " + name + " to this stanza";
@@ -142,14 +183,20 @@ private:
     const Retention &retention_;
     WallTime now_ = 0;
     WallTime horizon_ = 0;
+    WallTime hold_horizon_ = 0;
     std::set<std::string> needed_;
     Expiry expiry_;
 };
 
 } // namespace
 
+// One damaged page can be in all later backups. They must count toward the limit, or none would ever expire.
 Expiry choose_expiry(const Catalog &catalog, const Lineage &lineage, const Retention &retention) {
-    return RetentionRules(catalog, lineage, retention).decide();
+    Catalog as_if_sound = catalog;
+    for (Backup &backup : as_if_sound.info.backups)
+        backup.has_page_errors = false;
+    const std::string limit = RetentionRules(as_if_sound, lineage, retention).limit_of_holds();
+    return RetentionRules(catalog, lineage, retention).decide(limit);
 }
 
 std::vector<Backup> with_dependents(const std::vector<Backup> &backups, const std::string &label) {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Decides which backups have expired. It reads no clock: the span of time ends with the cluster's newest backup.
-// A further backup must never make a time within that span unrestorable.
+// A further backup must never make a time within that span unrestorable. And no hold may keep a growing number of
+// backups or WAL files without limit, because a full repository stops archiving.
 #pragma once
 
 #include "catalog.hpp"
@@ -10,6 +11,9 @@ namespace pg_ha::cli {
 
 // pgBackRest's highest count. A stanza that pg_ha has taken over has it until the user sets a retention.
 inline constexpr std::uint64_t keep_all = 9'999'999;
+
+// A hold may keep so many full backups beyond the retention before that is a problem.
+inline constexpr std::size_t overdue_full_backups_max = 2;
 
 struct Retention {
     std::int64_t seconds = 0;
@@ -30,10 +34,13 @@ struct Retention {
 struct Expiry {
     std::vector<Backup> expired; // oldest first
 
-    // The backups that are kept whatever their age, each with the reason.
-    std::map<std::string, std::string> held;
+    // The backups that are kept beyond the retention, each with the reason.
+    std::map<std::string, std::string> held{};
 
-    // How many full backups would expire without those.
+    // All WAL is kept from this full backup on, or from the first if it is empty. An older one keeps only its own WAL.
+    std::string first_with_wal{};
+
+    // How many full backups with all their WAL would expire without the holds.
     std::size_t overdue_full_backups = 0;
 };
 

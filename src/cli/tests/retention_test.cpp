@@ -52,6 +52,55 @@ TEST_F(RetentionTest, KeepsTheTestedBackupWithItsFullBackup) {
     EXPECT_EQ(expired({.full_backups = 1, .tested_label = "gone", .is_test_failing = true}), "");
 }
 
+TEST_F(RetentionTest, TheTestedBackupKeepsNoOthers) {
+    add_backup("second_a", 1, 7, 650);
+    add_backup("second_b", 1, 7, 660);
+    add_backup("third", 1, 8, 750);
+    EXPECT_EQ(expired({.full_backups = 1, .tested_label = "first"}), "second second_a second_b");
+    EXPECT_EQ(expired({.full_backups = 1, .tested_label = "second_a"}), "first second_b");
+}
+
+TEST_F(RetentionTest, FailingTestsKeepTheWalOfTwoMoreFullBackups) {
+    add_backup("third", 1, 8, 750);
+    const Retention passed_once = {.full_backups = 1, .tested_label = "first", .is_test_failing = true};
+    EXPECT_EQ(expired(passed_once), "");
+    const SegmentFiles all = segments(1);
+    segments(1).erase(4);
+    EXPECT_EQ(expired(passed_once), "second") << "it no longer leads to the present";
+    segments(1) = all;
+    add_backup("x", 1, 9, 850);
+    EXPECT_EQ(expired(passed_once), "second third");
+    EXPECT_EQ(expired({.full_backups = 1, .is_test_failing = true}), "second third");
+}
+
+TEST_F(RetentionTest, NoHoldKeepsWalForMoreThan30Days) {
+    constexpr std::int64_t days = 24 * 3600;
+    add_restore(10, 1000);
+    add_segments(1, 10, 10, 31 * days); // of a second cluster
+    add_segments(10, 7, 9, 30 * days);
+    add_backup("third", 10, 6, 1250);
+    add_backup("x", 10, 7, 30 * days);
+    add_backup("y", 10, 8, 31 * days);
+    EXPECT_EQ(expired({0, 1}, 10), "") << "one backup may have a wrong clock";
+    add_backup("z", 10, 9, 32 * days);
+    EXPECT_EQ(expired({0, 1}, 10), "first second");
+    EXPECT_EQ(expired({2 * days, 1}, 10), "") << "the days count from the end of the retention";
+}
+
+TEST_F(RetentionTest, DamagedPagesKeepOnlyTheLastSoundBackupAfter30Days) {
+    constexpr std::int64_t days = 24 * 3600;
+    const auto add_damaged = [this](const char *label, unsigned segment, std::int64_t stop) {
+        add_backup(label, 1, segment, stop);
+        catalog.info.backups.back().has_page_errors = true;
+    };
+    add_damaged("third", 7, 1 * days);
+    add_damaged("w", 8, 2 * days);
+    add_damaged("x", 9, 33 * days);
+    EXPECT_EQ(expired({0, 1}), "first");
+    add_damaged("y", 9, 34 * days);
+    EXPECT_EQ(expired({0, 1}), "first third");
+}
+
 TEST_F(RetentionTest, KeepsADifferentialBackupThatBridgesAGap) {
     add_backup("second_a", 1, 8, 750);
     add_backup("second_b", 1, 9, 850);
