@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "primary_host.hpp"
 
+#include "client/wait.hpp"
 #include "driver/repository_file.hpp"
 #include "expiry.hpp"
 #include "os/files.hpp"
@@ -56,15 +57,16 @@ PrimaryHost::PrimaryHost(const std::string &data_directory)
 }
 
 bool PrimaryHost::lock(bool is_scheduled) {
-    for (bool reported = false; ::flock(lock_.get(), LOCK_EX | LOCK_NB) != 0; os::wait_a_second()) {
-        if (errno != EWOULDBLOCK)
+    const auto try_lock = [this] {
+        const bool is_locked = ::flock(lock_.get(), LOCK_EX | LOCK_NB) == 0;
+        if (!is_locked && errno != EWOULDBLOCK)
             fail("lock", "backup.lock");
-        if (is_scheduled)
-            return false;
-        if (!std::exchange(reported, true))
-            std::cerr << "waiting for the backup that is running\n";
-    }
-    return true;
+        return is_locked;
+    };
+    if (const bool is_locked = try_lock(); is_locked || is_scheduled)
+        return is_locked;
+    std::cerr << "waiting for the backup that is running\n";
+    return poll_until(std::chrono::milliseconds::max(), try_lock);
 }
 
 void PrimaryHost::claim() {

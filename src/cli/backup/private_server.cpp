@@ -4,6 +4,7 @@
 #include "cli/host/programs.hpp"
 #include "client/failure.hpp"
 #include "client/session.hpp"
+#include "client/wait.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
@@ -215,18 +216,16 @@ bool PrivateServer::is_ready() const {
 }
 
 void PrivateServer::wait_until_ready() {
-    for (; !is_ready(); ::usleep(poll_microseconds)) {
-        os::leave_if_stopped();
-        if (!is_running())
-            throw Failure("the restored server does not start:\n" + end_of_log());
-    }
+    (void)poll_until(std::chrono::milliseconds::max(), [this] { return is_ready() || !is_running(); });
+    os::leave_if_stopped();
+    if (!is_ready())
+        throw Failure("the restored server does not start:\n" + end_of_log());
 }
 
 void PrivateServer::stop() {
     if (is_running())
         ::kill(child_, SIGINT);
-    for (; is_running(); ::usleep(poll_microseconds))
-        os::leave_if_stopped();
+    (void)poll_until(std::chrono::milliseconds::max(), [this] { return !is_running(); });
     if (!read_control_data(program_directory(), data_directory_).shut_down())
         throw Failure("the restored server did not shut down cleanly:\n" + end_of_log());
 }
@@ -274,6 +273,7 @@ void PrivateServer::discard() {
         const std::string words = os::read_text("/proc/" + std::to_string(process) + "/cmdline");
         return is_running() || words.find(server_arguments().back() + '\0') != std::string::npos;
     };
+    // This also runs after Ctrl-C, when poll_until() would throw.
     for (int polls = 0; process > 0 && is_alive(); polls++, ::usleep(poll_microseconds)) {
         if (polls == kill_polls_max)
             throw Failure("the server in \"" + data_directory_ + "\" does not stop",

@@ -1,19 +1,17 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "restore_point.hpp"
 
+#include "client/wait.hpp"
 #include "os/process.hpp"
 
 #include <chrono>
-#include <thread>
 
 namespace pg_ha::cli {
 
 namespace {
 
-using Clock = std::chrono::steady_clock;
-
 constexpr int attempts_max = 3;
-constexpr int election_seconds = 30;
+constexpr std::chrono::seconds election_timeout{30};
 constexpr std::chrono::seconds answer_timeout{30};
 
 // The archiver retries a failed file after a minute.
@@ -28,22 +26,20 @@ bool has_no_primary(const Failure &failure) {
 // Returns false if the server is no longer the primary of that timeline. Waits as long as the archiver makes progress.
 bool wait_until_archived(Session &primary, const Repository &repository, const RepositoryInfo &info,
                          const std::string &segment) {
-    std::string archived_count;
-    Clock::time_point deadline;
-    for (std::chrono::milliseconds pause{50}; !is_archived(repository, info, segment);
-         pause = std::min(2 * pause, std::chrono::milliseconds(1000))) {
-        if (insertion_timeline(primary) != timeline_in(segment))
-            return false;
-        const std::string count = primary.value("SELECT archived_count FROM pg_catalog.pg_stat_archiver");
-        if (std::exchange(archived_count, count) != count)
-            deadline = Clock::now() + archiver_timeout;
-        if (Clock::now() > deadline)
+    const auto archived_count = [&] { return primary.value("SELECT archived_count FROM pg_catalog.pg_stat_archiver"); };
+    bool is_in_archive = false;
+    const auto is_decided = [&] {
+        is_in_archive = is_archived(repository, info, segment);
+        return is_in_archive || insertion_timeline(primary) != timeline_in(segment);
+    };
+    while (!is_decided()) {
+        const std::string count = archived_count();
+        if (!poll_until(archiver_timeout, [&] { return archived_count() != count || is_decided(); }))
             throw Failure("the primary has not archived WAL file " + segment + " within " +
                               std::to_string(archiver_timeout.count()) + " s",
                           "Check pg_stat_archiver and the log on " + primary.server() + ".");
-        std::this_thread::sleep_for(pause);
     }
-    return true;
+    return is_in_archive;
 }
 
 std::optional<RestorePoint> try_restore_point(Cluster &cluster, Connection primary, const Repository &repository,
@@ -63,15 +59,17 @@ std::optional<RestorePoint> try_restore_point(Cluster &cluster, Connection prima
 }
 
 Connection next_primary(Cluster &cluster) {
-    for (int waited = 0;; waited++) {
+    std::optional<Connection> primary;
+    const auto connects = [&] {
         try {
-            return cluster.primary();
+            primary.emplace(cluster.primary());
         } catch (const Failure &failure) {
-            if (!has_no_primary(failure) || waited == election_seconds)
+            if (!has_no_primary(failure))
                 throw;
         }
-        os::wait_a_second();
-    }
+        return primary.has_value();
+    };
+    return poll_until(election_timeout, connects) && primary ? std::move(*primary) : cluster.primary();
 }
 
 } // namespace

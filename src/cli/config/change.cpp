@@ -2,13 +2,13 @@
 #include "change.hpp"
 
 #include "client/failure.hpp"
+#include "client/wait.hpp"
 #include "os/process.hpp"
 #include "text.hpp"
 
 #include <chrono>
 #include <iostream>
 #include <set>
-#include <unistd.h>
 
 namespace pg_ha::cli {
 
@@ -18,7 +18,6 @@ using Clock = std::chrono::steady_clock;
 
 constexpr auto apply_timeout = std::chrono::seconds(30);
 constexpr auto report_wait_after = std::chrono::seconds(2);
-constexpr useconds_t poll_interval_us = 50000;
 
 std::string comma_list(const std::set<std::string> &items) {
     std::string text;
@@ -50,26 +49,32 @@ struct Outcome {
 // A failover meanwhile only delays the answer.
 Outcome wait_until_loaded(Cluster &cluster, const std::string &version, bool with_parts = false) {
     const Clock::time_point start = Clock::now();
-    for (std::string obstacle, reported;; usleep(poll_interval_us)) {
-        os::leave_if_stopped();
+    std::optional<Outcome> outcome;
+    std::string obstacle, reported;
+    const auto is_loaded = [&] {
         try {
             Connection primary = cluster.primary();
             Answer members = primary.session.ask("SELECT * FROM " + primary.schema + "ha_config_members");
             const std::set<std::string> behind = members_behind(members, version);
-            if (behind.empty())
-                return {std::move(members), primary.session.ask("SELECT * FROM " + primary.schema + "ha_config"),
-                        with_parts ? current_config(cluster).parts : ConfigParts{}};
+            if (behind.empty()) {
+                outcome =
+                    Outcome{std::move(members), primary.session.ask("SELECT * FROM " + primary.schema + "ha_config"),
+                            with_parts ? current_config(cluster).parts : ConfigParts{}};
+                return true;
+            }
             obstacle = "it is not yet in effect on " + comma_list(behind);
         } catch (const Failure &failure) {
             obstacle = failure.what();
         }
-        if (Clock::now() - start >= apply_timeout)
-            throw Failure("the change is stored, but " + obstacle,
-                          "\"pg_hactl config show\" reports each member's state, and \"pg_hactl config undo\" reverts "
-                          "the change.");
         if (Clock::now() - start >= report_wait_after && obstacle != std::exchange(reported, obstacle))
             std::cout << "  waiting: " << obstacle << std::endl;
-    }
+        return false;
+    };
+    if (!poll_until(apply_timeout, is_loaded) || !outcome)
+        throw Failure("the change is stored, but " + obstacle,
+                      "\"pg_hactl config show\" reports each member's state, and \"pg_hactl config undo\" reverts "
+                      "the change.");
+    return std::move(*outcome);
 }
 
 Intent intent_between(const ConfigParts &before, const ConfigParts &after) {
