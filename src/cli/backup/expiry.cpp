@@ -79,7 +79,8 @@ std::string retention_warning(const Expiry &expiry, const Retention &retention) 
            " is kept because " + reason;
 }
 
-void delete_backups(const Repository &repository, const std::vector<Backup> &backups, const std::string &first_with_wal) {
+void delete_backups(const Repository &repository, const std::vector<Backup> &backups,
+                    const std::string &first_with_wal) {
     for (const Backup &backup : backups)
         if (std::ranges::count(backups, backup.prior, &Backup::label) == 0)
             run_expire(repository, backup.label, keep_all);

@@ -19,7 +19,8 @@ void print_deletions(std::ostream &out, const char *verb, const std::vector<Back
 std::string retention_warning(const Expiry &expiry, const Retention &retention);
 
 // Also deletes the WAL before the oldest backup that is left from `first_with_wal` on, except that of older backups.
-void delete_backups(const Repository &repository, const std::vector<Backup> &backups, const std::string &first_with_wal);
+void delete_backups(const Repository &repository, const std::vector<Backup> &backups,
+                    const std::string &first_with_wal);
 
 // The labels of the backups that have failed or are still running.
 std::vector<std::string> unfinished_backups(const Repository &repository, const RepositoryInfo &info);

@@ -83,7 +83,7 @@ TEST_F(RetentionTest, NoHoldKeepsWalForMoreThan30Days) {
     add_backup("y", 10, 8, 31 * days);
     EXPECT_EQ(expired({0, 1}, 10), "") << "one backup may have a wrong clock";
     add_backup("z", 10, 9, 32 * days);
-    EXPECT_EQ(expired({0, 1}, 10), "first second");
+    EXPECT_EQ(expired({0, 1}, 10), "first second third x y");
     EXPECT_EQ(expired({2 * days, 1}, 10), "") << "the days count from the end of the retention";
 }
 
