@@ -18,6 +18,7 @@ my $id = 'main-1700000000-' . 'a' x 24;
 $cluster->{settings} = <<"END";
 unix_socket_directories = '$dir'
 archive_mode = on
+pg_ha.ignored_checks = 'cannot_archive'    # there is no real repository
 archive_command = 'test ! -e $dir/archive_fails'
 END
 $cluster->hold_pg_rewind;    # for a private copy of the programs

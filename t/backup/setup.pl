@@ -1,17 +1,19 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # pg_hactl backup setup, now and list with a shared directory, by the commands of docs/backups.md. A refused setup
-# changes nothing. The passphrase reaches a member that has lost it, and appears nowhere else.
+# changes nothing. The passphrase reaches a member that has lost it, and appears nowhere else. Only --off ends
+# backups, and a member that could not archive is reported.
 use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use JSON::PP qw(decode_json);
 use PgHaBackup;
+use PgHaCtl;
 use PgHaManual;
 use Test::More;
 
-my $cluster = PgHaBackup->new(limit => 600,
+my $cluster = PgHaBackup->new(limit => 900,
     settings => "pg_ha.replication_conninfo = 'user=replicator'\narchive_command = 'other-tool %p'\n");
 my ($dir, $repository) = ($cluster->dir, $cluster->repository);
 my @setup = (qw(backup setup --repository), $repository);
@@ -83,10 +85,13 @@ $cluster->hactl_says($standby, 0, qr/change the cluster secret/, 'the cluster se
 $cluster->must_run('rm', '-r', $cluster->state_directory($standby) . '/backup');
 $cluster->until_true(60, "$standby has fetched the configuration",
     sub { my @files = glob $cluster->state_directory($standby) . '/backup/*.conf'; scalar @files });
+$cluster->sql($primary, 'CREATE TABLE dirty WITH (fillfactor = 10) AS SELECT generate_series(1, 30000)');
 $cluster->switch_over($primary, $standby);
 $cluster->poll($standby, 'SELECT ha_is_primary()', 't', "$standby is the primary");
 $cluster->wait_ready($standby);
 ($primary, $standby) = ($standby, $primary);
+is($cluster->sql($primary, 'SELECT timeline_id < term FROM pg_control_checkpoint(), ha_cluster'), 't',
+    'control: its first checkpoint has not ended');
 $cluster->backup_now($primary, qw(--type diff));
 my @backups = $cluster->backups('rome');
 is("$backups[1]{type} $backups[1]{prior}", "diff $backups[0]{label}", "its backup builds on its predecessor's");
@@ -97,6 +102,49 @@ is((PgHaCluster::run_command(60, qw(grep -rlsF), $passphrase, @public))[1], '',
     'the passphrase is in no data directory, WAL, log or backup');
 like($cluster->must_run(qw(grep -rlF), $passphrase, $cluster->state_directory('rome')), qr/[.]conf$/,
     'control: that search finds it in the state directory');
+
+# -- no change of the configuration ends backups
+my $setup = q{SELECT settings FROM ha_config_current};
+my $settings = $cluster->sql($primary, $setup);
+sub cluster_says {
+    my ($status, $pattern, @arguments) = @_;
+    my $ctl = PgHaCtl->new($cluster);
+    return $ctl->says($status, $pattern, "@arguments", @arguments, '-d', $ctl->conninfo($primary));
+}
+sub config_says { my ($status, $pattern, @rest) = @_; return cluster_says($status, $pattern, 'config', @rest); }
+PgHaCluster::write_file("$dir/settings", "work_mem = 5MB\n");
+config_says(1, qr/would end the backups.*setup --off/s, @$_)
+    for [qw(reset archive_command)], [qw(reset pg_ha.backup_repository)], [qw(set archive_mode=off)],
+    [qw(set archive_command=true)], [ qw(edit --file), "$dir/settings" ];
+config_says(1, qr/backup setup" cannot be undone/, 'undo');
+config_says(0, qr/is in effect/, qw(set work_mem=5MB));
+config_says(0, qr/archiving stay as they are/, qw(undo --to-version 0));
+is($cluster->sql($primary, $setup), $settings, 'the undo has removed only the other setting');
+
+# -- a member that could not archive is known before it is the primary
+sub cannot_archive {
+    my ($name, $reason, $what) = @_;
+    $cluster->poll($name, q{SELECT problem FROM ha_health WHERE "check" = 'defects'},
+        $reason ? qr/cannot archive WAL: .*$reason/ : '', $what, 90);
+    return;
+}
+pgbackrest_on_rome(qq{[ "\$1" = version ] || set -- --repo1-path='$dir/local' "\$@"; exec pgbackrest "\$@"});
+cannot_archive('rome', 'not mounted', 'rome finds that it lacks the repository');
+$cluster->poll($primary, q{SELECT reasons FROM ha_fitness WHERE name = 'rome'}, '{cannot_archive}',
+    'so does the primary');
+cluster_says(1, qr/^degraded.*rome cannot archive WAL.*to fix cannot_archive/s, 'status');
+cluster_says(0, qr/WARNING:  rome cannot archive WAL/, qw(switchover --dry-run --to rome));
+unlink "$dir/bin/pgbackrest";
+chmod 0550, "$repository/archive/main";
+cannot_archive('rome', 'cannot write', 'a repository that is only readable is found too');
+chmod 0750, "$repository/archive/main";
+cannot_archive('rome', '', 'the defect ends with its cause');
+for ([ '', 'archive_command is empty' ], [ 'true', 'not that of the backups' ]) {
+    my ($command, $reason) = @$_;
+    $cluster->sql('rome', $_) for "ALTER SYSTEM SET archive_command = '$command'", 'SELECT pg_reload_conf()';
+    cannot_archive('rome', $reason, "a member's own archive_command '$command' is a defect");
+}
+$cluster->sql('rome', $_) for 'ALTER SYSTEM RESET archive_command', 'SELECT pg_reload_conf()';
 
 # -- doctor, a new host, and the end
 pgbackrest_on_rome('exit 127');
@@ -110,7 +158,11 @@ my ($status, $output) = $cluster->run_section('fresh', 'After the loss of all ho
     '/mnt/backups' => "$repository --secrets secrets");
 like($output, qr/^$backups[1]{label} +diff/m, 'with it, a new host lists the backups');
 delete $cluster->{nodes}{fresh};
+$cluster->sql($primary, $_) for q{ALTER SYSTEM SET archive_command = 'true'}, 'SELECT pg_reload_conf()';
 section_says('rome', 'Turning backups off', qr/archiving are off/);
+like($cluster->sql($primary, $setup), qr/backups are off/, 'for all members, although the primary overrides it');
+config_says(1, qr/cannot be undone/, 'undo');
+$cluster->sql($primary, $_) for 'ALTER SYSTEM RESET archive_command', 'SELECT pg_reload_conf()';
 $cluster->archive_all($primary);
 is($cluster->sql($primary, 'SHOW pg_ha.backup_repository'), '', 'backups are off, and no WAL piles up');
 done_testing();

@@ -98,6 +98,8 @@ before_pgbackrest(q{*' info '*}, qq{pgbackrest --repo1-path=$dir/bin "\$@"; exit
 says(1, qr/has no stanza.*mounted/s, 'so does one that is not mounted', qw(backup check));
 is($cluster->sql($primary, q{SELECT count(*) FROM ha_backup_history WHERE kind = 'check' AND outcome = 'failed'}), 1,
     'but neither counts as lost');
+before_pgbackrest(q{*' backup '*}, 'exit 1');
+says(1, qr/\A(?!.*HINT).*backup failed/s, 'a failed backup does not blame a repository with space', qw(backup now));
 before_pgbackrest(q{*' expire '*}, 'echo read-only; exit 1');
 my $diff = $cluster->backup_now($primary, qw(--type diff));
 shows('problem', qr/succeeded.*but .*expire failed: read-only/, 'a failed expiry is a problem');

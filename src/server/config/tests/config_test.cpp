@@ -136,6 +136,41 @@ TEST(ConfigRules, EveryChangeMustLeaveASlotForTheConfigWorker) {
     EXPECT_NO_THROW(check_worker_slots(0, {"max_worker_processes"}));
 }
 
+Settings with_backups(const std::string &id) {
+    return {{"pg_ha.backup_repository", id}, {"archive_mode", "on"}, {"archive_command", "push " + id}};
+}
+
+TEST(ConfigRules, OnlyTurningThemOffEndsBackups) {
+    const Settings before = with_backups("id1");
+    for (const auto &[name, value] : before) {
+        Settings after = before;
+        after.erase(name);
+        EXPECT_THROW(check_backups_continue(before, after), Refusal) << name;
+        EXPECT_NO_THROW(check_backups_continue(after, {})) << "there were none";
+    }
+    Settings after = before;
+    after["archive_library"] = "other";
+    EXPECT_THROW(check_backups_continue(before, after), Refusal);
+    after = before;
+    after["archive_command"] = "nice push id1";
+    EXPECT_NO_THROW(check_backups_continue(before, after));
+    EXPECT_NO_THROW(check_backups_continue(before, with_backups("id2")));
+    // Releases 1.2 and 1.3 send this text too.
+    EXPECT_NO_THROW(check_backups_continue(before, {{"archive_command", ": pg_ha backups are off"}}));
+}
+
+TEST(ConfigRules, AnUndoKeepsTheCurrentBackupSetup) {
+    for (Settings restored : {Settings{{"archive_library", "other"}}, with_backups("id0")}) {
+        restored["jit"] = "off";
+        EXPECT_TRUE(keep_backup_setup(with_backups("id1"), restored));
+        EXPECT_EQ(changed_names(with_backups("id1"), restored), Names{"jit"});
+    }
+    Settings restored = with_backups("id1");
+    restored["archive_timeout"] = "1h";
+    EXPECT_FALSE(keep_backup_setup(with_backups("id1"), restored));
+    EXPECT_EQ(restored["archive_timeout"], "1h");
+}
+
 TEST(ConfigFiles, AReplacementKeepsModeAndLinkAndLeavesNothingBehind) {
     std::string directory = testing::TempDir() + "pg_ha-config-XXXXXX";
     ASSERT_NE(mkdtemp(directory.data()), nullptr);
