@@ -8,6 +8,7 @@ use strict;
 use warnings;
 use parent 'PgHaCluster';
 use JSON::PP qw(decode_json);
+use PgHaManual;
 use Test::More;
 
 sub skip_without_pgbackrest {
@@ -72,8 +73,7 @@ sub hactl_says {
 # Returns the exit status and all output.
 sub run_section {
     my ($self, $name, $heading, %replaced) = @_;
-    my ($section) = PgHaCluster::from_tree('docs/backups.md') =~ /^\#+ \Q$heading\E\n(.*?)(?=^\#\#|\z)/ms;
-    my $script = join '', ($section // '') =~ /^```sh\n(.*?)^```/msg;
+    my $script = join '', map {"$_->{text}\n"} PgHaManual::commands_of('docs/backups.md', $heading);
     $self->give_up("docs/backups.md has no commands under \"$heading\"") if $script eq '';
     $script =~ s/\Q$_\E/$replaced{$_}/g for sort keys %replaced;
     my $command = join ' ', map { $_ eq '@' ? '"$@"' : "'$_'" } $self->hactl_command($name, '@');

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Compares what a command has printed with its sample in the manual. Names of members, addresses, paths, numbers and
-# the width of columns may differ. A line "..." in a sample stands for any lines.
+# Reads the manual for tests: the commands of its procedures, and its samples of output. In a sample, names of members,
+# addresses, paths, numbers and the width of columns may differ. A line "..." stands for any lines.
 package PgHaManual;
 
 use strict;
@@ -11,6 +11,63 @@ use PgHaCluster;
 use Test::More;
 
 our @EXPORT = qw(manual_shows);
+
+my $fenced_block = qr/^ *```\w*\n.*?^ *```\n/ms;
+
+# Returns the heading and the text of each section, as a list of pairs.
+sub sections {
+    my ($text) = @_;
+    my @sections;
+    for my $part ($text =~ /($fenced_block|^[^\n]*\n)/mg) {
+        if ($part =~ /\A\#+ (.*)/) { push @sections, $1, ''; }
+        elsif (@sections) { $sections[-1] .= $part; }
+    }
+    return @sections;
+}
+
+# A procedure is a section with commands or with numbered steps. Returns their headings.
+sub procedures {
+    my ($text) = @_;
+    my %section = sections($text);
+    my @headings = sort grep { $section{$_} =~ /^(?: *```(?:sh|sql)$|1[.] )/m } keys %section;
+    return @headings;
+}
+
+sub commands_in_block {
+    my ($block) = @_;
+    my ($indent, $language, $text) = $block =~ /\A( *)```(sh|sql)\n(.*)^ *```/ms or return;
+    $text =~ s/^$indent//mg;
+    return map { +{ language => $language, text => $_ } } $language eq 'sql' ? $text : $text =~ /((?:.*\\\n)*.+)\n/g;
+}
+
+sub commands_in_step {
+    my ($step) = @_;
+    return map { +{ language => /^pg_hactl/ ? 'sh' : 'sql', text => s/\s+/ /gr } }
+        grep { /^(?:pg_hactl|SELECT|ALTER)\s/ } $step =~ /`([^`]+)`/g;
+}
+
+# Returns a section's commands in their order, each with its language and text: the lines of its shell blocks, its SQL
+# blocks, and the commands in the sentences of its numbered steps.
+sub commands_of {
+    my ($page, $heading) = @_;
+    my %section = sections(PgHaCluster::from_tree($page));
+    my @commands;
+    for my $part (split /($fenced_block)/, $section{$heading} // die "$page has no section \"$heading\"\n") {
+        push @commands, $part =~ /\A *```/ ? commands_in_block($part)
+            : map { commands_in_step($_) } grep {/\A\n*(?:\d+[.]|  ) /} split /\n\n/, $part;
+    }
+    return @commands;
+}
+
+# Returns test/procedures.txt as a hash: {PAGE}{HEADING} is what follows the heading's colon.
+sub listed_procedures {
+    my ($page, %listed);
+    for (split /\n/, PgHaCluster::from_tree('test/procedures.txt')) {
+        if (/^(\S+[.]md)$/) { $page = $1; }
+        elsif (/^  (.*): (.*)/) { $listed{$page}{$1} = $2; }
+    }
+    return %listed;
+}
 
 # Returns the page's first text block that has the pattern.
 sub sample {
