@@ -41,7 +41,8 @@ sub restart_all { return $hosts->run_all('docs/upgrades.md', 'Upgrades', 'db2');
 
 sub runs_release {
     my ($release) = @_;
-    my ($library, $staged) = map { md5_hex(PgHaCluster::read_file("$_$below/../lib/pg_ha.so")) } $installed, $stage{$release};
+    my ($library, $staged) =
+        map { md5_hex(PgHaCluster::read_file("$_$below/../lib/pg_ha.so")) } $installed, $stage{$release};
     is($library, $staged, "the $release release is installed");
     is($hosts->sql($_, 'SHOW pg_ha.replaced_files'), '', "$_ runs it") for $hosts->names;
     $hosts->still_works("with the $release release");
@@ -82,7 +83,8 @@ sub downgrade {
         $hosts->wait_healthy;
         run($_) for 'db1', $all, 'db2';
         $hosts->start_router;
-        $hosts->on($_, q{sed -i /^pg_ha.ignored_checks/d $PGDATA/postgresql.auto.conf; pg_ctl reload}) for $hosts->names;
+        $hosts->on($_, q{sed -i /^pg_ha.ignored_checks/d $PGDATA/postgresql.auto.conf; pg_ctl reload})
+            for $hosts->names;
         $recreates_extension ? run('db2') : $hosts->next_command;
     });
     return runs_release('old');

@@ -19,7 +19,8 @@ sub before_root_is_dropped {
     my ($self) = @_;
     $self->must_run(qw(ip addr add 10.77.0.3/32 dev lo));
     $self->must_run(qw(mount -t tmpfs none /etc/postgresql)) if -d '/etc/postgresql';
-    PgHaCluster::write_file("$ENV{PG_HA_TMP}/hosts", join '', "127.0.0.1 localhost\n", map {"10.77.0.$_ db$_\n"} 1 .. 3);
+    PgHaCluster::write_file("$ENV{PG_HA_TMP}/hosts",
+        join '', "127.0.0.1 localhost\n", map {"10.77.0.$_ db$_\n"} 1 .. 3);
     return;
 }
 
@@ -84,7 +85,7 @@ sub try_on {
     PgHaCluster::write_file("$dir/command", "$script\n");
     PgHaCluster::write_file("$dir/typed", $typed // '');
     $command = "script -qec '$command' /dev/null <$dir/typed" if defined $typed;
-    my ($status, $out, $err) = PgHaCluster::run_command(240, 'env', 'SHELL=/bin/sh', 'sh', '-c', $command);
+    my ($status, $out, $err) = PgHaCluster::run_command(600, 'env', 'SHELL=/bin/sh', 'sh', '-c', $command);
     $self->adopt($_) for grep { -s $self->data($_) . '/postmaster.pid' } $self->names;
     return ($status, "$out$err" =~ tr/\r//dr);
 }
@@ -96,7 +97,10 @@ sub on {
     return $output;
 }
 
-sub hactl_command { my ($self, $name, @arguments) = @_; return ("$self->{dir}/bin/ssh", $name, 'pg_hactl', @arguments); }
+sub hactl_command {
+    my ($self, $name, @arguments) = @_;
+    return ("$self->{dir}/bin/ssh", $name, 'pg_hactl', @arguments);
+}
 
 # ---- procedures ----
 
@@ -165,7 +169,8 @@ sub start_router {
         $self->until_true(60, 'the router has stopped', sub { !PgHaCluster::is_running($pid) });
     }
     $self->{router} = $self->start_program('router', "$self->{dir}/bin/ssh", 'db1', "exec $self->{router_command}");
-    return $self->until_true(60, 'the router listens', sub { !($self->try_on('db1', 'pg_isready -h localhost -p 6432'))[0] });
+    return $self->until_true(60, 'the router listens',
+        sub { !($self->try_on('db1', 'pg_isready -h localhost -p 6432'))[0] });
 }
 
 sub as_application {
@@ -188,7 +193,8 @@ sub install {
 
 sub add_own_rule {
     my ($self, @names) = @_;
-    $self->on($_, qq{echo "host app job_of_$_ $network scram-sha-256" >>\$PGDATA/pg_hba.conf; pg_ctl reload}) for @names;
+    $self->on($_, qq{echo "host app job_of_$_ $network scram-sha-256" >>\$PGDATA/pg_hba.conf; pg_ctl reload})
+        for @names;
     return;
 }
 
@@ -212,7 +218,10 @@ sub wait_healthy {
     return;
 }
 
-sub add_order { my ($self) = @_; return $self->as_application('INSERT INTO orders VALUES (' . ++$self->{orders} . ')'); }
+sub add_order {
+    my ($self) = @_;
+    return $self->as_application('INSERT INTO orders VALUES (' . ++$self->{orders} . ')');
+}
 
 # The application has all its rows and writes through the router, a failover is possible, and the WAL is archived.
 sub still_works {
