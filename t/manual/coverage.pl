@@ -37,7 +37,7 @@ sub problems {
 }
 
 is(problems(%pages), '', 'test/procedures.txt agrees with the manual');
-like(problems(%pages, 'docs/new.md' => "# New\n\n$_"), qr/"New" has no test/, 'control: a new procedure needs a test')
+like(problems(%pages, 'new.md' => "# New\n\n$_"), qr/"New" has no test/, 'control: a new procedure needs a test')
     for "```sh\npg_hactl new\n```\n", "1. Stop the server.\n";
 like(problems(%pages, 'docs/upgrades.md' => ''), qr/"Downgrading pg_ha" is no procedure/,
     'control: a removed one must leave the list');
