@@ -260,6 +260,7 @@ part('lost state' => sub {
 });
 
 part('manual restore' => sub {
+    $hosts->backup_now('db1');    # another host's backup would listen at that host's address
     $hosts->add_order;
     my $time = $hosts->sql('db1', 'SELECT now()');
     $hosts->as_application('DROP TABLE orders');
