@@ -51,6 +51,7 @@ constexpr std::array rules = {
     Rule{Defect::cannot_log_in, "cannot_log_in", true, Candidacy::fit, Service::all},
     Rule{Defect::would_not_start, "would_not_start", true, Candidacy::fit, Service::all},
     Rule{Defect::routers_fail, "routers_fail", true, Candidacy::fit, Service::all},
+    Rule{Defect::cannot_archive, "cannot_archive", true, Candidacy::fit, Service::all},
     Rule{Defect::rules_not_loaded, "rules_not_loaded", true, Candidacy::fit, Service::all},
     Rule{Defect::config_differs, "config_differs", true, Candidacy::fit, Service::all},
     Rule{Defect::weak_commits, "weak_commits", true, Candidacy::fit, Service::all},

@@ -40,6 +40,7 @@ enum class Defect : std::uint8_t {
     config_differs,
     weak_commits,
     not_checked,
+    cannot_archive,
 };
 
 constexpr std::uint32_t bit_of(Defect defect) { return 1U << static_cast<unsigned>(defect); }
@@ -172,7 +173,7 @@ std::optional<Defect> defect_with_code(const std::string &code);
 
 // True for the defects that the readiness checks find: they would do harm only at the next failover or start.
 constexpr bool is_of_readiness(Defect defect) {
-    return defect >= Defect::refuses_members && defect <= Defect::not_checked;
+    return defect >= Defect::refuses_members && defect <= Defect::cannot_archive;
 }
 
 // The codes of its defects, most serious first, separated by commas.

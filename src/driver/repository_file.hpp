@@ -16,6 +16,9 @@ inline constexpr const char *repository_setting = "pg_ha.backup_repository";
 // The server exports it, so that one archive_command fits all members.
 inline constexpr const char *backup_directory_variable = "PG_HA_BACKUP_DIRECTORY";
 
+// What "pg_hactl backup setup --off" sets. It succeeds, so that no WAL piles up while archive_mode stays on.
+inline constexpr const char *archive_command_when_off = ": pg_ha backups are off";
+
 inline constexpr std::size_t repository_file_bytes_max = 16384;
 
 // An ID is STANZA-TIME-RANDOM. The time is in seconds since 1970.

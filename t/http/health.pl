@@ -146,6 +146,7 @@ $writer->answer(60);
 $writer->leave;
 
 begins('london', 'archive_failure_seconds', 'archiving of \w{24} has failed for', 'no archive');
+$cluster->poll('london', q{SELECT detail FROM ha_fitness WHERE name = 'london'}, qr/archive_command keeps failing/, 'which is a defect too');
 archive_by('true');
 ends('london', 'archive_failure_seconds');
 

@@ -10,6 +10,7 @@ use lib "$FindBin::Bin/../lib";
 use JSON::PP;
 use PgHaCluster;
 use PgHaHttp;
+use PgHaManual;
 use PgHaSession;
 use Test::More;
 
@@ -97,7 +98,10 @@ sub postgres {
 
 # -- a healthy cluster
 my @all = $cluster->names;
-patroni('OK', \@all, 'cluster_has_leader');
+for my $command (PgHaManual::commands_of('docs/monitoring.md', 'Nagios, Icinga and Zabbix')) {
+    my (undef, undef, $urls, @check) = split ' ', $command->{text};
+    patroni('OK', [ map { $all[ $_ - 1 ] } $urls =~ /db(\d)/g ], @check);
+}
 patroni('OK', \@all, 'cluster_has_replica', '--warning', '2:', '--critical', '1:');
 patroni('OK', \@all, 'cluster_node_count', '--warning', '3:', '--healthy-warning', '3:');
 patroni('OK', \@all, 'cluster_has_scheduled_action');
@@ -105,7 +109,6 @@ patroni('OK', \@all, 'cluster_is_in_maintenance');
 patroni('OK', ['london'], 'node_is_alive');
 patroni('OK', ['london'], $_) for qw(node_is_primary node_is_leader node_is_pending_restart);
 patroni('CRITICAL', ['paris'], $_) for qw(node_is_primary node_is_leader);
-patroni('OK', ['paris'], 'node_is_replica', '--max-lag', '10MB');
 patroni('CRITICAL', ['london'], 'node_is_replica');
 patroni('OK', ['paris'], 'node_tl_has_changed', '--timeline', 1);
 patroni('OK', ['london'], 'node_patroni_version', '--patroni-version', '4.0.0');

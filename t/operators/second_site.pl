@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCtl;
+use PgHaManual;
 use Test::More;
 
 my @first = qw(london paris rome);
@@ -15,6 +16,12 @@ my @second = qw(bern oslo wien);
 my $cluster = PgHaCluster->new(nodes => [ @first, @second ], limit => 400);
 my $ctl = PgHaCtl->new($cluster);
 sub site { my ($order, $to, @more) = @_; return ('site', $order, '-d', $ctl->conninfo =~ s/postgres/operator/r, '--to', join(',', @$to), @more); }
+sub printed_command {
+    my ($heading, $to) = @_;
+    my ($command) = PgHaManual::commands_of('docs/topologies.md', $heading);
+    my (undef, @words) = split ' ', $command->{text} =~ s/db4,db5,db6/join ',', @$to/er;
+    return (@words, '-d', $ctl->conninfo =~ s/postgres/operator/r);
+}
 sub voters { return $cluster->sql($_[0], q{SELECT string_agg(name, ' ' ORDER BY name) FROM ha_members WHERE voter}); }
 
 $cluster->start_first;
@@ -41,7 +48,7 @@ $cluster->start('wien');
 $cluster->wait_standby_of('wien', 'london');
 $cluster->power_off('rome');
 $ctl->says(0, qr{bern becomes a voter.*is the primary of term.*london becomes a read replica.*WARNING:  rome could not be queried}s,
-    'the second site takes over from one that has lost a server', site('switchover', \@second));
+    'the second site takes over from one that has lost a server', printed_command('Site switchover', \@second));
 my $primary = $cluster->wait_primary(@second);
 $cluster->ledger->wait(50, 'at the second site');
 $cluster->start('rome');
@@ -56,7 +63,7 @@ $cluster->power_off(@second, 'london');
 $ctl->comes_to_say(1, qr{Possible data loss.*HINT}s, 'a failover says its price', site('failover', \@first));
 is($cluster->find_primary(qw(paris rome)), undef, 'and the first site does not lead by itself');
 $ctl->comes_to_say(0, qr{becomes a voter.*WARNING:  london could not be queried, and is left out.*WARNING:  bern could not be queried.*site switchover}s,
-    'until that is accepted, without a server that is gone as well', site('failover', \@first, '--accept-data-loss'));
+    'until that is accepted, without a server that is gone as well', printed_command('Site failover', \@first));
 $primary = $cluster->wait_primary(qw(paris rome));
 $cluster->ledger->start(qw(paris rome));
 $cluster->ledger->wait(50, 'at the first site again');

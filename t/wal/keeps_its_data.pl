@@ -8,16 +8,18 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCtl;
+use PgHaManual;
 use PgHaSafety;
 use PgHaWal qw(block_replay commit_rows flip_byte kill_primary_for own_reason rows_on wait_flushed);
 use Test::More;
 
 my $settings = "pg_ha.lease_duration = '1s'\nmax_standby_streaming_delay = -1\n";
+my ($rejoin, $failover) = map { $_->{text} } PgHaManual::commands_of('docs/damaged-wal.md', 'A member keeps its data');
 
 sub force {
     my ($cluster, $name) = @_;
     $cluster->until_true(60, "$name is forced",
-        sub { ($cluster->try_sql($name, 'SELECT ha_failover(accept_data_loss => true)', 90))[0] == 0 });
+        sub { ($cluster->try_sql($name, $failover, 90))[0] == 0 });
     return $cluster->sql($name, 'SELECT term FROM ha_cluster');
 }
 
@@ -70,7 +72,7 @@ for my $first_has_higher_term (1, 0) {
             'ha_reinit() is no way around it');
         like(($cluster->try_sql($working, 'SELECT ha_rejoin(true)'))[2], qr/cannot force a rejoin.*HINT/s,
             'and is refused on any other member');
-        $cluster->sql($stale, 'SELECT ha_rejoin(accept_data_loss => true)');
+        $cluster->sql($stale, $rejoin);
         $cluster->poll_rows($stale, 'SELECT count(*) FROM acked', 65, 'with it the member follows the primary', 120);
         $cluster->end;
     };

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "join.hpp"
 
+#include "cli/backup/probe.hpp"
 #include "cli/host/account.hpp"
 #include "cli/host/libraries.hpp"
 #include "cli/host/programs.hpp"
@@ -421,6 +422,7 @@ void start_and_wait(const LocalServer &server) {
         return has_joined(cluster, members) || lost_since < Clock::now() - links_come_up;
     });
     connect_to_own_address(server);
+    warn_of_unusable_repository(login_to_watch(server));
 }
 
 // They are not copied: what PostgreSQL tells of a line lacks its quotes, without which it may mean something else.

@@ -4,6 +4,7 @@
 #include "cli/cluster/cluster.hpp"
 #include "cli/config/change.hpp"
 #include "cli/member/server_settings.hpp"
+#include "driver/repository_file.hpp"
 #include "os/files.hpp"
 
 #include <algorithm>
@@ -73,6 +74,10 @@ FormerCluster former_cluster(const HostMember &member) {
 // It may name a role or a tablespace that the restored database does not have.
 void apply_former_config(const LocalServer &server, const Repository &repository, const FormerConfig &former) {
     Cluster cluster(server.conninfo());
+    // Backups have been turned off since the restored time. The server accepts only this change for that.
+    if (!values_in(former.settings).contains(repository_setting))
+        store_config(cluster, "config_set",
+                     {text_array({repository_setting, std::nullopt, "archive_command", archive_command_when_off})});
     try {
         replace_config(cluster, current_config(cluster), {former.settings, former.hba, former.ident});
     } catch (const Failure &failure) {
