@@ -14,6 +14,7 @@
 #include "pgbackrest.hpp"
 #include "primary_host.hpp"
 #include "record.hpp"
+#include "restore_point.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -68,6 +69,7 @@ public:
     Backup take() {
         try {
             host_.claim();
+            finish_first_checkpoint();
             copy();
             confirm();
             host_.archive_history();
@@ -95,6 +97,19 @@ private:
         return "full";
     }
 
+    // pgBackRest refuses a control file of an earlier timeline, and the first checkpoint after a promotion is spread.
+    void finish_first_checkpoint() {
+        Session &session = host_.local().session;
+        if (number(session.value("SELECT timeline_id FROM pg_catalog.pg_control_checkpoint()")) ==
+            insertion_timeline(session))
+            return;
+        if (!options_.scheduled)
+            std::cerr << "waiting for the first checkpoint of the new primary\n";
+        session.ask("SET statement_timeout = 0");
+        host_.cluster().call(host_.local(), "checkpoint");
+        session.ask("SET statement_timeout = '300s'");
+    }
+
     void copy() {
         Session &session = host_.local().session;
         const RepositoryInfo info = read_stanza(repository_);
@@ -111,8 +126,9 @@ private:
         try {
             run_pgbackrest(repository_, call);
         } catch (const PgBackRestError &error) {
+            const bool is_full = is_repository_full(repository_, error);
             remove_own_files(earlier);
-            throw Failure(error.what(), "If the repository is full, \"pg_hactl backup expire\" frees space.");
+            throw Failure(error.what(), is_full ? "\"pg_hactl backup expire\" frees space in the repository." : "");
         } catch (const os::Stopped &) {
             clean_up_interruption(earlier);
             throw;
@@ -151,7 +167,7 @@ private:
         session.ask("SELECT pg_catalog.pg_logical_emit_message(true, 'pg_ha', 'backup'::pg_catalog.text)");
     }
 
-    // The new backup is good even if the expiry fails. Returns true if a backup may have been deleted.
+    // The new backup is good even if the expiry fails. Returns true if the restorable span may have changed.
     bool expire(const ArchiveView &view) {
         try {
             const Retention retention = host_.retention();
@@ -159,8 +175,8 @@ private:
             if (const std::string warning = retention_warning(expiry, retention); !warning.empty())
                 warn(warning);
             print_deletions(std::cerr, "deleting the expired", expiry.expired);
-            delete_backups(repository_, expiry.expired);
-            return !expiry.expired.empty();
+            delete_backups(repository_, expiry.expired, expiry.first_with_wal);
+            return !expiry.expired.empty() || view.catalog.info.backups.front().label < expiry.first_with_wal;
         } catch (const PgBackRestError &error) {
             warn(error.what());
             return true;

@@ -22,7 +22,6 @@ using RepositoryOptions = std::map<std::string, std::string>;
 // For the other side of an SSH connection. The site's /etc/pgbackrest.conf may be unreadable, or for another cluster.
 inline constexpr const char *no_config_file = "/dev/null";
 
-inline constexpr const char *archive_command_when_off = ": pg_ha backups are off";
 inline constexpr const char *default_archive_timeout = "61s"; // an odd value, by which --off recognizes it
 
 // Whether this archive_command or restore_command is empty, or comes from pg_hactl.
