@@ -520,7 +520,7 @@ void Node::Impl::on_join(const Message &message, const JoinRequest &request) {
         contact.replaced.insert(namesake->id);
     }
     for (const Member &member : configuration().members)
-        if (member.id != applicant.id && member.peer == applicant.peer && !configuration().find(applicant.id) &&
+        if (!namesake && member.peer == applicant.peer && !configuration().find(applicant.id) &&
             (member.id == durable.self || liveness(member.id, now) == Liveness::alive)) {
             reject(Rejection::name_in_use); // older releases know no other value for it
             return;

@@ -71,7 +71,7 @@ TEST(RestoreFormats, NoKeyOf1_2TakesADefault) {
 // 258 would be cut to 2, which stops the server.
 TEST(RestoreFormats, AnUnknownStepIsRefused) {
     nlohmann::json request = record_of_1_2("request");
-    for (const int kind : {7, 258, -1}) {
+    for (const int kind : {8, 258, -1}) {
         request["kind"] = kind;
         EXPECT_THROW(read_record<StepRequest>(request), FromLaterRelease) << kind;
     }

@@ -284,6 +284,7 @@ TEST_F(Identities, ASilentMemberIsNotReplacedBeforeItIsUnreachable) {
 }
 
 TEST_F(Identities, TheAddressOfALiveMemberAdmitsNoOther) {
+    disk.configuration.members.at(1).peer = {"second", 1};
     start_as_primary();
     answer(2, 1);
     answer(3, 1);

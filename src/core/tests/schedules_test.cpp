@@ -116,7 +116,7 @@ TEST_F(Schedule, ALeaseGoesOnWhileALaterRecordIsOnItsWay) {
     answer(2, 1);
     ASSERT_TRUE(has_lease());
     out.clear();
-    hear(9, 1, JoinRequest{{id(9), "n9", MemberKind::data, false, {"h", 1}, {"h", 2}, 100}, 0});
+    hear(9, 1, JoinRequest{{id(9), "n9", MemberKind::data, false, {"new", 1}, {"h", 2}, 100}, 0});
     ASSERT_NE(node->durable().configuration.find(id(9)), nullptr);
     EXPECT_TRUE(has_lease());
     EXPECT_TRUE(all<SetLease>().empty());

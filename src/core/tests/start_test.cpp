@@ -124,7 +124,7 @@ TEST_F(Alone, RefusesANewMemberWhenTheClusterIsFull) {
             {NodeId{n}, "n" + std::to_string(n), MemberKind::data, false, {"h", 1}, {"h", 2}, 100});
     Node node = make();
     node.start(now);
-    const Member applicant{NodeId{40}, "n40", MemberKind::data, false, {"h", 1}, {"h", 2}, 100};
+    const Member applicant{NodeId{40}, "n40", MemberKind::data, false, {"new", 1}, {"h", 2}, 100};
     const Outputs out =
         node.step(Received{{settings.cluster, applicant.id, self, Incarnation{1}, Term{0}, JoinRequest{applicant, 0}}}, now);
     ASSERT_TRUE(first<Send>(out));
