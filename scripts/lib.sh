@@ -350,12 +350,12 @@ report_results() {
 
 last_release=84465e19
 
-# stage_release COMMIT DIR: builds a release once, below build/old, and stages it as this tree is staged.  Only the release's
-# behavior matters, so it is compiled without optimization, which is faster.
+# stage_release COMMIT DIR [optimized]: builds a release once, below build/old, and stages it as this tree is staged.  If only
+# the release's behavior matters, it is compiled without optimization, which is faster.
 stage_release() {
     local commit tree
     commit=$(git -C "$root" rev-parse --short --verify "$1^{commit}") || die 2 "this clone does not have commit $1"
-    tree=$build/old/$commit
+    tree=$build/old/$commit${3:+-$3}
     if [ ! -e "$tree/pg_ha.so" ]; then
         say "building $commit" >&2
         mkdir -p "$tree"
@@ -365,7 +365,8 @@ stage_release() {
         root=$tree build=$tree/build
         local targets=(rejoin cli)
         [ ! -d "$root/src/router" ] || targets+=(router)
-        export PATH=/usr/lib/ccache:$PATH CCACHE_BASEDIR=$root CMAKE_BUILD_TYPE=None MAKEFLAGS='COPT=-O0\ -g0'
+        export PATH=/usr/lib/ccache:$PATH CCACHE_BASEDIR=$root
+        [ -n "${3:-}" ] || export CMAKE_BUILD_TYPE=None MAKEFLAGS='COPT=-O0\ -g0'
         warnings_are_errors() { false; }
         build_targets "${targets[@]}" || die 1 "the build of $commit failed"
         stage_postgres "$2"

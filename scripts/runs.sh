@@ -175,15 +175,12 @@ allow_clients() {
     ulimit -Sn "$files" || die 2 "the run needs $files open files; raise the hard limit, or lower --$1"
 }
 
-# Unlike stage_release, it builds with the same optimization as this tree.
-build_earlier_router() {
-    local tree=$build/old/router-$1
-    mkdir -p "$tree" "$dir/earlier"
-    git -C "$root" archive "$1" | tar x -C "$tree" || die 2 "this clone does not have commit $1"
-    run_logged earlier-configure cmake -S "$tree" -B "$tree/build" -G Ninja || die 1 "the build of $1 failed"
-    run_logged earlier-router cmake --build "$tree/build" --target router || die 1 "the build of $1 failed"
-    cp "$tree/build/pg_ha_router" "$dir/earlier/"
-    export PG_HA_EARLIER_BINDIR=$dir/earlier
+# stage_earlier COMMIT: a release for a benchmark to compare with.
+stage_earlier() {
+    grep -q '^CMAKE_BUILD_TYPE:STRING=\(RelWithDebInfo\)\?$' "$build/CMakeCache.txt" ||
+        die 2 "both releases must be optimized alike; run: cmake -DCMAKE_BUILD_TYPE=RelWithDebInfo $build"
+    stage_release "$1" "$dir/stage-earlier" optimized || exit
+    export PG_HA_EARLIER_BINDIR=$dir/stage-earlier$pg_bindir
 }
 
 finish() {

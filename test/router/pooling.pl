@@ -4,22 +4,28 @@
 # scripts/bench pool, with the parts as arguments. Prints Markdown tables. A ratio is the median of the rounds' ratios.
 use strict;
 use warnings;
+use feature 'state';
 use FindBin;
 use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/..", $FindBin::Bin;
+use Alternation;
 use Bench qw(conninfo cpu_us header in_turn median_interval options pgbench resident_bytes);
-use Figures qw(median row sorted thousands);
+use Figures qw(median row thousands);
 use List::Util qw(shuffle);
 use PgHaCluster;
 use PgHaPool qw(backends_of enable_tls key_options segments_to);
 use PgHaWire qw(parse run_prepared simple sync);
+use POSIX qw(ceil);
 use Proxies;
 use ScramUser;
 use Test::More;
-use Time::HiRes qw(sleep time);
+use Time::HiRes qw(time);
 
 my %option = options(rounds => 7);
 my $pool_size = 20;
-my $cluster = PgHaCluster->new(limit => 7200, more_ports => 2, segment_mb => 16, settings => <<'END');
+local $ENV{PGPASSWORD} = $ScramUser::password;
+
+sub start_cluster {
+    my $cluster = PgHaCluster->new(limit => 7200, more_ports => 2, segment_mb => 16, settings => <<'END');
 shared_buffers = 256MB
 max_connections = 150
 max_wal_size = 8GB
@@ -27,19 +33,29 @@ checkpoint_timeout = 1h
 autovacuum = off
 pg_ha.lease_duration = '10s'
 END
-my $dir = $cluster->dir;
-enable_tls($cluster);
-$cluster->start_all(\&ScramUser::create);
-my $primary = $cluster->wait_whole;
-pgbench($cluster, $cluster->node($primary)->{port}, qw(-i -q -s 4 -F 80));
-$cluster->sql($primary, 'CREATE ROLE trusted LOGIN; GRANT pg_read_all_data, pg_write_all_data TO trusted, app');
-local $ENV{PGPASSWORD} = $ScramUser::password;
+    enable_tls($cluster);
+    $cluster->start_all(\&ScramUser::create);
+    my $primary = $cluster->wait_whole;
+    pgbench($cluster, $cluster->node($primary)->{port}, qw(-i -q -s 4 -F 80));
+    $cluster->sql($primary, 'CREATE ROLE trusted LOGIN; GRANT pg_read_all_data, pg_write_all_data TO trusted, app');
+    return ($cluster, $primary);
+}
 
-sub router {
-    my ($size, @key) = @_;
-    my $router = PgHaPool->new($cluster, $size, options => [ '--max-connections', $option{idle} + 100,
+my ($cluster, $primary) = start_cluster();
+
+sub router_of {
+    my ($servers, $size, @key) = @_;
+    my $router = PgHaPool->new($servers, $size, options => [ '--max-connections', $option{idle} + 100,
         '--threads', $option{threads}, @key ? @key : qw(--sslmode disable) ]);
     return { name => @key ? 'router with a key' : 'router', port => $router->port, pid => $router->pid };
+}
+sub router { my (@arguments) = @_; return router_of($cluster, @arguments); }
+
+# An earlier release has servers of its own, because a part of the pool's work is the extension's.
+sub earlier_router {
+    local $ENV{PG_HA_BINDIR} = $ENV{PG_HA_EARLIER_BINDIR} // return;
+    state $servers = (start_cluster())[0];
+    return { %{ router_of($servers, $pool_size) }, name => 'earlier release' };
 }
 
 sub pgbouncer {
@@ -57,68 +73,71 @@ sub ratio {
 
 # ---- throughput and connections ---------------------------------------------------------------------
 
-# Counts only a window in which all clients are connected and running. The log has each transaction's latency and end.
-sub measure {
-    my ($path, $load, $figures) = @_;
-    unlink glob("$dir/latency.*"), "$dir/pgbench.log";
-    my $pid = $cluster->start_program('pgbench', "$cluster->{bindir}/pgbench", qw(-n -j 2 -T 600 -l),
-        "--log-prefix=$dir/latency", "--client=$load->{clients}", split(' ', $load->{arguments}),
-        conninfo($path->{port}) . " user=$load->{user}");
-    $cluster->until_true(120, 'pgbench runs',
-        sub { !PgHaCluster::is_running($pid) || 2 == grep { -s } glob "$dir/latency.*" });
-    sleep 0.2;
-    my $sample = sub { return (cpu_us($cluster->postmaster($primary)), cpu_us($path->{pid}), time) };
-    my @before = $sample->();
-    sleep $option{seconds};
-    my @after = $sample->();
-    kill 'ALRM', $pid;    # ends -T
-    $cluster->until_true(120, 'pgbench ends', sub { !PgHaCluster::is_running($pid) });
-    my $report = PgHaCluster::read_file("$dir/pgbench.log");
-    my @us = sorted(map {
-        my @field = split;
-        my $end = $field[4] + $field[5] / 1e6;
-        $end >= $before[2] && $end < $after[2] ? $field[2] : ();
-    } map { split /\n/, PgHaCluster::read_file($_) } glob "$dir/latency.*");
-    $cluster->give_up("pgbench through $path->{name}: $report") if !@us || $report =~ /error/;
-    my ($server, $cpu, $seconds) = map { $after[$_] - $before[$_] } 0 .. 2;
-    my $statements = @us * ($load->{arguments} eq '-N' ? 5 : 1);
-    push @{ $figures->{tps} }, @us / $seconds;
-    push @{ $figures->{cpu} }, $cpu / $statements;
-    push @{ $figures->{server} }, $server / $statements;
-    push @{ $figures->{p99} }, $us[ 0.99 * $#us ] / 1000;
-    return;
-}
-
-# The first path is the base of the ratios.
+# The first path is the base of the ratios. The second is a control: another PgBouncer, whose ratios should be 1.
 sub compare {
-    my ($unit, $paths, @loads) = @_;
-    print header('load', 'clients', 'path', "$unit/s", 'ratio (95 % interval)', 'pooler CPU µs per statement',
-        'primary CPU µs per statement', 'p99 ms');
+    my ($unit, $routers, @loads) = @_;
+    my @paths = (pgbouncer($pool_size, 0), { %{ pgbouncer($pool_size, 1) }, name => 'PgBouncer, control' }, @$routers);
+    print header('load', 'clients', 'path', "$unit/s", 'ratio (95 % interval)', 'CPU µs of all processes',
+        'ratio (95 % interval)', "of the pooler", 'p99 ms');
     for my $load (@loads) {
-        my %figures;
-        measure($_, $load, {}) for $load->{warms_up} ? @$paths : ();
-        measure($_, $load, $figures{$_} //= {}) for map { in_turn($_, @$paths) } 1 .. $option{rounds};
-        for my $path (@$paths) {
-            my ($own, $base) = @figures{ $path, $paths->[0] };
-            print row($load->{name}, thousands($load->{clients}), $path->{name}, medians('%.0f', $own->{tps}),
-                $own == $base ? '' : ratio($own->{tps}, $base->{tps}), medians('%.1f', @$own{qw(cpu server p99)}));
+        # With many clients, a slice must be longer than the wait for a backend.
+        my $stretch = $load->{clients} > 100 ? 4 : 1;
+        my @figures = Alternation::compare($cluster, paths => \@paths, seconds => 0.1 * $stretch,
+            rounds => ceil(12 * $option{rounds} / $stretch), command => sub {
+                my ($path, $log) = @_;
+                ("$cluster->{bindir}/pgbench", qw(-n -j 2 -T 3600 -l), "--log-prefix=$log", "--client=$load->{clients}",
+                    split(' ', $load->{arguments}), conninfo($path->{port}) . " user=$load->{user}");
+            });
+        for my $index (0 .. $#paths) {
+            my $own = $figures[$index];
+            print row($load->{name}, thousands($load->{clients}), $paths[$index]{name},
+                (map { (medians('%.0f', $own->{$_}), $index ? ratio($own->{$_}, $figures[0]{$_}) : '') } qw(tps all_us)),
+                medians('%.1f', $own->{pooler_us}, [ $own->{p99_ms} ]));
         }
+        print row('', '', 'router to earlier release', (map { ('', ratio($figures[2]{$_}, $figures[-1]{$_})) }
+            qw(tps all_us)), '', '') if $ENV{PG_HA_EARLIER_BINDIR};
     }
-    return Proxies::stop($cluster, @$paths);
+    return Proxies::stop($cluster, @paths);
 }
 
 sub throughput {
     my ($clients) = @_;
-    return compare('transactions', [ pgbouncer($pool_size), router($pool_size) ],
-        map { { name => "`$_`", arguments => $_, clients => $clients, user => 'trusted', warms_up => $_ eq '-S' } }
+    return compare('transactions', [ router($pool_size), earlier_router() ],
+        map { { name => "`$_`", arguments => $_, clients => $clients, user => 'trusted' } }
             '-S', '-S -M prepared', '-N');
 }
 
 sub connections {
     my %user = (trust => 'trusted', SCRAM => 'app');
-    my @paths = (pgbouncer($pool_size), router($pool_size), router($pool_size, key_options($cluster)));
-    return compare('connections', \@paths,
+    return compare('connections', [ router($pool_size), router($pool_size, key_options($cluster)), earlier_router() ],
         map { { name => "`-S -C`, $_", arguments => '-S -C', clients => 8, user => $user{$_} } } qw(trust SCRAM));
+}
+
+# Any change of a catalog makes a backend read the memberships again.
+sub memberships {
+    $cluster->sql($primary, <<'END');
+CREATE ROLE member LOGIN;
+CREATE ROLE monitoring_member LOGIN IN ROLE pg_monitor;
+DO $$BEGIN FOR i IN 1..4000 LOOP EXECUTE format('CREATE ROLE group%s ROLE member, monitoring_member', i); END LOOP; END$$
+END
+    my $path = router($pool_size);
+    my $admin = PgHaWire->new($cluster->node($primary)->{port});
+    my %role = (none => 'trusted', '4,000' => 'member', '4,000, and `pg_monitor`' => 'monitoring_member');
+    print header('memberships', 'ms for a login and a query', 'after DDL');
+    for my $name (sort keys %role) {
+        my $times = sub {
+            my ($statement) = @_;
+            return [ map {
+                $admin->must($statement);
+                my $began = time;
+                PgHaWire->new($path->{port}, user => $role{$name})->must('SELECT 1');
+                1000 * (time - $began);
+            } 1 .. 5 * $option{rounds} ];
+        };
+        print row($name, medians('%.1f', map { $times->($_) } 'SELECT', 'CREATE TABLE changed (); DROP TABLE changed'));
+    }
+    $admin->must(q{DO $$BEGIN FOR i IN 1..4000 LOOP EXECUTE format('DROP ROLE group%s', i); END LOOP; END$$});
+    return Proxies::stop($cluster, $path);
 }
 
 # ---- round trips ------------------------------------------------------------------------------------
@@ -249,7 +268,7 @@ sub statements {
 }
 
 my %part = (few => sub { throughput(8) }, many => sub { throughput(1000) }, connections => \&connections,
-    trips => \&round_trips, scale => \&scale, statements => \&statements);
+    memberships => \&memberships, trips => \&round_trips, scale => \&scale, statements => \&statements);
 print "\n", $cluster->must_run(qw(pgbouncer --version)) =~ /^(.*)/, ", $pool_size backends, $option{rounds} rounds\n";
 $part{$_}->() for @ARGV;
 done_testing();
