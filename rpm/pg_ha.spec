@@ -87,6 +87,7 @@ fi
 
 %files -n pg_ha_router
 %license LICENSE
+%doc contrib/fail2ban
 %{_bindir}/pg_ha_router
 %config(noreplace) %{_sysconfdir}/default/pg_ha_router
 /usr/lib/systemd/system/pg_ha_router*.service
