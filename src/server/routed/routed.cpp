@@ -127,8 +127,14 @@ bool is_for_earlier_client(std::string_view notice) {
 
 // A query on a table that a moving transaction has locked would fail, where it should wait.
 void wait_for_moving_table_locks() {
-    if (!awaits_carried_transaction())
-        without_errors([] { wait_until_reclaimed_or_overdue(MyDatabaseId, reserved_rows); });
+    if (awaits_carried_transaction())
+        return;
+    const bool has_timer = get_timeout_active(IDLE_SESSION_TIMEOUT); // PostgreSQL already counts the session as idle
+    if (has_timer)
+        disable_timeout(IDLE_SESSION_TIMEOUT, false);
+    without_errors([] { wait_until_reclaimed_or_overdue(MyDatabaseId, reserved_rows); });
+    if (has_timer)
+        enable_timeout_after(IDLE_SESSION_TIMEOUT, IdleSessionTimeout);
 }
 
 int put_ready(std::string_view body) {
