@@ -30,10 +30,19 @@ says(1, qr/needs confirmation/, 'the real run asks', qw(backup expire));
 kept('neither deletes it', @extra);
 says(0, qr/next full backup deletes full backup $extra[2]/, 'a lower count names its effect',
     qw(backup setup --keep-full 1));
+says(0, qr/^delete full backup $extra[2]/, 'expired backups count as long as they exist',
+    qw(backup expire --dry-run --backup), $extra[2]);
 
 # -- the tested backup keeps its own WAL, and neither later WAL nor other backups
 says(0, qr/has passed/, 'a backup passes its test', qw(backup verify));
 my $tested = $extra[2];
+$cluster->must('london', qw(backup setup --keep-full 2));
+my $early = sql('CREATE TABLE early (); SELECT pg_walfile_name(pg_current_wal_lsn())');
+backup();
+$cluster->must('london', qw(backup setup --keep-full 1));
+is(scalar(() = glob "$repository/archive/main/*/*/$early*"), 1, 'a lower count deletes no WAL by itself');
+says(0, qr/^deleted/m, 'an expiry does, although no backup has expired', qw(backup expire --yes));
+is_deeply([ glob "$repository/archive/main/*/*/$early*" ], [], 'and that WAL is gone');
 $cluster->write_rows('london', 9);
 my $between = sql('SELECT pg_walfile_name(pg_current_wal_lsn())');
 @extra = map { backup() } 1 .. 3;

@@ -39,10 +39,6 @@ Catalog without_backups(Catalog catalog, const Expiry &expiry) {
 
 void confirm_and_delete(const ExpireOptions &options, const Repository &repository, const Expiry &expiry,
                         const std::vector<std::string> &unfinished, const std::string &consequence) {
-    if (expiry.expired.empty() && unfinished.empty()) {
-        std::cout << "No backup has expired. To delete one earlier, add --backup LABEL.\n";
-        return;
-    }
     for (const std::string &label : unfinished)
         std::cout << "delete the files of failed backup " << label << "\n";
     print_deletions(std::cout, "delete", expiry.expired);
@@ -61,8 +57,10 @@ void expire_on_primary(const ExpireOptions &options) {
     const Retention retention = host.retention();
     const ArchiveView view = host.read_archive_view();
     Expiry expiry = choose_expiry(view.catalog, view.lineage, retention);
-    if (!options.label.empty())
+    if (!options.label.empty()) {
         expiry.expired = named_backups(view.catalog.info, options.label);
+        expiry.first_with_wal.clear(); // the retention has counted on the named backup
+    }
     const char *hint = "To delete it anyway, add --force.";
     for (const auto &[label, reason] : expiry.held) {
         const std::string text = std::string("backup ").append(label).append(" is kept because ").append(reason);
@@ -74,7 +72,12 @@ void expire_on_primary(const ExpireOptions &options) {
         restorable_span(without_backups(view.catalog, expiry), view.lineage.timeline, view.first_unarchived);
     if (left.backups.empty() && !options.label.empty())
         throw Failure("no other backup can be restored up to the present", hint);
-    confirm_and_delete(options, host.repository(), expiry, unfinished_backups(host.repository(), view.catalog.info),
+    const std::vector<std::string> unfinished = unfinished_backups(host.repository(), view.catalog.info);
+    if (expiry.expired.empty() && unfinished.empty() && left.since == view.span().since) {
+        std::cout << "No backup has expired. To delete one earlier, add --backup LABEL.\n";
+        return;
+    }
+    confirm_and_delete(options, host.repository(), expiry, unfinished,
                        left.backups.empty() ? ""
                                             : "The times from " + time_text(left.since) + " on stay restorable.\n");
 }
