@@ -143,7 +143,8 @@ const char *setting_against_backups(const Settings &settings) {
         return repository_setting;
     if (mode != "on" && mode != "always")
         return "archive_mode";
-    if (value_in(settings, "archive_command").find(id) == std::string::npos)
+    if (const std::string command = value_in(settings, "archive_command");
+        command.find(id) == std::string::npos || command.find(backup_directory_variable) == std::string::npos)
         return "archive_command";
     return value_in(settings, "archive_library").empty() ? nullptr : "archive_library";
 }

@@ -214,7 +214,7 @@ const char *why_repository_is_unusable() {
             run_probe_command(R"(test -w "$PG_HA_PATH/archive/$PG_HA_STANZA")", variables, check_timeout);
         return nullptr;
     } catch (const ProbeTimeout &) {
-        return nullptr;
+        return ShutdownRequestPending != 0 ? nullptr : "the backup repository does not answer";
     } catch (const std::runtime_error &) {
         return reason;
     }

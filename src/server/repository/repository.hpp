@@ -18,8 +18,8 @@ void repository_export_directory();
 // Throws std::runtime_error.
 void ensure_repository_file();
 
-// Null if this member reaches the stanza, or if the test times out. That can take 40 s. Witnesses get the result too,
-// so it has none of pgBackRest's words, which can contain the repository's ID or a key.
+// Null if this member reaches the stanza. The test can take 40 s. Witnesses get the result too, so it has none of
+// pgBackRest's words, which can contain the repository's ID or a key.
 const char *why_repository_is_unusable();
 
 } // namespace pg_ha

@@ -137,7 +137,9 @@ TEST(ConfigRules, EveryChangeMustLeaveASlotForTheConfigWorker) {
 }
 
 Settings with_backups(const std::string &id) {
-    return {{"pg_ha.backup_repository", id}, {"archive_mode", "on"}, {"archive_command", "push " + id}};
+    return {{"pg_ha.backup_repository", id},
+            {"archive_mode", "on"},
+            {"archive_command", "push $PG_HA_BACKUP_DIRECTORY/" + id}};
 }
 
 TEST(ConfigRules, OnlyTurningThemOffEndsBackups) {
@@ -152,8 +154,10 @@ TEST(ConfigRules, OnlyTurningThemOffEndsBackups) {
     after["archive_library"] = "other";
     EXPECT_THROW(check_backups_continue(before, after), Refusal);
     after = before;
-    after["archive_command"] = "nice push id1";
+    after["archive_command"] = "nice push $PG_HA_BACKUP_DIRECTORY/id1";
     EXPECT_NO_THROW(check_backups_continue(before, after));
+    after["archive_command"] = "push /srv/id1"; // "backup setup --off" and "leave" would keep this command
+    EXPECT_THROW(check_backups_continue(before, after), Refusal);
     EXPECT_NO_THROW(check_backups_continue(before, with_backups("id2")));
     // Releases 1.2 and 1.3 send this text too.
     EXPECT_NO_THROW(check_backups_continue(before, {{"archive_command", ": pg_ha backups are off"}}));
