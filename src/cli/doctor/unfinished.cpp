@@ -10,6 +10,8 @@ namespace pg_ha::cli {
 
 namespace {
 
+constexpr const char *unless_running = "Unless it is still running, run with the same --command and --without on ";
+
 using Found = std::optional<UnfinishedCommand>;
 
 // A journal of another cluster is left over from a restore that was finished without this member.
@@ -23,14 +25,15 @@ Found unfinished_restore(const LocalServer &server) {
     if (const RestoreJournal journal = read_restore_journal(server); journal.must_be_finished())
         return UnfinishedCommand{
             "the restore to " + journal.time + consequence,
-            "Unless it is still running, run on " + journal.leader + ": pg_hactl restore --cluster --to " +
+            std::string(unless_running) + journal.leader + ": pg_hactl restore --cluster --to " +
                 shell_argument(journal.typed_time) +
                 (journal.typed_timeline == 0 ? "" : " --timeline " + std::to_string(journal.typed_timeline)) +
                 journal.overrides};
     if (const MemberJournal journal = read_member_journal(server);
         journal.is_unfinished() && !is_left_over(server, journal.old_cluster))
         return UnfinishedCommand{"a restore that was started on " + journal.leader + consequence,
-                                 "\"pg_hactl status\" on " + journal.leader + " shows the command that finishes it."};
+                                 "\"pg_hactl status\" on " + journal.leader +
+                                     " shows the command that finishes it. If that host is lost, see docs/restore.md."};
     return std::nullopt;
 }
 
@@ -40,7 +43,7 @@ Found unfinished_upgrade(const LocalServer &server) {
     if (journal.phase == UpgradePhase::none || !is_unfinished(journal, files.read<UpgradeJournal>("journal")))
         return std::nullopt;
     const std::string to = std::to_string(journal.plan.to);
-    const std::string run = "Unless it is still running, run on " + journal.plan.primary + ": pg_hactl upgrade ";
+    const std::string run = unless_running + journal.plan.primary + ": pg_hactl upgrade ";
     if (journal.phase > UpgradePhase::installed)
         return UnfinishedCommand{"the rollback of the upgrade to PostgreSQL " + to + " is unfinished",
                                  run + "--rollback" + (journal.has_admitted ? " --accept-data-loss" : "")};

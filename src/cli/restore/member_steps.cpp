@@ -45,6 +45,10 @@ StepReply retire_member(const LocalServer &server, const StepRequest &request) {
     MemberJournal journal = claim_member(server, request);
     if (journal.stage == MemberStage::retiring) {
         stop_host_server(server);
+        if (os::exists(server.directory + "/pg_wal")) { // nothing has moved, and the claim may be old
+            journal.outer = outer_directories(server.directory);
+            write_journal(server, journal);
+        }
         set_old_data_aside(server, old_data(server.directory, journal.outer, journal.restore_id));
         const std::string state_directory = server.state_directory() + "/";
         for (const char *name : state_of_old_data)
