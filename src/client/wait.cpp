@@ -1,10 +1,16 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "wait.hpp"
 
+#include "failure.hpp"
+#include "os/descriptor.hpp"
 #include "os/process.hpp"
 
 #include <algorithm>
+#include <cerrno>
+#include <iostream>
+#include <sys/file.h>
 #include <thread>
+#include <utility>
 
 namespace pg_ha {
 inline namespace client {
@@ -26,6 +32,32 @@ bool poll_until(std::chrono::milliseconds timeout, const std::function<bool()> &
             std::clamp(std::max(waited / 20, waited - before), milliseconds(2), milliseconds(500)));
     }
     return true;
+}
+
+void wait_for_none(const std::function<std::string()> &obstacle, const Wait &wait) {
+    const auto report_from = std::chrono::steady_clock::now() + std::chrono::seconds(1);
+    std::string reason;
+    std::string reported;
+    const auto is_gone = [&] {
+        try {
+            reason = obstacle();
+        } catch (const Failure &failure) {
+            reason = failure.what();
+        }
+        if (wait.reports && !reason.empty() && std::chrono::steady_clock::now() >= report_from &&
+            reason != std::exchange(reported, reason))
+            std::cout << "  waiting: " << reason << std::endl;
+        return reason.empty();
+    };
+    if (!poll_until(wait.timeout, is_gone))
+        throw Failure(wait.lead + reason, wait.hint);
+}
+
+bool try_lock(int descriptor, int mode, const std::string &path) {
+    const bool is_locked = ::flock(descriptor, mode | LOCK_NB) == 0;
+    if (!is_locked && errno != EWOULDBLOCK && errno != EINTR)
+        fail("lock", path);
+    return is_locked;
 }
 
 } // namespace client

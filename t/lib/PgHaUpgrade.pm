@@ -28,11 +28,14 @@ sub rejects_column_versions {
     return $old && !$new;
 }
 
+sub column_versions_removal {
+    return q{UPDATE pg_attribute SET attoptions = NULL WHERE attoptions::text ~ 'pg_attver'};
+}
+
 sub drop_column_versions {
     my ($cluster, $primary, $database) = @_;
     return if !rejects_column_versions();
-    return psql($cluster, $primary, $database // 'postgres',
-        q{UPDATE pg_attribute SET attoptions = NULL WHERE attoptions::text ~ 'pg_attver'});
+    return psql($cluster, $primary, $database // 'postgres', column_versions_removal());
 }
 
 # Runs each statement of the script in a transaction of its own.

@@ -49,7 +49,8 @@ sub take {
     my $result = $site->run(@$action{qw(host command)}, $interruption);
     my $is_interrupted = $result->{was_signaled} && $result->{status} != 0;
     $result = $self->finish_interrupted($name, $action, $result) if $is_interrupted;
-    my $is_refused = $result->{status} == 1 && $action->{may_refuse};
+    my $is_refused = $result->{status} == 1 && ($action->{may_refuse} || $action->{must_refuse});
+    $site->finding('not_refused', $result->{report}) if $action->{must_refuse} && $result->{status} == 0;
     if (!$is_refused) {
         $site->finding($is_interrupted ? 'repetition_fails' : 'command_fails', $result->{report}) if $result->{status};
         $action->{after}->() if $action->{after};

@@ -6,6 +6,7 @@
 #   host, command    where and what to type
 #   after            a function for the operator's remaining work, once the command has succeeded
 #   may_refuse       the manual allows exit status 1, and the step then has no effect on the model
+#   must_refuse      the same, and success is a finding
 #   needs_primary    a repetition has to run on the primary of that time
 #   journal          the subcommand that finishes it after an interruption
 #   degrades         it leaves the cluster degraded on purpose
@@ -201,7 +202,8 @@ sub remove_lost {
 sub upgrade {
     my ($site, $copies) = @_;
     require PgHaUpgrade;    # it needs both versions
-    PgHaUpgrade::drop_column_versions($site, $site->primary);
+    $site->must_sql($site->primary, PgHaUpgrade::column_versions_removal())
+        if PgHaUpgrade::rejects_column_versions();
     $site->{before_upgrade} = { rows => [ $site->rows->owed ], has_way_back => $copies || restorable_from($site) };
     return on_primary($site, 'upgrade --yes --to ' . ($site->hosts->majors)[1] . ($copies ? ' --copy' : ''),
         journal => 'upgrade', after => sub { $site->{marks} = [] });
@@ -209,9 +211,10 @@ sub upgrade {
 
 sub roll_back {
     my ($site) = @_;
+    return on_standby($site, 'upgrade --rollback --dry-run', must_refuse => 1)
+        if !$site->{before_upgrade}{has_way_back};
     $site->rows->announce_loss(@{ $site->{before_upgrade}{rows} });
-    return on_standby($site, 'upgrade --rollback --accept-data-loss --yes',
-        may_refuse => !$site->{before_upgrade}{has_way_back}, journal => 'upgrade',
+    return on_standby($site, 'upgrade --rollback --accept-data-loss --yes', journal => 'upgrade',
         after => sub { $site->{marks} = [] });
 }
 

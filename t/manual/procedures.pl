@@ -53,6 +53,7 @@ part('checks' => sub {
     is(run_all('administration', 'What to alert on', $_), "t|\n", "$_ raises no alert") for $hosts->names;
     like(run_all('health', 'Member health', 'db2'), qr/^db3\|t\|t\|/m, 'db3 is fit');
     like(run_all('health', 'Damaged data', 'db2'), qr/db3 has the same data/, 'and has the same data');
+    $hosts->poll('db2', q{SELECT count(*) FROM ha_slots WHERE member IS NULL AND state <> 'none'}, 1, 'db2 has a slot');
     like(run_all('archiving', 'One archive for the cluster', 'db2'), qr/pg_ha_archive/, 'a standby retains WAL');
     like(run_all('backups', 'A full repository', 'db1'), qr/No backup has expired/, 'the only backup stays');
     like(run_all('troubleshooting', 'Unexpected failovers', 'db3'), qr/db1.*primary/, 'the operator sees the events');
@@ -149,7 +150,7 @@ part('switchovers' => sub {
     });
     run_all('administration', $_, 'db2') for 'Maintenance mode', 'Fencing a standby';
     follow('administration', 'Failover drill', sub {
-        for ([], [ 'db1:6432' => '"host=localhost port=6432 user=operator"' ]) {
+        for ([], [ db1 => 'localhost' ]) {
             $hosts->wait_healthy;
             run('db2', with => $_);
         }

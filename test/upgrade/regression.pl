@@ -10,7 +10,7 @@ use PgHaSafety;
 use PgHaUpgrade;
 use Test::More;
 
-my $suite = $ENV{PG_HA_REGRESS} or plan(skip_all => 'needs micromamba, and --source for a version that Debian lacks');
+my $suite = $ENV{PG_HA_REGRESS} or plan(skip_all => 'needs micromamba');
 my ($old, $new) = map { PgHaUpgrade::version($_) } qw(old new);
 
 # The encoding, the locale, and further options of initdb.
@@ -22,8 +22,8 @@ my %locales = (
     icu => [qw(UTF8 es_AR.UTF-8 --locale-provider=icu --icu-locale=sv)],
 );
 
-# The regression tests add members to a built-in operator family, and a transform for a built-in type and language.
-my $not_dumped = qr/(?:of integer_ops USING btree|transform for integer on language sql) .*: a row is lost/;
+# The regression tests add members to a built-in operator family.
+my $not_dumped = qr/of integer_ops USING btree .*: a row is lost/;
 
 sub create_regression_database {
     my ($cluster) = @_;
@@ -60,7 +60,7 @@ sub without_known_differences {
     s/\b((?:UPDATE|DELETE FROM|MERGE INTO) \S+) AS /$1 /g;
     if ($old < 16) {
         # Views have no needless qualifiers, memberships have options and a grantor, and XMLSERIALIZE has an option.
-        s/^(CREATE (?:OR REPLACE |MATERIALIZED )?VIEW \S+)(.*?;)$/$1 . ($2 =~ s{\b[a-z_]\w*[.]}{}gr)/msge;
+        s{^CREATE (?:OR REPLACE |MATERIALIZED )?VIEW \S+\K(.*?;)$}{ "$1" =~ s/(?:\b[a-z_]\w*|"\w+")[.]//gr }msge;
         s/^(GRANT \w+ TO \w+) WITH INHERIT TRUE GRANTED BY postgres;/$1;/mg;
         s/ NO INDENT\)/)/g;
     }

@@ -57,16 +57,11 @@ PrimaryHost::PrimaryHost(const std::string &data_directory)
 }
 
 bool PrimaryHost::lock(bool is_scheduled) {
-    const auto try_lock = [this] {
-        const bool is_locked = ::flock(lock_.get(), LOCK_EX | LOCK_NB) == 0;
-        if (!is_locked && errno != EWOULDBLOCK)
-            fail("lock", "backup.lock");
-        return is_locked;
-    };
-    if (const bool is_locked = try_lock(); is_locked || is_scheduled)
-        return is_locked;
+    const auto is_locked = [this] { return try_lock(lock_.get(), LOCK_EX, "backup.lock"); };
+    if (const bool is_ours = is_locked(); is_ours || is_scheduled)
+        return is_ours;
     std::cerr << "waiting for the backup that is running\n";
-    return poll_until(std::chrono::milliseconds::max(), try_lock);
+    return poll_until(no_timeout, is_locked);
 }
 
 void PrimaryHost::claim() {

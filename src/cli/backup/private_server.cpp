@@ -216,7 +216,7 @@ bool PrivateServer::is_ready() const {
 }
 
 void PrivateServer::wait_until_ready() {
-    (void)poll_until(std::chrono::milliseconds::max(), [this] { return is_ready() || !is_running(); });
+    (void)poll_until(no_timeout, [this] { return is_ready() || !is_running(); });
     os::leave_if_stopped();
     if (!is_ready())
         throw Failure("the restored server does not start:\n" + end_of_log());
@@ -225,7 +225,7 @@ void PrivateServer::wait_until_ready() {
 void PrivateServer::stop() {
     if (is_running())
         ::kill(child_, SIGINT);
-    (void)poll_until(std::chrono::milliseconds::max(), [this] { return !is_running(); });
+    (void)poll_until(no_timeout, [this] { return !is_running(); });
     if (!read_control_data(program_directory(), data_directory_).shut_down())
         throw Failure("the restored server did not shut down cleanly:\n" + end_of_log());
 }

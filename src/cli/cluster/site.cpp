@@ -58,21 +58,9 @@ void set_voter(Cluster &cluster, const SiteServer &server, bool on) {
 
 // why_not: empty when it has come about.
 View wait_until(Cluster &cluster, const std::string &what, const std::function<std::string(const View &)> &why_not) {
-    std::string why, said;
     View view;
-    const auto has_come_about = [&] {
-        try {
-            view = look(cluster);
-            why = why_not(view);
-        } catch (const Failure &failure) { // it restarts as a standby
-            why = failure.what();
-        }
-        if (!why.empty() && why != said)
-            std::cout << "  waiting: " << (said = why) << std::endl;
-        return why.empty();
-    };
-    if (!poll_until(patience, has_come_about))
-        throw Failure("timed out waiting until " + what + ": " + why, site_go_on);
+    wait_for_none([&] { return why_not(view = look(cluster)); },
+                  {patience, site_go_on, "timed out waiting until " + what + ": ", true});
     return view;
 }
 

@@ -2,6 +2,7 @@
 #include "status.hpp"
 
 #include "client/local_socket.hpp"
+#include "client/wait.hpp"
 #include "reason_codes.hpp"
 #include "cli/output/json.hpp"
 #include "core/address_text.hpp"
@@ -179,6 +180,8 @@ std::vector<UnfinishedCommand> unfinished_here(const StatusOptions &options, Clu
     try {
         const char *variable = std::getenv("PGHOST");
         const std::string named = options.conninfo.get("host"), host = named.empty() && variable ? variable : named;
+        if (os::is_root() && !options.conninfo.get("user").empty()) // reading the files would give up root's login
+            return {};
         if (reached ? !reached->is_local() : !host.empty() && !is_socket(host))
             return {};
         const std::string directory = reached ? reached->connect().session.value("SHOW data_directory") : "";
@@ -217,13 +220,6 @@ std::string round_of_watch(const StatusOptions &options, int &status) {
         if (options.json) // one object for each round, whatever happens
             return json_line({{"health", nullptr}});
         return std::string("no member is reachable: ") + failure.what() + "\n";
-    }
-}
-
-void pause(double seconds) {
-    for (double left = seconds; left > 0; left -= 0.02) {
-        os::leave_if_stopped();
-        ::usleep(20000);
     }
 }
 
@@ -349,7 +345,7 @@ int run_watch(const StatusOptions &options) {
                 write_out((screen ? "\033[H\033[2J" : "") + now_text() + "  " + text + (screen ? "" : "\n"));
             if (round == options.count)
                 return status;
-            pause(options.interval);
+            (void)poll_until(std::chrono::milliseconds(std::llround(options.interval * 1000)), [] { return false; });
         }
     } catch (const os::Stopped &) {
         return status;

@@ -14,10 +14,7 @@ namespace pg_ha::cli {
 
 namespace {
 
-using Clock = std::chrono::steady_clock;
-
 constexpr auto apply_timeout = std::chrono::seconds(30);
-constexpr auto report_wait_after = std::chrono::seconds(2);
 
 std::string comma_list(const std::set<std::string> &items) {
     std::string text;
@@ -48,33 +45,22 @@ struct Outcome {
 
 // A failover meanwhile only delays the answer.
 Outcome wait_until_loaded(Cluster &cluster, const std::string &version, bool with_parts = false) {
-    const Clock::time_point start = Clock::now();
     std::optional<Outcome> outcome;
-    std::string obstacle, reported;
-    const auto is_loaded = [&] {
-        try {
-            Connection primary = cluster.primary();
-            Answer members = primary.session.ask("SELECT * FROM " + primary.schema + "ha_config_members");
-            const std::set<std::string> behind = members_behind(members, version);
-            if (behind.empty()) {
-                outcome =
-                    Outcome{std::move(members), primary.session.ask("SELECT * FROM " + primary.schema + "ha_config"),
-                            with_parts ? current_config(cluster).parts : ConfigParts{}};
-                return true;
-            }
-            obstacle = "it is not yet in effect on " + comma_list(behind);
-        } catch (const Failure &failure) {
-            obstacle = failure.what();
-        }
-        if (Clock::now() - start >= report_wait_after && obstacle != std::exchange(reported, obstacle))
-            std::cout << "  waiting: " << obstacle << std::endl;
-        return false;
+    const auto obstacle = [&]() -> std::string {
+        Connection primary = cluster.primary();
+        Answer members = primary.session.ask("SELECT * FROM " + primary.schema + "ha_config_members");
+        if (const std::set<std::string> behind = members_behind(members, version); !behind.empty())
+            return "it is not yet in effect on " + comma_list(behind);
+        outcome = Outcome{std::move(members), primary.session.ask("SELECT * FROM " + primary.schema + "ha_config"),
+                          with_parts ? current_config(cluster).parts : ConfigParts{}};
+        return "";
     };
-    if (!poll_until(apply_timeout, is_loaded) || !outcome)
-        throw Failure("the change is stored, but " + obstacle,
-                      "\"pg_hactl config show\" reports each member's state, and \"pg_hactl config undo\" reverts "
-                      "the change.");
-    return std::move(*outcome);
+    wait_for_none(
+        obstacle,
+        {apply_timeout,
+         R"("pg_hactl config show" reports each member's state, and "pg_hactl config undo" reverts the change.)",
+         "the change is stored, but ", true});
+    return std::move(outcome).value();
 }
 
 Intent intent_between(const ConfigParts &before, const ConfigParts &after) {

@@ -102,15 +102,10 @@ void CloneTarget::lock() {
     fd_ = ::open(marker_.c_str(), O_RDWR | O_CREAT | O_APPEND, 0600);
     if (fd_ < 0)
         fail("open", marker_);
-    const auto try_lock = [this] {
-        const bool is_locked = ::flock(fd_, LOCK_EX | LOCK_NB) == 0;
-        if (!is_locked && errno != EWOULDBLOCK && errno != EINTR)
-            fail("lock", marker_);
-        return is_locked;
-    };
-    if (!try_lock())
+    const auto is_locked = [this] { return try_lock(fd_, LOCK_EX, marker_); };
+    if (!is_locked())
         std::cerr << "waiting for another clone into this directory to end\n";
-    if (!poll_until(clone_lock_timeout, try_lock))
+    if (!poll_until(clone_lock_timeout, is_locked))
         throw Failure("another pg_hactl clone is running in \"" + directory_ + "\"");
     // Whoever held it may have removed the file, and then it is not the marker any more.
     struct stat ours, there;

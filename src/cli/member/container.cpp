@@ -55,12 +55,7 @@ void check_volume(const std::string &directory) {
 void lock_volume(const Fd &lock, const std::string &directory) {
     if (lock.get() < 0)
         fail("open", directory + ".lock");
-    const auto is_ours = [&] {
-        const bool locked = ::flock(lock.get(), LOCK_EX | LOCK_NB) == 0;
-        if (!locked && errno != EWOULDBLOCK && errno != EINTR)
-            fail("lock", directory + ".lock");
-        return locked && !member_runs(directory);
-    };
+    const auto is_ours = [&] { return try_lock(lock.get(), LOCK_EX, directory + ".lock") && !member_runs(directory); };
     if (is_ours())
         return;
     std::cerr << "waiting: another container is using \"" << directory << "\"" << std::endl;

@@ -15,6 +15,7 @@
 #include "client/wait.hpp"
 #include "driver/operations.hpp"
 #include "driver/rejoin_journal.hpp"
+#include "driver/repository_file.hpp"
 #include "driver/state_echo.hpp"
 #include "host_member.hpp"
 #include "member_router.hpp"
@@ -120,22 +121,15 @@ Remaining check_cluster_can_spare(const HostMember &member) {
 // The primary refuses for one lease after the stop, and may itself be new.
 void remove_from_cluster(const HostMember &member) {
     const Credentials credentials = member.credentials();
-    std::string reason;
-    const auto is_removed = [&] {
-        try {
-            ReachedPrimary primary = reach_primary(member);
-            const MemberReply reply = complete_request(credentials, peer_of(primary), RequestKind::remove_member,
-                                                       std::to_string(raw(member.state.self)), removal_timeout);
-            reason = reply.text;
-            return reply.status == ReplyStatus::done;
-        } catch (const Failure &failure) {
-            reason = failure.what();
-            return false;
-        }
+    const auto obstacle = [&]() -> std::string {
+        ReachedPrimary primary = reach_primary(member);
+        const MemberReply reply = complete_request(credentials, peer_of(primary), RequestKind::remove_member,
+                                                   std::to_string(raw(member.state.self)), removal_timeout);
+        return reply.status == ReplyStatus::done ? "" : reply.text.empty() ? "it refuses" : reply.text;
     };
-    if (!poll_until(removal_timeout, is_removed))
-        throw Failure("the cluster has not removed " + member.name() + ": " + reason,
-                      "The server is stopped. Run the same command again, or start the server to stay a member.");
+    wait_for_none(obstacle, {removal_timeout,
+                             "The server is stopped. Run the same command again, or start the server to stay a member.",
+                             "the cluster has not removed " + member.name() + ": "});
 }
 
 void make_standby(const LocalServer &server) {
@@ -180,7 +174,7 @@ void announce_end_of_backups(const LocalServer &server, bool is_last) {
     if (!newest_repository(server.state_directory()))
         return;
     const Repository repository = host_repository(server);
-    if (is_last)
+    if (is_last && !server.setting(repository_setting).value_or("").empty())
         std::cout << "Backups and WAL archiving end. Stanza " << repository.stanza() << " in " << repository.location()
                   << " keeps the existing backups.\n"
                   << std::flush;

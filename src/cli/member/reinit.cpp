@@ -134,7 +134,7 @@ void await_in_place(const HostMember &member, ReachedPrimary &primary) {
         }
         return false;
     };
-    if (poll_until(std::chrono::milliseconds::max(), has_ended))
+    if (poll_until(no_timeout, has_ended))
         check_outcome(member);
 }
 

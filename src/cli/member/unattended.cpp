@@ -2,6 +2,7 @@
 #include "unattended.hpp"
 
 #include "client/failure.hpp"
+#include "client/wait.hpp"
 #include "clone_source.hpp"
 #include "os/process.hpp"
 
@@ -90,8 +91,7 @@ void repeat_until_done(std::chrono::seconds timeout, const std::function<void()>
                 std::cerr << "waiting: " << text << "\n";
             reported = text;
         }
-        for (int waited = 0; waited < pause && Clock::now() < end; waited++)
-            os::wait_a_second();
+        (void)poll_until(std::chrono::seconds(pause), [end] { return Clock::now() >= end; });
     }
 }
 

@@ -25,13 +25,6 @@ int open_lock_file(const std::string &directory, const char *name) {
     return descriptor;
 }
 
-bool try_flock(const Fd &file, int mode, const std::string &directory) {
-    const bool is_locked = ::flock(file.get(), mode | LOCK_NB) == 0;
-    if (!is_locked && errno != EWOULDBLOCK)
-        fail("lock a file in", directory);
-    return is_locked;
-}
-
 Failure rival_command(const std::string &procedure) {
     return Failure("another pg_hactl " + procedure + " is running on this host", "Wait until it has ended.");
 }
@@ -73,7 +66,7 @@ void JournalFiles::check_has_only(const std::vector<std::string> &prefixes) cons
 
 Fd JournalFiles::lock_command() const {
     Fd lock(open_lock_file(directory(), command_lock_name));
-    if (!try_flock(lock, LOCK_EX, directory()))
+    if (!try_lock(lock.get(), LOCK_EX, directory()))
         throw rival_command(procedure);
     return Fd(lock.release());
 }
@@ -83,13 +76,13 @@ void JournalFiles::check_no_command_runs() const {
     const Fd lock(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
     if (lock.get() < 0 && errno != ENOENT)
         fail("open file", path);
-    if (lock.get() >= 0 && !try_flock(lock, LOCK_SH, directory()))
+    if (lock.get() >= 0 && !try_lock(lock.get(), LOCK_SH, directory()))
         throw rival_command(procedure);
 }
 
 Fd JournalFiles::lock_step() const {
     Fd lock(open_lock_file(directory(), "/member.lock"));
-    if (const auto is_locked = [&] { return try_flock(lock, LOCK_EX, directory()); }; !is_locked()) {
+    if (const auto is_locked = [&] { return try_lock(lock.get(), LOCK_EX, directory()); }; !is_locked()) {
         std::cout << "waiting for the step of an earlier run" << std::endl;
         (void)poll_until(no_timeout, is_locked);
     }

@@ -4,6 +4,7 @@
 #include "cli/backup/primary_host.hpp"
 #include "cli/member/host_member.hpp"
 #include "cli/member/setup.hpp"
+#include "client/wait.hpp"
 #include "os/files.hpp"
 
 #include <algorithm>
@@ -25,8 +26,8 @@ void check_logical_slots(Session &session, const UpgradePlan &plan) {
 
 void check_members(Session &session, const UpgradePlan &plan) {
     const std::string schema = session.required_schema();
-    wait_for_none([&] { return streaming_obstacle(session, plan); }, settle_timeout,
-                  "Repair that member, or stop it and leave it out with --without.");
+    wait_for_none([&] { return streaming_obstacle(session, plan); },
+                  {settle_timeout, "Repair that member, or stop it and leave it out with --without."});
     const Answer members =
         session.ask("SELECT name, liveness = 'unreachable' AS is_down FROM " + schema + "ha_members");
     for (std::size_t row = 0; row < members.rows(); row++)
@@ -119,7 +120,7 @@ ClusterFindings check_cluster(const LocalServer &server, const UpgradePlan &plan
             [&] {
                 return file.empty() || unarchived_file(server) != file ? "" : "WAL file " + file + " is not archived";
             },
-            settle_timeout, "The new version cannot archive the old WAL. Repair the archiving first.");
+            {settle_timeout, "The new version cannot archive the old WAL. Repair the archiving first."});
         if (!plan.has_repository)
             findings.warnings.emplace_back("pg_ha does not manage the WAL archive: prepare it for the new version, and "
                                            "take a base backup afterwards");

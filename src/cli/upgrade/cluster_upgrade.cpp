@@ -2,6 +2,7 @@
 #include "cluster_upgrade.hpp"
 
 #include "cli/procedure/procedure.hpp"
+#include "client/wait.hpp"
 #include "cluster_check.hpp"
 #include "losses.hpp"
 #include "member/control_data.hpp"
@@ -89,7 +90,6 @@ private:
     std::mutex losses_mutex_;
     std::map<std::string, UpgradeLoss> losses_; // of all members, by what is lost
     std::vector<std::string> database_tasks_;
-    bool has_backup_ = false;
     bool has_rolled_back_ = false;
     bool was_archiving_ = false;
     bool was_synchronous_ = false;
@@ -204,7 +204,7 @@ void ClusterUpgrade::prepare() {
     if (is_past_admission())
         return;
     const ClusterFindings findings = check_cluster(server_, plan_);
-    has_backup_ = findings.has_backup;
+    plan_.has_backup = findings.has_backup;
     for (const std::string &warning : findings.warnings)
         warn(warning);
 }
@@ -262,7 +262,7 @@ void ClusterUpgrade::announce() const {
     std::cout << "Expected downtime: about " << expected_seconds() << " s"
               << (plan_.copies ? ", and the time to copy the tables" : "") << ".\n"
               << "Until clients are admitted, a rollback loses nothing.\n";
-    if (plan_.copies || has_backup_)
+    if (plan_.allows_late_rollback())
         std::cout << "A later rollback loses the new commits"
                   << (plan_.copies ? "" : ", and restores the tables from the backup repository") << ".\n";
     else
@@ -309,7 +309,7 @@ void ClusterUpgrade::pause() {
                     "ha_members ON name = application_name WHERE replay_lsn < $1",
                 {position});
         },
-        standby_timeout, "Let it catch up, or stop it and leave it out with --without.");
+        {standby_timeout, "Let it catch up, or stop it and leave it out with --without."});
     for (const std::string &name : hosts_->names())
         record_losses(hosts_->take(name, UpgradeStep::flush));
     accept_losses();
@@ -318,7 +318,7 @@ void ClusterUpgrade::pause() {
     if (now.timeline != plan_.timeline ||
         !std::ranges::equal(now.members, plan_.members, {}, &UpgradeMember::name, &UpgradeMember::name))
         throw Failure("the primary or the members have changed since the checks");
-    if (const ClusterFindings findings = check_cluster(server_, plan_); has_backup_ && !findings.has_backup)
+    if (const ClusterFindings findings = check_cluster(server_, plan_); plan_.has_backup && !findings.has_backup)
         throw Failure("the backup for a rollback has been deleted since the checks");
     role_defaults_ = export_role_defaults(server_);
     was_archiving_ = archives_wal(session);
@@ -377,7 +377,7 @@ void ClusterUpgrade::await_standbys() {
         return was_synchronous_ && !cluster.is_true(0, "is_synchronous") ? "no standby confirms commits" : "";
     };
     const char *hint = "The servers' logs have the reason.";
-    wait_for_none(obstacle, standby_timeout, hint);
+    wait_for_none(obstacle, {standby_timeout, hint});
     for (const auto &[database, statistics] : statistics_)
         try {
             Session target = upgrade_session(server, database);
@@ -390,7 +390,7 @@ void ClusterUpgrade::await_standbys() {
     writer.ask("SET synchronous_commit = remote_apply");
     import_role_defaults(writer, role_defaults_);
     writer.ask("SELECT pg_logical_emit_message(true, 'pg_ha', '')");
-    wait_for_none(obstacle, standby_timeout, hint);
+    wait_for_none(obstacle, {standby_timeout, hint});
 }
 
 void ClusterUpgrade::admit_on_primary() {
@@ -466,8 +466,7 @@ void ClusterUpgrade::report() const {
                       << " again, without --without.\n";
     for (const std::string &task : tasks())
         std::cout << "- " << task << "\n";
-    // A resumed run has not looked for a backup.
-    if (plan_.copies || (stopped_at_ ? has_backup_ : plan_.has_repository))
+    if (plan_.allows_late_rollback())
         std::cout << "- To go back: pg_hactl upgrade --rollback --accept-data-loss" << options_.repeated() << "\n";
     std::cout << "- To remove the old data: pg_hactl upgrade cleanup" << options_.repeated() << "\n";
 }

@@ -31,14 +31,15 @@ constexpr std::uint64_t upgrade_wal_bytes = std::uint64_t{64} << 20;
 // The new catalogs, their WAL or dump, and the package for the standbys.
 constexpr std::uint64_t catalog_copies = 3;
 
-// The collations that any object uses. pg_depend omits the built-in ones.
+// The collations that any object uses. pg_depend omits the built-in ones. Those of PostgreSQL's own provider sort by
+// code point in every version.
 constexpr const char *collation_versions = R"(
     SELECT 'the default collation' AS name, format('DATABASE %I REFRESH COLLATION', datname) AS refresh,
         datcollversion AS recorded, pg_database_collation_actual_version(oid) AS actual
     FROM pg_database WHERE datname = current_database() UNION ALL
     SELECT 'collation ' || oid::regcollation, format('COLLATION %s REFRESH', oid::regcollation),
         collversion, pg_collation_actual_version(oid)
-    FROM pg_collation WHERE collprovider <> 'd' AND oid IN (
+    FROM pg_collation WHERE collprovider NOT IN ('d', 'b') AND oid IN (
         SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_collation'::regclass
         UNION SELECT attcollation FROM pg_attribute WHERE NOT attisdropped UNION SELECT typcollation FROM pg_type
         UNION SELECT rngcollation FROM pg_range UNION SELECT unnest(partcollation) FROM pg_partitioned_table

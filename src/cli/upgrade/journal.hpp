@@ -34,10 +34,13 @@ struct UpgradePlan {
     bool copies = false;
     bool was_paused = false;
     bool has_repository = false;
+    bool has_backup = true; // for a late rollback; release 1.3 does not record it
 
     // Of the old primary's shutdown checkpoint.
     std::uint32_t timeline = 0;
     std::uint64_t checkpoint = 0;
+
+    [[nodiscard]] bool allows_late_rollback() const { return copies || (has_repository && has_backup); }
 
     static void keys(auto &self, auto &key) {
         key.required("id", self.id);
@@ -51,6 +54,7 @@ struct UpgradePlan {
         key.required("copies", self.copies);
         key.required("was_paused", self.was_paused);
         key.required("has_repository", self.has_repository);
+        key.optional("has_backup", self.has_backup);
         key.required("timeline", self.timeline);
         key.required("checkpoint", self.checkpoint);
     }

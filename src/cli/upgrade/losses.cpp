@@ -122,10 +122,13 @@ std::string export_role_defaults(const LocalServer &server) {
         .text(0, "setconfig");
 }
 
-// ALTER ROLE would quote a list as one value, so set_config() validates the settings instead.
+// ALTER ROLE would quote a list as one value, so set_config() validates the settings instead. It cannot validate those
+// that name an object, which may exist in another database only.
 void import_role_defaults(Session &session, const std::string &settings) {
     session.ask_verbatim("INSERT INTO pg_db_role_setting SELECT 0, 0, $1::text[] FROM unnest($1::text[]) s HAVING"
-                         " count(set_config(split_part(s, '=', 1), substr(s, strpos(s, '=') + 1), true)) > 0",
+                         " count(CASE WHEN s ~ '^(temp_tablespaces|default_(tablespace|text_search_config"
+                         "|table_access_method))=' THEN s"
+                         " ELSE set_config(split_part(s, '=', 1), substr(s, strpos(s, '=') + 1), true) END) > 0",
                          {settings});
 }
 

@@ -3,6 +3,7 @@
 
 #include "cli/member/host_member.hpp"
 #include "client/failure.hpp"
+#include "client/wait.hpp"
 #include "debian_move.hpp"
 #include "driver/state_file.hpp"
 #include "member/control_data.hpp"
@@ -116,7 +117,7 @@ void stop_old_version(UpgradeHost &host, bool is_primary) {
             [&] {
                 return session.value("SELECT pg_last_wal_replay_lsn() > $1", {to_string(end.lsn)}) == "t" ? "" : lag;
             },
-            last_replay_timeout, hint);
+            {last_replay_timeout, hint});
     }
     host.enter(UpgradePhase::stopping);
     os::remove_tree(server.directory + "/" + upgrade_sessions_file);

@@ -153,8 +153,10 @@ void NewCluster::restore_schema() const {
         source.set("user", superuser_);
         command.insert(command.begin(), {"/usr/bin/env", "-u", "PGCLIENTENCODING", installation_.program(program),
                                          "--binary-upgrade", "--quote-all-identifiers"});
-        command.insert(command.end(), {"--no-tablespaces", "--no-sync", "-w", "-d", source.text(), "-f", file});
-        run_or_fail(command, "could not dump the schema of database \"" + database + "\"");
+        command.insert(command.end(), {"--no-tablespaces", "--no-sync", "--lock-wait-timeout=60000", "-w", "-d",
+                                       source.text(), "-f", file});
+        run_or_fail(command, "could not dump the schema of database \"" + database + "\"",
+                    "Try again while no table is locked. On a standby, set hot_standby_feedback = on first.");
     };
     const char *hint =
         "Install the latest minor release of the new version. If it is installed, change or drop that object.";

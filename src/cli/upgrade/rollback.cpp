@@ -112,7 +112,7 @@ void Rollback::check_other_members() const {
 void Rollback::prepare() {
     if (!loses_commits_ || stage_ != 0)
         return;
-    if (!plan().copies && !plan().has_repository)
+    if (!plan().allows_late_rollback())
         throw Failure("there is no way back: the new version has changed the tables, and the cluster had no backups",
                       "Restore a backup of your own, or copy the data to the old version with pg_dump.");
     if (!options_.accepts_data_loss && !options_.consent.dry_run)

@@ -71,7 +71,7 @@ const std::set<std::string> ignored_columns = {
     "relallvisible", "relfrozenxid", "relhasindex", "relhasrules", "relhassubclass", "relhastriggers", "relminmxid",
     "relpages", "relrewrite", "reltablespace", "reltoastrelid", "reltuples",
     // They have no effect, or another column has the same information.
-    "attndims", "conindid", "ev_qual", "typdefault", "typndims",
+    "attalign", "attlen", "attndims", "collencoding", "conindid", "ev_qual", "typdefault", "typndims",
     // Version 16 has made the bootstrap superuser the grantor of older memberships.
     "grantor",
     // They are among the losses.
@@ -111,8 +111,10 @@ constexpr const char *without_notation = R"re(regexp_replace(@, $$(?x) ('(?:[^']
     | (?:"(?:[^"]|"")*"|\m[a-z_]\w*)\. | (?:\sAS|(?<=[a-z0-9_"]))\ (?:"(?:[^"]|"")*"|[a-z_]\w*) | \sNO\sINDENT | [()]
     | ::(?:"(?:[^"]|"")*"|[a-z_]\w*|\.|\ [a-z]+|\([\w,]+\)|\[\])+$$, '\1\2\3', 'g'))re";
 
-// The versions have different keywords, which decide whether a name is quoted or qualified.
-constexpr const char *plain_name = R"(replace(replace(@, '"', ''), 'pg_catalog.', ''))";
+// The versions have different keywords, which decide whether a name is quoted or qualified. Version 15 also has another
+// form for the name of a transform.
+constexpr const char *plain_name =
+    R"(replace(replace(replace(@, '"', ''), 'pg_catalog.', ''), ' on language ', ' language '))";
 
 constexpr const char *catalog_columns = R"(
     SELECT relname, relisshared, attname, replace(attname, 'iculocale', 'locale') AS name,
@@ -147,12 +149,12 @@ std::string column_reader(const Answer &columns, std::size_t row, bool has_maint
         return columns.is_true(row, "is_array") ? "ARRAY(SELECT " + applied_to("e", identity) + " FROM unnest(@) e)"
                                                 : identity;
     }
-    if (type == "aclitem[]") { // a restored ALL PRIVILEGES includes the new privilege MAINTAIN
+    if (type == "aclitem[]") { // an owner gets the new privilege MAINTAIN
         const auto kind = default_privileges.find(name);
         return std::string("ARRAY(SELECT regexp_replace(e::text, '\"") + (has_maintain ? "" : R"(|m\*?(?=/))") +
                "', '', 'g') COLLATE \"C\" FROM unnest(" +
-               (kind == default_privileges.end() ? "@" : "coalesce(@, acldefault(" + kind->second + "))") +
-               ") e ORDER BY 1)";
+               (kind == default_privileges.end() ? "@" : "coalesce(@, acldefault(" + kind->second + "))") + ") e" +
+               (has_maintain ? "" : R"( WHERE e::text !~ '=m\*?/')") + " ORDER BY 1)";
     }
     if (name.ends_with("options") && type == "text[]") // PostgreSQL maintains pg_attver itself
         return "ARRAY(SELECT e FROM unnest(@) e WHERE e !~ '^pg_attver=' ORDER BY 1)";

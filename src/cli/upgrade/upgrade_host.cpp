@@ -3,7 +3,6 @@
 
 #include "cli/member/setup.hpp"
 #include "client/failure.hpp"
-#include "client/wait.hpp"
 #include "debian_move.hpp"
 #include "member/upgrade_marks.hpp"
 #include "os/files.hpp"
@@ -127,21 +126,6 @@ void stop_in_directory(const Installation &installation, const std::string &data
         os::run({installation.program("pg_ctl"), "-D", data, "-m", mode, "-t", "3600", "stop"}, os::Echo::off);
     if (runs())
         throw Failure("could not stop the server in \"" + data + "\": " + os::last_lines(ran.output));
-}
-
-void wait_for_none(const std::function<std::string()> &obstacle, std::chrono::seconds timeout,
-                   const std::string &hint) {
-    std::string reason;
-    const auto is_gone = [&] {
-        try {
-            reason = obstacle();
-        } catch (const Failure &failure) {
-            reason = failure.what();
-        }
-        return reason.empty();
-    };
-    if (!poll_until(timeout, is_gone))
-        throw Failure(reason, hint);
 }
 
 } // namespace pg_ha::cli

@@ -76,7 +76,4 @@ std::string run_hactl(const Installation &installation, const LocalServer &serve
 // Stops a server that runs in this directory, whichever program has started it.
 void stop_in_directory(const Installation &installation, const std::string &data, const char *mode);
 
-// Repeats `obstacle` until it returns an empty text and no Failure. Otherwise throws Failure with the last reason.
-void wait_for_none(const std::function<std::string()> &obstacle, std::chrono::seconds timeout, const std::string &hint);
-
 } // namespace pg_ha::cli

@@ -3,6 +3,7 @@
 
 #include "cli/backup/pgbackrest.hpp"
 #include "cli/member/host_member.hpp"
+#include "client/wait.hpp"
 #include "debian_move.hpp"
 #include "host_check.hpp"
 #include "losses.hpp"
@@ -82,7 +83,7 @@ void resume_cluster(const UpgradeHost &host) {
                     session.ask(removal, {name});
                     return "";
                 },
-                election_timeout, "");
+                {election_timeout});
     if (plan.has_repository && host.journal.has_admitted)
         run_pgbackrest(host_repository(server), {"stanza-upgrade", {"--no-online", "--pg1-path=" + server.directory}});
 }
@@ -270,7 +271,7 @@ UpgradeReply UpgradeHosts::take_on_primary(UpgradeStep step) const {
             name = member ? reach_primary(*member).name : "";
             return member ? "" : "this host has no member's state";
         },
-        election_timeout, R"("pg_hactl status" shows why. Start the servers that are down.)");
+        {election_timeout, R"("pg_hactl status" shows why. Start the servers that are down.)"});
     return take(name, step);
 }
 
