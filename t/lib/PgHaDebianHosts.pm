@@ -184,7 +184,7 @@ sub spawn {
 }
 
 # Runs a line of root's shell on a host. Returns {status, out, text, was_signaled}, where text includes the errors.
-# An interruption {signal, lines or ms} sends that signal to the process group, after so much output or time.
+# An interruption {signal, and text, lines or ms} sends that signal to the process group, after that output or time.
 sub run {
     my ($self, $name, $command, $interruption) = @_;
     my ($pid, $out, $err) = $self->spawn($name, $command);
@@ -205,8 +205,9 @@ sub run {
         kill '-KILL', $pid if time > $began + $command_timeout;
         next if !$interruption || $result{was_signaled};
         $result{was_signaled} = kill "-$interruption->{signal}", $pid
-            if $interruption->{lines} ? ($result{text} =~ tr/\n//) >= $interruption->{lines}
-                                      : time >= $began + $interruption->{ms} / 1000;
+            if $interruption->{text} ? $result{text} =~ $interruption->{text}
+             : $interruption->{lines} ? ($result{text} =~ tr/\n//) >= $interruption->{lines}
+             : time >= $began + $interruption->{ms} / 1000;
     }
     return \%result;
 }

@@ -37,7 +37,8 @@ sub commands_in_block {
     my ($block) = @_;
     my ($indent, $language, $text) = $block =~ /\A( *)```(sh|sql)\n(.*)^ *```/ms or return;
     $text =~ s/^$indent//mg;
-    return map { +{ language => $language, text => $_ } } $language eq 'sql' ? $text : $text =~ /((?:.*\\\n)*.+)\n/g;
+    my $line = qr/(?:"[^"]*"|'[^']*'|\\\n|\#.*|[^\n"'\#])+/;    # a quotation or a backslash continues it
+    return map { +{ language => $language, text => $_ } } $language eq 'sql' ? $text : $text =~ /($line)\n/g;
 }
 
 sub commands_in_step {

@@ -131,12 +131,19 @@ sub settle {
     return $self->repair($is_degraded ? $time_to_notice : $self->{site}{timeout});
 }
 
+# The steps of a killed command continue on the other hosts.
+sub wait_until_idle {
+    my ($self) = @_;
+    my $site = $self->{site};
+    my $activity = q{systemctl list-jobs --no-legend; systemctl list-units --no-legend --state=running 'remote@*'};
+    return $site->poll($site->{timeout},
+        sub { all { $site->hosts->run($_, $activity)->{out} eq '' } $site->hosts->running });
+}
+
 # Returns true if a printed fix has finished the command.
 sub settle_interruption {
     my ($self, $journal) = @_;
-    my $site = $self->{site};
-    my $activity = q{systemctl list-jobs --no-legend; systemctl list-units --no-legend --state=running 'remote@*'};
-    $site->poll($site->{timeout}, sub { all { $site->hosts->run($_, $activity)->{out} eq '' } $site->hosts->running });
+    $self->wait_until_idle;
     return !$self->repair($time_to_notice, $journal);
 }
 

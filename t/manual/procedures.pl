@@ -23,6 +23,13 @@ sub on { my (@arguments) = @_; return $hosts->on(@arguments); }
 sub stop { my (@names) = @_; return map { on($_, 'systemctl stop postgresql') } @names; }
 sub start { my (@names) = @_; return map { on($_, 'systemctl start postgresql') } @names; }
 
+sub lose {
+    my ($name) = @_;
+    stop($name);
+    return $hosts->poll($hosts->wait_primary(grep { $_ ne $name } $hosts->names),
+        "SELECT liveness FROM ha_members WHERE name = '$name'", 'unreachable', "$name is unreachable");
+}
+
 sub move_away {
     my ($suffix, @names) = @_;
     my $path = "\$PGDATA$suffix";
@@ -164,7 +171,7 @@ part('outages' => sub {
         $hosts->wait_whole(120);
         like(($hosts->try_on('db3', $status->{text}))[1], qr/3 voters/, 'db3 alone is no majority');
         for my $name (qw(db1 db2)) {
-            stop($name);
+            lose($name);
             on('db3', $hosts->script_for('db3', $remove, NAME => $name));
             last if $hosts->sql('db3', 'SELECT voters FROM ha_cluster') == 1;
         }
@@ -192,7 +199,7 @@ part('outages' => sub {
 });
 
 part('members' => sub {
-    run_all('members', 'Re-cloning a standby', 'db3');
+    run_all('members', 'Re-cloning a standby', 'db3', typed => "y\n");
     $hosts->wait_whole(120);
     follow('members', 'Moving a data directory', sub {
         my ($old, $new) = ($hosts->data('db2'), "$dir/moved");
@@ -212,7 +219,7 @@ part('members' => sub {
             start('db3');
         });
         $hosts->wait_whole(120);
-        stop('db3');
+        lose('db3');
         run('db2');
     });
 
