@@ -141,7 +141,7 @@ prepare() {
     rm -rf "$dir"/{tree,out,driver.log}
     install -d -o "$(server_user)" "$dir"/{run,out}
     mkdir -p "$figures" "$dir/tree"
-    cp -r "$root"/{contrib,docs,test} "$dir/tree" # the servers' user may be unable to read this clone
+    cp -r "$root"/{README.md,contrib,docs,test} "$dir/tree" # the servers' user may be unable to read this clone
     chmod -R a+rX "$dir/tree"
     export PG_HA_BINDIR=$dir/stage$pg_bindir PG_HA_TMP=$dir/run PG_HA_TREE=$dir/tree PG_HA_PORT=${opt[port]}
 }

@@ -61,6 +61,7 @@ run(qw(runuser -u postgres -- mkdir), @kept);
 my ($status, $out, $err) = PgHaCluster::run_command(240, qw(pg_hactl leave --yes));
 like("$status $out", qr{^0 .*Backups and WAL archiving end\. Stanza second in \Q$dir\E/repository}s,
     'leave says that backups end, and where they are');
+like($out, qr/Routers stop working/, 'and that routers stop');
 like($err, qr/WARNING: .*passphrase.*\nHINT:/, 'it warns of the passphrase');
 like($out, qr/^  \Q$_\E\b/m, "it names $_") for @kept;
 is(sql(q{SELECT string_agg(name, ' ') FROM pg_file_settings WHERE name ~ '^(archive_(command|timeout)|restore_)'}), '',

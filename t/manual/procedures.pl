@@ -190,6 +190,7 @@ part('outages' => sub {
     follow('failover', 'Forced failover', sub {
         $hosts->until_true(60, 'db3 sees no primary',
             sub { !($hosts->try_on('db3', 'pg_hactl failover --dry-run'))[0] });
+        like(($hosts->try_on('db3', 'pg_hactl status'))[1], qr/"pg_hactl failover"/, 'the status names the way out');
         like(run('db3'), qr/possible data loss/, 'the dry run names the risk');
         run('db3', typed => "db3\n");
         start(qw(db1 db2));

@@ -16,7 +16,7 @@ cmp_ok($judge->counts->{transactions} - $judge->counts->{'with an error'}, '>', 
 $judge->stop;
 
 # Each control begins at a seed that finds its bug soon.
-my %first_seeds = (settings_sampled_before_commit => 1023, plans_ignore_temporary_objects => 1003);
+my %first_seeds = (settings_sampled_before_commit => 1023, plans_ignore_temporary_objects => 685_619_068);
 for my $bug (sort keys %first_seeds) {
     subtest "control: $bug" => sub {
         my $bindir = $ENV{PG_HA_PLANTED_BINDIR} // '';
@@ -27,6 +27,7 @@ for my $bug (sort keys %first_seeds) {
         $report = $judge->judge($seed++) while !$report && $seed < $first_seeds{$bug} + 300;
         note($report);
         like($report, qr/differs/, 'a generated script finds the bug');
+        like($report, qr/^ +$_: /m, "in which client $_ takes part") for 0, 1;
         cmp_ok($report =~ tr/\n//, '<', 20, 'and is shrunk to a few lines');
         $judge->stop;
     };

@@ -76,6 +76,8 @@ sub readme_and_upgrade {
         qr/restores the tables from the backup repository/, 'the dry run names the way back');
     $site->run($site->primary, "pg_hactl upgrade --to $new --yes", { signal => 'KILL', text => qr/^\[5\/\d+\]/m });
     $walk->judge->wait_until_idle;
+    like($site->run($_, 'pg_hactl status')->{text}, qr/upgrade to PostgreSQL $new is unfinished/, "$_ reports it")
+        for $site->servers;
     type('db2', $_) for section('docs/major-upgrade.md', 'Interruptions and the way back');
     works('after the rollback');
     is(version(), $old, 'it has the old version');
