@@ -75,5 +75,10 @@ run('pg_ctlcluster', $major, qw(main stop));
 run('touch', "$data/pg_hactl.clone");
 like((PgHaCluster::run_command(60, qw(pg_hactl status)))[2], qr/copy of the data .* is unfinished\nHINT:/,
     'status names an unfinished command while no server answers');
+run('rm', "$data/pg_hactl.clone");
+run('mv', $data, "$data.before_join");
+run(qw(install -d -o postgres -m 700), $data);
+like((PgHaCluster::run_command(60, qw(pg_hactl doctor)))[1], qr/copy of the data .* is unfinished/,
+    'doctor names a join that has only set the old data aside');
 
 done_testing();

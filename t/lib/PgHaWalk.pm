@@ -26,6 +26,7 @@ sub judge { return $_[0]{judge}; }
 sub finish_interrupted {
     my ($self, $name, $action, $first) = @_;
     my ($site, $judge) = @$self{qw(site judge)};
+    $judge->check_advice_for_joining($action->{host}) if $action->{joins};
     if (!$action->{is_boundary}) {
         return { %$first, status => 0 } if $judge->settle_interruption($action->{journal});
         my %model_after = %{ $site->model };

@@ -147,6 +147,21 @@ sub settle_interruption {
     return !$self->repair($time_to_notice, $journal);
 }
 
+# After an interrupted join, the server is a member, or doctor advises a start that works, or another join.
+sub check_advice_for_joining {
+    my ($self, $host) = @_;
+    my $site = $self->{site};
+    $self->wait_until_idle;
+    my @advice = PgHaWalkAdvice::collect($site, $host);
+    if (my $start = first { $_->{host} eq $host && $_->{line} =~ /^systemctl start/ } @advice) {
+        my $result = $site->run($host, $start->{line});
+        return $result->{status} == 0 || $site->finding('fix_fails', $result->{report});
+    }
+    return if any { $_->{hint} =~ /pg_hactl join/ } @advice;
+    return $site->expect('unfinished_not_named', "$host is a member",
+        sub { $site->sql($host, 'SELECT count(*) FROM ha_members WHERE is_self') });
+}
+
 sub check_members {
     my ($self) = @_;
     my $site = $self->{site};

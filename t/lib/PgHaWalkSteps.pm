@@ -11,7 +11,8 @@
 #   journal          the subcommand that finishes it after an interruption
 #   degrades         it leaves the cluster degraded on purpose
 #   leaves           its host is no member afterwards
-#   is_boundary      it begins or ends the cluster, so no status is defined while it is unfinished
+#   joins            its host is no member before
+#   is_boundary      it begins or ends the cluster, or replaces a host, so the cluster is not in order meanwhile
 package PgHaWalkSteps;
 
 use strict;
@@ -71,7 +72,8 @@ END
 sub join_from {
     my ($site, $host, %more) = @_;
     my $command = delete $site->{printed_join} // 'pg_hactl join ' . $site->standby;
-    return { host => $host, command => $command, after => sub { push @{ $site->{servers} }, $host }, %more };
+    return { host => $host, command => $command, joins => 1, after => sub { push @{ $site->{servers} }, $host },
+        %more };
 }
 
 sub join_new_host {
@@ -112,7 +114,7 @@ sub rebuild {
     my ($site, $host) = @_;
     $site->build($host);
     wait_until_lost($site, $host);
-    return { host => $host, command => 'pg_hactl join ' . $site->primary };
+    return { host => $host, command => 'pg_hactl join ' . $site->primary, joins => 1, is_boundary => 1 };
 }
 
 sub copy_secret_command {

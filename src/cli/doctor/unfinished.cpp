@@ -2,6 +2,7 @@
 #include "unfinished.hpp"
 
 #include "cli/member/host_member.hpp"
+#include "cli/member/set_aside.hpp"
 #include "cli/restore/journal.hpp"
 #include "cli/upgrade/upgrade_host.hpp"
 #include "os/files.hpp"
@@ -53,7 +54,7 @@ Found unfinished_upgrade(const LocalServer &server) {
 }
 
 Found unfinished_copy(const LocalServer &server) {
-    if (!os::exists(server.directory + "/pg_hactl.clone"))
+    if (!os::exists(server.directory + "/pg_hactl.clone") && !is_vacated_for_join(server.directory))
         return std::nullopt;
     return UnfinishedCommand{"the copy of the data into " + server.directory + " is unfinished",
                              "Unless it is still running, repeat \"pg_hactl join\" or \"pg_hactl clone\"."};

@@ -83,6 +83,11 @@ std::string last_set_aside(const std::string &directory) {
     return number == 0 ? "" : kept_directory(real, numbered_suffix(number));
 }
 
+bool is_vacated_for_join(const std::string &directory) {
+    return os::exists(next_aside(behind_link(directory)) + ".partial") ||
+           (!os::exists(directory + "/PG_VERSION") && !last_set_aside(directory).empty());
+}
+
 std::string former_wal_directory(const std::string &directory) {
     const std::string aside = last_set_aside(directory);
     return aside.empty() ? "" : found_aside(aside, aside + "/pg_wal").outer["pg_wal"];

@@ -38,6 +38,9 @@ void undo_interrupted_set_aside(const std::string &directory);
 // Where the data directory was last set aside. Empty if it never was.
 std::string last_set_aside(const std::string &directory);
 
+// An interrupted join has set the data aside, or begun to, and no copy has replaced it.
+bool is_vacated_for_join(const std::string &directory);
+
 // Where the WAL of that directory was before. Empty if it was inside.
 std::string former_wal_directory(const std::string &directory);
 
