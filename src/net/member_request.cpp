@@ -5,6 +5,7 @@
 #include "framing.hpp"
 #include "handshake.hpp"
 #include "os/descriptor.hpp"
+#include "os/process.hpp"
 #include "tls.hpp"
 
 #include "wire.pb.h"
@@ -12,6 +13,7 @@
 #include <openssl/err.h>
 
 #include <algorithm>
+#include <chrono>
 #include <netdb.h>
 #include <sys/socket.h>
 #include <system_error>
@@ -22,6 +24,17 @@ namespace {
 
 constexpr timeval request_timeout = {5, 0};
 constexpr std::size_t reply_text_max = 900; // a reply is one frame of a handshake's size
+
+// A signal interrupts each call on a socket with a timeout, and a server process gets one at each reload.
+template <class Call> auto despite_signals(const Call &call) {
+    const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(request_timeout.tv_sec);
+    for (;;) {
+        const auto result = call();
+        if (result >= 0 || errno != EINTR || std::chrono::steady_clock::now() > deadline)
+            return result;
+        os::leave_if_stopped();
+    }
+}
 
 // A connected socket, or -1 and the reason in `error`.
 int connect_for_request(const Endpoint &peer, std::string &error) {
@@ -38,9 +51,9 @@ int connect_for_request(const Endpoint &peer, std::string &error) {
         if (fd.get() >= 0 &&
             ::setsockopt(fd.get(), SOL_SOCKET, SO_SNDTIMEO, &request_timeout, sizeof request_timeout) == 0 &&
             ::setsockopt(fd.get(), SOL_SOCKET, SO_RCVTIMEO, &request_timeout, sizeof request_timeout) == 0 &&
-            ::connect(fd.get(), address->ai_addr, address->ai_addrlen) == 0)
+            despite_signals([&] { return ::connect(fd.get(), address->ai_addr, address->ai_addrlen); }) == 0)
             return fd.release();
-        error = std::generic_category().message(errno == EINPROGRESS ? ETIMEDOUT : errno);
+        error = std::generic_category().message(errno == EINPROGRESS || errno == EALREADY ? ETIMEDOUT : errno);
     }
     return -1;
 }
@@ -97,7 +110,8 @@ private:
                 return true;
             if (SSL_get_error(ssl_.get(), result) != SSL_ERROR_WANT_READ)
                 return false;
-            const ssize_t size = ::recv(socket_.fd, received_.data(), received_.size(), 0);
+            const ssize_t size =
+                despite_signals([this] { return ::recv(socket_.fd, received_.data(), received_.size(), 0); });
             if (size < 0)
                 socket_.error = errno == EAGAIN ? ETIMEDOUT : errno;
             else

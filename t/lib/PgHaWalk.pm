@@ -34,8 +34,9 @@ sub finish_interrupted {
         $judge->check_cluster($site->model->{backups} && $model_after{backups}, 0);
     }
     my $result = $site->run(@$action{qw(host command)});
-    $result = $site->run($site->primary, $action->{command})
-        if $result->{status} != 0 && $action->{needs_primary} && $site->primary ne $action->{host};
+    my $role = $action->{needs};
+    $result = $site->run($site->$role, $action->{command})
+        if $result->{status} != 0 && $role && $site->$role ne $action->{host};
     return { %$result, text => $first->{text} . $result->{text} };
 }
 

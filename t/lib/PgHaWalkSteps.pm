@@ -7,7 +7,7 @@
 #   after            a function for the operator's remaining work, once the command has succeeded
 #   may_refuse       the manual allows exit status 1, and the step then has no effect on the model
 #   must_refuse      the same, and success is a finding
-#   needs_primary    a repetition has to run on the primary of that time
+#   needs            a repetition has to run on the 'primary' or the 'standby' of that time
 #   journal          the subcommand that finishes it after an interruption
 #   degrades         it leaves the cluster degraded on purpose
 #   leaves           its host is no member afterwards
@@ -24,7 +24,7 @@ use PgHaWalkPlan;
 
 sub on_primary {
     my ($site, $arguments, %more) = @_;
-    return { host => $site->primary, command => "pg_hactl $arguments", needs_primary => 1, %more };
+    return { host => $site->primary, command => "pg_hactl $arguments", needs => 'primary', %more };
 }
 
 sub on_standby {
@@ -185,7 +185,9 @@ sub force_failover {
     my @lost = grep { $_ ne $survivor } $site->members;
     my %is_owed = map { $_ => 1 } $site->rows->owed;
     $site->rows->announce_loss(grep { $is_owed{$_} } $site->row_ids($survivor));
-    $site->power_off(@lost);
+    my $primary = $site->primary;
+    $site->power_off(grep { $_ ne $primary } @lost);    # first, or they might still elect the survivor
+    $site->power_off($primary);
     $site->expect('command_fails', "$survivor allows a forced failover",
         sub { $site->sql($survivor, 'SELECT obstacle IS NULL FROM ha_failover_check()') eq 't' });
     return { host => $survivor, command => 'pg_hactl failover --accept-data-loss', after => sub { $after->(@lost) } };
@@ -239,11 +241,11 @@ my %steps = (
     'rebuild-primary' => sub { rebuild($_[0], $_[0]->primary) },
     'witness-add' => \&add_witness,
     'witness-remove' => sub { remove($_[0], 'witness') },
-    'reinit-running' => sub { on_standby($_[0], 'reinit --yes') },
+    'reinit-running' => sub { on_standby($_[0], 'reinit --yes', needs => 'standby') },
     'reinit-stopped' => sub {
         my ($site) = @_;
         $site->must_run($site->standby, 'systemctl stop ' . $site->unit);
-        return on_standby($site, 'reinit --yes');
+        return on_standby($site, 'reinit --yes', needs => 'standby');
     },
     'rotate' => sub { on_standby($_[0], 'rotate') },
     'config-set' => config_set('work_mem=%dMB', 5 .. 9),

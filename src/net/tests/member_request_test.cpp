@@ -1,18 +1,44 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// A member's answers to the steps of a rotation.
+// A request to a member, and its answers to the steps of a rotation.
 #include "driver/password_file.hpp"
 #include "net/credential_keeper.hpp"
 #include "net/handshake.hpp"
+#include "net/member_request.hpp"
+#include "os/descriptor.hpp"
 #include "os/files.hpp"
 
 #include <gtest/gtest.h>
 
+#include <csignal>
+#include <netinet/in.h>
+#include <sys/socket.h>
 #include <thread>
 
 namespace pg_ha {
 
 namespace {
+
+TEST(MemberRequest, SignalsDoNotEndTheWaitForAReply) {
+    const Fd listener(::socket(AF_INET, SOCK_STREAM, 0));
+    sockaddr_in address = {.sin_family = AF_INET, .sin_port = 0, .sin_addr = {htonl(INADDR_LOOPBACK)}, .sin_zero = {}};
+    socklen_t size = sizeof(address);
+    ASSERT_EQ(::bind(listener.get(), reinterpret_cast<sockaddr *>(&address), size), 0);
+    ASSERT_EQ(::listen(listener.get(), 1), 0);
+    ASSERT_EQ(::getsockname(listener.get(), reinterpret_cast<sockaddr *>(&address), &size), 0);
+    const auto former_handler = std::signal(SIGUSR1, [](int) {});
+    std::thread member([&listener, requester = ::pthread_self()] {
+        const Fd connection(::accept(listener.get(), nullptr, nullptr));
+        for (int sent = 0; sent < 50; sent++, std::this_thread::sleep_for(std::chrono::milliseconds(2)))
+            ::pthread_kill(requester, SIGUSR1);
+        ::shutdown(listener.get(), SHUT_RDWR); // the request's next attempt is refused
+    });
+    const MemberReply reply = send_request({make_secret(), nullptr}, {"127.0.0.1", ntohs(address.sin_port)},
+                                           {RequestKind::check_secret, "db1", ""});
+    member.join();
+    EXPECT_NE(std::signal(SIGUSR1, former_handler), SIG_ERR);
+    EXPECT_NE(reply.text, "it does not answer");
+}
 
 class Rotating : public ::testing::Test {
 protected:
