@@ -70,7 +70,8 @@ public:
         try {
             host_.claim();
             finish_first_checkpoint();
-            copy();
+            if (!copy(type_for(read_stanza(repository_))))
+                copy("full");
             confirm();
             host_.archive_history();
             return finish();
@@ -110,13 +111,15 @@ private:
         session.ask("SET statement_timeout = '300s'");
     }
 
-    void copy() {
+    // Returns false if it has to be a full backup. pgBackRest adds no backup to a set after the deletion of a later
+    // set.
+    bool copy(const std::string &type) {
+        constexpr int label_order_error = 106;
         Session &session = host_.local().session;
-        const RepositoryInfo info = read_stanza(repository_);
         const std::vector<std::string> earlier = list_names(repository_, "backup/" + repository_.stanza());
         PgBackRestCall call{"backup", server_arguments(repository_, host_.local()),
                             options_.scheduled ? "" : "backing up"};
-        call.arguments.push_back("--type=" + type_for(info));
+        call.arguments.push_back("--type=" + type);
         // In Debian's layout, a backup has no configuration file.
         call.arguments.push_back(std::string("--annotation=") + libraries_annotation + "=" +
                                  session.value("SHOW shared_preload_libraries"));
@@ -125,7 +128,12 @@ private:
         start_lsn_ = lsn_value(session.value("SELECT pg_catalog.pg_current_wal_lsn()"));
         try {
             run_pgbackrest(repository_, call);
+            return true;
         } catch (const PgBackRestError &error) {
+            if (error.code() == label_order_error && type != "full") {
+                std::cerr << "taking a full backup, because a later one than its base has been deleted\n";
+                return false;
+            }
             const bool is_full = is_repository_full(repository_, error);
             remove_own_files(earlier);
             throw Failure(error.what(), is_full ? "\"pg_hactl backup expire\" frees space in the repository." : "");
