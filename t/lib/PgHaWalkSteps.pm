@@ -222,6 +222,14 @@ sub roll_back {
         after => sub { $site->{marks} = [] });
 }
 
+# A server that joins while a lower limit is pending keeps the higher one in its own configuration.
+sub restart {
+    my ($site, $options) = @_;
+    my $query = q{SELECT setting FROM pg_file_settings WHERE name = 'max_connections' ORDER BY seqno DESC LIMIT 1};
+    my @limits = uniq map { $site->must_sql($_, $query) || 100 } $site->servers;
+    return on_standby($site, "restart --rolling$options", may_refuse => @limits > 1);
+}
+
 # Each change has a value that the previous one had not.
 sub config_set {
     my ($format, @values) = @_;
@@ -273,10 +281,8 @@ my %steps = (
     'switchover' => sub { on_standby($_[0], 'switchover') },
     'failover-return' => sub { my ($site) = @_; force_failover($site, sub { $site->boot(@_) }) },
     'failover-remove' => sub { my ($site) = @_; force_failover($site, sub { remove_lost($site, @_) }) },
-    'restart-pending' => sub { on_standby($_[0], 'restart --rolling') },
-    'restart-all' => sub {
-        on_standby($_[0], "restart --rolling --all --command 'ssh {host} systemctl restart ${\ $_[0]->unit }'");
-    },
+    'restart-pending' => sub { restart($_[0], '') },
+    'restart-all' => sub { restart($_[0], " --all --command 'ssh {host} systemctl restart ${\ $_[0]->unit }'") },
     'upgrade-link' => sub { upgrade($_[0], 0) },
     'upgrade-copy' => sub { upgrade($_[0], 1) },
     'upgrade-rollback' => \&roll_back,
