@@ -36,7 +36,7 @@ my ($killed) = $cluster->with_step_replaced('rome', 'retire', 'kill -KILL $RESTO
     sub { $cluster->run_documented('paris', $restore, $time) });
 is_deeply([ $killed, scalar(my @retired = $cluster->old_directories) ], [ 137, 2 ],
     'the restore is killed when it has stopped two members');
-my $finish = qr{restore to .* is unfinished.* run on paris: pg_hactl restore --cluster --to '\Q$time\E'};
+my $finish = qr{restore to .* is unfinished.* on paris: pg_hactl restore --cluster --to '\Q$time\E'};
 for my $name ($cluster->names) {
     my $report = ($cluster->hactl($name, 'doctor'))[1];
     like($report, $name eq 'paris' ? $finish : qr{started on paris is unfinished}, "doctor on $name says so");
