@@ -2,6 +2,7 @@
 #include "losses.hpp"
 
 #include "client/failure.hpp"
+#include "core/types.hpp"
 #include "os/files.hpp"
 
 #include <cstring>
