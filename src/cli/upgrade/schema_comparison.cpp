@@ -274,10 +274,11 @@ std::vector<std::string> SchemaComparison::differences() const {
         for (const Queries &queries : queries_) {
             if (queries.is_shared && database != "postgres")
                 continue;
+            const std::string place = queries.is_shared ? ": " : " in database \"" + database + "\": ";
             auto restored = read_objects(new_session, queries.of_new);
             for (const auto &[name, rows] : read_objects(old_session, queries.of_old))
                 if (restored[name] != rows && before_dump_.contains(object_hash(database, name, rows)))
-                    lines.push_back(name + (queries.is_shared ? "" : " in database \"" + database + "\"") + ": " +
+                    lines.push_back(name + place +
                                     describe_change(queries.catalog, queries.columns, rows, restored[name]));
         }
     }
