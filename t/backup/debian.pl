@@ -28,7 +28,7 @@ sub run {
 sub sql { my ($query) = @_; return run(qw(runuser -u postgres -- psql -XAtq -c), $query); }
 
 END {
-    local $? = $?;
+    local $? = 0;
     PgHaCluster::run_command(60, "/usr/lib/postgresql/$major/bin/pg_hactl", qw(restore --remove -D), $data) if $data;
     PgHaCluster::run_command(60, 'pg_ctlcluster', $major, qw(main stop -m immediate)) if $data;
 }

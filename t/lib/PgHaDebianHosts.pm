@@ -213,7 +213,7 @@ sub run {
 }
 
 END {
-    local $? = $?;
+    local $? = 0;
     alarm 0;
     for my $self (grep { $_->{owner} == $$ } @instances) {
         $self->power_off($self->running);
