@@ -174,8 +174,8 @@ safety(unlike($inserter->answer, qr/INSERT/, 'a waiter on the old primary cannot
 
 my @rivals = map { direct(@$_[ 1 .. $#$_ ])->put(simple($_->[0])) } ['SELECT pg_try_advisory_xact_lock(9)'],
     [ 'LOCK counter IN SHARE MODE NOWAIT', 'BEGIN' ], [ 'LOCK t NOWAIT', 'BEGIN' ];
-my $impatient = PgHaWire->dial($router->port)
-    ->put(PgHaWire::startup_packet(user => 'app', options => '-c idle_session_timeout=1000'), simple('TABLE whole'));
+my $login = PgHaWire->dial($router->port)
+    ->put(PgHaWire::startup_packet(application_name => 'late', options => '-c idle_session_timeout=1000'));
 my $reaper = elsewhere()->put(simple(q{SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND objid = 9}));
 safety(is(direct()->query($_), 'ERROR 40001; ready I', "while a holder is late, this fails: $_"))
     for 'INSERT INTO counter VALUES (-2)', 'TABLE whole';
@@ -183,10 +183,10 @@ is(direct()->query('TABLE counter; INSERT INTO t VALUES (2)'), 'SELECT 0; INSERT
     'statements without a conflict run');
 $cluster->poll($primary, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'Extension'
     AND backend_type = 'client backend' AND query ~ 'lock\(9\)|NOWAIT|pg_locks'}, 4, 'the rivals wait');
-$cluster->poll($primary, q{SELECT count(*) FROM pg_stat_activity WHERE usename = 'app' AND query = ''
+$cluster->poll($primary, q{SELECT count(*) FROM pg_stat_activity WHERE application_name = 'late'
     AND wait_event = 'Extension' AND clock_timestamp() > backend_start + '1.5 s'}, 1, 'a login waits too');
 admit_slow_session();
-is($impatient->answer, 'ready I', 'the wait of a login is no idle time');
+is($login->answer, 'ready I', 'the wait of a login is no idle time');
 safety(is(join(', ', map { $_->answer } @rivals), 'f; SELECT 1; ready I, ERROR 55P03; ready E, ERROR 55P03; ready E',
     'rivals wait for the late holder, and get none of its locks'));
 safety(is($reaper->answer, '1; SELECT 1; ready I', 'pg_locks waits for it too, in any database'));
