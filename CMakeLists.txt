@@ -295,7 +295,7 @@ foreach(part blocks content lines replace_file rules)
 endforeach()
 add_executable(config_tests ${config_tests_sources})
 target_include_directories(config_tests PRIVATE src/server)
-target_link_libraries(config_tests pg_ha_os GTest::gtest GTest::gtest_main Threads::Threads)
+target_link_libraries(config_tests pg_ha_driver GTest::gtest GTest::gtest_main Threads::Threads)
 target_compile_options(config_tests PRIVATE -O0 -Wno-subobject-linkage)
 add_test(NAME config COMMAND config_tests)
 
