@@ -51,19 +51,23 @@ sub start_client {
     return kill 'STOP', $run->{pid};
 }
 
-# A transaction counts for the slice in which it ends. Its latency counts only if it has also begun there.
+# A transaction counts for the slice in which it ends. Its latency leaves out the turns of the other paths.
 sub read_log {
     my ($cluster, $run) = @_;
     $cluster->until_true(120, 'the client ends', sub { !PgHaCluster::is_running($run->{pid}) });
     for my $file (glob "$run->{log}.times*") {
-        my @slices = @{ $run->{slices} };
+        my ($slices, $at) = ($run->{slices}, 0);
         for my $line (split /\n/, PgHaCluster::read_file($file)) {
             my (undef, undef, $us, undef, $second, $fraction) = split ' ', $line;
             my $end = $second + $fraction / 1e6;
-            shift @slices while @slices && $end > $slices[0]{end};
-            next if !@slices || $end < $slices[0]{begin};
-            $slices[0]{count}++;
-            push @{ $run->{latencies} }, $us if $end - $us / 1e6 >= $slices[0]{begin};
+            $at++ while $at < @$slices && $end > $slices->[$at]{end};
+            next if $at == @$slices || $end < $slices->[$at]{begin};
+            $slices->[$at]{count}++;
+            my ($begin, $first) = ($end - $us / 1e6, $at);
+            for (; $first > 0 && $begin < $slices->[$first]{begin}; $first--) {
+                $us -= 1e6 * ($slices->[$first]{begin} - $slices->[ $first - 1 ]{end});
+            }
+            push @{ $run->{latencies} }, $us if $begin >= $slices->[$first]{begin};
         }
     }
     my $report = PgHaCluster::read_file("$run->{log}.log");

@@ -4,7 +4,6 @@
 # scripts/bench pool, with the parts as arguments. Prints Markdown tables. A ratio is the median of the rounds' ratios.
 use strict;
 use warnings;
-use feature 'state';
 use FindBin;
 use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/..", $FindBin::Bin;
 use Alternation;
@@ -43,6 +42,9 @@ END
 
 my ($cluster, $primary) = start_cluster();
 
+# An earlier release has servers of its own, because a part of the pool's work is the extension's.
+my ($earlier_cluster) = map { local $ENV{PG_HA_BINDIR} = $_; start_cluster() } $ENV{PG_HA_EARLIER_BINDIR} // ();
+
 sub router_of {
     my ($servers, $size, @key) = @_;
     my $router = PgHaPool->new($servers, $size, options => [ '--max-connections', $option{idle} + 100,
@@ -51,11 +53,9 @@ sub router_of {
 }
 sub router { my (@arguments) = @_; return router_of($cluster, @arguments); }
 
-# An earlier release has servers of its own, because a part of the pool's work is the extension's.
 sub earlier_router {
     local $ENV{PG_HA_BINDIR} = $ENV{PG_HA_EARLIER_BINDIR} // return;
-    state $servers = (start_cluster())[0];
-    return { %{ router_of($servers, $pool_size) }, name => 'earlier release' };
+    return { %{ router_of($earlier_cluster, $pool_size) }, name => 'earlier release' };
 }
 
 sub pgbouncer {
