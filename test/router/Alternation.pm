@@ -97,6 +97,7 @@ sub compare {
     my ($cluster, %option) = @_;
     my @runs = map { { path => $option{paths}[$_], name => "client$_", log => $cluster->dir . "/client$_" } }
         0 .. $#{ $option{paths} };
+    local $ENV{PGCONNECT_TIMEOUT} = 600;    # a client may be stopped in a login while the others start
     start_client($cluster, $_, $option{command}) for @runs;
     for my $round (0 .. $option{rounds}) {
         my @threads = threads_of(grep { $_ != $$ } PgHaCluster::family($$));
