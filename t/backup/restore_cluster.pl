@@ -42,8 +42,10 @@ for my $name ($cluster->names) {
     like($report, $name eq 'paris' ? $finish : qr{started on paris is unfinished}, "doctor on $name says so");
     unlike($report, qr{Start it}, '... and does not advise a start that would fail');
 }
-my @status = ("$cluster->{bindir}/pg_hactl", 'status', '-d', "host=$cluster->{dir} port=" . $cluster->node('rome')->{port});
-like((PgHaCluster::run_command(60, @status))[1], qr{started on paris is unfinished}, 'so does status on the last server');
+my @status =
+    ("$cluster->{bindir}/pg_hactl", 'status', '-d', "host=$cluster->{dir} port=" . $cluster->node('rome')->{port});
+like((PgHaCluster::run_command(60, @status))[1], qr{started on paris is unfinished},
+    'so does status on the last server');
 must_run_documented('paris', $restore, $time);
 $cluster->all_have_rows($until_then, 'has exactly the rows that were acknowledged until then');
 is($cluster->wait_whole, 'paris', 'the member that ran the command is the primary');

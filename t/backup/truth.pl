@@ -121,12 +121,13 @@ says(0, qr/are set up/, 'the setup is repeated on empty storage', qw(backup setu
 shows('configured, last_backup_at', 't|', 'and no backup is shown');
 
 # -- pgBackRest freezes once in a scheduled backup, and once in the replay of a scheduled test
+# The timeout must let a sound restore move 16 MB of small files, each with a flush, on a busy disk.
 before_pgbackrest(q{*' backup '* | *archive-get*.verify/*},
     qq{case "\$*" in *.verify/*) job=test;; *) job=backup;; esac; ! mkdir $dir/froze-\$job || kill -STOP \$\$});
-$cluster->sql($primary, q{SELECT ha_config_set('pg_ha.backup_stall_timeout', '10s', 'pg_ha.backup_interval', '100s',
+$cluster->sql($primary, q{SELECT ha_config_set('pg_ha.backup_stall_timeout', '30s', 'pg_ha.backup_interval', '100s',
     'pg_ha.backup_verify_interval', '40s')}, 60);
 $cluster->poll($primary, q{SELECT string_agg(concat_ws(' ', kind, outcome, detail), ', ') FROM ha_backup_history},
     qr/full failed it made no progress.*full ok.*verify failed it made no progress.*verify ok/,
-    'both are ended, reported and repeated', 240);
+    'both are ended, reported and repeated', 400);
 
 done_testing();

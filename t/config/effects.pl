@@ -119,7 +119,8 @@ subtest 'a value that its library turns out to refuse' => sub {
     my ($standby) = grep { $_ ne $cluster->wait_whole && $_ ne 'rome' } $cluster->names;
     my $restart = sub { alter_system($standby, @_); $cluster->stop($standby); $cluster->start($standby); };
     $restart->('SET shared_preload_libraries = pg_ha, auto_explain');
-    $ctl->comes_to_say(0, qr{$standby.*auto_explain.log_min_duration is ignored}, 'and is then reported', 'config', 'show');
+    $ctl->comes_to_say(0, qr{$standby.*auto_explain.log_min_duration is ignored}, 'and is then reported',
+        'config', 'show');
     config(0, qr{in effect}, 'a valid one', qw(set auto_explain.log_min_duration=5s));
     $ctl->comes_to_say(0, qr{\A(?!.*is ignored)}s, 'is not', 'config', 'show');
     $restart->('RESET shared_preload_libraries');

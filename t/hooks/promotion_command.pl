@@ -87,6 +87,12 @@ $cluster->wait_whole;
 kill 'HUP', $cluster->postmaster($last);
 my ($third) = grep { $_ ne $last && $_ ne $next } $cluster->names;
 $cluster->poll($third, "SELECT priority FROM ha_members WHERE name = '$last'", 0, "$third is next");
+# A member with more WAL would be elected despite its priority.
+my $sender = "FROM pg_stat_replication WHERE application_name = '$last' AND state = 'streaming'";
+$cluster->poll($next, "SELECT count(*) $sender", 1, "$last streams");
+kill 'STOP', $cluster->sql($next, "SELECT pid $sender");
+$cluster->sql($next, 'CREATE TABLE ahead ()');
+$cluster->poll($third, q{SELECT to_regclass('ahead') IS NOT NULL}, 't', "$third has the most WAL");
 $cluster->freeze($next);
 $cluster->wait_primary($third);
 like(join("\n", map { asked($_) } $third, $last), qr{$next>\w+ $next was silent$}m, 'the command is told of the silence');

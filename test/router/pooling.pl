@@ -91,7 +91,8 @@ sub compare {
         for my $index (0 .. $#paths) {
             my $own = $figures[$index];
             print row($load->{name}, thousands($load->{clients}), $paths[$index]{name},
-                (map { (medians('%.0f', $own->{$_}), $index ? ratio($own->{$_}, $figures[0]{$_}) : '') } qw(tps all_us)),
+                (map { (medians('%.0f', $own->{$_}), $index ? ratio($own->{$_}, $figures[0]{$_}) : '') }
+                    qw(tps all_us)),
                 medians('%.1f', $own->{pooler_us}, [ $own->{p99_ms} ]));
         }
         print row('', '', 'router to earlier release', (map { ('', ratio($figures[2]{$_}, $figures[-1]{$_})) }
@@ -118,7 +119,8 @@ sub memberships {
     $cluster->sql($primary, <<'END');
 CREATE ROLE member LOGIN;
 CREATE ROLE monitoring_member LOGIN IN ROLE pg_monitor;
-DO $$BEGIN FOR i IN 1..4000 LOOP EXECUTE format('CREATE ROLE group%s ROLE member, monitoring_member', i); END LOOP; END$$
+DO $$BEGIN FOR i IN 1..4000 LOOP
+    EXECUTE format('CREATE ROLE group%s ROLE member, monitoring_member', i); END LOOP; END$$
 END
     my $path = router($pool_size);
     my $admin = PgHaWire->new($cluster->node($primary)->{port});
@@ -136,7 +138,8 @@ END
         };
         print row($name, medians('%.1f', map { $times->($_) } 'SELECT', 'CREATE TABLE changed (); DROP TABLE changed'));
     }
-    $admin->must(q{DO $$BEGIN FOR i IN 1..4000 LOOP EXECUTE format('DROP ROLE group%s', i); END LOOP; END$$});
+    $admin->must(q{DO $$BEGIN FOR i IN 1..4000 LOOP
+    EXECUTE format('DROP ROLE group%s', i); END LOOP; END$$});
     return Proxies::stop($cluster, $path);
 }
 

@@ -198,8 +198,8 @@ void check_collations(const LocalServer &server, const NewCluster &trial, const 
     for (std::size_t row = 0; row < used.rows(); row++) {
         const std::string actual = used.text(row, "actual");
         const std::string recorded = used.get(row, "recorded").value_or(actual);
-        const std::string use =
-            "database \"" + database + "\" uses " + used.text(row, "name") + " in version " + recorded;
+        std::string use = "database \"" + database + "\" uses " + used.text(row, "name") + " in version ";
+        use += recorded;
         if (recorded != actual)
             throw Failure(use + ", but this host has version " + used.text(row, "actual"),
                           "Give all hosts the same ICU and C library. Rebuild the indexes and check the partitions "
