@@ -126,6 +126,13 @@ enum class Bug : std::uint8_t {
     any_transaction_carried,        // a switchover carries the locks of a transaction that has written or has a snapshot
     key_order_ignored,              // a replay keeps its sequence values, whatever other transactions have done since
     settings_sampled_before_commit, // a backend reports settings from before a commit, without those that SET LOCAL hides
+    reuse_ignores_catalog,          // a plan is reused after a new object has hidden one of its objects
+    reuse_ignores_search_path,      // ... under another search path
+    reuse_ignores_settings,         // ... under other settings
+    reuse_ignores_role,             // ... for another role
+    reuse_ignores_row_security,     // ... for a table with row security
+    reuse_ignores_folding,          // ... although the planner would evaluate an expression of its parameters
+    reuse_takes_no_lock,            // ... by a Parse that does not lock the table
     // gossip: shown by gossip_scale, not by sim, whose clusters are too small for it
     no_indirect_probes,    // a member is suspected although others would reach it
     suspicion_not_refuted, // a member that is suspected says nothing

@@ -15,6 +15,7 @@
 
 #include <concepts>
 #include <cstdint>
+#include <cstring>
 #include <string_view>
 #include <tuple>
 #include <type_traits>
@@ -72,6 +73,15 @@ template <Record Value> bool decode_fields(std::string_view input, Value &record
 struct EncodedSize {
     std::uint32_t bytes = 0;
     void append(const char * /*data*/, std::size_t size) { bytes += static_cast<std::uint32_t>(size); }
+};
+
+// A sink for memory that is known to be large enough.
+struct MemorySink {
+    char *end;
+    void append(const char *data, std::size_t size) {
+        std::memcpy(end, data, size);
+        end += size;
+    }
 };
 
 template <class Sink, class Value> void encode(Sink &sink, const Value &value) {

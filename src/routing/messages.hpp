@@ -9,6 +9,7 @@
 
 #include "client_facts.hpp"
 #include "encoding.hpp"
+#include "plan_lookup.hpp"
 #include "pooling.hpp"
 #include "replay.hpp"
 
@@ -341,7 +342,7 @@ struct Cancelled {
 // With `attaches`, these reports can come at any time. Like a notice, they are no part of an answer.
 inline bool is_asynchronous_report(std::string_view body) {
     return body.starts_with(Seen::kind) || body.starts_with(Cancelled::kind) ||
-           body.starts_with(WaitsForSessionLock::kind);
+           body.starts_with(WaitsForSessionLock::kind) || body.starts_with(LookupResult::kind);
 }
 
 // True for the errors that follow from the statement and the data, so that the primary would raise them too.
@@ -448,11 +449,13 @@ struct Mobility {
     // Pin::advisory_locks for that.
     bool holds_transaction_locks = false;
 
+    bool reuses_plans = false; // pg_ha.reuse_plans; otherwise the router sends no lookup
+
     bool operator==(const Mobility &) const = default;
     static auto fields(auto &self) { return std::tie(self.pin, self.may_repeat); }
     static auto appended(auto &self) {
         return std::tie(self.idle_timeout_ms, self.idle_in_transaction_timeout_ms, self.configuration,
-                        self.keeps_backend, self.may_replay, self.holds_transaction_locks);
+                        self.keeps_backend, self.may_replay, self.holds_transaction_locks, self.reuses_plans);
     }
 };
 
@@ -659,7 +662,7 @@ inline bool is_readable_report(std::string_view body) {
     return is_message_of<Reached, Seen, SequenceValue, Settings, Status, ScramSecret, Started, Declined,
                          ReadTransaction, Mobility, Prepared, Deallocated, ExternalEffects, Unavailable, Outcome,
                          MayDecline, Cancelled, CustomSetting, SequencesDiscarded, Admitted, NoReplay, SealedKeys,
-                         WaitsForSessionLock, StatementsForgotten>(body);
+                         WaitsForSessionLock, StatementsForgotten, LookupResult>(body);
 }
 
 } // namespace pg_ha::routing

@@ -54,7 +54,8 @@ CREATE FUNCTION nap(float8) RETURNS void STABLE PARALLEL SAFE LANGUAGE internal 
 CREATE FUNCTION noisy() RETURNS int STABLE LANGUAGE plpgsql AS $$ BEGIN RAISE NOTICE 'noise'; RETURN 1; END $$;
 CREATE FUNCTION try_int(v text) RETURNS int STABLE LANGUAGE plpgsql AS $$ BEGIN
     RETURN v::int; EXCEPTION WHEN invalid_text_representation THEN RETURN NULL; END $$;
-CREATE ROLE reporter IN ROLE pg_read_all_data;
+CREATE ROLE stranger;
+CREATE ROLE reporter IN ROLE pg_read_all_data, stranger;
 END
 }
 

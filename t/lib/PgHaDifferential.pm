@@ -26,7 +26,7 @@ sub new {
     my $settings = "pg_ha.lease_duration = '10s'\nlog_min_error_statement = panic\nlog_checkpoints = off\n";
     my $cluster = PgHaCluster->new(more_ports => 1, settings => $settings, %options);
     my $self = bless { cluster => $cluster, counts => {} }, $class;
-    $cluster->start_all;
+    $cluster->names > 1 ? $cluster->start_all : $cluster->start_first;
     $self->{server} = PgHaReference->new($cluster, $cluster->{more_ports}[0]);
     $self->{reference} = $self->{server}->session;
     $self->{router} = PgHaRouter->new($cluster, split => 1,
@@ -97,8 +97,8 @@ sub outcome {
 # ---- one conversation on one port ----
 
 sub begin {
-    my ($self, $seed, $port, @kinds) = @_;
-    my $conversation = PgHaConversation->new($seed, "$port$seed", @kinds);
+    my ($self, $generator, $seed, $port, @kinds) = @_;
+    my $conversation = $generator->new($seed, "$port$seed", @kinds);
     $conversation->{user} = $self->{user};
     $_->must($conversation->setup) for @$self{qw(admin reference)};
     my %number = (direct => $self->{server}->port, routed => $self->routed_port($port));
@@ -239,9 +239,9 @@ sub switch_over {
 sub round {
     my ($self, %given) = @_;
     $self->{differences} = [];
-    my @pairs;
+    my ($generator, @pairs) = $given{generator} // 'PgHaConversation';
     for my $seed (@{ $given{seeds} }) {
-        push @pairs, map { $self->begin($seed, $_, @{ $given{kinds} // [] }) } qw(write split);
+        push @pairs, map { $self->begin($generator, $seed, $_, @{ $given{kinds} // [] }) } qw(write split);
     }
     $given{tamper}->($self->{admin}, @pairs) if $given{tamper};
     for my $switchovers (0 .. $given{switchovers}) {

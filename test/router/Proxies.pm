@@ -7,6 +7,8 @@ use strict;
 use warnings;
 use PgHaCluster;
 
+our @wrapper;    # a command that runs each proxy
+
 # In front of one server, with one backend for each client and no parsing of SQL. Returns a hash with name, port and
 # pid for each.
 sub start {
@@ -112,7 +114,7 @@ END
 
 sub start_one {
     my ($cluster, $name, $port, @command) = @_;
-    my $pid = $cluster->start_program($name, @command);
+    my $pid = $cluster->start_program($name, @wrapper, @command);
     my @psql = ("$cluster->{bindir}/psql", qw(-X -h 127.0.0.1 -U postgres -p), $port, '-c', 'SELECT 1');
     $cluster->until_true(30, "$name answers", sub { (PgHaCluster::run_command(10, @psql))[0] == 0 });
     return { name => $name, port => $port, pid => $pid };

@@ -73,21 +73,30 @@ sub ratio {
 
 # ---- throughput and connections ---------------------------------------------------------------------
 
-# The first path is the base of the ratios. The second is a control: another PgBouncer, whose ratios should be 1.
+# The second is a control, whose ratios should be 1.
+sub two_pgbouncers { return (pgbouncer($pool_size, 0), { %{ pgbouncer($pool_size, 1) }, name => 'PgBouncer, control' }); }
+
+# A load has the `arguments` of pgbench, or is a `program` of this directory with its `mode`.
+sub command_of {
+    my ($load, $path, $log) = @_;
+    my $user = $path->{user} // $load->{user};
+    return ("$cluster->{bindir}/pgbench", qw(-n -j 2 -T 3600 -l), "--log-prefix=$log", "--client=$load->{clients}",
+        split(' ', $load->{arguments}), conninfo($path->{port}) . " user=$user") if $load->{arguments};
+    return ($load->{program} =~ /\.js\z/ ? 'node' : '/usr/bin/python3', "$ENV{PG_HA_TREE}/test/router/$load->{program}",
+        $path->{port}, $user, $load->{clients}, $log, $load->{mode} // ());
+}
+
+# The first path is the base of the ratios.
 sub compare {
-    my ($unit, $routers, @loads) = @_;
-    my @paths = (pgbouncer($pool_size, 0), { %{ pgbouncer($pool_size, 1) }, name => 'PgBouncer, control' }, @$routers);
+    my ($unit, $paths, @loads) = @_;
+    my @paths = @$paths;
     print header('load', 'clients', 'path', "$unit/s", 'ratio (95 % interval)', 'CPU µs of all processes',
         'ratio (95 % interval)', "of the pooler", 'p99 ms');
     for my $load (@loads) {
         # With many clients, a slice must be longer than the wait for a backend.
         my $stretch = $load->{clients} > 100 ? 4 : 1;
         my @figures = Alternation::compare($cluster, paths => \@paths, seconds => 0.1 * $stretch,
-            rounds => ceil(12 * $option{rounds} / $stretch), command => sub {
-                my ($path, $log) = @_;
-                ("$cluster->{bindir}/pgbench", qw(-n -j 2 -T 3600 -l), "--log-prefix=$log", "--client=$load->{clients}",
-                    split(' ', $load->{arguments}), conninfo($path->{port}) . " user=$load->{user}");
-            });
+            rounds => ceil(12 * $option{rounds} / $stretch), command => sub { command_of($load, @_) });
         for my $index (0 .. $#paths) {
             my $own = $figures[$index];
             print row($load->{name}, thousands($load->{clients}), $paths[$index]{name},
@@ -96,21 +105,41 @@ sub compare {
                 medians('%.1f', $own->{pooler_us}, [ $own->{p99_ms} ]));
         }
         print row('', '', 'router to earlier release', (map { ('', ratio($figures[2]{$_}, $figures[-1]{$_})) }
-            qw(tps all_us)), '', '') if $ENV{PG_HA_EARLIER_BINDIR};
+            qw(tps all_us)), '', '') if $paths[-1]{name} eq 'earlier release';
     }
     return Proxies::stop($cluster, @paths);
 }
 
 sub throughput {
     my ($clients) = @_;
-    return compare('transactions', [ router($pool_size), earlier_router() ],
+    return compare('transactions', [ two_pgbouncers(), router($pool_size), earlier_router() ],
         map { { name => "`$_`", arguments => $_, clients => $clients, user => 'trusted' } }
-            '-S', '-S -M prepared', '-N');
+            '-S', '-S -M extended', '-S -M prepared', '-N', '-N -M extended');
+}
+
+sub drivers {
+    my %program = ('node-postgres' => 'point_reads.js', psycopg => 'point_reads.py');
+    my @loads = map { { name => $_, program => $program{$_}, user => 'trusted' } } sort keys %program;
+    return compare('reads', [ two_pgbouncers(), router($pool_size) ],
+        map { ({ %$_, clients => 8 }, { %$_, clients => 1000 }) } @loads);
+}
+
+sub without_reuse {
+    $cluster->sql($primary, 'CREATE ROLE planning LOGIN IN ROLE trusted; ALTER ROLE planning SET pg_ha.reuse_plans = off');
+    my $script = $cluster->dir . '/range.sql';
+    PgHaCluster::write_file($script,
+        "\\set aid random(1, 400000)\nSELECT abalance FROM pgbench_accounts WHERE aid >= :aid ORDER BY aid LIMIT 1\n");
+    my @loads = ({ name => 'a new text each time', program => 'point_reads.js', mode => 'new-texts' },
+        { name => 'a range', arguments => "-M extended -f $script" });
+    my @off = map { +{ %{ router($pool_size) }, name => $_, user => 'planning' } } 'reuse off', 'reuse off, control';
+    return compare('reads', [ @off, { %{ router($pool_size) }, name => 'reuse on', user => 'trusted' } ],
+        map { ({ %$_, clients => 8 }, { %$_, clients => 1000 }) } @loads);
 }
 
 sub connections {
     my %user = (trust => 'trusted', SCRAM => 'app');
-    return compare('connections', [ router($pool_size), router($pool_size, key_options($cluster)), earlier_router() ],
+    return compare('connections',
+        [ two_pgbouncers(), router($pool_size), router($pool_size, key_options($cluster)), earlier_router() ],
         map { { name => "`-S -C`, $_", arguments => '-S -C', clients => 8, user => $user{$_} } } qw(trust SCRAM));
 }
 
@@ -271,7 +300,8 @@ sub statements {
 }
 
 my %part = (few => sub { throughput(8) }, many => sub { throughput(1000) }, connections => \&connections,
-    memberships => \&memberships, trips => \&round_trips, scale => \&scale, statements => \&statements);
+    drivers => \&drivers, unreused => \&without_reuse, memberships => \&memberships, trips => \&round_trips,
+    scale => \&scale, statements => \&statements);
 print "\n", $cluster->must_run(qw(pgbouncer --version)) =~ /^(.*)/, ", $pool_size backends, $option{rounds} rounds\n";
 $part{$_}->() for @ARGV;
 done_testing();

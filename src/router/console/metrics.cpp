@@ -61,6 +61,10 @@ std::string metrics_text(const Topology &topology, const Counters &counters, con
                labelled("reason", counters.unprotected_transactions));
     put_metric(out, "split_transactions_total", "Transactions on the split port, by what a standby did with them.",
                labelled("standby", counters.split_transactions));
+    put_metric(out, "unnamed_statements_total", "Unnamed statements that clients have sent in the extended protocol.",
+               {{"", counters.unnamed_statements}});
+    put_metric(out, "plans_reused_total", "Unnamed statements for which a backend reused a plan.",
+               {{"", counters.plans_reused}});
     put_metric(out, "refused_total", "Clients that the router refused.", labelled("reason", counters.refused));
     put_metric(out, "refused_logins_total", "Logins that the router or a server refused.",
                labelled("sqlstate", counters.refused_logins));

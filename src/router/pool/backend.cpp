@@ -56,6 +56,10 @@ bool Backend::reports_on_client_request() const {
 
 Backend::Event Backend::take_report(const Piece &piece) {
     const std::string_view body = piece.whole() ? piece.body() : "";
+    if (routing::LookupResult result; routing::decode_message(body, result)) {
+        lookups_.take(result);
+        return result.is_hit ? Event::plan_reused : Event::none;
+    }
     if (routing::Reached reached; routing::decode_message(body, reached))
         reports_.reached = reached.position;
     else if (routing::Seen seen; routing::decode_message(body, seen))
@@ -150,6 +154,13 @@ Backend::Event Backend::keys_derived() {
         return fail(*error);
     to_server += output.to_server;
     return Event::none;
+}
+
+void Backend::send(std::string_view messages) {
+    if (reports_.mobility.reuses_plans)
+        lookups_.append(messages, to_server);
+    else
+        to_server += messages;
 }
 
 // ---- the router's own exchanges ----

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "held_statements.hpp"
+#include "plan_lookups.hpp"
 #include "router/protocol/authentication.hpp"
 #include "session_state.hpp"
 
@@ -37,6 +38,7 @@ public:
         failed,      // the login or such an exchange has failed with error(), and the caller must close the backend
         unavailable, // it is a routing::Unavailable
         cancelled,   // it is a routing::Cancelled
+        plan_reused, // it is a routing::LookupResult with a hit
     };
 
     struct AttachOptions {
@@ -96,6 +98,9 @@ public:
 
     // Sends what the backend lacks of the state. Returns true if the caller must wait for the event `ready`.
     bool attach(const SessionState &state, const AttachOptions &options);
+
+    // Sends messages of the attached session, of which the last may be incomplete.
+    void send(std::string_view messages);
 
     // The backend has answered the session, so it has made the state's latest changes itself.
     void note_answered(const SessionState &state);
@@ -214,6 +219,7 @@ private:
     routing::Position search_from_;
     Reports reports_;
     Applied applied_;
+    PlanLookups lookups_;
     std::string parameters_;
     std::vector<Step> steps_;
     StatementNames refused_statements_;

@@ -20,10 +20,20 @@ std::size_t message_size(std::string_view header) {
 
 } // namespace
 
+std::size_t begin_message(std::string &out, char type) {
+    const char header[header_bytes] = {type};
+    return out.append(header, header_bytes).size() - header_bytes;
+}
+
+void end_message(std::string &out, std::size_t start) {
+    routing::MemorySink length{&out[start + 1]};
+    routing::encode(length, static_cast<std::uint32_t>(out.size() - start - 1));
+}
+
 void put_message(std::string &out, char type, std::string_view body) {
-    out += type;
-    routing::encode(out, static_cast<std::uint32_t>(body.size() + sizeof(std::uint32_t)));
+    const std::size_t start = begin_message(out, type);
     out += body;
+    end_message(out, start);
 }
 
 std::string_view take_string(std::string_view &input) {

@@ -14,10 +14,14 @@ inline constexpr std::size_t header_bytes = 5; // type and length
 
 void put_message(std::string &out, char type, std::string_view body);
 
+// For a body that is appended in parts. The second takes the result of the first.
+std::size_t begin_message(std::string &out, char type);
+void end_message(std::string &out, std::size_t start);
+
 template <class Message> void put_routing(std::string &out, const Message &message) {
-    std::string body;
-    routing::encode_message(body, message);
-    put_message(out, routing::message_type, body);
+    const std::size_t start = begin_message(out, routing::message_type);
+    routing::encode_message(out, message);
+    end_message(out, start);
 }
 
 // Removes a zero-terminated string from the start of `input`. Without the zero byte, it takes all.

@@ -309,12 +309,12 @@ void Conversation::finish_skipped_request(std::string &to_client) {
     skipping_ = false;
 }
 
-void Conversation::resend(std::string &to_server) {
+void Conversation::resend(Backend &backend) {
     answer_ = {};
     if (skipping_)
         return;
     for (const Request &request : requests_.queue())
-        to_server += request.bytes;
+        backend.send(request.bytes);
 }
 
 bool Conversation::can_continue_answer() const {

@@ -5,6 +5,7 @@
 // the client. The state changes only with what the client receives.
 #pragma once
 
+#include "router/pool/backend.hpp"
 #include "transcript.hpp"
 
 namespace pg_ha::router {
@@ -39,8 +40,8 @@ public:
     void fail(const Error &error, std::string &to_client);
 
     bool can_resend() const { return !answer_.was_started && requests_.all_are_kept(); }
-    void resend(std::string &to_server); // all requests
-    void discard_answer();               // what is held back of it
+    void resend(Backend &backend); // all requests
+    void discard_answer();         // what is held back of it
 
     // The client has a part of the answer, and a replay can find the place where the rest begins.
     bool can_continue_answer() const;

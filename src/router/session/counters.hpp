@@ -15,6 +15,8 @@ struct Counters {
     using ByLabel = std::map<std::string, std::uint64_t>;
     ReplayTotals replay_totals;
     std::uint64_t sessions_moved = 0;
+    std::uint64_t unnamed_statements = 0;
+    std::uint64_t plans_reused = 0;
     ByLabel sessions_ended{{"commit_lost", 0},     {"no_server", 0},     {"not_repeatable", 0},
                            {"outcome_unknown", 0}, {"queue_timeout", 0}, {"resume_failed", 0}};
     ByLabel interrupted_requests{{"committed", 0}, {"failed", 0}, {"repeated", 0}, {"replayed", 0}};

@@ -75,8 +75,12 @@ void Session::client_piece(const Piece &piece) {
     const bool forwards = core_.is(State::forwarding);
     const bool is_sent = forwards && !conversation.is_skipping() && (piece.first || !skips_message_);
     skips_message_ = !is_sent;
-    if (is_sent)
+    if (is_sent && piece.whole())
+        core_.main().send(piece.bytes);
+    else if (is_sent)
         core_.main().to_server += piece.bytes;
+    if (piece.type == 'P' && piece.first && piece.body().starts_with('\0'))
+        core_.counters.unnamed_statements++;
     conversation.from_client(piece, is_sent, core_.to_client);
     if (!forwards && !conversation.requests().is_tracked())
         core_.end("protocol", std::nullopt);
@@ -198,6 +202,8 @@ void Session::from_server(Place place, std::string_view bytes) {
         const Backend::Event event = backend.receive(*piece, core_.to_client);
         if (core_.has_ended())
             backend.log_out();
+        else if (event == Backend::Event::plan_reused)
+            core_.counters.plans_reused++;
         else if (place == core_.main_place())
             main_event(event, *piece);
         else if (event == Backend::Event::failed || event == Backend::Event::unavailable ||
@@ -217,6 +223,7 @@ void Session::from_server(Place place, std::string_view bytes) {
 void Session::main_event(Backend::Event event, const Piece &piece) {
     switch (event) {
     case Backend::Event::none:
+    case Backend::Event::plan_reused:
         return;
     case Backend::Event::answer:
         return main_piece(piece);
@@ -403,7 +410,7 @@ void Session::send_to_main() {
         core_.conversation.state.sequences.clear();
     core_.enter(State::forwarding);
     skips_message_ = false;
-    core_.conversation.resend(backend.to_server);
+    core_.conversation.resend(backend);
     if (client_has_terminated() && !core_.client_frames.inside_message())
         backend.pass_terminate();
 }

@@ -148,7 +148,7 @@ void Split::send_to_reader() {
     if (!core_.in_transaction())
         conversation_.transcript.begin(core_.first_request(), conversation_.state, true);
     read_.stage = Read::Stage::sent;
-    reader.to_server += core_.first_request().bytes;
+    reader.send(core_.first_request().bytes);
 }
 
 void Split::return_to_primary(const char *reason) {

@@ -7,6 +7,7 @@
 
 #include "attach.hpp"
 #include "client_pids.hpp"
+#include "plan_reuse.hpp"
 #include "positions.hpp"
 #include "prepared_statements.hpp"
 #include "commit_marks.hpp"
@@ -191,6 +192,10 @@ int put_message(char type, const char *data, std::size_t size) {
         before_login_message(type, body);
     if (!routed.reports())
         return plain_methods->putmessage(type, data, size);
+    if (type == '1' && look_up_plan_if_asked())
+        return 0;
+    if (type == '2')
+        after_bind();
     if (type != 'A' && type != 'N' && type != 'Z')
         note_partial_answer();
     switch (type) {
@@ -199,6 +204,7 @@ int put_message(char type, const char *data, std::size_t size) {
     case '3':
         return put_close_complete();
     case 'E':
+        forget_missed_lookup();
         return routed.logged_in ? put_error(body) : put_login_error(body);
     case 'Z':
         return put_ready(body);
@@ -243,13 +249,13 @@ Buffer new_lasting_buffer() {
 
 void send_body_to_router(std::string_view body) { (void)put_plain(routing::message_type, body); }
 
-std::string_view receive_from_router(std::size_t bytes_max) {
+std::string_view receive_from_router(std::size_t bytes_max, char type) {
     Buffer body = new_buffer();
     pq_startmsgread();
-    const int type = pq_getbyte();
-    if (type != EOF && type != routing::message_type)
+    const int received = pq_getbyte();
+    if (received != EOF && received != type)
         reject_router_message();
-    if (type == EOF || pq_getmessage(&body.bytes, static_cast<int>(bytes_max)) == EOF)
+    if (received == EOF || pq_getmessage(&body.bytes, static_cast<int>(bytes_max)) == EOF)
         proc_exit(0);
     return body.view();
 }

@@ -55,7 +55,7 @@ template <class Message> void send_to_router(const Message &message) {
 }
 
 // The body of the router's next message, in the current memory context. Exits if the router has disconnected.
-std::string_view receive_from_router(std::size_t bytes_max);
+std::string_view receive_from_router(std::size_t bytes_max, char type = routing::message_type);
 [[noreturn]] void reject_router_message();
 
 // For a change that must not stay half done: no cancel interrupts it, and any error ends the backend.

@@ -107,6 +107,7 @@ void report_mobility() {
                              static_cast<uint32>(IdleInTransactionSessionTimeout),
                              routed.request.splitting != routing::Splitting::none ? hash_of_configuration() : 0};
     now.may_replay = wants_replay();
+    now.reuses_plans = guc_reuse_plans && routed.attaches;
     now.holds_transaction_locks = holds_transaction_locks() || awaits_carried_transaction();
     if (now.holds_transaction_locks && now.pin == Pin::none && !routed.carries_transactions)
         now.pin = Pin::advisory_locks;

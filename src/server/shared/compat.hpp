@@ -40,6 +40,12 @@ extern "C" {
 #define pgstat_get_local_beentry_by_index pgstat_fetch_stat_local_beentry
 #endif
 
+#if PG_VERSION_NUM >= 170000
+#define matches_search_path SearchPathMatchesCurrentEnvironment
+#else
+#define matches_search_path OverrideSearchPathMatchesCurrent
+#endif
+
 // Who the authentication method found the client to be, or null.
 #if PG_VERSION_NUM >= 160000
 #define authenticated_identity(port) MyClientConnectionInfo.authn_id
@@ -87,6 +93,14 @@ constexpr int server_version_min = PG_VERSION_NUM >= 180000   ? 180001
                                    : PG_VERSION_NUM >= 170000 ? 170007
                                    : PG_VERSION_NUM >= 160000 ? 160009
                                                               : 150013;
+
+inline bool has_virtual_columns([[maybe_unused]] TupleDesc columns) {
+#if PG_VERSION_NUM >= 180000
+    return columns->constr != nullptr && columns->constr->has_generated_virtual;
+#else
+    return false;
+#endif
+}
 
 // From 16 on somebody may decode on a standby, with slots made there.
 constexpr bool standbys_decode = PG_VERSION_NUM >= 160000;

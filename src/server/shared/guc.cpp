@@ -69,6 +69,7 @@ int guc_reclaim_timeout_ms = 0;
 int guc_lock_holder_timeout_ms = 0;
 bool guc_end_lock_holders = false;
 bool guc_repeat_requests = true;
+bool guc_reuse_plans = true;
 int guc_replay_transactions = replay_off;
 int guc_key_lifetime_s = 0;
 char *guc_repeatable_libraries = nullptr;
@@ -386,6 +387,9 @@ void define_routing() {
                              nullptr);
     DefineCustomBoolVariable("pg_ha.repeat_requests", "Lets pg_ha_router send a request again that a failover has rolled back.",
                              "If off, the session ends with SQLSTATE 08007.", &guc_repeat_requests, true, PGC_USERSET, 0, nullptr, nullptr, nullptr);
+    DefineCustomBoolVariable("pg_ha.reuse_plans", "Lets a backend of pg_ha_router reuse the plans of unnamed statements.",
+                             "It applies only to plans that cannot depend on the values of the parameters.", &guc_reuse_plans, true, PGC_USERSET, 0,
+                             nullptr, nullptr, nullptr);
     DefineCustomEnumVariable("pg_ha.replay_transactions", "Lets pg_ha_router run an open transaction again after a failover.",
                              "With keep_keys, the transaction keeps the sequence values and UUIDs that its client has seen.", &guc_replay_transactions,
                              replay_off, replay_transactions_values, PGC_USERSET, 0, nullptr, nullptr, nullptr);

@@ -56,6 +56,7 @@ extern int guc_reclaim_timeout_ms;          // sighup; 0: advisory locks and LIS
 extern int guc_lock_holder_timeout_ms;      // user
 extern bool guc_end_lock_holders;           // user
 extern bool guc_repeat_requests;            // user
+extern bool guc_reuse_plans;                // user
 extern int guc_key_lifetime_s;              // sighup
 extern char *guc_repeatable_libraries;      // superuser
 extern char *guc_hook_command;              // sighup; for the shell, once for each event

@@ -1,0 +1,283 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "plan_reuse.hpp"
+
+#include "core/planted.hpp"
+#include "reusable_plans.hpp"
+#include "session_settings.hpp"
+#include "shared/guc.hpp"
+
+extern "C" {
+#include "access/xact.h"
+#include "catalog/namespace.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "tcop/tcopprot.h"
+#include "utils/inval.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+}
+
+#include <utility>
+
+namespace pg_ha {
+
+namespace {
+
+// Beyond this, the backend drops the plans that it has not used for the longest time.
+constexpr Size reused_bytes_max = Size{8} * 1024 * 1024;
+
+// The search path is no part of it, because each statement has the one of its analysis.
+struct PlanKey {
+    uint64 parse; // the router's hash of the text and the declared types
+    uint64 settings;
+    uint64 user;
+    bool operator==(const PlanKey &) const = default;
+};
+
+struct StoredPlan {
+    PlanKey key;
+    dlist_node node; // in recent_plans
+    CachedPlanSource *statement;
+    uint64 catalog_version;
+    Size bytes;
+
+    // Both are in the statement's memory. The first is the body of the client's Parse, and empty until all is checked.
+    std::string_view parse;
+    List *indexes;
+};
+
+struct MissedLookup {
+    PlanKey key;
+    uint64 catalog_version;
+    int type_count;
+    Oid types[routing::looked_up_types_max];
+};
+
+// The unnamed statement after a lookup, until PostgreSQL drops it or analyzes it again.
+struct UnnamedStatement {
+    MemoryContextCallback on_end;
+    CachedPlanSource *statement;
+    const StoredPlan *lender; // null after a miss
+};
+
+HTAB *stored_plans = nullptr;
+dlist_head recent_plans; // the newest is the last
+Size reused_bytes = 0;
+
+MissedLookup missed_lookup;
+bool awaits_missed_parse = false;
+UnnamedStatement *unnamed_statement = nullptr;
+
+// ---- what an analysis depends on ----
+
+uint64 catalog_version = 0;
+
+void count_catalog_change(Datum /*argument*/, int /*cache*/, uint32 /*hash*/) {
+    catalog_version += planted(Bug::reuse_ignores_catalog) ? 0 : 1;
+}
+
+// PostgreSQL invalidates a statement if one of its objects changes. But a new Parse also finds a new object that hides
+// one of them, and checks the privilege to use a schema.
+void watch_catalogs() {
+    for (const int cache :
+         {RELNAMENSP, PROCOID, TYPEOID, CASTSOURCETARGET, ENUMOID, AUTHOID, AUTHMEMROLEMEM, DATABASEOID})
+        CacheRegisterSyscacheCallback(cache, count_catalog_change, 0);
+}
+
+PlanKey current_key(uint64 parse) {
+    if (planted(Bug::reuse_ignores_role)) // the role is also a setting
+        return {parse, 0, 0};
+    return {parse, planted(Bug::reuse_ignores_settings) ? 0 : hash_of_plan_settings(), GetUserId()};
+}
+
+bool is_current(const StoredPlan *plan) {
+    const CachedPlanSource *statement = plan->statement;
+    return !plan->parse.empty() && plan->catalog_version == catalog_version && statement->is_valid &&
+           statement->gplan->is_valid;
+}
+
+// ---- the store ----
+
+void create_plan_store() {
+    HASHCTL options = {};
+    options.keysize = sizeof(PlanKey);
+    options.entrysize = sizeof(StoredPlan);
+    stored_plans = hash_create("pg_ha reused plans", 64, &options, HASH_ELEM | HASH_BLOBS);
+    watch_catalogs();
+}
+
+StoredPlan *find_plan(const PlanKey &key) {
+    return static_cast<StoredPlan *>(hash_search(stored_plans, &key, HASH_FIND, nullptr));
+}
+
+// No statement borrows it, because PostgreSQL has just replaced the unnamed statement by one that has no lender.
+void drop_plan(StoredPlan *plan) {
+    reused_bytes -= plan->bytes;
+    dlist_delete(&plan->node);
+    DropCachedPlan(plan->statement);
+    (void)hash_search(stored_plans, &plan->key, HASH_REMOVE, nullptr);
+}
+
+void count_bytes(StoredPlan *plan) {
+    const CachedPlanSource *statement = plan->statement;
+    const Size bytes = sizeof(StoredPlan) + MemoryContextMemAllocated(statement->context, true) +
+                       (statement->gplan != nullptr ? MemoryContextMemAllocated(statement->gplan->context, true) : 0);
+    reused_bytes += bytes - std::exchange(plan->bytes, bytes);
+    while (reused_bytes > reused_bytes_max)
+        drop_plan(reinterpret_cast<StoredPlan *>(reinterpret_cast<char *>(dlist_head_node(&recent_plans)) -
+                                                 offsetof(StoredPlan, node)));
+}
+
+std::string_view body_of_missed_parse(const char *text) {
+    Buffer body = new_buffer();
+    routing::encode(body, '\0');
+    body.append(text, strlen(text) + 1);
+    routing::encode(body, static_cast<uint16>(missed_lookup.type_count));
+    for (int i = 0; i < missed_lookup.type_count; i++)
+        routing::encode(body, missed_lookup.types[i]);
+    return body.view();
+}
+
+// The original has just been planned for its values, so planning the copy needs no further lock. A cancel request can
+// still interrupt it, and then leaves an entry that is not current.
+void store_plan(CachedPlanSource *original) {
+    CachedPlanSource *statement = CopyCachedPlan(original);
+    auto *plan = static_cast<StoredPlan *>(hash_search(stored_plans, &missed_lookup.key, HASH_ENTER, nullptr));
+    *plan = {missed_lookup.key, {}, statement, missed_lookup.catalog_version, 0, {}, NIL};
+    dlist_push_tail(&recent_plans, &plan->node);
+    SaveCachedPlan(statement);
+    statement->fixed_result = false;
+    ReleaseCachedPlan(GetCachedPlan(statement, nullptr, nullptr, nullptr), nullptr);
+    // If PostgreSQL has analyzed the copy again, the original is invalid.
+    if (!original->is_valid || !is_reusable_plan(statement->gplan))
+        return drop_plan(plan);
+    MemoryContext caller = MemoryContextSwitchTo(statement->context);
+    plan->indexes = indexes_of_statement(statement);
+    plan->parse = body_of_missed_parse(statement->query_string);
+    MemoryContextSwitchTo(caller);
+    count_bytes(plan);
+}
+
+// ---- the unnamed statement ----
+
+// A new analysis may give a statement whose plan depends on the values.
+void end_unnamed_statement(void *argument) {
+    auto *ended = static_cast<UnnamedStatement *>(argument);
+    ended->statement->cursor_options &= ~CURSOR_OPT_GENERIC_PLAN;
+    if (unnamed_statement == ended)
+        unnamed_statement = nullptr;
+}
+
+void watch_unnamed_statement(CachedPlanSource *statement, const StoredPlan *lender) {
+    auto *watch = static_cast<UnnamedStatement *>(MemoryContextAlloc(statement->query_context, sizeof(UnnamedStatement)));
+    *watch = {{end_unnamed_statement, watch, nullptr}, statement, lender};
+    MemoryContextRegisterResetCallback(statement->query_context, &watch->on_end);
+    unnamed_statement = watch;
+}
+
+// PostgreSQL frees only the borrower's own memory contexts, and counts the references to the plan. It invalidates the
+// borrower as it does the lender.
+void lend(const StoredPlan *plan, CachedPlanSource *borrower) {
+    const CachedPlanSource own = *borrower;
+    *borrower = *plan->statement;
+    borrower->context = own.context;
+    borrower->query_context = own.query_context;
+    borrower->node = own.node;
+    borrower->fixed_result = true;
+    borrower->cursor_options |= CURSOR_OPT_GENERIC_PLAN;
+    borrower->gplan->refcount++;
+    watch_unnamed_statement(borrower, plan);
+}
+
+// ---- a lookup ----
+
+// The first snapshot of a serializable transaction can wait or fail.
+bool can_take_snapshot() {
+    return !IsAbortedTransactionBlockState() &&
+           (FirstSnapshotSet || !IsolationIsSerializable() || !(XactDeferrable || RecoveryInProgress()));
+}
+
+// As a Parse does, this takes a snapshot and then the table's lock, which brings the latest invalidations.
+bool claim(const StoredPlan *plan) {
+    if (!is_current(plan) || !can_take_snapshot())
+        return false;
+    (void)GetTransactionSnapshot();
+    const RangeTblEntry *table = table_of_statement(plan->statement);
+    if (!planted(Bug::reuse_takes_no_lock) && !ConditionalLockRelationOid(table->relid, table->rellockmode))
+        return false;
+    if ((matches_search_path(plan->statement->search_path) || planted(Bug::reuse_ignores_search_path)) &&
+        is_current(plan))
+        return true;
+    if (!planted(Bug::reuse_takes_no_lock))
+        UnlockRelationOid(table->relid, table->rellockmode);
+    return false;
+}
+
+void report_activity(const CachedPlanSource *statement) {
+    debug_query_string = statement->query_string;
+    pgstat_report_activity(STATE_RUNNING, statement->query_string);
+    pgstat_report_query_id(static_cast<const Query *>(linitial(statement->query_list))->queryId, false);
+}
+
+void look_up_plan() {
+    CachedPlanSource *lookup = newest_saved_statement();
+    const int type_count = lookup->num_params - routing::lookup_hash_types;
+    if (type_count < 0 || type_count > routing::looked_up_types_max)
+        reject_router_message();
+    if (stored_plans == nullptr)
+        create_plan_store();
+    const PlanKey key = current_key(uint64{lookup->param_types[0]} << 32 | lookup->param_types[1]);
+    StoredPlan *plan = find_plan(key);
+    const bool is_hit = plan != nullptr && guc_reuse_plans && claim(plan);
+    send_to_router(routing::LookupResult{key.parse, is_hit});
+    awaits_missed_parse = !is_hit;
+    if (is_hit) {
+        if (receive_from_router(routing::looked_up_bytes_max + sizeof(uint32), 'P') != plan->parse)
+            reject_router_message();
+        dlist_move_tail(&recent_plans, &plan->node);
+        lend(plan, lookup);
+        return report_activity(lookup);
+    }
+    if (plan != nullptr)
+        drop_plan(plan);
+    missed_lookup.key = key;
+    missed_lookup.catalog_version = catalog_version;
+    missed_lookup.type_count = type_count;
+    std::copy_n(lookup->param_types + routing::lookup_hash_types, type_count, missed_lookup.types);
+}
+
+} // namespace
+
+bool look_up_plan_if_asked() {
+    if (std::exchange(awaits_missed_parse, false)) {
+        watch_unnamed_statement(newest_saved_statement(), nullptr);
+        return false;
+    }
+    if (debug_query_string == nullptr || debug_query_string[0] != routing::lookup_command[0] ||
+        debug_query_string != routing::lookup_command)
+        return false;
+    without_errors(look_up_plan);
+    return awaits_missed_parse;
+}
+
+void after_bind() {
+    if (unnamed_statement == nullptr || debug_query_string != unnamed_statement->statement->query_string)
+        return;
+    CachedPlanSource *statement = unnamed_statement->statement;
+    if (const StoredPlan *plan = unnamed_statement->lender) {
+        ListCell *cell = nullptr;
+        foreach (cell, plan->indexes)
+            LockRelationOid(lfirst_oid(cell), table_of_statement(statement)->rellockmode);
+        return;
+    }
+    unnamed_statement = nullptr;
+    if (guc_reuse_plans && statement->is_valid && !IsAbortedTransactionBlockState() &&
+        missed_lookup.catalog_version == catalog_version && missed_lookup.key == current_key(missed_lookup.key.parse) &&
+        is_reusable_statement(statement))
+        store_plan(statement);
+}
+
+void forget_missed_lookup() { awaits_missed_parse = false; }
+
+} // namespace pg_ha
