@@ -47,17 +47,37 @@ sub commands_in_step {
         grep { /^(?:pg_hactl|SELECT|ALTER)\s/ } $step =~ /`([^`]+)`/g;
 }
 
+sub text_of {
+    my ($page, $heading) = @_;
+    my %section = sections(PgHaCluster::from_tree($page));
+    return $section{$heading} // die "$page has no section \"$heading\"\n";
+}
+
 # Returns a section's commands in their order, each with its language and text: the lines of its shell blocks, its SQL
 # blocks, and the commands in the sentences of its numbered steps.
 sub commands_of {
     my ($page, $heading) = @_;
-    my %section = sections(PgHaCluster::from_tree($page));
     my @commands;
-    for my $part (split /($fenced_block)/, $section{$heading} // die "$page has no section \"$heading\"\n") {
+    for my $part (split /($fenced_block)/, text_of($page, $heading)) {
         push @commands, $part =~ /\A *```/ ? commands_in_block($part)
             : map { commands_in_step($_) } grep {/\A\n*(?:\d+[.]|  ) /} split /\n\n/, $part;
     }
     return @commands;
+}
+
+# Returns the code in a section's sentences that matches the pattern, in its order. There must be some.
+sub code_of {
+    my ($page, $heading, $pattern) = @_;
+    my @code = grep {/$pattern/} map { s/\s+/ /gr } (text_of($page, $heading) =~ s/$fenced_block//gr) =~ /`([^`]+)`/g;
+    return @code ? @code : die "$page has no code with $pattern under \"$heading\"\n";
+}
+
+# Returns the lines of a section's first block of settings.
+sub settings_of {
+    my ($page, $heading) = @_;
+    my ($block) = text_of($page, $heading) =~ /^ *```ini\n(.*?)^ *```/ms
+        or die "$page has no settings under \"$heading\"\n";
+    return $block =~ s/^ +//mgr;
 }
 
 # Returns test/procedures.txt as a hash: {PAGE}{HEADING} is what follows the heading's colon.
