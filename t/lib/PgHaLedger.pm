@@ -14,7 +14,7 @@ use Time::HiRes qw(clock_gettime time sleep);
 
 my $clock_boottime = 7;    # in ns that of the ledger's files
 
-# sessions, pipelined, pause_us, connect_ms, synchronous_commit: as in `ledger --help`.  It writes some hundred rows per second, which
+# sessions, pipelined, pause_us, connect_ms, synchronous_commit, dbname: as in `ledger --help`.  It writes some hundred rows per second, which
 # show as much as some thousand, and leave the machine to the servers.  as => 'application': it looks for the primary.
 # Unless a test chooses pause_us, the ledger slows down while the test does not ask for its rows.
 sub new {
@@ -100,7 +100,7 @@ sub count {
     my ($self, $node) = @_;
     $self->stop;
     my ($status, $out, $err) = PgHaCluster::run_command(120, $self->program, 'verify',
-        '--hosts', $self->{cluster}->addresses($node), '--out', join(',', @{ $self->{files} }));
+        '--hosts', $self->{cluster}->addresses($node), '--out', join(',', @{ $self->{files} }), '--dbname', $self->{options}{dbname} // 'postgres');
     $self->{cluster}->give_up("the ledger cannot be verified: $err") if $status > 1;
     return ($status, { $out =~ /"(\w+)": (\d+)/g }, $err);
 }
