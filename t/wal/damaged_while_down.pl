@@ -7,6 +7,8 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaCtl;
+use PgHaManual;
 use PgHaNegative;
 use PgHaSafety;
 use PgHaScenes;
@@ -14,6 +16,8 @@ use PgHaWal qw(commit_rows flip_byte own_reason rows_on segment_at wait_flushed)
 use Test::More;
 
 my $settings = "pg_ha.lease_duration = '1s'\nbgwriter_lru_maxpages = 0\ncheckpoint_timeout = '1h'\n";
+my ($cause) = PgHaManual::code_of('docs/damaged-wal.md', 'No primary because of damaged WAL', qr/ on db3/);
+my ($dry_run, $force) = map { $_->{text} } PgHaManual::commands_of('docs/failover.md', 'Forced failover');
 
 # Rome alone acknowledges some commits, and loses them. The primary stays down.
 sub lose_second_copy {
@@ -33,12 +37,23 @@ sub lose_second_copy {
 my $cluster = PgHaCluster->new(settings => $settings);
 $cluster->start_all;
 
+# Runs a command of the manual at a terminal, with that input. Returns its exit status and its output.
+sub type {
+    my ($command, $input) = @_;
+    my $line = $command =~ s/ +#.*//r . " -d '" . PgHaCtl->new($cluster)->conninfo(qw(paris rome)) . "'";
+    local @ENV{qw(PATH SHELL PGCONNECT_TIMEOUT)} = ("$cluster->{bindir}:$ENV{PATH}", '/bin/sh', 30);
+    my $script = 'printf %s "$1" | script -qec "$0" /dev/null';
+    return (PgHaCluster::run_command(120, 'sh', '-c', $script, $line, $input // ''))[ 0, 1 ];
+}
+
 subtest 'the only standby with a commit loses it, and the primary is down' => sub {
     lose_second_copy($cluster);
     $cluster->poll($_, 'SELECT failover_reason FROM ha_cluster', qr/no primary: damaged WAL on rome/,
         "$_ names the cause", 20) for qw(paris rome);
     $cluster->until_true(30, 'a forced failover is offered',
         sub { ($cluster->try_sql('paris', 'SELECT ha_failover()'))[2] =~ /without risking data loss/ });
+    my $reported = $cause =~ s/db3/rome/r;
+    like((type('pg_hactl status'))[1], qr/\Q$reported\E/, 'the status reports what the manual quotes');
     is(promoted_within($cluster, 3, qw(paris rome)), undef, 'no standby is elected');
     $cluster->start('london');
     safety(is(rows_on($cluster, $cluster->wait_whole(120)), 20, 'the old primary brings every row back'));
@@ -102,6 +117,25 @@ subtest 'a standby cannot read its checkpoint' => sub {
     $cluster->launch($standby);
     $cluster->poll_rows($standby, 'SELECT count(*) FROM acked', 70, 'it streams the checkpoint, and opens');
 };
+
+subtest 'the only standby with a commit loses it, and the primary is permanently lost' => sub {
+    my $primary = $cluster->wait_whole(120);
+    $cluster->switch_over($primary, 'london') if $primary ne 'london';
+    $cluster->wait_whole(120);
+    lose_second_copy($cluster);
+    $cluster->poll($_, 'SELECT failover_reason FROM ha_cluster', qr/damaged WAL on rome/, "$_ names the cause")
+        for qw(paris rome);
+    my ($status, $output);
+    $cluster->until_true(60, 'the dry run succeeds', sub { ($status, $output) = type($dry_run); $status == 0 });
+    like($output, qr/possible data loss/, 'the dry run names the risk');
+    my ($chosen) = $output =~ /makes (\w+) the primary/;
+    ($status, $output) = type($force, "$chosen\n");
+    is($status, 0, "$chosen is forced") or $cluster->give_up($output);
+    $cluster->wait_primary($chosen);
+    safety(is(rows_on($cluster, $chosen), 80, 'it has each row before the damage'));
+    commit_rows($cluster, $chosen, 10);
+    $cluster->poll_rows($_, 'SELECT count(*) FROM acked', 90, "$_ has the new rows", 120) for qw(paris rome);
+};
 $cluster->end;
 
 # The only voter needs no election, and would write other WAL in the place of what its standby has.
@@ -124,8 +158,8 @@ subtest 'the primary of two servers' => sub {
     $cluster->start('london');
     is($cluster->sql('london', 'SELECT pg_is_in_recovery()'), 't', 'with damaged WAL it stays read-only');
     $cluster->poll('london', own_reason(), qr/damaged WAL on london/, 'and names the cause');
-    $cluster->until_true(60, 'paris is forced',
-        sub { ($cluster->try_sql('paris', 'SELECT ha_failover(accept_data_loss => true)', 90))[0] == 0 });
+    my ($statement) = $force =~ /# SQL: (.*)/;
+    $cluster->until_true(60, 'paris is forced', sub { ($cluster->try_sql('paris', $statement, 90))[0] == 0 });
     safety(is(rows_on($cluster, 'paris'), 20, 'the standby has every row'));
     $cluster->end;
 };
