@@ -10,6 +10,7 @@ use lib "$FindBin::Bin/../lib";
 use JSON::PP;
 use PgHaCluster;
 use PgHaCtl;
+use PgHaManual;
 use Test::More;
 use Time::HiRes qw(time);
 
@@ -59,14 +60,30 @@ END_OF_FILE
     $patroni{$name} = $cluster->start_program($name, '/usr/bin/patroni', "$dir/$name.yml");
 }
 
-sub patronictl {
-    my ($command, @arguments) = @_;
-    my $succeeded = "$dir/patronictl.succeeded";
-    my $pid = $cluster->start_program('patronictl', 'sh', '-c', '"$@" && touch "$0"', $succeeded,
-        '/usr/bin/patronictl', '-c', "$dir/london.yml", $command, 'demo', @arguments);
-    $cluster->until_true(120, "patronictl $command ends", sub { !PgHaCluster::is_running($pid) });    # reaps servers, too
-    unlink $succeeded or $cluster->give_up("patronictl $command failed\n" . PgHaCluster::read_file("$dir/patronictl.log"));
+# Runs a line of the shell on a server's host, and returns its output. Scripts stand in for the host's own programs.
+sub on {
+    my ($name, $line) = @_;
+    my ($succeeded, $log) = ("$dir/command.succeeded", "$dir/command.log");
+    local @ENV{qw(PATH PATRONICTL_CONFIG_FILE DATA PATRONI_PID PGCONNECT_TIMEOUT)} =
+        ("$dir/commands:$ENV{PATH}", "$dir/$name.yml", $cluster->data($name), $patroni{$name}, 30);
+    unlink $log;
+    my $pid = $cluster->start_program('command', 'sh', '-ec', "$line\ntouch $succeeded");
+    $cluster->until_true(120, "this ends: $line", sub { !PgHaCluster::is_running($pid) });    # reaps servers, too
+    unlink $succeeded or $cluster->give_up("this failed on $name: $line\n" . PgHaCluster::read_file($log));
+    return PgHaCluster::read_file($log);
 }
+sub add_program {
+    my ($name, $script) = @_;
+    mkdir "$dir/commands";
+    PgHaCluster::write_file("$dir/commands/$name", "#!/bin/sh\n$script\n");
+    chmod 0755, "$dir/commands/$name";
+}
+add_program(systemctl => '[ "$*" = "disable --now patroni" ] && kill "$PATRONI_PID"');
+add_program(pg_hactl => 'case $1 in create | join) set -- "$@" --advertise-address 127.0.0.1 --restart ;; esac' . "\n"
+    . qq{exec $cluster->{bindir}/pg_hactl "\$@" -D "\$DATA"});
+
+sub patronictl { my ($command, @arguments) = @_; return on('london', "patronictl $command demo @arguments"); }
+sub printed { return map { $_->{text} } PgHaManual::commands_of('docs/migration.md', $_[0]); }
 
 # Patroni starts the servers, so only their files tell the process, which ends with the test.
 sub find_server {
@@ -115,7 +132,8 @@ sub observed_one_more {
     is(scalar @rows, $known + 1, "$name has seen one incident") or diag(explain(\@rows));
     return $rows[-1];
 }
-sub hears { return ($ctl->run('observed', '-D', $cluster->data($_[0])))[1]; }
+my ($report) = PgHaManual::code_of('docs/migration.md', 'Observe mode', qr/^pg_hactl /);
+sub hears { return on($_[0], "$report || true"); }    # it fails until the observer has started
 
 $cluster->start_program('etcd', '/usr/bin/etcd', '--data-dir', "$dir/etcd", '--listen-client-urls', "http://127.0.0.1:$etcd",
     '--advertise-client-urls', "http://127.0.0.1:$etcd", '--listen-peer-urls', "http://127.0.0.1:$etcd_peers",
@@ -124,14 +142,15 @@ start_patroni('london');
 primary_but('paris', 'rome');
 start_patroni($_) for qw(paris rome);
 whole('london');
-my $peers = join ', ', map { '127.0.0.1:' . $cluster->node($_)->{peer_port} } $cluster->names;
-patronictl('edit-config', '--force', map { ('-p', $_) } 'shared_preload_libraries=pg_ha', 'pg_ha.mode=observe', "pg_ha.listen_addresses='*'", "pg_ha.peers=$peers");
+my ($configure, $restart, @more) = printed('Observe mode');
+my @peers = map { '127.0.0.1:' . $cluster->node($_)->{peer_port} } $cluster->names;
+on('london', $configure =~ s/\bdb(\d):7432/$peers[$1 - 1]/gr);
 my ($looked, $lag) = (time, 1048576);    # a Patroni that has just started may miss a change, until there is another
 $cluster->until_true(60, 'every server has the settings', sub {
     patronictl('edit-config', '--force', '-s', 'maximum_lag_on_failover=' . ++$lag) if time > $looked + 10 && ($looked = time);
     !grep { ($cluster->try_sql($_, q{SELECT count(*) FROM pg_file_settings WHERE name = 'pg_ha.peers'}))[1] ne '1' } $cluster->names;
 });
-patronictl('restart', '--force');
+on('london', $restart);
 whole('london');
 for my $name ($cluster->names) {
     $cluster->until_true(60, "$name hears all", sub { hears($name) =~ /^pg_ha only observes here.*london \(primary\), paris, rome$/m });
@@ -187,23 +206,28 @@ for my $name ($cluster->names) {
 
 # -- from Patroni to pg_ha
 
-patronictl('pause', '--wait');
+my ($pause, $disable, $create, $join, @further) = printed('From Patroni');
+is(join(' ', @more, @further), '', 'the procedures have no further command');
+on('london', $pause);
 for my $name ($cluster->names) {
     find_server($name);
-    kill 'TERM', $patroni{$name};
+    on($name, $disable);
     $cluster->until_true(60, "the Patroni of $name ends", sub { !PgHaCluster::is_running($patroni{$name}) });
 }
-$ctl->says(0, qr{primary $third}, 'create makes the primary the first member', 'create', '-D', $cluster->data($third), '--advertise-address', '127.0.0.1', '--restart');
+like(on($third, $create), qr{primary $third}, 'create makes the primary the first member');
 find_server($third);
-my (undef, $invitation) = $ctl->run('invite', '-D', $cluster->data($third));
-PgHaCluster::write_file("$dir/invitation", $invitation);
+add_program(ssh => 'while [ "$1" != -- ]; do shift; done; shift 2; DATA=' . $cluster->data($third) . ' exec "$@"');
 for my $name (grep { $_ ne $third } $cluster->names) {
     PgHaCluster::write_file($cluster->data($name) . '/is_here', '');
-    $ctl->says(0, qr{keeps its data.*\b$name\b}s, "join takes $name over", 'join', '127.0.0.1:' . $cluster->node($third)->{port}, '-D', $cluster->data($name),
-        '--advertise-address', '127.0.0.1', '--invitation', "$dir/invitation", '--restart');
+    my $output = on($name, $join =~ s/\bdb1\b/$cluster->addresses($third)/er);
+    like($output, qr{keeps its data.*\b$name\b}s, "join takes $name over");
     find_server($name);
     ok(-e $cluster->data($name) . '/is_here', '... without a copy');
+    my ($drop) = $output =~ /On the primary: (SELECT .*)/ or $cluster->give_up("join names no slot:\n$output");
+    $cluster->sql($third, $drop);
 }
+is($cluster->sql($third, q{SELECT string_agg(slot_name, ' ') FROM pg_replication_slots WHERE slot_name NOT LIKE 'pg\_ha%'}), '',
+    'join has named each slot of Patroni');
 $ctl->comes_to_say(0, qr{^healthy: primary $third, .* 3 voters}m, 'a healthy cluster of pg_ha', 'status', '-d', $ctl->conninfo);
 kill 'KILL', $cluster->postmaster($third);
 $new = $cluster->wait_primary(grep { $_ ne $third } $cluster->names);
