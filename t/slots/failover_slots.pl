@@ -7,14 +7,20 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaManual;
 use PgHaSafety;
 use Test::More;
 use Time::HiRes qw(sleep time);
 
 plan skip_all => 'PostgreSQL copies logical slots from version 17 on' if PgHaCluster::major() < 17;
 my $failovers = $ENV{PG_HA_SLOT_FAILOVERS} // 3;
+my @section = ('docs/replication-slots.md', 'Logical slots on PostgreSQL 17 and later');
+my ($subscribe) = PgHaManual::code_of(@section, qr/^CREATE SUBSCRIPTION/);
+my ($argument, $function) = PgHaManual::code_of(@section, qr/=>|\(\)/);
+my ($surviving) = map { $_->{text} =~ s/;$//r } PgHaManual::commands_of(@section);
+my $manually = "sync_replication_slots = off\nhot_standby_feedback = on\n";    # for the first parts only
 my $cluster = PgHaCluster->new(nodes => [qw(london paris rome outside)], limit => 360 + 60 * $failovers,
-    settings => "wal_level = logical\nhot_standby_feedback = on\nmax_replication_slots = 10\nallow_alter_system = off\npg_ha.min_sync_standbys = 1\n");
+    settings => PgHaManual::settings_of(@section) . "${manually}max_replication_slots = 10\nallow_alter_system = off\npg_ha.min_sync_standbys = 1\n");
 my @members = qw(london paris rome);
 
 sub Client::pid { return $_[0]{pid}; }
@@ -103,15 +109,21 @@ sub copy_slots {
     $cluster->write_node_settings($name, sync_replication_slots => $whether);
     $cluster->sql($name, 'SELECT pg_reload_conf()');
 }
-copy_slots($_, 'on') for @members;
+for my $name ((grep { $_ ne $next } @members), $next) {    # a restart with only the manual's settings
+    $cluster->stop($name);
+    my $file = $cluster->data($name) . '/postgresql.conf';
+    PgHaCluster::write_file($file, PgHaCluster::read_file($file) =~ s/\Q$manually\E//r);
+}
+$cluster->start($_) for @members;
+$next = $cluster->wait_primary(@members);
 failover_is_possible($next);
 $cluster->init('outside');
 without_pg_ha('outside', '-c', 'allow_alter_system=on');
 $cluster->start('outside');
 my $feed = $cluster->dir . '/feed';
-$cluster->sql($next, $_) for 'CREATE PUBLICATION news FOR TABLE ledger', q{SELECT pg_create_logical_replication_slot('feed', 'test_decoding', failover => true)};
+$cluster->sql($next, $_) for 'CREATE PUBLICATION news FOR TABLE ledger', 'SELECT ' . $function =~ s/\(\)/('feed', 'test_decoding', $argument)/r;
 $cluster->sql('outside', 'CREATE TABLE ledger (id bigint PRIMARY KEY, port int)');
-$cluster->sql('outside', "CREATE SUBSCRIPTION reader CONNECTION '" . uri(@members) . "' PUBLICATION news WITH (failover = true)");
+$cluster->sql('outside', $subscribe =~ s/[.]{3}/reader CONNECTION '${\ uri(@members)}' PUBLICATION news/r);
 my $consumer = start_feed('feed', $feed, @members);
 $cluster->ledger->start(@members);
 $cluster->ledger->wait(100, 'under the eyes of two subscribers');
@@ -120,8 +132,7 @@ sub primary { return ($cluster->primaries)[0]; }
 sub wait_copied {
     my ($new) = @_;
     for my $standby (grep { $_ ne $new } @members) {
-        $cluster->poll($standby, q{SELECT string_agg(slot_name, ' ' ORDER BY slot_name) FROM pg_replication_slots
-            WHERE synced AND NOT temporary AND invalidation_reason IS NULL}, 'feed reader', "$standby has both slots", 90);
+        $cluster->poll($standby, "SELECT string_agg(slot_name, ' ' ORDER BY slot_name) FROM ($surviving) slots", 'feed reader', "$standby has both slots", 90);
     }
 }
 sub newest { return $cluster->sql($_[0], 'SELECT coalesce(max(id), 0) FROM ledger'); }
