@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaManual;
 use Test::More;
 
 my @members = qw(london paris rome);
@@ -97,9 +98,23 @@ my ($first, $last) = (sort { $a <=> $b } keys %numbers)[ 0, -1 ];
 is(join(' ', grep { !$numbers{$_} } $first .. $last), '', 'pg_receivewal has gone on with the next primary, without a gap');
 
 # -- a subscription gets a new slot, as docs/replication-slots.md says
-$cluster->sql('rome', q{SELECT pg_create_logical_replication_slot('reader', 'pgoutput')});
+$cluster->sql('rome', $_->{text}) for PgHaManual::commands_of('docs/replication-slots.md', 'Before a switchover');
 $cluster->sql('rome', 'INSERT INTO news VALUES (3)');
 $cluster->poll('outside', 'SELECT count(*) FROM news WHERE id = 3', '1', 'with a new slot the subscription goes on');
+
+my $all_news = q{SELECT string_agg(id::text, ' ' ORDER BY id) FROM news};
+sub copy_again {
+    my ($primary, $has_slot) = @_;
+    my $rows = $cluster->sql($primary, $all_news);
+    isnt($cluster->sql('outside', $all_news), $rows, 'the subscriber has missed rows');
+    my %rest = (TRUNCATE => 'news', CREATE => "CONNECTION '" . uri(@members) . "' PUBLICATION news");
+    my @steps = PgHaManual::code_of('docs/replication-slots.md', 'After a failover', qr/^[A-Z]+ /);
+    $cluster->sql('outside', s/^(\w+).*\K[.]{3}/$rest{$1}/r) for grep { !$has_slot || !/slot_name = NONE/ } @steps;
+    $cluster->poll_rows('outside', $all_news, $rows, 'the new subscription has copied each row');
+    $cluster->sql($primary, 'INSERT INTO news SELECT max(id) + 1 FROM news');
+    $cluster->poll_rows('outside', $all_news, $cluster->sql($primary, $all_news), '... and gets the next one');
+}
+copy_again('rome', 1);
 
 # -- who needs a slot no more drops it on the primary
 kill 'TERM', $receiver;
@@ -107,4 +122,11 @@ $cluster->poll('rome', q{SELECT active FROM pg_replication_slots WHERE slot_name
 $cluster->sql('rome', q{SELECT pg_drop_replication_slot('backup')});
 $cluster->poll($_, q{SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'backup'}, '0', "$_ has dropped it as well") for qw(london paris);
 is($cluster->sql('paris', q{SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'cascade'}), '1', 'what somebody has made on a standby stays');
+
+# -- after a failover, the subscriber starts over without a slot
+$cluster->poll('rome', 'SELECT failover_possible FROM ha_cluster', 't', 'a failover is possible once more');
+$cluster->kill_everything('rome');
+my $next = $cluster->wait_primary(qw(london paris));
+$cluster->sql($next, 'INSERT INTO news VALUES (100)');
+copy_again($next, 0);
 done_testing();
