@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaArchive;
 use PgHaCluster;
+use PgHaManual;
 use Test::More;
 
 my @members = qw(london paris rome);
@@ -22,26 +23,38 @@ for my $name (qw(paris rome)) {
 sub three_vote { $cluster->poll('london', 'SELECT failover_possible, voters FROM ha_cluster', 't|3', $_[0]); }
 three_vote('three vote');
 
+$cluster->sql('london', 'CREATE ROLE replicator REPLICATION LOGIN');
+$cluster->poll('paris', q{SELECT count(*) FROM pg_roles WHERE rolname = 'replicator'}, 1, 'paris has the role');
+
+my $page = 'docs/topologies.md';
+sub in_steps { return PgHaManual::code_of($page, 'Standbys outside the cluster', $_[0]); }
+my ($library, $libraries) = in_steps(qr/^pg_ha$|_libraries$/);
+my ($to_remove, $to_create) = in_steps(qr/[.](?:echo|signal)$/);
+
 sub start_beside {
-    my ($name, @settings) = @_;
+    my ($name, $settings) = @_;
     my $node = $cluster->node($name);
     $cluster->must_run("$cluster->{bindir}/pg_basebackup", '-D', $node->{data}, '-h', $cluster->node('paris')->{host}, '-p', $cluster->node('paris')->{port},
         qw(-U postgres -c fast --no-sync));
-    PgHaCluster::write_file("$node->{data}/standby.signal", '');
-    $node->{command} = [ "$cluster->{bindir}/postgres", '-D', $node->{data},
-        map { ('-c', $_) } "port=$node->{port}", 'shared_preload_libraries=', 'archive_mode=off', 'wal_retrieve_retry_interval=200ms', @settings ];
+    $cluster->write_node_settings($name, wal_retrieve_retry_interval => "'200ms'");
+    my $file = "$node->{data}/postgresql.conf";
+    PgHaCluster::write_file($file, PgHaCluster::read_file($file) =~ s/^$libraries = '\K$library//mr);
+    PgHaCluster::append("$node->{data}/postgresql.auto.conf", $settings);
+    unlink "$node->{data}/$to_remove" or die "$to_remove: $!";
+    PgHaCluster::write_file("$node->{data}/$to_create", '');
     $cluster->start($name);
+    is($cluster->sql($name, "SHOW $libraries"), '', "$name runs without pg_ha");
 }
+# Without the members' restore_command, rows can arrive only by streaming.
 sub from_servers {
     my ($hosts, $ports) = map { my $key = $_; join ',', map { $cluster->node($_)->{$key} } @_ } qw(host port);
-    return ('restore_command=', 'primary_slot_name=',
-        "primary_conninfo=host=$hosts port=$ports user=postgres connect_timeout=3 target_session_attrs=prefer-standby");
+    return PgHaManual::settings_of($page, 'Cascading standby') =~ s/host=db2,db3,db1/host=$hosts port=$ports/r . "restore_command = ''\n";
 }
-my @from_archive = ('primary_conninfo=', 'restore_command=cp ' . $archive->dir . '/%f %p');
+my $from_archive = join '', map { "$_\n" } PgHaManual::code_of($page, 'Archive-only standby', qr/^(?!archive_timeout)\w+ = /);
 start_beside('fed', from_servers(qw(paris rome london)));
 start_beside('fed_by_paris', from_servers('paris'));
-start_beside('reader', @from_archive);
-start_beside('reader_of_one_timeline', @from_archive, 'recovery_target_timeline=current');
+start_beside('reader', $from_archive);
+start_beside('reader_of_one_timeline', "${from_archive}recovery_target_timeline = current\n");
 
 my $newest = 'SELECT coalesce(max(id), 0) FROM ledger';
 sub write_row {
@@ -81,4 +94,9 @@ $cluster->poll('reader', 'SELECT min_recovery_end_timeline FROM pg_control_recov
 is($cluster->sql('reader', q{SELECT now() - pg_last_xact_replay_timestamp() < '1 minute'}), 't', 'and says how late it is');
 is($cluster->sql('reader_of_one_timeline', $newest), '2', 'the one that was told to stay on its timeline has stayed');
 is($cluster->sql($primary, q{SELECT string_agg(name, ' ' ORDER BY name) FROM ha_members}), 'london paris rome', 'none is a member');
+
+# -- the cluster is lost
+$cluster->power_off(@members);
+is($cluster->sql('reader', PgHaManual::code_of($page, 'Archive-only standby', qr/^SELECT /), 90), 't', 'the reader of the archive is promoted');
+is($cluster->sql('reader', 'INSERT INTO ledger SELECT max(id) + 1, 0 FROM ledger RETURNING id'), 4, 'and accepts writes');
 done_testing();
