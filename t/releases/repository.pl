@@ -7,7 +7,9 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use File::Temp qw(tempdir);
+use IPC::Open2 qw(open2);
 use PgHaCluster;
+use PgHaManual;
 use Test::More;
 
 my $root = "$FindBin::Bin/../..";
@@ -48,11 +50,12 @@ sub download {
     return "rm -rf apt; mkdir -p apt/etc/apt/sources.list.d apt/etc/apt/apt.conf.d apt/var/lib/apt/lists/partial; "
         . "mkdir -p apt/var/cache/apt; cp $release/pg_ha.sources apt/etc/apt/sources.list.d; cd apt; "
         . "echo 'Dir \"$dir/apt\"; Dir::State::status \"/dev/null\";' >conf; export APT_CONFIG=\$PWD/conf; "
+        . "echo 'Acquire::https { CaInfo \"$dir/tls.crt\"; Proxy \"DIRECT\"; };' >>conf; "
         . 'apt-get update --error-on=any; apt-get download pg-ha-test';
 }
 
-plan skip_all => 'this test needs git, gpg, apt and dpkg-dev'
-    if (shell('for p in git gpg gpg-agent gpgv apt-get dpkg-buildpackage; do command -v $p; done'))[0];
+plan skip_all => 'this test needs git, gpg, apt, dpkg-dev, openssl and python3'
+    if (shell('for p in git gpg gpg-agent gpgv apt-get dpkg-buildpackage openssl python3; do command -v $p; done'))[0];
 
 my @versioned = qw(src/core/version.hpp src/server/shared/compat.hpp Makefile debian/changelog rpm/pg_ha.spec
     META.json);
@@ -118,6 +121,31 @@ must(download('signed'));
 ok(-s "$dir/apt/pg-ha-test_${version}_all.deb", 'apt accepts the signed repository');
 is((shell('gpg --dearmor <signed/pg_ha.asc >key.gpg; gpgv --keyring ./key.gpg signed/SHA256SUMS.asc signed/SHA256SUMS'))
     [0], 0, 'the published key verifies the checksums');
+
+# The manual's command, with a web server on loopback.
+must('mkdir www; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=127.0.0.1 '
+        . '-addext subjectAltName=IP:127.0.0.1 -keyout tls.key -out tls.crt');
+my $web_server = open2(my $announcement, my $input, 'python3', '-c', <<'END', $dir);
+import http.server, os, ssl, sys
+os.chdir(sys.argv[1] + "/www")
+tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+tls.load_cert_chain("../tls.crt", "../tls.key")
+server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), http.server.SimpleHTTPRequestHandler)
+server.socket = tls.wrap_socket(server.socket, server_side=True)
+sys.stderr = open("../www.log", "w", buffering=1)
+print(server.server_port, flush=True)
+server.serve_forever()
+END
+END { kill 'TERM', $web_server if $web_server }
+chomp(my $port = <$announcement> // die "the web server has not started\n");
+must('gpg -q --batch --passphrase "" --quick-generate-key ops@example.com ed25519 sign never');
+for my $command (map { $_->{text} } PgHaManual::commands_of('docs/install.md', 'The apt repository')) {
+    $command =~ s{(?<=://)[^/]+}{127.0.0.1:$port}g;
+    must('cd tree; ' . $command =~ s{/var/www/html}{$dir/www}r);
+}
+must('rm -r apt; ' . download('www/pg_ha'));
+ok(-s "$dir/apt/pg-ha-test_${version}_all.deb", 'with only pg_ha.sources, apt accepts the published repository');
+like(must('cat www.log'), qr{GET /pg_ha/\S*[.]deb \S+ 200}, 'the package has come from the web server');
 
 must('mv signed original');
 my %damage = (
