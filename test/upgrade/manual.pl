@@ -6,7 +6,9 @@ use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../t/lib";
-use PgHaCluster;
+use PgHaHost;
+use PgHaManual;
+use PgHaManualHosts;
 use PgHaUpgrade;
 use Test::More;
 use Time::HiRes qw(time);
@@ -14,49 +16,55 @@ use Time::HiRes qw(time);
 my %bindir = (old => $ENV{PG_HA_OLD_BINDIR}, new => $ENV{PG_HA_BINDIR});
 die "start scripts/soak major-upgrade\n" if grep { !$_ } values %bindir;
 
-my $cluster = PgHaCluster->new(limit => 600, bindir => $bindir{old});
-$cluster->start_all;
-$cluster->ledger->start;
-$cluster->ledger->wait(200, 'on the old version');
-$cluster->ledger->stop;
-PgHaUpgrade::drop_column_versions($cluster, 'london');
+my $hosts = PgHaManualHosts->new(limit => 900, bindir => $bindir{old});
+$hosts->add_program(pgbackrest => qq{PATH='$ENV{PATH}' exec pgbackrest "\$@"});    # the one that knows both versions
+my ($backups_off, $pause, $upgrade, $create, $analyze, $join, @more) =
+    PgHaManual::code_of('docs/major-upgrade.md', 'With pg_upgrade', qr/^(?:pg_|vacuumdb)/);
+is("@more", '', 'the procedure has no further command');
+
+$hosts->follow('docs/install.md', 'What create and join do', sub { $hosts->run($_) for 'db1', 'db1', 'db2 db3' });
+$hosts->wait_whole(120);
+$hosts->run_all('docs/backups.md', 'Setting up', 'db1');
+$hosts->make_primary('db1');
+$hosts->sql('db1', 'CREATE TABLE ledger (id bigint PRIMARY KEY, port int)');
+$hosts->ledger->start;
+$hosts->ledger->wait(200, 'on the old version');
+$hosts->ledger->stop;
+PgHaUpgrade::drop_column_versions($hosts, 'db1');
 my $sum = 'SELECT count(*), md5(string_agg(id::text, \' \' ORDER BY id)) FROM ledger';
-my $before = $cluster->sql('london', $sum);
+my $before = $hosts->sql('db1', $sum);
 
-# ---- stop: the standbys first, so that the primary has everything ---------------------------------------------------------
+# ---- stop: the standbys first, so that the primary has everything ---------------------------------------------------
 
+$hosts->on('db1', $_) for $backups_off, $pause;
 my $begin = time;
-$cluster->sql('london', 'SELECT ha_pause()');
-$cluster->stop($_) for qw(paris rome london);
-for my $name ($cluster->names) {    # a Debian host has a directory for each major version
-    rename $cluster->data($name) . $_, $cluster->data($name) . ".old$_" or die "$name$_: $!" for '', '.pg_ha';
-}
+$hosts->on($_, 'systemctl stop postgresql') for qw(db2 db3 db1);
 
-# ---- the primary --------------------------------------------------------------------------------------------------------
+# Each host turns to the new programs, and to a new data directory.
+my $old_data = $hosts->data('db1');
+my $stand_in = $hosts->dir . '/bin/pg_hactl';
+PgHaCluster::write_file($stand_in, PgHaCluster::read_file($stand_in) =~ s/\Q$bindir{old}\E/$bindir{new}/r);
+$hosts->{bindir} = $bindir{new};
+$hosts->set_data_directory($_, $hosts->data($_) . '.new') for $hosts->names;
 
-$cluster->{bindir} = $bindir{new};
-$cluster->init('london');
-chdir $cluster->dir or die $!;
-my @upgrade = ("$bindir{new}/pg_upgrade", '--old-bindir', $bindir{old}, '--new-bindir', $bindir{new}, '--old-datadir', $cluster->data('london') . '.old',
-    '--new-datadir', $cluster->data('london'), qw(--username postgres));
-note($cluster->must_run(@upgrade, '--check'));
-note($cluster->must_run(@upgrade));
-$cluster->start('london');
-is($cluster->sql('london', $sum), $before, 'the new version has each row');
-$cluster->sql('london', 'SELECT ha_bootstrap()');
-$cluster->poll('london', 'SELECT ha_is_primary()', 't', 'it is the primary of a new cluster');
-$cluster->sql('london', 'INSERT INTO ledger VALUES (-1, 0)');
+# ---- the primary ----------------------------------------------------------------------------------------------------
+
+$hosts->on('db1', 'initdb --data-checksums --encoding UTF8 --no-sync');
+my $paths = "PGBINOLD=$bindir{old} PGDATAOLD=$old_data PGDATANEW=\$PGDATA";
+note($hosts->on('db1', "$paths $_")) for "$upgrade --check", $upgrade;
+note($hosts->on('db1', $create));
+is($hosts->sql('db1', $sum), $before, 'the new version has each row');
+is($hosts->sql('db1', 'SHOW server_version_num') =~ s/\d{4}\z//r, PgHaUpgrade::version('new'), 'and is the new one');
+$hosts->poll('db1', 'SELECT ha_is_primary()', 't', 'it is the primary of a new cluster');
+$hosts->sql('db1', 'INSERT INTO ledger VALUES (-1, 0)');
 diag(sprintf 'nobody could write for %.1f s', time - $begin);
-$cluster->must_run("$bindir{new}/vacuumdb", qw(--all --analyze-in-stages -U postgres -h), $cluster->node('london')->{host}, '-p', $cluster->node('london')->{port});
+$hosts->on('db1', $analyze);
 
-# ---- the others are clones ------------------------------------------------------------------------------------------------
+# ---- the others are clones ------------------------------------------------------------------------------------------
 
-for my $name (qw(paris rome)) {
-    $cluster->clone($name, 'london');
-    $cluster->start($name);
-}
-$cluster->wait_ready('london');
-$cluster->kill_everything('london');
-my $next = $cluster->wait_primary(qw(paris rome));
-is($cluster->sql($next, "$sum WHERE id > 0"), $before, 'after a failover as well');
+$hosts->on($_, $join) for qw(db2 db3);
+$hosts->wait_ready('db1');
+$hosts->kill_everything('db1');
+my $next = $hosts->wait_primary(qw(db2 db3));
+is($hosts->sql($next, "$sum WHERE id > 0"), $before, 'after a failover as well');
 done_testing();
