@@ -16,6 +16,7 @@
 #include <concepts>
 #include <cstdint>
 #include <cstring>
+#include <endian.h>
 #include <string_view>
 #include <tuple>
 #include <type_traits>
@@ -98,10 +99,8 @@ template <class Sink, class Value> void encode(Sink &sink, const Value &value) {
         if (!value.empty())
             sink.append(value.data(), value.size());
     } else {
-        char bytes[sizeof(Value)];
-        for (std::size_t i = 0; i < sizeof(Value); i++)
-            bytes[i] = static_cast<char>(static_cast<std::uint64_t>(value) >> (8 * (sizeof(Value) - 1 - i)));
-        sink.append(bytes, sizeof(Value));
+        const std::uint64_t bytes = htobe64(static_cast<std::uint64_t>(value) << (64 - 8 * sizeof(Value)));
+        sink.append(reinterpret_cast<const char *>(&bytes), sizeof(Value));
     }
 }
 
@@ -115,15 +114,15 @@ template <class Value> bool decode(std::string_view &input, Value &value) {
         std::uint32_t size = 0;
         if (!decode(input, size) || input.size() < size)
             return false;
-        value = input.substr(0, size);
+        value = {input.data(), size};
         input.remove_prefix(size);
         return true;
     } else {
         if (input.size() < sizeof(Value))
             return false;
-        std::uint64_t number = 0;
-        for (std::size_t i = 0; i < sizeof(Value); i++)
-            number = number << 8 | static_cast<unsigned char>(input[i]);
+        std::uint64_t bytes = 0;
+        std::memcpy(&bytes, input.data(), sizeof(Value));
+        const std::uint64_t number = be64toh(bytes) >> (64 - 8 * sizeof(Value));
         if constexpr (std::is_enum_v<Value>)
             value = static_cast<Value>(static_cast<std::underlying_type_t<Value>>(number));
         else

@@ -574,8 +574,9 @@ struct Outcome {
 
 // ---- attaching a session to a backend ----
 
-// The backend reads an Attach after a Close of this portal, which begins no transaction.
-inline constexpr std::string_view attach_portal = "pg_ha attach";
+// The backend reads an Attach after a Close of this portal, which begins no transaction. One that stores statements
+// reads it after a Close of this statement, which costs less.
+inline constexpr std::string_view attach_name = "pg_ha attach";
 
 // It reads an AttachedStatement after a Parse of this text, which is the only way to get an unnamed statement.
 inline constexpr std::string_view unnamed_command = "-- pg_ha_router restores the unnamed statement";

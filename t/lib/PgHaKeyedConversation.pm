@@ -17,7 +17,8 @@ our @kinds = qw(search_path role setting columns hidden_table hidden_function ro
 my @numbers = ('amount', 'amount + ?', '?::int', '?::int + 1', '7 / ?', 'amount / tenant + ?', 'coalesce(?, amount)',
     'length(name)', 'abs(?::int)', 'tenant * ? + ?', 'public.noisy()', 'coalesce(?, 1 / tenant)', '1');
 my @other_values = ('name', 'name || ?', 'flag = NULL', q{'now'::timestamptz = now()}, q{'1/2/2000'::date},
-    q{'a\b'}, 'current_user', '1 AS ' . 'long' x 17, 'flag AND ?', '?::text::int');
+    q{'a\b'}, 'current_user', '1 AS ' . 'long' x 17, 'flag AND ?', '?::text::int',
+    'localtime(7) IS NULL');
 my @keys = (('id = ?') x 5, 'tenant = ? AND code = ?', 'id = ? AND tenant = ?',
     ('id = ? AND flag = NULL') x 2, 'id = ? AND 1 / tenant > 0', 'id = ? + 1', 'code = ?');
 my @parameters = (1, 1, 1, 2, 2, 2, 3, 4, 0, undef, 'x', 2_147_483_647);
@@ -26,6 +27,7 @@ sub new {
     my ($class, $seed, $name, @only) = @_;
     my $self = $class->SUPER::new($seed, $name, 'query');
     $self->{kinds} = [ ('query') x 4, @only ? @only : map { $self->pick(@kinds) } 1 .. 3 ];
+    push @{ $self->{kinds} }, 'transaction' if $self->below(2);
     $self->{statements} = [ map { $self->statement } 1 .. 3 ];
     return $self;
 }
@@ -109,6 +111,12 @@ sub pipeline_of {
 # The third run is the first that can reuse a plan.
 sub warm_up { my ($self, $statement) = @_; return map { ($self->run($statement), Sync => sync) } 1 .. 3; }
 
+sub next_step {
+    my ($self) = @_;
+    $self->{has_changed} = 0 if $self->{status} eq 'I';
+    return $self->SUPER::next_step;
+}
+
 # ---- the kinds of step ----
 
 sub query {
@@ -122,7 +130,8 @@ sub query {
 sub change {
     my ($self, @statements) = @_;
     my $text = $self->pick(@statements);
-    return PgHaConversation::elsewhere($text) if $self->{status} eq 'I' && $self->below(2);
+    my $can_wait = $self->{status} ne 'I' && ($self->{has_changed} || $text !~ /^GRANT|^REVOKE|FUNCTION/);
+    return PgHaConversation::elsewhere($text) if !$can_wait && $self->below(2);
     return $self->around($text);
 }
 
@@ -130,6 +139,7 @@ sub change {
 sub around {
     my ($self, $text) = @_;
     my $statement = $self->some_statement;
+    $self->{has_changed} = 1 if $self->{status} ne 'I';
     my $step = pipeline_of($self->warm_up($statement), named($text), Sync => sync, $self->run($statement));
     return { %$step, snapshot => 1 };
 }
@@ -151,7 +161,7 @@ sub role {
 
 sub setting {
     my ($self) = @_;
-    return $self->around($self->pick('SET ', 'SET ', 'SET LOCAL ') . $self->pick(
+    return $self->around('SET ' . $self->pick('', '', '', 'LOCAL ') . $self->pick(
         (map { ("transform_null_equals = $_") x 4, "standard_conforming_strings = $_" } qw(on off)),
         (map { "DateStyle = $_" } qw(DMY MDY)), map { "plan_cache_mode = $_" } qw(auto force_custom_plan)));
 }
@@ -222,6 +232,7 @@ sub change_before_bind {
     my ($self) = @_;
     my $statement = $self->some_statement;
     my $change = $self->pick($self->column_change, "SET search_path = $self->{name}_b", 'DISCARD PLANS');
+    $self->{has_changed} = 1;
     my $step = pipeline_of($self->warm_up($statement), $self->parsing($statement), named($change),
         map { $self->binding($statement) } 1, 2);
     return { %$step, snapshot => 1 };

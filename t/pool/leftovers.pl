@@ -22,9 +22,10 @@ my $cluster = start_server();
 
 # Returns a connection that has logged in as a pooled backend, and the body of its first routing::Settings.
 sub pooled_backend {
+    my ($capabilities) = @_;
     my $request = pack 'x29 N n x N N x C', 0, 0, 0, 0, 1;
     my $backend = PgHaWire->dial($cluster->node('london')->{port})->put(startup_packet('_pq_.pg_ha_router' => ''),
-        message('h', 'H' . pack 'N/a* N Q>', $request, 0, 3));
+        message('h', 'H' . pack 'N/a* N Q>', $request, 0, 3 | ($capabilities // 0)));
     my $settings;
     while ((my ($type, $body) = $backend->next_message) == 2) {
         return ($backend, $settings) if $type eq 'Z';
@@ -62,13 +63,14 @@ for my $state (sort keys %leftovers) {
 }
 
 # -- a backend that stores statements must not drop one that the router does not know
+my $stores_statements = 512;
 for my $case ([ 1, qr/^1; SELECT 1; ready I/ ], [ 0, qr/^FATAL XX000; closed .* has left a prepared statement\z/ ]) {
     my ($known, $expected) = @$case;
-    my ($backend, $settings) = pooled_backend();
+    my ($backend, $settings) = pooled_backend($stores_statements);
     $backend->must('PREPARE p AS SELECT 1');
     my $client = pack 'Q> N N n x N x x N/a* N', 2, 0, 0, 0, 0, $settings, 0;
     my $attach = 'A' . pack 'N/a* x13 C x18 N/a* Q> N', $client, 1, "\0" x 8, 2, $known;
-    my $answer = $backend->request(message('C', "Ppg_ha attach\0"), message('h', $attach), simple('SELECT 1'));
+    my $answer = $backend->request(message('C', "Spg_ha attach\0"), message('h', $attach), simple('SELECT 1'));
     like($answer =~ s/h; //gr . ' ' . $backend->error('M'), $expected, "the router knows $known of 1 statements");
 }
 

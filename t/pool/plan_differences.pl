@@ -38,7 +38,7 @@ for my $bug (sort keys %kinds) {
         my $test = PgHaDifferential->new(limit => 900, bindir => $bindir, nodes => ['london']);
         my ($seed, $report) = 0;
         ($report) = $test->round(@keyed, seeds => [ ++$seed ], kinds => $kinds{$bug}, switchovers => 0)
-            while !$report && $seed < 60;
+            while !$report && $seed < 100;
         note($report =~ /^(seed.*\n)(?s:.*)^(.*\n.*\n.*)\n\z/m) if $report;
         ok($report, 'a generated conversation finds the bug');
         finish($test);

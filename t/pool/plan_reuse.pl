@@ -20,6 +20,7 @@ $cluster->start_first;
 my $admin = PgHaWire->new($cluster->node('london')->{port})->must(<<'END');
 CREATE EXTENSION pg_stat_statements;
 CREATE ROLE app LOGIN SUPERUSER;
+CREATE ROLE reader;
 CREATE TYPE mood AS ENUM ('fine');
 CREATE TABLE item (id int PRIMARY KEY, shop int, code text, amount numeric(9, 2), name varchar(9), state mood,
     seen timestamptz, serial_number int, UNIQUE (shop, code));
@@ -32,6 +33,7 @@ CREATE TABLE part PARTITION OF parted FOR VALUES WITH (MODULUS 1, REMAINDER 0);
 CREATE TABLE secured (id int PRIMARY KEY); ALTER TABLE secured ENABLE ROW LEVEL SECURITY;
 CREATE TABLE deferred (id int PRIMARY KEY DEFERRABLE);
 CREATE VIEW shown AS TABLE item;
+GRANT SELECT ON item TO reader;
 ANALYZE item, tiny
 END
 my $pool = PgHaPool->new($cluster, 1);
@@ -62,9 +64,9 @@ is(run_often(6, $_, $one, $two), 0, "planned each time: $_") for
     'SELECT * FROM item WHERE shop = $1', 'SELECT * FROM item WHERE id <= $1', 'SELECT * FROM tiny WHERE id = $1',
     'SELECT * FROM item WHERE serial_number = $1 AND shop = 1', 'UPDATE item SET name = $1 WHERE id = $2',
     q{SELECT 'now'::timestamptz FROM item WHERE id = $1}, 'INSERT INTO log (what) VALUES ($1), ($2)',
-    'SELECT * FROM item a JOIN item b USING (id) WHERE id = $1',
+    'SELECT * FROM item a JOIN item b USING (id) WHERE id = $1', 'SELECT current_timestamp(7) FROM item WHERE id = $1',
     map { "SELECT * FROM $_ WHERE id = \$1" } qw(parted part secured deferred shown);
-is($pool->metric('pg_ha_router_unnamed_statements_total'), 6 * 20, 'the metric counts all of them');
+is($pool->metric('pg_ha_router_unnamed_statements_total'), 6 * 21, 'the metric counts all of them');
 
 my $read = 'SELECT name FROM item WHERE id = $1';
 $one->must('SET pg_ha.reuse_plans = off');
@@ -109,6 +111,18 @@ $one->must('DISCARD PLANS');
 run_often(3, $read, $one);
 is($one->request(message('E', pack 'Z* N', 'kept', 0), sync), 'n; SELECT 1; ready T', 'a portal outlasts its plan');
 $one->must('ROLLBACK');
+
+$one->must('SET ROLE reader; BEGIN');
+is(run_often(3, $read, $one), 2, 'a transaction reuses a plan');
+$admin->must('REVOKE SELECT ON item FROM reader');
+is($one->request(extended($read, 1), sync), 'ERROR 42501; ready E', 'but not after a REVOKE, which takes no lock');
+$one->must('ROLLBACK; RESET ROLE');
+
+# -- only the router sends lookups
+
+my $lookup = '-- pg_ha_router looks a plan up';
+is($two->request(parse('named', $lookup), sync) . ' ' . $two->types, 'ready I 1Z', 'a named statement is no lookup');
+is($two->request(parse('', $lookup), sync), 'FATAL 08P01; closed', 'the router refuses one from a client');
 
 # -- memory
 

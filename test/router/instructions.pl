@@ -17,19 +17,20 @@ use Proxies;
 use Test::More;
 
 options();
-my ($profiles) = @ARGV;
+my ($profile_directory) = @ARGV;
 my $requests = 500;
 
 my $cluster = PgHaCluster->new(limit => 1800, nodes => ['london'], more_ports => 1,
     settings => "autovacuum = off\nfsync = off\npg_ha.lease_duration = '30s'\n");
 my $dir = $cluster->dir;
 local $ENV{TMPDIR} = $dir;
-my @valgrind = (qw(valgrind -q --tool=callgrind --instr-atstart=no), "--callgrind-out-file=$dir/counts.%p");
+my @valgrind = (qw(valgrind -q --tool=callgrind), "--callgrind-out-file=$dir/counts.%p");
 $cluster->start_first;
 pgbench($cluster, $cluster->node('london')->{port}, qw(-i -q -s 1));
 $cluster->sql('london', 'CREATE ROLE trusted LOGIN IN ROLE pg_read_all_data, pg_write_all_data');
 $cluster->stop('london');
-$cluster->node('london')->{command} = [ @valgrind, "$cluster->{bindir}/postgres", '-D', $cluster->data('london') ];
+$cluster->node('london')->{command} =
+    [ @valgrind, '--dump-before=pg_backend_pid', "$cluster->{bindir}/postgres", '-D', $cluster->data('london') ];
 $cluster->start('london');
 $cluster->wait_primary;
 
@@ -59,23 +60,30 @@ my @loads = (
     'a login and a read' => sub { read_row(log_in($_[0]))->request(message('X')) },
 );
 
-sub order { my ($pid, @command) = @_; return $cluster->must_run('vgdb', "--pid=$pid", @command); }
+# Returns the profiles of the pooler and the backend since the last call. vgdb cannot reach a forked process.
+sub take_profiles {
+    my ($path) = @_;
+    $cluster->must_run('vgdb', "--pid=$path->{pid}", 'dump');
+    my $backend = $path->{clients}[0]->value('SELECT pg_backend_pid()');
+    my %profiles = (pooler => $path->{pid}, backend => $backend);
+    for my $value (values %profiles) {
+        my ($file) = glob "$dir/counts.$value.*";
+        $value = PgHaCluster::read_file($file);
+        unlink $file;
+    }
+    return %profiles;
+}
 
 sub count {
     my ($path, $name, $load) = @_;
-    my %pids = (pooler => $path->{pid}, backend => $path->{backend});
-    my $run = sub { $load->($path, $path->{clients}[ $_ % 2 ]) for 1 .. $_[0]; };
-    $run->(20);
-    order($_, 'zero') for values %pids;
-    $run->($requests);
-    return map {
-        order($pids{$_}, 'dump');
-        my ($file) = glob "$dir/counts.$pids{$_}.*";
-        my $profile = PgHaCluster::read_file($file);
-        unlink $file;
-        PgHaCluster::write_file("$profiles/" . "$path->{name} $_ $name.callgrind" =~ s/[ ,]+/-/gr, $profile);
-        thousands(sprintf '%.0f', ($profile =~ /^totals: (\d+)/m)[0] / $requests);
-    } qw(pooler backend);
+    my %profiles;
+    for my $count (20, $requests) {
+        $load->($path, $path->{clients}[ $_ % 2 ]) for 1 .. $count;
+        %profiles = take_profiles($path);
+    }
+    PgHaCluster::write_file("$profile_directory/" . "$path->{name} $_ $name" =~ s/[ ,]+/-/gr, $profiles{$_})
+        for keys %profiles;
+    return map { thousands(sprintf '%.0f', ($profiles{$_} =~ /^totals: (\d+)/m)[0] / $requests) } qw(pooler backend);
 }
 
 sub start_router {
@@ -94,8 +102,6 @@ for my $start (\&start_router, \&start_pgbouncer) {
     my $path = $start->();
     $path->{clients} = [ map { log_in($path) } 1, 2 ];
     $_->request(parse('read', "$text\$1"), sync) for @{ $path->{clients} };
-    $path->{backend} = $path->{clients}[0]->value('SELECT pg_backend_pid()');
-    order($_, qw(instrumentation on)) for @$path{qw(pid backend)};
     push @{ $counts{ $_->[0] } }, count($path, @$_) for pairs @loads;
     delete $path->{clients};
     Proxies::stop($cluster, $path);

@@ -3,6 +3,7 @@
 
 #include "socket.hpp"
 
+#include <openssl/crypto.h>
 #include <openssl/rand.h>
 
 namespace pg_ha::router {
@@ -43,10 +44,20 @@ Io::Operation SystemIo::compute(std::function<void()> work, std::function<void()
     return job;
 }
 
+// A call of OpenSSL costs as much as a tenth of a login, however few bytes it returns.
 std::string SystemIo::random_bytes(std::size_t count) {
-    std::string bytes(count, '\0');
-    if (RAND_bytes(reinterpret_cast<unsigned char *>(bytes.data()), static_cast<int>(count)) != 1)
-        throw std::runtime_error("could not generate random numbers");
+    constexpr std::size_t batch_bytes = 1024;
+    std::string &unused = unused_random_bytes_;
+    if (unused.size() < count) {
+        std::string batch(count + batch_bytes, '\0');
+        if (RAND_bytes(reinterpret_cast<unsigned char *>(batch.data()), static_cast<int>(batch.size())) != 1)
+            throw std::runtime_error("could not generate random numbers");
+        unused = std::move(batch);
+    }
+    const std::size_t rest = unused.size() - count;
+    std::string bytes = unused.substr(rest);
+    OPENSSL_cleanse(&unused[rest], count);
+    unused.resize(rest);
     return bytes;
 }
 

@@ -20,6 +20,7 @@ public:
 
 private:
     Workers workers_{*this};
+    std::string unused_random_bytes_;
 };
 
 } // namespace pg_ha::router

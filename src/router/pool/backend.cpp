@@ -40,6 +40,7 @@ Backend::Event Backend::receive(const Piece &piece, std::string &to_client) {
         return take_report(piece);
     if (piece.type == 'Z')
         note_ready(piece);
+    has_parsed_ = has_parsed_ || piece.type == '1' || piece.type == 'E'; // a lookup that fails leaves a statement too
     return steps_.empty() ? Event::answer : step_piece(piece);
 }
 
@@ -58,6 +59,7 @@ Backend::Event Backend::take_report(const Piece &piece) {
     const std::string_view body = piece.whole() ? piece.body() : "";
     if (routing::LookupResult result; routing::decode_message(body, result)) {
         lookups_.take(result);
+        has_parsed_ = true;
         return result.is_hit ? Event::plan_reused : Event::none;
     }
     if (routing::Reached reached; routing::decode_message(body, reached))

@@ -197,6 +197,7 @@ private:
     void send_attach(const SessionState &state, const AttachOptions &options, HeldStatements::Difference &difference);
     void send_without_attach(const SessionState &state, bool drops_statements);
     void send_close(char kind, std::string_view name);
+    void announce_attach();
     void restore_unnamed(const Statement *statement);
     void prepare_again(const std::string &name, const Statement *statement);
 
@@ -215,6 +216,7 @@ private:
     bool in_transaction_ = false;
     bool is_terminating_ = false;
     bool rolls_back_ = false;
+    bool has_parsed_ = false; // since the last change of the client, so it may have an unnamed statement
     std::uint64_t ready_count_ = 0;
     routing::Position search_from_;
     Reports reports_;

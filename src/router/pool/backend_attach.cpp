@@ -102,8 +102,9 @@ void Backend::send_attach(const SessionState &state, const AttachOptions &option
         if (has_settings_of(state) && options.resume.empty())
             next.settings = state.settings;
         next.statements = static_cast<std::uint32_t>(state.statements.named().size());
-        routing::encode_fields(client, next);
-        send_close('S', ""); // a request that fails early would not replace it
+        put_fields(client, next);
+        if (std::exchange(has_parsed_, false))
+            send_close('S', ""); // a request that fails early would not replace it
         applied_.unnamed = 0;
     }
     const std::string sequences = attach.replaces_sequences && !is_read_only_ ? state.encoded_sequences() : "";
@@ -113,7 +114,7 @@ void Backend::send_attach(const SessionState &state, const AttachOptions &option
         attach.settings = state.settings;
     if (attach.replaces_custom_settings)
         attach.custom_settings = state.custom_settings;
-    send_close('P', routing::attach_portal);
+    announce_attach();
     put_routing(to_server, attach);
     awaits_outcome_ = !options.resume.empty();
     applied_.client = options.client.cancel_key;
@@ -124,13 +125,17 @@ void Backend::send_attach(const SessionState &state, const AttachOptions &option
 }
 
 void Backend::send_close(char kind, std::string_view name) {
-    put_message(to_server, 'C', kind + zero_terminated(name));
+    const std::size_t start = begin_message(to_server, 'C');
+    ((to_server += kind) += name) += '\0';
+    end_message(to_server, start);
     steps_.push_back({Step::Kind::closing});
 }
 
+void Backend::announce_attach() { send_close(applied_.statements.stores ? 'S' : 'P', routing::attach_name); }
+
 void Backend::check_login() {
     reports_.admitted.is_repeatable = false;
-    send_close('P', routing::attach_portal);
+    announce_attach();
     put_routing(to_server, routing::CheckLogin{});
     put_message(to_server, 'H', "");
 }

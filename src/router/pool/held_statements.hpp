@@ -6,6 +6,7 @@
 
 #include "statements.hpp"
 
+#include <unordered_map>
 #include <vector>
 
 namespace pg_ha::router {
@@ -55,8 +56,8 @@ private:
 
     std::map<std::string, Held> named_;
     std::optional<Version> version_ = 0;
-    std::uint32_t count_ = 0;                 // of the backend's named statements, at most
-    std::map<std::uint64_t, Version> stored_; // by cancel key; it replaces named_ and the parked statements
+    std::uint32_t count_ = 0;                           // of the backend's named statements, at most
+    std::unordered_map<std::uint64_t, Version> stored_; // by cancel key; it replaces named_ and the parked statements
 
     // By digest and place.
     std::map<std::pair<Digest, std::uint16_t>, Version> parked_;

@@ -18,9 +18,19 @@ void put_message(std::string &out, char type, std::string_view body);
 std::size_t begin_message(std::string &out, char type);
 void end_message(std::string &out, std::size_t start);
 
+// As routing::encode_fields(), but the string grows only once.
+template <class Record> void put_fields(std::string &out, const Record &record) {
+    routing::EncodedSize size;
+    routing::encode_fields(size, record);
+    out.resize(out.size() + size.bytes);
+    routing::MemorySink sink{&out[out.size() - size.bytes]};
+    routing::encode_fields(sink, record);
+}
+
 template <class Message> void put_routing(std::string &out, const Message &message) {
     const std::size_t start = begin_message(out, routing::message_type);
-    routing::encode_message(out, message);
+    out += Message::kind;
+    put_fields(out, message);
     end_message(out, start);
 }
 

@@ -17,6 +17,8 @@ void ClientLogin::take_from_client(const Piece &piece) {
 }
 
 void ClientLogin::admit(std::string_view messages, LoginResult result) {
+    core_.to_client.reserve(core_.to_client.size() + messages.size() + 2 * routing::cancel_tail_bytes);
+    core_.conversation.parameters.reserve(messages.size());
     for_each_message(messages, [&](const Piece &piece) {
         if (std::string_view given = piece.body();
             piece.type == 'K' && (core_.identity.is_pooled() || routing::decode(given, result.cancel_key))) {

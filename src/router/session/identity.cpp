@@ -10,10 +10,12 @@ namespace {
 
 std::string without_application_name(std::string_view parameters) {
     std::string kept;
+    kept.reserve(parameters.size());
     while (!parameters.empty()) {
         const std::string_view name = take_string(parameters);
         const std::string_view value = take_string(parameters);
-        kept += zero_terminated(name) + zero_terminated(name == "application_name" ? "" : value);
+        (kept += name) += '\0';
+        (kept += name == "application_name" ? "" : value) += '\0';
     }
     return kept;
 }
@@ -24,7 +26,7 @@ std::string kind_of_connection(const SessionOptions &options) {
     routing::decode_fields(options.client_facts, facts);
     facts.cancel_tail = {};
     std::string kind;
-    routing::encode_fields(kind, facts);
+    put_fields(kind, facts);
     for (const bool flag :
          {options.read_only, options.splits, options.client_uses_tls, options.reports_seen, options.keep_passwords})
         routing::encode(kind, flag);

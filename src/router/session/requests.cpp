@@ -10,6 +10,9 @@ namespace pg_ha::router {
 
 namespace {
 
+// What usually follows a Parse or a Bind.
+constexpr std::size_t usual_rest_bytes = 96;
+
 std::size_t size_of(const StatementChange &change) {
     return sizeof(change) + change.name.size() + change.parse_message.size();
 }
@@ -71,6 +74,8 @@ void Requests::add(const Piece &piece, bool was_sent) {
         request.kept = false;
     }
     if (request.kept) {
+        if (request.bytes.empty() && !request.simple)
+            request.bytes.reserve(piece.bytes.size() + usual_rest_bytes);
         request.bytes += piece.bytes;
         kept_bytes_ += piece.bytes.size();
     }

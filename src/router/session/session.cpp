@@ -16,6 +16,13 @@ bool begins_request(const Piece &piece) {
     return piece.first && piece.type != 'c' && piece.type != 'd' && piece.type != 'f' && piece.type != 'H';
 }
 
+bool is_unnamed_parse(const Piece &piece) { return piece.type == 'P' && piece.first && piece.body().starts_with('\0'); }
+
+// A backend does not answer one as PostgreSQL would.
+bool is_lookup(const Piece &piece) {
+    return is_unnamed_parse(piece) && piece.body().substr(1).starts_with(routing::lookup_command);
+}
+
 } // namespace
 
 Session::Session(const StartupPacket &startup, SessionOptions options, Counters &counters)
@@ -60,6 +67,10 @@ void Session::client_piece(const Piece &piece) {
         core_.counters.refused["invalid_input"]++;
         return end_now(Error{"08P01", "invalid frontend message type " + std::to_string(routing::message_type)});
     }
+    if (is_lookup(piece)) {
+        core_.counters.refused["invalid_input"]++;
+        return end_now(Error{"08P01", "the text of this statement is reserved for pg_ha_router"});
+    }
     // A server would close the connection without a message, and the request would seem worth a second attempt.
     if (is_too_long_for_server(piece)) {
         core_.counters.refused["invalid_input"]++;
@@ -79,7 +90,7 @@ void Session::client_piece(const Piece &piece) {
         core_.main().send(piece.bytes);
     else if (is_sent)
         core_.main().to_server += piece.bytes;
-    if (piece.type == 'P' && piece.first && piece.body().starts_with('\0'))
+    if (is_unnamed_parse(piece))
         core_.counters.unnamed_statements++;
     conversation.from_client(piece, is_sent, core_.to_client);
     if (!forwards && !conversation.requests().is_tracked())

@@ -60,7 +60,7 @@ void Process::take_request(char type, std::string_view body) {
         send('2');
     } else if (type == 'E') {
         execute(portal_);
-    } else if (type == 'C' && first.substr(1) == routing::attach_portal) {
+    } else if (type == 'C' && first.substr(1) == routing::attach_name) {
         expects_attach_ = true;
     } else if (type == 'C') {
         statements_.erase(first.substr(1));

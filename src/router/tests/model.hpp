@@ -263,7 +263,7 @@ private:
             send('2');
         } else if (type == 'E') {
             skipping_ = !execute(portal_, false);
-        } else if (type == 'C' && first.substr(1) != routing::attach_portal) {
+        } else if (type == 'C' && first.substr(1) != routing::attach_name) {
             statements.erase(first.substr(1));
             send('3');
         }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "attach.hpp"
 
+#include "backend_internals.hpp"
 #include "custom_settings.hpp"
 #include "leftovers.hpp"
 #include "login_check.hpp"
@@ -41,9 +42,17 @@ void note_closed_portal(Portal /*portal*/) {
     attach_is_announced = !IsTransactionOrTransactionBlock();
 }
 
+void note_statement_lookup(const char *name) {
+    if (name[0] == routing::attach_name[0] && name == routing::attach_name && !IsTransactionOrTransactionBlock())
+        attach_is_announced = true;
+    else
+        enter_stored_statement(name);
+}
+
 // Most changes of the client need no catalog, and so no transaction.
 void attach_session(const routing::Attach &attach) {
-    if (!routed.is_pooled() && !(attach.client.empty() && attach.resume.empty() && attach.statements_of == 0))
+    if ((!routed.is_pooled() && !(attach.client.empty() && attach.resume.empty())) ||
+        (!routed.stores_statements && attach.statements_of != 0))
         reject_router_message();
     routing::PooledClient client;
     const bool changes_client = !attach.client.empty();
@@ -101,9 +110,15 @@ void attach_session(const routing::Attach &attach) {
 
 // Like a cursor WITH HOLD, a portal that is created outside a transaction outlasts all later ones.
 void expect_attach() {
-    if (has_attach_portal || !routed.attaches || GetPortalByName(routing::attach_portal.data()) != nullptr)
+    if (routed.stores_statements) {
+        attach_is_announced = false;
+        if (static bool is_watching = false; !std::exchange(is_watching, true))
+            watch_statement_lookups(note_statement_lookup);
         return;
-    Portal portal = CreatePortal(routing::attach_portal.data(), false, false);
+    }
+    if (has_attach_portal || !routed.attaches || GetPortalByName(routing::attach_name.data()) != nullptr)
+        return;
+    Portal portal = CreatePortal(routing::attach_name.data(), false, false);
     ResourceOwnerDelete(std::exchange(portal->resowner, nullptr));
     portal->status = PORTAL_DONE;
     portal->visible = false;

@@ -50,6 +50,7 @@ struct StoredPlan {
 struct MissedLookup {
     PlanKey key;
     uint64 catalog_version;
+    bool has_notice; // which each Parse of the statement would have to send again
     int type_count;
     Oid types[routing::looked_up_types_max];
 };
@@ -198,7 +199,8 @@ bool can_take_snapshot() {
            (FirstSnapshotSet || !IsolationIsSerializable() || !(XactDeferrable || RecoveryInProgress()));
 }
 
-// As a Parse does, this takes a snapshot and then the table's lock, which brings the latest invalidations.
+// As a Parse does, this takes a snapshot and the table's lock. It reads the invalidations even if the transaction has
+// that lock already, because REVOKE takes none.
 bool claim(const StoredPlan *plan) {
     if (!is_current(plan) || !can_take_snapshot())
         return false;
@@ -206,6 +208,7 @@ bool claim(const StoredPlan *plan) {
     const RangeTblEntry *table = table_of_statement(plan->statement);
     if (!planted(Bug::reuse_takes_no_lock) && !ConditionalLockRelationOid(table->relid, table->rellockmode))
         return false;
+    AcceptInvalidationMessages();
     if ((matches_search_path(plan->statement->search_path) || planted(Bug::reuse_ignores_search_path)) &&
         is_current(plan))
         return true;
@@ -220,8 +223,12 @@ void report_activity(const CachedPlanSource *statement) {
     pgstat_report_query_id(static_cast<const Query *>(linitial(statement->query_list))->queryId, false);
 }
 
-void look_up_plan() {
-    CachedPlanSource *lookup = newest_saved_statement();
+// A named statement could outlast its lender.
+bool is_unnamed(const CachedPlanSource *statement) {
+    return strcmp(statement->query_context->name, "unnamed prepared statement") == 0;
+}
+
+void look_up_plan(CachedPlanSource *lookup) {
     const int type_count = lookup->num_params - routing::lookup_hash_types;
     if (type_count < 0 || type_count > routing::looked_up_types_max)
         reject_router_message();
@@ -233,8 +240,10 @@ void look_up_plan() {
     send_to_router(routing::LookupResult{key.parse, is_hit});
     awaits_missed_parse = !is_hit;
     if (is_hit) {
+        QueryCancelHoldoffCount = QueryCancelHoldoffCount + 1; // an error would leave half of the message unread
         if (receive_from_router(routing::looked_up_bytes_max + sizeof(uint32), 'P') != plan->parse)
             reject_router_message();
+        QueryCancelHoldoffCount = QueryCancelHoldoffCount - 1;
         dlist_move_tail(&recent_plans, &plan->node);
         lend(plan, lookup);
         return report_activity(lookup);
@@ -243,6 +252,7 @@ void look_up_plan() {
         drop_plan(plan);
     missed_lookup.key = key;
     missed_lookup.catalog_version = catalog_version;
+    missed_lookup.has_notice = false;
     missed_lookup.type_count = type_count;
     std::copy_n(lookup->param_types + routing::lookup_hash_types, type_count, missed_lookup.types);
 }
@@ -250,14 +260,14 @@ void look_up_plan() {
 } // namespace
 
 bool look_up_plan_if_asked() {
-    if (std::exchange(awaits_missed_parse, false)) {
+    if (std::exchange(awaits_missed_parse, false) && is_unnamed(newest_saved_statement())) {
         watch_unnamed_statement(newest_saved_statement(), nullptr);
         return false;
     }
     if (debug_query_string == nullptr || debug_query_string[0] != routing::lookup_command[0] ||
-        debug_query_string != routing::lookup_command)
+        debug_query_string != routing::lookup_command || !is_unnamed(newest_saved_statement()))
         return false;
-    without_errors(look_up_plan);
+    look_up_plan(newest_saved_statement());
     return awaits_missed_parse;
 }
 
@@ -272,11 +282,13 @@ void after_bind() {
         return;
     }
     unnamed_statement = nullptr;
-    if (guc_reuse_plans && statement->is_valid && !IsAbortedTransactionBlockState() &&
+    if (guc_reuse_plans && statement->is_valid && !missed_lookup.has_notice && !IsAbortedTransactionBlockState() &&
         missed_lookup.catalog_version == catalog_version && missed_lookup.key == current_key(missed_lookup.key.parse) &&
         is_reusable_statement(statement))
         store_plan(statement);
 }
+
+void note_notice_for_reuse() { missed_lookup.has_notice = true; }
 
 void forget_missed_lookup() { awaits_missed_parse = false; }
 

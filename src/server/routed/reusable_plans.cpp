@@ -24,27 +24,6 @@ namespace {
 
 template <class Type> const Type *node_as(const void *node) { return static_cast<const Type *>(node); }
 
-// ---- the text ----
-
-// The scanner sends a message for a name that it truncates, and can send one for a backslash.
-bool may_cause_scanner_message(std::string_view text) {
-    constexpr std::size_t name_bytes_max = NAMEDATALEN - 1;
-    std::size_t word_bytes = 0;
-    std::size_t last_quote = std::string_view::npos;
-    for (std::size_t at = 0; at < text.size(); at++) {
-        const char c = text[at];
-        word_bytes = isalnum(static_cast<unsigned char>(c)) != 0 || c == '_' || c == '$' ? word_bytes + 1 : 0;
-        if (c == '\\' || word_bytes > name_bytes_max)
-            return true;
-        if (c != '"')
-            continue;
-        if (last_quote != std::string_view::npos && (at == last_quote + 1 || at > last_quote + 1 + name_bytes_max))
-            return true;
-        last_quote = at;
-    }
-    return false;
-}
-
 // ---- expressions ----
 
 // With the values of the parameters, the planner evaluates what has become constant, and drops what has become
@@ -225,8 +204,7 @@ bool is_reusable_statement(const CachedPlanSource *statement) {
         return false;
     return is_reusable_table(table_of_statement(statement)) && is_reusable_filter(query->jointree->quals) &&
            is_reusable_filter(query->limitCount) && is_reusable_filter(query->limitOffset) &&
-           are_reusable_targets(query->targetList) && are_reusable_targets(query->returningList) &&
-           !may_cause_scanner_message(statement->query_string);
+           are_reusable_targets(query->targetList) && are_reusable_targets(query->returningList);
 }
 
 // A sequential scan is refused, because it is right only while the table is small.

@@ -208,10 +208,12 @@ int put_message(char type, const char *data, std::size_t size) {
         return routed.logged_in ? put_error(body) : put_login_error(body);
     case 'Z':
         return put_ready(body);
-    case 'A':
     case 'N':
-        if (type == 'N' && is_for_earlier_client(body))
+        if (is_for_earlier_client(body))
             return 0;
+        note_notice_for_reuse();
+        [[fallthrough]];
+    case 'A':
         // Either may tell the client of a commit whose request is still running.
         if (routed.logged_in && routed.attaches && (type == 'A' || has_committed_in_request()))
             report_seen();

@@ -28,6 +28,7 @@ struct RoutedSession {
     bool carries_tickets = false;
     bool carries_transactions = false;
     bool reports_lock_waits = false;
+    bool stores_statements = false; // only in a pool
     const char *router_address = "";
     uint64 ready_count = 0; // ReadyForQuery messages so far, which is the number of the current request
 
@@ -39,7 +40,13 @@ extern RoutedSession routed;
 // A sink for routing::encode().
 struct Buffer {
     StringInfoData bytes;
-    void append(const char *data, std::size_t size) { appendBinaryStringInfo(&bytes, data, static_cast<int>(size)); }
+    void append(const char *data, std::size_t size) {
+        if (size >= static_cast<std::size_t>(bytes.maxlen - bytes.len))
+            enlargeStringInfo(&bytes, static_cast<int>(size));
+        memcpy(bytes.data + bytes.len, data, size);
+        bytes.len += static_cast<int>(size);
+        bytes.data[bytes.len] = '\0';
+    }
     std::string_view view() const { return {bytes.data, static_cast<std::size_t>(bytes.len)}; }
 };
 Buffer new_buffer(); // in the current memory context

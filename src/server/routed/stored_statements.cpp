@@ -157,11 +157,6 @@ void enter_name(StoredName *name) {
     entered_name_count++;
 }
 
-void before_lookup(const char *name) {
-    if (StoredName *stored = find_name(current_client, name).found)
-        enter_name(stored);
-}
-
 // The statements that the client has prepared on this backend are dropped. The router sends them when it returns.
 void empty_table_of_postgres() {
     current_client = nullptr;
@@ -319,7 +314,6 @@ void create_store() {
     store_context = AllocSetContextCreateInternal(TopMemoryContext, "pg_ha stored statements", 0, 8192, 65536);
     definitions = create_store_table("pg_ha definitions", sizeof(DefinitionKey), sizeof(Definition));
     stored_clients = create_store_table("pg_ha stored clients", sizeof(uint64), sizeof(StoredClient));
-    watch_statement_lookups(before_lookup);
 }
 
 } // namespace
@@ -354,6 +348,11 @@ void load_statements(const routing::Attach &attach) {
     if (client->names == NIL)
         remove_client(std::exchange(current_client, nullptr));
     forget_oldest_clients();
+}
+
+void enter_stored_statement(const char *name) {
+    if (StoredName *stored = find_name(current_client, name).found)
+        enter_name(stored);
 }
 
 void enter_all_stored_statements() {

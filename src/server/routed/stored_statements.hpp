@@ -16,6 +16,9 @@ namespace pg_ha {
 bool needs_catalog_to_store(std::string_view statements);
 void load_statements(const routing::Attach &attach);
 
+// Before PostgreSQL finds, adds or removes this name in its table.
+void enter_stored_statement(const char *name);
+
 // Before pg_prepared_statements reads PostgreSQL's table.
 void enter_all_stored_statements();
 
