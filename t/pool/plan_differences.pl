@@ -26,19 +26,21 @@ for my $pool_size (0, 2) {
     finish($test);
 }
 
-# Each control draws the kinds of step that can show its bug, so that it ends soon.
-my %kinds = (catalog => [qw(hidden_table hidden_function)], search_path => ['search_path'], settings => ['setting'],
-    role => ['role'], row_security => ['row_security'], folding => ['query']);
-%kinds = ((map { ("reuse_ignores_$_" => $kinds{$_}) } keys %kinds), reuse_takes_no_lock => ['locks']);
-for my $bug (sort keys %kinds) {
+# Each control draws the kinds of step that can show its bug, and begins at a seed that finds it soon.
+my %controls = (reuse_ignores_catalog => [ 7, qw(hidden_table hidden_function) ], reuse_ignores_role => [ 32, 'role' ],
+    reuse_ignores_search_path => [ 2, 'search_path' ], reuse_ignores_settings => [ 32, 'setting' ],
+    reuse_ignores_row_security => [ 17, 'row_security' ], reuse_ignores_folding => [ 9, 'query' ],
+    reuse_takes_no_lock => [ 1, 'locks' ]);
+for my $bug (sort keys %controls) {
     subtest "control: $bug" => sub {
         my $bindir = $ENV{PG_HA_PLANTED_BINDIR} // '';
         plan(skip_all => 'needs the module of `make planted-module`, as scripts/test has it') if !-x "$bindir/postgres";
         local $ENV{PG_HA_PLANTED_BUG} = $bug;
         my $test = PgHaDifferential->new(limit => 900, bindir => $bindir, nodes => ['london']);
-        my ($seed, $report) = 0;
-        ($report) = $test->round(@keyed, seeds => [ ++$seed ], kinds => $kinds{$bug}, switchovers => 0)
-            while !$report && $seed < 100;
+        my ($first, @kinds) = @{ $controls{$bug} };
+        my ($seed, $report) = $first;
+        ($report) = $test->round(@keyed, seeds => [ $seed++ ], kinds => \@kinds, switchovers => 0)
+            while !$report && $seed < $first + 200;
         note($report =~ /^(seed.*\n)(?s:.*)^(.*\n.*\n.*)\n\z/m) if $report;
         ok($report, 'a generated conversation finds the bug');
         finish($test);
