@@ -8,6 +8,7 @@
 #   lost transaction   a transaction block that stays open through a switchover fails with 40001
 #   lost value         currval() and lastval() lack a value that a lost transaction has drawn
 #   pinned session     a session with state that cannot move ends with its server
+#   repeated notice    a request that a change of primary has interrupted sends its notices again
 #   failed replay      on the split port, a read-only block needs the primary, which contradicts an earlier answer
 package PgHaDifferential;
 
@@ -71,10 +72,11 @@ sub receive {
     return \@messages;
 }
 
-# Leaves out what differs between any two servers: the OIDs of tables, and the source file and line of an error.
+# Leaves out what differs between any two servers: the OIDs of tables, the number of a temporary schema, and the source
+# file and line of an error.
 sub comparable {
     my ($type, $body) = @{ $_[0] };
-    $body = join ' ', sort grep { !/^[FL]/ } split /\0/, $body if $type =~ /^[EN]\z/;
+    $body = join ' ', sort grep { !/^[FL]/ } split /\0/, $body =~ s/pg_temp_\d+/pg_temp/gr if $type =~ /^[EN]\z/;
     $body = join ' ', unpack 'n/(Z* x4 n N s> l> n)', $body if $type eq 'T';
     return "$type " . $body =~ s/([^ -~])/sprintf '\\%02x', ord $1/ger;
 }
@@ -130,6 +132,16 @@ sub documented {
     return;
 }
 
+# Those of the first attempt must be the first ones of a direct run. Returns their number.
+sub drop_repeated_notices {
+    my ($direct, $routed) = @_;
+    my ($own, $all) = map { [ map { comparable($_) } grep { $_->[0] eq 'N' } @$_ ] } $direct, $routed;
+    my $count = @$all - @$own;
+    return 0 if $count <= 0 || $count > @$own || "@$all[0 .. $count - 1]" ne "@$own[0 .. $count - 1]";
+    splice @$routed, (first { $routed->[$_][0] eq 'N' } 0 .. $#$routed), $count;
+    return $count;
+}
+
 # The step has been sent to the router. It runs directly only if the router has not refused it for a documented reason.
 sub finish_step {
     my ($self, $pair, $step) = @_;
@@ -151,6 +163,7 @@ sub finish_step {
     my $direct = receive($pair->{direct}->put($step->{bytes}), $step);
     die "the reference server has not answered: $step->{text}\n" if $direct->[-1][0] ne 'Z';
     $conversation->learn($step, $direct);
+    $self->{counts}{'repeated notice'}++ if $step->{is_in_flight} && drop_repeated_notices($direct, $routed);
     $self->{counts}{steps}++;
     $self->{counts}{messages} += @$direct;
     return $self->compare($pair, lines($pair->{direct}, $step, $direct), lines($pair->{routed}, $step, $routed));
@@ -221,7 +234,7 @@ sub switch_over {
         my ($unit) = @_;
         for (@in_flight) {
             my ($pair, $step) = @$_;
-            $step->{text} = "meanwhile: $step->{text}";
+            @$step{qw(text is_in_flight)} = ("meanwhile: $step->{text}", 1);
             sleep $unit * $pair->{conversation}->below(20);
             $pair->{routed}->put($step->{bytes});
         }
