@@ -106,6 +106,7 @@ sub compare {
             push @{ $run->{slices} }, $slice if $round > 0;
         }
     }
+    PgHaCluster::is_running($_->{pid}) or $cluster->give_up("the client of $_->{path}{name} has ended early") for @runs;
     kill $_, map { $_->{pid} } @runs for qw(ALRM CONT);
     read_log($cluster, $_) for @runs;
     return map { figures_of($_) } @runs;

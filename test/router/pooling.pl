@@ -23,6 +23,16 @@ my %option = options(rounds => 7);
 my $pool_size = 20;
 local $ENV{PGPASSWORD} = $ScramUser::password;
 
+# A load that writes leaves dead rows, and more of them on servers that have more paths.
+sub fill_tables {
+    my ($servers) = @_;
+    my $primary = $servers->find_primary;
+    pgbench($servers, $servers->node($primary)->{port}, qw(-i -q -s 4 -F 80));
+    $servers->sql($primary, 'CHECKPOINT');
+    return $servers->poll($primary, 'SELECT bool_and(replay_lsn >= pg_current_wal_flush_lsn()) FROM pg_stat_replication',
+        't', 'the standbys have the tables');
+}
+
 sub start_cluster {
     my $cluster = PgHaCluster->new(limit => 7200, more_ports => 2, segment_mb => 16, settings => <<'END');
 shared_buffers = 256MB
@@ -35,7 +45,7 @@ END
     enable_tls($cluster);
     $cluster->start_all(\&ScramUser::create);
     my $primary = $cluster->wait_whole;
-    pgbench($cluster, $cluster->node($primary)->{port}, qw(-i -q -s 4 -F 80));
+    fill_tables($cluster);
     $cluster->sql($primary, 'CREATE ROLE trusted LOGIN; GRANT pg_read_all_data, pg_write_all_data TO trusted, app');
     return ($cluster, $primary);
 }
@@ -106,6 +116,7 @@ sub compare {
         }
         print row('', '', 'router to earlier release', (map { ('', ratio($figures[2]{$_}, $figures[-1]{$_})) }
             qw(tps all_us)), '', '') if $paths[-1]{name} eq 'earlier release';
+        fill_tables($_) for ($load->{arguments} // '') =~ /-N/ ? ($cluster, $earlier_cluster // ()) : ();
     }
     return Proxies::stop($cluster, @paths);
 }
