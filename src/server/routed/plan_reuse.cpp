@@ -171,7 +171,8 @@ void end_unnamed_statement(void *argument) {
 }
 
 void watch_unnamed_statement(CachedPlanSource *statement, const StoredPlan *lender) {
-    auto *watch = static_cast<UnnamedStatement *>(MemoryContextAlloc(statement->query_context, sizeof(UnnamedStatement)));
+    auto *watch =
+        static_cast<UnnamedStatement *>(MemoryContextAlloc(statement->query_context, sizeof(UnnamedStatement)));
     *watch = {{end_unnamed_statement, watch, nullptr}, statement, lender};
     MemoryContextRegisterResetCallback(statement->query_context, &watch->on_end);
     unnamed_statement = watch;
