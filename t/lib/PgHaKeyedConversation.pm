@@ -222,8 +222,9 @@ sub locks {
     my ($self) = @_;
     return if $self->{status} ne 'I';
     my $statement = $self->some_statement;
-    my @locks = named(q{SELECT relname, mode, (SELECT count(*) FROM pg_prepared_statements) FROM pg_locks JOIN pg_class c
-        ON c.oid = relation WHERE pid = pg_backend_pid() AND relname !~ '^pg_' ORDER BY 1, 2} =~ s/\s+/ /gr);
+    my @locks = named(q{SELECT relname, mode, (SELECT count(*) FROM pg_prepared_statements)
+        FROM pg_locks JOIN pg_class c ON c.oid = relation
+        WHERE pid = pg_backend_pid() AND relname !~ '^pg_' ORDER BY 1, 2} =~ s/\s+/ /gr);
     return pipeline_of($self->warm_up($statement), named('BEGIN READ WRITE'), $self->parsing($statement), @locks,
         $self->binding($statement), @locks, Sync => sync, named('ROLLBACK'));
 }

@@ -34,8 +34,9 @@ async function read(client) {
 async function main() {
     const all = Array.from({ length: Number(clients) },
         () => new Client({ host: '127.0.0.1', port: Number(port), user, database: 'postgres' }));
-    for (const client of all)
+    for (const client of all) {
         await client.connect();
+    }
     await Promise.all(all.map(read));
     log.end(lines.join(''));
 }

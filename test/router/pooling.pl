@@ -29,7 +29,8 @@ sub fill_tables {
     my $primary = $servers->find_primary;
     pgbench($servers, $servers->node($primary)->{port}, qw(-i -q -s 4 -F 80));
     $servers->sql($primary, 'CHECKPOINT');
-    return $servers->poll($primary, 'SELECT bool_and(replay_lsn >= pg_current_wal_flush_lsn()) FROM pg_stat_replication',
+    return $servers->poll($primary,
+        'SELECT bool_and(replay_lsn >= pg_current_wal_flush_lsn()) FROM pg_stat_replication',
         't', 'the standbys have the tables');
 }
 
@@ -84,7 +85,9 @@ sub ratio {
 # ---- throughput and connections ---------------------------------------------------------------------
 
 # The second is a control, whose ratios should be 1.
-sub two_pgbouncers { return (pgbouncer($pool_size, 0), { %{ pgbouncer($pool_size, 1) }, name => 'PgBouncer, control' }); }
+sub two_pgbouncers {
+    return (pgbouncer($pool_size, 0), { %{ pgbouncer($pool_size, 1) }, name => 'PgBouncer, control' });
+}
 
 # A load has the `arguments` of pgbench, or is a `program` of this directory with its `mode`.
 sub command_of {
@@ -136,7 +139,8 @@ sub drivers {
 }
 
 sub without_reuse {
-    $cluster->sql($primary, 'CREATE ROLE planning LOGIN IN ROLE trusted; ALTER ROLE planning SET pg_ha.reuse_plans = off');
+    $cluster->sql($primary,
+        'CREATE ROLE planning LOGIN IN ROLE trusted; ALTER ROLE planning SET pg_ha.reuse_plans = off');
     my $script = $cluster->dir . '/range.sql';
     PgHaCluster::write_file($script,
         "\\set aid random(1, 400000)\nSELECT abalance FROM pgbench_accounts WHERE aid >= :aid ORDER BY aid LIMIT 1\n");

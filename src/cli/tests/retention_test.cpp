@@ -74,7 +74,7 @@ TEST_F(RetentionTest, FailingTestsKeepTheWalOfTwoMoreFullBackups) {
 }
 
 TEST_F(RetentionTest, NoHoldKeepsWalForMoreThan30Days) {
-    constexpr std::int64_t days = 24 * 3600;
+    constexpr std::int64_t days = std::int64_t{24} * 3600;
     add_restore(10, 1000);
     add_segments(1, 10, 10, 31 * days); // of a second cluster
     add_segments(10, 7, 9, 30 * days);
@@ -88,7 +88,7 @@ TEST_F(RetentionTest, NoHoldKeepsWalForMoreThan30Days) {
 }
 
 TEST_F(RetentionTest, DamagedPagesKeepOnlyTheLastSoundBackupAfter30Days) {
-    constexpr std::int64_t days = 24 * 3600;
+    constexpr std::int64_t days = std::int64_t{24} * 3600;
     const auto add_damaged = [this](const char *label, unsigned segment, std::int64_t stop) {
         add_backup(label, 1, segment, stop);
         catalog.info.backups.back().has_page_errors = true;
