@@ -82,7 +82,14 @@ is($admin->value("SELECT calls, plans FROM pg_stat_statements WHERE query = '$re
 $one->must('BEGIN')->request(parse('', $read), sync);
 is($admin->value(q{SELECT query FROM pg_stat_activity WHERE usename = 'app'}), $read,
     'pg_stat_activity shows the statement');
+$one->request(run_prepared('', 1), sync);
+my $index_locks = q{FROM pg_locks JOIN pg_index ON indexrelid = relation WHERE indrelid = 'item'::regclass};
+is($admin->value("SELECT count(*) $index_locks"), 3, 'pg_locks has each index, as after planning');
 $one->must('ROLLBACK');
+
+$two->must('SELECT 1');
+is(run_often(1, $read, $one), 1, 'a client leaves a reused statement');
+is($two->request(run_prepared('', 1), sync), 'ERROR 26000; ready I', 'which the next client does not get');
 
 # -- a Parse waits, fails and takes its snapshot as it does without a stored plan
 

@@ -69,7 +69,8 @@ void Session::client_piece(const Piece &piece) {
     }
     if (is_lookup(piece)) {
         core_.counters.refused["invalid_input"]++;
-        return end_now(Error{"08P01", "the text of this statement is reserved for pg_ha_router"});
+        return end_now(Error{"08P01", "the text of this statement is reserved for pg_ha_router", "",
+                             "Begin the statement with another comment."});
     }
     // A server would close the connection without a message, and the request would seem worth a second attempt.
     if (is_too_long_for_server(piece)) {

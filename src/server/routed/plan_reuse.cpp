@@ -122,9 +122,9 @@ void drop_plan(StoredPlan *plan) {
 
 void count_bytes(StoredPlan *plan) {
     const CachedPlanSource *statement = plan->statement;
-    const Size bytes = sizeof(StoredPlan) + MemoryContextMemAllocated(statement->context, true) +
-                       (statement->gplan != nullptr ? MemoryContextMemAllocated(statement->gplan->context, true) : 0);
-    reused_bytes += bytes - std::exchange(plan->bytes, bytes);
+    plan->bytes = sizeof(StoredPlan) + MemoryContextMemAllocated(statement->context, true) +
+                  MemoryContextMemAllocated(statement->gplan->context, true);
+    reused_bytes += plan->bytes;
     while (reused_bytes > reused_bytes_max)
         drop_plan(reinterpret_cast<StoredPlan *>(reinterpret_cast<char *>(dlist_head_node(&recent_plans)) -
                                                  offsetof(StoredPlan, node)));
