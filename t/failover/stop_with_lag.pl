@@ -15,6 +15,14 @@ my $cluster = PgHaCluster->new(files => ['slow_flush.so'],
 $cluster->{given}{preload} = $cluster->dir . '/slow_flush.so';
 $cluster->start_all;
 
+# With this setting of PostgreSQL 19, a walsender would exit without waiting for its standby.
+if ($cluster->sql($cluster->wait_whole, 'SHOW server_version_num') >= 190_000) {
+    for my $name ($cluster->names) {
+        $cluster->sql($name, 'ALTER SYSTEM SET wal_sender_shutdown_timeout = 0');
+        $cluster->sql($name, 'SELECT pg_reload_conf()');
+    }
+}
+
 my $rows = 500;
 
 sub hold_flushes {
