@@ -158,6 +158,12 @@ rmgr-module: $(BUILD)/rmgr_module.so
 $(BUILD)/rmgr_module.so: test/helpers/rmgr_module.cpp
 	$(CXX) $(CXXFLAGS) $(CPPFLAGS) $(PG_CXXFLAGS) -MF $(BUILD)/rmgr_module.d $(MAGIC_FLAGS) -fPIC -shared -o $@ $<
 
+# A library for t/pool/oauth.pl; never installed.
+.PHONY: oauth-module
+oauth-module: $(BUILD)/oauth_module.so
+$(BUILD)/oauth_module.so: test/helpers/oauth_module.cpp
+	$(CXX) $(CXXFLAGS) $(CPPFLAGS) $(PG_CXXFLAGS) -MF $(BUILD)/oauth_module.d $(MAGIC_FLAGS) -fPIC -shared -o $@ $<
+
 .PHONY: rejoin-sweep
 rejoin-sweep: ## kills the server at 40 points of a rewind, kills and stops it at 20 of a clone; about 15 min
 	PG_HA_KILL_POINTS=40 PG_HA_CLONE_POINTS=20 scripts/test --only build --tap rejoin/interrupted.pl
@@ -176,7 +182,7 @@ $(BUILD)/guarantee/pg_ha.so: test/helpers/guarantee_module.cpp $(OBJS) $(ARCHIVE
 
 # What was compiled with the headers of another PostgreSQL is compiled anew; their dates need not tell.
 HEADERS = $(BUILD)/headers-of-$(VERSION)
-$(OBJS) $(PLANTED_OBJS) $(FENCE_MODULE) $(patsubst %,$(BUILD)/%.so,late_write_module stubborn_module other_table_module older_server rmgr_module): $(HEADERS)
+$(OBJS) $(PLANTED_OBJS) $(FENCE_MODULE) $(patsubst %,$(BUILD)/%.so,late_write_module stubborn_module other_table_module older_server rmgr_module oauth_module): $(HEADERS)
 $(HEADERS):
 	@mkdir -p $(BUILD)
 	@rm -f $(BUILD)/headers-of-*

@@ -42,7 +42,11 @@ sub uri { return 'postgresql://postgres@' . $cluster->addresses(@_) . '/postgres
 my $received = $cluster->dir . '/received';
 mkdir $received or die "$received: $!";
 my $own = 'pg_conflict_detection';    # from PostgreSQL 19 on nobody else may make it
-$cluster->sql('london', "SELECT pg_create_physical_replication_slot('$own', true)") if PgHaCluster::major() < 19;
+my $makes_own = PgHaCluster::major() >= 19;
+$cluster->sql('london', $makes_own
+    ? q{CREATE SUBSCRIPTION retaining CONNECTION '' PUBLICATION news WITH (connect = false, retain_dead_tuples = true)}
+    : "SELECT pg_create_physical_replication_slot('$own', true)");
+$cluster->poll('london', "SELECT count(*) FROM pg_replication_slots WHERE slot_name = '$own'", '1', "london has $own");
 $cluster->must_run("$cluster->{bindir}/pg_receivewal", '-d', uri('london'), '--slot', 'backup', '--create-slot');
 my $receiver = client('pg_receivewal', '-D', $received, '-d', uri(@members), '--slot', 'backup');
 $cluster->must_run("$cluster->{bindir}/pg_recvlogical", '-d', uri('london'), qw(--slot feed --create-slot -P test_decoding));
@@ -59,7 +63,7 @@ $cluster->poll('london', q{SELECT count(*) > 0 FROM ha_events WHERE reason LIKE 
 my $position = q{SELECT restart_lsn > '0/0' FROM pg_replication_slots WHERE slot_name = 'backup'};
 $cluster->poll($_, $position, 't', "$_ has the slot of the backup") for @members;
 is($cluster->sql('paris', "SELECT count(*) FROM pg_replication_slots WHERE slot_name = '$own'"), '0', "... and none for PostgreSQL's own");
-$cluster->sql('london', "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '$own'");
+$cluster->sql('london', "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '$own'") if !$makes_own;
 
 # -- the same primary comes again: nobody has written in between
 $cluster->sql('london', 'SELECT ha_pause()');
@@ -74,7 +78,7 @@ $cluster->poll('london', 'SELECT failover_possible FROM ha_cluster', 't', 'a fai
 my $confirmed = $cluster->sql('london', q{SELECT confirmed_flush_lsn FROM pg_replication_slots WHERE slot_name = 'reader'});
 $cluster->switch_over('london', 'rome');
 $cluster->wait_standby_of('london', 'rome');
-$cluster->poll('london', q{SELECT string_agg(slot_name, ' ') FROM pg_replication_slots WHERE slot_name NOT LIKE 'pg\_ha%'}, 'backup',
+$cluster->poll('london', q{SELECT string_agg(slot_name, ' ') FROM pg_replication_slots WHERE slot_name NOT LIKE 'pg\_%'}, 'backup',
     'no logical slot is left on the old primary');
 for my $slot ([ 'feed', 'test_decoding' ], [ 'reader', 'pgoutput' ]) {
     my ($name, $plugin) = @$slot;

@@ -17,7 +17,8 @@ plan(skip_all => 'mount points need root') if !PgHaMounts::possible();
 my $volume = "$ENV{PG_HA_TMP}/london";
 PgHaMounts::small_file_system($_, '1g') for $volume, "${volume}_space";
 my $cluster = PgHaUpgrade->new(nodes => ['london'], files => ['crash_point.so'],
-    settings => "wal_level = logical\nautovacuum_naptime = 1\nmax_locks_per_transaction = 200");
+    settings => "wal_level = logical\nautovacuum_naptime = 1\nmax_locks_per_transaction = 200\n"
+        . (PgHaUpgrade::version('old') >= 18 ? 'max_active_replication_origins = 11' : ''));
 my $dir = $cluster->dir;
 $cluster->node('london')->{data} = $volume;
 $cluster->start_first;
@@ -59,6 +60,16 @@ END
     $cluster->poll('london', q{SELECT active FROM pg_replication_slots WHERE slot_name = 'cdc'}, 't', 'it is in use');
 }
 $cluster->write_rows('london', 1);
+
+# From version 18 on, origins have a limit of their own, which is 10 by default.
+if (PgHaUpgrade::version('old') >= 18) {
+    psql('postgres', map { "CREATE SUBSCRIPTION s$_ CONNECTION '' PUBLICATION p WITH (connect = false)" } 1 .. 11);
+} elsif (PgHaUpgrade::version('new') >= 18) {
+    psql('postgres', q{SELECT pg_replication_origin_create('o' || n) FROM generate_series(1, 11) n});
+    $cluster->upgrade_says('london', 1, qr/has 11 replication origins/, 'more origins than that are refused',
+        '--accept-slot-loss');
+    psql('postgres', 'SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin');
+}
 $cluster->upgrade_says('london', 0, qr/needs max_locks_per_transaction = 400/, 'the dry run asks for more locks',
     '--dry-run') if PgHaUpgrade::version('old') < 19 && PgHaUpgrade::version('new') >= 19;
 
