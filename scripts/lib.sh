@@ -160,7 +160,7 @@ take_node_postgres() {
 unpack_from_debian() {
     local here mirror release status=0
     here=$(mktemp -d)
-    mirror=$(apt-get indextargets --format "\$(REPO_URI)" 'Label: Debian' | sed -n 1p)
+    mirror=$(env -u APT_CONFIG apt-get indextargets --format "\$(REPO_URI)" 'Label: Debian' | sed -n 1p)
     local get=(timeout 300 apt-get -q -y -o Dir::Etc::sourcelist="$here/sources" -o Dir::Etc::sourceparts=/dev/null
         -o Dir::Etc::preferences="$here/preferences"
         -o Dir::State="$here" -o Dir::State::status=/dev/null -o Dir::Cache="$here/cache" -o Acquire::Check-Valid-Until=false)
