@@ -51,9 +51,12 @@ sub stop_with_little_wal {
 
 # More WAL than the sockets hold, so the primary has to stay as well. It skips its checkpoint only for a fit standby,
 # and a standby is unfit once its disk has hung for 3 s. So the disks begin to hang only with the stop, and until then
-# the walsenders stand still, however long the writing takes.
+# the walsenders stand still. A standby closes a stream that is silent for three heartbeats, so these are made rare.
 sub stop_with_much_wal {
     my ($table, $old, @standbys) = @_;
+    $cluster->sql($old, "SELECT ha_set($_)") for q{'lease_duration', '30s'}, q{'heartbeat_interval', '8s'};
+    $cluster->poll($_, q{SELECT value FROM ha_settings WHERE name = 'heartbeat_interval'}, '8s', "$_ has that value")
+        for @standbys;
     my @senders = map { $cluster->hold_stream($old, $_) } @standbys;
     $cluster->sql($old, "INSERT INTO $table VALUES (0)");
     $cluster->sql($old, "SELECT pg_logical_emit_message(false, 'filler', repeat('x', 40 << 20))");
