@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// An OAuth validator for t/pool/oauth.pl, never installed. It accepts every token, and takes it for the name of a person.
-// Before PostgreSQL 18, the library is empty.
+// An OAuth validator for t/pool/oauth.pl, never installed. It accepts every token, and takes it for the name of a
+// person. Before PostgreSQL 18, the library is empty.
 extern "C" {
 #include "postgres.h"
 

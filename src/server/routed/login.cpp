@@ -162,8 +162,9 @@ void after_routed_authentication(Port *port, int status) {
     if (keys != nullptr && routed.proven && !routed.request.resumes)
         send_to_router(routing::ScramSecret{keys});
     // A relayed MD5 exchange reveals nothing that the router could use again.
-    const bool has_password = routed.request.keeps_passwords && !(routed.proven && port->hba->auth_method == uaMD5);
-    if (keys == nullptr && port->hba->auth_method != uaTrust && !has_password)
+    const bool has_password =
+        routed.request.keeps_passwords && takes_password(method) && !(routed.proven && method == uaMD5);
+    if (keys == nullptr && method != uaTrust && !has_password)
         login_pin = routing::Pin::password;
 }
 

@@ -6,6 +6,7 @@
 extern "C" {
 #include "postgres.h"
 #include "libpq/crypt.h"
+#include "libpq/hba.h"
 }
 
 #include <utility>
@@ -24,6 +25,16 @@ inline const char *password_of_role(const char *role) {
 #else
     return get_role_password(role, &unused_detail);
 #endif
+}
+
+// True if the client's only proof is a password. It is false for OAuth, and for any method of a later version.
+inline bool takes_password(UserAuth method) {
+#if PG_VERSION_NUM < 190000
+    if (method == uaRADIUS)
+        return true;
+#endif
+    return method == uaSCRAM || method == uaMD5 || method == uaPassword || method == uaLDAP || method == uaPAM ||
+           method == uaBSD;
 }
 
 } // namespace pg_ha
