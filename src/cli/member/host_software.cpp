@@ -40,8 +40,8 @@ void check_libraries_exist(const ReadSetting &planned) {
 }
 
 void check_tls_files(const ReadSetting &planned, const std::string &data_directory) {
-    if (!is_on(planned("ssl").value_or("off")))
-        return;
+    if (!is_on(planned("ssl").value_or("off")) || is_on(planned("ssl_sni").value_or("off")))
+        return; // with ssl_sni, pg_hosts.conf names the files
     for (const char *setting : {"ssl_cert_file", "ssl_key_file", "ssl_ca_file"}) {
         std::string file = planned(setting).value_or("");
         if (file.empty() || (!file.starts_with('/') && data_directory.empty()))

@@ -72,9 +72,13 @@ TlsContext context_for_servers(const Options &options) {
     return context;
 }
 
-// A failure to set the name would turn the check off.
+// A server with ssl_sni chooses its certificate by the name, which must not be an IP address (RFC 6066).
+// A failure to set the expected name would turn the check off.
 void expect_host(SSL *connection, const std::string &host, SslMode mode) {
-    if (mode == SslMode::verify_full && SSL_set1_host(connection, host.c_str()) != 1)
+    const bool is_name =
+        host.find_first_not_of("0123456789.") != std::string::npos && host.find(':') == std::string::npos;
+    if ((is_name && SSL_set_tlsext_host_name(connection, host.c_str()) != 1) ||
+        (mode == SslMode::verify_full && SSL_set1_host(connection, host.c_str()) != 1))
         throw std::runtime_error("could not set the host name for TLS: " + last_tls_error());
 }
 

@@ -18,6 +18,7 @@ extern "C" {
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
 #include "storage/pg_shmem.h"
+#include "utils/builtins.h"
 }
 
 #include <csignal>
@@ -103,6 +104,12 @@ std::string trial_settings(const Lines &lines) {
         text += setting_line(line.name, is_path ? in_data_directory(line.value) : line.value);
     }
     return text;
+}
+
+bool is_turned_on(const Lines &lines, const char *name) {
+    const Line *line = last_line(lines, name);
+    bool is_on = false;
+    return line != nullptr && parse_bool(line->value.c_str(), &is_on) && is_on;
 }
 
 class Trial {
@@ -290,7 +297,9 @@ bool install_in_trial() {
 
 TrialResult try_settings(const Lines &lines, const Names &changed) {
     // A key with a passphrase may need an operator at each start, so a certificate in use is not loaded without need.
-    const bool with_ssl = !EnableSSL || any_changed(changed, {"ssl"});
+    // Nor are those of pg_hosts.conf, whose lines can have passphrase commands and paths in the real data directory.
+    const bool uses_hosts_file = is_turned_on(lines, "ssl") && is_turned_on(lines, "ssl_sni");
+    const bool with_ssl = !uses_hosts_file && (!EnableSSL || any_changed(changed, {"ssl"}));
     const bool with_libraries =
         any_changed(changed, {"session_preload_libraries", "local_preload_libraries", "archive_library",
                               "dynamic_library_path", "shared_preload_libraries"});

@@ -43,6 +43,7 @@ namespace {
 
 constexpr uint64 reader_decides_ns = UINT64CONST(20000000000);
 constexpr int copier_missing_max = 40, copier_missing_alarm = 30; // looks
+constexpr char conflict_slot[] = "pg_conflict_detection";
 
 struct Found {
     ReplicationSlotPersistentData data;
@@ -51,7 +52,7 @@ struct Found {
 
 bool is_outer(const ReplicationSlotPersistentData &data) {
     return data.persistency == RS_PERSISTENT && strncmp(NameStr(data.name), "pg_ha_", 6) != 0 &&
-           strcmp(NameStr(data.name), "pg_conflict_detection") != 0; // PostgreSQL's own, from 19 on: each primary makes it anew
+           strcmp(NameStr(data.name), conflict_slot) != 0; // PostgreSQL's own, from 19 on: each primary makes it anew
 }
 
 // mark: the physical ones are from a time as a primary, so a standby may move and drop them.
@@ -147,6 +148,22 @@ void tell_slots(const std::vector<Found> &slots, const RetentionSight &sight, Ou
 bool primary_is_heard(const Snapshot &snapshot) {
     return std::any_of(snapshot.members, snapshot.members + snapshot.member_count, [](const MemberRow &row) {
         return row.is_primary && !row.self && !row.in_recovery && strcmp(row.liveness, "alive") == 0;
+    });
+}
+
+// Only the launcher of a primary advances or drops this slot. On a former primary, its xmin would stop vacuum on the new
+// one, through hot_standby_feedback. After a promotion, the launcher sets xmin again.
+void release_conflict_slot() {
+    guarded([] {
+        ReplicationSlot *slot = has_conflict_slot ? SearchNamedReplicationSlot(conflict_slot, true) : nullptr;
+        if (slot == nullptr || !TransactionIdIsValid(slot->data.xmin))
+            return;
+        SpinLockAcquire(&slot->mutex);
+        slot->effective_xmin = slot->data.xmin = InvalidTransactionId;
+        slot->just_dirtied = slot->dirty = true;
+        SpinLockRelease(&slot->mutex);
+        ReplicationSlotsComputeRequiredXmin(false);
+        save_slots();
     });
 }
 
@@ -281,6 +298,7 @@ OuterSlotReport keep_outer_slots(const Snapshot &snapshot, const RetentionSight 
     }
     if (!primary_is_heard(snapshot))
         return report;
+    release_conflict_slot();
     forget_dropped(slots);
     bool done = true;
     for (const Found &slot : slots)

@@ -114,6 +114,9 @@ constexpr bool has_failover_slots = PG_VERSION_NUM >= 170000;
 // From 19 on, wal_level = replica is enough for a logical slot.
 constexpr bool decodes_on_demand = PG_VERSION_NUM >= 190000;
 
+// From 19 on, PostgreSQL makes the slot pg_conflict_detection for subscriptions with retain_dead_tuples.
+constexpr bool has_conflict_slot = PG_VERSION_NUM >= 190000;
+
 // Returns all entries of the array of slots. From 19 on, those for REPACK (CONCURRENTLY) follow the others.
 inline int slot_entries() {
 #if PG_VERSION_NUM >= 190000

@@ -92,7 +92,7 @@ void take_a_moment() {
 
 } // namespace
 
-void replace_namesake(const char *name) {
+bool replace_namesake(const char *name) {
     const uint64 began = boot_now_ns();
     const uint64 give_up = began + patience + 3 * static_cast<uint64>(guc_heartbeat_interval_ms) * ms;
     uint64 signalled = 0;
@@ -118,7 +118,9 @@ void replace_namesake(const char *name) {
                             errhint("Only the member of that name may use it as its application_name.")));
         take_a_moment();
     }
+    const bool may_be_member = !read_snapshot(snapshot) || find_member(snapshot, name) != nullptr;
     pfree(snapshot);
+    return may_be_member;
 }
 
 } // namespace pg_ha

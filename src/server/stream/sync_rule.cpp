@@ -227,8 +227,10 @@ void sync_rule_at_login(Port *port, int status) {
     on_shmem_exit(unregister, 0);
     pg_memory_barrier(); // registered before the file is read
     ConfigReloadPending = true;
-    if (status == STATUS_OK && my_report->name[0] != '\0')
-        replace_namesake(my_report->name);
+    const bool is_member = status == STATUS_OK && my_report->name[0] != '\0' && replace_namesake(my_report->name);
+    // With this timeout of PostgreSQL 19, a fast shutdown could end before any successor has the last commits.
+    if (is_member && pg_atomic_read_u32(&shared->armed) != 0 && find_setting("wal_sender_shutdown_timeout") != nullptr)
+        SetConfigOption("wal_sender_shutdown_timeout", "-1", PGC_USERSET, PGC_S_OVERRIDE);
 }
 
 bool sync_rule_walsender_is(int pid, const char *name) {
