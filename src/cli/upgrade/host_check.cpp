@@ -27,6 +27,8 @@ namespace {
 
 constexpr const char *manual_upgrade_hint = R"(See "Upgrading manually" in docs/major-upgrade.md.)";
 constexpr std::uint64_t upgrade_wal_bytes = std::uint64_t{64} << 20;
+constexpr unsigned first_major_with_origin_limit = 18;
+constexpr std::uint64_t default_origin_limit = 10;
 constexpr unsigned first_major_with_smaller_lock_table = 19;
 
 // The new catalogs, their WAL or dump, and the package for the standbys.
@@ -227,6 +229,19 @@ void note_changed_defaults(const LocalServer &server, const NewCluster &trial, s
         notes.push_back("these settings get the new version's default: " + changes);
 }
 
+// In the old version, max_replication_slots is that limit. The new setting cannot be added, because both versions read
+// the same configuration files, and the old one would not start after a rollback.
+void check_origin_limit(const LocalServer &server, const UpgradePlan &plan) {
+    if (plan.from >= first_major_with_origin_limit || plan.to < first_major_with_origin_limit)
+        return;
+    const std::string origins = upgrade_session(server).value("SELECT count(*) FROM pg_replication_origin");
+    if (number(origins) > default_origin_limit)
+        throw Failure("the cluster has " + origins + " replication origins, but the new version would allow only " +
+                          std::to_string(default_origin_limit),
+                      std::string("Upgrade manually, and raise max_active_replication_origins in the new version. ") +
+                          manual_upgrade_hint);
+}
+
 // The default has doubled for that reason, but a configured value stays.
 void note_smaller_lock_table(const LocalServer &server, const UpgradePlan &plan, std::vector<std::string> &notes) {
     if (plan.from >= first_major_with_smaller_lock_table || plan.to < first_major_with_smaller_lock_table)
@@ -292,6 +307,7 @@ UpgradeReply check_upgrade_host(const UpgradeHost &host, bool is_primary) {
     check_installation(installation, plan.to);
     check_running_server(server, is_primary);
     check_new_settings(server, installation);
+    check_origin_limit(server, plan);
     if (plan.has_repository) {
         if (const std::string problem = version_problem(pgbackrest_version(), static_cast<int>(plan.to));
             !problem.empty())

@@ -27,7 +27,8 @@ constexpr const char *inherited_settings =
     "SELECT name, setting FROM pg_settings WHERE name IN ('shared_preload_libraries', 'dynamic_library_path',"
     " 'wal_level', 'wal_log_hints', 'track_commit_timestamp', 'max_connections',"
     " 'max_wal_senders', 'max_replication_slots', 'max_prepared_transactions', 'max_locks_per_transaction',"
-    " 'dynamic_shared_memory_type', 'output_plugin_libraries') AND source <> 'default'";
+    " 'dynamic_shared_memory_type', 'output_plugin_libraries', 'extension_control_path',"
+    " 'max_active_replication_origins') AND source <> 'default'";
 
 // A job or a login trigger could write to a table of which the standbys have their own copy.
 std::string without_user_code(const std::string &data) {
