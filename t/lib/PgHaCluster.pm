@@ -75,6 +75,7 @@ sub drop_root {
     POSIX::setuid($uid);
     die "could not become the user postgres\n" if $> != $uid || $< != $uid;
     $ENV{HOME} = '/var/lib/postgresql';
+    @INC = grep { -x } @INC;    # Perl ends its search for a module at a directory that this user may not enter
 }
 
 # Collect ended children, also adopted ones, so that nobody mistakes a zombie for a live server.
