@@ -128,8 +128,10 @@ Conninfo through_router(Conninfo writer, const Conninfo &router, const std::stri
         if (session.value("SHOW transaction_read_only") == "on")
             throw Failure(session.server() + " does not accept writes");
     } catch (const Failure &failure) {
+        const bool hides_password = routed.get("require_auth") == "!password";
         throw Failure(std::string("cannot run the drill through the router: ") + failure.what(),
-                      "Nothing has been done. Name the router's write port. For a router without TLS, use --router \"host=HOST port=PORT sslmode=disable\".");
+                      std::string("Nothing has been done. Name the router's write port. For a router without TLS, use --router \"host=HOST port=PORT sslmode=disable\".") +
+                          (hides_password ? " A router without a key asks for the password in clear text; to allow that, add require_auth=password there." : ""));
     }
     return routed;
 }
