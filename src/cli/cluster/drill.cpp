@@ -128,10 +128,10 @@ Conninfo through_router(Conninfo writer, const Conninfo &router, const std::stri
         if (session.value("SHOW transaction_read_only") == "on")
             throw Failure(session.server() + " does not accept writes");
     } catch (const Failure &failure) {
-        const bool hides_password = routed.get("require_auth") == "!password";
-        throw Failure(std::string("cannot run the drill through the router: ") + failure.what(),
-                      std::string("Nothing has been done. Name the router's write port. For a router without TLS, use --router \"host=HOST port=PORT sslmode=disable\".") +
-                          (hides_password ? " A router without a key asks for the password in clear text; to allow that, add require_auth=password there." : ""));
+        std::string hint = "Nothing has been done. Name the router's write port. For a router without TLS, use --router \"host=HOST port=PORT sslmode=disable\".";
+        if (routed.get("require_auth") == "!password")
+            hint += " A router without a key asks for the password in clear text. To allow that, add require_auth=password there.";
+        throw Failure(std::string("cannot run the drill through the router: ") + failure.what(), hint);
     }
     return routed;
 }
