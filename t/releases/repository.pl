@@ -132,6 +132,7 @@ tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 tls.load_cert_chain("../tls.crt", "../tls.key")
 server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), http.server.SimpleHTTPRequestHandler)
 server.socket = tls.wrap_socket(server.socket, server_side=True)
+server.shutdown_request = lambda request: request.unwrap().close()  # apt 3 needs TLS's own end of the connection
 sys.stderr = open("../www.log", "w", buffering=1)
 print(server.server_port, flush=True)
 server.serve_forever()
