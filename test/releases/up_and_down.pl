@@ -27,8 +27,8 @@ my $dir = $hosts->dir;
 my $all = join ' ', $hosts->names;
 $hosts->add_program(apt => <<"END");
 case "\$*" in
-    *pg-ha=*) cd $stage{old} && files='pg_ha*' ;;
-    *pg-ha) cd $stage{new} && files='pg_ha*' ;;
+    *--allow-downgrades*) cd $stage{old} && files='pg_ha*' ;;
+    *-pg-ha\\ *) cd $stage{new} && files='pg_ha*' ;;
     *postgresql-15) test -x $dir/policy-rc.d && cd $stage{new} && files=postgres ;;
     *) exit ;;
 esac && find usr -type f -name "\$files" -exec cp --parents --remove-destination -t $installed {} +
@@ -51,7 +51,7 @@ sub runs_release {
 
 sub upgrade {
     follow('upgrades', 'Upgrading pg_ha', sub {
-        $hosts->on('db1', 'apt install postgresql-15-pg-ha');
+        run('db1');
         restart_all();
         $hosts->start_router;
         run(primary());
@@ -73,7 +73,7 @@ sub downgrade {
                 $hosts->poll($_, 'SHOW archive_command', '', "$_ has no archive_command") for $hosts->names;
                 run('db2');
             });
-            run(primary(), with => [ q{'1.2'} => "'$old_release'" ]);
+            run(primary(), with => [ q{'1.3'} => "'$old_release'" ]);
         } else {
             $hosts->next_command;
         }
