@@ -158,7 +158,8 @@ part('switchovers' => sub {
     run_all('administration', $_, 'db2') for 'Maintenance mode', 'Fencing a standby';
     follow('administration', 'Failover drill', sub {
         # This router has no key, so it asks for the plain password. A libpq from 16 on must be allowed to send that.
-        my $has_option = ($hosts->try_on('db2', 'pg_hactl status -d require_auth=none'))[1] !~ /invalid connection option/;
+        my (undef, $answer) = $hosts->try_on('db2', 'pg_hactl status -d require_auth=none');
+        my $has_option = $answer !~ /invalid connection option/;
         for ([], [ 'db1:6432' => $has_option ? q{'host=localhost require_auth=password'} : 'localhost:6432' ]) {
             $hosts->wait_healthy;
             run('db2', with => $_);
