@@ -50,6 +50,20 @@ $cluster->sql('london', 'INSERT INTO pg_ha_drill VALUES (3)');
 $cluster->until_true(120, 'the drill has ended', sub { !PgHaCluster::is_running($pid) });
 like(PgHaCluster::read_file($log), qr{: 1 of \d+ acknowledged rows are missing.*FAILED}s, 'control: a missing row is noticed');
 
+# -- the cluster is degraded for a moment after the drill has begun.  An open transaction delays the drill's CREATE TABLE until then.
+$ctl->comes_to_say(0, qr{^healthy}, 'the cluster is healthy after the drill', 'status', '-d', $all);
+my $holder = PgHaSession->new($cluster, 'user=postgres port=' . $cluster->node('london')->{port});
+$holder->ask('BEGIN; CREATE TABLE pg_ha_drill (id int)');
+$pid = $ctl->start($log, @drill);
+$cluster->poll('london', q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'transactionid'}, '1', 'the drill has begun');
+$cluster->sql('london', q{SELECT ha_fence('rome')});
+$holder->ask('ROLLBACK');
+$holder->leave;
+$cluster->until_true(60, 'the drill has noticed it', sub { PgHaCluster::read_file($log) =~ /^waiting: |error: /m });
+$cluster->sql('london', q{SELECT ha_unfence('rome')});
+$cluster->until_true(120, 'the drill has ended', sub { !PgHaCluster::is_running($pid) });
+like(PgHaCluster::read_file($log), qr{^waiting: rome is fenced.*passed: nothing was lost}ms, 'the drill reports the obstacle, and waits');
+
 # -- a drill with a real failover; whoever looks after the server starts it again
 my $postmaster = $cluster->postmaster('london');
 $pid = $ctl->start($log, @drill, '--kill', "kill -KILL $postmaster \$(: {name})");

@@ -19,6 +19,7 @@
 #include <cstdlib>
 #include <iostream>
 #include <unistd.h>
+#include <utility>
 
 namespace pg_ha::cli {
 
@@ -33,12 +34,25 @@ void wait_until(const std::string &what, const std::function<bool()> &true_now) 
         throw Failure("timed out waiting until " + what, "Run \"pg_hactl doctor\" on that host to find the cause.");
 }
 
-bool healthy(Cluster &cluster) {
+std::string obstacle_now(Cluster &cluster) {
     try {
-        return obstacle_in(look(cluster)).empty();
-    } catch (const Failure &) {
-        return false; // a server restarts as a standby
+        return obstacle_in(look(cluster));
+    } catch (const Failure &failure) {
+        return failure.what(); // a server restarts as a standby
     }
+}
+
+// `is_expected`: the drill itself has just disturbed the cluster, so the obstacles are not printed.
+void wait_until_healthy(Cluster &cluster, bool is_expected) {
+    std::string obstacle;
+    const bool healthy = poll_until(step_patience, [&] {
+        const std::string before = std::exchange(obstacle, obstacle_now(cluster));
+        if (!is_expected && !obstacle.empty() && obstacle != before)
+            std::cout << "waiting: " << obstacle << std::endl;
+        return obstacle.empty();
+    });
+    if (!healthy)
+        throw Failure("timed out waiting until the cluster is healthy again: " + obstacle, "Run \"pg_hactl doctor\" to find the cause.");
 }
 
 void write_some(const DrillClient &client) {
@@ -73,15 +87,14 @@ void kill_primary(Cluster &cluster, const DrillOptions &options) {
 // `take_away`: the primary, in whatever way.
 void interrupt(Cluster &cluster, DrillClient &client, const std::function<void()> &take_away) {
     write_some(client);
-    if (!healthy(cluster)) // a server that has just died is known by now
-        throw Failure("cannot run the drill: the cluster is no longer healthy", "Run \"pg_hactl doctor\" to see how to fix it.");
+    wait_until_healthy(cluster, false); // a server that has just died is known by now
     client.longest_pause();
     take_away();
     write_some(client);
     char seconds[32];
     std::snprintf(seconds, sizeof seconds, "%.2f s", client.longest_pause());
     std::cout << "  the client could not write for " << seconds << std::endl;
-    wait_until("the cluster is healthy again", [&] { return healthy(cluster); });
+    wait_until_healthy(cluster, true);
 }
 
 // Throws nothing away that the report needs: the number of rows that are missing anywhere.
