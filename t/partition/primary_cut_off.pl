@@ -75,7 +75,8 @@ $ledger->verify($new);
 # -- all that it sends or is sent is lost for 1.9 s, with a lease of 3 s.  TCP alone would send heartbeats again only 3.3 s after the
 # first that was lost, and the others would elect
 $cluster->sql($new, q{SELECT ha_set('lease_duration', '3s')});
-# A busy machine can prolong the cut.  A failover after such a cut proves nothing, so the cut is then made again.
+# A busy machine can prolong the cut.  TCP retransmits after 2.04 s, and next after 2.86 s, when the lease may be over.  So a
+# failover after a cut of more than 2 s proves nothing, and the cut is then made again.
 my ($length, $term_after);
 for my $attempt (1 .. 5) {
     wait_until($ledger->now, 1);    # until they have promised so
@@ -84,7 +85,7 @@ for my $attempt (1 .. 5) {
     wait_until($ledger->now, 3.1);
     $new = $cluster->wait_whole;
     $term_after = $cluster->sql($new, 'SELECT term FROM ha_cluster');
-    last if $term_after == $term || $length <= 2.05;
+    last if $term_after == $term || $length <= 2;
 }
 is($term_after, $term, sprintf 'a cut of %.2f s costs no failover', $length);
 
