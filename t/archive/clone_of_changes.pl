@@ -20,8 +20,8 @@ $cluster->start_all(sub {
     $cluster->sql('london', $_) for 'CREATE EXTENSION amcheck', "CREATE TABLESPACE elsewhere LOCATION '$dir/space/london'",
         'CREATE TABLE there (id int PRIMARY KEY, text text) TABLESPACE elsewhere', 'CREATE TABLE filler (id int PRIMARY KEY, text text)',
         'CREATE TABLE gone (id int)', 'CREATE TABLE shorter AS SELECT generate_series(1, 20000) id';
-    $cluster->sql('london', "INSERT INTO $_ SELECT g, repeat('x', 1000) FROM generate_series(1, 40000) g") for qw(there filler);
-    $cluster->sql('london', 'VACUUM (FREEZE)');
+    $cluster->sql('london', "INSERT INTO $_ SELECT g, repeat('x', 1000) FROM generate_series(1, 40000) g", 120) for qw(there filler);
+    $cluster->sql('london', 'VACUUM (FREEZE)', 120);
 });
 
 # Rows are changed, tables made, shortened and removed, until nobody keeps the WAL that rome lacks.

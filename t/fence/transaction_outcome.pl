@@ -129,7 +129,7 @@ $cluster->sql($first, 'CREATE TABLE filler (t text)');
 my $timeline = $cluster->sql($first, 'SELECT timeline FROM ha_members WHERE is_self');
 my $receiver = $cluster->process($last, 'walreceiver');
 kill 'STOP', $receiver;
-$cluster->sql($first, "INSERT INTO filler SELECT repeat('x', 1000) FROM generate_series(1, 60000)");
+$cluster->sql($first, "INSERT INTO filler SELECT repeat('x', 1000) FROM generate_series(1, 60000)", 120);
 $client = session($first);
 $token = $client->ask('BEGIN; INSERT INTO payment VALUES (17); SELECT ha_transaction_token()');
 $client->ask('ROLLBACK');

@@ -25,7 +25,7 @@ my $ctl = PgHaCtl->new($cluster);
 my $dir = $cluster->dir;
 $cluster->start_first;
 $cluster->sql('london', 'CREATE TABLE filler (id int, text text)');
-$cluster->sql('london', "INSERT INTO filler SELECT n, repeat('x', 1000) FROM generate_series(1, 20000) n");
+$cluster->sql('london', "INSERT INTO filler SELECT n, repeat('x', 1000) FROM generate_series(1, 20000) n", 120);
 mkdir "$dir/space-london" or die $!;
 $cluster->sql('london', "CREATE TABLESPACE outside LOCATION '$dir/space-london'");
 $cluster->sql('london', 'CREATE TABLE apart (id int) TABLESPACE outside; INSERT INTO apart VALUES (42)');
