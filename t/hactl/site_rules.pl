@@ -202,6 +202,8 @@ pg_ctl($_, 'stop', '-m', 'immediate') for qw(paris london);
 # -- a backup of another host, with a replication role of the site's own
 
 make_server('oslo', "pg_ha.replication_conninfo = 'user=copier password=old'\n");
+# PostgreSQL 19 warns at each login with an MD5 password.
+PgHaCluster::append("$oslo/postgresql.conf", "md5_password_warnings = off\n") if PgHaCluster::major() >= 19;
 PgHaCluster::append("$oslo/postgresql.auto.conf", <<'END');
 pg_ha.node_name = 'db2'
 pg_ha.advertise_address = '10.77.9.2'

@@ -46,7 +46,8 @@ sub bindirs { return grep { $_ } $ENV{PG_HA_OLD_BINDIR}, PgHaCluster::default_bi
 
 # Why there can be no such hosts here, or nothing.
 sub unavailable {
-    return "the hosts need Debian's PostgreSQL" if (bindirs())[0] !~ m{/usr/lib/postgresql/};
+    my $only_unpacked = grep { m{(/usr/lib/postgresql/.*)} && !-d $1 } bindirs();
+    return "the hosts need Debian's PostgreSQL" if $only_unpacked || (bindirs())[0] !~ m{/usr/lib/postgresql/};
     return PgHaMachine->unavailable;
 }
 

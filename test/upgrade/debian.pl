@@ -11,7 +11,7 @@ use PgHaUpgrade;
 use Test::More;
 
 my ($old, $new) = map { PgHaUpgrade::version($_) } qw(old new);
-my $why_not = PgHaUpgrade::bindir('old') =~ m{/usr/lib/postgresql/} ? PgHaMachine->unavailable : "Debian lacks $old";
+my $why_not = -d "/usr/lib/postgresql/$old/bin" ? PgHaMachine->unavailable : "Debian lacks $old";
 plan(skip_all => $why_not) if $why_not;
 
 my $cluster = PgHaMachine->new(limit => 900, prepare => "old=$old new=$new tree=$FindBin::Bin/../..\n" . <<'END');
