@@ -8,6 +8,7 @@
 #include "process.hpp"
 
 extern "C" {
+#include "access/xlog.h"
 #include "utils/wait_event.h"
 }
 
@@ -22,5 +23,7 @@ bool archiver_is_done() {
     kill(process->pid, SIGTERM);
     return process->wait_event_info == WAIT_EVENT_ARCHIVER_MAIN;
 }
+
+bool archiver_is_missing() { return XLogArchivingActive() && find_process(B_ARCHIVER) == nullptr; }
 
 } // namespace pg_ha

@@ -493,9 +493,12 @@ void NodeWorker::demote_if_asked() {
     }
     if (must_not_demote())
         return;
+    // An archiver that starts after a promotion would begin to copy just before the restart. It also ignores SIGQUIT while it
+    // runs a command, which can delay the restart by a minute.
+    const bool all_have_started = promotion_is_over() && !archiver_is_missing();
     // ha_switchover() ends its drain just before it answers, and the restart would take that answer away.
     const Duration waited = runtime_.now() - demotion_since_;
-    if ((!(archiver_is_done() && promotion_is_over()) && waited < demotion_patience) || (is_draining() && waited < switchover_answer_timeout)) {
+    if ((!(archiver_is_done() && all_have_started) && waited < demotion_patience) || (is_draining() && waited < switchover_answer_timeout)) {
         retry_due_ = runtime_.now() + last_words;
         return;
     }
