@@ -68,7 +68,7 @@ subtest 'the successor has a higher limit than the deposed primary and the stand
     has_limit($_, 110) for qw(london rome);
     commit_rows($cluster, 'paris', 5);
     $cluster->poll_rows($_, 'SELECT count(*) FROM acked', 10, "$_ replays new commits") for qw(london rome);
-    my @loggers = grep { PgHaCluster::read_file("/proc/$_/cmdline") =~ /^postgres: logger/ }
+    my @loggers = grep { PgHaCluster::read_file("/proc/$_/cmdline") =~ /^postgres: (?:sys)?logger/ }
         PgHaCluster::family($cluster->postmaster('rome'));
     is(scalar @loggers, 1, 'rome has one logging collector');
 };
