@@ -31,6 +31,7 @@ my %changed_since = (
     '1.1' => ['setting pg_ha.wal_stall_timeout default 30'],
     '1.2' => [],
     '1.3' => [],
+    '1.4' => [],
 );
 my %released =
     map { $_ => [ split /\n/, PgHaCluster::from_tree("test/releases/$_/interface.txt") ] } keys %changed_since;
@@ -215,7 +216,7 @@ for my $version (sort keys %released) {
 
 # A released script has no documented changes. Databases of one version must be the same, whichever release made them.
 my %scripts = map { $_ => 1 } grep { /^script / } map { @$_ } values %released;
-is(scalar keys %scripts, 7, 'the released SQL scripts are recorded, each with one checksum');
+is(scalar keys %scripts, 8, 'the released SQL scripts are recorded, each with one checksum');
 is_deeply([ grep { !$present{$_} } sort keys %scripts ], [], 'no released SQL script has changed');
 
 # -- negative control
