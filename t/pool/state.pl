@@ -95,6 +95,8 @@ sub as_directly {
         push @warnings, $body =~ /(plpgsql\.\w+)/ if $type eq 'N';
     }
     is("@warnings", 'plpgsql.typo2', 'a library warns a client only of its own unknown settings');
+    like($pool->client->query('SET plpgsql.typo3 = 1'), qr/\b42602\b/, 'no client can set a new one afterwards');
+    is($earlier->value('SHOW plpgsql.typo'), 1, 'but a client keeps the one that it has set before');
 }
 
 # -- each kind of state, made in each way

@@ -21,6 +21,12 @@ STDOUT->autoflush(1);
 # The test "stats" flushes the counters of its current backend only. It keeps that backend if it runs alone.
 my $schedule = PgHaCluster::read_file("$source/regress/parallel_schedule");
 $schedule =~ s/^(test: .+) stats\b(.*)$/$1$2\ntest: stats/m if $pool_size;
+
+# The test "rowtypes_alter" expects stale plans. A pooled backend discards them once it has a temporary schema, so the
+# test runs before any other can create one.
+if ($pool_size && $schedule =~ s/^test: rowtypes_alter\n//m) {
+    $schedule =~ s/^test: test_setup\n\K/test: rowtypes_alter\n/m or die "the schedule has no test_setup\n";
+}
 PgHaCluster::write_file("$out/schedule", $schedule);
 
 my %command = (
@@ -71,6 +77,8 @@ my %in_pool = (
     plpgsql => qr/(?:> WARNING:  nonstandard use of .*\n> HINT: .*\n)+/,    # another backend compiles the function
     temp => qr/< ERROR:  cannot PREPARE a transaction .*\n/,                # the temporary schema exists already
     stats => qr/<  t\n>  f\n/,                                              # pg_stat_database counts no new session
+    # Another client has loaded PL/pgSQL into the backend, so an unknown setting of it is refused at once.
+    guc => qr/> ERROR: .*"plpgsql\.extra_foo_warnings"\n> DETAIL: .*\n< WARNING: .*\n< DETAIL: .*\n/,
 );
 
 sub differs {
