@@ -423,7 +423,7 @@ report_results() {
 
 # ---- the last release ----------------------------------------------------------------------------
 
-last_release=84465e19
+last_release=559379e4
 
 # stage_release COMMIT DIR [optimized]: builds a release once, below build/old, and stages it as this tree is staged.  If only
 # the release's behavior matters, it is compiled without optimization, which is faster.

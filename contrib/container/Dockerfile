@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Debian's PostgreSQL with pg_ha.  In the root of the tree:  docker build -t pg_ha:1.4 -f contrib/container/Dockerfile .
+# Debian's PostgreSQL with pg_ha.  In the root of the tree:  docker build -t pg_ha:1.5 -f contrib/container/Dockerfile .
 # What to do with it: compose.yaml and kubernetes.yaml beside this file, and docs/deployment.md, "Containers".
 
 # 15 or 17, the versions that Debian has.

@@ -5,7 +5,7 @@
 # Writes:  psql postgresql://postgres@localhost:6432/postgres
 # Reads:   psql postgresql://postgres@localhost:6433/postgres
 x-image: &image
-  image: pg_ha:1.4
+  image: pg_ha:1.5
   build: {context: ../.., dockerfile: contrib/container/Dockerfile, args: {PG_MAJOR: "${PG_MAJOR:-17}"}}
 
 x-server: &server

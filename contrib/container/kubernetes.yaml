@@ -75,7 +75,7 @@ spec:
           labelSelector: {matchLabels: {app: db-router}}
       containers:
         - name: router
-          image: "pg_ha:1.4"
+          image: "pg_ha:1.5"
           imagePullPolicy: IfNotPresent
           resources: {"requests":{"cpu":"500m","memory":"256Mi"}}
           securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
@@ -130,7 +130,7 @@ spec:
             - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: "db"}}}
       containers:
         - name: postgres
-          image: "pg_ha:1.4"
+          image: "pg_ha:1.5"
           imagePullPolicy: IfNotPresent
           # Without requests, a pod gets the least CPU time and is evicted first. A CPU limit would delay heartbeats.
           resources: {"requests":{"cpu":"1","memory":"2Gi"}}

@@ -4,7 +4,7 @@
 # contrib/container/kubernetes.yaml. See "Helm chart" in docs/deployment.md.
 
 # The image of contrib/container/Dockerfile, for servers and routers.
-image: pg_ha:1.4
+image: pg_ha:1.5
 imagePullPolicy: IfNotPresent
 # The names of the Secrets for a private registry.
 imagePullSecrets: []

@@ -5,6 +5,6 @@
 
 namespace pg_ha {
 
-inline constexpr const char *library_version = "1.4";
+inline constexpr const char *library_version = "1.5";
 
 } // namespace pg_ha
