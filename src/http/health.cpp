@@ -4,6 +4,7 @@
 // clients where they can work: no for the primary, yes for a standby whose lag nobody can tell.
 #include "health.hpp"
 
+#include "core/fitness.hpp"
 #include "core/tags.hpp"
 
 #include <algorithm>
@@ -25,9 +26,19 @@ const HttpVerdict *own_verdict(const HttpView &view) {
     return self != nullptr && self->verdict ? &*self->verdict : nullptr;
 }
 
+bool serves_clients(const HttpMember &member) {
+    return member.verdict && member.verdict->can_serve && !member.fenced;
+}
+
+// A verdict must not take the last usable member out of a load balancer. A primary that has a better member resigns.
 bool can_serve(const HttpView &view) {
     const HttpVerdict *verdict = own_verdict(view);
-    return verdict == nullptr || verdict->can_serve;
+    if (view.leads || verdict == nullptr || verdict->can_serve)
+        return true;
+    for (const std::string &code : verdict->reasons)
+        if (const std::optional<Defect> defect = defect_with_code(code); defect && is_down({.defects = bit_of(*defect)}))
+            return false;
+    return std::ranges::none_of(view.members, [](const HttpMember &other) { return other.in_recovery && serves_clients(other); });
 }
 
 bool is_up(const HttpView &view) {
@@ -56,7 +67,7 @@ bool tags_match(const Query &query, const Tags &tags) {
 }
 
 bool is_primary(const Query &, const HttpView &view) {
-    return view.leads && can_serve(view);
+    return view.leads;
 }
 
 bool takes_reads(const Query &query, const HttpView &view) {
@@ -83,7 +94,11 @@ bool is_async(const Query &query, const HttpView &view) {
 }
 
 template <bool (*standby)(const Query &, const HttpView &)> bool or_primary(const Query &query, const HttpView &view) {
-    return view.leads ? can_serve(view) && tags_match(query, view.tags) : standby(query, view);
+    if (view.leads)
+        return tags_match(query, view.tags);
+    const HttpVerdict *verdict = own_verdict(view);
+    const bool has_better_member = verdict != nullptr && !verdict->can_serve && std::ranges::any_of(view.members, serves_clients);
+    return !has_better_member && standby(query, view);
 }
 
 bool never(const Query &, const HttpView &) {
@@ -103,7 +118,7 @@ bool lives(const Query &, const HttpView &view) {
 
 bool is_ready(const Query &query, const HttpView &view) {
     if (view.leads)
-        return can_serve(view);
+        return true;
     const std::uint64_t lag_max = parse_size(parameter(query, "lag")).value_or(view.lag_max);
     return is_up(view) && view.readable && view.known && replication_state(view) == "streaming" &&
            behind(view, parameter(query, "mode") == "write") <= lag_max;

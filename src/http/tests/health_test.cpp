@@ -107,10 +107,27 @@ TEST(Health, AHangingWorkerIsNotAliveUnlessPaused) {
     EXPECT_TRUE(health(*parse_target("/liveness"), view).value());
 }
 
-TEST(Health, AServerThatCannotServeGetsNoClients) {
-    HttpView primary = primary_view(), standby = standby_view();
-    primary.members[0].verdict = standby.members[1].verdict = HttpVerdict{false, false, {"write_failed"}};
-    EXPECT_EQ(yes(primary), "/liveness");
+TEST(Health, APrimaryThatKeepsItsRolePassesDespiteItsVerdict) {
+    HttpView primary = primary_view();
+    primary.members[0].verdict = HttpVerdict{false, false, {"write_failed"}};
+    EXPECT_EQ(yes(primary), of_primary);
+}
+
+TEST(Health, NoVerdictTakesTheLastUsableStandbyOut) {
+    HttpView view = standby_view();
+    for (HttpMember &member : view.members)
+        member.verdict = HttpVerdict{false, false, {"write_failed"}};
+    EXPECT_EQ(yes(view), of_standby);
+    view.members[0].verdict = HttpVerdict{};
+    EXPECT_EQ(yes(view), "/replica /quorum /health /liveness /readiness") << "the primary passes the other checks";
+    view.members[1].verdict = HttpVerdict{false, false, {"unreachable"}};
+    EXPECT_EQ(yes(view), "/liveness") << "it is not usable";
+}
+
+TEST(Health, AStandbyThatCannotServeLeavesItsClientsToAnother) {
+    HttpView standby = standby_view();
+    standby.members[1].verdict = HttpVerdict{false, false, {"write_failed"}};
+    standby.members[2].verdict = HttpVerdict{};
     EXPECT_EQ(yes(standby), "/liveness");
     standby.known = false;
     EXPECT_EQ(yes(standby), "/liveness") << "the last verdict counts";
@@ -124,8 +141,8 @@ TEST(Health, OnlyItsOwnAbilityToServeCounts) {
 }
 
 TEST(Health, AHangingPostmasterIsNotAliveUnlessPaused) {
-    HttpView view = primary_view();
-    view.members[0].verdict = HttpVerdict{false, false, {"postmaster_hangs", "disk_full"}};
+    HttpView view = standby_view();
+    view.members[1].verdict = HttpVerdict{false, false, {"postmaster_hangs", "disk_full"}};
     EXPECT_EQ(yes(view), "");
     view.paused = true;
     EXPECT_EQ(yes(view), "/liveness");
