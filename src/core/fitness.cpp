@@ -25,37 +25,36 @@ struct Rule {
     const char *code;
     bool can_serve;
     Candidacy candidacy;
-    Service service;
 };
 
 // Most serious first. A cause comes before its symptoms.
 constexpr std::array rules = {
-    Rule{Defect::postmaster_hangs, "postmaster_hangs", false, Candidacy::impossible, Service::none},
-    Rule{Defect::write_failed, "write_failed", false, Candidacy::last_resort, Service::none},
-    Rule{Defect::disk_hangs, "disk_hangs", true, Candidacy::impossible, Service::none},
-    Rule{Defect::data_damaged, "data_damaged", true, Candidacy::last_resort, Service::most},
-    Rule{Defect::logins_fail, "logins_fail", false, Candidacy::last_resort, Service::none},
-    Rule{Defect::limits_too_low, "limits_too_low", false, Candidacy::last_resort, Service::none},
-    Rule{Defect::wal_damaged, "wal_damaged", true, Candidacy::impossible, Service::none},
-    Rule{Defect::replay_stalled, "replay_stalled", false, Candidacy::last_resort, Service::none},
-    Rule{Defect::unreachable, "unreachable", false, Candidacy::last_resort, Service::none},
-    Rule{Defect::disk_full, "disk_full", true, Candidacy::last_resort, Service::some},
-    Rule{Defect::state_file_failed, "state_file_failed", true, Candidacy::last_resort, Service::none},
-    Rule{Defect::missing_extension, "missing_extension", false, Candidacy::last_resort, Service::most},
-    Rule{Defect::missing_locale, "missing_locale", false, Candidacy::last_resort, Service::most},
-    Rule{Defect::not_ready, "not_ready", true, Candidacy::impossible, Service::none},
-    Rule{Defect::promotion_failed, "promotion_failed", true, Candidacy::last_resort, Service::some},
-    Rule{Defect::refuses_members, "refuses_members", true, Candidacy::last_resort, Service::most},
-    Rule{Defect::replay_paused, "replay_paused", true, Candidacy::fit, Service::all},
-    Rule{Defect::replay_slow, "replay_slow", true, Candidacy::fit, Service::all},
-    Rule{Defect::cannot_log_in, "cannot_log_in", true, Candidacy::fit, Service::all},
-    Rule{Defect::would_not_start, "would_not_start", true, Candidacy::fit, Service::all},
-    Rule{Defect::routers_fail, "routers_fail", true, Candidacy::fit, Service::all},
-    Rule{Defect::cannot_archive, "cannot_archive", true, Candidacy::fit, Service::all},
-    Rule{Defect::rules_not_loaded, "rules_not_loaded", true, Candidacy::fit, Service::all},
-    Rule{Defect::config_differs, "config_differs", true, Candidacy::fit, Service::all},
-    Rule{Defect::weak_commits, "weak_commits", true, Candidacy::fit, Service::all},
-    Rule{Defect::not_checked, "not_checked", true, Candidacy::fit, Service::all},
+    Rule{Defect::postmaster_hangs, "postmaster_hangs", false, Candidacy::impossible},
+    Rule{Defect::write_failed, "write_failed", false, Candidacy::last_resort},
+    Rule{Defect::disk_hangs, "disk_hangs", true, Candidacy::impossible},
+    Rule{Defect::data_damaged, "data_damaged", true, Candidacy::last_resort},
+    Rule{Defect::logins_fail, "logins_fail", false, Candidacy::last_resort},
+    Rule{Defect::limits_too_low, "limits_too_low", false, Candidacy::last_resort},
+    Rule{Defect::wal_damaged, "wal_damaged", true, Candidacy::impossible},
+    Rule{Defect::replay_stalled, "replay_stalled", false, Candidacy::last_resort},
+    Rule{Defect::unreachable, "unreachable", false, Candidacy::last_resort},
+    Rule{Defect::disk_full, "disk_full", true, Candidacy::last_resort},
+    Rule{Defect::state_file_failed, "state_file_failed", true, Candidacy::last_resort},
+    Rule{Defect::missing_extension, "missing_extension", false, Candidacy::last_resort},
+    Rule{Defect::missing_locale, "missing_locale", false, Candidacy::last_resort},
+    Rule{Defect::not_ready, "not_ready", true, Candidacy::impossible},
+    Rule{Defect::promotion_failed, "promotion_failed", true, Candidacy::last_resort},
+    Rule{Defect::refuses_members, "refuses_members", true, Candidacy::last_resort},
+    Rule{Defect::replay_paused, "replay_paused", true, Candidacy::fit},
+    Rule{Defect::replay_slow, "replay_slow", true, Candidacy::fit},
+    Rule{Defect::cannot_log_in, "cannot_log_in", true, Candidacy::fit},
+    Rule{Defect::would_not_start, "would_not_start", true, Candidacy::fit},
+    Rule{Defect::routers_fail, "routers_fail", true, Candidacy::fit},
+    Rule{Defect::cannot_archive, "cannot_archive", true, Candidacy::fit},
+    Rule{Defect::rules_not_loaded, "rules_not_loaded", true, Candidacy::fit},
+    Rule{Defect::config_differs, "config_differs", true, Candidacy::fit},
+    Rule{Defect::weak_commits, "weak_commits", true, Candidacy::fit},
+    Rule{Defect::not_checked, "not_checked", true, Candidacy::fit},
 };
 
 // One peer that gets through proves that the address works, and a host may be unable to reach its own public address.
@@ -123,19 +122,16 @@ Fitness assess(const FitnessEvidence &evidence) {
     return fitness;
 }
 
-Service service_of(const Fitness &fitness) {
-    if (fitness.can_be_promoted())
-        return Service::all;
-    if (fitness.candidacy == Candidacy::impossible)
-        return Service::none;
-    Service service = Service::most;
+std::uint32_t serious_defects(const Fitness &fitness) {
+    std::uint32_t minor = bit_of(Defect::missing_extension) | bit_of(Defect::missing_locale);
     for (const Rule &rule : rules)
-        if (fitness.has(rule.defect))
-            service = std::min(service, rule.service);
-    // Of a later release's defect, only the summary is known.
-    if (fitness.defects >> rules.size() != 0)
-        service = std::min(service, fitness.can_serve ? Service::some : Service::none);
-    return service;
+        if (rule.can_serve && rule.candidacy != Candidacy::impossible && rule.defect != Defect::state_file_failed)
+            minor |= bit_of(rule.defect);
+    return fitness.defects & ~minor;
+}
+
+bool is_down(const Fitness &fitness) {
+    return fitness.has(Defect::postmaster_hangs) || fitness.has(Defect::unreachable) || fitness.has(Defect::disk_hangs);
 }
 
 bool can_be_ignored(Defect defect) {

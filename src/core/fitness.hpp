@@ -64,6 +64,9 @@ struct ConnectionProbe {
 };
 inline constexpr std::size_t connection_probes_max = 8;
 
+// The probes report a firewall or a hanging server within this time.
+inline constexpr Duration fault_detection_time = std::chrono::seconds(5);
+
 // What the server's probes have measured.
 struct Probes {
     // postmaster_hangs, write_failed, disk_hangs, disk_full, missing_extension, missing_locale, data_damaged,
@@ -81,6 +84,9 @@ struct Probes {
 
     // One bit for each Defect that an operator has overridden with pg_ha.ignored_checks.
     std::uint32_t ignored = 0;
+
+    // The data directory hangs or is read-only. This member cannot vote, because the state marker is there.
+    bool data_directory_fails = false;
 };
 
 // What a standby has measured about its replay.
@@ -155,15 +161,11 @@ struct Fitness {
 
 Fitness assess(const FitnessEvidence &evidence);
 
-// How many clients a member serves, or would serve, as the primary. This ranks the verdicts.
-enum class Service : std::uint8_t {
-    none,
-    some, // it opens, but may soon fail
-    most, // only the clients of one table, extension or locale fail, or only its standbys
-    all,
-};
+// The defects that may keep a member from serving any client as the primary. A later release's defects count too.
+std::uint32_t serious_defects(const Fitness &fitness);
 
-Service service_of(const Fitness &fitness);
+// True if the member is known to serve no new client. Any other defect may affect only some clients.
+bool is_down(const Fitness &fitness);
 
 // False for the defects that are facts of the protocol, and no probe's judgement.
 bool can_be_ignored(Defect defect);

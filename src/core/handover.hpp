@@ -25,6 +25,9 @@ public:
     NodeId successor() const { return successor_; }
     const std::string &why() const { return why_; }
 
+    // Replaces the timeout, which otherwise grows with slow disks.
+    void limit_to(Duration timeout) { deadline_ = began_ + timeout; }
+
     // The successor, once the primary's heartbeats shall stop the rivals' streams. Until then none.
     NodeId announced() const { return announced_at_ == never ? NodeId::none : successor_; }
 

@@ -231,7 +231,10 @@ struct VoteReply {
 struct Resign {
     bool clean = false;
     NodeId successor = NodeId::none;
-    Lsn wal_end = Lsn::none; // of a clean stop: the standbys wait for the WAL up to here
+
+    // In a clean stop, the standbys wait for the WAL up to here. Otherwise only a primary that serves no clients sets
+    // it: that server continues to run, and its acknowledged commits end here.
+    Lsn wal_end = Lsn::none;
 };
 
 // "Your WAL is ahead of mine: stand yourself, now."

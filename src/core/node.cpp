@@ -247,6 +247,7 @@ void Node::Impl::tick() {
     if (now >= peers.heartbeat_due) {
         gossip_round();
         note_waits();
+        announce_resignation();
         if (role == Role::joining)
             ask_admission();
         else if (role != Role::passive)
@@ -265,10 +266,10 @@ void Node::Impl::tick() {
         ask_successor();
     if (role == Role::primary && !may_lead() && now >= office->stand_in.due)
         hand_over_unasked("because its " + why_not_to_lead());
-    consider_stepping_down();
+    consider_resigning();
     consider_faster_rival();
     // Not in the step that deposed it: its vote leaves first.
-    if (role == Role::deposed && !demotion.asked && now >= demotion.due_after(election.for_successor)) {
+    if (role == Role::deposed && !demotion.asked && now >= demotion.due_after(election.for_successor) && !awaits_replacement()) {
         demotion.asked = true;
         out.push_back(Demote{reason});
     }
@@ -371,7 +372,8 @@ Duration Node::Impl::before_save() const { return acts() && configuration().leas
 // seconds, and this node decides nothing meanwhile.  So one at a time, and right after a round of heartbeats.
 void Node::Impl::resave() {
     saves.again_due = now + resave_interval;
-    persist();
+    if (!acts() || !health.own.has(Defect::disk_hangs)) // a primary that waits for its disk cannot resign
+        persist();
 }
 
 // What a failed save has left on disk is what this node will show after a restart, perhaps a record by which fewer

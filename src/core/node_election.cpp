@@ -28,7 +28,7 @@ constexpr Duration vote_wait_least = milliseconds(250); // covers a slow fdatasy
 // ---- standing -----------------------------------------------------------------------------------------
 
 bool Node::Impl::may_stand() const {
-    if (health.own.candidacy == Candidacy::impossible && !verdict_is_overridden())
+    if ((health.own.candidacy == Candidacy::impossible || awaited_intact_voter(now)) && !verdict_is_overridden())
         return false;
     return role == Role::standby && is_voter() && !passed_over() && !out_of_play() && settings.kind == MemberKind::data &&
            (may_lead() || stands_in(now) || now < election.ordered_until || leads_through_pause()) && local.in_recovery &&
@@ -189,7 +189,7 @@ bool Node::Impl::behind(NodeId candidate, const VoteRequest &request) const {
     if (planted(Bug::lsn_without_timeline))
         return request.position.lsn < local.position.lsn;
     const Position theirs = complete_up_to(request.position, request.incomplete_to);
-    return (theirs < local.position && !has_unelected_wal() && !votes_blind(request.position)) || lags(request.position);
+    return (theirs < demotion.wal_end.value_or(local.position) && !has_unelected_wal() && !votes_blind(request.position)) || lags(request.position);
 }
 
 // Who can't lead with the WAL that it has keeps nobody from leading with less.  But its vote then says nothing of commits (I5).  Nor does that
@@ -220,6 +220,11 @@ Position Node::Impl::vouched(const VoteRequest &request) const {
 bool Node::Impl::lags(Position position) const {
     return !configuration().synchronous && raw(position.timeline) <= raw(following.position_term) &&
            raw(position.lsn) + settings.max_lag_on_failover < raw(following.position) && !planted(Bug::lag_ignored);
+}
+
+// What lags() will say on the standbys of this primary.
+bool Node::Impl::lags_behind_own_wal(Position position) const {
+    return !configuration().synchronous && raw(position.lsn) + settings.max_lag_on_failover < raw(local.position.lsn);
 }
 
 void Node::Impl::on_vote_request(NodeId candidate, const VoteRequest &request) {
@@ -269,6 +274,7 @@ void Node::Impl::gate_closed(const LocalState &state) {
     if (!planted(Bug::position_before_gate))
         local = state;
     following.gate_shutting = false;
+    announce_resignation();
     if (campaign.vote)
         decide_vote();
     if (std::exchange(campaign.takes_over, false))

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// How a node uses the verdicts of fitness.hpp: it judges itself, lets a better candidate go first, predicts the next
-// failover, and gives up the primary's role when it serves no clients.
+// How a node uses the verdicts of fitness.hpp: it judges itself, lets a better candidate go first, and predicts the
+// next failover.
 #include "node_impl.hpp"
 #include "node_rejoin.hpp"
 #include "service.hpp"
-#include "unusable_primary.hpp"
 
 namespace pg_ha {
 
@@ -47,6 +46,7 @@ void Node::Impl::judge_self(const Probes &probes, ReplayProgress replay) {
     const bool disk_hangs = std::ranges::count(probes.findings, Defect::disk_hangs, &Finding::defect) > 0 &&
                             (probes.ignored & bit_of(Defect::disk_hangs)) == 0;
     health.disk_hangs_since = disk_hangs ? std::min(health.disk_hangs_since, now) : never;
+    health.data_directory_fails = probes.data_directory_fails;
     evidence.disk_timed_out = disk_timed_out();
 
     health.connections.clear();
@@ -58,7 +58,6 @@ void Node::Impl::judge_self(const Probes &probes, ReplayProgress replay) {
     count_peers_probes(evidence);
 
     health.own = assess(evidence);
-    health.unserved_since = health.own.can_serve ? never : std::min(health.unserved_since, now);
     report_defects();
 }
 
@@ -67,8 +66,6 @@ bool Node::Impl::disk_timed_out() const {
            now - health.disk_hangs_since >= settings.disk_timeout;
 }
 
-// A standby without a WAL stream cannot take over, and may itself be the one that is partitioned. Its failed probe
-// must not take a working primary out of the load balancers.
 void Node::Impl::count_peers_probes(FitnessEvidence &evidence) const {
     for (const Member &member : configuration().members) {
         const MemberTable::Row *row = peers.table.find(member.id);
@@ -79,7 +76,7 @@ void Node::Impl::count_peers_probes(FitnessEvidence &evidence) const {
             continue;
         if (probe->answered)
             evidence.peers_answered++;
-        else if (local.in_recovery || row->report.local.streaming || !evidence.answers_itself.value_or(true))
+        else
             evidence.peers_unanswered++;
     }
 }
@@ -104,8 +101,8 @@ Fitness Node::Impl::fitness_of(NodeId id) const {
 
 // ---- elections ----------------------------------------------------------------------------------------
 
-// Of the voters that are fit, or serve more clients than this node, the one that would open soonest and has, or can
-// fetch, this node's WAL. Null if there is none.
+// Of the voters that are better candidates than this node, the one that would open soonest and has, or can fetch,
+// this node's WAL. Null if there is none.
 const Member *Node::Impl::best_fit_rival() const {
     const Member *best = nullptr;
     for (const Member &member : configuration().members) {
@@ -116,6 +113,26 @@ const Member *Node::Impl::best_fit_rival() const {
             best = &member;
     }
     return best;
+}
+
+// A member with damaged data starts no election while this voter is reachable, or may only be restarting. Null if
+// there is no such voter.
+const Member *Node::Impl::awaited_intact_voter(Instant at) const {
+    if (!health.own.has(Defect::data_damaged) || planted(Bug::damaged_copy_preferred))
+        return nullptr;
+    for (const Member &member : configuration().members) {
+        const MemberTable::Row *row = peers.table.find(member.id);
+        if (!row || !member.voter || member.kind != MemberKind::data || !configuration().may_lead(member))
+            continue;
+        if (at >= row->heard + leases_for_better_candidate * lease() || fitness_of(member.id).has(Defect::data_damaged))
+            continue;
+        // No relay gives such a member the commits that it lacks.
+        const LocalState &theirs = row->report.local;
+        if (wal_is_damaged(theirs) || (theirs.position_known && theirs.position.timeline < local.position.timeline))
+            continue;
+        return &member;
+    }
+    return nullptr;
 }
 
 // No other node can replace the only voter, and an operator's choice overrides the verdict.
@@ -134,6 +151,8 @@ Instant Node::Impl::defers_until() const {
     if (now < election.receiver_wins_until && !health.own.can_be_promoted())
         return election.receiver_wins_until;
     const Duration longest = leases_for_better_candidate * lease();
+    if (lacks_wal_of_predecessor())
+        return primary_lost_at() + longest;
     const Member *rival = best_fit_rival();
     if (!health.own.can_be_promoted())
         return primary_lost_at() + (rival ? longest : lease());
@@ -188,9 +207,12 @@ std::string Node::Impl::why_no_fit_successor(Instant at) const {
     std::string reasons;
     for (const Member *member : possible_successors(at)) {
         const Fitness fitness = fitness_of(member->id);
-        if (fitness.can_be_promoted() || planted(Bug::unfit_successor_counted))
+        const Position theirs = state_of(member->id).position;
+        const bool is_behind = role == Role::primary ? lags_behind_own_wal(theirs) : lags(theirs);
+        if ((fitness.can_be_promoted() && !is_behind) || planted(Bug::unfit_successor_counted))
             return "";
-        reasons += (reasons.empty() ? "" : "; ") + member->name + " " + fitness.detail;
+        reasons += (reasons.empty() ? "" : "; ") + member->name + " " +
+                   (is_behind ? "is more than max_lag_on_failover behind" : fitness.detail);
     }
     return "no standby is fit to be promoted: " + reasons;
 }
@@ -206,22 +228,6 @@ Duration Node::Impl::expected_promotion_time(Instant at) const {
         if (std::ranges::none_of(fit, [&](const Fitness &other) { return opens_much_sooner(other, one); }))
             time = std::max(time, one.promotion_time);
     return time;
-}
-
-// ---- a primary that serves no clients -----------------------------------------------------------------
-
-void Node::Impl::consider_stepping_down() {
-    if (role != Role::primary || health.own.can_serve || now < office->stand_in.due || planted(Bug::verdict_ignored))
-        return;
-    const Duration unserved = now - std::max(health.unserved_since, office->since);
-    if (!disk_timed_out() && (settings.unfit_timeout == Duration{0} || unserved < settings.unfit_timeout))
-        return;
-    hand_over_unasked("because this server " + health.own.detail);
-    if (office->handover ||
-        !must_resign(health.own, configuration(), peers.table, [this](NodeId id) { return answers(id); }))
-        return;
-    send_members(Resign{});
-    step_down("resigned because this server " + health.own.detail);
 }
 
 } // namespace pg_ha

@@ -7,6 +7,7 @@
 //   node_wal.cpp       damaged WAL, and WAL that must not be discarded
 //   node_election.cpp  standing, voting, winning
 //   node_fitness.cpp   which member can serve or be promoted
+//   node_resign.cpp    a primary that serves no clients
 //   node_relay.cpp     WAL from a voter that is ahead, but unfit or slow
 //   node_forced.cpp    leading because an operator says so
 //   node_operator.cpp  switchover, pause, removal of a member
@@ -196,6 +197,7 @@ struct Node::Impl : Decisions {
     Refusal refusal_before_gate(NodeId candidate, const VoteRequest &request) const;
     bool behind(NodeId candidate, const VoteRequest &request) const;
     bool lags(Position position) const;
+    bool lags_behind_own_wal(Position position) const;
     bool just_restarted() const {
         return promised.until == long_ago && now < started + lease() && !planted(Bug::restarted_votes_at_once);
     }
@@ -226,7 +228,19 @@ struct Node::Impl : Decisions {
     std::vector<const Member *> possible_successors(Instant at) const;
     std::string why_no_fit_successor(Instant at) const;
     Duration expected_promotion_time(Instant at) const;
-    void consider_stepping_down();
+    const Member *awaited_intact_voter(Instant at) const;
+
+    // node_resign.cpp
+    std::optional<Duration> resignation_timeout() const;
+    bool gets_needed_wal(const LocalState &successor) const;
+    bool can_be_replaced(const Fitness &own) const;
+    bool must_resign() const;
+    void consider_resigning();
+    void resign();
+    void announce_resignation();
+    bool awaits_replacement() const;
+    void leave_resigned_primary(NodeId from, Position wal_end);
+    bool lacks_wal_of_predecessor() const;
 
     // node_relay.cpp
     bool lacks_primary() const;
@@ -234,6 +248,7 @@ struct Node::Impl : Decisions {
     bool wal_can_be_relayed() const;
     Position complete_position() const;
     bool receives_relay() const;
+    bool wants_wal_of(const MemberReport &donor) const;
     bool fetches_wal_of(const Member &donor, Position theirs);
     void request_wal(Position from);
     void consider_relay();

@@ -70,8 +70,8 @@ std::string Node::Impl::cannot_succeed(const Member &member, Instant at) const {
         return "has damaged WAL";
     if (!theirs.promotable)
         return "has not reached a consistent state";
-    const Service own_service = local.promotable ? service_of(health.own) : Service::none; // none during a smart stop
-    if (const Fitness fitness = fitness_of(member.id); !may_replace(fitness, own_service))
+    const Fitness own = local.promotable ? health.own : as_unreachable(health.own); // a smart stop refuses new clients
+    if (const Fitness fitness = fitness_of(member.id); !may_replace(fitness, own))
         return fitness.detail;
     if (configuration().synchronous && !contains(configuration().sync.set, member.id))
         return "is not in the sync set yet";
@@ -92,9 +92,9 @@ NodeId Node::Impl::best_successor(Instant at, NodeId rather_not) const {
     const Member *best = nullptr;
     const auto rank = [&](const Member &m) {
         const LocalState &theirs = peers.table.find(m.id)->report.local;
+        const Fitness fitness = fitness_of(m.id);
         // A long query may keep a standby from replaying.
-        return std::tuple(m.id != rather_not, service_of(fitness_of(m.id)), m.priority, theirs.replayed,
-                          theirs.position.lsn);
+        return std::tuple(!fitness.has(Defect::data_damaged), m.id != rather_not, fitness.can_be_promoted(), m.priority, theirs.replayed, theirs.position.lsn);
     };
     for (const Member &member : configuration().members)
         if (cannot_succeed(member, at).empty() && (!best || rank(member) > rank(*best)))
@@ -301,6 +301,8 @@ void Node::Impl::consider_handover() {
 }
 
 void Node::Impl::give_up_handover(const std::string &why) {
+    if (must_resign())
+        return resign();
     reason = "switchover to " + name_of(office->handover->successor()) + " canceled, " + why +
              ": this node remains the primary";
     office->handover.reset();

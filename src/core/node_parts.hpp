@@ -181,6 +181,9 @@ struct Election {
     Instant primary_returns_until = long_ago; // the primary restarts, and has to be elected again
     Instant relay_again_at = long_ago;
     SuccessorWait for_successor;
+
+    // The predecessor has resigned with commits that perhaps no standby has. It relays its WAL up to here.
+    Position predecessor_wal{};
 };
 
 // This node's verdict on itself (node_fitness.cpp).
@@ -190,16 +193,15 @@ struct Health {
     // Its probes of other members.
     std::vector<ConnectionProbe> connections;
 
-    // Since when it cannot serve clients, and since when a disk hangs.
-    Instant unserved_since = never;
     Instant disk_hangs_since = never;
+    bool data_directory_fails = false;
 
     // The defects that events have reported, and when it last had one.
     std::uint32_t reported = 0;
     Instant defect_seen = long_ago;
 };
 
-// With priority 0, or unfit, it leads no longer than it must, and hands over because of that.
+// With priority 0 it leads no longer than it must, and hands over because of that.
 struct StandIn {
     Instant due = long_ago;     // not again before this
     unsigned begun = 0;         // so often, in this term
@@ -229,12 +231,19 @@ struct Office {
     Version lease_since; // who has stored this record, or a later one, promises the lease of now
     std::optional<Handover> handover;
     StandIn stand_in;
+
+    // Since when it cannot serve clients while the other members could replace it.
+    Instant replaceable_since = never;
 };
 
 // Deposed, PostgreSQL has to become a standby.
 struct Demotion {
     Instant due = long_ago; // by a handover: its vote may be needed first
     bool asked = false;
+
+    // When it has resigned because it served no clients, and where its acknowledged commits end.
+    std::optional<Instant> resigned_at{};
+    std::optional<Position> wal_end{};
 
     // The caller of a switchover shall still get its answer.
     static constexpr Duration time_for_answer = std::chrono::milliseconds(20);

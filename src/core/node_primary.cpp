@@ -33,7 +33,7 @@ MemberReport Node::Impl::own_report(bool with_links) {
     report.keeps_record = true;
     report.zone = settings.zone;
     report.two_zones = two_zones();
-    report.cannot_save = saves.doubtful;
+    report.cannot_save = saves.doubtful || health.data_directory_fails;
     report.may_lead = settings.kind == MemberKind::data && may_lead();
     if (settings.kind == MemberKind::data)
         report.fitness = health.own;

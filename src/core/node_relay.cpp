@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // WAL relay. A winner needs all WAL that its voters have. If an unfit or slow voter is ahead, a better standby fetches
-// the missing WAL from it over the members' own link, which works even if the voter's PostgreSQL does not.
+// the missing WAL from it over the members' own link, which works even if the voter's PostgreSQL does not. A
+// primary that has resigned is such a voter too, if no standby is sure to have its commits.
 //
 // Relayed WAL extends the receiver's own timeline, and is never acknowledged to a primary. So it changes which
 // member wins, but not which commits a winner must have (I3, I5).
@@ -31,6 +32,14 @@ Position Node::Impl::complete_position() const { return complete_up_to(local.pos
 // A donor answers only once it has lost the primary too. Until then a request keeps this node from nothing.
 bool Node::Impl::receives_relay() const { return campaign.relay && campaign.relay->end != Position{}; }
 
+bool Node::Impl::wants_wal_of(const MemberReport &donor) const {
+    if (donor.id == election.predecessor && !donor.local.in_recovery)
+        return lacks_wal_of_predecessor() && health.own.candidacy != Candidacy::impossible;
+    if (donor.fitness->has(Defect::wal_damaged) || !donor.local.position_known || !donor.local.in_recovery)
+        return false;
+    return fetches_from(health.own, *donor.fitness, now >= primary_lost_at() + 2 * lease());
+}
+
 // True if this node is fetching the WAL of a voter that is at `theirs`.
 bool Node::Impl::fetches_wal_of(const Member &donor, Position theirs) {
     if (receives_relay())
@@ -45,10 +54,7 @@ bool Node::Impl::fetches_wal_of(const Member &donor, Position theirs) {
         return false;
     if (theirs.timeline != local.position.timeline || theirs <= complete_position())
         return false;
-    const Fitness &fitness = *row->report.fitness;
-    if (fitness.has(Defect::wal_damaged) || !row->report.local.position_known || !row->report.local.in_recovery)
-        return false;
-    if (!fetches_from(health.own, fitness, now >= primary_lost_at() + 2 * lease()))
+    if (!wants_wal_of(row->report))
         return false;
     campaign.relay = Relay{.donor = donor.id};
     request_wal(complete_position());
@@ -119,11 +125,12 @@ void Node::Impl::wal_appended(Position end) {
 // ---- the donor ----------------------------------------------------------------------------------------
 
 void Node::Impl::on_wal_request(NodeId receiver, const WalRequest &request) {
-    if (!lacks_primary())
+    if (!lacks_primary() && !demotion.wal_end)
         return;
-    if (wal_can_be_relayed() && request.from.timeline == local.position.timeline && request.from < local.position) {
+    const Position end = demotion.wal_end.value_or(wal_can_be_relayed() ? local.position : Position{});
+    if (request.from.timeline == end.timeline && request.from < end) {
         election.receiver_wins_until = now + lease();
-        out.push_back(SendWal{receiver, durable.term, request.from, local.position.lsn});
+        out.push_back(SendWal{receiver, durable.term, request.from, end.lsn});
     } else {
         send(receiver, WalChunk{request.from, request.from.lsn, ""});
     }

@@ -160,6 +160,7 @@ void Node::Impl::promise(Duration asked) {
     promised.over = false;
     election.ordered_until = long_ago;
     election.predecessor = NodeId::none;
+    election.predecessor_wal = {};
     election.primary_returns_until = long_ago;
     promised.clean_stop = {};
     const bool more_than_least = asked > heartbeats_per_lease * voters_interval();
@@ -376,7 +377,11 @@ void Node::Impl::on_resign(const Message &message, const Resign &resign) {
         note_primary_lost(loss);
     if (message.term == durable.term && (message.from == primary || primary == NodeId::none))
         note_resigned({message.term, message.incarnation}, resign, loss);
-    if (resign.successor == NodeId::none || promised.resigned != Resignation{message.term, message.incarnation})
+    if (promised.resigned != Resignation{message.term, message.incarnation})
+        return;
+    if (!resign.clean && resign.wal_end != Lsn::none && role == Role::standby && promised.over)
+        leave_resigned_primary(message.from, {timeline_of(message.term), resign.wal_end});
+    if (resign.successor == NodeId::none)
         return;
     if (resign.successor == durable.self) {
         election.ordered_until = now + order_holds;

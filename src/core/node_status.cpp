@@ -178,7 +178,7 @@ void Node::Impl::tell_fences(Status &status) const {
 // Such a member lives, and can neither vote nor be elected.
 bool Node::Impl::cannot_save(const Member &member, Instant at) const {
     if (member.id == durable.self)
-        return saves.doubtful;
+        return saves.doubtful || health.data_directory_fails;
     const MemberTable::Row *row = peers.table.find(member.id);
     return row && row->report.cannot_save && liveness(member.id, at) == Liveness::alive;
 }
@@ -281,6 +281,8 @@ std::string Node::Impl::lacks_for_election(Instant at) const {
     const std::string fence = configuration().fences.empty() ? "" : "a fence or ";
     if (const std::string obstacle = wal_obstacle(able, at); enough_voters && !obstacle.empty())
         return "there is no primary: " + obstacle;
+    if (const Member *intact = awaited_intact_voter(at); intact && enough_voters && !verdict_is_overridden())
+        return "there is no primary: this server has damaged data, and leaves the election to " + intact->name + "; pg_ha.ignored_checks overrides this";
     if (enough_voters && !promotable && !unfit.empty() && !votes_alone())
         return "there is no primary: no reachable voter can be promoted: " + unfit;
     if (enough_voters && wins_election(configuration(), able))

@@ -3,7 +3,7 @@
 // Life as primary, the part about the sync set: who of it has what.  Must never call something safe
 // that an election under the record in force could miss.
 #include "node_impl.hpp"
-#include "unusable_primary.hpp"
+#include "service.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -31,14 +31,16 @@ void Node::Impl::look_for_hanging_streams() {
 }
 
 // Who streams on, who is lost to the sync set.  A primary that was not listening, because it had no lease or
-// stood still, knows nothing against anybody.  Nor does one that fails every login, if the others can replace it.
+// stood still, knows nothing against anybody.  If no standby streams, the fault may be the primary's own.  Standbys that could
+// replace it then stay in the set until the probes have had their time, and for as long as it is going to resign.
 void Node::Impl::watch_streams() {
     const Duration patience = stream_patience();
     const Duration flush = slowest_flush(configuration(), peers.table, saves.flush_time.recent(now), now);
     const Duration for_disk = flushes_per_segment * flush;
-    const auto has_answered = [this](NodeId id) { return answers(id); };
-    const bool will_resign =
-        settings.unfit_timeout > Duration{0} && must_resign(health.own, configuration(), peers.table, has_answered);
+    const bool none_streams = std::ranges::none_of(configuration().sync.set, [this](NodeId id) { return seems_well(id); }) && !planted(Bug::sync_set_shrinks_early);
+    const bool may_resign = none_streams && settings.unfit_timeout > Duration{0} && sync_protects() && can_be_replaced(as_unreachable(health.own));
+    const bool will_resign = office->replaceable_since != never && (none_streams || health.own.has(Defect::disk_hangs));
+    const Duration timeout = may_resign ? std::max(patience, fault_detection_time) : patience;
     const bool keeps_set_in_vain = planted(Bug::sync_set_kept_in_vain) && health.own.has(Defect::logins_fail);
     if (office->lease_until <= now || now - copies.looked_at > patience / 2 || will_resign || keeps_set_in_vain)
         copies.listening_since = now;
@@ -63,7 +65,7 @@ void Node::Impl::watch_streams() {
     const bool explained = copies.hung_at && std::ranges::any_of(configuration().sync.set, [&](NodeId id) { return id != durable.self && !seems_well(id); });
     for (NodeId id : configuration().sync.set)
         if (auto watch = copies.streams.find(id); watch != copies.streams.end() && !watch->second.lost() && !(explained && seems_well(id)) &&
-                                                  watch->second.overdue(copies.listening_since, now, patience) && !planted(Bug::nobody_is_lost))
+                                                  watch->second.overdue(copies.listening_since, now, timeout) && !planted(Bug::nobody_is_lost))
             watch->second.lose(patience);
     note_waiting();
 }

@@ -90,7 +90,10 @@ enum class Bug : std::uint8_t {
     verdict_ignored,             // an unfit or slow member stands like any other, and an unfit primary stays
     wal_not_relayed,             // a fit standby does not fetch the WAL that an unfit one has
     unfit_successor_counted,     // failover_possible counts a standby that cannot be promoted
-    unusable_primary_stays,      // a primary that fails every login keeps its role, and drops its standbys
+    unusable_primary_stays,      // a primary that serves no clients keeps its role if it cannot switch over
+    damaged_copy_preferred,      // an intact member yields to one with damaged data
+    sync_set_shrinks_early,      // a primary that no standby reaches drops them from its sync set
+    resigned_wal_not_fetched,    // the standbys do not fetch the commits that only a resigned primary has
     last_resort_refused,         // a primary that serves no clients stays, although a standby would serve some
     last_resorts_unranked,       // a member that would serve no clients stands as early as one that would serve most
     last_resort_fetches_nothing, // ... which does not fetch the WAL of a member that cannot be promoted
@@ -137,6 +140,8 @@ enum class Bug : std::uint8_t {
     no_indirect_probes,    // a member is suspected although others would reach it
     suspicion_not_refuted, // a member that is suspected says nothing
 };
+
+static_assert(static_cast<unsigned>(Bug::suspicion_not_refuted) < 128, "planted_bugs has a bit for each");
 
 #ifdef PG_HA_PLANTED
 inline thread_local unsigned __int128 planted_bugs = 0; // a bit for each; set before each seed, or when the module is loaded

@@ -20,12 +20,25 @@ Fitness verdict_in(const MemberReport &report) {
     return report.fitness ? *report.fitness : assess(evidence_from(report.local, {}));
 }
 
-bool may_replace(const Fitness &standby, Service of_primary) {
-    return standby.can_be_promoted() || (service_of(standby) > of_primary && !planted(Bug::last_resort_refused));
+bool is_better_candidate(const Fitness &rival, const Fitness &own) {
+    if (rival.candidacy != Candidacy::last_resort || planted(Bug::last_resorts_unranked))
+        return rival.can_be_promoted();
+    if (rival.has(Defect::data_damaged) != own.has(Defect::data_damaged) && !planted(Bug::damaged_copy_preferred))
+        return own.has(Defect::data_damaged);
+    const std::uint32_t theirs = serious_defects(rival);
+    const std::uint32_t ours = serious_defects(own);
+    return theirs != ours && (theirs & ~ours) == 0;
 }
 
-bool is_better_candidate(const Fitness &rival, const Fitness &own) {
-    return rival.can_be_promoted() || (service_of(rival) > service_of(own) && !planted(Bug::last_resorts_unranked));
+bool may_replace(const Fitness &standby, const Fitness &primary) {
+    if (!is_down(primary) || planted(Bug::last_resort_refused))
+        return standby.can_be_promoted();
+    return is_better_candidate(standby, primary);
+}
+
+Fitness as_unreachable(Fitness primary) {
+    primary.defects |= bit_of(Defect::unreachable);
+    return primary;
 }
 
 // A fit voter that is ahead normally wins by itself. It may not, if it has priority 0 or reaches no majority.
@@ -34,7 +47,7 @@ bool fetches_from(const Fitness &own, const Fitness &donor, bool is_overdue) {
         return !donor.can_be_promoted() || opens_much_sooner(own, donor) || is_overdue;
     if (own.candidacy == Candidacy::impossible || planted(Bug::last_resort_fetches_nothing))
         return false;
-    return donor.candidacy == Candidacy::impossible || service_of(own) > service_of(donor);
+    return donor.candidacy == Candidacy::impossible || (!donor.can_be_promoted() && is_better_candidate(own, donor));
 }
 
 } // namespace pg_ha

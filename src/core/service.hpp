@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Compares members by the clients that they can serve (Service), for switchovers, elections and the WAL relay.
+// Compares the verdicts of two members, for resignations, switchovers, elections and the WAL relay.
 //
-// A verdict must never make the service worse than it would be without verdicts. So it counts against a member only
-// where another member, or the present primary, serves at least as many clients.
+// A member yields only to one that is known to be better. A defect's name does not say how many clients it affects, so
+// different defects are not ranked. An intact copy must never yield to a damaged one, whose WAL would overwrite it.
 #pragma once
 
 #include "message.hpp"
@@ -16,11 +16,14 @@ FitnessEvidence evidence_from(const LocalState &state, const Probes &probes);
 // A release before 1.2 sends no verdict, and is judged by its WAL.
 Fitness verdict_in(const MemberReport &report);
 
-// True if a primary that gives this service may switch over to the standby.
-bool may_replace(const Fitness &standby, Service of_primary);
-
-// True if a candidate with the verdict `own` can rely on this rival: it is fit, or serves more clients.
+// True if the rival is fit, or alone has intact data, or has only a part of this member's serious defects.
 bool is_better_candidate(const Fitness &rival, const Fitness &own);
+
+// True if the primary may yield to the standby. A primary that may still serve some clients needs a fit standby.
+bool may_replace(const Fitness &standby, const Fitness &primary);
+
+// The verdict that the primary would have if no client could connect to it.
+Fitness as_unreachable(Fitness primary);
 
 // True if a candidate fetches the WAL of a voter that is ahead, instead of leaving the election to that voter.
 // `is_overdue`: that voter has had the time to win.

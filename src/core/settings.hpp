@@ -33,9 +33,9 @@ struct Settings {
     RecoveryParameters parameters{};                     // of PostgreSQL, since its start
     bool tracing = false;
 
-    // How long a primary may be unable to serve before it switches over, and how long if a disk hangs. 0: no limit.
-    Duration unfit_timeout = std::chrono::seconds(8);
-    Duration disk_timeout = std::chrono::seconds(10);
+    // How long a primary may be unable to serve before it resigns, and how long if a disk hangs. 0: no limit.
+    Duration unfit_timeout = std::chrono::seconds(4);
+    Duration disk_timeout = std::chrono::seconds(4);
 };
 
 inline constexpr Duration lease_least = std::chrono::milliseconds(300), lease_most = std::chrono::seconds(60);

@@ -101,6 +101,8 @@ template <typename Wire> void put_outside(Wire &heartbeat) {
     out.set_profile_round(own.readiness.round);
     out.set_weak_commits(own.readiness.weak_commits);
     out.set_reserves_transactions(own.reserves_transactions);
+    out.set_failed_role(own.failed_role);
+    out.set_failed_database(own.failed_database);
     if (own.switchover) {
         wire::RelayedSwitchover &switchover = *out.mutable_switchover();
         switchover.set_id(own.switchover->id);
@@ -138,6 +140,8 @@ bool get(const wire::Outside &in, Outside &out) {
     out.readiness.round = in.profile_round();
     out.readiness.weak_commits = in.weak_commits();
     out.reserves_transactions = in.reserves_transactions();
+    out.failed_role = in.failed_role();
+    out.failed_database = in.failed_database();
     if (const wire::RelayedSwitchover &switchover = in.switchover(); in.has_switchover()) {
         out.switchover = {switchover.id(), static_cast<Term>(switchover.term()), static_cast<NodeId>(switchover.target())};
         out.switchover->ends_lock_holders = switchover.ends_lock_holders();

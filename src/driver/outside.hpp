@@ -71,6 +71,10 @@ struct Outside {
     // As the primary, it would keep the locks of a carried transaction for it (server/shared/lock_holders.hpp).
     bool reserves_transactions = false;
 
+    // Primary only: a login that has failed for a fault of the storage (server/probes/own_login.hpp).
+    std::string failed_role{};
+    std::string failed_database{};
+
     bool operator==(const Outside &) const = default;
 };
 

@@ -259,7 +259,6 @@ void on_function_call(FmgrHookEventType event, FmgrInfo *function, Datum *state)
     note_table_locks(event); // its WAL precedes the commit mark and the fence
     config::at_transaction_end(event);
     request_scan_at_commit(event);
-    notice_login(event);
     wait_for_upgrade(event);
     admission_at_transaction_event(event);
     register_upgrade_note();

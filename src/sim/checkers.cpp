@@ -599,7 +599,14 @@ void Checkers::waits(Host &host, Time longest) {
         kept = world_.now();
     longest = std::min(longest, world_.now() - kept);
     const Time for_disks = world_.now() < world_.slow_disks_until ? 4 * flushes_per_segment * std::max(2 * o.lease, world_.slow_flush) : 0;
-    if (o.synchronous && o.min_sync_standbys == 0 && longest > waits_at_most(o) + for_disks)
+    // A primary that no standby reaches first waits for its probes, and then perhaps for its resignation (L13).
+    Time &unreached = unreached_at_[static_cast<std::size_t>(host.index)];
+    if (longest > 0 && !host.postgres.has_sync_stream())
+        unreached = world_.now();
+    const bool is_unfit = longest > 0 && host.driver() && !host.driver()->node().fitness().can_be_promoted();
+    const Duration for_verdict = fault_detection_time + (is_unfit ? Settings{}.unfit_timeout : Duration{0});
+    const Time for_probes = world_.now() - unreached < longest ? for_verdict.count() : 0;
+    if (o.synchronous && o.min_sync_standbys == 0 && longest > waits_at_most(o) + for_disks + for_probes)
         world_.violation(Outcome::stuck, "L2: a commit on " + host.name + " waits for " + std::to_string(longest / millisecond) +
                                              " ms although the lease runs");
 }

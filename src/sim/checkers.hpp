@@ -107,6 +107,7 @@ private:
     std::map<NodeId, Stored> stored_;
     std::array<Stored, hosts_max> impostors_;                       // what those who were put back to an earlier time have on disk
     std::array<Instant, hosts_max> leases_{};                       // as the servers were told
+    std::array<Time, hosts_max> unreached_at_{};                    // when no standby of its sync set last had a working stream
     std::array<Time, hosts_max> record_kept_at_{};                  // when full disks last kept a primary from changing it
     std::map<NodeId, std::pair<Term, Lsn>> primary_known_at_;       // by each voter: how far a primary was
     std::map<std::pair<Term, NodeId>, NodeId> votes_;               // (term, voter) -> candidate, as answered

@@ -87,6 +87,7 @@ std::string Postgres::read_wal(Position from, std::size_t bytes) {
 void Postgres::append_wal(const WalChunk &chunk) {
     if (host_.doomed())
         return;
+    replay_held_at.reset();
     const std::uint64_t from = raw(chunk.from.lsn);
     const std::uint64_t end = from + chunk.bytes.size();
     const bool last = end == raw(chunk.end);

@@ -134,6 +134,7 @@ LocalState Postgres::local_state() const {
     state.opening = opening();
     state.streaming = in_recovery && receiver_.connected;
     describe_wal(state);
+    state.replayed = std::min(state.replayed, replay_held_at.value_or(state.replayed));
     return state;
 }
 
@@ -208,6 +209,7 @@ void Postgres::promote(const Promote &order) {
     if (host_.doomed())
         return;
     const Term term = order.term;
+    replay_held_at.reset();
     world().checkers.promotion_asked(host_, term);
     world().election.promotion_asked(host_);
     if (!promoting_ && server_alive_ && !promotion_is_held(order))
@@ -304,7 +306,7 @@ bool Postgres::promote_by_hand() {
 }
 
 void Postgres::demote(const std::string &reason) {
-    if (host_.doomed())
+    if (host_.doomed() || cannot_restart)
         return;
     world().trace(host_, "demotes itself: " + reason);
     world().checkers.gives_up(host_, host_.id()); // with the next start, if its timeline is above its term

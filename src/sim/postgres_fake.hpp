@@ -99,6 +99,9 @@ public:
     Gray gray;
     Probes probed;           // what its probes report besides, rightly or not (verdicts.cpp)
     bool postmaster = false; // accepts connections, will restart children
+    bool is_idle = false;    // no session writes, because there is no load or the disk hangs
+    bool cannot_restart = false;
+    std::optional<Lsn> replay_held_at; // by a long query or a pause, until a promotion or a WAL relay
     bool in_recovery = true;
     bool unexplained = false; // its WAL is of later timelines than its state knew, though perhaps rightly
     bool alive() const { return server_alive_ || backends_alive_; }
@@ -128,6 +131,8 @@ public:
     void begin_sessions();
     void write_in_bulk(Time until);                 // switchover.cpp
     void freeze_in_commit(int step, Time duration); // the machine, as soon as a session has taken that step
+    void hang_in_write();                           // resignation.cpp
+    bool has_sync_stream() const;                   // resignation.cpp
     void clock_stood(Time time);
     Time longest_wait() const; // of a commit for the standbys, while the lease runs
     const SyncRule &wanted_rule() const { return wanted_.rule; }

@@ -32,7 +32,7 @@ void Postgres::took_step(int step) {
 }
 
 void Postgres::write(int session) {
-    if (!writable())
+    if (!writable() || is_idle)
         return;
     read();
     if (!lease_holds()) // refused: "not the primary", or waiting for the lease

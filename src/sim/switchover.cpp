@@ -7,7 +7,7 @@ namespace pg_ha::sim {
 
 // The transaction never commits, so it needs no lease. It writes as fast as all sessions together.
 void Postgres::write_in_bulk(Time until) {
-    if (!writable() || world().now() >= until)
+    if (!writable() || is_idle || world().now() >= until)
         return;
     const Options &options = world().options;
     constexpr int records_per_commit = 8;

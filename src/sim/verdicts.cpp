@@ -10,7 +10,7 @@ namespace pg_ha::sim {
 
 namespace {
 
-// What docs/health.md promises of each defect that a probe can find.
+// What docs/health.md promises of each defect that a probe can find. A damaged copy waits for any intact one.
 struct FalseVerdict {
     Defect defect;
     bool serves_as_primary;
@@ -23,13 +23,13 @@ constexpr std::array<FalseVerdict, 8> false_verdicts = {{
     {Defect::write_failed, false, true},
     {Defect::logins_fail, false, true},
     {Defect::disk_full, true, true},
-    {Defect::data_damaged, true, true},
+    {Defect::data_damaged, false, false},
     {Defect::missing_extension, true, true},
     {Defect::refuses_members, true, true},
 }};
 
 // The defaults of pg_ha.unfit_primary_timeout and pg_ha.wal_stall_timeout, on the slowest clock.
-constexpr Time unfit_primary_stays = 11 * second;
+constexpr Time unfit_primary_stays = 6 * second;
 
 constexpr Time stutter = 4 * second;
 

@@ -121,10 +121,11 @@ private:
     void run_until(Time end);
     void dispatch(Scheduler::Slot slot);
     void liveness_phase();
-    void check_prediction(); // gray.cpp
-    void check_slow_disks(); // slow_disks.cpp
-    bool check_switchover(); // switchover.cpp
-    bool check_verdicts();   // verdicts.cpp, like the next three
+    void check_prediction();  // gray.cpp
+    void check_slow_disks();  // slow_disks.cpp
+    bool check_switchover();  // switchover.cpp
+    bool check_resignation(); // resignation.cpp
+    bool check_verdicts();    // verdicts.cpp, like the next three
     void check_false_verdicts(Random &chance);
     void check_hanging_disks(Random &chance);
     bool writes_resume(const Host *failed, Time limit);

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# A verdict does no more harm than its fault. One broken database leaves the primary in service, standbys with a small
-# defect replace a primary that hangs, and each verdict can be cleared or overridden.
+# A verdict does no more harm than its fault. A primary yields only to a standby that lacks its damage, never to a
+# damaged copy, and each verdict can be cleared or overridden.
 use strict;
 use warnings;
 use FindBin;
@@ -12,7 +12,7 @@ use PgHaPages qw(overwrite_page);
 use PgHaScenes;
 use Test::More;
 
-my $cluster = PgHaCluster->new(limit => 600, settings => "pg_ha.unfit_primary_timeout = 2s\nautovacuum = off\n");
+my $cluster = PgHaCluster->new(limit => 600, settings => "autovacuum = off\n");
 my $ctl = PgHaCtl->new($cluster);
 $cluster->start_all;
 my @standbys = qw(paris rome);
@@ -33,37 +33,24 @@ sub log_in_to_unused {
     return (PgHaCluster::run_command(30, "$cluster->{bindir}/psql", '-Xqc', 'SELECT', $address))[2];
 }
 
-# -- one database fails every login, and no other client logs in
+# -- one database fails every login on all members, and clients try only the primary
 $cluster->sql('london', 'CREATE DATABASE unused STRATEGY file_copy', 60);
 my $oid = $cluster->sql('london', q{SELECT oid FROM pg_database WHERE datname = 'unused'});
 my $index = $cluster->sql('london', q{SELECT pg_relation_filenode('pg_class_oid_index')});
-overwrite_page($cluster->data('london') . "/base/$oid/$index", 0, 'x');
-my $log = $cluster->log_size('london');
-for (1 .. 4) {
-    like(log_in_to_unused('london'), qr/FATAL: +invalid page/, 'a login to the broken database fails') for 1 .. 3;
-    promoted_within($cluster, 1, @standbys);    # for several heartbeats
-}
-unlike($cluster->log_text('london', $log), qr/logins_fail/, 'the primary stays in service');
-is($cluster->wait_primary, 'london', '... and keeps its role') or $cluster->give_up('london has switched over');
+$cluster->poll($_, "SELECT count(*) FROM pg_database WHERE oid = $oid", 1, "$_ has the database") for @standbys;
+my %index_on = map { $_ => $cluster->data($_) . "/base/$oid/$index" } $cluster->names;
+my $sound = PgHaCluster::read_file($index_on{london});
+overwrite_page($_, 0, 'x') for values %index_on;
+like(log_in_to_unused('london'), qr/FATAL: +invalid page/, 'a login to the broken database fails');
+$cluster->poll('london', defects_of($_), qr/logins_fail/, "$_ has repeated that login") for $cluster->names;
+is(promoted_within($cluster, 8, @standbys), undef, 'the primary keeps its role')
+    or $cluster->give_up('london has switched over');
 
-# -- the server's own login confirms the defect, and clears it although no client gets in
-$cluster->poll('rome', "SELECT count(*) FROM pg_database WHERE oid = $oid", 1, 'rome has the database');
-my $template = $cluster->sql('rome', q{SELECT oid FROM pg_database WHERE datname = 'template0'});
-my $template_index = $cluster->data('rome') . "/base/$template/$index";
-my $sound = PgHaCluster::read_file($template_index);
-overwrite_page($_, 0, 'x') for $template_index, $cluster->data('rome') . "/base/$oid/$index";
-
-sub rome_fails_logins {
-    log_in_to_unused('rome') for 1 .. 3;
-    return $cluster->sql('london', defects_of('rome')) =~ /logins_fail/;
-}
-$cluster->until_true(60, 'rome reports logins_fail', \&rome_fails_logins);
-pass('a server that fails its own login too serves no clients');
-PgHaCluster::write_file($template_index, $sound);
-$cluster->until_true(60, 'the defect ends', sub { !rome_fails_logins() });
-pass('... until that login succeeds');
+# -- the server's own login clears the defect although no client tries again
+PgHaCluster::write_file($_, $sound) for values %index_on;
+$cluster->poll('london', defects_of($_), 'data_damaged', "logins_fail ends on $_", 60) for $cluster->names;
 $cluster->sql('london', 'DROP DATABASE unused');
-$cluster->sql($_, 'SELECT ha_clear_damage()') for qw(london rome);
+$cluster->sql($_, 'SELECT ha_clear_damage()') for $cluster->names;
 
 # -- a comparison that finds no difference clears the marks
 mark_standbys();
@@ -103,9 +90,13 @@ for my $case ([ q{'data_damaged'}, qr/\Anone\z/ ], [ q{''}, qr/paris has damaged
 $cluster->ledger->start;
 $cluster->ledger->wait(20, 'before the primary hangs');
 kill 'STOP', $cluster->postmaster('london');
+$cluster->poll('paris', defects_of('london'), qr/postmaster_hangs/, 'the primary serves no new clients');
+is(promoted_within($cluster, 12, @standbys), undef, 'it yields to no damaged copy');
+is($cluster->sql('paris', 'SELECT failover_possible FROM ha_cluster'), 'f', '... and no failover is promised');
+$cluster->sql('paris', $_) for q{ALTER SYSTEM SET pg_ha.ignored_checks = 'data_damaged'}, 'SELECT pg_reload_conf()';
 my $new = promoted_within($cluster, 60, @standbys);
 kill 'CONT', $cluster->postmaster('london');
-ok($new, 'a standby with a damaged page replaces a primary that serves no clients');
+is($new, 'paris', '... until an operator accepts the damage');
 $new = $cluster->wait_primary(@standbys);
 $cluster->ledger->wait(20, 'on the new primary', $new);
 $cluster->ledger->verify($new);

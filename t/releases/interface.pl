@@ -18,6 +18,7 @@ use PgHaWire qw(message);
 use Test::More;
 
 # Each is an upgrade step in CHANGELOG.md.
+my @timeouts = ('setting pg_ha.unfit_primary_timeout default 8', 'setting pg_ha.wal_stall_timeout default 10');
 my %changed_since = (
     '1.0' => [
         'setting pg_ha.fence_wait default 5000',
@@ -29,9 +30,9 @@ my %changed_since = (
         'setting pg_ha.lease_duration unit ms',
     ],
     '1.1' => ['setting pg_ha.wal_stall_timeout default 30'],
-    '1.2' => [],
-    '1.3' => [],
-    '1.4' => [],
+    '1.2' => [@timeouts],
+    '1.3' => [@timeouts],
+    '1.4' => [@timeouts],
 );
 my %released =
     map { $_ => [ split /\n/, PgHaCluster::from_tree("test/releases/$_/interface.txt") ] } keys %changed_since;

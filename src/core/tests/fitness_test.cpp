@@ -317,7 +317,7 @@ TEST_F(Verdicts, FailoverNeedsAFitStandbyAndTakesAsLongAsItsBacklog) {
 TEST_F(Verdicts, APrimaryThatServesNoClientsSwitchesOverToTheFitStandby) {
     start_and_lead();
     probes = finding(Defect::postmaster_hangs);
-    lead_for(seconds(7));
+    lead_for(seconds(3));
     EXPECT_EQ(role(), Role::primary);
     lead_for(seconds(2));
     EXPECT_EQ(sent<Resign>().at(0).successor, id(3));
@@ -326,7 +326,7 @@ TEST_F(Verdicts, APrimaryThatServesNoClientsSwitchesOverToTheFitStandby) {
 TEST_F(Verdicts, AHangingDiskIsReportedAtOnceButEndsTheServiceOnlyAtItsTimeout) {
     start_and_lead();
     probes = finding(Defect::disk_hangs);
-    lead_for(milliseconds(9900));
+    lead_for(milliseconds(3900));
     EXPECT_TRUE(node->fitness().has(Defect::disk_hangs));
     EXPECT_TRUE(node->fitness().can_serve);
     lead_for(milliseconds(500));
@@ -334,7 +334,7 @@ TEST_F(Verdicts, AHangingDiskIsReportedAtOnceButEndsTheServiceOnlyAtItsTimeout) 
     EXPECT_EQ(role(), Role::deposed);
 }
 
-TEST_F(Verdicts, OnlyAStandbyThatStreamsCanMakeThePrimaryUnreachable) {
+TEST_F(Verdicts, AStandbyCanMakeThePrimaryUnreachableWithOrWithoutAStream) {
     start_and_lead();
     for (const bool streams : {false, true}) {
         MemberReport self = report_of_3();
@@ -342,7 +342,7 @@ TEST_F(Verdicts, OnlyAStandbyThatStreamsCanMakeThePrimaryUnreachable) {
         self.connections = {{id(1), false}};
         hear(3, 1, HeartbeatReply{now, true, disk.configuration.version, self});
         observe();
-        EXPECT_EQ(node->fitness().has(Defect::unreachable), streams);
+        EXPECT_TRUE(node->fitness().has(Defect::unreachable));
     }
 }
 
@@ -369,7 +369,7 @@ TEST_F(Verdicts, ShortFailuresDoNotAddUpAndCauseOneEvent) {
     start_and_lead();
     for (int i = 0; i < 5; i++) {
         probes = finding(Defect::postmaster_hangs);
-        lead_for(seconds(5));
+        lead_for(seconds(3));
         probes = {};
         lead_for(milliseconds(200));
     }

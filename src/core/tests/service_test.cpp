@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// No verdict prolongs an outage: last resorts are ranked, and a slow flush of the past does not excuse a hanging disk.
+// No verdict prolongs an outage: a primary that serves no clients resigns for a better member, and a slow flush of the
+// past does not excuse a hanging disk.
 #include "schedule.hpp"
 
 namespace {
@@ -42,6 +43,25 @@ protected:
         start_and_lead();
         others[3] = report(3, 1);
     }
+    void lead_fit_standbys() {
+        probes = {};
+        start_and_lead();
+        judge(2, {});
+        judge(3, {});
+        run(seconds(1));
+    }
+    void break_streams() {
+        for (auto &[member, said] : others)
+            said.local.streaming = false;
+    }
+    void fail_probes_of_primary() {
+        for (auto &[member, said] : others)
+            said.connections = {{id(1), false}};
+    }
+    void become_asynchronous() {
+        settings.synchronous = disk.configuration.synchronous = false;
+        disk.configuration.sync = {};
+    }
     void flush_slowly() {
         run(seconds(3));
         probes.flush_time = seconds(3);
@@ -60,7 +80,7 @@ protected:
 };
 
 TEST_F(Outage, ALastResortThatServesClientsReplacesAPrimaryThatServesNone) {
-    for (const Defect defect : {Defect::data_damaged, Defect::disk_full}) {
+    for (const Defect defect : {Defect::missing_locale, Defect::disk_full}) {
         probes = {};
         start_and_lead();
         judge(2, found(defect));
@@ -73,11 +93,11 @@ TEST_F(Outage, ALastResortThatServesClientsReplacesAPrimaryThatServesNone) {
     }
 }
 
-TEST_F(Outage, TheSuccessorIsTheLastResortThatServesMostClients) {
+TEST_F(Outage, TheSuccessorIsTheLastResortWithIntactData) {
     disk.configuration.members[1].priority = 200;
     start_and_lead();
-    judge(2, found(Defect::disk_full));
-    judge(3, found(Defect::data_damaged));
+    judge(2, found(Defect::data_damaged));
+    judge(3, found(Defect::disk_full));
     probes = found(Defect::postmaster_hangs);
     run(seconds(9));
     ASSERT_FALSE(sent<Resign>().empty());
@@ -86,7 +106,7 @@ TEST_F(Outage, TheSuccessorIsTheLastResortThatServesMostClients) {
 
 TEST_F(Outage, AMemberThatWouldServeNoClientsLeavesTheElectionToALastResort) {
     probes = found(Defect::write_failed);
-    judge(3, found(Defect::data_damaged));
+    judge(3, found(Defect::missing_locale));
     lose_primary();
     run(seconds(9));
     EXPECT_TRUE(sent<VoteRequest>().empty());
@@ -95,12 +115,155 @@ TEST_F(Outage, AMemberThatWouldServeNoClientsLeavesTheElectionToALastResort) {
 }
 
 TEST_F(Outage, ALastResortFetchesTheWalOfAMemberThatCannotBePromoted) {
-    probes = found(Defect::data_damaged);
+    probes = found(Defect::missing_locale);
     judge(3, found(Defect::postmaster_hangs));
     others[3].local.position = position(1, 1010);
     lose_primary();
     run(milliseconds(100));
     EXPECT_FALSE(sent<WalRequest>().empty());
+}
+
+// The WAL ends inside a record, or a query holds the standbys' replay back.
+TEST_F(Outage, APrimaryResignsIfNoStandbyReplaysItsLastWal) {
+    for (const Defect defect : {Defect::disk_hangs, Defect::postmaster_hangs}) {
+        lead_fit_standbys();
+        others[2].local.replayed = others[3].local.replayed = Lsn{900};
+        probes = found(defect);
+        run(milliseconds(3900));
+        EXPECT_TRUE(has_lease());
+        run(milliseconds(1300));
+        EXPECT_EQ(role(), Role::deposed);
+        EXPECT_FALSE(sent<Resign>().empty());
+        EXPECT_TRUE(all<Persist>().empty()) << "that needs no disk";
+    }
+}
+
+TEST_F(Outage, APrimaryThatNoStandbyReachesKeepsItsSyncSetAndResigns) {
+    lead_fit_standbys();
+    break_streams();
+    run(seconds(4));
+    fail_probes_of_primary();
+    run(seconds(5));
+    EXPECT_EQ(disk.configuration.sync, three_voters().sync);
+    EXPECT_EQ(role(), Role::deposed);
+    EXPECT_TRUE(all<Demote>().empty()) << "after a restart it would seem fit";
+    run(seconds(6));
+    EXPECT_EQ(all<Demote>().size(), 1U) << "no member has been elected";
+}
+
+TEST_F(Outage, APrimaryWhoseProbesPassDropsStandbysThatDoNotStream) {
+    lead_fit_standbys();
+    break_streams();
+    run(milliseconds(5200));
+    EXPECT_EQ(disk.configuration.sync.quorum, 1);
+}
+
+TEST_F(Outage, TwoServersThatCannotReachEachOtherKeepTheirRoles) {
+    lead_two_servers();
+    judge(2, found(Defect::unreachable));
+    break_streams();
+    fail_probes_of_primary();
+    run(seconds(20));
+    EXPECT_EQ(role(), Role::primary);
+    EXPECT_EQ(disk.configuration.sync.quorum, 1);
+}
+
+TEST_F(Outage, AResignedPrimaryRelaysAndVotesByItsAcknowledgedWal) {
+    disk.configuration.sync = {{id(1)}, 1};
+    start_and_lead();
+    judge(2, {});
+    judge(3, {});
+    break_streams();
+    local.position = position(1, 2000);
+    probes = found(Defect::postmaster_hangs);
+    run(seconds(5));
+    local.position = position(1, 3000); // an open transaction continues
+    run(seconds(1));
+    ASSERT_FALSE(sent<Resign>().empty());
+    EXPECT_EQ(sent<Resign>().back().wal_end, Lsn{2000});
+    hear(2, 1, WalRequest{position(1, 1000)});
+    EXPECT_EQ(all<SendWal>().at(0).end, Lsn{2000});
+    hear(2, 1, request(false, 2, position(1, 1999)));
+    hear(2, 1, request(false, 2, position(1, 2000)));
+    EXPECT_FALSE(sent<VoteReply>().at(0).granted);
+    EXPECT_TRUE(sent<VoteReply>().at(1).granted);
+}
+
+TEST_F(Outage, AnAsynchronousStandbyFetchesTheWalOfAResignedPrimaryFirst) {
+    become_asynchronous();
+    start(2);
+    hear(1, 1, primary_heartbeat(1, 1));
+    judge(1, found(Defect::unreachable));
+    others[1].local.in_recovery = false;
+    others[1].local.position = position(1, 3000);
+    run(milliseconds(100));
+    out.clear();
+    hear(1, 1, Resign{false, NodeId::none, Lsn{2000}});
+    run(seconds(1));
+    EXPECT_EQ(all<CloseGate>().size(), 1U);
+    EXPECT_TRUE(all<OpenGate>().empty());
+    EXPECT_FALSE(sent<WalRequest>().empty());
+    EXPECT_TRUE(sent<VoteRequest>().empty());
+    local.position = position(1, 2000);
+    run(milliseconds(300));
+    EXPECT_FALSE(sent<VoteRequest>().empty());
+}
+
+TEST_F(Outage, BeyondMaxLagNoFailoverIsPromisedOrMade) {
+    become_asynchronous();
+    lead_fit_standbys();
+    EXPECT_TRUE(node->status(now).failover_possible);
+    local.position = position(1, 2000 + settings.max_lag_on_failover);
+    probes = found(Defect::disk_hangs);
+    run(seconds(20));
+    EXPECT_FALSE(node->status(now).failover_possible);
+    EXPECT_EQ(role(), Role::primary);
+}
+
+TEST_F(Outage, AStandbyThatRecoversFirstFromACommonFaultDoesNotTakeOver) {
+    lead_fit_standbys();
+    probes = found(Defect::disk_hangs);
+    judge(2, probes);
+    judge(3, probes);
+    run(seconds(20));
+    judge(2, {});
+    run(seconds(3));
+    EXPECT_EQ(role(), Role::primary);
+}
+
+TEST_F(Outage, AnIntactPrimaryNeverYieldsToADamagedStandby) {
+    lead_two_servers();
+    judge(2, found(Defect::data_damaged));
+    for (const Defect defect : {Defect::write_failed, Defect::postmaster_hangs, Defect::disk_hangs}) {
+        probes = found(defect);
+        run(seconds(30));
+        EXPECT_TRUE(has_lease());
+    }
+    local.promotable = false; // a smart shutdown
+    sample();
+    EXPECT_NE(node->obstacle(Switchover{}, now), "");
+}
+
+TEST_F(Outage, APrimaryThatMayServeSomeClientsYieldsOnlyToAFitStandbyThatOpensSoon) {
+    lead_fit_standbys();
+    judge(2, found(Defect::missing_extension));
+    others[3].fitness = assess({.probes = {}, .replay = {.backlog = seconds(60)}, .standby = true, .may_lead = true});
+    probes = found(Defect::write_failed);
+    run(seconds(30));
+    EXPECT_TRUE(has_lease());
+}
+
+TEST_F(Outage, ADamagedMemberStartsNoElectionWhileAnIntactOneIsReachable) {
+    probes = found(Defect::data_damaged);
+    judge(3, found(Defect::write_failed));
+    lose_primary();
+    run(seconds(30));
+    hear(3, 1, StandNow{});
+    others.clear();
+    run(seconds(9));
+    EXPECT_TRUE(sent<VoteRequest>().empty());
+    run(seconds(2));
+    EXPECT_FALSE(sent<VoteRequest>().empty()) << "it is the last resort";
 }
 
 TEST_F(Outage, AFailoverCanBeForcedIfVerdictsLeaveNoCandidate) {

@@ -448,6 +448,8 @@ TEST(Codec, WhatAMemberTellsOfItsSurroundingsIsKept) {
     Outside checked;
     checked.readiness = {{london}, {0, 1, 65535}, 7, true};
     EXPECT_EQ(heard(checked).readiness, checked.readiness);
+    const Outside failing{.archived = told.archived, .slots = {}, .failed_role = "app", .failed_database = "shop"};
+    EXPECT_EQ(heard(failing), failing);
     Outside authorizing;
     authorizing.authorizations = {RequestDigest{1, 0, 2}, RequestDigest{3}};
     EXPECT_EQ(heard(authorizing).authorizations, authorizing.authorizations);

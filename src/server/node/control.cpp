@@ -158,7 +158,7 @@ std::deque<Event> ServerControl::poll(Instant now) {
     report_promotion(promotion_.poll(now), events);
     gate_.poll(events);
     sync_.poll(events);
-    poll_relay(events);
+    poll_relay(events, now);
     waker_.poll(now);
     if (lease_.sample_is_due(now))
         events.push_back(sample());

@@ -59,14 +59,15 @@ public:
 private:
     LocalState look() const;
     void report_promotion(const PromotionControl::Result &result, std::deque<Event> &events);
-    static void poll_relay(std::deque<Event> &events);
-    static void withdraw_relayed_wal();
+    void poll_relay(std::deque<Event> &events, Instant now);
+    void withdraw_relayed_wal();
 
     WalreceiverWaker waker_;
     GateControl gate_;
     LeaseControl lease_;
     SyncControl sync_;
     PromotionControl promotion_;
+    std::optional<ReplayConflicts> relay_conflicts_; // while relayed WAL waits to be replayed
     HistoryCache history_;
     Prober prober_;
 

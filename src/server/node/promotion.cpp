@@ -45,9 +45,7 @@ namespace {
 constexpr Duration give_up_after = std::chrono::seconds(60);   // without progress of replay or the disk, however busy recovery is
 constexpr Duration archive_timeout = std::chrono::seconds(10); // without progress of replay
 constexpr Duration signal_every = std::chrono::milliseconds(50);
-constexpr Duration patience_with_queries = std::chrono::milliseconds(250);
-constexpr Duration patience_when_known = std::chrono::milliseconds(20); // one query at a time was in the way
-constexpr Duration patience_with_clients = std::chrono::seconds(1);     // a session that sends heeds only its end
+constexpr Duration patience_with_clients = std::chrono::seconds(1); // a session that sends heeds only its end
 // A cluster with so many elections between two promotions is broken; do not fill its pg_wal.
 constexpr std::uint32_t placeholders_max = 100000;
 
@@ -79,24 +77,6 @@ std::string write_placeholders(Term term, Timeline replayed) {
     return "";
 }
 
-// All that runs here, as recovery itself does with what is in its way for longer than max_standby_streaming_delay.  Who is
-// still at the door has no database yet, and waits for this very promotion.
-void end_queries(bool with_sessions) {
-    guarded([with_sessions] {
-        for (uint32 i = 0; i < ProcGlobal->allProcCount; i++) {
-            const PGPROC *process = &ProcGlobal->allProcs[i];
-            VirtualTransactionId running;
-            GET_VXID_FROM_PGPROC(running, *process);
-            if (process->pid == 0 || !OidIsValid(process->databaseId) || !VirtualTransactionIdIsValid(running))
-                continue;
-            if (with_sessions)
-                kill(process->pid, SIGTERM);
-            else
-                cancel_for_recovery(running, Conflict::snapshot);
-        }
-    });
-}
-
 // A process handles no barrier while a signal has stopped it, while it is blocked in sending, or while it waits for its
 // client during the login.
 void unblock_processes() {
@@ -123,8 +103,7 @@ void Promotion::start(const Promote &order, Instant now) {
     triggered_ = archive_asked_ = false;
     progress_at_ = active_at_ = now;
     failure_.clear();
-    replayed_ = Lsn::none;
-    ending_since_ = never;
+    replay_ = {};
     barrier_since_ = now;
 }
 
@@ -141,8 +120,7 @@ Promotion::Outcome Promotion::fail(std::string why) {
 }
 
 Promotion::Outcome Promotion::prepare(Instant now) {
-    if (GetRecoveryPauseState() != RECOVERY_NOT_PAUSED) // as any promotion does
-        guarded([] { SetRecoveryPause(false); });
+    resume_replay(); // as any promotion does
     // In this order: the result of the check is valid for the replay position that is read after it.
     const bool checked = pg_atomic_read_u32(&shared->wal_settled) != 0;
     pg_read_barrier();
@@ -198,32 +176,13 @@ std::string Promotion::trigger(Instant now) {
     return "";
 }
 
-// A report on a standby may keep replay waiting for as long as max_standby_streaming_delay says, or for ever.  Now nobody
-// could write anywhere meanwhile.  Once replay has come to the end of the WAL it has seen that it is to promote.
-void Promotion::look_at_replay(Instant now) {
-    const auto replayed = static_cast<Lsn>(GetXLogReplayRecPtr(nullptr));
-    if (replayed != replayed_) {
-        replayed_ = replayed;
-        replayed_at_ = progress_at_ = active_at_ = now;
-    }
-    if (PromoteIsTriggered() || now - replayed_at_ < (ending_since_ == never ? patience_with_queries : patience_when_known))
-        return;
-    replayed_at_ = now; // the next look comes after as long
-    if (!replay_waits_for_sessions())
-        return;
-    if (ending_since_ == never) {
-        ending_since_ = now;
-        ereport(LOG, (errmsg("pg_ha: canceling the queries on this server: they keep it from replaying the last WAL and becoming the primary")));
-    }
-    end_queries(now - ending_since_ >= patience_with_clients);
-}
-
 Promotion::Outcome Promotion::poll(Instant now) {
     if (!RecoveryInProgress()) {
         running_ = false;
         return Outcome::done;
     }
-    look_at_replay(now);
+    if (replay_.poll(now))
+        progress_at_ = active_at_ = now;
     if (!replay_waits_at_barrier()) {
         barrier_since_ = now;
     } else if (now - barrier_since_ >= patience_with_clients) {

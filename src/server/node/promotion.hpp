@@ -4,6 +4,7 @@
 #pragma once
 
 #include "core/event.hpp"
+#include "replay_conflicts.hpp"
 
 namespace pg_ha {
 
@@ -28,7 +29,6 @@ private:
     Outcome prepare(Instant now);
     bool archive_is_exhausted(Instant now);
     std::string trigger(Instant now);
-    void look_at_replay(Instant now);
 
     Promote order_{};
     bool running_ = false;
@@ -36,12 +36,10 @@ private:
     bool archive_asked_ = false;
     Instant signal_again_{};
     std::string failure_;
-    Lsn replayed_ = Lsn::none; // so far, and since when no further
-    Instant replayed_at_{};
+    ReplayConflicts replay_;
     Instant progress_at_{};
-    Instant active_at_{};          // replay advanced, or recovery used the CPU or the disk
-    Instant ending_since_ = never; // queries that are in the way
-    Instant barrier_since_{};      // the start of the startup process' wait at a barrier
+    Instant active_at_{};     // replay advanced, or recovery used the CPU or the disk
+    Instant barrier_since_{}; // the start of the startup process' wait at a barrier
 };
 
 } // namespace pg_ha

@@ -4,6 +4,7 @@
 #include "authorizations.hpp"
 #include "driver/outside.hpp"
 #include "shared/backend.hpp"
+#include "shared/damage.hpp"
 #include "shared/guc.hpp"
 #include "shared/health.hpp"
 #include "shared/shmem.hpp"
@@ -75,6 +76,10 @@ void publish_outside(const Prober &prober) {
     if (!RecoveryInProgress())
         seen.requirements = prober.requirements_met();
     seen.reserves_transactions = guc_reclaim_timeout_ms > 0;
+    if (LoginNames login; !RecoveryInProgress() && read_suspected_login(&login)) {
+        seen.failed_role = login.role;
+        seen.failed_database = login.database;
+    }
     seen.resources = own_resources();
     seen.readiness = prober.readiness();
     seen.authorizations = own_authorizations();

@@ -45,6 +45,7 @@ struct FileProbeExchange {
 
     struct Results {
         Findings storage;
+        bool data_directory_fails;
         Findings software;
         bool requirements_checked;
         RequirementList requirements_met;
@@ -101,6 +102,7 @@ std::vector<Finding> unpack_findings(const FileProbeExchange::Findings &packed) 
     std::uint32_t checked_version = 0;
     for (unsigned round = 0;; round++) {
         results.storage = pack_findings(storage.run(entering));
+        results.data_directory_fails = storage.data_directory_fails();
         entering("");
         const std::uint32_t version = exchange.request.read(&request);
         if (version != 0 && (version != checked_version || round % rounds_per_requirement_check == 0)) {
@@ -191,6 +193,7 @@ void FileProbes::collect_results() {
         return;
     results_version_ = version;
     storage_findings_ = unpack_findings(results.storage);
+    data_directory_fails_ = results.data_directory_fails;
     missing_software_ = unpack_findings(results.software);
     if (results.requirements_checked)
         requirements_met_ = results.requirements_met;
@@ -209,6 +212,10 @@ void FileProbes::watch_disk_access(Duration elapsed) {
     // A child that waits for a CPU says nothing about the disk.
     if (read_process_state(child_).value_or(ProcessState{}).activity != Activity::runnable)
         access_time_ += elapsed;
+}
+
+bool FileProbes::data_directory_fails() const {
+    return data_directory_fails_ || (access_time_ >= disk_timeout && place_ == data_directory_place);
 }
 
 std::vector<Finding> FileProbes::storage_findings() const {

@@ -25,6 +25,7 @@ public:
     bool update(const std::optional<std::string> &requirements, Duration elapsed);
 
     std::vector<Finding> storage_findings() const;
+    bool data_directory_fails() const;
     const std::vector<Finding> &missing_software() const { return missing_software_; }
 
     // The requirements that this host meets. Nothing until the child has checked a list.
@@ -43,6 +44,7 @@ private:
     std::string place_; // that the child is accessing, if any
     Duration access_time_{0};
     std::vector<Finding> storage_findings_;
+    bool data_directory_fails_ = false;
     std::vector<Finding> missing_software_;
     std::optional<std::string> requirements_met_;
 };

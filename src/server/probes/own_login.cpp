@@ -24,7 +24,10 @@ namespace pg_ha {
 namespace {
 
 constexpr long own_login_tick_ms = 500;
-constexpr uint64 own_login_interval_ns = UINT64CONST(2000000000);
+
+// Each failure is logged, so the interval doubles while the login fails.
+constexpr uint64 own_login_interval_ns = UINT64CONST(1000000000);
+constexpr uint64 own_login_interval_max_ns = 16 * own_login_interval_ns;
 
 // Returns null if no worker slot is free.
 BackgroundWorkerHandle *start_own_login() {
@@ -44,12 +47,17 @@ BackgroundWorkerHandle *start_own_login() {
 
 long schedule_own_login() {
     static BackgroundWorkerHandle *handle = nullptr;
-    static uint64 due_ns = 0;
+    static uint64 started_ns = 0;
+    static uint64 interval_ns = own_login_interval_ns;
     if (pid_t pid = 0; handle != nullptr && GetBackgroundWorkerPid(handle, &pid) == BGWH_STOPPED)
         pfree(std::exchange(handle, nullptr));
-    if (handle == nullptr && client_logins_fail() && boot_now_ns() >= due_ns) {
+    if (!logins_fail())
+        interval_ns = own_login_interval_ns;
+    LoginNames login;
+    if (handle == nullptr && read_suspected_login(&login) && boot_now_ns() >= started_ns + interval_ns) {
         handle = start_own_login();
-        due_ns = boot_now_ns() + own_login_interval_ns;
+        started_ns = boot_now_ns();
+        interval_ns = Min(2 * interval_ns, own_login_interval_max_ns);
     }
     return own_login_tick_ms;
 }
@@ -59,10 +67,17 @@ long schedule_own_login() {
 void pg_ha_own_login_main(Datum /*argument*/) {
     pqsignal(SIGTERM, die);
     BackgroundWorkerUnblockSignals();
+    pg_ha::LoginNames login;
+    if (!pg_ha::read_suspected_login(&login))
+        return;
     pg_ha::begin_own_login();
-    BackgroundWorkerInitializeConnection("template0", nullptr, BGWORKER_BYPASS_ALLOWCONN);
-    // A worker without a role reads no role, but a client's login finds one by its name and by its OID.
+    // A physical replication login has no database, and without one a worker can read no further catalog.
+    const bool has_database = login.database[0] != '\0';
+    BackgroundWorkerInitializeConnection(has_database ? login.database : nullptr, login.role, 0);
+    if (!has_database)
+        return;
+    // A worker skips pg_hba.conf, whose rules may name a group.
     StartTransactionCommand();
-    (void)get_role_oid(GetUserNameFromId(BOOTSTRAP_SUPERUSERID, false), false);
+    (void)is_member_of_role_nosuper(GetUserId(), ROLE_PG_MONITOR);
     CommitTransactionCommand();
 }

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// When clients' logins fail, a short-lived worker logs in to template0, which no client uses. Its result tells a fault
-// of the whole server from one of a database or a role, and it ends the defect logins_fail without any client.
+// When a client's login fails for a fault of the storage, a short-lived worker repeats it with the same role and
+// database. Its result begins and ends the defect logins_fail. The standbys repeat a login that fails on the primary,
+// so that the primary does not resign for a standby with the same damage.
 #pragma once
 
 namespace pg_ha {

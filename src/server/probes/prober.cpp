@@ -64,6 +64,8 @@ void Prober::update(const Status &status, bool stopping) {
     addresses_.remove_if([&](const AddressEntry &entry) { return std::ranges::count(targets, entry.target) == 0; });
     overflows_.update(now);
     update_requirements(status);
+    if (const Outside said = outside_board().said_by(status.primary); RecoveryInProgress() && !said.failed_role.empty())
+        suspect_login(said.failed_role.c_str(), said.failed_database.c_str());
     if (files_ && !files_->update(requirements_, elapsed)) {
         files_.reset();
         retry_at_ = now + restart_delay;
@@ -107,6 +109,7 @@ Probes Prober::results(bool standby) const {
     Probes probes;
     if (files_) {
         probes.findings = files_->storage_findings();
+        probes.data_directory_fails = files_->data_directory_fails();
         if (standby)
             std::ranges::copy(files_->missing_software(), std::back_inserter(probes.findings));
     }
@@ -116,7 +119,8 @@ Probes Prober::results(bool standby) const {
         probes.findings.push_back(
             {Defect::data_damaged, std::string("has damaged data, and needs pg_hactl reinit: ") + damage});
     if (logins_fail())
-        probes.findings.push_back({Defect::logins_fail, "fails every login: check the server log"});
+        probes.findings.push_back(
+            {Defect::logins_fail, "fails logins on damaged or unreadable data: check the server log"});
     std::ranges::copy(readiness_.findings(), std::back_inserter(probes.findings));
     probes.flush_time = flushes_.finished();
     probes.ignored = ignored_defects();

@@ -69,7 +69,7 @@ std::vector<Place> list_places(const StorageLayout &layout) {
     const std::string base = layout.data_directory + "/base";
     const std::string wal = layout.data_directory + "/pg_wal";
     const std::string links = layout.data_directory + "/pg_tblspc/";
-    std::vector<Place> places = {{"the data directory", base, base}, {"pg_wal", wal, wal, true}};
+    std::vector<Place> places = {{data_directory_place, base, base}, {"pg_wal", wal, wal, true}};
     const std::unique_ptr<DIR, int (*)(DIR *)> listing(opendir(links.c_str()), &closedir);
     while (const dirent *entry = listing ? readdir(listing.get()) : nullptr) {
         const std::string oid = entry->d_name;
@@ -88,10 +88,11 @@ std::vector<Place> list_places(const StorageLayout &layout) {
 // The result of the write on each file system. A read-only bind mount counts as another file system.
 using Writes = std::map<std::pair<dev_t, bool>, int>;
 
-std::optional<Finding> examine(const Place &place, std::uint64_t space_needed, Writes &writes) {
+// Sets `error` to 0 or an errno.
+std::optional<Finding> examine(const Place &place, std::uint64_t space_needed, Writes &writes, int &error) {
     struct stat file = {};
     struct statvfs space = {};
-    int error = stat(place.content.c_str(), &file) == 0 && statvfs(place.content.c_str(), &space) == 0 ? 0 : errno;
+    error = stat(place.content.c_str(), &file) == 0 && statvfs(place.content.c_str(), &space) == 0 ? 0 : errno;
     if (error == 0) {
         const auto [write, is_first] = writes.try_emplace({file.st_dev, (space.f_flag & ST_RDONLY) != 0});
         if (is_first)
@@ -116,7 +117,7 @@ std::vector<Finding> StorageProbe::run(const Entering &entering) {
     std::vector<Finding> confirmed;
     std::vector<std::pair<std::string, Defect>> found;
     Writes writes;
-    entering("the data directory");
+    entering(data_directory_place);
     for (const Place &place : list_places(layout_)) {
         entering(place.name);
         const std::uint64_t needed = place.is_wal ? segments_needed * layout_.wal_segment_bytes : space_needed_for_data;
@@ -125,7 +126,10 @@ std::vector<Finding> StorageProbe::run(const Entering &entering) {
             existed_.insert(place.directory);
         else if (place.is_tablespace && errno == ENOENT && !existed_.contains(place.directory))
             continue;
-        std::optional<Finding> finding = examine(place, needed, writes);
+        int error = 0;
+        std::optional<Finding> finding = examine(place, needed, writes, error);
+        if (!place.is_wal && !place.is_tablespace)
+            data_directory_fails_ = error == EROFS || error == EIO;
         if (!finding)
             continue;
         if (std::ranges::count(earlier_, found.emplace_back(place.directory, finding->defect)) > 0)

@@ -11,6 +11,8 @@
 
 namespace pg_ha {
 
+inline constexpr const char *data_directory_place = "the data directory";
+
 struct StorageLayout {
     std::string data_directory;
 
@@ -31,7 +33,11 @@ public:
     // and a file system that is full for a moment are not reported.
     std::vector<Finding> run(const Entering &entering);
 
+    // True if the last run has found that not even an existing file of the data directory can be written.
+    bool data_directory_fails() const { return data_directory_fails_; }
+
 private:
+    bool data_directory_fails_ = false;
     StorageLayout layout_;
     std::vector<std::pair<std::string, Defect>> earlier_; // by directory
     std::set<std::string> existed_;

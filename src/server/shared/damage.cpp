@@ -8,8 +8,9 @@
 #include "wal_files.hpp"
 
 extern "C" {
-#include "access/xact.h"
+#undef ENABLE_GSS // libpq-be.h would need the Kerberos headers for a field that comes after those used here
 #include "access/xlog.h"
+#include "libpq/libpq-be.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
@@ -27,8 +28,7 @@ namespace {
 
 enum DamageState : std::uint8_t { damage_none, damage_being_written, damage_reported };
 
-// A single failure may have a cause that has passed.
-constexpr uint32 failed_logins_min = 3;
+enum LoginState : std::uint8_t { login_works, login_being_written, login_suspected, login_failed };
 
 // Any user can cause the same SQLSTATEs elsewhere: in a procedural language, with a stale TOAST pointer, or by asking
 // for a library that does not exist. Damaged WAL has its own defect.
@@ -43,19 +43,11 @@ template <class Names> bool is_raised_in(const Names &source_files, const ErrorD
     return error->filename != nullptr && std::ranges::count(source_files, std::string_view(error->filename)) > 0;
 }
 
-bool is_logging_in() { return MyProcPort != nullptr && MyProc != nullptr && IsInitProcessingMode(); }
-
-void forget_failed_logins() {
-    pg_atomic_write_u32(&shared->failed_logins, 0);
-    pg_atomic_write_u32(&shared->own_login_failed, 0);
-}
+bool is_logging_in() { return MyProcPort != nullptr && MyProcPort->user_name != nullptr && IsInitProcessingMode(); }
 
 // Any other error proves nothing against the server.
 void end_own_login(int /*status*/, Datum /*argument*/) {
-    if (has_met_storage_fault)
-        pg_atomic_write_u32(&shared->own_login_failed, 1);
-    else
-        forget_failed_logins();
+    pg_atomic_write_u32(&shared->login_state, has_met_storage_fault ? login_failed : login_works);
 }
 
 // A rewind also leaves a backup label, but keeps most pages.
@@ -84,14 +76,7 @@ void notice_damage(const ErrorData *error) {
         return;
     has_met_storage_fault = true;
     if (is_logging_in())
-        pg_atomic_fetch_add_u32(&shared->failed_logins, 1);
-}
-
-// The last step of a login commits its transaction.
-[[gnu::hot]] void notice_login(XactEvent event) {
-    if (event == XACT_EVENT_COMMIT && is_logging_in() && shared != nullptr &&
-        pg_atomic_read_u32(&shared->failed_logins) != 0)
-        forget_failed_logins();
+        suspect_login(MyProcPort->user_name, MyProcPort->database_name);
 }
 
 void damage_at_start() {
@@ -124,10 +109,27 @@ const char *reported_damage() {
     return shared->damage;
 }
 
-bool client_logins_fail() { return pg_atomic_read_u32(&shared->failed_logins) >= failed_logins_min; }
+void suspect_login(const char *role, const char *database) {
+    uint32 expected = login_works;
+    if (!pg_atomic_compare_exchange_u32(&shared->login_state, &expected, login_being_written))
+        return;
+    LoginNames login = {};
+    strlcpy(login.role, role, sizeof(login.role));
+    strlcpy(login.database, database != nullptr ? database : "", sizeof(login.database));
+    shared->failed_login.write(login);
+    pg_write_barrier();
+    pg_atomic_write_u32(&shared->login_state, login_suspected);
+}
+
+bool read_suspected_login(LoginNames *login) {
+    if (pg_atomic_read_u32(&shared->login_state) < login_suspected)
+        return false;
+    pg_read_barrier();
+    return shared->failed_login.read(login) != 0;
+}
 
 void begin_own_login() { before_shmem_exit(end_own_login, 0); }
 
-bool logins_fail() { return client_logins_fail() && pg_atomic_read_u32(&shared->own_login_failed) != 0; }
+bool logins_fail() { return pg_atomic_read_u32(&shared->login_state) == login_failed; }
 
 } // namespace pg_ha

@@ -10,9 +10,10 @@
 
 namespace pg_ha {
 
+struct LoginNames;
+
 // For hooks.cpp.
 void notice_damage(const ErrorData *error);
-void notice_login(XactEvent event);
 
 // Postmaster, before recovery.
 void damage_at_start();
@@ -26,13 +27,16 @@ bool clear_damage();
 // The text of the report, or null.
 const char *reported_damage();
 
-// The clients' newest logins have all failed for a fault of the storage, perhaps of only one database.
-bool client_logins_fail();
+// This login has failed for a fault of the storage, here or on the primary. An earlier suspicion is kept.
+void suspect_login(const char *role, const char *database);
+
+// Returns false if no login is suspected.
+bool read_suspected_login(LoginNames *login);
 
 // Makes this process the server's own login (probes/own_login.hpp). Its outcome counts when it exits.
 void begin_own_login();
 
-// The server's own login has failed too.
+// The suspected login has failed when the server itself tried it.
 bool logins_fail();
 
 } // namespace pg_ha

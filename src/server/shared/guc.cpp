@@ -350,11 +350,11 @@ void define_policy() {
                              "If off, the server is a read replica.", &guc_voter, true, PGC_SIGHUP, 0, nullptr, nullptr, nullptr);
     DefineCustomStringVariable("pg_ha.zone", "Sets the zone of this server, such as a data center.",
                                "Commits reach two zones while two are available. Empty means no zone.", &guc_zone, "", PGC_SIGHUP, 0, check_zone, nullptr, nullptr);
-    DefineCustomIntVariable("pg_ha.wal_stall_timeout", "Sets how long the WAL disk of a primary may hang before the primary switches over.",
-                            "0 disables this switchover.", &guc_wal_stall_timeout_s, 10, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_S,
+    DefineCustomIntVariable("pg_ha.wal_stall_timeout", "Sets how long the WAL disk of a primary may hang before the primary resigns.",
+                            "0 disables this timeout.", &guc_wal_stall_timeout_s, 4, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_S,
                             nullptr, nullptr, nullptr);
-    DefineCustomIntVariable("pg_ha.unfit_primary_timeout", "Sets how long a primary may be unable to serve clients before it switches over.",
-                            "0 disables this switchover. pg_ha.wal_stall_timeout applies to a hanging disk.", &guc_unfit_primary_timeout_s, 8, 0,
+    DefineCustomIntVariable("pg_ha.unfit_primary_timeout", "Sets how long a primary may be unable to serve clients before it resigns.",
+                            "0 disables this timeout. pg_ha.wal_stall_timeout applies to a hanging disk.", &guc_unfit_primary_timeout_s, 4, 0,
                             INT_MAX, PGC_SIGHUP, GUC_UNIT_S, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.address_probes", "Tests whether the members' advertised addresses accept new connections.",
                              "Turn this off if a firewall limits the rate of new connections.", &guc_address_probes, true, PGC_SIGHUP, 0, nullptr,

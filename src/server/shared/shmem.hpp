@@ -221,6 +221,11 @@ struct RejoinTable {
 
 // ---- probes ------------------------------------------------------------------------------------
 
+struct LoginNames {
+    char role[NAMEDATALEN];
+    char database[NAMEDATALEN]; // empty for physical replication
+};
+
 struct ProbeSource {
     uint32 length;    // 0: the probe has no connection
     char address[28]; // a sockaddr_in or a sockaddr_in6
@@ -469,8 +474,8 @@ struct Shared {
     // -- damage. All access is by damage.hpp.
     pg_atomic_uint32 damage_state;
     char damage[100];
-    pg_atomic_uint32 failed_logins; // since the last successful one
-    pg_atomic_uint32 own_login_failed;
+    pg_atomic_uint32 login_state;
+    Versioned<LoginNames> failed_login; // Writer: the process that takes login_state out of its initial value
 
     // -- probes.
     // Where the postmaster probe connects from. Writer: its thread in the node worker. Readers: new backends.
