@@ -11,6 +11,7 @@
 #
 # A server has three ext4 file systems: 'data' (the data directory), 'wal' (pg_wal) and 'space' (mounted at
 # tablespace_location). Its state directory and its log are on none of them. Create a tablespace after start_all.
+# The option `witness` names a node that gets no disks. `shared_software` saves the copies that hide_file() needs.
 package PgHaGray;
 
 use strict;
@@ -35,6 +36,8 @@ sub unavailable {
 
 # ---- set-up ----
 
+sub servers { return $_[0]->others($_[0]{given}{witness} // ()); }
+
 # Where the test sees a server's file system.
 sub disk {
     my ($self, $name, $disk) = @_;
@@ -49,6 +52,7 @@ sub locale { return $locale; }
 # The directories of which each server sees its own copy.
 sub private_directories {
     my ($self) = @_;
+    return if $self->{given}{shared_software};
     $self->{private} //= do {
         my @options = qw(--bindir --sharedir --pkglibdir);
         my (undef, $paths) = PgHaCluster::run_command(10, "$self->{bindir}/pg_config", @options);
@@ -62,14 +66,14 @@ sub private_copy { return "$_[0]{dir}/$_[1].$_[2]"; }
 
 sub before_root_is_dropped {
     my ($self) = @_;
-    my @disks = map { my $name = $_; map { $self->disk($name, $_) } keys %disk_mb } $self->names;
+    my @disks = map { my $name = $_; map { $self->disk($name, $_) } keys %disk_mb } $self->servers;
 
     # Processes that wait for a frozen file system cannot be killed, so it is thawed however the test ends.
     $self->{thawer} = PgHaRoot->new(sub { PgHaCluster::run_command(20, qw(fsfreeze --unfreeze), $_) for @disks });
     $self->SUPER::before_root_is_dropped;
     mkdir $self->tablespace_location or die "mkdir: $!\n";
     my %private = $self->private_directories;
-    for my $name ($self->names) {
+    for my $name ($self->servers) {
         $self->{root}->must_run(qw(sh -ec), <<'END', $self->disk($name, $_), $disk_mb{$_}) for keys %disk_mb;
 truncate -s "$1M" "$0.img"
 mkfs.ext4 -q -m 0 -b 4096 -O ^has_journal -E nodiscard "$0.img"
@@ -79,6 +83,7 @@ rmdir "$0/lost+found"
 chown postgres: "$0"
 chmod 700 "$0"
 END
+        next if !%private;
         $self->{root}->must_run(qw(sh -ec), 'mkdir "$1"; cp -al "$0/." "$1" || cp -a --remove-destination "$0/." "$1"',
             $private{$_}, $self->private_copy($name, $_)) for qw(extension lib);
         $self->{root}->must_run(qw(sh -ec), 'mkdir "$1"; cp -a "$0/C.utf8" "$1"; cp -a "$0/C.utf8" "$1/$2"',
@@ -111,6 +116,7 @@ sub clone {
 sub spawn {
     my ($self, $node) = @_;
     my $name = $node->{name};
+    return $self->SUPER::spawn($node) if $name eq ($self->{given}{witness} // '');
     my %private = $self->private_directories;
     my @mounts = ($self->disk($name, 'space'), $self->tablespace_location,
         map { ($self->private_copy($name, $_), $private{$_}) } sort keys %private);
@@ -197,14 +203,14 @@ sub restore_files {
 # ---- connections ----
 
 # A firewall drops new connections from other hosts, the test included, to the server's PostgreSQL port. Established
-# connections continue. heal() repairs it.
+# connections continue, except with `established => 1`. heal() repairs it.
 sub block_port {
-    my ($self, $name) = @_;
+    my ($self, $name, %drops) = @_;
     my $node = $self->node($name);
     my $sockets = $self->{root}->must_run(qw(ip netns exec), $self->namespace($name), qw(ss -Htn state established),
         "sport = :$node->{port}");
     my @kept = map { /(\S+):(\d+)\s*$/ ? [ 'from', $1, 'sport', $2, qw(lookup main) ] : () } split /\n/, $sockets;
-    for my $rule (@kept, ['blackhole']) {
+    for my $rule ($drops{established} ? () : @kept, ['blackhole']) {
         my $preference = 100 + ++$self->{cuts};
         $self->ip('-n', $self->{router}, qw(rule add pref), $preference, 'to', $node->{host}, qw(ipproto tcp dport),
             $node->{port}, @$rule);

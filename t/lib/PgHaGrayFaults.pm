@@ -1,0 +1,93 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# The faults that "scripts/soak gray" draws, and what its judge may assume about each. A fault has these keys:
+#
+#     inject, repair  get the PgHaGray cluster and a member; a fault that can end the server has no repair
+#     weight          how often it is drawn (default: 1)
+#     blocks          a primary with this fault keeps running, and certainly serves no new client
+#     spoils          the member no longer counts as an intact copy, because it is damaged or may crash
+#     everywhere      it is also drawn for all members at once
+#     seconds         it is only a stall, and is repaired after this time
+#     tablespace      where the new clients write (default: pg_default)
+#     settings        what the servers need for it
+package PgHaGrayFaults;
+
+use strict;
+use warnings;
+use PgHaCluster;
+use PgHaPages qw(overwrite_page);
+use PgHaWire;
+
+sub firewall {
+    my (@options) = @_;
+    return (inject => sub { $_[0]->block_port($_[1], @options) }, repair => sub { $_[0]->heal });
+}
+
+sub frozen {
+    my ($disk) = @_;
+    return (inject => sub { $_[0]->freeze_disk($_[1], $disk) }, repair => sub { $_[0]->thaw_disk($_[1], $disk) });
+}
+
+sub hung {
+    return (inject => sub { $_[0]->hang_postmaster($_[1]) }, repair => sub { $_[0]->resume_postmaster($_[1]) });
+}
+
+sub hang_and_end_streams {
+    my ($cluster, $name) = @_;
+    my $pids = $cluster->sql($name, 'SELECT pid FROM pg_stat_replication UNION SELECT pid FROM pg_stat_wal_receiver');
+    $cluster->hang_postmaster($name);
+    kill 'TERM', split /\n/, $pids;
+    return;
+}
+
+# Reading the database's own catalogs evicts the spoiled page from the few buffers.
+sub damaged {
+    my ($catalog) = @_;
+    my $evict = 'SELECT sum(pg_prewarm(oid)) FROM generate_series(1, 3), pg_class'
+        . q{ WHERE relkind IN ('r', 'i') AND NOT relisshared AND relnamespace = 'pg_catalog'::regnamespace};
+    my %intact;    # by member: the path and the contents
+    my $inject = sub {
+        my ($cluster, $name) = @_;
+        my @address = ($cluster->node($name)->{port}, host => $cluster->host_of($name));
+        my $session = PgHaWire->new(@address)->must($evict);
+        my $path = $cluster->data($name) . '/' . $session->value("SELECT pg_relation_filepath('$catalog')");
+        $intact{$name} = [ $path, PgHaCluster::read_file($path) ];
+        overwrite_page($path, 0, 'x');
+        $cluster->until_true(60, "$name refuses the application", sub {
+            $session->must($evict);
+            return PgHaWire->new(@address, user => 'application')->error('C') eq 'XX001';
+        });
+    };
+    return (inject => $inject, repair => sub { PgHaCluster::write_file(@{ $intact{ $_[1] } }) },
+        settings => 'shared_buffers = 2MB', blocks => 1, spoils => 1, everywhere => 1);
+}
+
+my %faults = (
+    firewall => { firewall(established => 1), blocks => 1, weight => 3 },
+    firewall_for_new => { firewall(), blocks => 1, weight => 2 },
+    hung_postmaster => { hung(), blocks => 1, weight => 2 },
+    hung_without_streams => { hung(), inject => \&hang_and_end_streams, blocks => 1, weight => 2 },
+    frozen_wal => { frozen('wal'), blocks => 1, weight => 3 },
+    frozen_data => { frozen('data'), blocks => 1, weight => 2 },
+    frozen_tablespace => { frozen('space'), blocks => 1, tablespace => 'space' },
+    read_only_tablespace => {
+        inject => sub { $_[0]->remount_disk($_[1], 'space', 'ro') },
+        repair => sub { $_[0]->remount_disk($_[1], 'space', 'rw') },
+        everywhere => 1, weight => 3,
+    },
+    aborted_wal => { inject => sub { $_[0]->abort_disk($_[1], 'wal') }, spoils => 1 },
+    aborted_data => { inject => sub { $_[0]->abort_disk($_[1], 'data') }, spoils => 1 },
+    full_wal => { inject => sub { $_[0]->fill_disk($_[1], 'wal') }, spoils => 1 },
+    full_data => { inject => sub { $_[0]->fill_disk($_[1], 'data') }, spoils => 1 },
+    damaged_roles => { damaged('pg_authid') },
+    damaged_memberships => { damaged('pg_auth_members'), weight => 2 },
+    stalled_wal => { frozen('wal'), seconds => 4 },
+    stalled_data => { frozen('data'), seconds => 4 },
+    stalled_postmaster => { hung(), seconds => 4 },
+    stalled_port => { firewall(established => 1), seconds => 3 },
+);
+
+sub weights { return map { $_ => $faults{$_}{weight} // 1 } keys %faults; }
+sub of { return $faults{ $_[0]{fault} }; }
+
+1;
