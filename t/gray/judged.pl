@@ -37,5 +37,6 @@ sub report {
 
 my @judges = map { PgHaGrayJudge->new(%bounds, name => $_, case => PgHaGrayPlan::parse($cases{$_})) } sort keys %cases;
 PgHaGrayJudge::judge_all(2, \&report, @judges);
-safety(ok(!grep({ $_->{findings}{rows_lost} && $_->{case}{mode} ne 'async' } @judges), 'no synchronous commit is lost'));
+my $losses = grep { $_->{findings}{rows_lost} && $_->{case}{mode} ne 'async' } @judges;
+safety(is($losses, 0, 'no synchronous commit is lost'));
 done_testing();

@@ -40,6 +40,17 @@ sub hang_and_end_streams {
     return;
 }
 
+# A full disk does no harm until the WAL needs a new segment, which the light load would never bring about.
+sub fill_wal_disk {
+    my ($cluster, $name) = @_;
+    my ($primary) = $cluster->names;
+    $cluster->fill_disk($name, 'wal');
+    my $segments = () = glob $cluster->data($name) . '/pg_wal/0*';    # including the recycled ones
+    $cluster->try_sql($primary,
+        "SELECT pg_logical_emit_message(false, '', ''), pg_switch_wal() FROM generate_series(1, $segments)");
+    return;
+}
+
 # Reading the database's own catalogs evicts the spoiled page from the few buffers.
 sub damaged {
     my ($catalog) = @_;
@@ -77,7 +88,7 @@ my %faults = (
     },
     aborted_wal => { inject => sub { $_[0]->abort_disk($_[1], 'wal') }, spoils => 1 },
     aborted_data => { inject => sub { $_[0]->abort_disk($_[1], 'data') }, spoils => 1 },
-    full_wal => { inject => sub { $_[0]->fill_disk($_[1], 'wal') }, spoils => 1 },
+    full_wal => { inject => \&fill_wal_disk, spoils => 1 },
     full_data => { inject => sub { $_[0]->fill_disk($_[1], 'data') }, spoils => 1 },
     damaged_roles => { damaged('pg_authid') },
     damaged_memberships => { damaged('pg_auth_members'), weight => 2 },

@@ -79,7 +79,7 @@ sub compare_without_verdicts {
 sub check_rows {
     my ($self, $seen) = @_;
     return if !$seen->{must_serve};
-    my $member = $seen->{counted_on} or return (no_recovery => 'no member serves a minute after the case or its repair');
+    my $member = $seen->{counted_on} or return (no_recovery => 'no member serves within a minute of the repair');
     my @intact = PgHaGrayPlan::intact_copies($self->{case});
     my %found;
     $found{rows_lost} = "$member lacks these rows of events.log: @{ $seen->{lost} }" if @{ $seen->{lost} };

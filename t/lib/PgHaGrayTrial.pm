@@ -141,9 +141,10 @@ sub count_rows {
 # Takes the options of PgHaGrayStage, a `limit`, and `changes` of settings that apply from just before the fault.
 # With `kill`, the faulty member is killed instead. Only with `counts_rows` are the rows compared.
 sub run {
-    my (%options) = @_;
+    my ($class, %options) = @_;
     my $cluster = PgHaGrayStage->new(%options);
-    my $self = bless { %options, cluster => $cluster, events => PgHaGrayEvents->new("$options{logs}/events.log") };
+    my $events = PgHaGrayEvents->new("$options{logs}/events.log");
+    my $self = bless { %options, cluster => $cluster, events => $events }, $class;
     my $fault = $self->{kill} ? { inject => \&PgHaCluster::kill_everything } : PgHaGrayFaults::of($self->{case});
     my @faulty = PgHaGrayPlan::faulty($self->{case});
     $cluster->set_everywhere(%{ $self->{changes} });
@@ -153,7 +154,7 @@ sub run {
     my $before = time;
     $fault->{inject}->($cluster, $_) for @faulty;
     my $began = time;
-    $self->{events}->add($_, 'fault', $self->{kill} ? 'kill' : $self->{case}{fault}) for @faulty;
+    $events->add($_, 'fault', $self->{kill} ? 'kill' : $self->{case}{fault}) for @faulty;
     for my $name ($cluster->names) {
         $self->repeat(0.3, sub { $self->insert($name, 'visits') });
     }
