@@ -120,11 +120,20 @@ const Member *Node::Impl::best_fit_rival() const {
 const Member *Node::Impl::awaited_intact_voter(Instant at) const {
     if (!health.own.has(Defect::data_damaged) || planted(Bug::damaged_copy_preferred))
         return nullptr;
+    // The others already follow the WAL of the last primary.
+    if (configuration().recorded_by == durable.self)
+        return nullptr;
     for (const Member &member : configuration().members) {
-        const MemberTable::Row *row = peers.table.find(member.id);
-        if (!row || !member.voter || member.kind != MemberKind::data || !configuration().may_lead(member))
+        if (member.id == durable.self || !member.voter || member.kind != MemberKind::data ||
+            !configuration().may_lead(member))
             continue;
-        if (at >= row->heard + leases_for_better_candidate * lease() || fitness_of(member.id).has(Defect::data_damaged))
+        const MemberTable::Row *row = peers.table.find(member.id);
+        const Instant heard = row ? std::max(started, row->heard) : started;
+        if (at >= heard + leases_for_better_candidate * lease() && liveness(member.id, at) != Liveness::alive)
+            continue;
+        if (!row)
+            return &member;
+        if (fitness_of(member.id).has(Defect::data_damaged))
             continue;
         // No relay gives such a member the commits that it lacks.
         const LocalState &theirs = row->report.local;

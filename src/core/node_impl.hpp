@@ -331,6 +331,7 @@ struct Node::Impl : Decisions {
     LocalState told_state() const;
     void consider_stream();
     void make_stream_anew();
+    bool replay_blocks_commits(Instant at) const;
     void tell_of_refusal(const std::string &error);
 
     // node_primary.cpp

@@ -28,6 +28,7 @@ Status Node::Impl::status(Instant at) const {
     status.silence_tolerated = acts() || promised.length == Duration{0} ? asked_promise() : promised.length;
     status.handing_over = acts() && office->handover.has_value();
     status.awaits_successor = at < election.for_successor.until();
+    status.replay_blocks_commits = receives_relay() || replay_blocks_commits(at);
     status.order = told.order;
     status.order.holds = order_stands(at);
     status.configuration = configuration();

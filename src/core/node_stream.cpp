@@ -4,6 +4,8 @@
 // replay, is neither.
 #include "node_impl.hpp"
 
+#include <utility>
+
 namespace pg_ha {
 
 using std::chrono::milliseconds;
@@ -63,6 +65,17 @@ void Node::Impl::make_stream_anew() {
         stream.made_at = now;
         out.push_back(OpenGate{primary, durable.term, upstream->postgres, true});
     }
+}
+
+// The other standbys get a moment to connect, so that a query or a pause ends only where that is needed.
+bool Node::Impl::replay_blocks_commits(Instant at) const {
+    if (role != Role::standby || following.history.empty() || local.position.timeline >= following.history.back().timeline)
+        return false;
+    const std::vector<NodeId> &set = configuration().sync.set;
+    if (!contains(set, durable.self) || at < following.history_since + stream_patience() / 2)
+        return false;
+    const auto streams = [&](NodeId id) { return id != durable.self && id != primary && liveness(id, at) == Liveness::alive && state_of(id).streaming; };
+    return std::cmp_less(std::ranges::count_if(set, streams), min_sync_standbys());
 }
 
 // The primary lives and yet sends nothing.  A moment of that is part of every failover.

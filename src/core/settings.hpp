@@ -34,8 +34,8 @@ struct Settings {
     bool tracing = false;
 
     // How long a primary may be unable to serve before it resigns, and how long if a disk hangs. 0: no limit.
-    Duration unfit_timeout = std::chrono::seconds(4);
-    Duration disk_timeout = std::chrono::seconds(4);
+    Duration unfit_timeout = std::chrono::seconds(3);
+    Duration disk_timeout = std::chrono::seconds(3);
 };
 
 inline constexpr Duration lease_least = std::chrono::milliseconds(300), lease_most = std::chrono::seconds(60);

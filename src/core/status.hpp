@@ -64,6 +64,10 @@ struct Status {
 
     // The expected write downtime if the primary's host failed now. Absent unless failover_possible.
     std::optional<Duration> failover_time{};
+
+    // No client can commit until this standby has replayed its WAL: it fetches WAL to be elected, or a new primary
+    // needs its stream.
+    bool replay_blocks_commits = false;
 };
 
 // What ForceFailover would meet now.

@@ -17,7 +17,7 @@ enum class StandbyState : std::uint8_t { normal, replay_held, stream_broken, dam
 constexpr Time probes_take = 4 * second;
 
 // The default timeout and the attempt at a switchover, on the slowest clock.
-constexpr Time resignation_takes = 5500 * millisecond;
+constexpr Time resignation_takes = 4500 * millisecond;
 
 template <class Enum> Enum draw_one(Random &chance) {
     return static_cast<Enum>(chance.below(static_cast<std::int64_t>(Enum::count)));

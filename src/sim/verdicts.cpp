@@ -29,7 +29,7 @@ constexpr std::array<FalseVerdict, 8> false_verdicts = {{
 }};
 
 // The defaults of pg_ha.unfit_primary_timeout and pg_ha.wal_stall_timeout, on the slowest clock.
-constexpr Time unfit_primary_stays = 6 * second;
+constexpr Time unfit_primary_stays = 5 * second;
 
 constexpr Time stutter = 4 * second;
 

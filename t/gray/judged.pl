@@ -24,6 +24,8 @@ my %cases = (
     'a tablespace is read-only on all members' => 'fault=read_only_tablespace,member=all',
     'only the primary refuses the application' => 'fault=damaged_memberships',
     'the only standby is damaged' => 'fault=read_only_tablespace,standbys=damaged',
+    'commits need a paused standby' => 'fault=firewall,load=commits,standbys=paused+paused,mode=min_sync',
+    'only the primary has the commits' => 'fault=hung_postmaster,load=bulk,standbys=broken_stream,mode=async',
     map { ("seed $_" => $_) } 1, 11, 22,
 );
 my %bounds = (lease => '5s', detection => 35, switchover => 30);

@@ -317,7 +317,7 @@ TEST_F(Verdicts, FailoverNeedsAFitStandbyAndTakesAsLongAsItsBacklog) {
 TEST_F(Verdicts, APrimaryThatServesNoClientsSwitchesOverToTheFitStandby) {
     start_and_lead();
     probes = finding(Defect::postmaster_hangs);
-    lead_for(seconds(3));
+    lead_for(seconds(2));
     EXPECT_EQ(role(), Role::primary);
     lead_for(seconds(2));
     EXPECT_EQ(sent<Resign>().at(0).successor, id(3));
@@ -326,7 +326,7 @@ TEST_F(Verdicts, APrimaryThatServesNoClientsSwitchesOverToTheFitStandby) {
 TEST_F(Verdicts, AHangingDiskIsReportedAtOnceButEndsTheServiceOnlyAtItsTimeout) {
     start_and_lead();
     probes = finding(Defect::disk_hangs);
-    lead_for(milliseconds(3900));
+    lead_for(milliseconds(2900));
     EXPECT_TRUE(node->fitness().has(Defect::disk_hangs));
     EXPECT_TRUE(node->fitness().can_serve);
     lead_for(milliseconds(500));
@@ -369,7 +369,7 @@ TEST_F(Verdicts, ShortFailuresDoNotAddUpAndCauseOneEvent) {
     start_and_lead();
     for (int i = 0; i < 5; i++) {
         probes = finding(Defect::postmaster_hangs);
-        lead_for(seconds(3));
+        lead_for(seconds(2));
         probes = {};
         lead_for(milliseconds(200));
     }

@@ -129,7 +129,7 @@ TEST_F(Outage, APrimaryResignsIfNoStandbyReplaysItsLastWal) {
         lead_fit_standbys();
         others[2].local.replayed = others[3].local.replayed = Lsn{900};
         probes = found(defect);
-        run(milliseconds(3900));
+        run(milliseconds(2900));
         EXPECT_TRUE(has_lease());
         run(milliseconds(1300));
         EXPECT_EQ(role(), Role::deposed);
@@ -227,7 +227,7 @@ TEST_F(Outage, AStandbyThatRecoversFirstFromACommonFaultDoesNotTakeOver) {
     judge(3, probes);
     run(seconds(20));
     judge(2, {});
-    run(seconds(3));
+    run(seconds(2));
     EXPECT_EQ(role(), Role::primary);
 }
 
@@ -264,6 +264,34 @@ TEST_F(Outage, ADamagedMemberStartsNoElectionWhileAnIntactOneIsReachable) {
     EXPECT_TRUE(sent<VoteRequest>().empty());
     run(seconds(2));
     EXPECT_FALSE(sent<VoteRequest>().empty()) << "it is the last resort";
+}
+
+TEST_F(Outage, ADamagedMemberThatStartsFirstWaitsForTheOthers) {
+    probes = found(Defect::data_damaged);
+    start(2);
+    run(seconds(9));
+    EXPECT_TRUE(sent<VoteRequest>().empty());
+}
+
+TEST_F(Outage, ADamagedPrimaryReturnsFromARestartInMaintenanceMode) {
+    disk.configuration.paused = true;
+    probes = found(Defect::data_damaged);
+    judge(2, {});
+    start(1);
+    run(seconds(13));
+    EXPECT_FALSE(sent<VoteRequest>().empty());
+}
+
+TEST_F(Outage, AStandbyEndsItsReplayWaitsOnlyIfTheNewPrimaryCannotCommitWithoutIt) {
+    for (const unsigned minimum : {0, 1}) {
+        settings.min_sync_standbys = minimum;
+        follow_with(position(1, 1000), 2, {{Timeline{1}, Lsn{1000}}, {Timeline{2}, Lsn::none}});
+        EXPECT_EQ(node->status(now).replay_blocks_commits, minimum == 1);
+    }
+    Heartbeat of_streaming_standby;
+    of_streaming_standby.self = report(3, 2);
+    hear(3, 2, of_streaming_standby);
+    EXPECT_FALSE(node->status(now).replay_blocks_commits);
 }
 
 TEST_F(Outage, AFailoverCanBeForcedIfVerdictsLeaveNoCandidate) {

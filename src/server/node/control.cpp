@@ -103,6 +103,16 @@ void ServerControl::report_promotion(const PromotionControl::Result &result, std
     events.push_back(Promoted{look(), history_.current()});
 }
 
+// The walreceiver takes relayed WAL, or begins a stream, only when the local WAL has been replayed.
+void ServerControl::unblock_replay(const Status &status, Instant now) {
+    if (!status.replay_blocks_commits) {
+        replay_ = {};
+        return;
+    }
+    resume_replay();
+    (void)replay_.poll(now);
+}
+
 void ServerControl::store_evidence(const CommitEvidence &evidence) {
     change_wal_state([&evidence](WalState &state) {
         state.mark.acknowledged = to_wal_position(evidence.acknowledged);
@@ -158,7 +168,7 @@ std::deque<Event> ServerControl::poll(Instant now) {
     report_promotion(promotion_.poll(now), events);
     gate_.poll(events);
     sync_.poll(events);
-    poll_relay(events, now);
+    poll_relay(events);
     waker_.poll(now);
     if (lease_.sample_is_due(now))
         events.push_back(sample());

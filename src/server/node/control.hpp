@@ -50,6 +50,8 @@ public:
     PrimaryLoss take_primary_lost() { return std::exchange(primary_lost_, {}); }
     void postmaster_is_stopping() { stops_ = true; }
     void update_probes(const Status &status) { prober_.update(status, stops_); }
+    // Ends a pause and conflicting queries while a WAL relay or the commits of a new primary wait for WAL replay.
+    void unblock_replay(const Status &status, Instant now);
     bool promotion_is_triggered() const { return promotion_.triggered(); }
     void now_fresh() { fresh_ = true; }                                    // see LocalState
     void set_missing_wal(const std::string &text) { missing_wal_ = text; } // what follows from it; empty: none is missing
@@ -59,15 +61,15 @@ public:
 private:
     LocalState look() const;
     void report_promotion(const PromotionControl::Result &result, std::deque<Event> &events);
-    void poll_relay(std::deque<Event> &events, Instant now);
-    void withdraw_relayed_wal();
+    static void poll_relay(std::deque<Event> &events);
+    static void withdraw_relayed_wal();
 
     WalreceiverWaker waker_;
     GateControl gate_;
     LeaseControl lease_;
     SyncControl sync_;
     PromotionControl promotion_;
-    std::optional<ReplayConflicts> relay_conflicts_; // while relayed WAL waits to be replayed
+    ReplayConflicts replay_;
     HistoryCache history_;
     Prober prober_;
 

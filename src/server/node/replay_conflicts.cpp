@@ -61,7 +61,7 @@ bool ReplayConflicts::poll(Instant now) {
     if (canceling_since_ == never) {
         canceling_since_ = now;
         ereport(LOG, (errmsg("pg_ha: canceling the queries on this server: they keep it from replaying the last WAL "
-                             "and becoming the primary")));
+                             "that the failover needs")));
     }
     end_queries(now - canceling_since_ >= cancellation_timeout);
     return false;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// A query or a pause can hold a standby's WAL replay back indefinitely. No client can write while a promotion or a WAL
-// relay waits for that replay, so both end these waits.
+// A query or a pause can hold a standby's WAL replay back indefinitely. These waits are ended when no client can
+// write without that replay.
 #pragma once
 
 #include "core/types.hpp"

@@ -38,21 +38,15 @@ void ServerControl::append_wal(const WalChunk &chunk) {
     mailbox.last = raw(chunk.from.lsn) + mailbox.size == raw(chunk.end);
     std::memcpy(mailbox.bytes, chunk.bytes.data(), mailbox.size);
     mailbox.change(RelayMailbox::empty, RelayMailbox::full);
-    // The walreceiver takes the chunk only when the local WAL has been replayed.
-    resume_replay();
-    relay_conflicts_.emplace();
     waker_.wake();
 }
 
 void ServerControl::withdraw_relayed_wal() {
-    relay_conflicts_.reset();
     shared->relay.change(RelayMailbox::full, RelayMailbox::empty);
     shared->relay.change(RelayMailbox::written, RelayMailbox::empty);
 }
 
-void ServerControl::poll_relay(std::deque<Event> &events, Instant now) {
-    if (relay_conflicts_)
-        (void)relay_conflicts_->poll(now);
+void ServerControl::poll_relay(std::deque<Event> &events) {
     RelayMailbox &mailbox = shared->relay;
     if (mailbox.change(RelayMailbox::written, RelayMailbox::empty))
         events.emplace_back(WalAppended{to_position({mailbox.from.timeline, mailbox.from.lsn + mailbox.size})});

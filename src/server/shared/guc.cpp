@@ -351,10 +351,10 @@ void define_policy() {
     DefineCustomStringVariable("pg_ha.zone", "Sets the zone of this server, such as a data center.",
                                "Commits reach two zones while two are available. Empty means no zone.", &guc_zone, "", PGC_SIGHUP, 0, check_zone, nullptr, nullptr);
     DefineCustomIntVariable("pg_ha.wal_stall_timeout", "Sets how long the WAL disk of a primary may hang before the primary resigns.",
-                            "0 disables this timeout.", &guc_wal_stall_timeout_s, 4, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_S,
+                            "0 disables this timeout.", &guc_wal_stall_timeout_s, 3, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_S,
                             nullptr, nullptr, nullptr);
     DefineCustomIntVariable("pg_ha.unfit_primary_timeout", "Sets how long a primary may be unable to serve clients before it resigns.",
-                            "0 disables this timeout. pg_ha.wal_stall_timeout applies to a hanging disk.", &guc_unfit_primary_timeout_s, 4, 0,
+                            "0 disables this timeout. pg_ha.wal_stall_timeout applies to a hanging disk.", &guc_unfit_primary_timeout_s, 3, 0,
                             INT_MAX, PGC_SIGHUP, GUC_UNIT_S, nullptr, nullptr, nullptr);
     DefineCustomBoolVariable("pg_ha.address_probes", "Tests whether the members' advertised addresses accept new connections.",
                              "Turn this off if a firewall limits the rate of new connections.", &guc_address_probes, true, PGC_SIGHUP, 0, nullptr,
