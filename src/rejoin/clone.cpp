@@ -185,6 +185,7 @@ void make_clone(const RejoinJournal &journal) {
     plan.copy = staged(journal, ".clone");
     if (!copy_changes(journal, plan))
         take_backup(journal, plan, plan.copy);
+    check_source_intact(journal, plan.source.name, plan.source.conninfo);
 }
 
 void swap_clone(const RejoinJournal &journal, const std::string &state_directory) {

@@ -225,6 +225,7 @@ bool Work::save(std::string &why) {
     const Lsn oldest = oldest_wal_to_keep(places(), segment_bytes, redo, omits_wal);
     set_own_segments(oldest, found->fork.lsn);
     journal_.aside = keep_diverged_wal(places(), journal_, segment_bytes, *found, oldest);
+    check_source_intact(journal_, journal_.primary, journal_.conninfo);
     check_source(journal_);
     return true;
 }

@@ -2,6 +2,7 @@
 #include "source.hpp"
 
 #include "member/server_data.hpp"
+#include "client/damage_mark.hpp"
 #include "client/failure.hpp"
 #include "client/session.hpp"
 #include "client/tool_conninfo.hpp"
@@ -113,6 +114,19 @@ void check_source(const RejoinJournal &journal) {
         throw CannotRewind("this server and " + journal.primary + " differ in whether data checksums are enabled");
     check_parameters(source, journal);
     await_checkpoint(source, journal);
+}
+
+void check_source_intact(const RejoinJournal &journal, const std::string &name, const std::string &conninfo) {
+    try {
+        Session source = connect_to(conninfo + " dbname=postgres connect_timeout=5");
+        if (!is_marked_as_damaged(source, name))
+            return;
+    } catch (const Failure &failure) { // a re-clone needs only the right to replicate
+        return os::say("could not check again whether " + name + " has damaged data: " + failure.what());
+    }
+    if (journal.rewinds == 0)
+        throw std::runtime_error(name + " has damaged data, and this server may have the only intact copy");
+    os::say(name + " has damaged data: pages that were intact only in the half-rewound files are lost");
 }
 
 bool source_can_omit_wal(const RejoinJournal &journal) {

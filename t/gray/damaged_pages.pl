@@ -1,14 +1,15 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # A member whose server has reported a damaged page is elected only as a last resort, until it is re-cloned. A primary
-# that fails every login is replaced.
+# that fails every login is replaced. No member is rewound to a damaged primary.
 use strict;
 use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCtl;
-use PgHaPages qw(damage_page overwrite_page);
+use PgHaManual;
+use PgHaPages qw(change_relation damage_page overwrite_page);
 use PgHaScenes;
 use PgHaSession;
 use Test::More;
@@ -56,6 +57,26 @@ $cluster->write_node_settings('paris');
 $cluster->try_sql('paris', 'SELECT ha_reinit()');
 $cluster->poll('paris', 'SELECT count(*) FROM notes', 1000, 'a re-clone repairs the page', 120);
 $cluster->poll('rome', defects_of('paris'), '', '... and clears the defect');
+
+# -- a rewind would cut the only whole copy of a table to the length that the new primary has
+$cluster->sql('rome', 'CREATE TABLE filler (id int, text text)');
+for my $name (qw(london paris)) {
+    change_relation($cluster, $name, 'rome', 'notes', sub { truncate $_[0], 8192 or die "truncate: $!\n" });
+    $cluster->sql($name, q{SELECT ha_report_damage('notes is too short')});
+}
+$cluster->poll('rome', 'SELECT count(*) FROM ha_members WHERE in_sync_set AND NOT is_primary', 2, 'both confirm');
+$cluster->diverge('rome', 1000);
+$cluster->kill_everything('rome');
+my $damaged = $cluster->wait_primary(qw(london paris));
+$cluster->start('rome');
+$cluster->poll('rome', q{SELECT streaming OR reason ~ 'damaged data' FROM ha_members WHERE is_self}, 't',
+    'rome has compared its WAL');
+is($cluster->sql('rome', 'SELECT count(*) FROM notes'), 1000, 'the former primary keeps its rows');
+$ctl->comes_to_say(1, qr/$damaged has damaged data, and .*ha_clear_damage/, '... and says how to continue',
+    'status', '-d', $ctl->conninfo('rome'));
+my ($clear) = PgHaManual::code_of('docs/troubleshooting.md', "The members' data differs", qr/^SELECT /);
+$cluster->sql($_, $clear) for qw(london paris);
+$cluster->wait_home('rome');
 
 # -- a primary that fails every login
 sub break_logins {

@@ -62,6 +62,25 @@ subtest 'reinit of a running standby' => sub {
     ok(PgHaCluster::is_running($cluster->postmaster('rome')), 'and its postmaster');
 };
 
+subtest 'reinit from a damaged primary' => sub {
+    my $is_marked = "SELECT 'data_damaged' = ANY (reasons) FROM ha_fitness WHERE name = '$primary'";
+    $ctl->says(0, qr/only intact copy.*pg_hactl verify/s, 'names the risk', on('rome', 'reinit', '--dry-run'));
+    my $inode = (stat $table)[1];
+    PgHaCluster::write_file("$dir/hold_copy", '');
+    $cluster->try_sql('rome', 'SELECT ha_reinit()');
+    $cluster->until_true(60, 'the copy has begun', sub { $cluster->rejoin_phase('rome') eq 'cloning' });
+    $cluster->sql($primary, q{SELECT ha_report_damage('invalid page')});
+    $cluster->poll($primary, $is_marked, 't', 'the primary is marked during the copy');
+    unlink "$dir/hold_copy" or die "unlink: $!\n";
+    $cluster->wait_standby_of('rome', $primary, 120);
+    is((stat $table)[1], $inode, 'rome keeps its files');
+    $cluster->poll('rome', $is_marked, 't', 'rome knows the defect');
+    $ctl->says(1, qr/$primary has damaged data.*\nHINT: .*ha_clear_damage/, 'is refused', on('rome', 'reinit', '--yes'));
+    like(($cluster->try_sql('rome', 'SELECT ha_reinit()'))[2], qr/has damaged data.*ha_clear_damage/, 'also in SQL');
+    $cluster->sql($primary, 'SELECT ha_clear_damage()');
+    $cluster->poll('rome', $is_marked, 'f', 'an operator accepts the loss');
+};
+
 subtest 'reinit of a standby that cannot start' => sub {
     my $files = files_of('rome');
     $cluster->stop('rome', 'immediate');

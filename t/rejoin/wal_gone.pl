@@ -11,7 +11,9 @@ use PgHaScenes;
 use Test::More;
 
 my $cluster = PgHaCluster->new(limit => 900);
+$cluster->hold_pg_basebackup;
 my $dir = $cluster->{dir};
+unlink "$dir/hold" or die $!;    # rewinds do not wait
 mkdir "$dir/archive" or die $!;
 # Each checkpoint removes what no member needs, and little is kept for those that are away.
 $cluster->{settings} = "max_replication_slots = 1\nwal_keep_size = 0\nmin_wal_size = 2MB\npg_ha.retention_size = 3MB\narchive_mode = on\n"
@@ -97,8 +99,16 @@ is($cluster->sql($standby, $identity_of_self), $identity, 'and is what it was');
 # -- without one it helps itself, under the same postmaster
 my $postmaster = $cluster->postmaster($standby);
 my $log = $cluster->log_size($standby);
+PgHaCluster::write_file("$dir/hold_copy", '');
+$cluster->sql($_, q{SELECT ha_report_damage('invalid page')}) for $primary, $standby;
+$cluster->poll($standby, "SELECT reasons FROM ha_fitness WHERE name = '$primary'", qr/data_damaged/, 'the primary is marked');
 $cluster->write_node_settings($standby);
 $cluster->sql($standby, 'SELECT pg_reload_conf()');
+$cluster->poll($standby, 'SELECT reason FROM ha_members WHERE is_self', qr/$primary has damaged data/, 'it does not copy a damaged primary');
+$cluster->sql($primary, 'SELECT ha_clear_damage()');
+$cluster->until_true(60, 'the copy has begun', sub { $cluster->rejoin_phase($standby) eq 'cloning' });
+like(PgHaCluster::read_file($cluster->state_directory($standby) . '/rejoin'), qr/^by_operator\b/m, 'it reuses none of its damaged files');
+unlink "$dir/hold_copy" or die $!;
 $cluster->wait_standby_of($standby, $primary, 120);
 like($cluster->log_text($standby, $log), qr{restarting in place to be re-cloned: $primary no longer has the WAL}, 'it says why');
 is($cluster->sql($standby, $identity_of_self), $identity, 'it is the same member');

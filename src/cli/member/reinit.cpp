@@ -7,6 +7,7 @@
 // the helper. If the server's settings are lost as well, it joins again under its old name.
 //
 // Must never replace data that has acknowledged commits which the primary lacks (I13).
+#include "client/damage_mark.hpp"
 #include "client/failure.hpp"
 #include "client/wait.hpp"
 #include "cli/output/consent.hpp"
@@ -380,6 +381,11 @@ int run_reinit(const ReinitOptions &options) {
     if (has_lost_settings(*member))
         return join_again(*member, primary, options);
 
+    if (!resumes && is_marked_as_damaged(primary.session, primary.name))
+        throw Failure(primary.name + " has damaged data, and " + member->name() + " may have the only intact copy",
+                      "Nothing has been changed. Run \"pg_hactl verify\", and follow its hint. To give up that copy, "
+                      "call ha_clear_damage() on " +
+                          primary.name + ".");
     const bool runs = has_postmaster(server);
     if (!runs && !preloads_pg_ha(server))
         throw Failure(server.name() + " does not load pg_ha", "Add it to shared_preload_libraries first.");
@@ -387,7 +393,9 @@ int run_reinit(const ReinitOptions &options) {
         check_may_control(server);
     std::cout << (resumes ? "A rewind or re-clone of " + member->name() + " is unfinished, and continues.\n"
                           : member->name() + " gets a new copy of the data from " + primary.name +
-                                ". Its sessions end, and its old data is removed when the copy is complete.\n")
+                                ". Its sessions end, and its old data is removed when the copy is complete.\n"
+                                "If it has the only intact copy of a page, that page is lost. This command compares "
+                                "no pages, but \"pg_hactl verify\" does.\n")
               << std::flush;
     warn_of_replication(*member, primary);
     options.consent.require("Re-clone " + member->name() + "?");

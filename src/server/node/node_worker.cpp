@@ -24,6 +24,7 @@
 #include "shared/wal_files.hpp"
 #include "process.hpp"
 #include "quick_stop.hpp"
+#include "rejoin_turn.hpp"
 #include "removal.hpp"
 #include "router_key_file.hpp"
 #include "snapshot.hpp"
@@ -305,6 +306,8 @@ void NodeWorker::write_status() {
         if (Text alarm; shared->slots_alarm.read(&alarm))
             add_to_reason(status, alarm);
         add_to_reason(status, replay_problem_);
+        if (rejoin_wanted_since_ != never)
+            add_to_reason(status, refusal_of_source(status, status.primary));
         add_to_reason(status, slow_restore());
         add_to_reason(status, links_by_secret(runtime_.without_certificate()));
         for (MemberStatus &member : status.members)

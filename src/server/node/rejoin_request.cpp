@@ -8,6 +8,7 @@
 #include "rejoin_turn.hpp"
 #include "shared/backend.hpp"
 #include "shared/control_file.hpp"
+#include "shared/damage.hpp"
 #include "shared/guc.hpp"
 #include "start/rejoin.hpp"
 
@@ -86,7 +87,8 @@ void rejoin_request(const Rejoin &rejoin, const Configuration &configuration, No
     journal.program_directory = directory_of_programs();
     journal.system_identifier = GetSystemIdentifier();
     journal.clone = clone;
-    journal.by_operator = by_operator;
+    // A re-clone clears data_damaged, so an incremental copy must not carry the damaged pages over.
+    journal.by_operator = by_operator || reported_damage() != nullptr;
     journal.self = self;
     journal.primary = rejoin.primary_name;
     journal.conninfo = conninfo_of(rejoin.postgres);
@@ -158,6 +160,8 @@ std::string NodeWorker::request_reinit() {
         return "it is not a standby that follows a primary";
     if (!restart_after_crash)
         return "restart_after_crash is off";
+    if (const std::string refusal = refusal_of_source(status, primary->id); !refusal.empty())
+        return refusal;
     const Position own = membership_->control.sample().local.position;
     try {
         rejoin_request({primary->id, primary->name, primary->postgres, status.term, timeline_of(status.term), own, own}, status.configuration, status.self,
@@ -194,6 +198,8 @@ void NodeWorker::rejoin_if_asked() {
     const std::string clone = rewind ? why_only_a_clone(wanted, membership_->control.sample().local) : clone_because_;
     const std::string what = clone.empty() ? "to be rewound to the history of " + wanted.primary_name : "to be re-cloned: " + clone;
     try {
+        if (const std::string refusal = refusal_of_source(status, wanted.primary); !refusal.empty())
+            throw std::runtime_error(refusal);
         const Duration pause = rejoin_pause(!rewind, wanted.term);
         rejoin_due_ = now + std::max<Duration>(pause, retry_every);
         if (pause > Duration{0})

@@ -51,4 +51,11 @@ bool has_its_turn(const Status &status, Duration waited) {
                         [&](const MemberStatus &other) { return goes_first(other, status, waited); });
 }
 
+std::string refusal_of_source(const Status &status, NodeId source) {
+    for (const MemberStatus &other : status.members)
+        if (other.member.id == source && other.fitness && other.fitness->has(Defect::data_damaged))
+            return other.member.name + " has damaged data, and this may be the only intact copy: save it, then call ha_clear_damage() there";
+    return "";
+}
+
 } // namespace pg_ha

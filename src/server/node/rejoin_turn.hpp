@@ -11,4 +11,8 @@ namespace pg_ha {
 // One at a time.  `waited`: for how long this server has wanted to.
 bool has_its_turn(const Status &status, Duration waited);
 
+// Returns why the pages of `source` must not replace this server's, or nothing. A rewind replaces pages too, and cuts
+// each file to the source's length.
+std::string refusal_of_source(const Status &status, NodeId source);
+
 } // namespace pg_ha
