@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # pg_hactl verify raises no false alarm while a client changes every kind of relation, and names the relation of a
-# standby that has lost or outdated pages.
+# standby that has lost or outdated pages. It blames a member only with evidence.
 use strict;
 use warnings;
 use FindBin;
@@ -9,7 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use JSON::PP;
 use PgHaCluster;
 use PgHaCtl;
-use PgHaPages qw(change_relation damage_page);
+use PgHaPages qw(change_relation damage_page overwrite_page);
 use Test::More;
 
 my $cluster = PgHaCluster->new(limit => 600);
@@ -28,6 +28,7 @@ CREATE INDEX ON mixed USING brin (number);
 CREATE UNLOGGED TABLE scratch AS SELECT generate_series(1, 1000) AS id;
 CREATE TABLE zeroed AS SELECT generate_series(1, 5000) AS id;
 CREATE TABLE shortened AS SELECT generate_series(1, 5000) AS id;
+CREATE TABLE "it's $odd" AS SELECT 1 AS id;
 CREATE TABLE outdated AS SELECT generate_series(1, 100) AS id
 END
 
@@ -83,6 +84,53 @@ $ctl->says(4, qr/no standby is called "oslo".*HINT/s, 'an unknown member is refu
 
 $cluster->try_sql('paris', 'SELECT ha_reinit()');
 $cluster->poll('paris', 'SELECT count(*) FROM zeroed', 5000, 'a re-clone repairs paris', 120);
+
+# -- two valid versions of a page have the same LSN
+sub set_value_on_paris {
+    my ($value) = @_;
+    my @checksums = ("$cluster->{bindir}/pg_checksums", '--no-sync', '-D', $cluster->data('paris'));
+    return change_relation($cluster, 'paris', 'london', q{"it''s $odd"}, sub {
+        my ($path) = @_;
+        PgHaCluster::write_file($path, substr(PgHaCluster::read_file($path), 0, -8) . pack('l x4', $value));
+        $cluster->must_run(@checksums, $_) for qw(--disable --enable);
+    });
+}
+
+sub marked { return join ' ', grep { -e $cluster->state_directory($_) . '/data_damaged' } $cluster->names; }
+
+set_value_on_paris(2);
+$output = $ctl->says(1, qr/^cannot tell whether block 0 of .*odd.* is right on london, paris, rome$/m,
+    'two against one is no evidence', @verify);
+unlike($output, qr/reinit|same data/, '... so verify advises no re-clone');
+is(marked(), '', '... and marks no member');
+{
+    local $ENV{PATH} = "$cluster->{bindir}:$ENV{PATH}";
+    my (undef, $rows) = PgHaCluster::run_command(60, 'sh', '-c', join "\n", "cd $dir", $output =~ /^ {4}(.*)/mg);
+    like($rows, qr/^< \(0,1\)\t1\n---\n> \(0,1\)\t2$/m, 'the printed commands show the row') or diag($output);
+}
+$json = decode_json($ctl->says(1, qr/^\{/, 'a tie', @verify, qw(--json --member paris)));
+is_deeply([ map { [ $_->{result}, $_->{relations}, $_->{undecided}[0]{block} ] } @{ $json->{members} } ],
+    [ ([ 'undecided', [], 0 ]) x 2 ], '... does not go to the primary');
+set_value_on_paris(1);
+
+# -- the primary and its clone have the same page of zeros
+my $zeroed = $cluster->sql('london', q{SELECT pg_relation_filepath('zeroed')});
+my $intact = PgHaCluster::read_file($cluster->data('london') . "/$zeroed");
+damage_page($cluster, 'rome', 'london', 'zeroed', 3, "\0");
+overwrite_page($cluster->data('london') . "/$zeroed", 3, "\0");
+$ctl->says(1, qr/^london differs: block 3 .*switchover --to paris.*^rome differs: block 3/ms,
+    'data counts against any number of zeros', @verify);
+is(marked(), 'london rome', '... and the intact member is not marked');
+$ctl->says(0, qr/rome has the same data/, 'the clone equals the primary', @verify, qw(--member rome));
+is(marked(), 'london rome', '... which clears no mark');
+
+overwrite_page($cluster->data('paris') . "/$zeroed", 5, "\0");
+$output = $ctl->says(1, qr/^paris differs: block 5 .*Do not re-clone/ms, 'each member lacks another page', @verify);
+unlike($output, qr/reinit|switchover/, '... so none may replace another');
+PgHaCluster::write_file($cluster->data($_) . "/$zeroed", $intact) for $cluster->names;
+$ctl->says(0, qr/same data/, 'all are repaired', @verify);
+is(marked(), '', '... which clears the marks');
+
 $cluster->stop('rome');
 $ctl->says(3, qr/^paris has the same data.*^rome was not compared/ms, 'a member that is down is not equal', @verify);
 

@@ -7,6 +7,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCtl;
+use PgHaPages qw(overwrite_page);
 use Test::More;
 
 sub psql_in_shop {
@@ -108,4 +109,14 @@ $ctl->says(1, $both_files, "on a standby's host, that standby's catalog is enoug
     qw(verify --rate 0 -d), "host=$dir user=postgres port=" . $cluster->node('rome')->{port});
 put_first_rule('host shop all all trust');
 $ctl->says(1, $both_files, 'verify finds missing pages that never had WAL', @verify);
+
+# -- the primary lacks another page, and the user has a login only on each member's host
+overwrite_page($cluster->data('london') . '/' . (split /\n/, $paths)[0], 0, "\0");
+my $advice = $ctl->says(1, qr/Do not re-clone.* # on paris$/ms, 'no member is intact',
+    qw(verify --rate 0 --member paris -d), "host=$dir user=postgres port=" . $cluster->node('london')->{port});
+local @ENV{qw(PATH PGHOST PGUSER)} = ("$cluster->{bindir}:$ENV{PATH}", $dir, 'postgres');
+like((PgHaCluster::run_command(60, 'sh', '-c', join "\n", "cd $dir", $advice =~ /^ {4}(.*)/mg))[1],
+    qr/^>\ \S+\t1$ .* ^<\ \S+\t5000$ .* ^REINDEX$/msx,
+    'the printed commands show what each lacks, and rebuild the index');
+note($advice);
 done_testing();

@@ -24,7 +24,7 @@ constexpr DefectHint defect_hints[] = {
     {"unreachable", "Add its advertised address to listen_addresses, and open PostgreSQL's port in its firewall."},
     {"write_failed", "Free disk space there, or make the file system writable again. The kernel log may say why."},
     {"disk_hangs", "Check its storage and the kernel log."},
-    {"data_damaged", "Check its storage, and re-clone it with \"pg_hactl reinit\" on its host."},
+    {"data_damaged", "Check its storage. Then run \"pg_hactl verify\", which shows whether a re-clone is safe."},
     {"logins_fail", "Its log says why. If a catalog is damaged, re-clone it with \"pg_hactl reinit\" on its host."},
     {"disk_full", "Free disk space there, or enlarge the disk. ha_slots shows which slots retain WAL."},
     {"replay_stalled", "Check its startup process in pg_stat_activity and with ps. If that hangs, restart the server."},

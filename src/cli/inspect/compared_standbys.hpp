@@ -30,6 +30,12 @@ struct ComparedMember {
 
     // The first wrong page of each relation.
     std::map<RelationId, WrongPage> wrong;
+
+    // The first page of each relation that differs from another member's, with no evidence for either.
+    std::map<RelationId, WrongPage> undecided;
+
+    [[nodiscard]] bool has_difference() const { return !wrong.empty() || !undecided.empty(); }
+    [[nodiscard]] bool is_intact() const { return !has_difference() && problem.empty(); }
 };
 
 void leave_out(ComparedMember &standby, const std::string &problem);

@@ -2,6 +2,7 @@
 #include "data_comparison.hpp"
 
 #include "client/wait.hpp"
+#include "member/wal_files.hpp"
 #include "os/process.hpp"
 #include "relation_names.hpp"
 
@@ -77,6 +78,7 @@ std::vector<DataComparison::Digests> DataComparison::read_standbys(const Range &
 
 void DataComparison::await_replay() {
     const std::string lsn = flush_wal(*primary_.connection);
+    wal_end_ = raw(parse_lsn(lsn).value_or(Lsn::none));
     standbys_.run("replay the WAL up to " + lsn,
                   [&lsn](std::size_t, Connection &standby) { await_replay_of(standby.session, lsn); });
 }
@@ -86,20 +88,18 @@ void DataComparison::compare(const RelationId &relation, std::uint64_t first_blo
     std::future<Digests> reader = std::async(std::launch::async, [&] { return read(*primary_.connection, range); });
     const std::vector<Digests> standbys = read_standbys(range);
     const Digests primary = reader.get();
-    std::vector<Suspect> suspects;
-    for (std::size_t page = 0; page < primary.size(); page++)
-        for (std::size_t i = 0; i < standbys.size(); i++) {
-            if (page >= standbys[i].size() || have_same_content(primary[page], standbys[i][page]))
-                continue;
-            // One wrong page is enough for each member and relation.
-            const bool is_known = standbys[i][page].kind == PageKind::data && primary[page].kind != PageKind::data
-                                      ? primary_.wrong.contains(relation)
-                                      : standbys_[i].wrong.contains(relation);
-            if (!is_known && !undecided_.contains({relation, i}))
-                suspects.emplace_back(first_block + page, i);
-        }
-    if (!suspects.empty())
-        confirm({std::move(suspects), range, primary, standbys});
+    Suspicion suspicion{{}, range, primary, standbys, primary};
+    for (std::size_t page = 0; page < primary.size(); page++) {
+        const std::size_t earlier = suspicion.suspects.size();
+        for (std::size_t i = 0; i < standbys.size(); i++)
+            if (page < standbys[i].size() && !have_same_content(primary[page], standbys[i][page]) &&
+                !uncompared_.contains({relation, i}))
+                suspicion.suspects.emplace_back(first_block + page, i);
+        if (suspicion.suspects.size() > earlier && new_findings(suspicion, first_block + page).empty())
+            suspicion.suspects.resize(earlier);
+    }
+    if (!suspicion.suspects.empty())
+        confirm(std::move(suspicion));
 }
 
 // Removes the suspects whose page is consistent now.
@@ -107,7 +107,8 @@ void DataComparison::read_again(Suspicion &suspicion) {
     Range &range = suspicion.range;
     range.first = suspicion.suspects.front().first;
     range.blocks = static_cast<std::uint32_t>(suspicion.suspects.back().first - range.first + 1);
-    const Digests before = read(*primary_.connection, range);
+    suspicion.primary_before = read(*primary_.connection, range);
+    const Digests &before = suspicion.primary_before;
     await_replay();
     suspicion.standbys = read_standbys(range);
     suspicion.primary = read(*primary_.connection, range);
@@ -143,35 +144,49 @@ void DataComparison::confirm(Suspicion suspicion) {
     if (after.kind == FileStatus::Kind::does_not_count)
         excused_.insert(relation);
     else if (after.kind == FileStatus::Kind::unknown)
-        leave_undecided(suspicion, after.reason);
+        leave_uncompared(suspicion, after.reason);
     else if (before.kind == FileStatus::Kind::unknown)
-        leave_undecided(suspicion, before.reason);
+        leave_uncompared(suspicion, before.reason);
     else
         blame(suspicion);
 }
 
-void DataComparison::blame(const Suspicion &suspicion) {
-    const RelationId &relation = suspicion.range.relation;
-    for (const auto &[block, index] : suspicion.suspects) {
-        const std::size_t page = block - suspicion.range.first;
-        Digests others;
-        for (const Digests &standby : suspicion.standbys)
-            if (!standby.empty())
-                others.push_back(standby[page]);
-        const PageDigest &own = suspicion.standbys[index][page];
-        const bool blames_primary = is_primary_wrong(suspicion.primary[page], others);
-        if (blames_primary)
-            primary_.wrong.try_emplace(relation, WrongPage{block, suspicion.primary[page]});
-        if (!blames_primary || own.kind == PageKind::invalid)
-            standbys_[index].wrong.try_emplace(relation, WrongPage{block, own});
+// One page of each verdict is enough for a member and a relation.
+std::vector<DataComparison::PageFinding> DataComparison::new_findings(const Suspicion &suspicion, std::uint64_t block) {
+    const std::size_t page = block - suspicion.range.first;
+    std::vector<ComparedMember *> holders = {&primary_};
+    Digests copies = {suspicion.primary[page]};
+    for (std::size_t i = 0; i < standbys_.size(); i++) {
+        if (page >= suspicion.standbys[i].size() || uncompared_.contains({suspicion.range.relation, i}))
+            continue;
+        // A standby that is no suspect has a version of the primary's page, and shares its verdict.
+        const bool is_suspect = std::ranges::binary_search(suspicion.suspects, Suspect{block, i});
+        holders.push_back(&standbys_[i]);
+        copies.push_back(is_suspect ? suspicion.standbys[i][page] : suspicion.primary[page]);
     }
+    // While a page changes, its LSNs show only which member was read last.
+    const std::uint64_t lsn_limit = suspicion.primary_before[page] == suspicion.primary[page] ? wal_end_ : 0;
+    std::vector<PageFinding> findings;
+    for (std::size_t i = 0; i < copies.size(); i++) {
+        const PageVerdict verdict = judge_page(copies[i], copies, lsn_limit);
+        auto &list = verdict == PageVerdict::wrong ? holders[i]->wrong : holders[i]->undecided;
+        if (verdict != PageVerdict::right && !list.contains(suspicion.range.relation))
+            findings.emplace_back(WrongPage{block, copies[i]}, &list);
+    }
+    return findings;
+}
+
+void DataComparison::blame(const Suspicion &suspicion) {
+    for (const Suspect &suspect : suspicion.suspects)
+        for (const auto &[page, list] : new_findings(suspicion, suspect.first))
+            list->emplace(suspicion.range.relation, page);
 }
 
 // Such a standby is neither equal nor damaged. Its other files are still compared.
-void DataComparison::leave_undecided(const Suspicion &suspicion, const std::string &reason) {
+void DataComparison::leave_uncompared(const Suspicion &suspicion, const std::string &reason) {
     const RelationId &relation = suspicion.range.relation;
     for (const auto &[block, index] : suspicion.suspects) {
-        undecided_.emplace(relation, index);
+        uncompared_.emplace(relation, index);
         if (standbys_[index].problem.empty())
             standbys_[index].problem = "block " + std::to_string(block) + " of " + RelationNames().name_of(relation) +
                                        " is not the primary's, but only a login to its database shows whether that "

@@ -46,7 +46,13 @@ private:
         Range range;
         Digests primary;
         std::vector<Digests> standbys;
+
+        // The primary's pages before the standbys were read.
+        Digests primary_before;
     };
+
+    // A page, and the member's list in which it belongs.
+    using PageFinding = std::pair<WrongPage, std::map<RelationId, WrongPage> *>;
 
     static Digests read(Connection &connection, const Range &range);
     std::vector<Digests> read_standbys(const Range &range);
@@ -54,8 +60,9 @@ private:
     void read_again(Suspicion &suspicion);
     void confirm(Suspicion suspicion);
     void await_drops(const Suspicion &suspicion);
+    std::vector<PageFinding> new_findings(const Suspicion &suspicion, std::uint64_t block);
     void blame(const Suspicion &suspicion);
-    void leave_undecided(const Suspicion &suspicion, const std::string &reason);
+    void leave_uncompared(const Suspicion &suspicion, const std::string &reason);
 
     ComparedMember &primary_;
     ComparedStandbys standbys_;
@@ -66,7 +73,10 @@ private:
     std::set<RelationId> excused_;
 
     // The files whose status is unknown, each with the index of a standby on which it differs.
-    std::set<std::pair<RelationId, std::size_t>> undecided_;
+    std::set<std::pair<RelationId, std::size_t>> uncompared_;
+
+    // The end of the primary's WAL at the last wait for WAL replay.
+    std::uint64_t wal_end_ = 0;
 };
 
 } // namespace pg_ha::cli

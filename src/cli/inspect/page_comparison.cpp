@@ -45,20 +45,18 @@ bool is_consistent(const PageReadings &page) {
            standby.lsn < after.lsn;
 }
 
-bool is_primary_wrong(const PageDigest &primary, const std::vector<PageDigest> &standbys) {
-    const auto count_equal = [&standbys](const PageDigest &page) {
-        return std::ranges::count_if(standbys,
-                                     [&page](const PageDigest &other) { return have_same_content(page, other); });
+PageVerdict judge_page(const PageDigest &page, const std::vector<PageDigest> &copies, std::uint64_t lsn_limit) {
+    const auto is_better = [lsn_limit](const PageDigest &one, const PageDigest &other) {
+        if (one.kind != PageKind::data || have_same_content(one, other))
+            return false;
+        return other.kind != PageKind::data || (other.lsn < one.lsn && one.lsn <= lsn_limit);
     };
-    if (primary.kind == PageKind::invalid)
-        return true;
-    if (count_equal(primary) > 0)
-        return false;
-    // The primary was read last, so it has lost a write if a standby's page is newer.
-    return std::ranges::any_of(standbys, [&](const PageDigest &page) {
-        return page.kind == PageKind::data &&
-               (has_no_content(primary) || page.lsn > primary.lsn || count_equal(page) > 1);
-    });
+    if (page.kind == PageKind::invalid)
+        return PageVerdict::wrong;
+    if (std::ranges::any_of(copies, [&](const PageDigest &copy) { return is_better(copy, page); }))
+        return PageVerdict::wrong;
+    const auto yields = [&](const PageDigest &copy) { return have_same_content(page, copy) || is_better(page, copy); };
+    return std::ranges::all_of(copies, yields) ? PageVerdict::right : PageVerdict::undecided;
 }
 
 const char *describe_wrong_page(const PageDigest &page) {

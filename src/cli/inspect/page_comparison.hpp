@@ -25,8 +25,11 @@ struct PageReadings {
 // False if the standby's page cannot be a version of the primary's. The file must be one that counts.
 bool is_consistent(const PageReadings &page);
 
-// For a page that is not consistent: whether the primary's is the wrong one.
-bool is_primary_wrong(const PageDigest &primary, const std::vector<PageDigest> &standbys);
+enum class PageVerdict { right, wrong, undecided };
+
+// Judges one of the members' `copies` of a page. How many members have a copy is no evidence, because one may be a
+// clone of another. Neither is a member's role, nor an LSN above `lsn_limit`.
+PageVerdict judge_page(const PageDigest &page, const std::vector<PageDigest> &copies, std::uint64_t lsn_limit);
 
 // A phrase such as "is zeros".
 const char *describe_wrong_page(const PageDigest &page);

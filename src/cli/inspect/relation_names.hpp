@@ -8,20 +8,29 @@
 #include "wal_summary.hpp"
 
 #include <map>
+#include <optional>
 #include <string>
 
 namespace pg_ha::cli {
+
+struct NamedRelation {
+    std::string text;
+    std::string database;
+    std::string sql_name;
+    bool is_index = false;
+};
 
 class RelationNames {
 public:
     void look_up(const std::map<RelationId, RelationChanges> &relations, const Conninfo &server); // throws Failure
     std::string name_of(const RelationId &id) const;                                              // "postgres: public.filler", or "1663/5/16384"
+    std::optional<NamedRelation> find(const RelationId &id) const;
 
 private:
     void look_up_in(const std::string &database, const std::string &default_tablespace, unsigned oid,
                     const std::map<RelationId, RelationChanges> &relations, Conninfo server);
 
-    std::map<RelationId, std::string> names_;
+    std::map<RelationId, NamedRelation> names_;
 };
 
 } // namespace pg_ha::cli

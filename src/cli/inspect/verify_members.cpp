@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// pg_hactl verify: compares each standby's data with the primary's, and gives a member that differs the defect
-// data_damaged. It must never report a member as equal unless all of its pages were compared.
+// pg_hactl verify: compares each standby's data with the primary's, and gives a member with a wrong page the defect
+// data_damaged. It must never mark a member without evidence, nor report one as equal unless all pages were compared.
 #include "cli/cluster/connection_option.hpp"
-#include "cli/output/json.hpp"
 #include "cli/output/progress_line.hpp"
 #include "cli/output/table.hpp"
+#include "client/damage_mark.hpp"
 #include "data_comparison.hpp"
 #include "os/process.hpp"
-#include "relation_names.hpp"
+#include "verify_report.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -118,8 +118,9 @@ std::uint64_t compare_members(Cluster &cluster, std::list<ComparedMember> &membe
 RelationNames name_wrong_relations(Cluster &cluster, const std::list<ComparedMember> &members) {
     std::map<RelationId, RelationChanges> relations;
     for (const ComparedMember &member : members)
-        for (const auto &[id, page] : member.wrong)
-            relations[id];
+        for (const auto *pages : {&member.wrong, &member.undecided})
+            for (const auto &[id, page] : *pages)
+                relations[id];
     RelationNames names;
     for (const bool is_named_server : {true, false}) {
         try {
@@ -133,10 +134,6 @@ RelationNames name_wrong_relations(Cluster &cluster, const std::list<ComparedMem
     return names;
 }
 
-std::string wrong_page_text(const RelationNames &names, const RelationId &id, const WrongPage &page) {
-    return "block " + std::to_string(page.block) + " of " + names.name_of(id) + " " + describe_wrong_page(page.digest);
-}
-
 void mark_as_damaged(Cluster &cluster, const ComparedMember &member, const RelationNames &names) {
     try {
         Connection connection = cluster.connect(member.address);
@@ -148,67 +145,30 @@ void mark_as_damaged(Cluster &cluster, const ComparedMember &member, const Relat
     }
 }
 
-const char *result_of(const ComparedMember &member) {
-    if (!member.wrong.empty())
-        return "differs";
-    return member.problem.empty() ? "equal" : "not_compared";
-}
-
 // A member that equals the primary would serve its clients no worse. A primary that differs is no measure.
 void clear_marks_of_equal(Cluster &cluster, std::list<ComparedMember> &members) {
-    if (!members.front().wrong.empty())
+    if (!members.front().is_intact())
         return;
     Connection &primary = *members.front().connection;
-    const auto marked = primary.session.try_ask("SELECT name FROM " + primary.schema +
-                                                "ha_fitness WHERE 'data_damaged' = ANY (reasons)");
-    for (std::size_t row = 0; marked && row < marked->rows(); row++)
-        for (const ComparedMember &member : members) {
-            const std::string &name = member.address.name;
-            if (name != marked->text(row, "name") || !member.wrong.empty() || !member.problem.empty())
-                continue;
-            try {
-                Connection connection = cluster.connect(member.address);
-                cluster.call(connection, "clear_damage");
-                std::cerr << "NOTICE:  " << name << " is no longer marked as damaged\n";
-            } catch (const Failure &failure) {
-                std::cerr << "WARNING:  " << name << " is still marked as damaged: " << failure.what()
-                          << "\nHINT:  Call ha_clear_damage() there.\n";
-            }
-        }
-}
-
-void print_verify_json(const std::list<ComparedMember> &members, const RelationNames &names, std::uint64_t bytes) {
-    Json all = Json::array();
-    for (const ComparedMember &member : members) {
-        Json relations = Json::array();
-        for (const auto &[id, page] : member.wrong)
-            relations.push_back({{"relation", names.name_of(id)}, {"block", page.block}});
-        all.push_back({{"name", member.address.name},
-                       {"is_primary", &member == &members.front()},
-                       {"result", result_of(member)},
-                       {"problem", text_or_null(member.problem)},
-                       {"relations", relations}});
+    const std::uint64_t compared = std::ranges::count(members, "", &ComparedMember::problem);
+    const std::string all = "SELECT count(*) FROM " + primary.schema + "ha_members WHERE kind = 'data'";
+    if (is_marked_as_damaged(primary.session, primary.name) && compared < number(primary.session.value(all))) {
+        std::cerr << "NOTICE:  " << primary.name
+                  << " stays marked as damaged, because a standby that was not compared may have pages that it lacks\n";
+        return;
     }
-    std::cout << json_line({{"bytes", bytes}, {"members", all}});
-}
-
-void print_verify_text(const std::list<ComparedMember> &members, const RelationNames &names, std::uint64_t bytes) {
-    const ComparedMember &primary = members.front();
     for (const ComparedMember &member : members) {
         const std::string &name = member.address.name;
-        for (const auto &[id, page] : member.wrong)
-            std::cout << name << " differs: " << wrong_page_text(names, id, page) << "\n";
-        if (!member.wrong.empty())
-            std::cout << "HINT:  " << (&member == &primary ? "Run \"pg_hactl switchover\" first. " : "") << "Re-clone "
-                      << name
-                      << " with \"pg_hactl reinit\" on its host. Until then it is elected only as a last resort.\n";
-        if (&member == &primary)
+        if (!member.is_intact() || !is_marked_as_damaged(primary.session, name))
             continue;
-        if (!member.problem.empty())
-            std::cout << name << " was not compared: " << member.problem << "\n";
-        else if (member.wrong.empty() && primary.wrong.empty())
-            std::cout << name << " has the same data as " << primary.address.name << " (" << format_bytes(bytes)
-                      << ")\n";
+        try {
+            Connection connection = cluster.connect(member.address);
+            cluster.call(connection, "clear_damage");
+            std::cerr << "NOTICE:  " << name << " is no longer marked as damaged\n";
+        } catch (const Failure &failure) {
+            std::cerr << "WARNING:  " << name << " is still marked as damaged: " << failure.what()
+                      << "\nHINT:  Call ha_clear_damage() there.\n";
+        }
     }
 }
 
@@ -224,8 +184,11 @@ int run_verify_members(const VerifyOptions &options) {
         if (!member.wrong.empty())
             mark_as_damaged(cluster, member, names);
     clear_marks_of_equal(cluster, members);
-    (options.json ? print_verify_json : print_verify_text)(members, names, bytes);
-    if (std::ranges::any_of(members, [](const ComparedMember &member) { return !member.wrong.empty(); }))
+    VerifyReport report{members, names, bytes, std::nullopt};
+    if (!cluster.is_local())
+        report.remote_user = members.front().connection->session.value("SELECT session_user");
+    (options.json ? print_verify_json : print_verify_text)(report);
+    if (std::ranges::any_of(members, &ComparedMember::has_difference))
         return exit_failed;
     return std::ranges::all_of(members, &std::string::empty, &ComparedMember::problem) ? exit_done : exit_unreachable;
 }
@@ -242,7 +205,7 @@ Action verify_command(CommandLine &line) {
     line.flag("json", options.json, "print the result as JSON");
     line.parse({
         .description = "pg_hactl verify compares every table and index of each standby with the primary's, while\n"
-                       "the cluster serves clients. A member that differs is then elected only as a last resort.\n"
+                       "the cluster serves clients. A damaged member is then elected only as a last resort.\n"
                        "Run it on any member as root or as the server's user, or with -d as a superuser.",
         .usage = {"[-d CONNINFO] [--member NAME]... [--rate MB] [--json]"},
         .exit_status = "0 all members are equal, 1 a member differs or the command failed, 2 there is\n"

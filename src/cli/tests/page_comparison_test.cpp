@@ -41,14 +41,30 @@ TEST(PageComparison, APageWithoutWalMustNotBeMissing) {
     EXPECT_FALSE(is_consistent({page_at(0), zero_page, page_at(0)}));
 }
 
-TEST(PageComparison, BlamesThePrimaryOnlyWithEvidence) {
-    EXPECT_TRUE(is_primary_wrong(zero_page, {page_at(10)}));
-    EXPECT_TRUE(is_primary_wrong(invalid_page, {invalid_page}));
-    EXPECT_TRUE(is_primary_wrong(page_at(5), {page_at(10), page_at(10)}));
-    EXPECT_TRUE(is_primary_wrong(page_at(5), {page_at(10)}));
-    EXPECT_FALSE(is_primary_wrong(page_at(10), {page_at(5)}));
-    EXPECT_FALSE(is_primary_wrong(page_at(5), {zero_page, zero_page}));
-    EXPECT_FALSE(is_primary_wrong(missing_page, {page_at(10), missing_page}));
+// Returns a letter for each copy: right, wrong or undecided. The WAL ends at 100.
+std::string page_verdicts(const std::vector<PageDigest> &copies) {
+    std::string letters;
+    for (const PageDigest &page : copies)
+        letters += "rwu"[static_cast<int>(judge_page(page, copies, 100))];
+    return letters;
+}
+
+TEST(PageComparison, EvidenceCountsAgainstAnyMajority) {
+    EXPECT_EQ(page_verdicts({zero_page, page_at(10), zero_page}), "wrw");
+    EXPECT_EQ(page_verdicts({missing_page, page_at(0), missing_page}), "wrw");
+    EXPECT_EQ(page_verdicts({page_at(5), page_at(10), page_at(5)}), "wrw");
+    EXPECT_EQ(page_verdicts({page_at(10), page_at(5), page_at(5)}), "rww");
+    EXPECT_EQ(page_verdicts({invalid_page, page_at(5), zero_page}), "wrw");
+    EXPECT_EQ(page_verdicts({invalid_page, invalid_page}), "ww");
+}
+
+TEST(PageComparison, BlamesNoMemberWithoutEvidence) {
+    constexpr PageDigest other{PageKind::data, 10, 99};
+    EXPECT_EQ(page_verdicts({page_at(10), other}), "uu");
+    EXPECT_EQ(page_verdicts({page_at(10), other, other}), "uuu");
+    EXPECT_EQ(page_verdicts({zero_page, page_at(10), other}), "wuu");
+    EXPECT_EQ(page_verdicts({invalid_page, zero_page}), "wu");
+    EXPECT_EQ(page_verdicts({page_at(10), page_at(101)}), "uu");
 }
 
 } // namespace
