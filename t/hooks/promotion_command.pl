@@ -75,8 +75,17 @@ is($cluster->sql($last, 'SELECT 1'), 1, 'and then there is a primary');
 $cluster->start($new);
 $cluster->wait_home($new);
 $last = $cluster->wait_whole;
-my ($next) = grep { $_ ne $last } $cluster->names;
+my ($refused) = grep { $_ ne $last } $cluster->names;
+PgHaCluster::write_file("$dir/no-$refused", '');
+my $error;
+$cluster->until_true(60, "$last steps down", sub { ($error = ($cluster->try_sql($last, "SELECT ha_switchover('$refused')", 60))[2]) !~ /HA008/ });
+like($error, qr/HA009.*HINT/s, 'a switchover fails if the command refuses the named member');
+$last = $cluster->wait_whole;
+unlink "$dir/no-$refused";
+$cluster->wait_standby_of($_, $last) for grep { $_ ne $last } $cluster->names;
+my ($next) = grep { $_ ne $last && $_ ne $refused } $cluster->names;
 $cluster->switch_over($last, $next);
+is($cluster->sql($next, 'SELECT pg_is_in_recovery()'), 'f', 'a switchover returns after the promotion');
 is($cluster->wait_primary($next), $next, "$next takes over by order");
 like((asked($next))[-1], qr{$last>$next $last hands over$}, '... and nobody is switched off');
 

@@ -188,7 +188,7 @@ pin_sessions();
 is($cluster->sql($primary, q{SELECT string_agg(reason_code, ' ' ORDER BY reason_code COLLATE "C")}
         . ' FROM ha_routed_sessions WHERE NOT can_move'),
     join(' ', sort 'replication', keys %pins), 'ha_routed_sessions lists the sessions that cannot move');
-my ($held, $operator, $impatient_operator) = (session(), direct(), direct());
+my ($held, $operator, $impatient_operator) = (session(), session(), direct());
 my $open = session('BEGIN', q{INSERT INTO t VALUES ('drained')});
 $operator->put(simple('SELECT ha_switchover()'));
 $cluster->until_true(60, 'a new transaction is held',
@@ -199,6 +199,7 @@ is($open->query('COMMIT'), 'COMMIT; ready I', 'and commits during a switchover')
 is($held->answer, 'BEGIN; ready T', 'a new transaction waits, and gets no error');
 $primary = $cluster->wait_primary(others());
 is($held->member, $primary, 'it runs on the new primary');
+like($operator->answer, qr/handed over.*ready I\z/, 'a routed caller of the switchover gets its answer');
 $held->must('COMMIT');
 safety(is(rows('drained'), 2, 'which has the drained rows'));
 state_has_moved('a switchover');

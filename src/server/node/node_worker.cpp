@@ -61,13 +61,13 @@ constexpr Duration slow_restore_after = seconds(2);
 constexpr Duration last_words = milliseconds(20);
 constexpr Duration smart_stop_patience = seconds(1); // most sessions end at once, and then so does the server
 constexpr Duration hand_over_again = seconds(15);    // each attempt may cost commits a wait
-constexpr Duration switchover_answer_timeout = seconds(1);
 constexpr Duration drain_poll = milliseconds(1);
 constexpr int exit_again = 1; // the postmaster starts the worker again
 constexpr int exit_crash = 2; // the postmaster restarts all processes
 
-// ha_switchover() has to see the outcome of the election before this server restarts.
+// ha_switchover() has to see the outcome of the promotion before this server restarts.
 constexpr Duration successor_poll = milliseconds(3);
+bool switchover_caller_waits() { return boot_now_ns() < pg_atomic_read_u64(&session_table->no_restart_until_ns); }
 
 // Others live, and none of them gets WAL from this primary.
 bool shuts_out_standbys(const Status &status) {
@@ -328,7 +328,7 @@ void NodeWorker::write_status() {
                 pg_atomic_write_u32(&shared->fenced, member.fenced);
         if (snapshot_->node_name[0] == '\0') // not admitted yet
             strlcpy(snapshot_->node_name, guc_node_name, sizeof(snapshot_->node_name));
-        const bool caller_waits = status.role == Role::deposed && status.awaits_successor;
+        const bool caller_waits = status.role == Role::deposed && switchover_caller_waits();
         status_due_ = now + (caller_waits ? successor_poll : 2 * membership_->settings.heartbeat_interval);
     } else {
         fill_passive_snapshot(guc_node_name, GetSystemIdentifier(), passive_reason_, snapshot_.get());
@@ -500,9 +500,8 @@ void NodeWorker::demote_if_asked() {
     // An archiver that starts after a promotion would begin to copy just before the restart. It also ignores SIGQUIT while it
     // runs a command, which can delay the restart by a minute.
     const bool all_have_started = promotion_is_over() && !archiver_is_missing();
-    // ha_switchover() ends its drain just before it answers, and the restart would take that answer away.
     const Duration waited = runtime_.now() - demotion_since_;
-    if ((!(archiver_is_done() && all_have_started) && waited < demotion_patience) || (is_draining() && waited < switchover_answer_timeout)) {
+    if ((!(archiver_is_done() && all_have_started) && waited < demotion_patience) || switchover_caller_waits()) {
         retry_due_ = runtime_.now() + last_words;
         return;
     }

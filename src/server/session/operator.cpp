@@ -35,21 +35,30 @@ namespace {
 // of it is not flushed for a long time.
 void end_wal_on_a_record() { XLogFlush(log_empty_message("pg_ha")); }
 
+// The restart as a standby would take the caller's answer away. A caller that is gone delays it only briefly.
+void delay_restart(uint64 milliseconds = 1000) { pg_atomic_write_u64(&session_table->no_restart_until_ns, boot_now_ns() + milliseconds * 1000000); }
+
+const pg_ha::Snapshot *next_snapshot(const pg_ha::Snapshot *last) {
+    pfree(const_cast<pg_ha::Snapshot *>(last));
+    delay_restart();
+    nap();
+    return look_at_snapshot();
+}
+
 // Returns the snapshot after the election, after the wait for it has ended, or after the switchover was given up.
 const pg_ha::Snapshot *hand_over(const char *target) {
     end_wal_on_a_record();
+    delay_restart();
     const Reply reply = ask_node_worker(mailbox::Switchover{target});
     refuse_if_told(reply, "cannot switch over");
     XLogFlush(pg_atomic_read_u64(&session_table->newest_commit)); // sooner than the WAL writer
     const pg_ha::Snapshot *after = wait_until(reply, "the switchover", [](const pg_ha::Snapshot *s, const void *) {
+        delay_restart();
         return strcmp(s->role, "primary") != 0 || !s->handing_over;
     });
     // The core limits this wait.
-    while (after->valid && after->awaits_successor) {
-        pfree(const_cast<pg_ha::Snapshot *>(after));
-        nap();
-        after = look_at_snapshot();
-    }
+    while (after->valid && after->awaits_successor)
+        after = next_snapshot(after);
     return after;
 }
 
@@ -64,6 +73,28 @@ void require_election_of(const char *target, const pg_ha::Snapshot *after) {
         ereport(ERROR, (errcode(errcode_order_unfinished),
                         errmsg("%s was elected instead of %s", after->primary_name, target),
                         errhint("SELECT * FROM ha_events there shows why. Repeat the switchover there if necessary.")));
+}
+
+bool leads_as(const pg_ha::Snapshot *snapshot, const char *name, const char *role) {
+    const MemberRow *member = snapshot->valid ? member_called(snapshot, name) : nullptr;
+    return member != nullptr && member->is_primary && strcmp(member->role, role) == 0 && strcmp(member->liveness, "unreachable") != 0;
+}
+
+// The winner limits this wait: it resigns if its promotion is refused or makes no progress.
+void require_promotion(const pg_ha::Snapshot *after) {
+    const char *winner = pstrdup(after->primary_name);
+    // A router drops its connections to this server when the winner opens, so it would never deliver a later answer.
+    if (pg_atomic_read_u32(&own_session_slot()->routed_pid) != 0) {
+        ereport(NOTICE, (errmsg("%s was elected, but a routed session cannot wait for its promotion", winner),
+                         errhint("SELECT * FROM ha_primary() shows the outcome.")));
+        return;
+    }
+    while (leads_as(after, winner, "promoting"))
+        after = next_snapshot(after);
+    if (!leads_as(after, winner, "primary"))
+        ereport(ERROR, (errcode(errcode_order_unfinished), errmsg("%s was elected, but has not become the primary", winner),
+                        errdetail("Its promotion has failed, or it is unreachable. This server has stepped down."),
+                        errhint("Another election follows. SELECT * FROM ha_events on %s shows why.", winner)));
 }
 
 void end_drain_on_error(int, Datum) { end_drain(); }
@@ -205,6 +236,8 @@ Datum ha_switchover(PG_FUNCTION_ARGS) {
         ereport(ERROR, (errcode(errcode_order_refused), errmsg("%s", after->reason),
                         errhint("Nothing has been changed. SELECT * FROM ha_members shows the lag of each standby.")));
     require_election_of(target, after);
+    require_promotion(after);
+    delay_restart(20); // the answer still has to leave
     PG_RETURN_DATUM(said(psprintf("handed over in term %u: this server becomes a standby", before->term)));
 }
 

@@ -96,6 +96,9 @@ struct SessionTable {
     // The last drain was that of a switchover whose successor can continue transactions. Writer: whoever drains.
     volatile bool carries_transactions;
 
+    // Until then, a former primary does not restart, so that ha_switchover() can answer (BOOTTIME). Writer: its caller.
+    pg_atomic_uint64 no_restart_until_ns;
+
     // Until then, no routed session becomes a lock holder (BOOTTIME). Writer: a switchover that waits for holders.
     pg_atomic_uint64 no_new_holders_until_ns;
 
