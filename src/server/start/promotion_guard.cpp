@@ -2,7 +2,7 @@
 //
 // A member that is promoted manually loses its identity and its vote, and its new timeline can stop the working
 // primary. So the startup process of a member ignores pg_ctl promote, a "promote" file and promote_trigger_file.
-// It must never lose a request of the node worker.
+// No recovery target promotes it either. It must never lose a request of the node worker, nor let a setting fail one.
 //
 // Recovery ends when the startup process has received SIGUSR2 and finds the file. A handler in front of PostgreSQL's
 // passes the signal on only while the node worker has asked for a promotion.
@@ -13,12 +13,14 @@
 #include "previous_handler.hpp"
 #include "core/planted.hpp"
 #include "shared/compat.hpp"
+#include "shared/guc.hpp"
 #include "shared/manual_promotion.hpp"
 #include "shared/shmem.hpp"
 
 extern "C" {
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
+#include "access/xlogrecovery.h"
 #include "common/file_perm.h"
 #include "miscadmin.h"
 #include "postmaster/startup.h"
@@ -83,31 +85,55 @@ void guard_signal() {
         (void)raise(SIGUSR2);
 }
 
-// ---- promote_trigger_file, which PostgreSQL 15 has -----------------------------------------------------
+// ---- recovery settings ---------------------------------------------------------------------------------
 
-char **trigger_file_of_recovery = nullptr;
-char *trigger_file_configured = nullptr; // belongs to guc.c
+struct IgnoredSetting {
+    const char *name;
+    const char *reason;
+    const char *hint;
+    char **of_recovery = nullptr;
+    char *configured = nullptr; // belongs to guc.c
+};
+
+// Only PostgreSQL 15 has it.
+IgnoredSetting trigger_file = {"promote_trigger_file", "a member becomes the primary only through pg_ha",
+                               manual_promotion_hint};
+
+// PostgreSQL waits for the command without a limit, and shuts down if it is missing.
+IgnoredSetting end_command = {"recovery_end_command", "it could delay or prevent a failover",
+                              "Use pg_ha.promotion_command or pg_ha.hook_command instead."};
 
 // Called at each reload while the configuration has the setting.
-void assign_trigger_file(const char *value, void *) {
+template <IgnoredSetting &Setting> void assign_unless_member(const char *value, void *) {
     const bool ignored = is_cluster_member();
-    *trigger_file_of_recovery = ignored ? nullptr : const_cast<char *>(value);
+    *Setting.of_recovery = const_cast<char *>(ignored ? "" : value);
     if (ignored && value != nullptr && value[0] != '\0')
-        ereport(LOG, (errmsg("pg_ha: ignoring promote_trigger_file: a member becomes the primary only through pg_ha"),
-                      errhint("Remove the setting. %s", manual_promotion_hint)));
+        ereport(LOG, (errmsg("pg_ha: ignoring %s: %s", Setting.name, Setting.reason),
+                      errhint("Remove the setting. %s", Setting.hint)));
 }
 
 // From now on guc.c assigns to a variable of ours, and the assign hook decides what recovery reads.
-void guard_trigger_file() {
-    config_generic *setting = find_setting("promote_trigger_file");
-    if (setting == nullptr)
+template <IgnoredSetting &Setting> void guard_setting() {
+    config_generic *found = find_setting(Setting.name);
+    if (found == nullptr)
         return;
-    config_string *text = as_text(setting);
-    trigger_file_of_recovery = text->variable;
-    trigger_file_configured = *text->variable;
-    text->variable = &trigger_file_configured;
-    text->assign_hook = assign_trigger_file;
-    assign_trigger_file(trigger_file_configured, nullptr);
+    config_string *text = as_text(found);
+    Setting.of_recovery = text->variable;
+    Setting.configured = *text->variable;
+    text->variable = &Setting.configured;
+    text->assign_hook = assign_unless_member<Setting>;
+    text->assign_hook(Setting.configured, nullptr);
+}
+
+// A server that pauses at its target still confirms commits, and its promotion would drop them. To ignore the target
+// would replay what an operator may want to keep out. A read replica may pause, so that its data can be copied.
+void guard_recovery_target() {
+    if (!is_cluster_member() || (!guc_voter && recoveryTargetAction == RECOVERY_TARGET_ACTION_PAUSE))
+        return;
+    recoveryTargetAction = RECOVERY_TARGET_ACTION_SHUTDOWN;
+    if (recoveryTarget != RECOVERY_TARGET_UNSET)
+        ereport(LOG, (errmsg("pg_ha: this member will shut down when it reaches its recovery target"),
+                      errhint("Remove the recovery target, such as recovery_target_time, and restart the server.")));
 }
 
 // ---- the first moment in the startup process -----------------------------------------------------------
@@ -120,7 +146,9 @@ void guard_startup_process() {
         return;
     guarded_already = true;
     guard_signal();
-    guard_trigger_file();
+    guard_setting<trigger_file>();
+    guard_setting<end_command>();
+    guard_recovery_target();
 }
 
 } // namespace pg_ha
