@@ -196,12 +196,13 @@ template <class... Parameters> [[gnu::hot]] void on_executor_run(QueryDesc *quer
 }
 
 // Each of them encloses the later ones.
-constexpr std::array<UtilityWrapper, 7> utility_wrappers = {
+constexpr std::array<UtilityWrapper, 8> utility_wrappers = {
     config::around_utility,
     gate_utility,
     run_database_command,
     run_reading_utility, // before the fence, as for a query
     run_routed_utility,
+    cover_reservations_before_discard,
     fence_utility, // last, so that none of our waits follows its check of the lease
     run_utility,
 };

@@ -16,9 +16,11 @@ extern "C" {
 
 namespace pg_ha {
 
+namespace {
+
 // With a transaction ID and WAL of its own, the commit waits like any other, and its record follows the reservation.
-[[gnu::hot]] void cover_reservations(XactEvent event) {
-    if (event != XACT_EVENT_PRE_COMMIT || !fence_has_this_transaction() || synchronous_commit == SYNCHRONOUS_COMMIT_OFF)
+[[gnu::hot]] void cover_drawn_values() {
+    if (!may_have_sequence_values() || synchronous_commit == SYNCHRONOUS_COMMIT_OFF)
         return;
     if (XactLastRecEnd != InvalidXLogRecPtr && TransactionIdIsValid(GetTopTransactionIdIfAny()))
         return;
@@ -30,6 +32,20 @@ namespace pg_ha {
         return;
     (void)GetTopTransactionId();
     XactLastRecEnd = write_note("sequence");
+}
+
+} // namespace
+
+[[gnu::hot]] void cover_reservations(XactEvent event) {
+    if (event == XACT_EVENT_PRE_COMMIT)
+        cover_drawn_values();
+}
+
+// After DISCARD SEQUENCES, the backend no longer knows which sequences its transaction has used.
+[[gnu::hot]] void cover_reservations_before_discard(UtilityCall &call) {
+    if (IsA(call.planned->utilityStmt, DiscardStmt))
+        cover_drawn_values();
+    call.proceed();
 }
 
 // A sequence that a subtransaction has created is gone after its rollback.

@@ -16,6 +16,7 @@ namespace pg_ha {
 
 // For hooks.cpp.
 void cover_reservations(XactEvent event);
+void cover_reservations_before_discard(UtilityCall &call);
 
 // Returns the end of the last WAL record of a sequence that the transaction has used, which covers all values drawn so
 // far. It is zero if the sequence is not logged.

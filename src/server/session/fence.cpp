@@ -55,6 +55,7 @@ namespace {
 // Of the transaction that is ending; set before its record is written, used after it.
 struct Ending {
     bool lease_wanted;      // looked at although it has no xid
+    bool may_draw;          // sequence values, without a call of nextval()
     bool wrote;             // WAL, before the first look
     int64 records;          // of WAL that this process had written by then
     bool confirm;           // the quorum has to confirm its record
@@ -227,7 +228,9 @@ void fence_this_transaction() {
     ending.lease_wanted = true;
 }
 
-[[gnu::hot]] bool fence_has_this_transaction() { return ending.lease_wanted; }
+[[gnu::hot]] void expect_sequence_values() { ending.may_draw = true; }
+
+[[gnu::hot]] bool may_have_sequence_values() { return ending.lease_wanted || ending.may_draw; }
 
 void fence_finishing_prepared(bool commits) {
     if (IsTransactionBlock() || IsSubTransaction())

@@ -105,6 +105,7 @@ void require_lease(const Node *statement) {
 }
 
 void before_write(const Node *statement) {
+    expect_sequence_values(); // for identity columns, and triggers in C
     require_lease(statement);
     wait_until_settled(statement);
 }
@@ -296,6 +297,8 @@ bool takes_advisory_lock(Oid function) {
 [[gnu::hot]] void fence_function(Oid object) {
     if (is_standby() && promotes(object) && !planted(Bug::manual_promotion))
         refuse_promotion();
+    if (object >= FirstNormalObjectId && applies())
+        expect_sequence_values(); // it may be written in C, or be another name for nextval()
     if (!shows_without_commit(object) || !applies())
         return;
     if (!lease_holds())
