@@ -115,7 +115,7 @@ void Inbound::greeted(std::string_view payload) {
         last_heard_ = SteadyClock::now();
         channel_->set_established();
         listener_.admitted(peer_);
-        network.inbound_up(peer_.id);
+        network.inbound_up(peer_.id, address_);
         return;
     }
     if (refusal != HandshakeRefusal::itself)

@@ -51,11 +51,11 @@ void Link::close() {
 void Link::dial(bool last_address_failed) {
     state_ = State::connecting;
     const tcp::endpoint *target = resolver_.next(last_address_failed);
+    if (!resolver_.error().empty())
+        network_.log(NetLogLevel::warning, "name/" + address(),
+                     "could not resolve host name of peer " + address() + ": " + resolver_.error() +
+                         ". Check pg_ha.peers, or use a numeric address.");
     if (target == nullptr) {
-        if (!resolver_.error().empty())
-            network_.log(NetLogLevel::warning, "name/" + address(),
-                         "could not resolve host name of peer " + address() + ": " + resolver_.error() +
-                             ". Check pg_ha.peers, or use a numeric address.");
         wait_and_dial(pace(), true);
         return;
     }
@@ -336,6 +336,11 @@ Duration Link::pace() {
 Duration Link::pace_refused() {
     const Duration grown = std::min<Duration>(seconds(1U << std::min(refusals_, 5U)) / 2, pace_refused_max);
     return grown / 2 + grown / 2 * (network_.random() % 1000) / 1000;
+}
+
+std::string Link::address_of_name() {
+    const bool answers = state_ == State::established || state_ == State::parked;
+    return answers && resolver_.may_resolve_to(home_) ? home_.address().to_string() : "";
 }
 
 std::string Link::address() const { return address_text(endpoint_); }

@@ -34,6 +34,9 @@ public:
     void prove_anew();
     // The peer's inbound link was closed by its kernel: find out what that means.
     void suspect();
+    void suggest(const boost::asio::ip::address &address) { resolver_.suggest(address); }
+    // See Runtime::address_of().
+    std::string address_of_name();
 
     const Endpoint &endpoint() const { return endpoint_; }
     bool established() const { return state_ == State::established; }

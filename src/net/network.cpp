@@ -160,6 +160,13 @@ std::string Network::refusal_at(const Endpoint &peer) const {
     return "";
 }
 
+std::string Network::address_of(const Member &member) {
+    for (const std::shared_ptr<Link> &link : links_)
+        if (link->endpoint() == member.peer && link->peer() == member.id)
+            return link->address_of_name();
+    return "";
+}
+
 const Link *Network::established_link(NodeId peer) const {
     for (const std::shared_ptr<Link> &link : links_)
         if (link->established() && link->peer() == peer)
@@ -167,7 +174,11 @@ const Link *Network::established_link(NodeId peer) const {
     return nullptr;
 }
 
-void Network::inbound_up(NodeId peer) {
+void Network::inbound_up(NodeId peer, const boost::asio::ip::address &from) {
+    const auto member = std::ranges::find(members_, peer, &Member::id);
+    for (const std::shared_ptr<Link> &link : links_)
+        if (member != members_.end() && link->endpoint() == member->peer)
+            link->suggest(from);
     const std::vector<std::shared_ptr<Link>> links = links_;
     for (const std::shared_ptr<Link> &link : links)
         if (link->peer() == peer)

@@ -34,6 +34,7 @@ public:
     void set_credentials(const Credentials &credentials);
     std::vector<std::string> without_certificate() const;
     std::string refusal_at(const Endpoint &peer) const;
+    std::string address_of(const Member &member);
     void flush_dirty();
     bool has_unsent() const;
 
@@ -53,7 +54,7 @@ public:
     bool receive(const Greeting &peer, std::string_view payload);
     const Link *established_link(NodeId peer) const;
     // This peer dialled us and passed the handshake: it is there, so dial it too.
-    void inbound_up(NodeId peer);
+    void inbound_up(NodeId peer, const boost::asio::ip::address &from);
     // An inbound link from this peer was closed by the peer's kernel.
     void inbound_lost(NodeId peer);
     void peer_gone(NodeId peer, const std::string &name);

@@ -8,6 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <mutex>
 #include <system_error>
@@ -89,7 +90,15 @@ const tcp::endpoint *Resolver::next(bool failed) {
         index_ = (index_ + 1) % addresses_.size();
     if (addresses_.empty() || (failed && !numeric_ && index_ == 0))
         start_lookup();
-    return addresses_.empty() ? nullptr : &addresses_[index_];
+    if (!addresses_.empty())
+        return &addresses_[index_];
+    return suggested_ && !error_.empty() ? &*suggested_ : nullptr;
+}
+
+bool Resolver::may_resolve_to(const tcp::endpoint &address) {
+    if (addresses_.empty())
+        next(false); // the name service may be back
+    return !numeric_ && (addresses_.empty() || std::ranges::count(addresses_, address) > 0);
 }
 
 void Resolver::start_lookup() {

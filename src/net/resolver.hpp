@@ -15,6 +15,7 @@
 #include <chrono>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -29,6 +30,11 @@ public:
     const boost::asio::ip::tcp::endpoint *next(bool failed);
     const std::string &error() const { return error_; } // of the last lookup; empty: none has failed
 
+    // The peer has connected from this address.  It is dialled while the name has never been resolved.
+    void suggest(const boost::asio::ip::address &address) { suggested_.emplace(address, endpoint_.port); }
+    // True if the host is a name, and no lookup contradicts this address.
+    bool may_resolve_to(const boost::asio::ip::tcp::endpoint &address);
+
 private:
     struct Background; // what the thread and this object share
 
@@ -39,6 +45,7 @@ private:
     LookupFunction lookup_;
     std::shared_ptr<Background> background_; // while a lookup is under way
     std::vector<boost::asio::ip::tcp::endpoint> addresses_;
+    std::optional<boost::asio::ip::tcp::endpoint> suggested_;
     std::size_t index_ = 0;
     bool numeric_ = false;
     std::chrono::steady_clock::time_point next_lookup_{};

@@ -157,6 +157,8 @@ std::vector<std::string> Runtime::without_certificate() const {
 
 std::string Runtime::refusal_at(const Endpoint &peer) const { return impl_->network ? impl_->network->refusal_at(peer) : ""; }
 
+std::string Runtime::address_of(const Member &member) { return impl_->network ? impl_->network->address_of(member) : ""; }
+
 bool Runtime::is_open() const { return impl_->network != nullptr; }
 
 void Runtime::watch(int fd, std::function<void()> ready) { impl_->watch(fd, std::move(ready)); }

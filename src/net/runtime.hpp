@@ -69,6 +69,8 @@ public:
     std::vector<std::string> without_certificate() const;
     // Why there is no link although something answers at this address. Empty if there is a link, or no answer.
     std::string refusal_at(const Endpoint &peer) const;
+    // The numeric address at which this member has passed the handshake.  Empty without a link, or if its host is no name.
+    std::string address_of(const Member &member);
 
     // Call `ready` whenever fd is readable.  The fd stays the caller's, but becomes non-blocking.
     void watch(int fd, std::function<void()> ready);

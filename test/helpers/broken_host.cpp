@@ -5,6 +5,7 @@
 //   disk         writes and flushes of WAL and of pg_ha's state fail with this errno
 //   no-fallocate posix_fallocate() fails with this errno
 //   no-fork      no process can be started
+//   no-names     names that end in .test, which otherwise mean 127.0.0.1, cannot be resolved
 //   clock-ahead  the time of day is so many seconds ahead, or behind if that is negative
 #include <atomic>
 #include <cerrno>
@@ -14,6 +15,8 @@
 #include <ctime>
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <netdb.h>
+#include <string_view>
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <unistd.h>
@@ -79,6 +82,15 @@ extern "C" pid_t fork() noexcept {
         return real();
     errno = EAGAIN;
     return -1;
+}
+
+// ---- the name service --------------------------------------------------------------------------------
+
+extern "C" int getaddrinfo(const char *host, const char *service, const addrinfo *hints, addrinfo **found) {
+    static const auto real = next<decltype(&getaddrinfo)>("getaddrinfo");
+    if (host == nullptr || !std::string_view(host).ends_with(".test"))
+        return real(host, service, hints, found);
+    return fault("no-names") != 0 ? EAI_AGAIN : real("127.0.0.1", service, hints, found);
 }
 
 // ---- the time of day ----------------------------------------------------------------------------------

@@ -4,6 +4,7 @@
 #include "driver/conninfo_value.hpp"
 #include "driver/password_file.hpp"
 #include "shared/guc.hpp"
+#include "shared/member_conninfo.hpp"
 #include "store.hpp"
 
 extern "C" {
@@ -31,7 +32,7 @@ class Call {
 public:
     Call(const MemberRow &member, const std::string &sql, const char *request, const std::string &payload)
         : answer{member}, sql_(sql), parameters_{request, payload.c_str()}, connection_(nullptr, PQfinish) {
-        conninfo_ = std::string(guc_replication_conninfo) + " host=" + quote_conninfo(member.postgres_host) +
+        conninfo_ = std::string(guc_replication_conninfo) + host_keywords(member.postgres_host) +
                     " port=" + std::to_string(member.postgres_port) + " dbname=" + home_database +
                     " application_name=" + peer_application_name +
                     " target_session_attrs=any client_encoding=" + GetDatabaseEncodingName() +

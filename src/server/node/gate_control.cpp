@@ -94,8 +94,7 @@ void GateControl::close() {
 bool GateControl::open(const OpenGate &upstream) {
     upstream_ = upstream;
     pg_atomic_write_u64(&shared->primary_lost_ns, 0);
-    const std::string conninfo = conninfo_to(upstream.postgres);
-    const bool same = conninfo == conninfo_ && !upstream.anew;
+    const bool same = conninfo_to(upstream.postgres) == conninfo_ && !upstream.anew;
     if (is_open() && same) {
         pg_atomic_write_u32(&shared->gate_term, raw(upstream.term));
         return false;
@@ -103,7 +102,7 @@ bool GateControl::open(const OpenGate &upstream) {
     stop_acknowledgements();
     pg_atomic_write_u32(&shared->stream_lacks_wal, 0); // this primary may have the WAL that the last one lacked
     if (!same || pg_atomic_read_u32(&shared->expected_term) != raw(upstream.term))
-        write_upstream(conninfo);
+        write_upstream(upstream.postgres);
     pg_atomic_write_u32(&shared->gate_term, raw(upstream.term));
     pg_memory_barrier();
     pg_atomic_write_u32(&shared->expected_term, 0);
@@ -118,12 +117,13 @@ std::string GateControl::conninfo_to(const Endpoint &postgres) const {
 }
 
 // Each version of Shared::upstream opens the gate once. So a connection that streamed before it closed cannot resume.
-void GateControl::write_upstream(const std::string &conninfo) {
-    Conninfo text = {};
-    strlcpy(text, conninfo.c_str(), sizeof(text));
-    shared->upstream.write(text);
+void GateControl::write_upstream(const Endpoint &postgres) {
+    conninfo_ = conninfo_to(postgres);
+    Upstream next = {};
+    strlcpy(next.conninfo, conninfo_.c_str(), sizeof(next.conninfo));
+    strlcpy(next.host, postgres.host.c_str(), sizeof(next.host));
+    shared->upstream.write(next);
     pg_memory_barrier();
-    conninfo_ = conninfo;
 }
 
 // The clients of a dead primary arrive here before the core has detected the failure. A closed link shows it sooner.
@@ -144,7 +144,7 @@ void GateControl::expect_primary(const Member *winner, Term term) {
     if (pg_atomic_read_u32(&shared->expected_term) == expected)
         return;
     if (expected != 0)
-        write_upstream(conninfo_to(winner->postgres));
+        write_upstream(winner->postgres);
     pg_atomic_write_u32(&shared->expected_term, expected);
     waker_.wake();
 }

@@ -43,7 +43,7 @@ public:
 
 private:
     std::string conninfo_to(const Endpoint &postgres) const;
-    void write_upstream(const std::string &conninfo);
+    void write_upstream(const Endpoint &postgres);
 
     std::string node_name_;
     WalreceiverWaker &waker_;

@@ -322,6 +322,8 @@ void NodeWorker::write_status() {
         if (const std::string &why = membership_->identity.why_new; status.role == Role::joining && !why.empty())
             status.reason += "; its state was not usable: " + why;
         fill_snapshot(status, now, snapshot_.get());
+        for (int i = 0; i < snapshot_->member_count; i++)
+            strlcpy(snapshot_->members[i].address, runtime_.address_of(status.members[i].member).c_str(), sizeof(MemberRow::address));
         publish_received_authorizations(status);
         for (const MemberStatus &member : status.members) // who is no member knows nothing of a fence
             if (member.self)

@@ -12,6 +12,7 @@
 #include "shared/child.hpp"
 #include "shared/compat.hpp"
 #include "shared/guc.hpp"
+#include "shared/member_conninfo.hpp"
 
 #include <csignal>
 #include <fcntl.h>
@@ -93,7 +94,7 @@ std::string try_login(const std::string &conninfo) {
 // During a rotation, a member has two passwords.
 std::string why_login_is_refused(const MemberRow &member) {
     const std::string conninfo =
-        std::string(guc_replication_conninfo) + " host=" + quote_conninfo(member.postgres_host) +
+        std::string(guc_replication_conninfo) + host_keywords(member.postgres_host) +
         " port=" + std::to_string(member.postgres_port) + " application_name=" + quote_conninfo(test_login_name) +
         " replication=true dbname=replication target_session_attrs=any";
     std::string refusal = try_login(conninfo);

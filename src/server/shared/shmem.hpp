@@ -37,6 +37,11 @@ inline constexpr int ha_manager_notes_max = 8;
 
 using Text = char[ha_text_bytes];
 using Conninfo = char[2048];
+
+struct Upstream {
+    Conninfo conninfo;
+    char host[ha_host_bytes];
+};
 using SyncNames = char[ha_members_max * (ha_name_bytes + 2) + 32]; // every member, quoted, after "ANY n ("
 
 // ---- status snapshot: plain data, strings always terminated -------------------------------------
@@ -50,6 +55,7 @@ struct MemberRow {
     char liveness[16]; // alive | suspect | unreachable
     char peer_host[ha_host_bytes];
     char postgres_host[ha_host_bytes];
+    char address[ha_name_bytes]; // Runtime::address_of()
     int32 peer_port, postgres_port, http_port, priority;
     bool voter, self, is_primary, in_sync_set, fenced, streaming, position_known, in_recovery;
     uint32 term, timeline;
@@ -363,7 +369,7 @@ struct Shared {
     // Process id of who copies failover slots from the primary; 0: nobody.  Writer: itself.  Reader: node worker.
     pg_atomic_uint32 slot_copier;
     // Connection string for the walreceiver.  Writer: node worker, only while gate_term is 0.  Reader: walreceiver in connect.
-    Versioned<Conninfo> upstream;
+    Versioned<Upstream> upstream;
     // Writer: walreceiver, then sets the node worker's latch.  Reader: node worker compares with what it saw.
     pg_atomic_uint32 streams_failed;   // ended by error or refused connection
     pg_atomic_uint32 streams_finished; // ended by end of COPY (walrcv_receive returned -1)

@@ -23,7 +23,9 @@
 #include "publisher.hpp"
 #include "relayed_wal.hpp"
 #include "restreamed_segment.hpp"
+#include "shared/entry.hpp"
 #include "shared/guc.hpp"
+#include "shared/member_conninfo.hpp"
 #include "shared/shmem.hpp"
 #include "shared/stream_error.hpp"
 #include "shared/watermark.hpp"
@@ -136,7 +138,11 @@ uint32 copy_upstream(bool (*wanted)(), Conninfo *conninfo) {
     if (!wanted())
         return 0;
     pg_read_barrier();
-    const uint32 version = shared->upstream.read(conninfo);
+    Upstream upstream = {};
+    const uint32 version = shared->upstream.read(&upstream);
+    strlcpy(*conninfo, upstream.conninfo, sizeof(*conninfo));
+    // The address can change while the gate is open.  libpq takes the last value of a keyword.
+    (void)run_cpp([&] { strlcat(*conninfo, host_keywords(upstream.host).c_str(), sizeof(*conninfo)); });
     pg_read_barrier();
     return wanted() ? version : 0;
 }
