@@ -4,6 +4,7 @@
 #include "membership.hpp"
 #include "planted.hpp"
 #include "quorum.hpp"
+#include "zone_votes.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -441,6 +442,14 @@ std::optional<MembershipStep> next_step(const Configuration &current, const Memb
     for (const FenceWanted &fence : facts.fences)
         if (Configuration next = with(current, fence); next != current)
             return MembershipStep{next, false, fence.member + (fence.reason ? " is fenced by an operator" : " is not fenced any more")};
+    if (const NodeId spare = server_without_vote(current, facts); spare != NodeId::none) {
+        MembershipFacts with_reader = facts; // it takes the same steps as a read replica
+        with_reader.readers.insert(spare);
+        std::optional<MembershipStep> step = next_step(current, with_reader);
+        if (step && current.is_voter(spare) && !step->next.is_voter(spare))
+            step->reason = current.find(spare)->name + " no longer votes: the loss of its zone would leave no majority";
+        return step;
+    }
     if (current.voter_count() % 2 == 0) // two voters can lose none: not a moment longer than needed
         if (auto step = voter_step(current, facts))
             return step;

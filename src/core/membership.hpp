@@ -32,6 +32,9 @@ struct MembershipFacts {
     bool synchronous = true;
     unsigned min_sync_standbys = 0; // S keeps so many besides the primary, even lost or removed ones; w counts them
     std::size_t members_max = pg_ha::members_max;
+
+    // The zone of each member that has reported one.
+    std::map<NodeId, std::string> zones;
 };
 
 struct MembershipStep {

@@ -40,6 +40,12 @@ public:
         }
     }
 
+    // One letter for the zone of each member, in the order of their arrival.
+    void place(const std::string &zones) {
+        for (std::size_t i = 0; i < zones.size(); i++)
+            facts.zones[static_cast<NodeId>(i + 1)] = zones.substr(i, 1);
+    }
+
     void stop(NodeId id) {
         facts.caught_up.erase(id);
         facts.ready.erase(id);
@@ -157,6 +163,47 @@ TEST(Arrival, AnUnreachableWitnessLosesItsVoteFirst) {
         members.arrive("s");
         EXPECT_EQ(members.voters(), "ssssw");
         EXPECT_FALSE(members.configuration.is_voter(gone));
+    }
+}
+
+// The zones are known from the start, or only after the third server has taken the vote, as release 1.4 left it.
+TEST(Arrival, AWitnessVotesExactlyIfThatSavesTheMajorityFromTheLossOfAZone) {
+    for (const std::string order : {"ssw", "sws", "wss"})
+        for (int layout = 0; layout < 4 * 27; layout++) {
+            const std::string zones = {'a', "abc"[layout % 3], "abc"[layout / 3 % 3], "abc"[layout / 9 % 3]};
+            Members members;
+            members.facts.synchronous = layout / 27 % 2 == 0;
+            members.place(layout < 2 * 27 ? zones : "");
+            members.arrive(order);
+            members.place(zones);
+            members.settle();
+            std::set<char> of_servers, of_voters;
+            for (const Member &member : members.configuration.members) {
+                if (member.kind == MemberKind::data)
+                    of_servers.insert(zones[raw(member.id) - 1]);
+                if (member.voter)
+                    of_voters.insert(zones[raw(member.id) - 1]);
+            }
+            const bool can_survive = std::set(zones.begin(), zones.end()).size() == 3;
+            ASSERT_EQ(of_voters.size() == 3, can_survive) << order << " " << zones;
+            ASSERT_EQ(members.voters(), can_survive && of_servers.size() == 2 ? "ssw" : "sss") << order << " " << zones;
+            ASSERT_TRUE(members.configuration.is_voter(members.facts.self));
+        }
+}
+
+TEST(Arrival, AServerKeepsItsVoteInACrowdedZoneWhileItIsNeeded) {
+    using Change = void (*)(Members &);
+    for (const Change change : std::initializer_list<Change>{
+             [](Members &m) { m.stop(NodeId{2}); }, [](Members &m) { m.stop(NodeId{3}); },
+             [](Members &m) { m.facts.zones.erase(NodeId{3}); }, [](Members &m) { m.facts.min_sync_standbys = 2; },
+             [](Members &m) { m.facts.applicants[NodeId{2}].priority = 0; }}) {
+        Members members;
+        members.arrive("sws");
+        members.place("abca");
+        change(members);
+        members.settle();
+        EXPECT_EQ(members.voters(), "sss");
+        EXPECT_EQ(members.configuration.sync.set.size(), 3U);
     }
 }
 
