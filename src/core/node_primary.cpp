@@ -314,6 +314,8 @@ MembershipFacts Node::Impl::membership_facts() const {
         const MemberTable::Row *row = peers.table.find(member.id);
         if (member.id != durable.self && row && row->report.reads_only && !planted(Bug::readers_vote))
             facts.readers.insert(member.id);
+        if (!settings.zone.empty() && (member.id == durable.self || (row && !row->report.zone.empty())))
+            facts.zones[member.id] = member.id == durable.self ? settings.zone : row->report.zone;
         if (member.id == durable.self || !row || liveness(member.id, now) != Liveness::alive)
             continue;
         const LocalState &theirs = row->report.local;

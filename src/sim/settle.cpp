@@ -43,13 +43,17 @@ bool World::quorum_survives(HostSet without) const {
 
 World::Electorate World::electorate(const Configuration &c) {
     Electorate found;
+    std::map<char, std::size_t> in_zone;
     for (const std::unique_ptr<Host> &h : hosts_) {
         const bool votes = c.is_voter(h->id());
         (h->witness() ? found.witnesses : h->reads_only ? found.readers
                                                         : found.servers)++;
         (h->witness() ? found.voting_witnesses : h->reads_only ? found.voting_readers
                                                                : found.voting_servers) += votes;
+        in_zone[options.zone[static_cast<std::size_t>(h->index)]] += h->witness() || !h->reads_only;
     }
+    for (const auto &[zone, count] : in_zone)
+        found.has_crowded_zone |= 2 * count == found.servers + found.witnesses;
     return found;
 }
 
@@ -59,7 +63,7 @@ std::string World::Electorate::obstacle() const {
     const std::size_t voters = voting_servers + voting_readers + voting_witnesses, waiting = servers - voting_servers;
     if (waiting > (voters % 2 == 1 && voting_readers == 0 ? 1u : 0u))
         return std::to_string(waiting) + " servers wait for a vote";
-    if (voting_witnesses > 0 && waiting > 0)
+    if (voting_witnesses > 0 && waiting > 0 && !has_crowded_zone)
         return "a witness votes while a server waits for a vote";
     if (voting_witnesses > 0 && voters % 2 == 0 && voting_readers == 0)
         return "a witness makes the number of voters even";

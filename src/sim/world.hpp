@@ -112,6 +112,7 @@ private:
     struct Electorate { // by kind: how many there are, and vote
         std::size_t servers = 0, readers = 0, witnesses = 0;
         std::size_t voting_servers = 0, voting_readers = 0, voting_witnesses = 0;
+        bool has_crowded_zone = false; // half of the servers and witnesses are in it
         std::string obstacle() const;
     };
     void set_up_bootstrap();
