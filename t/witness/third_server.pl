@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # A third server joins two servers and a witness, and takes the witness's vote. Commits then keep two copies when the
-# first standby stops, and the third server can become the primary.
+# first standby stops, and the third server can become the primary. The witness votes again where a zone would have
+# two of the three votes.
 use strict;
 use warnings;
 use FindBin;
@@ -34,6 +35,15 @@ $cluster->poll('london', $rule, 'london, paris, rome|2', 'which returns');
 $cluster->switch_over('london', 'rome');
 is($cluster->wait_primary(qw(paris rome)), 'rome', 'the third server can become the primary');
 $cluster->wait_standby_of($_, 'rome') for qw(london paris);
+
+my %zone = (london => 'b', paris => 'a', rome => 'a');
+$cluster->write_node_settings($_, 'pg_ha.zone' => $zone{$_}) for keys %zone;
+write_witness_config($cluster, 'athens', zone => 'c');
+kill 'HUP', map { $cluster->postmaster($_) } 'athens', keys %zone;
+$cluster->poll('rome', $voters, 'athens, london, rome', 'paris leaves its vote to the witness');
+$cluster->write_node_settings('paris', 'pg_ha.zone' => 'c');
+kill 'HUP', $cluster->postmaster('paris');
+$cluster->poll('rome', $voters, 'london, paris, rome', 'and votes again in the third zone');
 
 $cluster->kill_everything('paris');
 $cluster->until_true(30, 'paris is removed',
