@@ -93,10 +93,10 @@ std::string try_login(const std::string &conninfo) {
 
 // During a rotation, a member has two passwords.
 std::string why_login_is_refused(const MemberRow &member) {
-    const std::string conninfo =
-        std::string(guc_replication_conninfo) + host_keywords(member.postgres_host) +
-        " port=" + std::to_string(member.postgres_port) + " application_name=" + quote_conninfo(test_login_name) +
-        " replication=true dbname=replication target_session_attrs=any";
+    const std::string conninfo = std::string(guc_replication_conninfo) + host_keywords(member.postgres_host) +
+                                 " port=" + std::to_string(member.postgres_port) +
+                                 " application_name=" + quote_conninfo(test_login_name) +
+                                 " replication=true dbname=replication target_session_attrs=any";
     std::string refusal = try_login(conninfo);
     for (const std::string &password : other_passwords(state_directory()))
         if (!refusal.empty())
