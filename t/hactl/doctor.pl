@@ -35,6 +35,10 @@ note(well("nothing to mend on $_", $_)) for qw(london paris);
 my ($status, $json) = $ctl->run(doctor('london'), '--json');
 like($json, qr/^\{"checks": \["server", .*\], "findings": \[\]\}$/, '--json says the same');
 
+$cluster->sql('london', "SELECT pg_replication_origin_create('pgl_shop')");
+$ctl->comes_to_say(0, qr/origins pgl_shop .*failover can lose/, 'a subscriber that is not built in gets a note', doctor('paris'));
+$cluster->sql('london', "SELECT pg_replication_origin_drop('pgl_shop')");
+
 # Things are broken, named, and mended by doing what the text says.  `prove -v` shows it all.  Each: what, how it is broken, how it is named.
 sub mended {
     my ($name, $cure, @broken) = @_;

@@ -249,6 +249,24 @@ void check_libraries(const std::vector<ServerFacts> &servers, Report &report) {
     }
 }
 
+// Only PostgreSQL's own apply workers wait for the quorum before they confirm a change. A library without an origin may
+// only publish, and an unknown client with an origin may commit synchronously, so each alone is no finding.
+void check_other_subscribers(const ServerFacts &server, Report &report) {
+    std::string loaded;
+    for (const char *library : {"pglogical", "spock", "pgactive", "bdr"})
+        if (lists_library(setting_of(server, "shared_preload_libraries"), library))
+            loaded = library;
+    const std::string risk = "a failover can lose changes that it has confirmed to its publisher";
+    if (!loaded.empty() && !server.other_origins.empty())
+        report.find("libraries", "", loaded + " is a subscriber here (" + server.other_origins + "): " + risk,
+                    "Use CREATE SUBSCRIPTION instead, or synchronize its tables again after each failover.");
+    else if (!loaded.empty())
+        report.note("If " + loaded + " becomes a subscriber here, " + risk + ". Use CREATE SUBSCRIPTION instead.");
+    else if (!server.other_origins.empty())
+        report.note("The replication origins " + server.other_origins + " belong to a subscriber that is not built in. Unless it commits with " +
+                    "synchronous_commit = on, " + risk + ".");
+}
+
 std::string differences(const ServerFacts &server, const ServerFacts &model) {
     std::string differs;
     for (const auto &[name, value] : server.chosen)
@@ -428,6 +446,7 @@ void check_servers(const std::vector<ServerFacts> &servers, Report &report) {
     check_limits(servers, report);
     check_agreement(servers, report);
     check_libraries(servers, report);
+    check_other_subscribers(servers.front(), report);
     check_clients(servers, report);
     note_differences(servers, report);
     const auto &settings = servers.front().settings;

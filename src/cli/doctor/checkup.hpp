@@ -72,6 +72,7 @@ struct ServerFacts {
     std::string lost_wal;        // members for which this server keeps no WAL any more
     std::string unheard;         // members that this one does not hear
     std::string overruled;       // its own settings of which the cluster has others
+    std::string other_origins;   // replication origins that belong to no built-in subscription
     ClientRules clients, mappings;
 
     bool has_cluster_config = false; // it supports pg_hactl config

@@ -70,6 +70,8 @@ public:
         read_value("versions", facts_.extension_update,
                    "SELECT default_version FROM pg_available_extensions"
                    " WHERE name = 'pg_ha' AND installed_version <> default_version");
+        read_value("libraries", facts_.other_origins,
+                   "SELECT string_agg(roname, ', ' ORDER BY roname) FROM pg_replication_origin WHERE roname !~ '^pg_'");
         attempt("workers", [this] {
             facts_.lacks_manager =
                 session_.value("SELECT bool_or(backend_type = 'checkpointer') AND NOT"

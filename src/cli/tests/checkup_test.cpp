@@ -50,6 +50,18 @@ TEST(Checkup, ReportsAnArchiverOnceWhetherItIsStuckOrFails) {
     }
 }
 
+TEST(Checkup, ReportsASubscriberThatDoesNotWaitForTheQuorum) {
+    ServerFacts server = healthy("db1");
+    server.settings["shared_preload_libraries"] = "pg_ha, $libdir/pglogical";
+    for (const char *origins : {"", "pgl_shop_provider_orders"}) {
+        server.other_origins = origins;
+        Report report;
+        check_servers({server}, report);
+        EXPECT_EQ(report.findings().empty(), server.other_origins.empty());
+        EXPECT_NE(report.for_people().find("pglogical"), std::string::npos);
+    }
+}
+
 TEST(Checkup, SeesThatThereWasNoRoomForAWorker) {
     ServerFacts full = healthy("db1");
     full.settings["max_worker_processes"] = "8";
