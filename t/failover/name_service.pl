@@ -18,11 +18,13 @@ for my $name ($cluster->names) {
     $node->{command} = [ $cluster->server_command($node), '-c', "pg_ha.advertise_address=$name.test" ];
 }
 $cluster->start_all;
+$cluster->sql('london', 'CREATE TABLE filler (id int, t text)');
 
 for my $faults (map { $cluster->data($_) . '.faults' } $cluster->names) {
     mkdir $faults or die "$faults: $!\n";
     PgHaCluster::write_file("$faults/no-names", '1');
 }
+$cluster->diverge('london', 100);
 $cluster->kill_everything('london');
 my $primary = $cluster->wait_primary(qw(paris rome));
 my ($standby) = grep { $_ ne $primary } qw(paris rome);
@@ -34,5 +36,9 @@ my $log = $cluster->log_size($standby);
 $cluster->start($standby);
 $cluster->wait_log($standby, qr/could not resolve host name of peer $primary/, 'the name service is down', $log);
 $cluster->wait_standby_of($standby, $primary);
+
+$cluster->launch('london');
+$cluster->wait_standby_of('london', $primary, 120);
+is($cluster->sql('london', 'SELECT count(*) FROM filler'), 0, 'the former primary was rewound');
 
 done_testing();

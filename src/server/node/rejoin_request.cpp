@@ -10,6 +10,7 @@
 #include "shared/control_file.hpp"
 #include "shared/damage.hpp"
 #include "shared/guc.hpp"
+#include "shared/member_conninfo.hpp"
 #include "start/rejoin.hpp"
 
 extern "C" {
@@ -47,9 +48,12 @@ std::string setting(const char *name) {
     return value;
 }
 
+// Unlike in host_keywords(), the name comes first, because the journal can outlive the address.
 std::string conninfo_of(const Endpoint &postgres) {
-    return std::string(guc_replication_conninfo) + " host=" + quote_conninfo(postgres.host) +
-           " port=" + std::to_string(postgres.port);
+    const std::string address = linked_address(postgres.host);
+    const std::string hosts = address.empty() ? quote_conninfo(postgres.host)
+                                              : quote_conninfo(postgres.host + "," + postgres.host) + " hostaddr=" + quote_conninfo("," + address);
+    return std::string(guc_replication_conninfo) + " host=" + hosts + " port=" + std::to_string(postgres.port);
 }
 
 std::string directory_of_programs() {
