@@ -43,7 +43,7 @@ $cluster->write_node_settings('paris', 'pg_ha.failover_priority' => 200);
 damage_page($cluster, 'paris', 'london', 'notes', 0, 'x');
 like(($cluster->try_sql('paris', 'SELECT count(*) FROM notes'))[2], qr/XX001/, 'paris reports a bad page');
 $cluster->poll('london', defects_of('paris'), 'data_damaged', 'the primary knows the defect');
-$ctl->comes_to_say(1, qr/paris .*reinit.*invalid page in block 0/, 'the status names the page and the fix',
+$ctl->comes_to_say(1, qr/paris .*verify.*invalid page in block 0/, 'the status names the page and the fix',
     'status', '-d', $ctl->conninfo);
 $cluster->stop('paris');
 $cluster->start('paris');

@@ -117,7 +117,7 @@ Probes Prober::results(bool standby) const {
         probes.findings.push_back({Defect::disk_hangs, "cannot flush WAL: the disk does not respond"});
     if (const char *damage = reported_damage())
         probes.findings.push_back(
-            {Defect::data_damaged, std::string("has damaged data, and needs pg_hactl reinit: ") + damage});
+            {Defect::data_damaged, std::string("has damaged data, and needs pg_hactl verify: ") + damage});
     if (logins_fail())
         probes.findings.push_back(
             {Defect::logins_fail, "fails logins on damaged or unreadable data: check the server log"});
