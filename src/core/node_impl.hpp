@@ -233,6 +233,7 @@ struct Node::Impl : Decisions {
     // node_resign.cpp
     std::optional<Duration> resignation_timeout() const;
     bool gets_needed_wal(const LocalState &successor) const;
+    bool successor_could_commit(const Fitness &of_primary, std::size_t standbys) const;
     bool can_be_replaced(const Fitness &own) const;
     bool must_resign() const;
     void consider_resigning();

@@ -246,6 +246,10 @@ struct Demotion {
     std::optional<Instant> resigned_at{};
     std::optional<Position> wal_end{};
 
+    // The highest position that a standby has requested, and when. A relay that fails repeats the same request.
+    Position relayed_to{};
+    Instant relayed_at = long_ago;
+
     // The caller of a switchover shall still get its answer.
     static constexpr Duration time_for_answer = std::chrono::milliseconds(20);
 

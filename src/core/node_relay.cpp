@@ -127,6 +127,10 @@ void Node::Impl::wal_appended(Position end) {
 void Node::Impl::on_wal_request(NodeId receiver, const WalRequest &request) {
     if (!lacks_primary() && !demotion.wal_end)
         return;
+    if (demotion.wal_end && request.from > demotion.relayed_to) {
+        demotion.relayed_to = request.from;
+        demotion.relayed_at = now;
+    }
     const Position end = demotion.wal_end.value_or(wal_can_be_relayed() ? local.position : Position{});
     if (request.from.timeline == end.timeline && request.from < end) {
         election.receiver_wins_until = now + lease();

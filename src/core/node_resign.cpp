@@ -52,12 +52,18 @@ bool Node::Impl::gets_needed_wal(const LocalState &successor) const {
     return raw(successor.position.lsn) + relayed_bytes_max >= raw(local.position.lsn);
 }
 
+// True if one of so many standbys would meet min_sync_standbys in place of this primary, which may become its standby.
+bool Node::Impl::successor_could_commit(const Fitness &of_primary, std::size_t standbys) const {
+    const bool returns = storage_works(of_primary) && !of_primary.has(Defect::postmaster_hangs);
+    return !configuration().synchronous || standbys + (returns ? 1 : 0) > min_sync_standbys();
+}
+
 // True if the other members can elect a primary that is better than one with the verdict `own`.
 bool Node::Impl::can_be_replaced(const Fitness &own) const {
     if (configuration().paused || planted(Bug::verdict_ignored))
         return false;
     std::set<NodeId> voters;
-    unsigned servers = storage_works(own) && !own.has(Defect::postmaster_hangs) ? 1 : 0; // this one, as a standby
+    unsigned standbys = 0;
     bool has_successor = false;
     for (const Member &member : configuration().members) {
         if (!member.voter || !answers(member.id) || cannot_save(member, now))
@@ -71,13 +77,13 @@ bool Node::Impl::can_be_replaced(const Fitness &own) const {
         if (!theirs.in_recovery || !theirs.position_known || wal_is_damaged(theirs))
             continue;
         voters.insert(member.id);
-        servers++;
+        standbys++;
         // A long WAL replay would stop the clients that this server still serves.
         if (fitness.has(Defect::replay_slow) && !is_down(own))
             continue;
         has_successor |= configuration().may_lead(member) && may_replace(fitness, own) && gets_needed_wal(theirs);
     }
-    if (!has_successor || (configuration().synchronous && servers <= min_sync_standbys()))
+    if (!has_successor || !successor_could_commit(own, standbys))
         return false;
     return sync_protects() ? wins_election(configuration(), voters) : has_majority(configuration(), voters);
 }
@@ -128,7 +134,7 @@ bool Node::Impl::awaits_replacement() const {
     const bool follows_winner = now < promised.until;
     if (follows_winner && !health.own.can_serve)
         return true;
-    return now < std::max(*demotion.resigned_at + leases_for_replacement * lease(), election.receiver_wins_until);
+    return now < std::max(*demotion.resigned_at, demotion.relayed_at) + leases_for_replacement * lease();
 }
 
 // ---- its standbys -------------------------------------------------------------------------------------

@@ -248,6 +248,10 @@ std::string Node::Impl::failover_obstacle(Instant at) const {
         return "no other node is sure to have every commit: " + outside_sync_set(would_vote);
     if (!somebody)
         return "no voter that may become primary receives WAL";
+    const auto standbys = std::ranges::count_if(able, [](const auto &voter) { return voter.second != Position{}; });
+    if (const Fitness fitness = acts() || peers.table.find(primary) ? fitness_of(primary) : Fitness{};
+        !fitness.can_serve && !successor_could_commit(fitness, static_cast<std::size_t>(standbys)))
+        return name_of(primary) + " cannot serve clients, and min_sync_standbys would make a successor's commits wait for it: lower that setting";
     return why_no_fit_successor(at);
 }
 

@@ -108,6 +108,9 @@ bool World::check_resignation() {
     if (!chance.chance(0.4) || min_sync_standbys > 0 || options.promote >= options.lease || !options.relays_wal ||
         !primary.driver()->status().failover_possible)
         return false;
+    // Damaged WAL that the primary has not read yet would be a second fault.
+    if (primary.postgres.files.damaged_at)
+        return false;
     save_takes = 0;
     std::vector<Host *> standbys;
     const auto state = draw_one<StandbyState>(chance);

@@ -35,6 +35,16 @@ gray_standby($cluster, name => 'locale is not installed', reason => 'missing_loc
 gray_standby($cluster, name => 'WAL disk hangs', reason => 'disk_hangs',
     fault => sub { $cluster->freeze_disk(@_, 'wal') }, repair => sub { $cluster->thaw_disk(@_, 'wal') });
 
+# A vote needs a write to the data directory.
+{
+    my $primary = wait_all_fit($cluster);
+    my ($frozen) = $cluster->others($primary);
+    $cluster->freeze_disk($frozen, 'data');
+    $cluster->poll($primary, 'SELECT failover_possible, failover_reason FROM ha_cluster',
+        qr/^f\|.*$frozen \(cannot write its state file\)/, 'no failover is promised without that vote');
+    $cluster->thaw_disk($frozen, 'data');
+}
+
 # If no standby is fit, the status says so, and a last resort is still better than no primary.
 my $old = wait_all_fit($cluster);
 my @standbys = grep { $_ ne $old } $cluster->names;

@@ -189,6 +189,20 @@ TEST_F(Outage, AResignedPrimaryRelaysAndVotesByItsAcknowledgedWal) {
     EXPECT_TRUE(sent<VoteReply>().at(1).granted);
 }
 
+TEST_F(Outage, OnlyARelayThatAdvancesDelaysTheRestartOfAResignedPrimary) {
+    for (const unsigned bytes_per_request : {0, 10}) {
+        lead_fit_standbys();
+        break_streams();
+        probes = found(Defect::postmaster_hangs);
+        run(seconds(4));
+        for (unsigned i = 0; i < 10; i++) {
+            hear(2, 1, WalRequest{position(1, 100 + i * bytes_per_request)});
+            run(seconds(1));
+        }
+        EXPECT_EQ(all<Demote>().empty(), bytes_per_request > 0);
+    }
+}
+
 TEST_F(Outage, AnAsynchronousStandbyFetchesTheWalOfAResignedPrimaryFirst) {
     become_asynchronous();
     start(2);
@@ -214,6 +228,16 @@ TEST_F(Outage, BeyondMaxLagNoFailoverIsPromisedOrMade) {
     lead_fit_standbys();
     EXPECT_TRUE(node->status(now).failover_possible);
     local.position = position(1, 2000 + settings.max_lag_on_failover);
+    probes = found(Defect::disk_hangs);
+    run(seconds(20));
+    EXPECT_FALSE(node->status(now).failover_possible);
+    EXPECT_EQ(role(), Role::primary);
+}
+
+TEST_F(Outage, NoFailoverIsPromisedOrMadeIfTheSuccessorCouldNotCommit) {
+    settings.min_sync_standbys = 1;
+    lead_two_servers();
+    judge(2, {});
     probes = found(Defect::disk_hangs);
     run(seconds(20));
     EXPECT_FALSE(node->status(now).failover_possible);
