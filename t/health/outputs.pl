@@ -133,6 +133,13 @@ PgHaCluster::write_file($hold, '');
 $locker->begin(q{SELECT ha_switchover('paris')});
 $ctl->comes_to_say(2, qr/^no primary: term .*^  ! paris is elected, but its promotion is not complete$/ms,
     'there is no primary while the winner is being promoted', status_of('paris'));
+my $writer = PgHaSession->new($cluster, 'port=' . $cluster->node('london')->{port} . ' user=postgres');
+my $is_blocked = q{SELECT wait_event_type || wait_event FROM pg_stat_activity WHERE backend_type = 'checkpointer'};
+$cluster->until_true(20, 'the old primary flushes no WAL meanwhile, which would cost it a rewind', sub {
+    $writer->begin('CHECKPOINT');
+    return $cluster->sql('london', $is_blocked) eq 'LWLockWALWrite';
+});
+$writer->end;
 unlink $hold;
 $locker->end;
 my $old = $cluster->wait_whole;

@@ -155,6 +155,7 @@ part('switchovers' => sub {
         $reboot->('db1');
         run('db1');
     });
+    $hosts->wait_healthy;    # db2 restarts after the switchover
     run_all('administration', $_, 'db2') for 'Maintenance mode', 'Fencing a standby';
     follow('administration', 'Failover drill', sub {
         # This router has no key, so it asks for the plain password. A libpq from 16 on must be allowed to send that.

@@ -39,6 +39,7 @@ extern "C" {
 #include "postmaster/postmaster.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
+#include "storage/lwlock.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
@@ -68,6 +69,17 @@ constexpr int exit_crash = 2; // the postmaster restarts all processes
 // ha_switchover() has to see the outcome of the promotion before this server restarts.
 constexpr Duration successor_poll = milliseconds(3);
 bool switchover_caller_waits() { return boot_now_ns() < pg_atomic_read_u64(&session_table->no_restart_until_ns); }
+
+// WAL that a former primary writes during that wait would make a rewind necessary.  The restart discards it instead.
+void block_wal_writes() {
+    if (!LWLockHeldByMe(WALWriteLock))
+        guarded([] { (void)LWLockConditionalAcquire(WALWriteLock, LW_EXCLUSIVE); });
+}
+
+void allow_wal_writes() {
+    if (LWLockHeldByMe(WALWriteLock))
+        guarded([] { LWLockRelease(WALWriteLock); });
+}
 
 // Others live, and none of them gets WAL from this primary.
 bool shuts_out_standbys(const Status &status) {
@@ -166,6 +178,7 @@ int NodeWorker::run() {
                 ereport(LOG, (errmsg("pg_ha: node worker was terminated and will be started again")));
                 return exit_again;
             }
+            allow_wal_writes();
             const bool skips_checkpoint = must_skip_shutdown_checkpoint();
             shut_down(true);
             if (skips_checkpoint)
@@ -495,10 +508,12 @@ void NodeWorker::demote_if_asked() {
     // A postmaster that stops or hangs would not restart this worker, and its vote would be gone.
     if (postmaster_stops() || driver()->node().fitness().has(Defect::postmaster_hangs)) {
         retry_due_ = runtime_.now() + retry_every;
-        return;
+        return allow_wal_writes();
     }
     if (must_not_demote())
-        return;
+        return allow_wal_writes();
+    if (switchover_caller_waits())
+        block_wal_writes();
     // An archiver that starts after a promotion would begin to copy just before the restart. It also ignores SIGQUIT while it
     // runs a command, which can delay the restart by a minute.
     const bool all_have_started = promotion_is_over() && !archiver_is_missing();
@@ -512,7 +527,7 @@ void NodeWorker::demote_if_asked() {
         ereport(LOG, (errmsg("pg_ha: cannot become a standby: %s: %m", error),
                       errdetail("No commit is acknowledged here. The attempt will be repeated.")));
         retry_due_ = runtime_.now() + retry_every;
-        return;
+        return allow_wal_writes();
     }
     ereport(LOG, (errmsg("pg_ha: restarting as a standby: %s", membership_->control.demotion().c_str()),
                   restart_after_crash ? 0 : errhint("restart_after_crash is off, so this server shuts down now. Start it again, and it becomes a standby.")));
