@@ -75,7 +75,8 @@ subtest 'reinit from a damaged primary' => sub {
     $cluster->wait_standby_of('rome', $primary, 120);
     is((stat $table)[1], $inode, 'rome keeps its files');
     $cluster->poll('rome', $is_marked, 't', 'rome knows the defect');
-    $ctl->says(1, qr/$primary has damaged data.*\nHINT: .*ha_clear_damage/, 'is refused', on('rome', 'reinit', '--yes'));
+    $ctl->says(1, qr/$primary has damaged data.*\nHINT: .*ha_clear_damage/, 'is refused',
+        on('rome', 'reinit', '--yes'));
     like(($cluster->try_sql('rome', 'SELECT ha_reinit()'))[2], qr/has damaged data.*ha_clear_damage/, 'also in SQL');
     $cluster->sql($primary, 'SELECT ha_clear_damage()');
     $cluster->poll('rome', $is_marked, 'f', 'an operator accepts the loss');
