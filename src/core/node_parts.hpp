@@ -78,7 +78,7 @@ struct Following {
     History history;          // empty until the primary of this term is open for writes
     Lsn position = Lsn::none; // last known flush position of a primary (asynchronous bound)
     Term position_term = Term::none;
-    Instant history_since = long_ago;
+    Instant no_stream_since = long_ago; // although the primary is open
     bool gate_open = false;
     bool gate_shutting = false; // asked for; until GateClosed the position may be older than what was received
     NodeId gate_primary = NodeId::none;

@@ -123,8 +123,8 @@ void Node::Impl::follow(const Message &message, const Heartbeat &heartbeat) {
     if (!heartbeat.asks_nothing)
         promise(heartbeat.promise);
     if (!heartbeat.history.empty()) {
-        if (following.history.empty())
-            following.history_since = now;
+        if (following.history.empty() || local.streaming)
+            following.no_stream_since = now;
         following.history = heartbeat.history;
         following.forced = heartbeat.evidence.forced;
         following.limits = heartbeat.self.parameters;

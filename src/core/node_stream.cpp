@@ -69,10 +69,10 @@ void Node::Impl::make_stream_anew() {
 
 // The other standbys get a moment to connect, so that a query or a pause ends only where that is needed.
 bool Node::Impl::replay_blocks_commits(Instant at) const {
-    if (role != Role::standby || following.history.empty() || local.position.timeline >= following.history.back().timeline)
+    if (role != Role::standby || following.history.empty() || local.streaming)
         return false;
     const std::vector<NodeId> &set = configuration().sync.set;
-    if (!contains(set, durable.self) || at < following.history_since + stream_patience() / 2)
+    if (!contains(set, durable.self) || stream.primary_heard < following.no_stream_since + stream_patience() / 2)
         return false;
     const auto streams = [&](NodeId id) { return id != durable.self && id != primary && liveness(id, at) == Liveness::alive && state_of(id).streaming; };
     return std::cmp_less(std::ranges::count_if(set, streams), min_sync_standbys());

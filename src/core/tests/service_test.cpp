@@ -306,15 +306,17 @@ TEST_F(Outage, ADamagedPrimaryReturnsFromARestartInMaintenanceMode) {
     EXPECT_FALSE(sent<VoteRequest>().empty());
 }
 
-TEST_F(Outage, AStandbyEndsItsReplayWaitsOnlyIfTheNewPrimaryCannotCommitWithoutIt) {
+TEST_F(Outage, AStandbyEndsItsReplayWaitsOnlyIfThePrimaryCannotCommitWithoutIt) {
     for (const unsigned minimum : {0, 1}) {
         settings.min_sync_standbys = minimum;
-        follow_with(position(1, 1000), 2, {{Timeline{1}, Lsn{1000}}, {Timeline{2}, Lsn::none}});
+        follow_with(position(1, 1000), 1, {{Timeline{1}, Lsn::none}});
+        EXPECT_FALSE(node->status(now).replay_blocks_commits) << "the primary may be dead";
+        hear(1, 1, primary_heartbeat(1, 1));
         EXPECT_EQ(node->status(now).replay_blocks_commits, minimum == 1);
     }
     Heartbeat of_streaming_standby;
-    of_streaming_standby.self = report(3, 2);
-    hear(3, 2, of_streaming_standby);
+    of_streaming_standby.self = report(3, 1);
+    hear(3, 1, of_streaming_standby);
     EXPECT_FALSE(node->status(now).replay_blocks_commits);
 }
 
