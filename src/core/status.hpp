@@ -65,7 +65,7 @@ struct Status {
     // The expected write downtime if the primary's host failed now. Absent unless failover_possible.
     std::optional<Duration> failover_time{};
 
-    // No client can commit until this standby has replayed its WAL: it fetches WAL to be elected, or a new primary
+    // No client can commit until this standby has replayed its WAL: it fetches WAL to be elected, or the primary
     // needs its stream.
     bool replay_blocks_commits = false;
 };

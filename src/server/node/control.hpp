@@ -50,7 +50,7 @@ public:
     PrimaryLoss take_primary_lost() { return std::exchange(primary_lost_, {}); }
     void postmaster_is_stopping() { stops_ = true; }
     void update_probes(const Status &status) { prober_.update(status, stops_); }
-    // Ends a pause and conflicting queries while a WAL relay or the commits of a new primary wait for WAL replay.
+    // Ends a pause and conflicting queries while a WAL relay or the commits of the primary wait for WAL replay.
     void unblock_replay(const Status &status, Instant now);
     bool promotion_is_triggered() const { return promotion_.triggered(); }
     void now_fresh() { fresh_ = true; }                                    // see LocalState
