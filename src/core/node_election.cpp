@@ -189,6 +189,8 @@ bool Node::Impl::behind(NodeId candidate, const VoteRequest &request) const {
     if (planted(Bug::lsn_without_timeline))
         return request.position.lsn < local.position.lsn;
     const Position theirs = complete_up_to(request.position, request.incomplete_to);
+    if (receives_relay() && theirs < std::min(campaign.relay->end, election.predecessor_wal)) // those commits are on their way here
+        return true;
     return (theirs < demotion.wal_end.value_or(local.position) && !has_unelected_wal() && !votes_blind(request.position)) || lags(request.position);
 }
 

@@ -187,8 +187,10 @@ void Node::Impl::consider_faster_rival() {
         return;
     Fitness theirs = fitness_of(rival->id);
     theirs.promotion_time += lease(); // for another election
-    if (opens_much_sooner(theirs, health.own))
-        promotion_failed({rival->name + " will open sooner"});
+    if (!opens_much_sooner(theirs, health.own))
+        return;
+    promotion_failed({rival->name + " will open sooner"});
+    election.stands_again_at = now + lease(); // or a candidate that is behind would invite this node again
 }
 
 // False if commits would only wait for this standby until it is dropped from the sync set.

@@ -246,8 +246,8 @@ struct Demotion {
     std::optional<Instant> resigned_at{};
     std::optional<Position> wal_end{};
 
-    // The highest position that a standby has requested, and when. A relay that fails repeats the same request.
-    Position relayed_to{};
+    // The highest position that each standby has requested, and when one last grew. A relay that fails repeats its request.
+    std::map<NodeId, Position> relayed_to{};
     Instant relayed_at = long_ago;
 
     // The caller of a switchover shall still get its answer.

@@ -127,8 +127,8 @@ void Node::Impl::wal_appended(Position end) {
 void Node::Impl::on_wal_request(NodeId receiver, const WalRequest &request) {
     if (!lacks_primary() && !demotion.wal_end)
         return;
-    if (demotion.wal_end && request.from > demotion.relayed_to) {
-        demotion.relayed_to = request.from;
+    if (demotion.wal_end && request.from > demotion.relayed_to[receiver]) {
+        demotion.relayed_to[receiver] = request.from;
         demotion.relayed_at = now;
     }
     const Position end = demotion.wal_end.value_or(wal_can_be_relayed() ? local.position : Position{});

@@ -99,6 +99,7 @@ void Postgres::append_wal(const WalChunk &chunk) {
         if (!follows() || receiver_.gate || held_ || wal.branch != branch || files.mark.branch != branch ||
             from > files.mark.lsn || files.damaged_at || has_lost_wal())
             return;
+        last_relayed = end > wal.lsn ? world().now() : last_relayed;
         wal.lsn = inserted_ = std::max(wal.lsn, end);
         raise_watermark();
         world().checkers.statistics.relayed += last;

@@ -127,6 +127,7 @@ public:
     Lsn confirmed() const;
     Time last_streamed = 0;     // when WAL or an acknowledgement of it last moved here, as a standby
     Time last_acknowledged = 0; // virtual time of the newest commit a client got success for here
+    Time last_relayed = 0;      // and of the newest WAL that a relay has added here
 
     void begin_sessions();
     void write_in_bulk(Time until);                 // switchover.cpp

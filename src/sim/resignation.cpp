@@ -77,6 +77,13 @@ bool has_intact_successor(Outage outage, Host &primary, const std::vector<Host *
     });
 }
 
+Time last_relayed(const std::vector<Host *> &standbys) {
+    Time last = 0;
+    for (const Host *standby : standbys)
+        last = std::max(last, standby->postgres.last_relayed);
+    return last;
+}
+
 } // namespace
 
 // True if a standby that commits wait for has a working stream from this server.
@@ -141,7 +148,12 @@ bool World::check_resignation() {
         violation(Outcome::stuck, "L13: a primary that no standby reaches has dropped them from its sync set");
     detect_outage(outage, primary, standbys);
 
-    const bool is_replaced = writes_resume(&primary, resignation_takes + 12 * options.lease);
+    // A relay takes a round trip for each chunk, and the election can only follow it.
+    const Time resigned = now() + resignation_takes;
+    const auto time_left = [&] { return std::max(resigned, last_relayed(standbys)) + 12 * options.lease - now(); };
+    bool is_replaced = false;
+    while (!is_replaced && time_left() > 0)
+        is_replaced = writes_resume(&primary, time_left());
     if (stopped())
         return true;
     if (is_replaceable && !is_replaced)

@@ -195,6 +195,7 @@ TEST_F(Outage, OnlyARelayThatAdvancesDelaysTheRestartOfAResignedPrimary) {
         break_streams();
         probes = found(Defect::postmaster_hangs);
         run(seconds(4));
+        hear(3, 1, WalRequest{position(1, 900)}); // a standby with a faster link
         for (unsigned i = 0; i < 10; i++) {
             hear(2, 1, WalRequest{position(1, 100 + i * bytes_per_request)});
             run(seconds(1));
@@ -218,6 +219,9 @@ TEST_F(Outage, AnAsynchronousStandbyFetchesTheWalOfAResignedPrimaryFirst) {
     EXPECT_TRUE(all<OpenGate>().empty());
     EXPECT_FALSE(sent<WalRequest>().empty());
     EXPECT_TRUE(sent<VoteRequest>().empty());
+    hear(1, 1, WalChunk{local.position, Lsn{2000}, "WAL"});
+    hear(3, 1, request(true, 2, position(1, 1999)));
+    EXPECT_FALSE(sent<VoteReply>().at(0).granted) << "a candidate must not overtake a relay that works";
     local.position = position(1, 2000);
     run(milliseconds(300));
     EXPECT_FALSE(sent<VoteRequest>().empty());

@@ -193,6 +193,10 @@ constexpr Regression regressions[] = {
     {"StandbyRestoredWhileThePrimarySaves", 7002761},     // note_unprocessed
     {"RestartOnSlowDisksIsAwaitedLonger", 6628792},       // the checker
     {"LongerLeaseIsStillBeingSaved", 6631754},            // Node::keepalive
+    {"RelayOverASlowLink", 6747628},                      // the checker
+    {"IntactStandbyHasTheSlowerRelay", 6743132},          // Node::Impl::on_wal_request
+    {"SlowWinnerIsInvitedAgain", 6771946},                // Node::Impl::consider_faster_rival
+    {"StandInOvertakesARelay", 6788562},                  // Node::Impl::behind
 };
 
 // The seeds below it were found without that fault, and would take another course with it.
