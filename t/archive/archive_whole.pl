@@ -21,7 +21,7 @@ PgHaCluster::write_file("$dir/archive.sh", <<"END_OF_SCRIPT");
 to=$archive/\$2
 test ! -e $dir/full && test ! -f \$to || exit 1
 if test -e $dir/slow; then head -c 1000 \$1 >\$to; sleep 1.5; fi
-cp \$1 \$to
+cp \$1 \$to && echo \$2 >>$dir/arrivals
 END_OF_SCRIPT
 
 sub archive_is { PgHaCluster::write_file("$dir/$_[0]", ''); }    # full or slow
@@ -188,10 +188,14 @@ my $lost = $primary;
 $cluster->kill_everything($lost);
 File::Path::remove_tree($cluster->data($lost), $cluster->state_directory($lost));
 $primary = $cluster->wait_primary(others($lost));
-takes_over($primary, $lost);
+unlink "$dir/arrivals" or die "unlink: $!";
 archive_is_not('full');
 write_segments($primary, 3);
+takes_over($primary, $lost);
 nothing_left($primary, 'what only the lost host would have archived is archived');
+# The next primary archives everything again that has overtaken a missing file.
+my @arrivals = PgHaCluster::read_file("$dir/arrivals") =~ /^[0-9A-F]{24}$/mg;
+ok(@arrivals >= 13 && "@arrivals" eq join(' ', sort @arrivals), "and before the WAL of $primary") or diag("@arrivals");
 $cluster->sql($primary, 'SELECT pg_switch_wal()');
 nothing_left($primary, 'up to the end');
 my $newest = hex substr $cluster->sql($primary, 'SELECT pg_walfile_name(pg_current_wal_lsn())'), 0, 8;

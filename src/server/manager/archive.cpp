@@ -15,6 +15,9 @@
 // refused nevertheless is put aside for a while, and marked as archived once somebody says so or the archive's copy is
 // found to be the same.
 //
+// One position can describe the archive only if WAL arrives there in order.  So the successor's own WAL is held back until
+// the debt is marked.  Otherwise the next primary would archive that WAL again.
+//
 // Must never mark a file as archived for want of knowledge.  With archive_mode = always every server archives for
 // itself, and nothing of this is needed.
 #include "archive.hpp"
@@ -145,6 +148,11 @@ void keep_until_told(const RetentionSight &sight) {
         (void)hold_slot(untold_slot, sight.oldest); // if it fails: again in a second
 }
 
+uint64 last_word_deadline() {
+    debt.due = debt.due == 0 ? boot_now_ns() + last_word_patience_ns : debt.due;
+    return debt.due;
+}
+
 // This server was promoted.  Does nothing as long as the old primary may still say what it has archived.
 void settle(const Snapshot &snapshot, const RetentionSight &sight, std::vector<Segment> &segments,
             ArchiveReport &report) {
@@ -152,9 +160,7 @@ void settle(const Snapshot &snapshot, const RetentionSight &sight, std::vector<S
     for (Segment &segment : segments)
         if (!segment.ready && segment.number >= segment_of(debt.from) && segment.timeline != sight.own.timeline)
             owed.push_back(&segment);
-    const uint64 now = boot_now_ns();
-    debt.due = debt.due == 0 ? now + last_word_patience_ns : debt.due;
-    if (!owed.empty() && now < debt.due && !last_word_heard(snapshot, sight.history))
+    if (!owed.empty() && boot_now_ns() < last_word_deadline() && !last_word_heard(snapshot, sight.history))
         return;
     for (Segment *segment : owed)
         mark_ready(*segment);
@@ -326,6 +332,11 @@ void note_standby() {
     debt.standby = true;
     debt.heard = boot_now_ns();
     debt.since = debt.since == 0 ? debt.heard : debt.since;
+}
+
+bool archive_debt_is_unmarked() {
+    constexpr uint64 last_pass_ns = 2 * second_ns; // passes that fail must not stop the archiver
+    return (debt.standby || debt.from != Lsn::none) && boot_now_ns() < last_word_deadline() + last_pass_ns;
 }
 
 void keep_nothing_for_archive() {

@@ -27,4 +27,7 @@ void note_standby();
 ArchiveReport keep_archive_whole(const Snapshot &snapshot, const RetentionSight &sight);
 void keep_nothing_for_archive();
 
+// Manager worker of a primary: its predecessor's WAL may have to be archived first.  True for 12 s at most.
+bool archive_debt_is_unmarked();
+
 } // namespace pg_ha

@@ -20,6 +20,7 @@
 // while another was taken in between, counts as archived; only for that test is WAL let through early.
 #include "history_archiving.hpp"
 
+#include "archive.hpp"
 #include "archive_question.hpp"
 #include "shared/entry.hpp"
 #include "shared/shmem.hpp"
@@ -65,6 +66,7 @@ struct Gap {
     int complete = 0;      // timelines in a row of which nothing was
     TimestampTz since = 0; // offered or withdrawn
     bool told = false;     // that its own history is not taken
+    bool only_own = false; // no other history is missing, so WAL need not wait for the search
 
     std::vector<TimeLineID> owed; // the numbers of this gap that the archive lacks, highest first
     TimeLineID refused = 0;       // the last number that the archiver has failed on
@@ -97,7 +99,8 @@ void note_archived_wal() {
     if (!read_snapshot(&seen))
         return;
     for (int i = 0; i < seen.member_count; i++)
-        gap.archived = std::max(gap.archived, {seen.members[i].archived_timeline, seen.members[i].archived_lsn});
+        if (seen.members[i].archived_timeline != gap.primary)
+            gap.archived = std::max(gap.archived, {seen.members[i].archived_timeline, seen.members[i].archived_lsn});
 }
 
 bool has_archived_wal(TimeLineID timeline, XLogRecPtr begin) { return gap.archived.first >= timeline && gap.archived.second > begin; }
@@ -301,9 +304,12 @@ long archive_histories() {
         gap = {};
         gap.primary = gap.after = primary;
         note_archived_wal();
-        if (only_own_history_is_missing())
-            release_wal_archiving();
+        gap.only_own = only_own_history_is_missing();
     }
+    if (archive_debt_is_unmarked())
+        return archive_poll_ms;
+    if (std::exchange(gap.only_own, false))
+        release_wal_archiving();
     if (gap.after == 0) {
         release_wal_archiving();
         return idle_ms;

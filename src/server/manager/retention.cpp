@@ -37,6 +37,7 @@ extern "C" {
 #include <cstdio>
 #include <memory>
 #include <sys/statvfs.h>
+#include <utility>
 
 namespace pg_ha {
 
@@ -47,6 +48,7 @@ constexpr uint64 mb = 1024 * 1024;
 constexpr int slot_name_bytes = 32;
 
 struct Work {
+    bool standby = false;
     uint64 due = 0;
     XLogSegNo oldest_found = 0; // in pg_wal, when this process began
     MemoryContext memory = nullptr;
@@ -301,7 +303,8 @@ long keep_slots() {
     Failure failure = run_cpp([] {
         Work &work = work_of_this_process();
         const uint64 now = boot_now_ns();
-        if (now < work.due)
+        const bool standby = RecoveryInProgress();
+        if (std::exchange(work.standby, standby) == standby && now < work.due) // a new primary's archiver waits for a pass
             return;
         work.due = now + pass_every_ns;
         if (!work.memory)

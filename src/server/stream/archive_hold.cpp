@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// After a promotion no WAL may reach the archive before the history files that lead to it (history_archiving.cpp).
+// After a promotion no WAL may reach the archive before the history files that lead to it (history_archiving.cpp),
+// or before the WAL that the last primary had not archived (archive.cpp).
 // PostgreSQL's archiver takes history files first, but only those that are marked already, and it has no hook.
 //
 // The hold is an entry in archive_status that sorts after all history files and before all segments. No file of that

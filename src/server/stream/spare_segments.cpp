@@ -46,8 +46,7 @@ void segments_at_end_of_replay() {
         return;
     keep_spare_segments(replayed, won, end);
     keep_last_segment_name(replayed, end);
-    if (won > 2) // no history file comes before that of timeline 2
-        hold_wal_archiving();
+    hold_wal_archiving();
 }
 
 // WAL has no gaps, so behind a segment without any there is none.  Where the first one has some, such as half a record, all are left
