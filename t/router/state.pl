@@ -206,7 +206,8 @@ $cluster->until_true(60, 'a new transaction is held',
 is(answers($iterating, 'FETCH c', 'TABLE goods', 'CLOSE c'),
     '1; FETCH 1; ready I / 1; SELECT 1; ready I / CLOSE CURSOR; ready I', 'a drain waits for a new cursor WITH HOLD');
 $primary = $cluster->wait_primary(grep { $_ ne $primary } $cluster->names);
-is($iterating->member, $primary, 'and its session moves');
+# Until the router knows the new primary, the old one answers what uses no table, such as SHOW.
+is($iterating->value(q{SELECT current_setting('pg_ha.node_name') FROM goods}), $primary, 'and its session moves');
 
 is(answers($_->[1], @{ $_->[2] }), $_->[3], "after a switchover: $_->[0]") for @moving;
 for my $case (@pinned) {
