@@ -17,7 +17,6 @@ Action backup_copy_command(CommandLine &line) {
         .exit_status = "0 success, 1 failed, 2 no primary, 3 the server is unreachable,\n4 invalid command line.",
     });
     return with_hints_for(Which::second, [directory = absolute_if_given(directory)] {
-        const SettingsCache settings;
         PrimaryHost(directory, Which::second).copy_wal(false);
         return exit_done;
     });

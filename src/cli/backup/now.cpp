@@ -264,7 +264,6 @@ private:
 };
 
 int run_backup_now(const BackupNow &options) {
-    const SettingsCache settings;
     PrimaryHost host(options.directory, options.second.which());
     if (!host.lock(options.scheduled) || !host.wait_for_other_backup(options.scheduled))
         return exit_done;

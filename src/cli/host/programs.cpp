@@ -2,6 +2,7 @@
 #include "programs.hpp"
 
 #include "client/failure.hpp"
+#include "config_text.hpp"
 #include "core/address_text.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
@@ -19,19 +20,26 @@ constexpr std::array client_variables = {
     "PGAPPNAME", "PGCLIENTENCODING", "PGDATABASE", "PGDATESTYLE", "PGGEQO", "PGHOST", "PGHOSTADDR",
     "PGOPTIONS", "PGPASSWORD",       "PGPORT",     "PGSERVICE",   "PGTZ",   "PGUSER", "PGTARGETSESSIONATTRS"};
 
-thread_local int settings_caches = 0;
-thread_local std::map<std::vector<std::string>, os::Ran> shown_settings;
+// A command reads hundreds of settings, and each answer starts PostgreSQL.  So an answer is kept while the files are
+// the same.
+struct ShownSetting {
+    std::string configuration;
+    os::Ran ran;
+};
+thread_local std::map<std::vector<std::string>, ShownSetting> shown_settings;
 
 os::Ran show_setting(const Installation &installation, const std::string &config_file, const std::string &name,
                      const std::string &log_level, std::vector<std::string> variables = {}) {
     const std::string directory = config_file.substr(0, config_file.rfind('/'));
     variables.insert(variables.end(), {installation.program("postgres"), "-C", name, "-D", directory, "-c",
                                        "config_file=" + config_file, "-c", "log_min_messages=" + log_level});
-    if (const auto shown = shown_settings.find(variables); shown != shown_settings.end())
-        return shown->second;
+    const std::optional<std::string> text = configuration_text(config_file);
+    if (const auto shown = shown_settings.find(variables);
+        shown != shown_settings.end() && shown->second.configuration == text)
+        return shown->second.ran;
     os::Ran ran = os::run(without_client_variables(variables), os::Echo::off);
-    if (settings_caches > 0)
-        shown_settings[variables] = ran;
+    if (ran.status == 0 && text && text == configuration_text(config_file))
+        shown_settings[variables] = {*text, ran};
     return ran;
 }
 
@@ -101,6 +109,10 @@ std::string start_command(const std::string &data_directory, const std::string &
 
 std::optional<std::string> read_setting(const std::string &config_file, const std::string &name,
                                         const Installation &installation) {
+    // A custom setting has no default.
+    const auto text = name.find('.') != std::string::npos ? configuration_text(config_file) : std::nullopt;
+    if (text && !may_set(*text, name) && show_setting(installation, config_file, "port", "fatal").status == 0)
+        return std::nullopt;
     // Log messages, such as the one about a missing postgresql.auto.conf, must not become part of the value.
     const os::Ran ran = show_setting(installation, config_file, name, "fatal");
     if (ran.status == 0)
@@ -115,13 +127,6 @@ std::optional<std::string> read_setting(const std::string &config_file, const st
     const bool has_mark = (os::read_text(config_file) + output).find(byte_order_mark) != std::string::npos;
     throw Failure("could not read configuration file \"" + config_file + "\": " + os::last_lines(output),
                   has_mark ? "The file has an invisible byte order mark. Save it as UTF-8 without one." : "");
-}
-
-SettingsCache::SettingsCache() { settings_caches++; }
-
-SettingsCache::~SettingsCache() {
-    if (--settings_caches == 0)
-        shown_settings.clear();
 }
 
 bool sets_port(const std::string &config_file) {

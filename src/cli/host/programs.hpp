@@ -49,18 +49,6 @@ std::string start_command(const std::string &data_directory, const std::string &
 std::optional<std::string> read_setting(const std::string &config_file, const std::string &name,
                                         const Installation &installation = {});
 
-// While one exists, read_setting() on this thread starts PostgreSQL only once for each setting. It is for code that
-// reads many settings, and changes none.
-class SettingsCache {
-public:
-    SettingsCache();
-    ~SettingsCache();
-    SettingsCache(const SettingsCache &) = delete;
-    SettingsCache &operator=(const SettingsCache &) = delete;
-    SettingsCache(SettingsCache &&) = delete;
-    SettingsCache &operator=(SettingsCache &&) = delete;
-};
-
 // Whether the configuration names a port, which then overrides PGPORT.
 bool sets_port(const std::string &config_file);
 

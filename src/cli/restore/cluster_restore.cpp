@@ -176,7 +176,6 @@ void ClusterRestore::reach(Stage stage) {
 
 // A dry run takes no lock, so that it does not stand in the way of a real run.
 std::vector<ProcedureStep> ClusterRestore::open() {
-    const SettingsCache settings;
     check_has_data_directory(server_);
     if (options_.dry_run)
         restore_files_of(server_).check_no_command_runs();
@@ -270,7 +269,6 @@ void ClusterRestore::check_archiving() {
 }
 
 void ClusterRestore::check_primary() const {
-    const SettingsCache settings;
     const std::string refusal = journal_.leader + " cannot become the primary, because ";
     const char *hint = "Run the command on another member.";
     if (server_.setting("pg_ha.failover_priority") == "0" || !is_on(server_.setting("pg_ha.voter").value_or("on")))

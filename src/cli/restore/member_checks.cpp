@@ -129,7 +129,6 @@ Repository member_repository(const LocalServer &server, const std::string &state
 }
 
 StepReply check_member(const LocalServer &server, const StepRequest &request) {
-    const SettingsCache settings;
     const HostMember member = requested_member(server, request);
     refuse_to_stop_container(server, "Follow docs/manual-restore.md instead.");
     check_has_no_rival(server, request);

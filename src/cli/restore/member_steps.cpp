@@ -41,7 +41,6 @@ MemberJournal claim_member(const LocalServer &server, const StepRequest &request
 }
 
 StepReply retire_member(const LocalServer &server, const StepRequest &request) {
-    const SettingsCache settings;
     MemberJournal journal = claim_member(server, request);
     if (journal.stage == MemberStage::retiring) {
         stop_host_server(server);

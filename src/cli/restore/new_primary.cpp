@@ -45,7 +45,6 @@ void keep_old_keys(const std::string &secret_file, Session &session) {
 } // namespace
 
 void start_new_primary(const LocalServer &server) {
-    const SettingsCache settings;
     const std::string secret_file = server.secret_file();
     if (read_member_journal(server).stage != MemberStage::installed) {
         check_is_vacant(server.directory, restored_copy_directory(server));

@@ -1,65 +1,69 @@
 // SPDX-License-Identifier: PostgreSQL
-#include "cli/config/rule_match.hpp"
-#include "cli/config/text.hpp"
-#include "cli/host/assignment.hpp"
+//
+// A setting is read again exactly if a file of its configuration may have changed.
+#include "cli/host/programs.hpp"
 #include "client/failure.hpp"
+#include "os/files.hpp"
 
 #include <gtest/gtest.h>
 
-namespace pg_ha::cli {
+#include <sys/stat.h>
+#include <unistd.h>
 
-// Quotes and comments need PostgreSQL's parser, so t/config/effects.pl has those cases.
-TEST(ConfigText, APlainValueIsTakenAsItIs) {
-    for (const std::string value : {"8MB", "%m [%p] ", "", "a=b", "\"$user\", public"})
-        EXPECT_EQ(parse_assignment("name=" + value), (Assignment{"name", value})) << value;
-    for (const char *text : {"work_mem", "=8MB", " = 8MB", ""})
-        EXPECT_THROW(parse_assignment(text), Failure) << text;
+using namespace pg_ha;
+using namespace pg_ha::cli;
+
+namespace {
+
+// The stand-in for postgres answers with the number of its runs.
+class SettingsRead : public testing::Test {
+protected:
+    const std::string directory =
+        testing::TempDir() + testing::UnitTest::GetInstance()->current_test_info()->name() + std::to_string(::getpid());
+
+    void SetUp() override {
+        for (const char *name : {"", "/conf.d", "/data"})
+            os::make_directory(directory + name, 0700);
+        put("postgres", "#!/bin/sh\necho >>\"$0.runs\"\nwc -l <\"$0.runs\"\ntest ! -e \"$0.fails\"\n");
+        ::chmod((directory + "/postgres").c_str(), 0700);
+    }
+    void TearDown() override { os::remove_tree(directory); }
+    void put(const std::string &file, const std::string &text) const { os::write_file(directory + "/" + file, text); }
+    std::optional<std::string> setting(const char *name = "port") const {
+        return read_setting(directory + "/postgresql.conf", name, {directory});
+    }
+};
+
+TEST_F(SettingsRead, AgainAfterAChangeOfAnyFile) {
+    put("postgresql.conf",
+        "  INCLUDE 'a.conf' # why\r\ninclude_dir='conf.d'\ndata_directory = '" + directory + "/data'");
+    put("conf.d/first.conf", "include_if_exists = 'nested'");
+    int runs = 1;
+    EXPECT_EQ(setting(), "1");
+    for (const char *file : {"a.conf", "conf.d/new.conf", "conf.d/nested", "data/postgresql.auto.conf",
+                             "postgresql.auto.conf", "postgresql.conf"}) {
+        EXPECT_EQ(setting(), std::to_string(runs)) << "before " << file;
+        put(file, "port = 1");
+        EXPECT_EQ(setting(), std::to_string(++runs)) << file;
+    }
 }
 
-TEST(ConfigText, AnEarlierRuleHidesALine) {
-    const auto verdict = [](const char *earlier, const char *line) -> std::string {
-        const HbaRules rules = {parse_hba_rule(earlier).value_or(HbaRule{}), parse_hba_rule(line).value_or(HbaRule{})};
-        const std::optional<RuleMatch> match = rule_hiding(rules, rules.back());
-        return !match ? "no" : match->is_total ? "all" : "some";
-    };
-    const char *line = "host shop app 10.1.0.0/16 reject";
-    for (const char *earlier : {"host all all all md5", "host a,shop app 10.0.0.0 255.0.0.0 md5"})
-        EXPECT_EQ(verdict(earlier, line), "all") << earlier;
-    for (const char *earlier : {"hostssl all all all md5", "host shop +staff all md5", "host all all samenet md5"})
-        EXPECT_EQ(verdict(earlier, line), "some") << earlier;
-    for (const char *earlier : {"local all all peer", "host all all ::/0 md5", "host all all 10.2.0.0/15 md5",
-                                "host shop app 10.1.2.3/32 md5", "host all all all reject", "host all bob all md5"})
-        EXPECT_EQ(verdict(earlier, line), "no") << earlier;
-    EXPECT_EQ(verdict("host all all all md5", "host replication app all reject"), "no");
-    EXPECT_EQ(verdict("host all all fd00::/8 reject", "host a b fd00:0::1/128 md5"), "all");
-    EXPECT_EQ(verdict("local all all peer", "local all all peer map=staff"), "all");
+TEST_F(SettingsRead, EachTimeIfItsFilesAreUncertain) {
+    for (const char *line : {"include a.conf", "include 'a''b'", "include 'a\\142'", "include '../a'", "include 'data'",
+                             "include 'postgresql.conf'", "include_dir 'missing'", "data_directory = 'data'"}) {
+        put("postgresql.conf", line);
+        EXPECT_NE(setting("pg_ha.port"), setting("pg_ha.port")) << line;
+    }
 }
 
-TEST(ConfigText, ARuleIsAddedOnce) {
-    const std::string rules = "host  app\tapp 10.0.0.0/8 md5 # web\n";
-    EXPECT_EQ(with_rules(rules, {"host app app 10.0.0.0/8 md5"}, false), rules);
-    EXPECT_EQ(with_rules(rules, {"local a b peer\r", "local  a b peer"}, false), rules + "local a b peer\n");
+TEST_F(SettingsRead, ACustomSettingIsAbsentOnlyFromValidFiles) {
+    put("postgresql.conf", "#pg_ha.port = 1\nPG_HA.Voter = on");
+    EXPECT_EQ(setting("pg_ha.port"), std::nullopt);
+    EXPECT_EQ(setting("pg_ha.tags"), std::nullopt);
+    EXPECT_EQ(setting("pg_ha.voter"), "2");
+    put("postgresql.conf", "invalid");
+    put("postgres.fails", "");
+    EXPECT_THROW(setting("pg_ha.port"), Failure);
 }
 
-TEST(ConfigText, ARuleCanGoFirst) {
-    EXPECT_EQ(with_rules("a\nb\n", {"c", "b"}, true), "c\nb\na\n");
-    EXPECT_EQ(with_rules("c\nb\na\n", {"c", "b"}, true), "c\nb\na\n");
-}
-
-TEST(ConfigText, ARuleIsRemovedWhateverItsSpacing) {
-    EXPECT_EQ(without_rule("# web\nhost a \\\n  b c md5\nlocal a b peer\n", "host a b c md5"),
-              "# web\nlocal a b peer\n");
-    EXPECT_EQ(without_rule("local \"a  #b\" c peer\n", "local \"a #b\" c peer"), std::nullopt);
-    EXPECT_EQ(without_rule("local \"a #b\" c peer\n", "local \"a #b\"   c peer"), "");
-}
-
-TEST(ConfigText, OneSettingReturnsToAnEarlierVersion) {
-    const std::string earlier = "a = '1'\nab = '1'\nc = '1'\n";
-    const std::string current = "a = '2'\nab = '2'\nb = '2'\nc = '1'\n";
-    EXPECT_EQ(with_setting_of(earlier, current, "a"), "ab = '2'\nb = '2'\nc = '1'\na = '1'\n");
-    EXPECT_EQ(with_setting_of(earlier, current, "b"), "a = '2'\nab = '2'\nc = '1'\n");
-    EXPECT_EQ(with_setting_of(earlier, current, "c"), current);
-    EXPECT_EQ(with_setting_of(earlier, current, "d"), current);
-}
-
-} // namespace pg_ha::cli
+} // namespace

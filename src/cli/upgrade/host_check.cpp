@@ -297,7 +297,6 @@ void rehearse(const UpgradeHost &host, const std::string &directory, const Datab
 } // namespace
 
 UpgradeReply check_upgrade_host(const UpgradeHost &host, bool is_primary) {
-    const SettingsCache settings;
     const UpgradePlan &plan = host.journal.plan;
     const LocalServer server = host.old_server();
     const Installation installation = host.new_server().installation;
