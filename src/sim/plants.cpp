@@ -16,17 +16,12 @@ constexpr Plant in_fakes(const char *name, Sabotage sabotage, std::uint64_t seed
     return {name, sabotage, Bug::none, seed};
 }
 
-#ifdef PG_HA_PLANTED
 constexpr Plant in_core(const char *name, Bug bug, std::uint64_t seed = 0) {
     return {name, Sabotage::none, bug, seed};
 }
-#endif
 
-} // namespace
-
-const std::vector<Plant> &plants() {
-    static const std::vector<Plant> all = {
-#ifdef PG_HA_PLANTED
+std::vector<Plant> every_plant() {
+    return {
         in_core("vote_not_stored", Bug::vote_not_stored),
         in_core("send_after_failed_save", Bug::send_after_failed_save),
         in_core("second_vote", Bug::second_vote),
@@ -113,7 +108,6 @@ const std::vector<Plant> &plants() {
         in_core("last_resort_fetches_nothing", Bug::last_resort_fetches_nothing),
         in_core("override_ignored", Bug::override_ignored),
         in_core("sync_set_kept_in_vain", Bug::sync_set_kept_in_vain),
-#endif
         in_fakes("gate_stays_open", Sabotage::gate_stays_open),
         in_fakes("votes_forgotten", Sabotage::votes_forgotten),
         in_fakes("lost_state_keeps_identity", Sabotage::lost_state_keeps_identity),
@@ -128,7 +122,27 @@ const std::vector<Plant> &plants() {
         in_fakes("blocked_replay_promotes", Sabotage::blocked_replay_promotes),
         in_fakes("rejoining_voter_vouches", Sabotage::rejoining_voter_vouches, 7558),
     };
-    return all;
+}
+
+} // namespace
+
+const std::vector<Plant> &plants() {
+    static const std::vector<Plant> of_this_program = [] {
+        std::vector<Plant> all = every_plant();
+#ifndef PG_HA_PLANTED
+        std::erase_if(all, [](const Plant &p) { return p.bug != Bug::none; });
+#endif
+        return all;
+    }();
+    return of_this_program;
+}
+
+std::vector<std::uint64_t> seeds_of_rare_plants() {
+    std::vector<std::uint64_t> seeds;
+    for (const Plant &p : every_plant())
+        if (p.seed != 0)
+            seeds.push_back(p.seed);
+    return seeds;
 }
 
 const Plant &find_plant(const std::string &name) {

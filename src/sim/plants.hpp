@@ -22,6 +22,8 @@ struct Plant {
 const std::vector<Plant> &plants();               // as far as this build has them
 const Plant &find_plant(const std::string &name); // throws std::invalid_argument
 const Plant &plant_of(const Options &options);
+
+std::vector<std::uint64_t> seeds_of_rare_plants(); // also of those that this program lacks
 // For the core, on this thread, from now on.
 void plant(Bug bug);
 

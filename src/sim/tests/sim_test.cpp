@@ -43,6 +43,15 @@ TEST_F(Simulation, HoldsItsPromisesInManySeeds) {
     EXPECT_LE(result.total.liveness_skipped, plan.count / 100) << "too many clusters beyond help";
 }
 
+// The first seeds would not notice if one of these bugs became real.
+TEST_F(Simulation, HoldsItsPromisesInTheSeedsThatCatchRareBugs) {
+    ASSERT_FALSE(seeds_of_rare_plants().empty());
+    for (const std::uint64_t seed : seeds_of_rare_plants()) {
+        const Verdict verdict = run_seed(draw_options(seed));
+        EXPECT_EQ(verdict.outcome, Outcome::good) << "seed " << seed << ": " << verdict.violation;
+    }
+}
+
 // Seeds that broke a promise once, each by a defect of its own.  A change of the simulator may lead a seed another
 // way, so what it has taught is a test of the core or a rule of the fakes as well; the name says which.
 struct Regression {
