@@ -86,13 +86,14 @@ $cluster->until_true(30, 'its events name the member that admitted it',
     sub { ask('paris', "SELECT count(*) > 0 FROM ha_events WHERE reason = 'admitted by london'") eq 't' });
 
 # Interrupted in the middle of the copy, then called again.
-ask('london', "CREATE TABLE filler AS SELECT n, repeat('x', 1000) FROM generate_series(1, 30000) n");
+PgHaCluster::write_file($cluster->data('london') . '/unread', 'the copy waits here, or it could end before the signal');
+$cluster->hold_recovery('london', '../unread');
 my $log = "$dir/interrupted.log";
 my $pid = $ctl->start($log, join_of('rome'));
 $cluster->until_true(60, 'the copy has begun', sub { PgHaCluster::read_file($log) =~ /copying/ });
 kill 'TERM', $pid;
 $cluster->until_true(20, 'it ends', sub { !PgHaCluster::is_running($pid) });
-ask('london', 'DROP TABLE filler');
+$cluster->release_recovery('london');
 ok(!-e $cluster->data('rome') . '/PG_VERSION', 'an interrupted join leaves nothing that could be started');
 $ctl->says(0, qr{^healthy: primary london, .* 3 voters}m, 'the next run makes three voters', join_of('rome'));
 note_process('rome');
