@@ -51,6 +51,8 @@ sub start_ssh {
     $cluster->must_run(qw(ssh-keygen -q -t ed25519 -N), '', '-f', "$dir/$_") for qw(host_key user_key);
     PgHaCluster::write_file("$dir/sshd_config", <<"END");
 ListenAddress 127.0.0.1:$ssh_port
+# The default key exchange would take a third of this test's CPU time.
+KexAlgorithms ecdh-sha2-nistp256
 HostKey $dir/host_key
 AuthorizedKeysFile $dir/user_key.pub
 AuthenticationMethods publickey

@@ -75,7 +75,7 @@ SKIP: {
     start_client({ name => 'writers', run => [ '/usr/bin/python3', "$dir/writers.py", "host=$hosts port=$ports", map { "$_:$kinds{$_}" } sort keys %kinds ] });
     my @kinds = sort keys %kinds;
     my $application = { name => 'pgjdbc', make => "test -e $driver && javac -d $dir $dir/JdbcApplication.java",
-        run => [ qw(java -cp), "$driver:$dir", 'JdbcApplication', $cluster->addresses($cluster->names), 'postgres', 0 ] };
+        run => [ qw(java -XX:TieredStopAtLevel=1 -cp), "$driver:$dir", 'JdbcApplication', $cluster->addresses($cluster->names), 'postgres', 0 ] };
     if (can_be_made($application)) {
         start_client($application);
         unshift @kinds, 'pgjdbc';    # as a superuser; its lines have no time, so it is looked at first
@@ -103,7 +103,7 @@ start_client($_) for grep { can_be_made($_) } (
     { name => 'libpq', make => "cc -o $dir/exactly_once $dir/exactly_once.c -I\$(pg_config --includedir) -lpq", run => [ "$dir/exactly_once",
         "host=$hosts port=$ports user=postgres dbname=postgres target_session_attrs=read-write connect_timeout=5" ] },
     { name => 'exactly-once-pgjdbc', make => "test -e $driver && javac -d $dir $dir/ExactlyOnce.java",
-        run => [ qw(java -cp), "$driver:$dir", 'ExactlyOnce', 'jdbc:postgresql://' . $cluster->addresses($cluster->names)
+        run => [ qw(java -XX:TieredStopAtLevel=1 -cp), "$driver:$dir", 'ExactlyOnce', 'jdbc:postgresql://' . $cluster->addresses($cluster->names)
             . '/postgres?user=postgres&targetServerType=primary&hostRecheckSeconds=1&connectTimeout=5' ] },
     { name => 'node-postgres', make => "cd $dir && node -e 'require(\"pg\")'", run => [ 'node', "$dir/exactly_once.js",
         '[' . join(',', map { qq({"host":"$_->{host}","port":$_->{port},"user":"postgres","database":"postgres"}) } @nodes) . ']' ] },
