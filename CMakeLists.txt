@@ -30,7 +30,11 @@ find_package(OpenSSL 3 REQUIRED)
 option(Protobuf_USE_STATIC_LIBS "Link protobuf statically, so that a witness host needs only libc and OpenSSL" ON)
 find_package(Protobuf REQUIRED)
 find_library(program_options_library NAMES libboost_program_options.a boost_program_options REQUIRED)
-find_package(GTest REQUIRED)
+find_package(GTest)
+if(NOT GTest_FOUND) # the programs build without it, and a unit test then fails to compile
+  add_library(GTest::gtest INTERFACE IMPORTED)
+  add_library(GTest::gtest_main INTERFACE IMPORTED)
+endif()
 
 # The dependency rule, by include paths: a target sees "folder/x.hpp" only of the folders it may use.
 #   {core, os} <- driver <- net <- {server, witness};   driver <- sim;   driver <- client <- {rejoin, cli};   net <- cli;

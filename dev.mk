@@ -1,13 +1,20 @@
 # Developer commands, beside what PGXS gives.  `make help` lists them.
-.PHONY: archives unit sim planted format lint models help
+.PHONY: archives programs module unit sim planted format lint models help
 
 archives: $(BUILD)/build.ninja
-	cmake --build $(BUILD) --target pg_ha_core pg_ha_os pg_ha_member pg_ha_driver pg_ha_net pg_ha_routing pg_ha_http rejoin webhook cli
+	cmake --build $(BUILD) --target pg_ha_core pg_ha_os pg_ha_member pg_ha_driver pg_ha_net pg_ha_routing pg_ha_http
+
+# After the archives, because two runs of Ninja must not share a directory.
+programs: archives
+	cmake --build $(BUILD) --target rejoin webhook cli
+
+module: $(shlib) $(DATA_built) ## pg_ha.so and its SQL scripts, without the programs
 
 $(BUILD)/build.ninja:
 	cmake -S . -B $(BUILD) -G Ninja
 
-$(ARCHIVES) $(SCRIPTS_built): archives
+$(ARCHIVES): archives
+$(SCRIPTS_built): programs
 $(shlib): $(ARCHIVES)
 $(OBJS): | archives
 -include $(OBJS:.o=.d)
@@ -51,7 +58,7 @@ PLANTED_LINK = $(BUILD)/libpg_ha_http.a $(BUILD)/libpg_ha_routing.a $(BUILD)/lib
 PLANTED_FLAGS = -DPG_HA_PLANTED -Og -g0 # compiles faster
 
 .PHONY: planted-module
-planted-module: archives pg_ha.so ## build/planted/pg_ha.so, the module of the negative controls
+planted-module: programs pg_ha.so ## build/planted/pg_ha.so, the module of the negative controls
 	cmake --build $(BUILD) --target pg_ha_planted
 	$(MAKE) $(BUILD)/planted/pg_ha.so
 

@@ -17,11 +17,12 @@ postgres=${POSTGRES:-} # the major version that is asked for; else need_postgres
 build=$(realpath -m "${BUILD:-$root/build}")
 logs=$build/log
 
-packages=(
-    g++ make cmake ninja-build perl libpq-dev
-    iproute2 libboost-dev libboost-program-options-dev libssl-dev libprotobuf-dev protobuf-compiler libgtest-dev libbenchmark-dev
-    e2fsprogs locales nlohmann-json3-dev libjs-dygraphs libcurl4-openssl-dev libidn-dev libarchive-dev
+# Enough to build the server module and the router.
+server_packages=(
+    g++ make cmake ninja-build perl libpq-dev libboost-dev libboost-program-options-dev libssl-dev libprotobuf-dev protobuf-compiler
+    nlohmann-json3-dev libjs-dygraphs libidn-dev
 )
+packages=("${server_packages[@]}" libcurl4-openssl-dev libarchive-dev libgtest-dev iproute2 e2fsprogs locales)
 
 say() { printf '%s\n' "$@"; }
 die() {
@@ -95,8 +96,8 @@ refresh_lists() {
 need_debian() {
     command -v dpkg-query >/dev/null && return
     die 2 "this script installs and finds packages on Debian only.  Elsewhere install a C++20 compiler, make, CMake, Ninja," \
-        "PostgreSQL $oldest_postgres to $newest_postgres with its server headers, libpq, libcurl, Boost, OpenSSL 3, protobuf, GoogleTest and" \
-        "Google Benchmark, each with its headers; then run: make && make install"
+        "PostgreSQL $oldest_postgres to $newest_postgres with its server headers, libpq, libcurl, Boost, OpenSSL 3, protobuf, libarchive," \
+        "libidn and nlohmann-json, each with its headers; then run: make && make install"
 }
 
 # Those of these packages that this release has.  apt needs a second to answer, so it is asked once.
@@ -147,10 +148,13 @@ need_daemons() {
     done
 }
 
+# may_lack PROGRAM: its tests report that they are skipped.  Continuous integration must run them.
+may_lack() { [ -z "${CI:-}" ] || die 1 "could not get $1, whose tests must not be skipped in continuous integration"; }
+
 # Copies node-postgres from npm to $dir.  Debian's needs Debian's node.
 take_node_postgres() {
     command -v npm >/dev/null || return 0
-    [ -d "$build/node/node_modules/pg" ] || timeout 120 npm install --no-audit --no-fund --prefix "$build/node" pg || return 0
+    [ -d "$build/node/node_modules/pg" ] || timeout 120 npm install --no-audit --no-fund --prefix "$build/node" pg || return 1
     cp -r "$build/node" "$dir/"
     export NODE_PATH=$dir/node/node_modules
 }
@@ -181,8 +185,9 @@ need_check_patroni() {
     [[ " ${packages[*]} " != *" check-patroni "* ]] || return 0
     packages+=(python3-attr python3-click python3-nagiosplugin python3-requests)
     [ ! -x $tools/usr/bin/check_patroni ] && [ "$(id -u)" = 0 ] || return 0
-    unpack_from_debian trixie $tools download check-patroni >"$logs/check-patroni.log" 2>&1 ||
-        say "      check_patroni could not be fetched; see $logs/check-patroni.log"
+    unpack_from_debian trixie $tools download check-patroni >"$logs/check-patroni.log" 2>&1 && return
+    say "      check_patroni could not be fetched; see $logs/check-patroni.log"
+    may_lack check_patroni
 }
 
 # use_own_libraries PREFIX PROGRAM: the program runs with the C library and the other libraries that are unpacked in PREFIX.
@@ -269,7 +274,9 @@ take_from_debian() {
         die 2 "Debian $1 gave no PostgreSQL $pg_version"
 }
 
-# The version that was asked for, or the newest that is installed, or the newest that apt has; and all packages.
+# need_postgres [without-headers]: the version that was asked for, or the newest that is installed, or the newest that apt has;
+# and all packages.
+# shellcheck disable=SC2120
 need_postgres() {
     need_debian
     local available release
@@ -286,7 +293,8 @@ need_postgres() {
     release=${debian_release_of[$pg_version]:-}
     if grep -qx "$pg_version" <<<"$available"; then
         pg_bindir=/usr/lib/postgresql/$pg_version/bin
-        packages+=("postgresql-$pg_version" "postgresql-server-dev-$pg_version")
+        packages+=("postgresql-$pg_version")
+        [ $# = 1 ] || packages+=("postgresql-server-dev-$pg_version")
     elif [[ $release != experimental && -n $(known_majors <<<"postgresql-$pg_version") ]] && command -v micromamba >/dev/null; then
         take_from_conda "$pg_version" # which has only released versions
     elif [ -n "$release" ]; then
@@ -372,13 +380,14 @@ make_module() {
     make -C "$root" BUILD="$build" PG_CONFIG="$pg_bindir/pg_config" -j "$(jobs_for_build)" "${compilers[@]}" "$@"
 }
 
-# build_targets TARGET...: CMake targets, then the server module.  Parallel runs in one tree take turns.
+# build_targets TARGET...: CMake targets, then the Makefile's $make_target.  Parallel runs in one tree take turns.
+make_target=all
 build_targets() {
     mkdir -p "$build"
     {
         flock 8 && run_logged cmake configure "$build" &&
             run_logged build cmake --build "$build" -j "$(jobs_for_build)" --target "$@" &&
-            run_logged module make_module
+            run_logged module make_module "$make_target"
     } 8>"$build/build.lock"
 }
 
@@ -408,15 +417,17 @@ run_tap() {
     "$root/scripts/run-tap" --logs "$logs/tap-$1" --results "$outcomes" --label "on PostgreSQL $pg_version" "${@:2}"
 }
 
-# Prints the skips by reason, each flaky or failed test, and the counts.  A flaky test counts as passed.  Fails if a test has.
+# report_results [REMARK]: prints the skips by reason, each flaky or failed test, and the counts with the remark.  A flaky
+# test counts as passed.  Fails if a test has.
+# shellcheck disable=SC2120
 report_results() {
-    awk -F '\t' '
+    awk -F '\t' -v remark="${1:+; $1}" '
         { count[$1]++ }
         $1 == "skipped" && !listed[$2, $3]++ { if (!($3 in skips)) reasons[++n] = $3; skips[$3] = skips[$3] "\n    " $2 }
         $1 == "flaky" || $1 == "failed" { trouble = trouble toupper($1) " " $2 ": " $3 "\n" }
         END {
             for (i = 1; i <= n; i++) print "Skipped (" reasons[i] "):" skips[reasons[i]]
-            printf "%s%d passed, %d failed, %d skipped\n", trouble, count["passed"] + count["flaky"], count["failed"], count["skipped"]
+            printf "%s%d passed, %d failed, %d skipped%s\n", trouble, count["passed"] + count["flaky"], count["failed"], count["skipped"], remark
             exit count["failed"] > 0
         }' "$outcomes"
 }
@@ -450,36 +461,47 @@ stage_release() {
 
 # ---- a private PostgreSQL tree --------------------------------------------------------------------
 
-# stage_postgres DIR [MODULE]: PostgreSQL's own files by symbolic link, pg_ha's files by copy.  Programs that
+# stage_postgres DIR [MODULE]: a tree with the pg_ha of this build.
+stage_postgres() {
+    [ "$(cat "$build/major")" = "$pg_version" ] ||
+        die 1 "pg_ha.so of this tree is for PostgreSQL $(cat "$build/major") by now; two versions at a time need two clones"
+    stage_with "$1" copy_build "${2:-$root/pg_ha.so}"
+}
+
+copy_build() {
+    local program
+    cp "$1" "$stage$lib/"
+    cp "$build/pg_ha_rejoin" "$stage$pg_bindir/"
+    cp "$root/pg_ha.control" "$root"/pg_ha--*.sql "$stage$share/extension/"
+    for program in pg_ha_webhook pg_hactl pg_ha_router; do
+        if [ -x "$build/$program" ]; then cp "$build/$program" "$stage$pg_bindir/"; fi
+    done
+    if [ -x "$build/ledger" ]; then cp "$build/ledger" "$stage$pg_bindir/pg_ha_ledger"; fi
+    if [ -e "$build/wrong_clock.so" ]; then cp "$build"/{slow_flush,wrong_clock,broken_host}.so "$stage$lib/"; fi
+}
+
+# stage_with DIR COMMAND...: the command puts pg_ha's files below $stage, into $pg_bindir, $lib and $share.  PostgreSQL's own
+# files follow by symbolic link, so that no copy is written through a link into an installed pg_ha.  Programs that
 # look for their companions by their own path (postgres, initdb, pg_ctl, pg_basebackup) are copied:
 # PostgreSQL finds its library and share directories relative to the program that runs, so
 # CREATE EXTENSION and $libdir work here as they do in an installation.  DIR/bin leads to the programs.
-stage_postgres() {
-    local stage=$1 module=${2:-$root/pg_ha.so} lib share locales program
-    [ "$(cat "$build/major")" = "$pg_version" ] ||
-        die 1 "pg_ha.so of this tree is for PostgreSQL $(cat "$build/major") by now; two versions at a time need two clones"
+stage_with() {
+    local stage=$1 lib share locales program
     lib=$("$pg_bindir/pg_config" --pkglibdir)
     share=$("$pg_bindir/pg_config" --sharedir)
     rm -rf "$stage"
     conda_postgres "$stage${pg_bindir%/bin}" ${PG_HA_POSTGIS:+postgis} || return 1 # its programs know their directory by name: each tree is installed anew
     mkdir -p "$stage$pg_bindir" "$stage$lib" "$stage$share/extension"
+    "${@:2}"
     for program in postgres initdb pg_ctl pg_basebackup pg_rewind; do
         [ -e "$stage$pg_bindir/$program" ] || cp "$pg_bindir/$program" "$stage$pg_bindir/"
     done
     link_missing "$pg_bindir" "$stage$pg_bindir"
-    cp "$module" "$stage$lib/"
-    cp "$build/pg_ha_rejoin" "$stage$pg_bindir/"
     link_missing "$lib" "$stage$lib"
-    cp "$root/pg_ha.control" "$root"/pg_ha--*.sql "$stage$share/extension/"
     link_missing "$share/extension" "$stage$share/extension"
     link_missing "$share" "$stage$share"
     locales=$("$pg_bindir/pg_config" --localedir) # the server looks for its translations relative to its program
     if [ ! -e "$stage$locales" ] && [ -d "$locales" ]; then mkdir -p "$stage${locales%/*}" && ln -s "$locales" "$stage$locales"; fi
-    if [ -x "$build/ledger" ]; then cp "$build/ledger" "$stage$pg_bindir/pg_ha_ledger"; fi
-    if [ -x "$build/pg_ha_webhook" ]; then cp "$build/pg_ha_webhook" "$stage$pg_bindir/"; fi # release 1.1 has none
-    if [ -x "$build/pg_hactl" ]; then cp "$build/pg_hactl" "$stage$pg_bindir/"; fi
-    if [ -x "$build/pg_ha_router" ]; then cp "$build/pg_ha_router" "$stage$pg_bindir/"; fi
-    if [ -e "$build/wrong_clock.so" ]; then cp "$build"/{slow_flush,wrong_clock,broken_host}.so "$stage$lib/"; fi
     ln -s "${pg_bindir#/}" "$stage/bin"
     chmod -R a+rX "$stage"
 }

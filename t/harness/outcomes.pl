@@ -72,13 +72,38 @@ subtest 'the time is over' => sub {
     my @result = $harness->run(qw(--until 1 --required 1), map { $harness->file($_ => $flaky) } qw(required other));
     is_deeply([ map { $harness->runs_of($_) } qw(required other) ], [2, 0], 'only the required file runs');
     like($result[2], qr{^ +cases/other.pl .*^1 passed, 0 failed, 1 skipped$}ms, 'the other one counts as skipped');
-    $harness->run(qw(--until 1 --required 1 --deadline 1), $harness->file(late => $flaky));
-    is($harness->runs_of('late'), 0, 'after the deadline, a required file does not start either');
 };
 
+for my $options ('--until 1 --required 1 --deadline 1', '--deadline 1') {
+    my $harness = PgHaHarness->new;
+    my @result = $harness->run(split(' ', $options), $harness->file(late => 'pass()'));
+    is($harness->runs_of('late'), 0, 'after the deadline, a required file does not start either');
+    is_deeply([ @result[0, 1] ], [1, 1], "that fails a run with $options");
+    like($result[2], qr{^FAILED cases/late.pl .*did not run}m, 'and the last lines say so');
+}
+
+subtest 'CPU time' => sub {
+    my $harness = PgHaHarness->new;
+    my $daemon = 'pipe my $in, my $out; if (!fork) { do { 1 for 1 .. 1e5 } until (times)[0] >= 1; exec "true" }';
+    $harness->run('--jobs', 2, $harness->file(cheap => 'pass()'),
+        $harness->file(server => "$daemon close \$out; <\$in>; pass()"));
+    like(PgHaCluster::read_file($harness->dir . '/tap-15/costs.txt'),
+        qr{\Acases/server.pl [1-9]\ncases/cheap.pl \d\n\z},
+        'a file is charged for a process whose end it has not waited for');
+};
+
+{
+    local $ENV{PG_HA_TIMEOUT_FACTOR} = 2.5;
+    my $harness = PgHaHarness->new;
+    my $file = $harness->file(scaled => 'use PgHaTimeouts "scaled"; is(scaled(60), 150); is(scaled(10), 10)');
+    is(($harness->run($file))[0], 0, 'the factor applies to a timeout, but not to an asserted duration');
+    local $ENV{PG_HA_TIMEOUT_FACTOR} = '1e0';
+    is(($harness->run($file))[0], 2, 'an invalid factor is refused');
+}
+
 my $t = PgHaHarness::root() . '/t';
-for my $list (qw(long_tests.txt version_specific.txt)) {
-    my @named = PgHaCluster::read_file("$t/$list") =~ /^([^#\n].*)$/mg;
+for my $list (qw(basic.txt costs.txt version_specific.txt)) {
+    my @named = PgHaCluster::read_file("$t/$list") =~ /^([^#\s]+)/mg;
     is_deeply([ @named ? grep { !-f "$t/$_" } @named : 'no file' ], [], "each file of $list exists");
 }
 done_testing();

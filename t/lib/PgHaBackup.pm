@@ -9,6 +9,7 @@ use warnings;
 use parent 'PgHaCluster';
 use JSON::PP qw(decode_json);
 use PgHaManual;
+use PgHaTimeouts qw(scaled);
 use Test::More;
 
 sub skip_without_pgbackrest {
@@ -56,7 +57,7 @@ sub hactl_command {
 # (exit status, standard output, standard error)
 sub hactl {
     my ($self, $name, @arguments) = @_;
-    return PgHaCluster::run_command(240, $self->hactl_command($name, @arguments));
+    return PgHaCluster::run_command(scaled(240), $self->hactl_command($name, @arguments));
 }
 
 # The arguments: member, exit status, pattern, test name, and those of pg_hactl. Returns the standard output.
@@ -78,7 +79,7 @@ sub run_section {
     $script =~ s/\Q$_\E/$replaced{$_}/g for sort keys %replaced;
     my $command = join ' ', map { $_ eq '@' ? '"$@"' : "'$_'" } $self->hactl_command($name, '@');
     my ($status, $out, $err) =
-        PgHaCluster::run_command(240, 'sh', '-ec', "cd '$self->{dir}'\npg_hactl() { $command; }\n$script");
+        PgHaCluster::run_command(scaled(240), 'sh', '-ec', "cd '$self->{dir}'\npg_hactl() { $command; }\n$script");
     return ($status, "$out$err");
 }
 

@@ -21,8 +21,10 @@ use IO::Socket::INET;
 use POSIX qw(:sys_wait_h setsid);
 use PgHaAsk;
 use PgHaLedger;
+use PgHaProcesses qw(prctl become_subreaper process_state all_processes family descends_from);
 use PgHaSafety;
 use PgHaSession;
+use PgHaTimeouts qw(scaled);
 use Test::More;
 use Time::HiRes qw(time sleep);
 
@@ -43,16 +45,6 @@ sub from_tree { return read_file(tree($_[0])); }
 sub documented_grants { return from_tree('docs/install.md') =~ m{-c "(GRANT EXECUTE ON FUNCTION .*? TO replicator)"}s; }
 
 # ---- this process -----------------------------------------------------------------------------------
-
-sub prctl {
-    my ($option, $value) = @_;
-    my %prctl = ('x86_64' => 157, 'aarch64' => 167, 'i686' => 172, 'riscv64' => 167, 'ppc64le' => 171);
-    my $machine = (POSIX::uname())[4];
-    die "no number of prctl(2) known for $machine\n" unless $prctl{$machine};
-    syscall($prctl{$machine}, $option, $value, 0, 0, 0) == 0 or die "prctl: $!\n";
-}
-
-sub become_subreaper { prctl(36, 1); }    # PR_SET_CHILD_SUBREAPER
 
 # Linux may divide the CPU by sessions, and each process of a server has its own.  In one session, all the test files of a run
 # and their commands would get the share of one such process.
@@ -83,14 +75,6 @@ sub reap {
     while ((my $pid = waitpid(-1, WNOHANG)) > 0) { $exited{$pid} = $?; }
 }
 
-# (state, parent, number of threads)
-sub process_state {
-    my ($pid) = @_;
-    open my $in, '<', "/proc/$pid/stat" or return;
-    my $line = <$in> // return;
-    return $line =~ m{^\d+ \(.*\) (\S) (\d+)(?: \S+){15} (\d+)}s ? ($1, $2, $3) : ();
-}
-
 # A process is shown as a zombie once its first thread has ended. Its other threads still hold its memory, ports and locks.
 sub is_running {
     my ($pid) = @_;
@@ -99,31 +83,14 @@ sub is_running {
     return defined $state && ($state ne 'Z' || $threads > 1);
 }
 
-# The processes and everything below them.
-sub family {
-    my @all = @_;
-    my %children;
-    for my $path (glob '/proc/[0-9]*') {
-        my ($child) = $path =~ m{(\d+)$};
-        my (undef, $parent) = process_state($child) or next;
-        push @{ $children{$parent} }, $child if defined $parent;
-    }
-    for (my $i = 0; $i < @all; ++$i) { push @all, @{ $children{ $all[$i] } // [] }; }
-    return @all;
-}
-
 # Those of these processes that run, and descend from this test.  The kernel reuses a process ID within minutes on a busy
 # machine, so one that was noted earlier may by now belong to a server of another test.
-sub own_processes {
-    my @running = grep { is_running($_) } @_ or return;
-    my %own = map { $_ => 1 } family($$);
-    return grep { $own{$_} && $_ != $$ } @running;
-}
+sub own_processes { return grep { is_running($_) && descends_from($_, $$) } @_; }
 
 # The processes that work in this directory and have lost their parent, with everything below them.
 sub orphans_in {
     my ($directory) = @_;
-    my @inside = grep { index((readlink("/proc/$_/cwd") // '') . '/', "$directory/") == 0 } map { m{(\d+)$} } glob '/proc/[0-9]*';
+    my @inside = grep { index((readlink("/proc/$_/cwd") // '') . '/', "$directory/") == 0 } all_processes();
     my @orphans = grep { ((process_state($_))[1] // 0) == $$ } @inside;
     return @orphans ? family(@orphans) : ();
 }
@@ -180,7 +147,11 @@ sub default_bindir {
 }
 
 # The major version of the PostgreSQL that is tested, or that is there.
-sub major { return (`"${\($_[0] // default_bindir())}/postgres" --version` =~ /PostgreSQL\) (\d+)/)[0]; }
+my %major_of;
+sub major {
+    my $bindir = $_[0] // default_bindir();
+    return $major_of{$bindir} //= (`"$bindir/postgres" --version` =~ /PostgreSQL\) (\d+)/)[0];
+}
 
 # The setting that makes the planner use parallel workers wherever it may.
 sub always_parallel { return major() < 16 ? 'force_parallel_mode' : 'debug_parallel_query'; }
@@ -226,7 +197,7 @@ sub new {
     $ENV{PGCONNECT_TIMEOUT} = 5;
     delete @ENV{qw(PGHOST PGPORT PGUSER PGDATABASE PGOPTIONS PGSERVICE XDG_RUNTIME_DIR)};
     push @clusters, $self;
-    my $limit = $options{limit} // $file_limit;
+    my $limit = int scaled($options{limit} // $file_limit);
     $SIG{ALRM} = sub { $self->give_up("the test file took longer than $limit s"); };
     $SIG{INT} = $SIG{TERM} = sub { exit 1; };
     alarm $limit;
@@ -291,7 +262,7 @@ sub ledger {
 sub must_run {
     my ($self, @command) = @_;
     local $ENV{PGCONNECT_TIMEOUT} = 60;    # a busy machine is no subject here
-    my ($status, $out, $err) = run_command(120, @command);
+    my ($status, $out, $err) = run_command(scaled(120), @command);
     $self->give_up("@command ended with status $status:\n$out$err") if $status != 0;
     return $out;
 }
@@ -794,13 +765,14 @@ sub try_sql {
 sub sql {
     my ($self, $name, $query, $limit) = @_;
     local $ENV{PGCONNECT_TIMEOUT} = 20;    # of a server that answers
-    my ($status, $out, $err) = $self->try_sql($name, $query, $limit);
+    my ($status, $out, $err) = $self->try_sql($name, $query, scaled($limit // 20));
     $self->give_up("on $name: $query\n$err") if $status != 0;
     return $out;
 }
 
 sub until_true {
     my ($self, $limit, $what, $check) = @_;
+    $limit = scaled($limit);
     my $end = time + $limit;
     local $self->{asking} = 1;
     until ($check->()) {
@@ -814,7 +786,7 @@ sub until_true {
 # Until the query answers `expected` (a string or a regular expression).  Passes as a test.
 sub poll {
     my ($self, $name, $query, $expected, $what, $limit, $is_safety) = @_;
-    $limit //= $limit_default;
+    $limit = scaled($limit // $limit_default);
     my $end = time + $limit;
     my $last;
     local $self->{asking} = 1;
@@ -1011,7 +983,8 @@ sub give_up {
 
 sub kill_all_nodes {
     my ($self) = @_;
-    my @all = map { my $pid = $_->{pid}; ($pid ? family($pid) : (), @{ $_->{family} }) } values %{ $self->{nodes} };
+    my @nodes = values %{ $self->{nodes} };
+    my @all = (family(map { $_->{pid} // () } @nodes), map { @{ $_->{family} } } @nodes);
     push @all, grep { defined } map { $_->pid } @{ $self->{helpers} };
     @all = own_processes(@all);
     kill 'KILL', @all if @all;

@@ -6,6 +6,7 @@ package PgHaCtl;
 use strict;
 use warnings;
 use PgHaCluster;
+use PgHaTimeouts qw(scaled);
 use Test::More;
 use Time::HiRes qw(sleep);
 
@@ -18,7 +19,7 @@ sub new {
 sub run {
     my ($self, @arguments) = @_;
     local $ENV{PGCONNECT_TIMEOUT} = 30;    # a busy machine is no subject here
-    return PgHaCluster::run_command(300, $self->{program}, @arguments);
+    return PgHaCluster::run_command(scaled(300), $self->{program}, @arguments);
 }
 
 # It ends with that status and says that; returns its standard output.
@@ -34,7 +35,7 @@ sub says {
 sub comes_to_say {
     my ($self, $status, $pattern, $what, @arguments) = @_;
     my ($got, $out, $err) = $self->run(@arguments);
-    for (my $end = time + 90; time < $end && ($got != $status || "$out$err" !~ $pattern); ($got, $out, $err) = $self->run(@arguments)) { sleep 0.2; }
+    for (my $end = time + scaled(90); time < $end && ($got != $status || "$out$err" !~ $pattern); ($got, $out, $err) = $self->run(@arguments)) { sleep 0.2; }
     ok($got == $status && "$out$err" =~ $pattern, $what)
         or diag("pg_hactl @arguments\nended at last with status $got, expected $status and $pattern:\n$out$err");
     return $out;

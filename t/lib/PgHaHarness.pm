@@ -9,6 +9,7 @@ use Cwd qw(abs_path);
 use File::Basename qw(dirname);
 use File::Temp qw(tempdir);
 use PgHaCluster;
+use PgHaTimeouts qw(scaled);
 
 my $root = abs_path(dirname(__FILE__) . '/../..');
 
@@ -58,7 +59,8 @@ run_tap 15 "${@:2}" >&2 || status=$?
 echo "$status"
 report_results
 END
-    my ($report_status, $out) = PgHaCluster::run_command(280, 'bash', '-c', $script, $root, $self->{dir}, @arguments);
+    my ($report_status, $out) =
+        PgHaCluster::run_command(scaled(280), 'bash', '-c', $script, $root, $self->{dir}, @arguments);
     my ($status, $report) = split /\n/, $out, 2;
     return ($status, $report_status, $report);
 }

@@ -9,6 +9,7 @@ use warnings;
 use parent 'PgHaBackup';
 use PgHaCtl;
 use PgHaSafety;
+use PgHaTimeouts qw(scaled);
 use Test::More;
 
 my %step_number = (check => 1, retire => 2, archive => 3, follow => 4);
@@ -181,7 +182,7 @@ sub run_documented {
     $line .= ' --confirm main' if $line =~ /--cluster/;
     $line .= ' --yes' if $line =~ /cleanup/;
     $line = "export RESTORE=\$\$; exec $line -D " . $self->data($name);
-    my ($status, $out, $err) = PgHaCluster::run_command(240, 'env', "PATH=$self->{bindir}:$ENV{PATH}",
+    my ($status, $out, $err) = PgHaCluster::run_command(scaled(240), 'env', "PATH=$self->{bindir}:$ENV{PATH}",
         "PGHOST=$self->{dir}", 'PGPORT=' . $self->node($name)->{port}, 'sh', '-c', $line);
     return ($status, "$out$err");
 }

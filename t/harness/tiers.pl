@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: PostgreSQL
+#
+# Which tests each tier of scripts/test selects. The basic tier has each guarantee and each command.
+use strict;
+use warnings;
+use FindBin;
+use lib "$FindBin::Bin/../lib";
+use List::Util qw(any uniq);
+use PgHaCluster;
+use PgHaHarness;
+use PgHaTimeouts qw(scaled);
+use Test::More;
+
+chdir PgHaHarness::root() or die "chdir: $!\n";
+
+sub lines_of {
+    my (@command) = @_;
+    my ($status, $out, $err) = PgHaCluster::run_command(scaled(60), @command);
+    return $status == 0 ? split /\n/, $out : die "@command: $err\n";
+}
+sub selected { return lines_of(qw(scripts/test --list), @_); }
+sub sorted { return [ sort @_ ]; }
+sub files { return grep {/[.]pl$/} @_; }
+sub steps { return grep {/^step:/} @_; }
+
+my %tier = map { $_ => [ selected("--$_") ] } qw(basic rest all);
+my @every_file = sort map {s{^t/}{}r} glob 't/*/*.pl';
+my @in_two_parts = map { @{ $tier{$_} } } qw(basic rest);
+is_deeply([ selected() ], $tier{basic}, 'the basic tier is the default');
+is_deeply(sorted(files(@{ $tier{all} })), \@every_file, '--all has every file');
+is_deeply(sorted(files(@in_two_parts)), \@every_file, 'the basic tier and --rest have each file once');
+is_deeply(sorted(uniq(steps(@in_two_parts))), sorted(steps(@{ $tier{all} })), 'and each step');
+is_deeply([ files(selected(qw(--only tap))) ], [ files(@{ $tier{all} }) ], '--only runs a whole step');
+my $others = files(@{ $tier{rest} });
+like($tier{basic}[-1], qr/^left out: .*lint.*sanitizers, $others of/, 'the basic tier names what it leaves out');
+unlike($tier{all}[-1], qr/left out/, '--all leaves nothing out');
+
+my %cost = PgHaCluster::read_file('t/costs.txt') =~ /^(\S+) (\d+)$/mg;
+my @costs = map { $cost{$_} // () } files(@{ $tier{all} });
+is_deeply(\@costs, [ sort { $b <=> $a } values %cost ], 'the most expensive files start first');
+is_deeply([ files(selected(qw(--all --quick))) ], [ grep { ($cost{$_} // 0) <= 20 } files(@{ $tier{all} }) ],
+    '--quick leaves those out');
+
+# -- guarantees and commands
+my $guarantees = join '', PgHaCluster::read_file('docs/guarantees.md') =~ /^[|] guarantee .*\n.*\n((?:[|].*\n)+)/mg;
+
+sub untested_guarantees {
+    my (@files) = @_;
+    my @names = map { ($_, s{/.*}{}r) } @files;
+    my @cells = $guarantees =~ /[|] ([^|]*) [|]$/mg;
+    return grep { my $tests = $_; !any { index($tests, "`$_`") >= 0 } @names } @cells;
+}
+my @basic = files(@{ $tier{basic} });
+is_deeply([ untested_guarantees(@basic) ], [], 'each guarantee has a test in the basic tier');
+is_deeply([ untested_guarantees(grep { $_ ne 'failover/killed.pl' } @basic) ], ['`failover/killed.pl`'],
+    'control: a missing test is found');
+
+my %file_of;
+for (PgHaCluster::read_file('t/basic.txt') =~ /^[^#\n].*/mg) {
+    my ($file, @commands) = split;
+    $file_of{$_} = $file for grep { PgHaCluster::read_file("t/$file") =~ /\b$_\b/ } @commands;
+}
+my @commands = uniq map {/^  pg_hactl (\w+)/} lines_of(PgHaCluster::default_bindir() . '/pg_hactl', '--help');
+is_deeply([ grep { !$file_of{$_} } @commands ], ['upgrade'], 'so has each command that needs only one major version');
+
+# -- --changed
+sub subjects_of {
+    my (@paths) = @_;
+    return join ' ', lines_of('bash', '-c', '. scripts/lib.sh; . scripts/selection.sh; subjects_of "$@"', '-', @paths);
+}
+is(subjects_of('src/witness/main.cpp'), 'unit:witness witness', 'a source file selects its unit tests and its folder');
+is(subjects_of(qw(t/failover/killed.pl t/failover/removed.pl)), 'failover/killed.pl', 'a test selects itself');
+is(subjects_of('t/lib/PgHaGrayFaults.pm'), 'gray/judge_controls.pl gray/judged.pl harness/tiers.pl',
+    'a library, the files that name it or one of its users');
+like(subjects_of('src/new/file.cpp'), qr/^basic.txt /, 'an unknown path, the basic tier');
+my @words = split ' ', PgHaCluster::read_file('t/subjects.txt') =~ s/^#.*//mgr;
+is_deeply([ grep { m{^/} ? !(() = glob ".$_*") : !/:/ && !-e "t/$_" } @words ], [], 'each path of subjects.txt exists');
+done_testing();
