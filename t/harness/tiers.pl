@@ -69,10 +69,10 @@ sub subjects_of {
     return join ' ', lines_of('bash', '-c', '. scripts/lib.sh; . scripts/selection.sh; subjects_of "$@"', '-', @paths);
 }
 is(subjects_of('src/witness/main.cpp'), 'unit:witness witness', 'a source file selects its unit tests and its folder');
-is(subjects_of(qw(t/failover/killed.pl t/failover/removed.pl)), 'failover/killed.pl', 'a test selects itself');
+is(subjects_of(map {"t/failover/$_.pl"} qw(killed removed)), 'failover/killed.pl', 'a test selects itself');
 is(subjects_of('t/lib/PgHaGrayFaults.pm'), 'gray/judge_controls.pl gray/judged.pl harness/tiers.pl',
     'a library, the files that name it or one of its users');
-like(subjects_of('src/new/file.cpp'), qr/^basic.txt /, 'an unknown path, the basic tier');
+like(subjects_of('new_file'), qr/^basic.txt /, 'an unknown path, the basic tier');
 my @words = split ' ', PgHaCluster::read_file('t/subjects.txt') =~ s/^#.*//mgr;
 is_deeply([ grep { m{^/} ? !(() = glob ".$_*") : !/:/ && !-e "t/$_" } @words ], [], 'each path of subjects.txt exists');
 done_testing();
