@@ -70,8 +70,8 @@ std::optional<std::string> configuration_text(const std::string &config_file) {
 }
 
 bool may_set(const std::string &text, const std::string &name) {
-    const auto lower = [](unsigned char c) { return std::tolower(c); };
-    return !std::ranges::search(text, name, {}, lower, lower).empty();
+    const auto same = [](unsigned char a, unsigned char b) { return std::tolower(a) == std::tolower(b); };
+    return std::search(text.begin(), text.end(), name.begin(), name.end(), same) != text.end();
 }
 
 } // namespace pg_ha::cli
