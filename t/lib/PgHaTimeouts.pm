@@ -12,7 +12,7 @@ use Time::HiRes qw(time);
 
 our @EXPORT_OK = qw(measure_factor scaled);
 
-my $usual_seconds = 0.1;    # of one sample, on a machine that needs no more than the timeouts as they are written
+my $usual_seconds = 0.3;    # of one sample, on a machine that needs no more than the timeouts as they are written
 my $max_factor = 5;
 my $asserted_seconds = 10;    # a test that allows no more than this asserts a duration
 
