@@ -67,7 +67,7 @@ std::vector<Plant> every_plant() {
         in_core("rules_not_compared", Bug::rules_not_compared),
         in_core("raise_w_in_record_first", Bug::raise_w_in_record_first),
         in_core("raise_w_without_catch_up", Bug::raise_w_without_catch_up),
-        in_core("hanging_stream_kept", Bug::hanging_stream_kept),
+        in_core("hanging_stream_kept", Bug::hanging_stream_kept, 3840),
         in_core("nobody_is_lost", Bug::nobody_is_lost),
         in_core("leave_in_record_first", Bug::leave_in_record_first),
         in_core("loosen_before_in_force", Bug::loosen_before_in_force),
