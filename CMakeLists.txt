@@ -402,7 +402,7 @@ endif()
 # These mostly wait for servers and other programs.  With -Og they compile in half the time that -O2 takes.
 string(TOUPPER "${CMAKE_BUILD_TYPE}" build_type)
 if("${CMAKE_CXX_FLAGS} ${CMAKE_CXX_FLAGS_${build_type}}" MATCHES "-O[23]")
-  foreach(target pg_ha_cli cli pg_ha_member pg_ha_client pg_ha_rejoin rejoin pg_ha_webhook webhook pg_ha_witness witness)
+  foreach(target pg_ha_cli cli pg_ha_member pg_ha_client pg_ha_rejoin rejoin pg_ha_webhook pg_ha_witness witness)
     if(TARGET ${target})
       target_compile_options(${target} PRIVATE -Og)
     endif()

@@ -73,4 +73,8 @@ pg_version=$major pg_bindir=/usr/lib/postgresql/$major/bin
 stage_postgres "$dir/beside"
 END
 is("$status $output", '0 ', 'a private tree is made without writing to an installed pg_ha');
+
+($status, $output) = run_script(
+    'cmake -S "$tree" -B "$dir/bare" -G Ninja -Dlibcurl_include=OFF -DCMAKE_DISABLE_FIND_PACKAGE_GTest=ON');
+is($status, 0, 'the build can be configured without the libraries that the demo does not install') or diag($output);
 done_testing();
