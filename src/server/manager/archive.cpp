@@ -259,6 +259,14 @@ void pass_over_refused(std::vector<Segment> &segments, Timeline current, Archive
                                                  : again_at;
 }
 
+// PostgreSQL marks the WAL from before archive_mode was on only when it wants to remove it. Until then, the archive would
+// seem to end before that WAL.
+void mark_earlier_wal(const std::vector<Segment> &segments, Timeline current) {
+    for (const Segment &segment : segments)
+        if (const char *name = segment.name.c_str(); segment.timeline == current && !segment.done && !segment.ready)
+            guarded([name] { (void)XLogArchiveCheckDone(name); });
+}
+
 // What is owed at the least, by a server that was promoted before anybody could tell it more: all that it has.
 Lsn owed_unheard() {
     const bool earlier_version = debt.heard - debt.since >= listened_ns;
@@ -366,6 +374,7 @@ ArchiveReport keep_archive_whole(const Snapshot &snapshot, const RetentionSight 
     if (!standby && debt.from == Lsn::none) {
         if (std::exchange(debt.standby, false)) // nobody has said anything: a primary of an earlier version
             forget_archived();
+        mark_earlier_wal(segments, sight.own.timeline);
         pass_over_refused(segments, sight.own.timeline, report);
         Position own = archived_by(segments, sight.own.timeline);
         if (own.timeline == Timeline::none) // no file has a mark: all that had one are archived and removed
