@@ -36,6 +36,7 @@ struct RollingOptions {
     bool lose_slots = false;
     bool ends_lock_holders = false;
     bool dry_run = false;
+    bool restarts_sole_server = false; // although its clients have to wait
 };
 
 constexpr const char *repeat_hint = "Run the same command again afterwards: it continues where it stopped.";
@@ -412,6 +413,10 @@ int RollingRestart::run() {
         std::cout << "no server had to be restarted" << std::endl;
         return exit_done;
     }
+    if (options_.restarts_sole_server && survey.servers.size() == 1) {
+        take(survey, {StepKind::restart, survey.servers.front().name});
+        return exit_done;
+    }
     if (!can_ever_switch_over(survey.view))
         throw Failure("no server could take over from the primary: that requires three voters",
                       "Restart each standby yourself, wait until \"pg_hactl status\" shows that it streams, and "
@@ -438,6 +443,7 @@ int RollingRestart::run() {
 int restart_pending_servers(const Conninfo &conninfo) {
     RollingOptions options;
     options.conninfo = conninfo;
+    options.restarts_sole_server = true;
     return RollingRestart(options).run();
 }
 

@@ -7,7 +7,7 @@
 
 namespace pg_ha::cli {
 
-// As pg_hactl restart --rolling without further options. Throws Failure.
+// As pg_hactl restart --rolling without further options, but a sole server restarts in place. Throws Failure.
 int restart_pending_servers(const Conninfo &conninfo);
 
 } // namespace pg_ha::cli
