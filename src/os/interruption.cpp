@@ -6,7 +6,7 @@
 namespace pg_ha::os {
 
 namespace {
-Interruption *innermost_interruption = nullptr;
+thread_local Interruption *innermost_interruption = nullptr;
 } // namespace
 
 Interruption::Interruption(std::function<std::string()> check)

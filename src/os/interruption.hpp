@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// A condition that ends this process's waits for other programs and servers, besides a request to stop.
+// A condition that ends this thread's waits for other programs and servers, besides a request to stop.
 #pragma once
 
 #include <functional>

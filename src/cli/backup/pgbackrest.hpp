@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Runs pgBackRest. No command line contains a credential, and no process of pgBackRest outlives pg_hactl.
-// Use only the commands and options that "pgbackrest help" lists: a release may remove any other.
+// Depend only on the commands and options that "pgbackrest help" lists: a release may remove any other.
 #pragma once
 
 #include "repository.hpp"
@@ -35,6 +35,7 @@ struct PgBackRestCall {
     bool returns_warnings = false; // as part of the output
     std::string stanza{};          // in place of the repository's
     std::string time_zone = "UTC"; // as the variable TZ; the label of a backup is its local time
+    std::string lock_directory{};  // in place of the repository's
 };
 
 // Returns its output. Throws PgBackRestError with pgBackRest's message, or Failure if it is not installed.

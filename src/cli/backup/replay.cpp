@@ -8,6 +8,7 @@
 #include "os/process.hpp"
 #include "pgbackrest.hpp"
 #include "stored_segment.hpp"
+#include "wal_batch.hpp"
 
 #include <array>
 #include <climits>
@@ -58,7 +59,9 @@ public:
     Replay(const Repository &repository, RestorePlan plan, PrivateServer &server, const RecoveryOptions &options)
         : repository_(repository), plan_(std::move(plan)), server_(server), options_(options),
           progress_("replaying WAL", options.shows_progress),
-          search_(lsn_value(plan_.backup.start_lsn), plan_.time.value_or(end_of_time)) {}
+          search_(lsn_value(plan_.backup.start_lsn), plan_.time.value_or(end_of_time)),
+          prefetch_(repository, {server.directory() + "/prefetch", server.data_directory(), plan_.segment_bytes,
+                                 options.processes}) {}
 
     // Returns true if recovery had to end with the archive.
     bool run() {
@@ -67,8 +70,15 @@ public:
             return false;
         }
         const ServerSettings time = {{"recovery_target_time", format_instant(*plan_.time)}};
-        if (reach(time) || (lacks_later_commit() && !problem_ && plan_.gap.empty() && extend() && reach(time)))
+        if (const std::uint64_t last = plan_.time == end_of_time ? last_record_after_extension() : 0; last != 0) {
+            const bool is_reached = reach({{"recovery_target_lsn", to_string(static_cast<Lsn>(last))}});
+            if (is_reached && !problem_)
+                return true;
+            if (is_reached || !problem_)
+                throw_failure();
+        } else if (reach(time) || (lacks_later_commit() && !problem_ && extend(search_.last_record()) && reach(time))) {
             return false;
+        }
         // PostgreSQL stops only at a commit after the time. Without one, all of the archive is before the time.
         if (!lacks_later_commit())
             throw_failure();
@@ -112,10 +122,25 @@ private:
         return segment_name({timeline, segment}, plan_.segment_bytes);
     }
 
-    bool extend() {
+    // 0 if the last segment does not show it.
+    [[nodiscard]] std::uint64_t last_archived_record() const {
+        const std::string path = plan_.archive_path + "/" + plan_.files.at(plan_.last_segment);
+        std::vector<unsigned char> bytes = read_stored_segment(repository_, path, plan_.segment_bytes);
+        return bytes.empty() ? 0 : last_record_in(bytes);
+    }
+
+    // A recovery that has run past the end would have to fetch and replay all WAL since its last restartpoint again.
+    std::uint64_t last_record_after_extension() {
+        const std::uint64_t last = last_archived_record();
+        return last != 0 && extend(last) ? last_archived_record() : last;
+    }
+
+    bool extend(std::uint64_t last_record) {
+        if (!plan_.gap.empty())
+            return false;
         progress_.end();
         const std::optional<RestorePlan> longer = options_.extend ? options_.extend() : std::nullopt;
-        if (!longer || !longer->lineage.contains(plan_.lineage.timeline, search_.last_record()))
+        if (!longer || !longer->lineage.contains(plan_.lineage.timeline, last_record))
             return false;
         plan_.lineage = longer->lineage;
         plan_.last_segment = longer->last_segment;
@@ -164,6 +189,7 @@ private:
             if (::write(reply.get(), serve(name, server_.data_directory() + "/" + path) ? "0\n" : "1\n", 2) != 2)
                 fail("write to", server_.directory() + "/reply");
         }
+        prefetch_.clear();
         return server_.is_running();
     }
 
@@ -229,7 +255,10 @@ private:
             throw NoDiskSpace("the disk of \"" + server_.data_directory() + "\" has become too full during the replay");
         // Recovery reads ahead, so it may reach its target without this file.
         try {
-            if (!fetch(name, path)) {
+            const auto wanted = [this](std::uint64_t number) {
+                return number <= plan_.last_segment ? name_of(number) : "";
+            };
+            if (!prefetch_.take(segment->number, path, wanted) && !fetch(name, path)) {
                 if (segment->number <= plan_.last_segment)
                     problem_ = Failure("WAL file " + name + " is missing from the archive");
                 return false;
@@ -254,6 +283,7 @@ private:
     const RecoveryOptions &options_;
     ProgressLine progress_;
     TargetSearch search_;
+    WalPrefetch prefetch_;
     std::uint64_t newest_ = plan_.first_segment; // the last segment that was served
     std::optional<Failure> problem_;
 };

@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "wal_batch.hpp"
+
+#include "client/wait.hpp"
+#include "os/descriptor.hpp"
+#include "os/files.hpp"
+#include "os/interruption.hpp"
+#include "pgbackrest.hpp"
+
+#include <algorithm>
+#include <filesystem>
+#include <fstream>
+#include <utility>
+
+namespace pg_ha::cli {
+
+namespace {
+
+// Fewer files are not worth the start of the worker's processes.
+constexpr std::size_t batch_files_min = 4;
+
+// Two batches are on the disk at a time, and together take at most an eighth of its free space.
+std::size_t batch_size_in(const std::string &directory, std::uint64_t segment_bytes) {
+    constexpr std::uint64_t bytes_max = 1U << 30U, files_max = 64;
+    const std::uint64_t bytes = std::min(bytes_max, os::free_bytes(directory) / 16);
+    return std::clamp<std::uint64_t>(bytes / segment_bytes, 1, files_max);
+}
+
+void run_batch(const Repository &repository, PgBackRestCall call, const std::string &directory) {
+    call.command += ":async";
+    call.arguments.insert(call.arguments.begin(), {"--archive-async", "--spool-path=" + directory});
+    call.lock_directory = directory + "/lock";
+    try {
+        run_pgbackrest(repository, call);
+    } catch (const PgBackRestError &) {
+        return; // the plain command reports the error
+    }
+}
+
+void write_unflushed(const std::string &file, std::string_view bytes) {
+    if (!(std::ofstream(file, std::ios::binary) << bytes << std::flush))
+        fail("write", file);
+}
+
+} // namespace
+
+void BackgroundWork::start(std::function<void()> work) {
+    wait();
+    is_canceled_ = false;
+    result_ = std::async(std::launch::async, [this, work = std::move(work)] {
+        const os::Interruption interruption([this] { return is_canceled_ ? "canceled" : ""; });
+        work();
+    });
+}
+
+bool BackgroundWork::is_running() const {
+    return result_.valid() && result_.wait_for(std::chrono::seconds(0)) != std::future_status::ready;
+}
+
+void BackgroundWork::wait() {
+    if (result_.valid())
+        result_.get();
+}
+
+void BackgroundWork::cancel() {
+    is_canceled_ = true;
+    result_ = {}; // waits for the thread
+}
+
+// Among PostgreSQL's temporary files, a batch is in no backup, and the next start removes it.
+WalUpload::WalUpload(const Repository &repository, std::string data_directory, std::uint64_t segment_bytes,
+                     std::function<void()> before_write)
+    : repository_(repository), data_directory_(std::move(data_directory)),
+      directory_(data_directory_ + "/base/pgsql_tmp/pgsql_tmp.pg_ha_copy"),
+      batch_size_(batch_size_in(data_directory_, segment_bytes)), before_write_(std::move(before_write)) {
+    std::filesystem::remove_all(directory_);
+}
+
+std::string WalUpload::batch_directory() const { return directory_ + "/" + std::to_string(batches_); }
+
+// A batch grows for as long as the link is busy with the one before it.
+void WalUpload::add(const std::string &name, std::string_view bytes) {
+    const std::string directory = batch_directory();
+    if (names_.empty()) {
+        os::make_directory(parent_of(directory_), 0700);
+        std::filesystem::create_directories(directory + "/archive_status");
+    }
+    write_unflushed(directory + "/" + name, bytes);
+    write_unflushed(directory + "/archive_status/" + name + ".ready", "");
+    names_.push_back(name);
+    if (names_.size() >= (work_.is_running() ? batch_size_ : std::min(batch_size_, batch_files_min)))
+        send();
+}
+
+void WalUpload::finish() {
+    if (!names_.empty())
+        send();
+    work_.wait();
+    std::filesystem::remove_all(directory_);
+}
+
+void WalUpload::send() {
+    work_.wait();
+    before_write_();
+    work_.start([this, directory = batch_directory(), names = std::exchange(names_, {})] { push(directory, names); });
+    batches_++;
+}
+
+void WalUpload::push(const std::string &directory, const std::vector<std::string> &names) const {
+    if (names.size() >= batch_files_min)
+        run_batch(repository_, {"archive-push", {"--pg1-path=" + data_directory_, directory}}, directory);
+    const std::string files = directory + "/", results = files + "archive/" + repository_.stanza() + "/out/";
+    for (const std::string &name : names)
+        if (!os::exists(results + name + ".ok"))
+            archive_file(repository_, {files + name});
+    std::filesystem::remove_all(directory);
+}
+
+WalPrefetch::WalPrefetch(const Repository &repository, Options options)
+    : repository_(repository), options_(std::move(options)) {
+    clear();
+}
+
+bool WalPrefetch::take(std::uint64_t segment, const std::string &path,
+                       const std::function<std::string(std::uint64_t)> &name_of) {
+    const std::size_t size = batch_size_in(options_.data_directory, options_.segment_bytes);
+    next_ = std::max(next_, segment);
+    if (!work_.is_running() && next_ <= segment + size) {
+        std::vector<std::string> names;
+        while (names.size() < size && !name_of(next_ + names.size()).empty())
+            names.push_back(name_of(next_ + names.size()));
+        if (names.size() >= batch_files_min) {
+            next_ += names.size();
+            wanted_ = {names.begin(), names.end()};
+            work_.start([this, names] { fetch(names); });
+        }
+    }
+    // The worker gives a file its name when it is complete.
+    const std::string name = name_of(segment);
+    const std::string file = options_.directory + "/archive/" + repository_.stanza() + "/in/" + name;
+    if (wanted_.erase(name) > 0)
+        (void)poll_until(no_timeout, [&] { return os::exists(file) || !work_.is_running(); });
+    if (name.empty() || !os::exists(file))
+        return false;
+    const bool is_moved = ::rename(file.c_str(), path.c_str()) == 0; // pg_wal may be on another file system
+    std::filesystem::remove(file);
+    return is_moved;
+}
+
+void WalPrefetch::fetch(const std::vector<std::string> &names) const {
+    PgBackRestCall call = {"archive-get", {"--pg1-path=" + options_.data_directory}};
+    if (repository_.option("process-max").empty())
+        call.arguments.push_back("--process-max=" + std::to_string(options_.processes));
+    call.arguments.insert(call.arguments.end(), names.begin(), names.end());
+    std::filesystem::create_directories(options_.directory + "/archive/" + repository_.stanza() + "/in");
+    run_batch(repository_, call, options_.directory);
+}
+
+// The worker's processes may still be ending, so a file may stay until the copy's directory is removed.
+void WalPrefetch::clear() {
+    work_.cancel();
+    next_ = 0;
+    wanted_.clear();
+    std::error_code ignored;
+    std::filesystem::remove_all(options_.directory, ignored);
+}
+
+} // namespace pg_ha::cli
