@@ -364,6 +364,14 @@ warnings_are_errors() { [ -n "${CI:-}" ] || [ "$(g++ -dumpversion)" = 12 ]; }
 # configure DIRECTORY [OPTION]...
 configure() { cmake -S "$root" -B "$@" -G Ninja -DCMAKE_COMPILE_WARNING_AS_ERROR="$(warnings_are_errors && echo ON || echo OFF)"; }
 
+# For backups to S3 and to a repository host.  Debian has no SeaweedFS, and its sshd would start as a service.
+take_backup_servers() {
+    local prefix=$dir/backup-servers # the servers' user may be unable to read this clone
+    command -v micromamba >/dev/null || return 1
+    [ -x "$prefix/bin/weed" ] || micromamba create -y -q -p "$prefix" -c conda-forge --override-channels seaweedfs openssh || return 1
+    export PG_HA_WEED=$prefix/bin/weed PG_HA_SSHD=$prefix/bin/sshd
+}
+
 # make_module [TARGET]...: the server module.  A PostgreSQL that was built elsewhere may name a compiler that is not here.
 # Objects made for another major version go first.
 make_module() {

@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use JSON::PP qw(decode_json);
 use PgHaBackup;
+use PgHaS3;
 use Test::More;
 
 plan(skip_all => 'needs SeaweedFS and sshd from conda-forge') unless $ENV{PG_HA_WEED} && $ENV{PG_HA_SSHD};
@@ -26,23 +27,9 @@ sub write_program {
 }
 
 sub start_s3 {
-    $cluster->must_run(qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost),
-        '-addext', 'subjectAltName=DNS:localhost', '-keyout', "$dir/s3.key", '-out', "$dir/s3.crt");
-    my $keys = join ',', map { qq({"accessKey": "$_", "secretKey": "$secrets{$_}"}) } sort keys %secrets;
-    PgHaCluster::write_file("$dir/s3.json",
-        qq({"identities": [{"name": "test", "credentials": [$keys], "actions": ["Admin", "Read", "Write", "List"]}]}));
-    mkdir "$dir/weed" or die "$dir/weed: $!\n";
-    my %port;
-    @port{qw(master.port master.port.grpc volume.port volume.port.grpc filer.port filer.port.grpc s3.port.grpc)} =
-        @weed_ports;
-    $cluster->start_program('weed', $ENV{PG_HA_WEED}, "-logdir=$dir/weed", 'server', "-dir=$dir/weed",
-        qw(-ip=127.0.0.1 -ip.bind=127.0.0.1 -master.telemetry=false -master.volumeSizeLimitMB=64 -volume.max=30),
-        qw(-s3 -s3.port.iceberg=0), "-s3.port=$s3_port", (map { "-$_=$port{$_}" } sort keys %port),
-        "-s3.config=$dir/s3.json", "-s3.cert.file=$dir/s3.crt", "-s3.key.file=$dir/s3.key",
-        "-s3.localSocket=$dir/s3.sock", "-filer.localSocket=$dir/filer.sock");
-    my @curl = (qw(curl -fsS --noproxy * --aws-sigv4 aws:amz:us-east-1:s3 -X PUT), '--cacert', "$dir/s3.crt",
-        '-u', "first:$secrets{first}", "https://localhost:$s3_port/backups");
-    $cluster->until_true(120, 'the bucket exists', sub { (PgHaCluster::run_command(20, @curl))[0] == 0 });
+    my $s3 = PgHaS3->new(dir => $dir, ports => [ $s3_port, @weed_ports ], keys => \%secrets);
+    $cluster->start_program('weed', $s3->server_command);
+    $cluster->must_run($s3->bucket_command('backups'));
     return;
 }
 

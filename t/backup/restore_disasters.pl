@@ -99,14 +99,15 @@ is($cluster->sql('london', 'SELECT members FROM ha_cluster'), 2, 'it does not be
 safety(is($cluster->rows('paris'), '1 3', 'and gets no WAL'));
 $cluster->archive_all('london');
 
-# -- all hosts are lost
+# -- all hosts are lost, and a script has the commands of release 1.4
 $cluster->power_off;
 $cluster->must_run('rm', '-rf', map { glob "$dir/$_ $dir/$_.pg_ha $dir/$_.restore $dir/$_.tablespaces $dir/${_}_*" }
         $cluster->names);
 mkdir "$dir/london_late" or die "mkdir: $!\n";
 $cluster->initdb("$dir/london");
-for my $command ($cluster->documented_commands('After the loss of all hosts')) {
-    my @words = map { $_ eq '/mnt/backups' ? $cluster->repository : $_ } split ' ', $command =~ s/^sudo pg_hactl //r;
+for my $command ('backup setup --attach --repository /mnt/backups', 'restore --cluster --all-hosts-lost --to latest',
+    'create', 'backup setup --repository /mnt/backups --take-over') {
+    my @words = map { $_ eq '/mnt/backups' ? $cluster->repository : $_ } split ' ', $command;
     my @confirmation = $words[0] eq 'restore' ? qw(--confirm main) : ();
     my ($status, $out, $err) = $cluster->hactl('london', @words, @confirmation);
     is($status, 0, $command) or $cluster->give_up("$out$err");

@@ -101,13 +101,8 @@ is(decode_json($output)->{second_backups}{last_backup_label}, $first_label, 'the
 # -- the first repository expires no WAL that a slow copy still needs
 $site->freeze;
 write_wal();
-$cluster->start_program('waiting', 'sh', '-c', '"$@"; echo "status $?"', 'sh',
-    $cluster->hactl_command($primary, qw(backup now)));
-my $backup_log = sub { -e "$dir/waiting.log" ? PgHaCluster::read_file("$dir/waiting.log") : '' };
-$cluster->until_true(120, 'the backup waits or ends', sub { $backup_log->() =~ /^waiting for the second|^status/m });
+says(0, qr/keeping the expired WAL/, 'an expiry leaves WAL for the copy', qw(backup now));
 $site->thaw;
-$cluster->until_true(120, 'the backup ends', sub { $backup_log->() =~ /^status/m });
-like($backup_log->(), qr/^waiting for the second repository.*^status 0/ms, 'an expiry waits for the copy');
 
 # -- an outage with a failover
 $site->disconnect;
@@ -126,7 +121,7 @@ wait_for_copy('the new primary copies what both have archived meanwhile');
 is(sql(q{SELECT count(*) FROM ha_second_backup_history WHERE outcome <> 'ok'}), 0, 'there is no gap');
 restores_mark(1, 'a time of the outage is restorable', $in_outage);
 
-# -- a hang that outlasts the first repository's retention
+# -- a hang during which the first repository needs its space
 my $before_gap = mark(2);
 wait_for_copy('a later time is copied');
 sql(q{SELECT ha_config_set('pg_ha.backup_stall_timeout', '3s')});
@@ -137,8 +132,8 @@ write_wal();
 $cluster->poll(standby(), $copy_problem, qr/keeps failing/, 'a copy that hangs is ended and reported', 300);
 sql(q{SELECT ha_config_set('pg_ha.backup_stall_timeout', NULL)});
 my $position = sql('SELECT pg_current_wal_lsn()');
-says(0, qr/may lack WAL that expires now.*is done|is done.*may lack WAL/s, 'the local backups continue',
-    qw(backup now));
+says(0, qr/is done.*keeping the expired WAL/s, 'the local backups continue', qw(backup now));
+says(0, qr/may lack WAL that expires now/, 'the user gives that WAL up', qw(backup expire --yes));
 $cluster->poll($primary, "SELECT (SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name ~ 'ready'),
     (SELECT count(*) FROM pg_replication_slots WHERE restart_lsn < '$position')", '0|0',
     'no archive mark and no slot keeps WAL on the primary');
@@ -167,14 +162,11 @@ is((PgHaCluster::run_command(60, qw(grep -rlsF -e), 'another passphrase', '-e', 
 $cluster->power_off;
 $cluster->must_run('rm', '-rf', $cluster->repository, map { glob "$dir/$_ $dir/$_.pg_ha" } $cluster->names);
 $primary = 'london';
-for my $command (PgHaManual::commands_of('docs/restore.md', 'After the loss of the first repository too')) {
-    my $line = $command->{text} =~ s/^sudo pg_hactl |\\\n//gr =~ s/ +/ /gr;
-    $line =~ s/\Q$_\E/$manual_words{$_}/ for keys %manual_words;
-    if ($line eq 'create') { $cluster->create_member($primary); next; }
-    my @words = (split(' ', $line), $line =~ /^restore/ ? qw(--confirm main) : ());
-    ($status, my @output) = $cluster->hactl($primary, @words);
-    is($status, 0, $command->{text}) or $cluster->give_up("@output");
-}
+says(0, qr/now uses/, 'a new host attaches the second repository', qw(backup setup --attach), $site->arguments);
+says(0, qr/data is restored/, 'and restores', qw(restore --cluster --all-hosts-lost --to latest --confirm main));
+$cluster->create_member($primary);
+says(0, qr/are set up/, 'it gets a new first repository', qw(backup setup --repository), $cluster->repository);
+says(0, qr/is set up/, 'and takes the second one over', qw(backup setup --second --take-over), $site->arguments);
 $cluster->join_member($_, $primary) for qw(paris rome);
 $primary = $cluster->wait_whole;
 $cluster->ledger->verify($primary);

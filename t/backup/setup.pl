@@ -70,7 +70,12 @@ $cluster->hactl_says('paris', 0,
 my $primary = current_primary();
 my ($standby) = grep { $_ ne $primary && $_ ne 'rome' } $cluster->names;
 my $version = $cluster->sql($primary, 'SELECT version FROM ha_config_current');
-section_says($standby, 'Setting up', qr/backups are set up/);
+my ($absent) = grep { $_ ne $primary && $_ ne $standby } $cluster->names;
+$cluster->stop($absent);
+section_says($standby, 'Setting up', qr/\A(?!.*testing).*backups are set up/s);
+$cluster->hactl_says($standby, 3, qr/cannot be tested on $absent/, 'a change needs all members', @setup, qw(--keep-full 3));
+$cluster->start($absent);
+$cluster->wait_whole;
 is($cluster->sql($primary, 'SELECT version FROM ha_config_current'), $version, 'a repeated setup changes nothing');
 $cluster->hactl_says($standby, 1, qr/on the primary, which is $primary/, 'a standby names the primary', qw(backup now));
 manual_shows('docs/backups.md', qr/^label/m,
@@ -156,7 +161,7 @@ $cluster->{nodes}{fresh} = { data => "$dir/fresh", port => 1 };
 $cluster->hactl_says('fresh', 1, qr/knows no backup repository.*--attach/s, 'a new host has none', qw(backup list));
 $cluster->hactl_says('fresh', 1, qr/could not read the backup repository/, 'it needs the passphrase',
     @setup, '--attach');
-my ($status, $output) = $cluster->run_section('fresh', 'After the loss of all hosts',
+my ($status, $output) = $cluster->run_section('fresh', 'Attaching a repository',
     '/mnt/backups' => "$repository --secrets secrets");
 like($output, qr/^$backups[1]{label} +diff/m, 'with it, a new host lists the backups');
 delete $cluster->{nodes}{fresh};

@@ -48,8 +48,8 @@ sub setup_command {
 
 # Only the test's own sessions are let in without a password.
 sub create_member {
-    my ($self, $name) = @_;
-    $self->must_run($self->setup_command($name, 'create'));
+    my ($self, $name, @arguments) = @_;
+    $self->must_run($self->setup_command($name, 'create', @arguments));
     $self->adopt($name);
     my $rules = $self->data($name) . '/pg_hba.conf';
     PgHaCluster::write_file($rules, "host all postgres 127.0.0.1/32 trust\n" . PgHaCluster::read_file($rules));

@@ -17,8 +17,8 @@ my $site = PgHaOffSite->new($cluster);
 sub must { my (@arguments) = @_; return $cluster->must_run($cluster->hactl_command('london', @arguments)); }
 
 sub second_restores {
-    my ($time, $rows, $what) = @_;
-    my $scratch = decode_json(must(qw(restore --second --json --to), $time));
+    my ($time, $rows, $what, @options) = @_;
+    my $scratch = decode_json(must(qw(restore --second --json --to), $time, @options));
     my $found = $cluster->must_run("$cluster->{bindir}/psql", '-XAt', '-h', $scratch->{host}, '-p', $scratch->{port},
         '-c', q{SELECT string_agg(id::text, ' ' ORDER BY id) FROM ledger});
     must(qw(restore --remove));
@@ -51,6 +51,9 @@ second_follows(3, '1 2 3');
 {
     local $cluster->{bindir} = PgHaUpgrade::bindir('old');
     second_restores($old_time, '1', "it has also got the old version's last WAL");
+    $cluster->hactl_says('london', 1, qr/continues with PostgreSQL ${\PgHaUpgrade::version('new')}.*--major-version/s,
+        'its end does not pass for the latest data', qw(restore --second --to latest));
+    second_restores('latest', '1 2', 'but can be chosen', '--major-version', PgHaUpgrade::version('old'));
 }
 
 $cluster->must_upgrade('london', 'a late rollback works', qw(--rollback --accept-data-loss));

@@ -92,7 +92,7 @@ std::string describe_test(const Recovered &recovered, const CheckedData &checked
     return "Restoring backup " + recovered.backup.label + " (" + format_bytes(recovered.backup.database_bytes) +
            ") and " + format_bytes(recovered.wal_bytes) + " of WAL took " + seconds_text(recovered.seconds()) +
            ".\npg_amcheck has checked " + std::to_string(checked.databases) + " databases in " +
-           seconds_text(checked.seconds) + ".\n";
+           seconds_text(checked.seconds) + ".\n" + recovered.summary.text();
 }
 
 } // namespace pg_ha::cli

@@ -40,7 +40,8 @@ Catalog without_backups(Catalog catalog, const Expiry &expiry) {
 }
 
 void confirm_and_delete(const ExpireOptions &options, const Repository &repository, const Expiry &expiry,
-                        const std::vector<std::string> &unfinished, const std::string &consequence) {
+                        const std::vector<std::string> &unfinished, const std::string &consequence,
+                        const std::optional<std::string> &first_needed = std::nullopt) {
     for (const std::string &label : unfinished)
         std::cout << "delete the files of failed backup " << label << "\n";
     print_deletions(std::cout, "delete", expiry.expired);
@@ -49,7 +50,7 @@ void confirm_and_delete(const ExpireOptions &options, const Repository &reposito
     if (options.consent.dry_run)
         return;
     delete_unfinished_backups(repository, unfinished);
-    delete_backups(repository, expiry.expired, expiry.first_with_wal);
+    delete_backups(repository, expiry.expired, expiry.first_with_wal, first_needed);
     std::cout << "deleted\n";
 }
 
@@ -75,17 +76,20 @@ void expire_on_primary(const ExpireOptions &options) {
     if (left.backups.empty() && !options.label.empty())
         throw Failure("no other backup can be restored up to the present", hint);
     const std::vector<std::string> unfinished = unfinished_backups(host.repository(), view.catalog.info);
-    if (expiry.expired.empty() && unfinished.empty() && left.since == view.span().since) {
+    const std::vector<Backup> &kept = remaining.info.backups;
+    const std::optional<std::string> held = host.first_held_segment();
+    const bool leaves_gap =
+        held && !kept.empty() && std::max(*held, view.catalog.info.oldest_wal) < kept.front().start_wal;
+    if (expiry.expired.empty() && unfinished.empty() && left.since == view.span().since && !leaves_gap) {
         std::cout << "No backup has expired. To delete one earlier, add --backup LABEL.\n";
         return;
     }
-    // It does not wait, because a full repository stops the archiver.
-    if (const std::vector<Backup> &kept = remaining.info.backups;
-        !kept.empty() && view.catalog.info.oldest_wal < kept.front().start_wal)
-        host.warn_unless_copied(kept.front().start_wal, false);
+    // The user may end that hold, because a full repository stops the archiver.
+    if (leaves_gap)
+        std::cerr << "WARNING:  the second repository may lack WAL that expires now, which leaves a gap there\n";
     confirm_and_delete(options, host.repository(), expiry, unfinished,
-                       left.backups.empty() ? ""
-                                            : "The times from " + time_text(left.since) + " on stay restorable.\n");
+                       left.backups.empty() ? "" : "The times from " + time_text(left.since) + " on stay restorable.\n",
+                       leaves_gap ? std::nullopt : held);
 }
 
 // For a cluster that is down because its repository is full. Without the primary's lock, an unfinished backup may still
@@ -95,8 +99,9 @@ void expire_by_force(const ExpireOptions &options) {
     const Repository repository = host_repository(server, options.second.which());
     require_writer(repository, cluster_id_of(server));
     const RepositoryInfo info = read_stanza(repository);
-    confirm_and_delete(options, repository, {.expired = named_backups(info, options.label)}, {},
-                       "With --force, pg_hactl does not check whether a restore needs them.\n");
+    confirm_and_delete(
+        options, repository, {.expired = named_backups(info, options.label)}, {},
+        "With --force, pg_hactl does not check whether a restore or the second repository needs them.\n");
 }
 
 int run_backup_expire(const ExpireOptions &options) {

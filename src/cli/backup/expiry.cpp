@@ -37,10 +37,14 @@ std::uint64_t count_option(const Repository &repository, const char *name) {
 
 } // namespace
 
+std::string interval_setting(std::int64_t seconds) {
+    return seconds % seconds_of_day == 0 ? std::to_string(seconds / seconds_of_day) + "d"
+                                         : std::to_string(seconds) + "s";
+}
+
 Retention read_retention(const Repository &repository, Connection &member, std::uint32_t released_timeline) {
     const Which which = repository.which();
-    const char *setting = which == Which::first ? "pg_ha.backup_retention" : "pg_ha.backup_second_retention";
-    Retention retention = {.seconds = setting_in_seconds(member, setting),
+    Retention retention = {.seconds = setting_in_seconds(member, retention_setting_of(which)),
                            .full_backups = count_option(repository, "repo1-retention-full"),
                            .differential_backups = count_option(repository, "repo1-retention-diff"),
                            .released_timeline = released_timeline};
@@ -82,8 +86,8 @@ std::string retention_warning(const Expiry &expiry, const Retention &retention) 
            " is kept because " + reason;
 }
 
-void delete_backups(const Repository &repository, const std::vector<Backup> &backups,
-                    const std::string &first_with_wal) {
+bool delete_backups(const Repository &repository, const std::vector<Backup> &backups, const std::string &first_with_wal,
+                    const std::optional<std::string> &first_needed) {
     for (const Backup &backup : backups)
         if (std::ranges::count(backups, backup.prior, &Backup::label) == 0)
             run_expire(repository, backup.label, keep_all);
@@ -95,9 +99,13 @@ void delete_backups(const Repository &repository, const std::vector<Backup> &bac
     for (std::vector<Backup> *list : {&info.backups, &info.other_backups})
         std::erase_if(*list, [&](const Backup &backup) { return backup.label < first_with_wal; });
     const auto first = std::ranges::min_element(info.backups, {}, &Backup::start_wal);
-    if (!info.backups.empty() && first == info.backups.begin() &&
-        (!backups.empty() || info.oldest_wal < first->start_wal))
-        run_expire(repository, "", std::ranges::count(all_backups(info), "full", &Backup::type));
+    if (info.backups.empty() || first != info.backups.begin() ||
+        (backups.empty() && info.oldest_wal >= first->start_wal))
+        return true;
+    if (first_needed && *first_needed < first->start_wal)
+        return false;
+    run_expire(repository, "", std::ranges::count(all_backups(info), "full", &Backup::type));
+    return true;
 }
 
 // pgBackRest writes the manifest before it lists the backup.

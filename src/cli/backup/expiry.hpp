@@ -9,6 +9,13 @@
 
 namespace pg_ha::cli {
 
+inline const char *retention_setting_of(Which which) {
+    return which == Which::first ? "pg_ha.backup_retention" : "pg_ha.backup_second_retention";
+}
+
+// As a value of that setting, such as "365d".
+std::string interval_setting(std::int64_t seconds);
+
 // From the repository's options, and from the settings and restore tests of the cluster.
 Retention read_retention(const Repository &repository, Connection &member, std::uint32_t released_timeline);
 
@@ -19,8 +26,9 @@ void print_deletions(std::ostream &out, const char *verb, const std::vector<Back
 std::string retention_warning(const Expiry &expiry, const Retention &retention);
 
 // Also deletes the WAL before the oldest backup that is left from `first_with_wal` on, except that of older backups.
-void delete_backups(const Repository &repository, const std::vector<Backup> &backups,
-                    const std::string &first_with_wal);
+// It deletes no WAL at all if the segment `first_needed` would be among it, and then returns false.
+bool delete_backups(const Repository &repository, const std::vector<Backup> &backups, const std::string &first_with_wal,
+                    const std::optional<std::string> &first_needed);
 
 // The labels of the backups that have failed or are still running.
 std::vector<std::string> unfinished_backups(const Repository &repository, const RepositoryInfo &info);

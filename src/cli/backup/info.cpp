@@ -57,11 +57,16 @@ RepositoryInfo info_from(const Json &stanza, int postgres_major) {
         if (system.at("version") == std::to_string(postgres_major))
             current = system;
     info.has_stanza = true;
-    info.is_last_system = current == stanza.at("db").back();
+    std::map<int, int> majors; // by the system's ID
+    for (const Json &system : stanza.at("db"))
+        majors[system.at("id")] = static_cast<int>(number(system.at("version")));
+    if (current != stanza.at("db").back())
+        info.continuing_major = majors[stanza.at("db").back().at("id")];
     info.system_identifier = current.at("system-id");
-    info.postgres_major = static_cast<int>(number(current.at("version")));
+    info.postgres_major = majors[current.at("id")];
     for (const Json &entry : stanza.at("backup")) {
-        const Backup backup = backup_from(entry);
+        Backup backup = backup_from(entry);
+        backup.postgres_major = majors[entry.at("database").at("id")];
         const bool is_current = entry.at("database").at("id") == current.at("id") && !backup.start_lsn.empty();
         (is_current ? info.backups : info.other_backups).push_back(backup);
     }
@@ -106,6 +111,27 @@ RepositoryInfo read_stanza(const Repository &repository) {
         throw Failure(repository.location() + " has no stanza \"" + repository.stanza() + "\"",
                       "Check that the storage is mounted. If it is lost, run \"pg_hactl backup setup\" again.");
     return info;
+}
+
+RepositoryInfo read_named_stanza(const Repository &repository) {
+    RepositoryInfo info = read_info(repository);
+    if (info.has_stanza)
+        return info;
+    std::string names;
+    for (const std::string &name : list_names(repository, "backup"))
+        if (is_stanza_name(name) && name != repository.stanza())
+            names += (names.empty() ? "" : ", ") + name;
+    throw Failure(repository.location() + " has no stanza \"" + repository.stanza() + "\"",
+                  names.empty() ? "It has no other stanza either. Check --repository, and that the storage is mounted."
+                                : "Choose one of its stanzas with --stanza: " + names + ".");
+}
+
+std::string other_versions_hint(const RepositoryInfo &info) {
+    for (auto backup = info.other_backups.rbegin(); backup != info.other_backups.rend(); ++backup)
+        if (backup->postgres_major != info.postgres_major)
+            return " The stanza has backups of PostgreSQL " + std::to_string(backup->postgres_major) + " up to " +
+                   backup->label + ", which need the pg_hactl of that version.";
+    return "";
 }
 
 } // namespace pg_ha::cli

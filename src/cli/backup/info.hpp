@@ -21,6 +21,7 @@ struct Backup {
     std::int64_t start = 0;
     std::int64_t stop = 0;
 
+    int postgres_major = 0;
     std::uint32_t timeline = 0;
     std::string start_wal, stop_wal; // segment names
     std::string start_lsn, stop_lsn; // "0/3000028"
@@ -39,7 +40,6 @@ inline WallTime first_time(const Backup &backup) { return (backup.stop + 1) * on
 // One database system of a stanza, which gets another one with each "pgbackrest stanza-upgrade".
 struct RepositoryInfo {
     bool has_stanza = false;
-    bool is_last_system = false; // only that one accepts WAL and backups
     std::uint64_t system_identifier = 0;
     int postgres_major = 0;
     std::string archive_id;      // "15-1", the directory in archive/STANZA
@@ -50,6 +50,11 @@ struct RepositoryInfo {
 
     // Segment names, empty if the archive is. The order is by timeline first.
     std::string oldest_wal, newest_wal;
+
+    // The major version of the stanza's last system, which alone accepts WAL and backups. 0 if that is this one.
+    int continuing_major = 0;
+
+    [[nodiscard]] bool is_last_system() const { return has_stanza && continuing_major == 0; }
 };
 
 inline constexpr int last_system = 0;
@@ -61,5 +66,11 @@ RepositoryInfo read_info(const Repository &repository, std::optional<int> postgr
 
 // Also throws Failure if the stanza is missing, as on storage that is not mounted.
 RepositoryInfo read_stanza(const Repository &repository);
+
+// The same for a repository that the user has just named. The hint lists the stanzas that exist.
+RepositoryInfo read_named_stanza(const Repository &repository);
+
+// A sentence about the backups of other major versions, which begins with a space. Empty if there are none.
+std::string other_versions_hint(const RepositoryInfo &info);
 
 } // namespace pg_ha::cli

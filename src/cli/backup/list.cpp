@@ -14,8 +14,10 @@ namespace pg_ha::cli {
 namespace {
 
 void print_backups(const Repository &repository, const RepositoryInfo &info) {
-    std::cout << "stanza " << repository.stanza() << " in " << repository.location()
-              << (repository.option("repo1-cipher-pass").empty() ? "" : ", encrypted") << "\n";
+    std::cout << repository.description() << (repository.option("repo1-cipher-pass").empty() ? "" : ", encrypted")
+              << "\n";
+    if (const std::string others = other_versions_hint(info); !others.empty())
+        std::cout << "This list is that of PostgreSQL " << info.postgres_major << "." << others << "\n";
     if (info.backups.empty()) {
         std::cout << "There is no backup yet. \"pg_hactl backup now"
                   << (repository.which() == Which::second ? " --second" : "") << "\" takes one.\n";
@@ -39,6 +41,7 @@ void print_backups_as_json(const Repository &repository, const RepositoryInfo &i
                             {"stanza", repository.stanza()},
                             {"encrypted", !repository.option("repo1-cipher-pass").empty()},
                             {"config_file", repository.config_file()},
+                            {"postgres_major", info.postgres_major},
                             {"oldest_wal", text_or_null(info.oldest_wal)},
                             {"newest_wal", text_or_null(info.newest_wal)},
                             {"backups", backups}});

@@ -75,7 +75,7 @@ public:
             if (!copy(type_for(read_stanza(repository_))))
                 copy("full");
             confirm();
-            host_.copy_wal(false);
+            host_.copy_wal({});
             host_.archive_history();
             return finish();
         } catch (const Failure &failure) {
@@ -207,12 +207,9 @@ private:
             const Expiry expiry = choose_expiry(view.catalog, view.lineage, retention);
             if (const std::string warning = retention_warning(expiry, retention); !warning.empty())
                 warn(warning);
-            const std::vector<Backup> &backups = view.catalog.info.backups;
-            if (const auto kept = std::ranges::find(backups, expiry.first_with_wal, &Backup::label);
-                kept != backups.end() && view.catalog.info.oldest_wal < kept->start_wal)
-                host_.warn_unless_copied(kept->start_wal, true);
             print_deletions(std::cerr, "deleting the expired", expiry.expired);
-            delete_backups(repository_, expiry.expired, expiry.first_with_wal);
+            if (!delete_backups(repository_, expiry.expired, expiry.first_with_wal, host_.first_held_segment()))
+                std::cerr << "keeping the expired WAL, because the second repository does not have all of it yet\n";
             return !expiry.expired.empty() || view.catalog.info.backups.front().label < expiry.first_with_wal;
         } catch (const PgBackRestError &error) {
             warn(error.what());

@@ -22,9 +22,6 @@ namespace pg_ha::cli {
 
 namespace {
 
-// After that time, the server reports the second repository as behind.
-constexpr std::chrono::minutes copy_timeout{5};
-
 // The name of this member.
 std::string require_primary_here(Cluster &cluster, Connection &local) {
     const Answer known = local.session.ask("SELECT " + local.schema + "ha_is_primary() AS here, name, host FROM " +
@@ -106,10 +103,15 @@ bool PrimaryHost::lock(bool is_scheduled) {
 }
 
 void PrimaryHost::claim() {
-    if (is_second())
-        copy_wal(true);
-    else if (!require_writer(repository_, cluster_id_of(server_)))
-        claim_stanza(repository_, cluster_id_of(server_));
+    copy_wal({.is_thorough = true});
+    claim_stanza(repository_, cluster_id_of(server_), read_retention(repository_, local_, 0).chosen_seconds());
+}
+
+bool PrimaryHost::archiving_fails() {
+    return local_.session
+               .ask("SELECT FROM pg_catalog.pg_stat_archiver"
+                    " WHERE last_failed_time > coalesce(last_archived_time, '-infinity')")
+               .rows() > 0;
 }
 
 // "pg_hactl restore cleanup" writes only to the first repository.
@@ -118,12 +120,12 @@ Retention PrimaryHost::retention() {
         return require_writer(repository, cluster_id_of(server_)).value_or(StanzaWriter{}).released_timeline;
     };
     const std::uint32_t released = released_in(repository_);
-    return read_retention(repository_, local_, is_second() ? released_in(first_) : released);
+    return read_retention(repository_, local_, is_second() && !archiving_fails() ? released_in(first_) : released);
 }
 
 // Two processes that push one file would share its temporary name.
-Fd PrimaryHost::lock_copy() {
-    Fd lock(open_lock_file(repository_, "copy.lock"));
+Fd lock_copy(const Repository &second) {
+    Fd lock(open_lock_file(second, "copy.lock"));
     const auto is_locked = [&] { return try_lock(lock.get(), LOCK_EX, "copy.lock"); };
     if (!poll_until(std::chrono::seconds(5), is_locked)) { // a short wait is not worth a message
         std::cerr << "waiting for the copy of WAL to the second repository\n";
@@ -162,26 +164,31 @@ bool PrimaryHost::wait_for_other_backup(bool is_scheduled) {
     }
 }
 
-void PrimaryHost::copy_wal(bool is_thorough) {
+void PrimaryHost::copy_wal(CopyScope scope) {
     if (!is_second())
         return;
     if (is_injected("copy_retains_wal"))
         local_.session.ask("SELECT pg_create_physical_replication_slot('copy', true)"
                            " WHERE 'copy' NOT IN (SELECT slot_name FROM pg_replication_slots)");
-    const Fd lock = lock_copy();
+    const Fd lock = lock_copy(repository_);
     const Lineage lineage = local_lineage(server_.directory, insertion_timeline(local_.session));
     const auto require_primary = [this] {
         if (!is_still_primary())
             throw Failure(member_ + " is no longer the primary");
     };
+    const bool reads_pg_wal = scope.includes_unarchived || archiving_fails();
+    const std::uint64_t end =
+        reads_pg_wal ? lsn_value(local_.session.value("SELECT pg_catalog.pg_current_wal_flush_lsn()")) / segment_bytes()
+                     : first_unarchived_segment(lineage);
     cli::copy_wal({.first = first_,
                    .second = repository_,
                    .cluster = cluster_id_of(server_),
                    .data_directory = server_.directory,
                    .lineage = lineage,
                    .segment_bytes = segment_bytes(),
-                   .first_unarchived = first_unarchived_segment(lineage),
-                   .is_thorough = is_thorough,
+                   .first_unarchived = end,
+                   .is_thorough = scope.is_thorough,
+                   .reads_pg_wal = reads_pg_wal,
                    .require_primary = require_primary,
                    .report_gap = [this](const std::string &reason) { record_gap(reason); }});
 }
@@ -200,28 +207,28 @@ void PrimaryHost::record_gap(const std::string &reason) {
         throw Failure(reason);
 }
 
-void PrimaryHost::warn_unless_copied(const std::string &segment, bool may_wait) {
-    const std::optional<Repository> second =
-        read_repository(repository_.state_directory, repository_id_of(local_.session, Which::second));
-    if (is_second() || !second)
-        return;
-    const auto is_copied = [&] { return first_uncopied_segment(*second) >= segment; };
-    const auto has_problem = [this] {
-        return local_.session.value("SELECT pg_catalog.count(problem) FROM " + local_.schema +
-                                    "ha_health WHERE \"check\" = 'second_restorable_lag_seconds'") != "0";
-    };
-    if (may_wait && !is_copied()) {
-        std::cerr << "waiting for the second repository to get the WAL that expires\n";
-        (void)poll_until(copy_timeout, [&] { return is_copied() || has_problem(); });
-    }
-    if (!is_copied())
-        std::cerr << "WARNING:  the second repository may lack WAL that expires now, which leaves a gap there\n";
+// A member that has not copied yet holds all WAL. The hold's limit counts from the second repository's last sign of
+// life.
+std::optional<std::string> PrimaryHost::first_held_segment() {
+    const Repository second = {first_.state_directory, repository_id_of(local_.session, Which::second), {}};
+    if (is_second() || second.id.empty())
+        return std::nullopt;
+    const std::string seconds = local_.session.value(
+        "SELECT (pg_catalog.date_part('epoch', pg_catalog.now()) - pg_catalog.date_part('epoch', greatest("
+        "pg_catalog.to_timestamp($1), restorable_to, (SELECT pg_catalog.max(finished_at) FROM " +
+            local_.schema + "ha_second_backup_history WHERE outcome = 'ok'))))::pg_catalog.int8 FROM " + local_.schema +
+            "ha_second_backups",
+        {std::to_string(second.setup_time())});
+    if (std::stoll(seconds) <= hold_limit / one_second)
+        return first_uncopied_segment(second, cluster_id_of(server_));
+    std::cerr << "WARNING:  no WAL is kept for the second repository, which has been unusable for 30 days\n";
+    return std::nullopt;
 }
 
 // This also replaces a damaged file.
 void PrimaryHost::archive_history() {
     const std::string file = server_.directory + "/pg_wal/" + history_file_name(insertion_timeline(local_.session));
-    const Fd lock = is_second() ? lock_copy() : Fd(-1);
+    const Fd lock = is_second() ? lock_copy(repository_) : Fd(-1);
     if (os::exists(file))
         archive_file(repository_, {"--pg1-path=" + server_.directory, file});
 }
@@ -257,7 +264,8 @@ ArchiveView PrimaryHost::read_archive_view() {
     std::optional<std::uint64_t> first_unarchived;
     if (!is_second())
         first_unarchived = first_unarchived_segment(lineage);
-    else if (const auto uncopied = parse_segment(first_uncopied_segment(repository_), segment_bytes());
+    else if (const auto uncopied =
+                 parse_segment(first_uncopied_segment(repository_, cluster_id_of(server_)), segment_bytes());
              uncopied && raw(uncopied->timeline) == lineage.timeline_of(uncopied->number, segment_bytes()))
         first_unarchived = uncopied->number;
     ArchiveView view = {lineage, first_unarchived, read_catalog(repository_, read_stanza(repository_))};

@@ -21,6 +21,14 @@ struct ArchiveView {
     [[nodiscard]] RestorableSpan span() const { return restorable_span(catalog, lineage.timeline, first_unarchived); }
 };
 
+struct CopyScope {
+    bool is_thorough = false;         // as in WalCopyTask
+    bool includes_unarchived = false; // even if the archiver has not failed
+};
+
+// Waits until no other process of this host copies WAL.
+Fd lock_copy(const Repository &second);
+
 // All methods throw Failure.
 class PrimaryHost {
 public:
@@ -34,7 +42,7 @@ public:
     // the first repository, it ends a backup that hangs. A scheduled run returns false instead of waiting long.
     bool wait_for_other_backup(bool is_scheduled);
 
-    // Refuses if another cluster writes to the stanza. A stanza of release 1.2 gets its record here. A second
+    // Refuses if another cluster writes to the stanza. It records the current retention there. A second
     // repository also gets all WAL that it lacks.
     void claim();
 
@@ -45,11 +53,10 @@ public:
     void archive_history();
 
     // Does nothing for the first repository. It records a gap as a failed check.
-    void copy_wal(bool is_thorough);
+    void copy_wal(CopyScope scope);
 
-    // Before the first repository expires the WAL that precedes this segment: warns if the second repository lacks
-    // it. With may_wait, a working copy first gets some minutes.
-    void warn_unless_copied(const std::string &segment, bool may_wait);
+    // The first repository keeps the WAL from this segment on for the second, whatever its retention is.
+    std::optional<std::string> first_held_segment();
 
     ArchiveView read_archive_view();
 
@@ -63,7 +70,7 @@ public:
 private:
     [[nodiscard]] bool is_second() const { return repository_.which() == Which::second; }
     Repository repository_for(Which which);
-    Fd lock_copy();
+    bool archiving_fails();
     void record_gap(const std::string &reason);
     std::uint64_t segment_bytes();
     std::uint64_t first_unarchived_segment(const Lineage &history);

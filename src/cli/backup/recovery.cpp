@@ -77,7 +77,8 @@ void mark_new_timeline(const std::string &data_directory) {
         if (is_history_file(name))
             newest = name;
     const std::string file = data_directory + "/pg_wal/" + newest;
-    os::write_file(file, os::read_whole_file(file) + restore_mark + "\n");
+    os::write_file(file, os::read_whole_file(file) + restore_mark + "\n" + restore_time_mark +
+                             format_instant(current_instant()) + "\n");
 }
 
 // The server must be stopped.
@@ -127,7 +128,7 @@ Recovered recover_backup(const Repository &repository, const RestorePlan &plan, 
     recovered.reached_end_of_archive = replayed.reached_end_of_archive;
     recovered.replay_seconds = seconds_since(start) - recovered.restore_seconds;
     recovered.wal_bytes = replayed.wal_bytes;
-    recovered.last_commit = replayed.search.times().last_commit;
+    recovered.summary = {repository, plan.backup.label, replayed.search.times().last_commit};
     return recovered;
 }
 

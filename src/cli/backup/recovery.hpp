@@ -5,12 +5,13 @@
 #pragma once
 
 #include "replay.hpp"
+#include "restore_summary.hpp"
 
 namespace pg_ha::cli {
 
 struct Recovered {
     Backup backup; // the plan's, or one of its fallbacks
-    std::optional<WallTime> last_commit;
+    RestoreSummary summary;
     double restore_seconds = 0;
     double replay_seconds = 0;
     std::uint64_t wal_bytes = 0;

@@ -42,9 +42,7 @@ LocalServer rehearsal_host(const RehearsalOptions &options) {
 Repository rehearsal_repository(const RehearsalOptions &options, const LocalServer &host, const std::string &scratch) {
     if (options.changes.location.empty())
         return restore_source(host, options.goal.overrides.second.which());
-    const std::string id =
-        new_repository_id(options.stanza.empty() ? "main" : options.stanza, Which::first, std::nullopt);
-    return install_repository({"", id, changed_options({}, options.changes)}, scratch + "/state");
+    return install_repository(options.repository_in(scratch + "/state"), scratch + "/state");
 }
 
 void rehearse(const RehearsalOptions &options, Rehearsal &result) {
@@ -54,9 +52,7 @@ void rehearse(const RehearsalOptions &options, Rehearsal &result) {
     PrivateServer &server = scratch.server();
     const Repository repository = rehearsal_repository(options, host, server.directory());
     require_reachable(repository);
-    if (!read_info(repository).has_stanza)
-        throw Failure(repository.location() + " has no stanza \"" + repository.stanza() + "\"",
-                      "Check --repository and --stanza.");
+    read_named_stanza(repository);
     result.plan = plan_restore(repository, options.goal);
     print_warnings(result.plan);
     check_disk_space(result.plan, server.directory(), "Free some space, or name another file system with --directory.");
@@ -70,15 +66,15 @@ void rehearse(const RehearsalOptions &options, Rehearsal &result) {
 Json rehearsal_json(const Rehearsal &result, const std::string &error) {
     const Recovered &recovered = result.recovered;
     const auto if_checked = [&](const Json &value) { return result.checked.databases > 0 ? value : Json(); };
-    return {{"outcome", error.empty() ? "ok" : "failed"},
-            {"backup", text_or_null(recovered.backup.label)},
-            {"timeline", if_checked(result.plan.lineage.timeline)},
-            {"last_commit", text_or_null(recovered.last_commit ? format_instant(*recovered.last_commit) : "")},
-            {"restore_seconds", if_checked(recovered.seconds())},
-            {"check_seconds", if_checked(result.checked.seconds)},
-            {"wal_bytes", if_checked(recovered.wal_bytes)},
-            {"databases", if_checked(result.checked.databases)},
-            {"error", text_or_null(error)}};
+    return recovered.summary.added_to({{"outcome", error.empty() ? "ok" : "failed"},
+                                       {"backup", text_or_null(recovered.backup.label)},
+                                       {"timeline", if_checked(result.plan.lineage.timeline)},
+                                       {"restore_seconds", if_checked(recovered.seconds())},
+                                       {"replay_seconds", if_checked(recovered.replay_seconds)},
+                                       {"check_seconds", if_checked(result.checked.seconds)},
+                                       {"wal_bytes", if_checked(recovered.wal_bytes)},
+                                       {"databases", if_checked(result.checked.databases)},
+                                       {"error", text_or_null(error)}});
 }
 
 int run_rehearsal(RehearsalOptions options) {
@@ -96,8 +92,6 @@ int run_rehearsal(RehearsalOptions options) {
         return exit_done;
     }
     std::cout << describe_test(result.recovered, result.checked);
-    if (const std::optional<WallTime> last = result.recovered.last_commit)
-        std::cout << "The last restored commit is from " << describe_instant(*last, current_instant()) << ".\n";
     std::cout << "The rehearsal has passed, and its copy is removed.\n";
     return exit_done;
 }
@@ -126,11 +120,8 @@ Action backup_rehearse_command(CommandLine &line) {
     });
     options.check(line);
     options.goal.overrides.finish(line);
-    if (const char *given = RepositoryArguments::any_given(line); given != nullptr && !line.given("repository"))
-        line.misuse(std::string("--") + given + " needs --repository");
     const Which which = options.goal.overrides.second.which();
-    if (which == Which::second && line.given("repository"))
-        line.misuse("--second cannot be combined with --repository, which can name either repository");
+    RepositoryArguments::check_names_source(line, which);
     options.goal.time = parse_target_time(time, current_instant());
     options.data_directory = absolute_if_given(options.data_directory);
     options.parent = absolute_if_given(options.parent);

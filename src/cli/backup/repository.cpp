@@ -7,6 +7,7 @@
 #include "net/repository_transfer.hpp"
 #include "os/files.hpp"
 
+#include <filesystem>
 #include <iostream>
 #include <sstream>
 
@@ -30,6 +31,8 @@ bool is_our_command(const std::string &command) {
 }
 
 std::string Repository::stanza() const { return std::string(stanza_in(id)); }
+
+std::uint64_t Repository::setup_time() const { return number(age_of(id).substr(1, repository_time_digits)); }
 
 std::string Repository::config_file() const {
     return is_staged ? staged_repository_path(state_directory, id) : repository_path(state_directory, id);
@@ -56,10 +59,16 @@ std::string Repository::location() const {
     return "ssh://" + option("repo1-host-user") + "@" + host_and_port(host, port) + path;
 }
 
+std::string Repository::description() const { return "stanza " + stanza() + " in " + location(); }
+
+// A link or a second mount gives a directory another path.
 bool Repository::has_stanza_of(const Repository &other) const {
     const auto is_alike = [&](const char *name) { return option(name) == other.option(name); };
-    return location() == other.location() && stanza() == other.stanza() && is_alike("repo1-s3-endpoint") &&
-           is_alike("repo1-azure-account");
+    const std::string here = location(), there = other.location();
+    std::error_code missing;
+    return stanza() == other.stanza() && is_alike("repo1-s3-endpoint") && is_alike("repo1-azure-account") &&
+           (here == there ||
+            (here.starts_with('/') && there.starts_with('/') && std::filesystem::equivalent(here, there, missing)));
 }
 
 // PostgreSQL runs both commands in the data directory.
@@ -167,7 +176,7 @@ Repository restore_source(const LocalServer &server, Which which) {
         read_repository(own.state_directory, os::read_for_edit(attachment_file(own)));
     if (!attached)
         return own;
-    std::cerr << "WARNING:  reading the attached stanza " << attached->stanza() << " in " << attached->location()
+    std::cerr << "WARNING:  reading the attached " << attached->description()
               << ", not the cluster's\nHINT:  \"pg_hactl backup setup --detach\" ends that.\n";
     return *attached;
 }

@@ -46,6 +46,7 @@ struct Repository {
 
     [[nodiscard]] Which which() const { return which_is(id); }
     [[nodiscard]] std::string stanza() const;
+    [[nodiscard]] std::uint64_t setup_time() const; // in seconds since 1970
     [[nodiscard]] std::string config_file() const;
 
     // For its locks and temporary files, so that no run waits for the other repository.
@@ -53,6 +54,7 @@ struct Repository {
 
     [[nodiscard]] std::string option(const std::string &name) const; // empty if it is not set
     [[nodiscard]] std::string location() const;                      // as "backup setup" takes it
+    [[nodiscard]] std::string description() const;                   // "stanza main in /mnt/backups"
     [[nodiscard]] bool has_stanza_of(const Repository &other) const; // whatever the other options are
 
     // The cluster-wide settings that make the members archive to it and take backups.

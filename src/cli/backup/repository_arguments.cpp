@@ -37,6 +37,19 @@ void RepositoryArguments::read_secrets() {
                                               : os::read_limited(secrets_file, secrets_bytes_max));
 }
 
+void RepositoryArguments::check_names_source(const CommandLine &line, Which which) {
+    if (const char *given = any_given(line); given != nullptr && !line.given("repository"))
+        line.misuse(std::string("--") + given + " needs --repository");
+    if (which == Which::second && line.given("repository"))
+        line.misuse("--second cannot be combined with --repository, which can name either repository");
+}
+
+Repository RepositoryArguments::repository_in(const std::string &state_directory) const {
+    return {state_directory,
+            new_repository_id(stanza.empty() ? "main" : stanza, Which::first, newest_repository(state_directory)),
+            changed_options({}, changes), true};
+}
+
 const char *RepositoryArguments::any_given(const CommandLine &line) {
     for (const char *name : {"repository", "stanza", "secrets", "s3-endpoint", "s3-region", "option"})
         if (line.given(name))
@@ -47,7 +60,7 @@ const char *RepositoryArguments::any_given(const CommandLine &line) {
 std::string new_repository_id(const std::string &stanza, Which which, const std::optional<Repository> &newest) {
     auto time = static_cast<std::uint64_t>(std::time(nullptr));
     if (newest)
-        time = std::max(time, number(newest->id.substr(newest->stanza().size() + 1, repository_time_digits)) + 1);
+        time = std::max(time, newest->setup_time() + 1);
     std::string id = stanza + "-" + std::to_string(time) + "-";
     if (which == Which::second)
         id += second_repository_mark;

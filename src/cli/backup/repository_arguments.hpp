@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The options that name a repository, for pg_hactl backup setup and rehearse, and the first contact with it.
+// The options that name a repository, for a setup or a restore, and the first contact with it.
 #pragma once
 
 #include "cli/command/command_line.hpp"
@@ -18,6 +18,12 @@ struct RepositoryArguments {
 
     // Root calls this before it becomes the server's user.
     void read_secrets();
+
+    // For a restore, which inherits no option: refuses an incomplete repository, and one beside --second.
+    static void check_names_source(const CommandLine &line, Which which);
+
+    // The repository that these options alone describe. It is staged, and has no file yet.
+    [[nodiscard]] Repository repository_in(const std::string &state_directory) const;
 
     // The name of one of these options that was given, or null.
     static const char *any_given(const CommandLine &line);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "restore_plan.hpp"
 
+#include "cli/host/programs.hpp"
 #include "cli/output/table.hpp"
 #include "injected_bugs.hpp"
 #include "os/files.hpp"
@@ -8,6 +9,7 @@
 
 #include <algorithm>
 #include <iostream>
+#include <utility>
 
 namespace pg_ha::cli {
 
@@ -31,6 +33,8 @@ public:
             plan_.time = time_;
         else if (goal_.point)
             plan_.restore_point = goal_.point->name;
+        if (!is_timed_)
+            require_chosen_version();
         choose_lineage();
         plan_.files = segments_of(plan_.lineage, catalog_.archive);
         choose_backups(candidates());
@@ -40,6 +44,19 @@ public:
     }
 
 private:
+    // The end of this version's WAL is then only the time of an upgrade, or of its rollback.
+    void require_chosen_version() const {
+        if (catalog_.info.continuing_major == 0 || goal_.overrides.major_version != 0 ||
+            !goal_.overrides.backup.empty())
+            return;
+        const std::string own = std::to_string(catalog_.info.postgres_major);
+        const std::string later = std::to_string(catalog_.info.continuing_major);
+        throw Failure(
+            "the stanza continues with PostgreSQL " + later + ", but this pg_hactl belongs to PostgreSQL " + own,
+            "For the newest data, install PostgreSQL " + later + " with pg_ha, and restore with its pg_hactl. " +
+                "For the data from before that change of the version, use --to latest --major-version " + own + ".");
+    }
+
     [[nodiscard]] Lineage current_lineage() const {
         const auto &timelines = catalog_.archive.timelines;
         if (goal_.chosen_timeline != 0 && !timelines.contains(goal_.chosen_timeline))
@@ -118,7 +135,8 @@ private:
         require_history();
         throw Failure((goal_.time ? format_instant(time_) : "the restore point") + " is before the end of " +
                           (wanted.empty() ? "the oldest backup" : "backup " + wanted),
-                      "The earliest time that can be restored is " + format_instant(earliest) + ".");
+                      "The earliest time that can be restored is " + format_instant(earliest) + "." +
+                          other_versions_hint(catalog_.info));
     }
 
     [[nodiscard]] std::uint64_t point_lsn() const { return goal_.point ? goal_.point->lsn : 0; }
@@ -206,6 +224,7 @@ private:
             plan_.early_end = std::max(last, plan_.backup.start * one_second);
             return;
         }
+        require_chosen_version();
         throw NotArchivedYet(
             format_instant(time_) + " is after the end of the archive, and no primary can archive more",
             "The archive has no commit after " + end + ". \"--to latest\" restores all that is archived.");
@@ -226,6 +245,7 @@ void RestoreOverrides::declare(CommandLine &line) {
     line.option("backup", "LABEL", backup, "start from this backup (default: the newest one that restores)");
     line.option("preload", "LIBRARIES", libraries.emplace(),
                 "load these for the replay (default: the preloaded ones that have a WAL resource manager)");
+    line.option("major-version", "N", major_version, "restore this version although the stanza continues in another");
     line.flag("accept-data-loss", accepts_data_loss, "stop at a missing or damaged WAL file, instead of failing");
 }
 
@@ -236,6 +256,9 @@ void RestoreOverrides::finish(const CommandLine &line) {
         accepts_data_loss = true;
     if (line.given("backup") && backup.empty())
         line.misuse("--backup must not be empty");
+    if (line.given("major-version") && std::cmp_not_equal(major_version, local_version() / 10000))
+        line.misuse("this pg_hactl restores only PostgreSQL " + std::to_string(local_version() / 10000) +
+                    "; run the pg_hactl of the version that --major-version names");
 }
 
 RestorePlan choose_plan(const RestoreGoal &goal, const Catalog &catalog) { return Planning(goal, catalog).plan(); }

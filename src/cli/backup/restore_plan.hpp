@@ -27,6 +27,7 @@ struct RestoreOverrides {
     std::optional<std::string> libraries{};
     bool accepts_data_loss = false;
     SecondOption second{};
+    unsigned major_version = 0; // is wanted although the stanza continues in another
 
     bool operator==(const RestoreOverrides &) const = default;
     void declare(CommandLine &line);

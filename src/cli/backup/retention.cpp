@@ -13,9 +13,6 @@ namespace {
 // A second cluster counts as running for so long after its last archived commit.
 constexpr WallTime second_writer_timeout = one_second * 7 * 24 * 3600;
 
-// No hold keeps WAL for longer than this beyond the retention.
-constexpr WallTime hold_limit = one_second * 30 * 24 * 3600;
-
 // A label begins with that of its full backup, and labels sort by age.
 std::string full_label_of(const std::string &label) { return label.substr(0, label.find('_')); }
 

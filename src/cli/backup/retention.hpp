@@ -15,6 +15,9 @@ inline constexpr std::uint64_t keep_all = 9'999'999;
 // A hold may keep so many full backups beyond the retention before that is a problem.
 inline constexpr std::size_t overdue_full_backups_max = 2;
 
+// No hold keeps WAL for longer than this beyond the retention.
+inline constexpr WallTime hold_limit = one_second * 30 * 24 * 3600;
+
 struct Retention {
     std::int64_t seconds = 0;
     std::uint64_t full_backups = keep_all;
@@ -29,6 +32,11 @@ struct Retention {
     std::uint32_t released_timeline = 0;
 
     bool awaits_consent = false; // the setup has chosen keep_all, and the user has not
+
+    // For the stanza's record.
+    [[nodiscard]] std::optional<std::int64_t> chosen_seconds() const {
+        return awaits_consent ? std::nullopt : std::optional(seconds);
+    }
 };
 
 struct Expiry {

@@ -2,7 +2,14 @@
 //
 // pg_hactl backup setup. All tests come first, and then one change of the cluster's configuration switches all members
 // to the repository. A refusal or an interruption therefore leaves no member with other settings than the rest.
+#include "setup.hpp"
+
 #include "cli/config/change.hpp"
+#include "cli/output/consent.hpp"
+#include "expiry.hpp"
+#include "member/control_data.hpp"
+#include "restore_point.hpp"
+#include "staging.hpp"
 #include "cli/restart/rolling_restart.hpp"
 #include "info.hpp"
 #include "os/files.hpp"
@@ -15,6 +22,7 @@
 #include "cli/command/command_line.hpp"
 #include "cli/host/programs.hpp"
 
+#include <filesystem>
 #include <iostream>
 #include <unistd.h>
 
@@ -28,6 +36,7 @@ struct BackupSetup : RepositoryArguments {
     bool replace = false;
     bool no_restart = false;
     bool dry_run = false;
+    bool yes = false;
     bool attach = false;
     bool detach = false;
     bool off = false;
@@ -40,13 +49,22 @@ struct Archiving {
     bool needs_restart = false;
     bool has_timeout = false;
     bool has_library = false;
+    std::string overrides_retention; // a member that does
 };
+
+constexpr const char *overrides_cluster = "(source = 'command line' OR sourcefile LIKE '%/postgresql.auto.conf')";
+
+Failure own_value(const std::string &member, const std::string &name) {
+    return Failure(member + " has its own value for " + name + ", which would override the cluster's",
+                   "Run ALTER SYSTEM RESET " + name +
+                       " there and reload, or remove it from the server's command line.");
+}
 
 // The other tool's command is not shown, because it may contain a password.
 void examine_member(Connection &member, bool replace, Archiving &archiving) {
     const Answer settings = member.session.ask(
-        "SELECT name, reset_val, source = 'command line' OR sourcefile LIKE '%/postgresql.auto.conf' AS overrides"
-        " FROM pg_catalog.pg_settings WHERE name IN"
+        std::string("SELECT name, reset_val, ") + overrides_cluster +
+        " AS overrides FROM pg_catalog.pg_settings WHERE name IN"
         " ('archive_mode', 'archive_command', 'archive_library', 'archive_timeout', 'restore_command')");
     for (std::size_t row = 0; row < settings.rows(); row++) {
         const std::string name = settings.text(row, "name");
@@ -64,9 +82,7 @@ void examine_member(Connection &member, bool replace, Archiving &archiving) {
             throw Failure("another tool has set " + name + " on " + member.name,
                           "pg_ha also works with that tool; see docs/archiving.md. To stop using it, add --replace.");
         if (settings.is_true(row, "overrides"))
-            throw Failure(member.name + " has its own value for " + name + ", which would override the cluster's",
-                          "Run ALTER SYSTEM RESET " + name +
-                              " there and reload, or remove it from the server's command line.");
+            throw own_value(member.name, name);
     }
 }
 
@@ -83,7 +99,7 @@ void require_support_of_second(Connection &member) {
                       "Run ALTER EXTENSION pg_ha UPDATE in the database postgres.");
 }
 
-Archiving examine_archiving(Cluster &cluster, const BackupSetup &setup) {
+Archiving examine_archiving(Cluster &cluster, const BackupSetup &setup, bool needs_all_members) {
     Archiving archiving;
     Connection primary = cluster.primary();
     const Answer members =
@@ -96,14 +112,36 @@ Archiving examine_archiving(Cluster &cluster, const BackupSetup &setup) {
                 require_support_of_second(member);
             else
                 examine_member(member, setup.replace, archiving);
+            const std::string query =
+                std::string("SELECT FROM pg_catalog.pg_settings WHERE name = $1 AND ") + overrides_cluster;
+            if (member.session.ask(query, {retention_setting_of(setup.second.which())}).rows() > 0)
+                archiving.overrides_retention = member.name;
         } catch (const Failure &failure) {
             if (failure.status() != exit_unreachable)
                 throw;
-            throw Failure("the repository cannot be tested on " + address.name + ": " + failure.what(),
-                          "Start that member, or remove it with \"pg_hactl remove\".", exit_unreachable);
+            if (needs_all_members)
+                throw Failure("the repository cannot be tested on " + address.name + ": " + failure.what(),
+                              "Start that member, or remove it with \"pg_hactl remove\".", exit_unreachable);
         }
     }
     return archiving;
+}
+
+// The configuration of a repository that is off or only attached stays on the host, for restores. No other stanza may
+// inherit from it, because the user would not know that stanza's passphrase.
+std::optional<Repository> if_continued(const std::optional<Repository> &former, const BackupSetup &setup) {
+    if (!former || (!setup.stanza.empty() && setup.stanza != former->stanza() && !setup.changes.location.empty()))
+        return std::nullopt;
+    if (setup.changes.location.empty())
+        return former;
+    const Repository named = {former->state_directory, former->id, changed_options(former->options, setup.changes),
+                              true};
+    if (!named.has_stanza_of(*former))
+        return std::nullopt;
+    const Staging staging(named);
+    require_reachable(named);
+    return std::ranges::count(list_names(named, "archive/" + named.stanza()), "archive.info") > 0 ? former
+                                                                                                  : std::nullopt;
 }
 
 // The results of backups count for one ID. So a setup keeps the ID only if nothing changes, the cluster is still
@@ -113,18 +151,23 @@ Repository wanted_repository(const BackupSetup &setup, const LocalServer &server
     const Which which = setup.second.which();
     const std::optional<Repository> newest = newest_repository(directory, which);
     const std::optional<Repository> current = read_repository(directory, current_id);
-    if (!current && !current_id.empty() && setup.changes.location.empty())
+    if (!current && !current_id.empty() && setup.changes.location.empty() && !setup.take_over)
         require_repository(directory, current_id);
-    const std::optional<Repository> &present = current ? current : newest;
+    const std::optional<Repository> present = current ? current : setup.attach ? newest : if_continued(newest, setup);
     const RepositoryOptions options = changed_options(present ? present->options : RepositoryOptions{}, setup.changes);
     std::string stanza = setup.stanza;
-    if (stanza.empty())
-        stanza = present ? present->stanza() : which == Which::second ? host_repository(server).stanza() : "main";
+    if (const std::optional<Repository> &last = current ? current : newest; stanza.empty())
+        stanza = last ? last->stanza() : which == Which::second ? host_repository(server).stanza() : "main";
     if (present && present->options == options && present->stanza() == stanza &&
         (setup.attach || (current && read_info(*current).has_stanza)))
         return *present;
     Repository repository = {directory, new_repository_id(stanza, which, newest), options, true};
-    if ((repository.location() + "/").starts_with(server.directory + "/"))
+    const auto resolved = [](const std::string &path) {
+        std::error_code error;
+        const std::string real = path.starts_with('/') ? std::filesystem::weakly_canonical(path, error).string() : path;
+        return (error ? path : real) + "/";
+    };
+    if (resolved(repository.location()).starts_with(resolved(server.directory)))
         throw Failure("the repository must not be inside the data directory", "", exit_misused);
     return repository;
 }
@@ -139,26 +182,6 @@ void check_is_independent(const Repository &repository, const std::string &other
         !repository.option("repo1-host").empty())
         throw Failure("two repository hosts need different names for their stanzas", "Choose another with --stanza.");
 }
-
-// Holds the staged file for as long as the tests need it.
-class Staging {
-public:
-    explicit Staging(const Repository &repository) : path_(repository.is_staged ? repository.config_file() : "") {
-        if (repository.is_staged)
-            install_repository(repository, repository.state_directory);
-    }
-    ~Staging() {
-        if (!path_.empty())
-            ::unlink(path_.c_str());
-    }
-    Staging(const Staging &) = delete;
-    Staging &operator=(const Staging &) = delete;
-    Staging(Staging &&) = delete;
-    Staging &operator=(Staging &&) = delete;
-
-private:
-    std::string path_;
-};
 
 // pgBackRest checks a value only in the commands that use it, and the help for a command counts as one.
 void check_option_values(const Repository &repository) {
@@ -188,15 +211,30 @@ void change_settings(Cluster &cluster, const std::map<std::string, std::optional
     wait_for_config(cluster);
 }
 
-void switch_to_repository(Cluster &cluster, const Archiving &archiving, const Repository &repository) {
+// The server refuses to remove the setting unless it is empty. A release before 1.4 would not know it.
+bool turn_second_off(Cluster &cluster, Connection &primary) {
+    if (repository_id_of(primary.session, Which::second).empty())
+        return false;
+    change_settings(cluster, {{second_repository_setting, ""}});
+    change_settings(cluster, {{second_repository_setting, std::nullopt}});
+    return true;
+}
+
+void distribute(Cluster &cluster, const Archiving &archiving, const Repository &repository) {
     for (const Address &member : archiving.members)
         if (const std::string problem = archiving_problem(cluster, member, repository.id, true); !problem.empty())
             throw Failure(member.name + " cannot use the repository: " + problem,
                           "No setting has been changed. Fix that, and run the same command again.");
+}
+
+void switch_to_repository(Cluster &cluster, const Archiving &archiving, const Repository &repository,
+                          std::optional<std::int64_t> retention_seconds) {
     const std::map<std::string, std::string> own = repository.settings();
     std::map<std::string, std::optional<std::string>> settings(own.begin(), own.end());
     if (!archiving.has_timeout && repository.which() == Which::first)
         settings["archive_timeout"] = default_archive_timeout;
+    if (retention_seconds)
+        settings[retention_setting_of(repository.which())] = interval_setting(*retention_seconds);
     if (archiving.has_library)
         settings["archive_library"] = "";
     change_settings(cluster, settings);
@@ -212,6 +250,34 @@ void turn_archive_mode_on(const LocalServer &server) {
     }
 }
 
+// A restored database has the lost cluster's setting, but the file that it names was lost with the hosts.
+void end_lost_second_repository(Cluster &cluster) {
+    Connection primary = cluster.primary();
+    if (turn_second_off(cluster, primary))
+        std::cerr << "WARNING:  the former cluster had two repositories, and this one has only one\n"
+                     "HINT:  Add another with \"pg_hactl backup setup --second\".\n";
+}
+
+// A script that lowers the count for its own stanza has stated its wish, as in earlier releases.
+void confirm_expiry(const BackupSetup &setup, const Takeover &takeover) try {
+    const bool is_scripted = takeover.is_in_use() && ::isatty(STDIN_FILENO) == 0;
+    Consent{setup.yes || is_scripted, setup.dry_run}.require("That shortens the stanza's retention. Continue?");
+} catch (const Failure &failure) {
+    throw Failure(std::string("this setup would delete backups that the stanza has kept so far: ") + failure.what(),
+                  "To keep them, omit --keep-full. To delete them, add --yes.");
+}
+
+void print_encryption(const BackupSetup &setup, const Repository &repository) {
+    if (repository.option("repo1-cipher-pass").empty())
+        std::cout << "The repository is not encrypted.\n";
+    else
+        std::cout << "The repository is encrypted"
+                  << (setup.changes.secrets.contains("repo1-cipher-pass")
+                          ? ""
+                          : ", with the passphrase that was given earlier")
+                  << ".\nKeep a copy of the passphrase outside the cluster. No backup can be restored without it.\n";
+}
+
 int set_up_backups(const BackupSetup &setup, const LocalServer &server) {
     Conninfo conninfo = server.conninfo();
     conninfo.set("dbname", "postgres"); // it has the results of the restore tests
@@ -224,21 +290,28 @@ int set_up_backups(const BackupSetup &setup, const LocalServer &server) {
         throw Failure("a second repository needs a first one", "Run the command without --second first.");
     Repository repository = wanted_repository(setup, server, current_id);
     const Staging staging(repository);
+    const bool tests_members = repository.is_staged || setup.dry_run;
     Archiving archiving;
+    std::optional<std::int64_t> retention_seconds;
     try {
         check_is_independent(repository, other_id);
         require_reachable(repository);
-        check_option_values(repository);
-        archiving = examine_archiving(cluster, setup);
-        std::cout << "testing " << repository.location() << std::endl;
-        prove_shared_repository(cluster, archiving.members, repository, server.directory);
-        if (!setup.dry_run)
+        archiving = examine_archiving(cluster, setup, tests_members);
+        if (tests_members) {
+            check_option_values(repository);
+            std::cout << "testing " << repository.location() << std::endl;
+            prove_shared_repository(cluster, archiving.members, repository, server.directory);
+        }
+        if (repository.is_staged && !setup.dry_run)
             create_stanza(repository, server);
-        const Takeover takeover(cluster, server, repository, current_id);
+        Takeover takeover(cluster, server, repository, current_id);
         if (takeover.needs_consent() && !setup.take_over)
             throw other_writer(repository);
-        takeover.keep_retention(repository, setup.changes);
-        takeover.print_expiry(repository, local);
+        retention_seconds = takeover.keep_retention(repository, setup.changes, local);
+        if (retention_seconds && !archiving.overrides_retention.empty())
+            throw own_value(archiving.overrides_retention, retention_setting_of(repository.which()));
+        if (takeover.print_expiry(repository))
+            confirm_expiry(setup, takeover);
         if (!setup.dry_run)
             takeover.record(repository);
     } catch (const Failure &failure) {
@@ -246,18 +319,23 @@ int set_up_backups(const BackupSetup &setup, const LocalServer &server) {
     }
     if (setup.dry_run) {
         std::cout << "all tests passed" << (archiving.needs_restart ? "; the servers would be restarted" : "") << "\n";
+        print_encryption(setup, repository);
         return exit_done;
     }
     cluster.hide_notices();
-    switch_to_repository(cluster, archiving, repository);
+    if (repository.is_staged)
+        distribute(cluster, archiving, repository);
+    const auto is_lost = [&](const std::string &id) { return !read_repository(repository.state_directory, id); };
+    if (!is_second && is_lost(current_id) && is_lost(other_id) && (setup.take_over || archiving.members.size() == 1))
+        end_lost_second_repository(cluster);
+    switch_to_repository(cluster, archiving, repository, retention_seconds);
     if (archiving.needs_restart && !setup.no_restart)
         turn_archive_mode_on(server);
-    std::cout << (is_second ? "the second repository is" : "backups are") << " set up: stanza " << repository.stanza()
-              << " in " << repository.location() << "\n";
+    std::cout << (is_second ? "the second repository is" : "backups are") << " set up: " << repository.description()
+              << "\n";
     if (archiving.needs_restart && setup.no_restart)
         std::cout << "They begin after a restart. Run: pg_hactl restart --rolling\n";
-    if (setup.changes.secrets.contains("repo1-cipher-pass"))
-        std::cout << "Keep a copy of the passphrase outside the cluster. No backup can be restored without it.\n";
+    print_encryption(setup, repository);
     return exit_done;
 }
 
@@ -265,20 +343,17 @@ int attach_repository(const BackupSetup &setup, const LocalServer &server) {
     Repository repository = wanted_repository(setup, server, "");
     const Staging staging(repository);
     require_reachable(repository);
-    const RepositoryInfo info = read_info(repository);
-    if (!info.has_stanza)
-        throw Failure(repository.location() + " has no stanza \"" + repository.stanza() + "\"",
-                      "Check --repository and --stanza.");
+    const RepositoryInfo info = read_named_stanza(repository);
     repository.is_staged = false;
     install_repository(repository, repository.state_directory);
-    std::cout << "this host now uses stanza " << repository.stanza() << " in " << repository.location()
-              << "; number of backups: " << info.backups.size() << "\n";
+    std::cout << "this host now uses " << repository.description()
+              << "; number of backups: " << all_backups(info).size() << "\n";
     if (const Repository own = host_repository(server); own.has_stanza_of(repository)) {
         detach_for_restores(server);
     } else {
         attach_for_restores(server, repository);
         std::cout << "That applies to restores and to \"backup list\", until \"pg_hactl backup setup --detach\".\n"
-                  << "The cluster keeps archiving to stanza " << own.stanza() << " in " << own.location() << ".\n";
+                  << "The cluster keeps archiving to " << own.description() << ".\n";
     }
     return exit_done;
 }
@@ -286,17 +361,8 @@ int attach_repository(const BackupSetup &setup, const LocalServer &server) {
 int detach_repository(const LocalServer &server) {
     detach_for_restores(server);
     const Repository own = host_repository(server);
-    std::cout << "this host now uses stanza " << own.stanza() << " in " << own.location() << "\n";
+    std::cout << "this host now uses " << own.description() << "\n";
     return exit_done;
-}
-
-// The server refuses to remove the setting unless it is empty. A release before 1.4 would not know it.
-bool turn_second_off(Cluster &cluster, Connection &primary) {
-    if (repository_id_of(primary.session, Which::second).empty())
-        return false;
-    change_settings(cluster, {{second_repository_setting, ""}});
-    change_settings(cluster, {{second_repository_setting, std::nullopt}});
-    return true;
 }
 
 int turn_backups_off(const LocalServer &server, Which which) {
@@ -356,6 +422,30 @@ void check_setup_arguments(const CommandLine &line, const BackupSetup &setup) {
 
 } // namespace
 
+void check_can_take_over(const LocalServer &server) {
+    const char *hint = "Restore it first, with \"pg_hactl restore --cluster --all-hosts-lost\", or omit --take-over.";
+    if (!server.exists() || !newest_repository(server.state_directory()))
+        throw Failure(server.name() + " was not restored from a repository that this host knows", hint);
+    const Repository repository = host_repository(server);
+    require_reachable(repository);
+    const RepositoryInfo info = read_stanza(repository);
+    if (info.system_identifier != read_control_data(program_directory(), server.directory).system_identifier)
+        throw Failure(server.name() + " was not restored from " + repository.description(), hint);
+    if (!info.is_last_system())
+        throw Failure(repository.description() + " continues with PostgreSQL " + std::to_string(info.continuing_major),
+                      "Omit --take-over, and then run \"pg_hactl backup setup\" with a new name for --stanza.");
+}
+
+void take_over_backups(const LocalServer &server) {
+    Cluster cluster(server.conninfo());
+    wait_for_config(cluster); // the restored one
+    BackupSetup setup;
+    setup.take_over = true;
+    set_up_backups(setup, server);
+    archive_restore_point(cluster, host_repository(server));
+    std::cout << "The cluster archives its WAL again.\n";
+}
+
 Action backup_setup_command(CommandLine &line) {
     BackupSetup setup;
     unsigned keep_full = 0;
@@ -368,6 +458,7 @@ Action backup_setup_command(CommandLine &line) {
     line.flag("take-over", setup.take_over, "write to the stanza of another cluster, which is permanently stopped");
     line.flag("no-restart", setup.no_restart, "leave the rolling restart for archive_mode to you");
     line.flag("dry-run", setup.dry_run, "only test the members and the repository");
+    line.flag("yes,y", setup.yes, "do not prompt if the setup makes backups expire");
     line.flag("attach", setup.attach, "only point this host at an existing repository, to restore from it");
     line.flag("detach", setup.detach, "after --attach on a member: restore from the cluster's repository again");
     line.flag("off", setup.off, "stop backups and WAL archiving");

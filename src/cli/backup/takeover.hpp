@@ -5,8 +5,8 @@
 #pragma once
 
 #include "cli/cluster/cluster.hpp"
+#include "retention.hpp"
 #include "setup_options.hpp"
-#include "wal_archive.hpp"
 #include "writer.hpp"
 
 namespace pg_ha::cli {
@@ -14,17 +14,22 @@ namespace pg_ha::cli {
 // All methods throw Failure.
 class Takeover {
 public:
-    // `current_id` names the repository that the cluster has used so far.
+    // `current_id` names the repository that the cluster has used so far. Refuses a stanza with another history.
     Takeover(Cluster &cluster, const LocalServer &server, const Repository &repository, const std::string &current_id);
 
     // True if the last writer was another cluster.
     [[nodiscard]] bool needs_consent() const;
 
-    // Gives a staged repository the retention that the stanza has had, unless the user has named one.
-    void keep_retention(Repository &repository, const SetupChanges &changes) const;
+    // True if the cluster has used this stanza so far.
+    [[nodiscard]] bool is_in_use() const { return in_use_.has_value(); }
 
-    // Names the backups that expire with the next full backup.
-    void print_expiry(const Repository &repository, Connection &member) const;
+    // Gives a staged repository the number of backups that the stanza has kept, unless the user has named one. Returns
+    // the stanza's span of time in seconds if the cluster's setting is shorter.
+    std::optional<std::int64_t> keep_retention(Repository &repository, const SetupChanges &changes, Connection &member);
+
+    // Names the retention, and the backups that expire with the next full backup. Returns true if the stanza's
+    // retention so far would have kept one of them, or its WAL.
+    bool print_expiry(const Repository &repository) const;
 
     // Makes this cluster the writer.
     void record(const Repository &repository) const;
@@ -34,7 +39,8 @@ private:
     Lineage lineage_;
     RepositoryInfo info_;
     std::optional<StanzaWriter> writer_;
-    bool is_in_use_ = false; // by this cluster
+    std::optional<Repository> in_use_;
+    Retention former_, next_; // before and after the setup
 };
 
 } // namespace pg_ha::cli

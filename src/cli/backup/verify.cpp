@@ -141,7 +141,7 @@ int run_verify(const VerifyOptions &options) {
         std::cerr << "WARNING:  " << result.warning()
                   << "\nHINT:  Times between that file and the next backup cannot be restored.\n";
     if (options.json)
-        std::cout << json_line(as_json(result));
+        std::cout << json_line(result.recovered.summary.added_to(as_json(result)));
     if (result.failure)
         throw Failure(std::string("the restore test has failed: ") + result.failure->what(), result.failure->hint());
     if (!options.json)

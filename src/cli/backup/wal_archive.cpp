@@ -107,6 +107,8 @@ std::vector<TimelineFork> parse_history(const std::string &text) {
             forks.push_back({raw(parsed->timeline), raw(parsed->end)});
         else if (line == restore_mark && !forks.empty())
             forks.back().is_restore = true;
+        else if (line.starts_with(restore_time_mark) && !forks.empty())
+            forks.back().restore_time = line;
     }
     // PostgreSQL names the recovery's target timeline as the parent, even if it has stopped on an earlier one.
     for (std::size_t i = forks.size(); i > 1; i--)
@@ -116,6 +118,9 @@ std::vector<TimelineFork> parse_history(const std::string &text) {
 
 RepositoryInfo read_restorable_info(const Repository &repository) {
     RepositoryInfo info = read_stanza(repository);
+    if (const std::string others = other_versions_hint(info); info.backups.empty() && !others.empty())
+        throw Failure("the repository has no backup of PostgreSQL " + std::to_string(info.postgres_major),
+                      "If the cluster runs, \"pg_hactl backup now\" makes one." + others);
     if (info.backups.empty())
         throw Failure("the repository has no backup", "\"pg_hactl backup now\" makes one.");
     if (info.postgres_major != local_version() / 10000)

@@ -17,6 +17,9 @@ namespace pg_ha::cli {
 // recover() puts this comment after the line of its own fork. PostgreSQL copies it into all later history files.
 inline constexpr const char *restore_mark = "# pg_ha:restore";
 
+// The beginning of the next line, which distinguishes two restores to the same point.
+inline constexpr const char *restore_time_mark = "# pg_ha:restored at ";
+
 // A segment's name begins with that of its directory in the archive, which begins with the timeline.
 inline constexpr std::size_t segment_name_length = 24, directory_name_length = 16, timeline_digits = 8;
 
@@ -25,6 +28,9 @@ struct TimelineFork {
     std::uint32_t parent = 0;
     std::uint64_t lsn = 0;
     bool is_restore = false; // it has the mark. Otherwise it is a failover, or a restore with another tool.
+    std::string restore_time{};
+
+    bool operator==(const TimelineFork &) const = default;
 };
 
 // The path of each segment's file in the archive. It is empty if the segment was archived, but is lost or unusable.

@@ -4,14 +4,14 @@
 #include "cli/host/programs.hpp"
 #include "cli/output/progress_line.hpp"
 #include "member/wal_files.hpp"
-#include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "pgbackrest.hpp"
 #include "stored_segment.hpp"
+#include "stored_wal.hpp"
+#include "wal_batch.hpp"
 #include "writer.hpp"
 
 #include <algorithm>
-#include <fstream>
 
 namespace pg_ha::cli {
 
@@ -23,52 +23,15 @@ constexpr std::size_t quiet_segments_max = 10;
 // It has one line: the IDs of the repository and the cluster, the directory of the major version, and a segment's name.
 std::string position_file(const Repository &second) { return second.work_directory() + "/copied"; }
 
-// The archive of one database system in a repository. It lists only the directories that are asked for, because a
-// copy runs after each segment.
-class StoredWal {
-public:
-    StoredWal(const Repository &repository, RepositoryInfo info)
-        : repository_(repository), info_(std::move(info)), path_(archive_path(repository, info_)),
-          names_(list_names(repository, path_)) {}
-
-    [[nodiscard]] const RepositoryInfo &info() const { return info_; }
-    [[nodiscard]] const std::vector<std::string> &names() const { return names_; }
-    [[nodiscard]] bool has(const std::string &name) const { return std::ranges::count(names_, name) > 0; }
-
-    [[nodiscard]] std::string text_of(const std::string &name) const {
-        return read_repository_file(repository_, path_ + "/" + name).value_or("");
-    }
-
-    // The path of each segment in that directory, by the segment's name.
-    const std::map<std::string, std::string> &segments_in(const std::string &directory) {
-        const auto [entry, is_new] = directories_.try_emplace(directory);
-        const std::string path = path_ + "/" + directory + "/";
-        if (is_new && has(directory))
-            for (const std::string &file : list_names(repository_, path_ + "/" + directory))
-                if (file.find('-') == segment_name_length && !file.ends_with(".tmp"))
-                    entry->second[file.substr(0, segment_name_length)] = path + file;
-        return entry->second;
-    }
-
-    bool has_segment(const std::string &name) {
-        return segments_in(name.substr(0, directory_name_length)).contains(name);
-    }
-
-    void add_segment(const std::string &name) { directories_[name.substr(0, directory_name_length)].try_emplace(name); }
-
-private:
-    const Repository &repository_;
-    RepositoryInfo info_;
-    std::string path_;
-    std::vector<std::string> names_;
-    std::map<std::string, std::map<std::string, std::string>> directories_;
-};
+// The path of each segment by its name. A path in pg_wal is absolute, and one in the first repository is not.
+using SegmentSources = std::map<std::string, std::string>;
 
 // The copy of the archive of one database system.
 class ArchiveCopy {
 public:
     ArchiveCopy(const WalCopyTask &task, const RepositoryInfo &first, const RepositoryInfo &second)
-        : task_(task), first_(task.first, first), second_(task.second, second),
+        : task_(task), local_(local_segments(first)), first_(task.first, first), second_(task.second, second),
+          upload_(task.second, task.data_directory, task.segment_bytes, task.require_primary),
           position_key_(task.second.id + " " + task.cluster + " " + second.archive_id + " ") {
         for (const Backup &backup : second.backups)
             if (task.lineage.contains(backup))
@@ -78,21 +41,20 @@ public:
 
     // A restore must find a timeline's history before its WAL, and all new timelines or none.
     void copy_files() {
-        for (auto name = first_.names().rbegin(); name != first_.names().rend(); ++name)
-            if (is_history_file(*name))
-                copy_history(*name);
-        const std::map<std::string, std::string> segments = uncopied_segments();
+        SegmentSources segments = uncopied_segments();
+        const std::map<std::string, std::string> histories = uncopied_histories();
+        for (auto history = histories.rbegin(); history != histories.rend(); ++history) {
+            upload_.add(history->first, history->second);
+            upload_.finish();
+        }
+        drop_useless(segments);
         ProgressLine progress("copying WAL to the second repository", segments.size() > quiet_segments_max);
         std::size_t done = 0;
         for (const auto &[name, path] : segments) {
-            // A segment that is damaged, or has just expired, becomes a gap.
-            const std::vector<unsigned char> bytes = read_stored_segment(task_.first, path, task_.segment_bytes);
-            if (!bytes.empty()) {
-                push(name, {reinterpret_cast<const char *>(bytes.data()), bytes.size()});
-                second_.add_segment(name);
-            }
+            copy_segment(name, path);
             progress.show(++done * 100 / segments.size());
         }
+        upload_.finish();
     }
 
     // The position advances only after the report, so an interruption cannot hide a gap.
@@ -122,43 +84,108 @@ private:
         return task_.is_thorough ? oldest : std::max(start, oldest);
     }
 
-    // A restore may replace the history file of a timeline that has no WAL in the archive yet.
-    void copy_history(const std::string &name) {
-        const bool is_present = second_.has(name);
-        if (is_present && !task_.is_thorough && name.substr(0, timeline_digits) <= start_.substr(0, timeline_digits))
-            return;
-        if (const std::string text = first_.text_of(name);
-            !text.empty() && (!is_present || text != second_.text_of(name)))
-            push(name, text);
-    }
-
-    std::map<std::string, std::string> uncopied_segments() {
-        std::map<std::string, std::string> segments;
-        for (const std::string &directory : first_.names()) {
-            if (directory.size() != directory_name_length || is_history_file(directory) ||
-                directory < start_.substr(0, directory_name_length))
-                continue;
-            for (const auto &[name, path] : first_.segments_in(directory))
-                if (name >= start_ && !second_.has_segment(name))
-                    segments[name] = path;
-        }
+    // They are listed before the first repository, so a file that moves there meanwhile is in one of the lists.
+    [[nodiscard]] SegmentSources local_segments(const RepositoryInfo &first) const {
+        SegmentSources segments;
+        const std::string directory = task_.data_directory + "/pg_wal/";
+        if (task_.reads_pg_wal && first.continuing_major == 0)
+            for (const std::string &name : os::entries(directory))
+                if (const auto segment = parse_segment(name, task_.segment_bytes);
+                    segment && segment->number < task_.first_unarchived && name == name_of(segment->number))
+                    segments[name] = directory + name;
         return segments;
     }
 
-    // Among PostgreSQL's temporary files, it is in no backup, and the next start removes it.
-    void push(const std::string &name, std::string_view bytes) {
-        task_.require_primary();
-        const std::string temporary = task_.data_directory + "/base/pgsql_tmp";
-        const std::string directory = temporary + "/pgsql_tmp.pg_ha_copy";
-        const std::string file = directory + "/" + name;
-        os::remove_tree(directory);
-        os::make_directory(temporary, 0700);
-        os::make_directory(directory, 0700);
-        if (!(std::ofstream(file, std::ios::binary) << bytes << std::flush))
-            fail("write", file);
-        archive_file(task_.second, {file});
-        os::remove_tree(directory);
+    [[noreturn]] void refuse_other_file(const std::string &name) const {
+        task_.report_gap(other_history(task_.second, name).what());
+        throw other_history(task_.second, name);
     }
+
+    // Either file may be a placeholder, which stands for a timeline without WAL.
+    bool may_replace_history(std::uint32_t timeline) {
+        const SegmentSources stored = second_.segments_on(timeline);
+        const auto is_shared = [this](const auto &file) {
+            return is_same_segment(file.second, first_.path_of(file.first));
+        };
+        if (stored.empty() || std::ranges::any_of(stored, is_shared))
+            return true;
+        if (task_.lineage.contains(timeline, 0) || !first_.segments_on(timeline).empty())
+            refuse_other_file(history_file_name(timeline));
+        return false;
+    }
+
+    // The text of each by its name.
+    std::map<std::string, std::string> uncopied_histories() {
+        std::set<std::string> names(first_.names().begin(), first_.names().end());
+        if (!local_.empty())
+            for (const TimelineFork &fork : task_.lineage.forks)
+                names.insert(history_file_name(task_.lineage.child_of(fork)));
+        std::map<std::string, std::string> histories;
+        for (const std::string &name : names) {
+            const bool is_old = name.substr(0, timeline_digits) <= start_.substr(0, timeline_digits);
+            if (!is_history_file(name) || (second_.has(name) && is_old && !task_.is_thorough))
+                continue;
+            const std::string text =
+                first_.has(name) ? first_.text_of(name) : os::read_for_edit(task_.data_directory + "/pg_wal/" + name);
+            const std::vector<TimelineFork> forks = parse_history(text), stored = parse_history(second_.text_of(name));
+            if (!forks.empty() && forks != stored &&
+                (stored.empty() || may_replace_history(std::stoul(name, nullptr, 16))))
+                histories[name] = text;
+        }
+        return histories;
+    }
+
+    SegmentSources uncopied_segments() {
+        SegmentSources segments = first_.segments_from(start_);
+        segments.insert(local_.lower_bound(start_), local_.end());
+        std::erase_if(segments, [this](const auto &segment) {
+            const auto &[name, path] = segment;
+            const std::string copy = second_.path_of(name);
+            if (!copy.empty() &&
+                !(path.starts_with('/') ? has_checksum_of(copy, bytes_of(path)) : is_same_segment(path, copy)))
+                refuse_other_file(name);
+            return !copy.empty();
+        });
+        return segments;
+    }
+
+    // No restore can use the WAL between a gap and the next backup, and that backup must not wait for its copy.
+    void drop_useless(SegmentSources &segments) {
+        if (!base_ || first_.info().continuing_major != 0)
+            return;
+        std::set<std::uint64_t> starts;
+        for (const Backup &backup : second_.info().backups)
+            starts.insert(lsn_value(backup.start_lsn) / task_.segment_bytes);
+        bool is_useful = true;
+        for (std::uint64_t segment = *starts.begin(); segment + 1 < task_.first_unarchived; segment++) {
+            const std::string name = name_of(segment);
+            is_useful = (is_useful || starts.contains(segment)) &&
+                        (name < start_ || segments.contains(name) || is_copied(name));
+            if (!is_useful)
+                segments.erase(name);
+        }
+    }
+
+    // PostgreSQL renames a segment before it reuses it.
+    [[nodiscard]] std::vector<unsigned char> bytes_of(const std::string &path) const {
+        if (!path.starts_with('/'))
+            return read_stored_segment(task_.first, path, task_.segment_bytes);
+        const std::string bytes = os::read_for_edit(path);
+        if (!os::exists(path) || bytes.size() != task_.segment_bytes)
+            throw Failure("WAL file \"" + path + "\" was removed during the copy", "Run the command again.");
+        return {bytes.begin(), bytes.end()};
+    }
+
+    // A segment that is damaged, or has just expired, becomes a gap.
+    void copy_segment(const std::string &name, const std::string &path) {
+        const std::vector<unsigned char> bytes = bytes_of(path);
+        if (bytes.empty())
+            return;
+        upload_.add(name, {reinterpret_cast<const char *>(bytes.data()), bytes.size()});
+        uploaded_.insert(name);
+    }
+
+    bool is_copied(const std::string &name) { return uploaded_.contains(name) || !second_.path_of(name).empty(); }
 
     // The first segment since the newest backup that the primary has archived, and the second repository lacks.
     std::string first_gap() {
@@ -166,13 +193,16 @@ private:
             return "";
         for (std::uint64_t segment = lsn_value(base_->start_lsn) / task_.segment_bytes;
              segment < task_.first_unarchived; segment++)
-            if (std::string name = name_of(segment); name >= start_ && !second_.has_segment(name))
+            if (std::string name = name_of(segment); name >= start_ && !is_copied(name))
                 return name;
         return "";
     }
 
     const WalCopyTask &task_;
+    SegmentSources local_;
     StoredWal first_, second_;
+    WalUpload upload_;
+    std::set<std::string> uploaded_;
     std::string position_key_;
     std::optional<Backup> base_; // the second repository's newest backup that leads to the primary's timeline
     std::string start_;          // the name of the first segment to copy
@@ -183,12 +213,23 @@ struct FirstStanza {
     std::set<std::string> predecessors;
 };
 
+// Has no stanza if pg_wal has to do without it.
+RepositoryInfo read_first_info(const WalCopyTask &task) try {
+    return read_stanza(task.first);
+} catch (const Failure &) {
+    if (!task.reads_pg_wal)
+        throw;
+    return {};
+}
+
 FirstStanza read_first_stanza(const WalCopyTask &task) try {
-    const RepositoryInfo info = read_stanza(task.first);
+    const RepositoryInfo info = read_first_info(task);
+    if (!info.has_stanza)
+        return {};
     const StanzaWriter writer = read_writer(task.first, info).value_or(StanzaWriter{task.cluster});
     if (writer.cluster != task.cluster)
         throw other_writer(task.first);
-    if (!info.is_last_system || info.postgres_major != local_version() / 10000)
+    if (!info.is_last_system() || info.postgres_major != local_version() / 10000)
         throw Failure("its stanza is not upgraded yet");
     return {info, writer.predecessors};
 } catch (const Failure &failure) {
@@ -229,7 +270,10 @@ void upgrade_second_stanza(const WalCopyTask &task, FirstStanza first) {
 void copy_wal(const WalCopyTask &task) {
     const FirstStanza first = read_first_stanza(task);
     RepositoryInfo second = read_stanza(task.second);
-    if (!second.is_last_system || second.system_identifier != first.info.system_identifier) {
+    if (!first.info.has_stanza && (!second.is_last_system() || second.postgres_major != local_version() / 10000))
+        throw Failure("the second repository cannot follow the change of the major version without the first");
+    if (first.info.has_stanza &&
+        (!second.is_last_system() || second.system_identifier != first.info.system_identifier)) {
         upgrade_second_stanza(task, first);
         second = read_stanza(task.second);
     }
@@ -239,9 +283,10 @@ void copy_wal(const WalCopyTask &task) {
     copy.finish();
 }
 
-std::string first_uncopied_segment(const Repository &second) {
+std::string first_uncopied_segment(const Repository &second, const std::string &cluster) {
     const std::string position = os::read_for_edit(position_file(second));
-    return position.starts_with(second.id) ? position.substr(position.rfind(' ') + 1) : "";
+    const std::string key = second.id + " " + cluster + " " + std::to_string(local_version() / 10000);
+    return position.starts_with(key) ? position.substr(position.rfind(' ') + 1) : "";
 }
 
 } // namespace pg_ha::cli

@@ -25,6 +25,9 @@ struct WalCopyTask {
     // True: it also looks for files since the second repository's oldest backup that were lost, or archived late.
     bool is_thorough = false;
 
+    // True: the segments before first_unarchived may be in pg_wal alone, and the first repository may be unreadable.
+    bool reads_pg_wal = false;
+
     // Called before each write. It throws unless this server is still the primary.
     std::function<void()> require_primary{};
 
@@ -36,7 +39,8 @@ struct WalCopyTask {
 // another major version. Throws Failure.
 void copy_wal(const WalCopyTask &task);
 
-// The name of the segment before which this host has found nothing left to copy. Empty if it has not copied yet.
-std::string first_uncopied_segment(const Repository &second);
+// The name of the segment before which this host has found nothing left to copy. Empty if it has not copied yet
+// for this cluster and major version.
+std::string first_uncopied_segment(const Repository &second, const std::string &cluster);
 
 } // namespace pg_ha::cli

@@ -9,6 +9,8 @@
 #include "pgbackrest.hpp"
 #include "wal_archive.hpp"
 
+#include <utility>
+
 namespace pg_ha::cli {
 
 namespace {
@@ -22,11 +24,13 @@ void write_writer(const Repository &repository, const StanzaWriter &writer) {
     std::erase_if(retention, [](const auto &option) { return !option.first.starts_with(retention_prefix); });
     os::make_directory(repository.work_directory(), 0700);
     const std::string file = repository.work_directory() + "/" + writer_file;
-    os::write_file(file, json_line({{"format", writer_format},
-                                    {"cluster", writer.cluster},
-                                    {"retention", retention},
-                                    {"released_timeline", writer.released_timeline},
-                                    {"predecessors", writer.predecessors}}));
+    os::write_file(
+        file, json_line({{"format", writer_format},
+                         {"cluster", writer.cluster},
+                         {"retention", retention},
+                         {"retention_seconds", writer.retention_seconds ? Json(*writer.retention_seconds) : Json()},
+                         {"released_timeline", writer.released_timeline},
+                         {"predecessors", writer.predecessors}}));
     archive_file(repository, {file});
 }
 
@@ -51,6 +55,8 @@ std::optional<StanzaWriter> read_writer(const Repository &repository, const Repo
                           "Update pg_ha on this host.");
         StanzaWriter writer = {record.at("cluster"), record.at("retention"), record.at("released_timeline"),
                                record.value("predecessors", std::set<std::string>())};
+        if (const Json seconds = record.value("retention_seconds", Json()); !seconds.is_null())
+            writer.retention_seconds = seconds.get<std::int64_t>();
         std::erase_if(writer.retention, [](const auto &option) {
             const std::string line = option.first + option.second;
             return !line.starts_with(retention_prefix) || line.find('\n') != std::string::npos;
@@ -75,8 +81,12 @@ std::optional<StanzaWriter> require_writer(const Repository &repository, const s
     return writer;
 }
 
-void claim_stanza(const Repository &repository, const std::string &cluster) {
-    hand_over_stanza(repository, cluster, cluster);
+void claim_stanza(const Repository &repository, const std::string &cluster,
+                  std::optional<std::int64_t> retention_seconds) {
+    const std::optional<StanzaWriter> recorded = require_writer(repository, cluster);
+    StanzaWriter writer = recorded.value_or(StanzaWriter{cluster});
+    if (std::exchange(writer.retention_seconds, retention_seconds) != retention_seconds || !recorded)
+        write_writer(repository, writer);
 }
 
 void hand_over_stanza(const Repository &repository, const std::string &from, const std::string &to) {

@@ -23,6 +23,9 @@ struct StanzaWriter {
 
     // The IDs of the clusters from which it has taken over. Its second stanza may still name one of them.
     std::set<std::string> predecessors{};
+
+    // The span of time that it keeps. Releases before 1.5 have not recorded that.
+    std::optional<std::int64_t> retention_seconds{};
 };
 
 inline constexpr std::string_view retention_prefix = "repo1-retention-";
@@ -38,8 +41,9 @@ Failure other_writer(const Repository &repository);
 // Returns the record, unless it names another cluster.
 std::optional<StanzaWriter> require_writer(const Repository &repository, const std::string &cluster);
 
-// Writes the record, unless it names another cluster.
-void claim_stanza(const Repository &repository, const std::string &cluster);
+// Writes the record if it is missing or has another span of time, unless it names another cluster.
+void claim_stanza(const Repository &repository, const std::string &cluster,
+                  std::optional<std::int64_t> retention_seconds = std::nullopt);
 
 // Writes the record, unless it names a third cluster. `from` may be the empty ID of a damaged record.
 void hand_over_stanza(const Repository &repository, const std::string &from, const std::string &to);

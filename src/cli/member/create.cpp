@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "create.hpp"
 
+#include "cli/backup/setup.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/host/trial.hpp"
 #include "client/failure.hpp"
@@ -337,9 +338,13 @@ int run_create(CreateOptions options) {
     const LocalServer server = find_local_server(options.directory);
     if (const auto port = port_from_environment(server))
         options.settings.emplace("port", *port);
+    if (options.takes_over_backups)
+        check_can_take_over(server);
     const bool waits = create_cluster(options, server);
     if (!options.keeps_config_local)
         share_configuration(Steps(options.dry_run), server);
+    if (options.takes_over_backups)
+        Steps(options.dry_run).take("take over the backups that it was restored from", [&] { take_over_backups(server); });
     set_up_router(Steps(options.dry_run), server, options);
     if (options.dry_run)
         return exit_done;
@@ -356,6 +361,7 @@ Action create_command(CommandLine &line) {
     SetupArguments setup(line, create);
     line.option("cluster-name", "NAME", create.cluster_name, "name of the cluster in metrics, alerts and webhooks");
     line.flag("keep-config-local", create.keeps_config_local, "do not copy this server's settings and login rules into the cluster-wide configuration");
+    line.flag("take-over", create.takes_over_backups, "after the loss of all hosts: continue the backups that this server was restored from");
     line.parse({
         .description = "pg_hactl create makes the server on this host the first member of a new cluster. An\n"
                        "existing server keeps all its data; the command adds a replication role and the extension\n"

@@ -13,6 +13,7 @@ namespace pg_ha::cli {
 struct CreateOptions : SetupOptions {
     std::string cluster_name; // empty: as it is
     bool keeps_config_local = false;
+    bool takes_over_backups = false;
 };
 bool create_cluster(const CreateOptions &options, const LocalServer &server); // true: new settings wait for a restart; throws Failure
 int run_create(CreateOptions options);                                        // throws Failure

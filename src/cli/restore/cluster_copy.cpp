@@ -13,6 +13,8 @@ namespace pg_ha::cli {
 
 namespace {
 
+constexpr WallTime no_commit = -1;
+
 std::pair<std::uint32_t, std::uint64_t> end_of_archive(const RestorePlan &plan) {
     return {plan.lineage.timeline, plan.last_segment};
 }
@@ -77,10 +79,16 @@ void ClusterCopy::make(const RestorePlan &plan, bool reuses_copy) {
         make_restored_copy(server_, source_, plan,
                            {.newest_timeline = journal_.newest_timeline, .role = role, .reuses_copy = reuses_copy});
     journal_.copy_timeline = copy.timeline;
-    journal_.backup = copy.backup;
+    journal_.backup = copy.summary.backup;
+    journal_.last_commit = copy.summary.last_commit.value_or(no_commit);
     journal_.replayed_archive = {};
     if (journal_.time == latest_time || (copy.has_reached_end_of_archive && !archive_is_current_))
         journal_.replayed_archive = end_of_archive(plan);
+}
+
+RestoreSummary ClusterCopy::summary() const {
+    const bool has_commit = journal_.copy_timeline != 0 && journal_.last_commit > 0;
+    return {source_, journal_.backup, has_commit ? std::optional(journal_.last_commit) : std::nullopt};
 }
 
 bool ClusterCopy::needs_last_wal() const {

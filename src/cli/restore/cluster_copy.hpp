@@ -6,6 +6,7 @@
 #pragma once
 
 #include "cli/backup/restore_plan.hpp"
+#include "cli/backup/restore_summary.hpp"
 #include "journal.hpp"
 
 namespace pg_ha::cli {
@@ -22,6 +23,8 @@ public:
     RestorePlan plan();
 
     void make(const RestorePlan &plan, bool reuses_copy = false);
+
+    [[nodiscard]] RestoreSummary summary() const;
 
     // True if the copy is missing, or if the old cluster has reached its timeline since.
     [[nodiscard]] bool is_obsolete() const { return journal_.copy_timeline <= journal_.newest_timeline; }

@@ -12,6 +12,7 @@ void ClusterRestoreOptions::declare(CommandLine &line) {
     line.flag("dry-run", dry_run, "with --cluster: only run the checks, and print the steps");
     line.flag("again", again, "with --cluster: repeat a restore that has finished");
     line.flag("all-hosts-lost", all_hosts_lost, "with --cluster: restore the first server of a new cluster here");
+    source.declare(line);
 }
 
 void ClusterRestoreOptions::check(const CommandLine &line, bool is_cluster) const {
@@ -20,6 +21,9 @@ void ClusterRestoreOptions::check(const CommandLine &line, bool is_cluster) cons
         line.misuse("--command, --confirm, --without, --dry-run, --again and --all-hosts-lost need --cluster");
     if (all_hosts_lost && (line.given("command") || !without.empty() || again))
         line.misuse("--all-hosts-lost cannot be combined with --command, --without or --again");
+    if (const char *given = RepositoryArguments::any_given(line); given != nullptr && !all_hosts_lost)
+        line.misuse(std::string("--") + given + " needs --cluster --all-hosts-lost");
+    source.check(line);
     check_member_command(line, command);
 }
 

@@ -3,6 +3,7 @@
 // The options of pg_hactl restore --cluster.
 #pragma once
 
+#include "cli/backup/repository_arguments.hpp"
 #include "cli/backup/restore_plan.hpp"
 #include "cli/command/command_line.hpp"
 
@@ -20,6 +21,7 @@ struct ClusterRestoreOptions {
     bool dry_run = false;
     bool again = false;
     bool all_hosts_lost = false;
+    RepositoryArguments source;
 
     // The options from `command` on.
     void declare(CommandLine &line);

@@ -441,16 +441,20 @@ void ClusterRestore::finish() {
 
 Json ClusterRestore::details() const {
     const auto timeline = [](std::uint32_t number) { return number == 0 ? Json() : Json(number); };
-    return {{"time", text_or_null(journal_.time)},
-            {"backup", text_or_null(plan_ && journal_.copy_timeline == 0 ? plan_->backup.label : journal_.backup)},
-            {"primary", text_or_null(journal_.leader)},
-            {"timeline", timeline(journal_.copy_timeline)},
-            {"old_timeline", timeline(journal_.last_timeline)}};
+    const RestoreSummary summary = copy_ ? copy_->summary() : RestoreSummary{};
+    return summary.added_to(
+        {{"time", text_or_null(journal_.time)},
+         {"backup", text_or_null(plan_ && journal_.copy_timeline == 0 ? plan_->backup.label : journal_.backup)},
+         {"primary", text_or_null(journal_.leader)},
+         {"timeline", timeline(journal_.copy_timeline)},
+         {"old_timeline", timeline(journal_.last_timeline)}});
 }
 
 void ClusterRestore::report() const {
     const RestoreMember leader = request(MemberStep::follow).leader;
-    std::cout << "\nThe cluster is restored to " << journal_.time << ". Next:\n";
+    std::cout << "\n"
+              << (journal_.last_commit != 0 ? copy_->summary().text() : "") << "The cluster is restored to "
+              << journal_.time << ". Next:\n";
     for (const RestoreMember &member : journal_.former.members)
         if (member.is_witness)
             std::cout << "- The witness " << member.name << " has no vote yet. On " << member.host
@@ -467,7 +471,8 @@ void ClusterRestore::report() const {
 
 } // namespace
 
-int restore_cluster(const ClusterRestoreOptions &options) {
+int restore_cluster(ClusterRestoreOptions options) {
+    options.source.read_secrets();
     const LocalServer server = find_local_server(options.directory);
     if (options.all_hosts_lost)
         return restore_first_server(options, server);

@@ -9,6 +9,6 @@
 
 namespace pg_ha::cli {
 
-int restore_cluster(const ClusterRestoreOptions &options); // throws Failure
+int restore_cluster(ClusterRestoreOptions options); // throws Failure
 
 } // namespace pg_ha::cli

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "first_server.hpp"
 
+#include "cli/backup/staging.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/member/host_member.hpp"
 #include "cli/member/server_settings.hpp"
@@ -12,6 +13,7 @@
 #include "restored_copy.hpp"
 
 #include <iostream>
+#include <utility>
 
 namespace pg_ha::cli {
 
@@ -58,6 +60,7 @@ private:
     void report() const override;
     [[nodiscard]] Json details() const override;
 
+    void choose_repository();
     void check_copy() const;
     void make_copy();
     void install() const;
@@ -67,6 +70,7 @@ private:
     Stage stage_ = 0;
     std::optional<Fd> lock_;
     Repository repository_;
+    std::optional<Staging> staging_;
     std::optional<RestorePlan> plan_; // none if an earlier run has made the copy
     std::optional<RestoredCopy> copy_;
 };
@@ -94,10 +98,25 @@ std::vector<ProcedureStep> FirstServerRestore::open() {
     };
 }
 
+void FirstServerRestore::choose_repository() {
+    const Which which = options_.overrides.second.which();
+    if (options_.source.changes.location.empty()) {
+        if (which == Which::first && !newest_repository(server_.state_directory()))
+            throw Failure("this host knows no backup repository",
+                          "Add --repository and the other options that \"pg_hactl backup setup\" was given.");
+        repository_ = host_repository(server_, which);
+        return;
+    }
+    repository_ = options_.source.repository_in(server_.state_directory());
+    staging_.emplace(repository_);
+    require_reachable(repository_);
+    read_named_stanza(repository_);
+}
+
 void FirstServerRestore::prepare() {
     if (stage_ != installing) {
         check_is_new_host(server_);
-        repository_ = host_repository(server_, options_.overrides.second.which());
+        choose_repository();
         const TargetTime time = parse_target_time(options_.time, current_instant());
         plan_ = plan_restore(repository_,
                              {.time = time, .chosen_timeline = options_.timeline, .overrides = options_.overrides});
@@ -133,6 +152,9 @@ void FirstServerRestore::make_copy() {
                                          .is_beside_member = false};
     copy_ = make_restored_copy(server_, repository_, plan_.value(), options);
     remove_traces_of_recovery(restored_copy_directory(server_));
+    std::cout << copy_->summary.text() << std::flush;
+    if (std::exchange(repository_.is_staged, false))
+        install_repository(repository_, repository_.state_directory);
 }
 
 void FirstServerRestore::install() const {
@@ -148,21 +170,22 @@ void FirstServerRestore::install() const {
 }
 
 void FirstServerRestore::report() const {
-    std::cout
-        << "\nThe data is restored, and the server is stopped. Next:\n"
-        << "- Make it the primary of a new cluster: pg_hactl create\n"
-        << "- Only if the old cluster is permanently lost, continue its backups:\n  pg_hactl backup setup --repository "
-        << (plan_ ? shell_argument(repository_.location()) : "LOCATION") << " --take-over\n";
+    const std::string place = options_.directory.empty() ? "" : " -D " + shell_argument(options_.directory);
+    std::cout << "\nThe data is restored, and the server is stopped.\n"
+              << "If the old cluster is permanently lost, begin a new one that continues its backups:\n"
+              << "  pg_hactl create --take-over" << place << "\n"
+              << "For a copy beside the old cluster, omit --take-over.\n";
 }
 
 Json FirstServerRestore::details() const {
     Json time;
     if (plan_ && plan_->time)
         time = *plan_->time == end_of_time ? "latest" : format_instant(*plan_->time);
-    const std::string planned = plan_ ? plan_->backup.label : "";
-    return {{"time", time},
-            {"backup", text_or_null(copy_ ? copy_->backup : planned)},
-            {"timeline", copy_ ? Json(copy_->timeline) : Json()}};
+    const RestoreSummary summary =
+        copy_ ? copy_->summary : RestoreSummary{repository_, plan_ ? plan_->backup.label : ""};
+    return summary.added_to({{"time", time},
+                             {"backup", text_or_null(summary.backup)},
+                             {"timeline", copy_ ? Json(copy_->timeline) : Json()}});
 }
 
 } // namespace

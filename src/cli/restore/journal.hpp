@@ -135,6 +135,9 @@ struct RestoreJournal {
     // The new primary's first transaction ID after those of the restore. 0: unknown.
     std::uint64_t next_transaction = 0;
 
+    // The time of the copy's last commit, in microseconds since 1970. -1: before its backup. 0: unknown.
+    std::int64_t last_commit = 0;
+
     [[nodiscard]] bool must_be_finished() const {
         return stage >= RestoreStage::stopping && stage != RestoreStage::done;
     }
@@ -160,6 +163,7 @@ struct RestoreJournal {
         key.optional("lacks_last_wal", self.lacks_last_wal);
         key.optional("is_serving", self.is_serving);
         key.optional("next_transaction", self.next_transaction);
+        key.optional("last_commit", self.last_commit);
     }
 };
 

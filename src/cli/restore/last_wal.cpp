@@ -129,6 +129,21 @@ Position end_of_wal(const std::string &data_directory) {
     return {};
 }
 
+std::string unarchived_commit(const std::string &data_directory, const std::string &last_archived) {
+    const std::string wal = data_directory + "/pg_wal/";
+    const Lineage lineage = lineage_in(wal, raw(end_of_wal(data_directory).timeline));
+    for (const auto &[segment, file] : written_segments(wal)) {
+        if (file.name <= last_archived || lineage.timeline_of(segment.number, file.bytes) != raw(segment.timeline))
+            continue;
+        std::string bytes = os::read_whole_file(wal + file.name);
+        TargetSearch search(segment.number * file.bytes, end_of_time);
+        search.read(as_segment(bytes));
+        if (search.times().last_commit)
+            return file.name;
+    }
+    return "";
+}
+
 std::uint32_t archive_last_wal(const Repository &repository, const std::string &data_directory) {
     const RepositoryInfo info = read_restorable_info(repository);
     const WalArchive archive = read_archive(repository, info);

@@ -17,6 +17,9 @@ Position end_of_wal(const std::string &data_directory);
 // Failure if the repository cannot be read.
 std::string last_wal_problem(const Repository &repository, const std::string &data_directory);
 
+// The name of a file in pg_wal after that segment that has a commit. Empty if there is none.
+std::string unarchived_commit(const std::string &data_directory, const std::string &last_archived);
+
 // Returns the highest timeline that the archive has afterwards.
 std::uint32_t archive_last_wal(const Repository &repository, const std::string &data_directory);
 

@@ -33,7 +33,8 @@ Action restore_command(CommandLine &line) {
                        "the primary. After an interruption, run the same command again.",
         .usage = {"--to TIME [--timeline N] [-D DIRECTORY] [--directory PARENT] [--json]",
                   "--remove [-D DIRECTORY] [--directory PARENT]",
-                  "--cluster --to TIME [--confirm NAME] [--command COMMAND] [OPTION]..."},
+                  "--cluster --to TIME [--confirm NAME] [--command COMMAND] [OPTION]...",
+                  "--cluster --all-hosts-lost --to TIME --repository LOCATION [OPTION]..."},
         .exit_status = "0 success, 1 failure, 3 a member is unreachable,\n"
                        "4 invalid command line or ambiguous time.",
     });
@@ -43,6 +44,7 @@ Action restore_command(CommandLine &line) {
     if (removes == line.given("to"))
         line.misuse("give either --to or --remove");
     cluster.check(line, is_cluster);
+    RepositoryArguments::check_names_source(line, options.overrides.second.which());
     if (is_cluster && (removes || line.given("directory")))
         line.misuse("--cluster cannot be combined with --remove or --directory");
     if (removes)

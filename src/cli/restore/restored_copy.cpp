@@ -82,7 +82,7 @@ RestoredCopy make_restored_copy(const LocalServer &server, const Repository &rep
     recovery.discard();
     recovery.restore_auto_conf();
     os::sync_trees(directories_of(copy)); // the server has flushed nothing
-    return {prepare_for_archiving(copy), recovered.reached_end_of_archive, recovered.backup.label};
+    return {prepare_for_archiving(copy), recovered.reached_end_of_archive, recovered.summary};
 }
 
 void remove_restored_copy(const LocalServer &server) {

@@ -3,8 +3,8 @@
 // The copy of the database that a restore of the cluster makes beside the data directory. It never archives there.
 #pragma once
 
-#include "cli/backup/repository.hpp"
 #include "cli/backup/restore_plan.hpp"
+#include "cli/backup/restore_summary.hpp"
 
 namespace pg_ha::cli {
 
@@ -24,7 +24,7 @@ struct RestoredCopyOptions {
 struct RestoredCopy {
     std::uint32_t timeline = 0;
     bool has_reached_end_of_archive = false;
-    std::string backup; // its label
+    RestoreSummary summary;
 };
 
 std::string restored_copy_directory(const LocalServer &server);

@@ -125,18 +125,18 @@ int open_scratch_server(const ScratchRestoreOptions &options) {
         std::cerr
             << "WARNING:  the archive has no commit after that time, so the copy lacks any that was not archived\n";
     if (options.json)
-        std::cout << json_line({{"time", text_or_null(time)},
-                                {"backup", recovered.backup.label},
-                                {"timeline", plan.lineage.timeline},
-                                {"end_of_archive", may_lack_commits},
-                                {"directory", server.directory()},
-                                {"host", login.get("host")},
-                                {"port", number(login.get("port"))},
-                                {"user", login.get("user")}});
+        std::cout << json_line(recovered.summary.added_to({{"time", text_or_null(time)},
+                                                           {"backup", recovered.backup.label},
+                                                           {"timeline", plan.lineage.timeline},
+                                                           {"end_of_archive", may_lack_commits},
+                                                           {"directory", server.directory()},
+                                                           {"host", login.get("host")},
+                                                           {"port", number(login.get("port"))},
+                                                           {"user", login.get("user")}}));
     else
         std::cout << "A scratch server has the data as of " << (time.empty() ? "the end of the archive" : time)
                   << " (backup " << recovered.backup.label << ", timeline " << plan.lineage.timeline << ").\n"
-                  << instructions(options, login);
+                  << recovered.summary.text() << instructions(options, login);
     return exit_done;
 }
 

@@ -51,6 +51,15 @@ TEST_F(RestorePlanTest, FollowsFailoversAndSkipsTheBackupOfADeposedPrimary) {
     EXPECT_EQ(choice(700, {.chosen_timeline = 7}), "the archive has no timeline 7");
 }
 
+TEST_F(RestorePlanTest, AsksIfTheStanzaContinuesInAnotherVersion) {
+    catalog.info.postgres_major = 15;
+    catalog.info.continuing_major = 17;
+    EXPECT_TRUE(choice(latest).starts_with("the stanza continues with PostgreSQL 17"));
+    EXPECT_EQ(choice(902), choice(latest));
+    EXPECT_EQ(choice(700), "second 1");
+    EXPECT_EQ(choice(latest, {.overrides = {.major_version = 15}}), "second 1");
+}
+
 TEST_F(RestorePlanTest, AsksIfATestCopyHasArchived) {
     add_timeline(2, "1\t0/3800000\tbefore 2026-12-27 14:05:00+00\n\n");
     add_segments(2, 3, 3, 810);

@@ -20,13 +20,18 @@ constexpr int pause_doublings_max = 6;
 
 } // namespace
 
-void Copier::step(bool may_run, double stall_timeout_s) {
+void Copier::step(bool may_run, bool archiving_fails, double stall_timeout_s) {
     if (!program_) {
         // A new primary reports its position only once it knows what its predecessor has left unarchived.
-        const uint64 archived = pg_atomic_read_u64(&shared->archived_lsn) / wal_segment_size;
-        if (may_run && archived != 0 && static_cast<double>(archived) != copied_ && boot_now_ns() >= next_start_ns_) {
-            copying_ = static_cast<double>(archived);
-            program_.emplace(Arguments{"copy", "-D", DataDir});
+        const uint64 lsn =
+            may_run && archiving_fails ? GetFlushRecPtr(nullptr) : pg_atomic_read_u64(&shared->archived_lsn);
+        const uint64 end = lsn / wal_segment_size;
+        if (may_run && end != 0 && static_cast<double>(end) != copied_ && boot_now_ns() >= next_start_ns_) {
+            copying_ = static_cast<double>(end);
+            Arguments arguments = {"copy", "-D", DataDir};
+            if (archiving_fails)
+                arguments.emplace_back("--unarchived");
+            program_.emplace(arguments);
         }
     } else if (const std::optional<Ending> ending = program_->result()) {
         if (!program_->was_stopped())

@@ -12,8 +12,9 @@ namespace pg_ha::backup {
 
 class Copier {
 public:
-    // Without `may_run`, it starts no run and stops the current one. Throws std::system_error.
-    void step(bool may_run, double stall_timeout_s);
+    // Without `may_run`, it starts no run and stops the current one. While `archiving_fails`, it copies each
+    // complete segment from pg_wal. Throws std::system_error.
+    void step(bool may_run, bool archiving_fails, double stall_timeout_s);
 
     bool is_busy() const { return program_.has_value(); }
 

@@ -70,6 +70,12 @@ std::vector<Tester> testers_of(const pg_ha::Snapshot &cluster) {
     return testers;
 }
 
+bool archiving_fails(const pg_ha::Snapshot &cluster) {
+    return std::any_of(cluster.members, cluster.members + cluster.member_count, [](const MemberRow &member) {
+        return member.self && member.resources[Resource::archive_failure] > 0;
+    });
+}
+
 // Why this member may not run the job now; null if it may. A smart shutdown would wait for pgBackRest's session.
 const char *reason_to_stop(Job job) {
     if (ShutdownRequestPending || postmaster_stops())
@@ -100,7 +106,7 @@ public:
         supervise_recorder();
         if (which_ == Which::second)
             copier_.step(is_current() && has_file_ && XLogArchivingActive() && reason_to_stop(Job::backup) == nullptr,
-                         current_policy().stall_timeout);
+                         archiving_fails_, current_policy().stall_timeout);
         if (steady_clock() >= next_update_ && is_current()) {
             next_update_ = steady_clock() + 1;
             update(other);
@@ -117,6 +123,7 @@ private:
         const auto cluster = config::cluster_snapshot();
         const Policy policy = current_policy();
         const double now = wall_clock();
+        archiving_fails_ = archiving_fails(*cluster);
         if (!program_ && cluster->member_count > 0 && has_repository_file())
             if (const std::optional<Kind> kind = due_here(*cluster, policy, now, other))
                 start(*kind, *cluster);
@@ -301,6 +308,7 @@ private:
     double next_update_ = 0, next_fetch_ = 0;
     std::string fetch_error_;
     bool has_file_ = false;
+    bool archiving_fails_ = false;
 
     std::optional<Program> program_, recorder_;
     Run started_; // of program_, with the number of the newest run before it

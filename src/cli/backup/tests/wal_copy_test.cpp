@@ -105,11 +105,17 @@ public:
     }
 
     void archive(std::uint32_t timeline, const std::vector<std::uint64_t> &segments) const {
-        for (const std::uint64_t segment : segments) {
-            const std::string file = directory + "/" + wal_name(timeline, segment);
-            std::ofstream(file) << std::string(test_segment_bytes, 'x');
-            archive_file(task.first, {file});
-        }
+        for (const std::uint64_t segment : segments)
+            store(task.first, wal_name(timeline, segment), std::string(test_segment_bytes, 'x'));
+    }
+
+    void store(const Repository &repository, const std::string &name, const std::string &bytes) const {
+        std::ofstream(directory + "/" + name) << bytes;
+        archive_file(repository, {directory + "/" + name});
+    }
+
+    [[nodiscard]] std::string second_history() const {
+        return read_repository_file(task.second, "archive/main/17/00000002.history").value_or("");
     }
 
     void fork_timeline_in(std::uint64_t segment) { task.lineage = {2, {{1, segment * test_segment_bytes + 4096}}}; }
@@ -159,6 +165,47 @@ TEST_F(WalCopy, AGapIsReportedUntilTheReportIsStored) {
     EXPECT_EQ(copy(), gap_at(7));
     EXPECT_EQ(copy(), Texts{});
     EXPECT_TRUE(is_copied(1, 8));
+}
+
+// The stand-in's batch exits with 0 and archives nothing.
+TEST_F(WalCopy, FilesThatABatchHasNotConfirmedAreCopiedOneByOne) {
+    set_stanzas(17, {backup_in(1, 3)});
+    archive(1, {3, 4, 5, 6, 7, 8});
+    EXPECT_EQ(copy(), Texts{});
+    for (std::uint64_t segment = 3; segment < 9; segment++)
+        EXPECT_TRUE(is_copied(1, segment));
+}
+
+TEST_F(WalCopy, WalBetweenAGapAndTheNextBackupIsNotCopied) {
+    set_stanzas(17, {backup_in(1, 1), backup_in(1, 5)});
+    archive(1, {1, 2, 4, 5, 7, 8});
+    EXPECT_EQ(copy(), gap_at(6));
+    for (const std::uint64_t segment : {1, 2, 4, 5, 7, 8})
+        EXPECT_EQ(is_copied(1, segment), segment != 4 && segment != 7) << segment;
+}
+
+TEST_F(WalCopy, AFileWithAnotherChecksumIsNoCopy) {
+    set_stanzas(17, {backup_in(1, 7)});
+    archive(1, {7, 8});
+    store(task.second, wal_name(1, 7), "of another cluster");
+    EXPECT_THROW(copy(), Failure);
+    EXPECT_EQ(gaps.size(), 1U);
+    EXPECT_FALSE(is_copied(1, 8));
+}
+
+TEST_F(WalCopy, OnlyTheHistoryOfATimelineWithoutForeignWalIsReplaced) {
+    const std::string own = "1\t0/701000\town\n", other = "1\t0/501000\tother\n";
+    set_stanzas(17, {backup_in(1, 6)});
+    fork_timeline_in(7);
+    task.is_thorough = true;
+    store(task.first, "00000002.history", own);
+    store(task.second, "00000002.history", other);
+    copy();
+    EXPECT_EQ(second_history(), own);
+    store(task.second, "00000002.history", other);
+    store(task.second, wal_name(2, 5), "of another cluster");
+    EXPECT_THROW(copy(), Failure);
+    EXPECT_EQ(second_history(), other);
 }
 
 // The restore has rolled back the run that recorded the gap.
