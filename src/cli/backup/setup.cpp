@@ -4,23 +4,23 @@
 // to the repository. A refusal or an interruption therefore leaves no member with other settings than the rest.
 #include "setup.hpp"
 
+#include "cli/command/command_line.hpp"
 #include "cli/config/change.hpp"
+#include "cli/host/programs.hpp"
 #include "cli/output/consent.hpp"
-#include "expiry.hpp"
-#include "member/control_data.hpp"
-#include "restore_point.hpp"
-#include "staging.hpp"
 #include "cli/restart/rolling_restart.hpp"
+#include "client/wait.hpp"
+#include "expiry.hpp"
 #include "info.hpp"
+#include "member/control_data.hpp"
 #include "os/files.hpp"
 #include "pgbackrest.hpp"
 #include "probe.hpp"
 #include "repository_arguments.hpp"
+#include "restore_point.hpp"
 #include "second_option.hpp"
+#include "staging.hpp"
 #include "takeover.hpp"
-
-#include "cli/command/command_line.hpp"
-#include "cli/host/programs.hpp"
 
 #include <filesystem>
 #include <iostream>
@@ -438,6 +438,8 @@ void check_can_take_over(const LocalServer &server) {
 
 void take_over_backups(const LocalServer &server) {
     Cluster cluster(server.conninfo());
+    wait_for_none([&cluster] { return cluster_timeline(cluster) == 0 ? "there is no primary" : ""; },
+                  {std::chrono::minutes(1)});
     wait_for_config(cluster); // the restored one
     BackupSetup setup;
     setup.take_over = true;

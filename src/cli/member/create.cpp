@@ -323,10 +323,12 @@ bool create_cluster(const CreateOptions &options, const LocalServer &server) {
     if (options.dry_run)
         return waits;
     bool may_rejoin = false;
-    wait_and_show(server, "no primary", [&may_rejoin](const Answer &cluster, const Answer &members) {
+    const auto has_primary = [&may_rejoin](const Answer &cluster, const Answer &members) {
         may_rejoin = is_standby_without_stream(members);
         return cluster.get(0, "primary_name") && cluster.is_true(0, "quorum");
-    });
+    };
+    if (!options.takes_over_backups) // the status would ask for the setup that follows
+        wait_and_show(server, "no primary", has_primary);
     if (options.checks_address && !waits && !may_rejoin) {
         connect_to_own_address(server);
         warn_of_members_login(server);
