@@ -41,7 +41,7 @@ $cluster->set_link('stalled');
 $cluster->shell("mv $first $dir/lost");
 my $segment = $cluster->sql('london', 'SELECT pg_walfile_name(pg_current_wal_insert_lsn())');
 $cluster->write_files('london', 1 .. 9);
-$cluster->must('london', qw(backup setup));
+$cluster->must('london', qw(backup setup --keep-full 2));
 $cluster->archive_all('london');
 sub first_has_segment { return scalar(() = glob "$first/archive/main/*/*/$segment-*"); }
 says(0, qr/keeping the expired WAL/, 'a backup says that it keeps WAL for the copy', qw(backup now));

@@ -10,7 +10,7 @@
 # - the last backup that has passed a restore test is kept, and keeps no other.
 #
 # With a seed, the cluster also has a second repository, with outages and a retention of its own. The first two rules
-# hold for it too, and an outage shortens its span only if the user deletes a backup meanwhile. The copy of WAL
+# hold for it too, and an outage shortens its span only if the user runs "backup expire" meanwhile. The copy of WAL
 # reports such a gap by itself. A time outside its span is refused, or returns the rows of that time.
 #
 # "scripts/soak backup-model" runs many seeds. Without a seed, the history has each step of one repository once.
@@ -180,7 +180,9 @@ sub restorable_from {
 
 sub check_second {
     my ($step) = @_;
-    $second{restorable} = [] if $second{is_down} && $step eq 'delete';
+    my $frees_space = $second{is_down} && $seed % 2 == 0 && $step =~ /^(?:full|diff|incr)$/;
+    $cluster->must($primary, qw(backup expire --yes)) if $frees_space;
+    $second{restorable} = [] if $frees_space || $second{is_down} && $step eq 'delete';
     return if $second{is_down};
     $cluster->must($primary, qw(backup copy));
     my $reported = $cluster->sql($primary, q{SELECT outcome FROM ha_second_backup_history
@@ -242,7 +244,7 @@ if ($has_second) {
     $cluster->sql($primary, "SELECT ha_config_set('pg_ha.backup_second_retention', '$second{retention}')");
     $cluster->must($primary, qw(backup setup --second --keep-full), pick(1, 3), $second{site}->arguments);
     $cluster->add_spare('off_site_spare', $second{site}->path, undef, '--secrets', $second{site}->secrets);
-    my @choices = (sort(keys %steps, keys %second_steps), qw(full full full delete restore outage outage outage second_full));
+    my @choices = (sort(keys %steps, keys %second_steps), qw(full full full restore outage outage outage second_full));
     @script = ('second_full', map { pick(@choices) } 1 .. $length // 14);
 }
 for my $step ('full', @script) {

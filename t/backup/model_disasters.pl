@@ -41,7 +41,8 @@ sub new_repository {
     my (%properties) = @_;
     my $path = "$dir/repository" . $next_name++;
     PgHaCluster::write_file("$path.secrets", "cipher-pass=for $path\n");
-    return { path => $path, stanza => 'main', secrets => pick([], [ '--secrets', "$path.secrets" ]), %properties };
+    return { path => $path, stanza => 'main', count => pick(1, 2),
+        secrets => pick([], [ '--secrets', "$path.secrets" ]), %properties };
 }
 
 sub options_of { my ($repository) = @_; return ($repository->{path}, '--stanza', $repository->{stanza}, @{ $repository->{secrets} }); }
@@ -62,7 +63,7 @@ sub forget_content {
 # The only refusal that the operator expects is one that asks for a new stanza.
 sub set_up {
     my ($repository, @options) = @_;
-    my @command = (qw(backup setup --keep-full 1), role_of($repository), @options, '--repository');
+    my @command = (qw(backup setup --keep-full), $repository->{count}, role_of($repository), @options, '--repository');
     my ($status, $out, $err) = $cluster->hactl($site, @command, options_of($repository));
     if ($status != 0) {
         $cluster->give_up("$out$err") if "@options" !~ /--take-over/ || $err !~ /has another file/;
@@ -140,7 +141,7 @@ sub lose_repository {
     $cluster->must_run('mv', $repository->{path}, "$dir/lost" . $next_name++);
     forget_content($repository);
     %lost = () if %lost && $lost{source} == $repository;
-    write_and_mark() for 1 .. pick(1, 10);
+    write_and_mark() for 1 .. pick(1, 15);
     return set_up($repository);
 }
 
