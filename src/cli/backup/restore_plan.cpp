@@ -46,7 +46,7 @@ public:
 private:
     // The end of this version's WAL is then only the time of an upgrade, or of its rollback.
     void require_chosen_version() const {
-        if (catalog_.info.continuing_major == 0 || goal_.overrides.major_version != 0 ||
+        if (catalog_.info.continuing_major == 0 || goal_.overrides.major_version != 0 || goal_.chosen_timeline != 0 ||
             !goal_.overrides.backup.empty())
             return;
         const std::string own = std::to_string(catalog_.info.postgres_major);

@@ -22,6 +22,7 @@ std::string as_options(const RestoreOverrides &overrides) {
     return (overrides.second.is_given ? " --second" : "") +
            (overrides.backup.empty() ? "" : " --backup " + shell_argument(overrides.backup)) +
            (overrides.libraries ? " --preload " + shell_word(*overrides.libraries) : "") +
+           (overrides.major_version == 0 ? "" : " --major-version " + std::to_string(overrides.major_version)) +
            (overrides.accepts_data_loss ? " --accept-data-loss" : "");
 }
 

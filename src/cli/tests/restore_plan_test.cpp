@@ -58,6 +58,7 @@ TEST_F(RestorePlanTest, AsksIfTheStanzaContinuesInAnotherVersion) {
     EXPECT_EQ(choice(902), choice(latest));
     EXPECT_EQ(choice(700), "second 1");
     EXPECT_EQ(choice(latest, {.overrides = {.major_version = 15}}), "second 1");
+    EXPECT_EQ(choice(latest, {.chosen_timeline = 1}), "second 1"); // as the rollback of an upgrade asks
 }
 
 TEST_F(RestorePlanTest, AsksIfATestCopyHasArchived) {
