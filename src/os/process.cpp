@@ -9,6 +9,7 @@
 #include <cstring>
 #include <ctime>
 #include <fcntl.h>
+#include <mutex>
 #include <poll.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -193,6 +194,8 @@ void say(const std::string &line) {
 Ran run(const std::vector<std::string> &command, Echo echo, const Hear &hear, Family family,
         std::chrono::seconds limit, int input) {
     leave_if_stopped();
+    static std::mutex forking; // another thread's keep_group() would hold this pipe open
+    std::unique_lock lock(forking);
     int ends[2];
     if (::pipe2(ends, O_CLOEXEC) != 0)
         fail("could not create a pipe");
@@ -204,6 +207,7 @@ Ran run(const std::vector<std::string> &command, Echo echo, const Hear &hear, Fa
     if (child == 0)
         become(command, input, ends[1]);
     ::close(ends[1]);
+    lock.unlock();
     if (family == Family::group)
         ::setpgid(child, child); // whoever of us comes first
     Ran ran;
