@@ -57,7 +57,9 @@ $cluster->hactl_says('third', 1, qr/two histories.*--timeline 1 for the original
     qw(restore --to latest));
 $cluster->restores_rows('third', '1 2', 'and restores the original', qw(latest --timeline 1));
 
-$cluster->hactl_says('london', 0, qr/are set up/, 'the original takes the stanza back', qw(backup setup --take-over));
+$cluster->must('spare', qw(backup setup --keep-full 12));
+$cluster->hactl_says('london', 0, qr/12 full backups.*are set up/s, 'the original takes the stanza back',
+    qw(backup setup --take-over));
 $cluster->hactl_says('spare', 1, $refusal, 'which stops the backups of the copy', qw(backup now));
 $cluster->write_rows('london', 3);
 $cluster->backup_now('london', qw(--type diff));

@@ -127,8 +127,8 @@ Archiving examine_archiving(Cluster &cluster, const BackupSetup &setup, bool nee
     return archiving;
 }
 
-// The configuration of a repository that is off or only attached stays on the host, for restores. No other stanza may
-// inherit from it, because the user would not know that stanza's passphrase.
+// The configuration of a repository that is off or only attached stays on the host, for restores. A setup with
+// --repository inherits from it only to continue its stanza, because the user may have forgotten its passphrase.
 std::optional<Repository> if_continued(const std::optional<Repository> &former, const BackupSetup &setup) {
     if (!former || (!setup.stanza.empty() && setup.stanza != former->stanza() && !setup.changes.location.empty()))
         return std::nullopt;
@@ -144,8 +144,14 @@ std::optional<Repository> if_continued(const std::optional<Repository> &former, 
                                                                                                   : std::nullopt;
 }
 
+bool is_own_stanza(const Repository &repository, const LocalServer &server) {
+    const RepositoryInfo info = read_info(repository);
+    const std::string cluster = cluster_id_of(server);
+    return info.has_stanza && read_writer(repository, info).value_or(StanzaWriter{cluster}).cluster == cluster;
+}
+
 // The results of backups count for one ID. So a setup keeps the ID only if nothing changes, the cluster is still
-// archiving with it, and the storage still has the stanza. A repository with a new ID is staged.
+// archiving with it, and the storage still has its stanza. A repository with a new ID is staged.
 Repository wanted_repository(const BackupSetup &setup, const LocalServer &server, const std::string &current_id) {
     const std::string directory = server.state_directory();
     const Which which = setup.second.which();
@@ -159,7 +165,7 @@ Repository wanted_repository(const BackupSetup &setup, const LocalServer &server
     if (const std::optional<Repository> &last = current ? current : newest; stanza.empty())
         stanza = last ? last->stanza() : which == Which::second ? host_repository(server).stanza() : "main";
     if (present && present->options == options && present->stanza() == stanza &&
-        (setup.attach || (current && read_info(*current).has_stanza)))
+        (setup.attach || (current && is_own_stanza(*current, server))))
         return *present;
     Repository repository = {directory, new_repository_id(stanza, which, newest), options, true};
     const auto resolved = [](const std::string &path) {

@@ -16,7 +16,8 @@ Takeover::Takeover(Cluster &cluster, const LocalServer &server, const Repository
     : cluster_(cluster_id_of(server)), lineage_(local_lineage(server.directory, cluster_timeline(cluster))),
       info_(read_info(repository)), writer_(info_.has_stanza ? read_writer(repository, info_) : std::nullopt) {
     const std::optional<Repository> current = read_repository(repository.state_directory, current_id);
-    if (current && current->has_stanza_of(repository))
+    const bool was_taken = writer_ && !writer_->cluster.empty() && writer_->cluster != cluster_;
+    if (current && current->has_stanza_of(repository) && !was_taken)
         in_use_ = current;
     else
         require_same_history(repository, info_, lineage_);

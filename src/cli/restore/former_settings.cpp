@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "former_settings.hpp"
 
+#include "cli/backup/expiry.hpp"
 #include "cli/cluster/cluster.hpp"
 #include "cli/config/change.hpp"
 #include "cli/member/server_settings.hpp"
@@ -96,8 +97,10 @@ void apply_former_config(const LocalServer &server, const Repository &repository
         Parameters backup_settings;
         for (const auto &[name, value] : repository.settings())
             backup_settings.insert(backup_settings.end(), {name, value});
-        if (const std::string second = values[second_repository_setting]; !second.empty())
-            backup_settings.insert(backup_settings.end(), {second_repository_setting, second});
+        for (const char *name :
+             {second_repository_setting, retention_setting_of(Which::first), retention_setting_of(Which::second)})
+            if (!values[name].empty())
+                backup_settings.insert(backup_settings.end(), {name, values[name]});
         store_config(cluster, "config_set", {text_array(backup_settings)});
     }
     wait_for_config(cluster);
