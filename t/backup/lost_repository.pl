@@ -32,6 +32,13 @@ symlink $first, "$dir/link" or die "symlink: $!\n";
 says(1, qr/the same stanza/, 'a link to it is no second repository', @setup, "$dir/link", qw(--second --dry-run));
 says(1, qr/no stanza "shop".*--stanza: main/s, "a wrong stanza gets the list: @$_", @$_, qw(--stanza shop --repository),
     $first) for [qw(backup setup --attach)], [qw(backup rehearse)];
+
+# -- the ID of this second repository says that it was set up years ago
+my $abandoned = 'main-1000000000-2_' . '0' x 22;
+$cluster->sql('london', "SELECT ha_config_set('pg_ha.backup_second_repository', '$abandoned')");
+$cluster->poll('london', 'SHOW pg_ha.backup_second_repository', $abandoned, 'a second repository has never worked');
+says(0, qr/\A(?!.*keeping the expired).*unusable for 30 days/s, 'no WAL is kept for it without limit', qw(backup now));
+
 $cluster->must('london', @setup, $second, '--second');
 $cluster->backup_now('london', '--second');
 $cluster->new_spare($second);

@@ -17,8 +17,6 @@ constexpr int stanza_missing = 1;
 constexpr int stanza_without_backup = 2;
 constexpr int stanza_without_data = 3;
 
-constexpr std::chrono::seconds info_timeout{600};
-
 std::string info_text(const Json &object, const char *pointer) {
     const Json value = object.value(Json::json_pointer(pointer), Json());
     return value.is_string() ? value.get<std::string>() : "";
@@ -95,9 +93,10 @@ RepositoryInfo parse_info(const std::string &json, int postgres_major) {
     }
 }
 
-RepositoryInfo read_info(const Repository &repository, std::optional<int> postgres_major) {
+RepositoryInfo read_info(const Repository &repository, std::optional<int> postgres_major,
+                         std::chrono::seconds timeout) {
     const std::string json =
-        run_pgbackrest(repository, {.command = "info", .arguments = {"--output=json"}, .timeout = info_timeout});
+        run_pgbackrest(repository, {.command = "info", .arguments = {"--output=json"}, .timeout = timeout});
     try {
         return parse_info(json, postgres_major.value_or(local_version() / 10000));
     } catch (const Failure &failure) {

@@ -6,6 +6,7 @@
 #include "repository.hpp"
 #include "target_time.hpp"
 
+#include <chrono>
 #include <cstdint>
 #include <string>
 #include <vector>
@@ -62,7 +63,8 @@ inline constexpr int last_system = 0;
 // Both return the last system of that (or this host's) major version, or else the last of all. They throw Failure if
 // the repository cannot be read.
 RepositoryInfo parse_info(const std::string &json, int postgres_major = last_system);
-RepositoryInfo read_info(const Repository &repository, std::optional<int> postgres_major = std::nullopt);
+RepositoryInfo read_info(const Repository &repository, std::optional<int> postgres_major = std::nullopt,
+                         std::chrono::seconds timeout = std::chrono::minutes(10));
 
 // Also throws Failure if the stanza is missing, as on storage that is not mounted.
 RepositoryInfo read_stanza(const Repository &repository);

@@ -107,11 +107,13 @@ void PrimaryHost::claim() {
     claim_stanza(repository_, cluster_id_of(server_), read_retention(repository_, local_, 0).chosen_seconds());
 }
 
+// The health check also notices an archiver that hangs, but a failure only after some seconds.
 bool PrimaryHost::archiving_fails() {
-    return local_.session
-               .ask("SELECT FROM pg_catalog.pg_stat_archiver"
-                    " WHERE last_failed_time > coalesce(last_archived_time, '-infinity')")
-               .rows() > 0;
+    const Answer signs = local_.session.ask(
+        "SELECT FROM pg_catalog.pg_stat_archiver WHERE last_failed_time > coalesce(last_archived_time, '-infinity')"
+        " UNION ALL SELECT FROM " +
+        local_.schema + "ha_health WHERE \"check\" = 'archive_failure_seconds' AND value > 0");
+    return signs.rows() > 0;
 }
 
 // "pg_hactl restore cleanup" writes only to the first repository.

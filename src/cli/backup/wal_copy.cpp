@@ -57,13 +57,19 @@ public:
         upload_.finish();
     }
 
-    // The position advances only after the report, so an interruption cannot hide a gap.
+    // The position advances only after the report, so an interruption cannot hide a gap. It stays while the first
+    // repository is away, which may return with WAL that the second one lacks.
     void finish() {
+        const bool has_first = first_.info().has_stanza;
         if (!base_ && !second_.info().backups.empty())
             task_.report_gap("none of its backups leads to the primary's timeline");
         if (const std::string name = first_gap(); !name.empty())
-            task_.report_gap("WAL file " + name + " was lost or expired before it was copied, which leaves a gap");
-        os::write_file(position_file(task_.second), position_key_ + name_of(task_.first_unarchived));
+            task_.report_gap("WAL file " + name +
+                             (has_first ? " was lost or expired before it was copied"
+                                        : " cannot be read from the first repository") +
+                             ", which leaves a gap");
+        os::write_file(position_file(task_.second),
+                       position_key_ + (has_first ? name_of(task_.first_unarchived) : start_));
     }
 
 private:
@@ -135,14 +141,19 @@ private:
         return histories;
     }
 
+    // A file in pg_wal has no checksum in its name, and a long outage would have each copy read thousands of them.
+    [[nodiscard]] bool differs(const std::string &path, const std::string &copy) const {
+        return path.starts_with('/') ? task_.is_thorough && !has_checksum_of(copy, bytes_of(path))
+                                     : !is_same_segment(path, copy);
+    }
+
     SegmentSources uncopied_segments() {
         SegmentSources segments = first_.segments_from(start_);
         segments.insert(local_.lower_bound(start_), local_.end());
         std::erase_if(segments, [this](const auto &segment) {
             const auto &[name, path] = segment;
             const std::string copy = second_.path_of(name);
-            if (!copy.empty() &&
-                !(path.starts_with('/') ? has_checksum_of(copy, bytes_of(path)) : is_same_segment(path, copy)))
+            if (!copy.empty() && differs(path, copy))
                 refuse_other_file(name);
             return !copy.empty();
         });
@@ -151,7 +162,7 @@ private:
 
     // No restore can use the WAL between a gap and the next backup, and that backup must not wait for its copy.
     void drop_useless(SegmentSources &segments) {
-        if (!base_ || first_.info().continuing_major != 0)
+        if (!base_ || !first_.info().is_last_system())
             return;
         std::set<std::uint64_t> starts;
         for (const Backup &backup : second_.info().backups)
@@ -215,7 +226,8 @@ struct FirstStanza {
 
 // Has no stanza if pg_wal has to do without it.
 RepositoryInfo read_first_info(const WalCopyTask &task) try {
-    return read_stanza(task.first);
+    constexpr std::chrono::seconds hang_timeout{30};
+    return task.reads_pg_wal ? read_info(task.first, std::nullopt, hang_timeout) : read_stanza(task.first);
 } catch (const Failure &) {
     if (!task.reads_pg_wal)
         throw;

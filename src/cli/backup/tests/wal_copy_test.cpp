@@ -184,6 +184,21 @@ TEST_F(WalCopy, WalBetweenAGapAndTheNextBackupIsNotCopied) {
         EXPECT_EQ(is_copied(1, segment), segment != 4 && segment != 7) << segment;
 }
 
+TEST_F(WalCopy, WalOfAnAbsentFirstRepositoryStaysWanted) {
+    set_stanzas(17, {backup_in(1, 6)});
+    archive(1, {6, 7});
+    os::make_directory(directory + "/pg_wal", 0700);
+    std::ofstream(directory + "/pg_wal/" + wal_name(1, 8)) << std::string(test_segment_bytes, 'x');
+    os::move(task.first.config_file() + ".d", directory + "/away");
+    task.reads_pg_wal = true;
+    EXPECT_EQ(copy().size(), 1U);
+    EXPECT_TRUE(is_copied(1, 8));
+    EXPECT_EQ(first_uncopied_segment(task.second, task.cluster), wal_name(1, 6));
+    os::move(directory + "/away", task.first.config_file() + ".d");
+    EXPECT_EQ(copy(), Texts{});
+    EXPECT_TRUE(is_copied(1, 6));
+}
+
 TEST_F(WalCopy, AFileWithAnotherChecksumIsNoCopy) {
     set_stanzas(17, {backup_in(1, 7)});
     archive(1, {7, 8});
