@@ -21,9 +21,12 @@ plan(skip_all => 'needs SeaweedFS from conda-forge') if !$ENV{PG_HA_WEED};
 if (my $reason = PgHaDebianHosts::unavailable()) { plan(skip_all => $reason); }
 
 my $hosts = PgHaDebianHosts->new(limit => 1800);
-my $s3 = PgHaS3->new(dir => $hosts->{dir}, host => 'storage', address => '10.78.0.254', ports => [ 9000 .. 9007 ],
-    keys => { shop => 'secret' });
-$hosts->{root}->spawn("$ENV{PG_HA_TMP}/weed.log", $s3->server_command);
+my $storage = "$hosts->{dir}/storage";
+mkdir $storage or die "$storage: $!\n";
+my $s3 = PgHaS3->new(dir => $storage, host => 'storage', address => '10.78.0.254', keys => { shop => 'secret' });
+PgHaDebianHosts::must_run(qw(chown -R postgres), $storage);
+$hosts->{root}->spawn("$ENV{PG_HA_TMP}/weed.log", qw(setpriv --reuid=postgres --regid=postgres --init-groups env -C /),
+    $s3->server_command);
 $hosts->start_over("$ENV{PG_HA_TMP}/logs");
 
 sub type {
@@ -94,4 +97,15 @@ type('db2', 'pg_hactl restore --remove');
 
 $output = join '', map { type('db1', $_) } documented('restore', 'Returning to two repositories');
 like($output, qr/8 full backups.* 365d .pg_ha.backup_second_retention/, 'the retention follows the stanza back');
+
+note('the new site is evacuated');
+my $stop = 'pg_ctlcluster ' . ($hosts->majors)[-1] . ' main stop';
+my ($copy) = documented('restore', 'Evacuating a site');
+type('db3', $stop);
+like($hosts->run('db3', $copy)->{text}, qr/on the primary, which is db1/, 'a stopped standby copies no WAL');
+type('db1', $_) for psql('INSERT INTO orders VALUES (5)'), 'pg_hactl pause', $stop;
+type('db2', $stop);
+type('db1', $copy);
+$scratch = decode_json(type('db3', 'pg_hactl restore --second --to latest --json 2>/dev/null'));
+safety(is(type('db3', "$rows -h $scratch->{host}"), "1 2 3 4 5\n", 'the off-site repository has the last commit'));
 done_testing();

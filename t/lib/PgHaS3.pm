@@ -8,10 +8,12 @@ use warnings;
 use PgHaCluster;
 
 # The options: dir, host (the certificate's name), address, ports (eight, the first one for S3), and keys (the secret
-# of each access key).
+# of each access key). SeaweedFS leaves a socket in /tmp for each port. So even in a network of its own, it needs the
+# test's ports, and the user of all other test servers.
 sub new {
     my ($class, %options) = @_;
-    my $self = bless { host => 'localhost', address => '127.0.0.1', %options }, $class;
+    my $port = $ENV{PG_HA_PORT} // 9000;
+    my $self = bless { host => 'localhost', address => '127.0.0.1', ports => [ $port .. $port + 7 ], %options }, $class;
     my ($dir, $host) = @$self{qw(dir host)};
     my ($status, undef, $error) = PgHaCluster::run_command(120,
         qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj), "/CN=$host",

@@ -8,6 +8,7 @@
 #include "cli/host/programs.hpp"
 #include "cli/member/host_member.hpp"
 #include "last_wal.hpp"
+#include "member/control_data.hpp"
 #include "member/wal_files.hpp"
 
 #include <iostream>
@@ -32,19 +33,22 @@ void copy_after_shutdown(const HostMember &member) {
     const Repository first = host_repository(server), second = host_repository(server, Which::second);
     const Fd lock = lock_copy(second);
     refuse_running_primary(member);
-    const Catalog catalog = read_catalog(first, read_restorable_info(first));
-    const Position end = end_of_wal(server.directory);
-    const std::optional<Segment> last = parse_segment(catalog.info.newest_wal, catalog.archive.segment_bytes);
+    const std::uint64_t segment_bytes = read_control_data(program_directory(), server.directory).segment_bytes;
+    const std::string last_name = read_stanza(first).newest_wal;
+    const std::optional<Segment> last = parse_segment(last_name, segment_bytes);
     if (!last)
         throw Failure("the first repository has no WAL");
-    const Lineage lineage = catalog.lineage_of(raw(last->timeline));
+    const Position end = end_of_wal(server.directory);
+    if (std::pair(end.timeline, raw(end.lsn) / segment_bytes) < std::pair(last->timeline, last->number))
+        throw Failure("the archive has WAL file " + last_name + ", which " + member.name() + " lacks",
+                      "Run the same command on the last primary's host.");
     std::string gap;
     copy_wal({.first = first,
               .second = second,
               .cluster = cluster_id_of(server),
               .data_directory = server.directory,
-              .lineage = lineage,
-              .segment_bytes = catalog.archive.segment_bytes,
+              .lineage = local_lineage(server.directory, raw(last->timeline)),
+              .segment_bytes = segment_bytes,
               .first_unarchived = last->number + 1,
               .is_thorough = true,
               .require_primary = [&member] { refuse_running_primary(member); },
@@ -53,10 +57,7 @@ void copy_after_shutdown(const HostMember &member) {
         throw Failure("the second repository cannot restore the last commit: " +
                           (gap.empty() ? "it has no backup" : gap),
                       "Start the cluster, and run \"pg_hactl backup now\".");
-    if (std::pair(end.timeline, raw(end.lsn) / catalog.archive.segment_bytes) < std::pair(last->timeline, last->number))
-        throw Failure("the archived WAL is copied, but " + member.name() + " does not have the cluster's last WAL",
-                      "Run the same command on the last primary's host, to check that all commits were archived.");
-    if (const std::string file = unarchived_commit(server.directory, catalog.info.newest_wal); !file.empty())
+    if (const std::string file = unarchived_commit(server.directory, last_name); !file.empty())
         throw Failure("the archived WAL is copied, but WAL file " + file + " has commits that were never archived",
                       "Start the cluster, shut it down cleanly, and run the same command again.");
     std::cout << "The second repository has all archived WAL, with each commit that " << member.name() << " has.\n";

@@ -132,13 +132,16 @@ Position end_of_wal(const std::string &data_directory) {
 std::string unarchived_commit(const std::string &data_directory, const std::string &last_archived) {
     const std::string wal = data_directory + "/pg_wal/";
     const Lineage lineage = lineage_in(wal, raw(end_of_wal(data_directory).timeline));
+    std::optional<TargetSearch> search; // a commit record may begin in the archived segment
     for (const auto &[segment, file] : written_segments(wal)) {
-        if (file.name <= last_archived || lineage.timeline_of(segment.number, file.bytes) != raw(segment.timeline))
+        if (file.name < last_archived || lineage.timeline_of(segment.number, file.bytes) != raw(segment.timeline))
             continue;
         std::string bytes = os::read_whole_file(wal + file.name);
-        TargetSearch search(segment.number * file.bytes, end_of_time);
-        search.read(as_segment(bytes));
-        if (search.times().last_commit)
+        if (!search)
+            search.emplace(segment.number * file.bytes, end_of_time);
+        const std::optional<WallTime> before = search->times().last_commit;
+        search->read(as_segment(bytes));
+        if (file.name > last_archived && search->times().last_commit != before)
             return file.name;
     }
     return "";
