@@ -22,6 +22,17 @@ sub before_root_is_dropped {
     $self->{root} = PgHaRoot->new(sub { });
 }
 
+sub volume { return "$_[0]{dir}/$_[1].volume"; }
+
+# For pg_hactl run, which searches the parent of its data directory for other databases.
+sub make_volumes {
+    my ($self) = @_;
+    for my $name ($self->names) {
+        mkdir $self->volume($name) or die "mkdir: $!\n";
+        $self->node($name)->{data} = $self->volume($name) . '/main';
+    }
+}
+
 sub container {
     my ($self, @command) = @_;
     return ('unshare', @namespaces, 'sh', "$self->{dir}/run", qw(setpriv --reuid=postgres --regid=postgres --init-groups --), @command);

@@ -16,6 +16,7 @@ if (my $reason = PgHaContainers->unavailable) { plan skip_all => $reason; }
 $ENV{PGPASSWORD} = 'of everybody';
 my $cluster = PgHaContainers->new(limit => 400, http => 1);
 our @hosts = $cluster->names;
+$cluster->make_volumes;
 
 # As in contrib/container, the servers and the router share a certificate and a key of the site's own.
 my $keys = $cluster->dir;

@@ -4,6 +4,8 @@
 #include "cli/host/programs.hpp"
 #include "cli/host/trial.hpp"
 #include "client/wait.hpp"
+#include "container_restore.hpp"
+#include "container_volume.hpp"
 #include "core/address_text.hpp"
 #include "create.hpp"
 #include "client/failure.hpp"
@@ -157,6 +159,9 @@ void create(const ContainerOptions &options, const LocalServer &server) {
 }
 
 void join(const ContainerOptions &options, const Endpoint &member) {
+    if (const std::string database = foreign_database_in_volume(options.directory); !database.empty())
+        throw Failure("a cluster exists, but this host's volume has another database in \"" + database + "\"",
+                      "To join without that data, empty the volume, or move the database to \"" + options.directory + ".unused\".");
     JoinOptions join;
     join.directory = options.directory;
     join.settings = options.settings;
@@ -168,9 +173,35 @@ void join(const ContainerOptions &options, const Endpoint &member) {
     run_join(join);
 }
 
+// An object store charges for each request, so a refusal holds for some seconds.
+void consult_repository(const ContainerOptions &options, const LocalServer &server) {
+    using Clock = std::chrono::steady_clock;
+    static std::optional<Failure> refusal;
+    static Clock::time_point expiry;
+    if (refusal && Clock::now() < expiry)
+        throw *refusal;
+    try {
+        restore_before_creation(options.backups, server);
+    } catch (const Failure &failure) {
+        refusal.emplace(std::string("no cluster yet: ") + failure.what(), failure.hint());
+        expiry = Clock::now() + std::chrono::seconds(5);
+        throw *refusal;
+    }
+}
+
+// Why no cluster may be created as long as this volume stays as it is.
+std::optional<Failure> objection_of_volume(const ContainerOptions &options, const LocalServer &server) {
+    std::optional<Failure> earlier = earlier_data_in_volume(server.directory); // first, since the user may be moving it into place
+    if (!holds_data(server))
+        return earlier;
+    if (options.self != 0)
+        return Failure("this server holds data, which would be lost", "Name this host first in every PG_HA_HOSTS to keep its data, or empty its volume.");
+    return std::nullopt;
+}
+
 // True: it is a member now.
 bool try_to_become_member(const ContainerOptions &options, const LocalServer &server, std::unique_ptr<Newcomer> &newcomer,
-                          std::unique_ptr<Newcomer> &over_http) {
+                          std::unique_ptr<Newcomer> &over_http, const std::optional<Failure> &objection) {
     const Around around = look_around(options);
     if (around.member) {
         newcomer.reset();
@@ -178,9 +209,8 @@ bool try_to_become_member(const ContainerOptions &options, const LocalServer &se
         return true;
     }
     const std::string maker = address_text(options.hosts.front());
-    if (options.self != 0 && holds_data(server))
-        throw Failure("no cluster yet: \"" + maker + "\" will create it, and this server holds data, which would be lost",
-                      "Name this host first in every PG_HA_HOSTS to keep its data, or empty its volume.");
+    if (objection)
+        throw Failure(std::string("no cluster yet: this host is not new: ") + objection->what(), objection->hint());
     if (!around.missing.empty())
         throw Failure("no cluster yet: " + around.missing,
                       !around.wrong_password
@@ -188,6 +218,10 @@ bool try_to_become_member(const ContainerOptions &options, const LocalServer &se
                           : "POSTGRES_PASSWORD must be the superuser's current password on that host.");
     if (options.self != 0)
         throw Failure("no cluster yet: \"" + maker + "\" will create it");
+    consult_repository(options, server);
+    if (!server.exists() && os::exists(server.directory + "/PG_VERSION"))
+        throw Failure("no cluster yet: the database in \"" + server.directory + "\" has no postgresql.conf",
+                      "Its former host kept the configuration elsewhere. Put pg_hba.conf, pg_ident.conf and then postgresql.conf there.");
     newcomer.reset();
     if (!server.exists())
         make_whole_server(server, options.password);
@@ -217,16 +251,21 @@ void become_member(const ContainerOptions &options, const LocalServer &server) {
     const std::string http_port = asked("pg_ha.http_port", "0"), http_address = asked("pg_ha.http_address", "");
     const std::string greeting = newcomer_says(name_of(self), name_of(options.hosts.front()));
     std::unique_ptr<Newcomer> newcomer, over_http; // the second also while this host joins
-    std::string said;
+    std::string said, answered;
     for (;; os::wait_a_second()) {
         try {
             if (is_running(server))
                 control(server, "stop"); // an attempt that failed has left it
             if (!over_http && http_port != "0")
                 over_http = answer_checks(http_address.empty() ? asked("pg_ha.listen_addresses", "*") : http_address, http_port, greeting);
-            if (!newcomer && !holds_data(server))
-                newcomer = std::make_unique<Newcomer>(asked("listen_addresses", "*"), port_of(self), greeting);
-            if (try_to_become_member(options, server, newcomer, over_http))
+            const std::optional<Failure> objection = objection_of_volume(options, server);
+            const std::string answer = objection ? "\"" + name_of(self) + "\" is not new: " + objection->what() : greeting;
+            if (answer != answered)
+                newcomer.reset();
+            answered = answer;
+            if (!newcomer && (objection || !holds_data(server)))
+                newcomer = std::make_unique<Newcomer>(asked("listen_addresses", "*"), port_of(self), answer);
+            if (try_to_become_member(options, server, newcomer, over_http, objection))
                 return;
         } catch (const Failure &failure) { // others may be on their way
             const std::string text = std::string(failure.what()) + (failure.hint().empty() ? "" : "\nHINT:  " + failure.hint());
@@ -313,10 +352,20 @@ int run_container(const ContainerOptions &asked) {
     check_settings(server, options.settings, member);
     take_over_lock_file(asked.directory);
     for (const char *name : {"PGHOSTADDR", "PGPASSWORD", "PGUSER", "PGSERVICE", "PGTARGETSESSIONATTRS"})
-        ::unsetenv(name); // meant for psql in this container; the server's own connections would take them, too
+        ::unsetenv(name);                                              // meant for psql in this container; the server's own connections would take them, too
+    const bool sets_up_backups = options.backups && options.self == 0; // an update replaces the first pod last
+    if (!member && sets_up_backups)
+        os::write_file(pending_setup_file(server), ""); // the server also runs while the cluster is created
     if (!member)
         become_member(options, server);
+    else if (options.backups)
+        wait_while_volume_is_stale(*options.backups, server);
     apply_settings(options, server);
+    if (const std::string database = foreign_database_in_volume(server.directory); !database.empty())
+        std::cerr << "WARNING:  the volume also has a database in \"" << database << "\", which the cluster does not use\n";
+    os::remove_tree(pending_setup_file(server));
+    if (sets_up_backups)
+        start_backup_setup(*options.backups, server, options.hosts.size());
     become_postgres(server);
 }
 
@@ -324,17 +373,21 @@ ContainerOptions parse_container(CommandLine &line) {
     ContainerOptions container;
     container.directory = environment("PGDATA");
     std::string hosts = environment("PG_HA_HOSTS"), self = environment("PG_HA_HOST");
-    std::vector<std::string> assignments;
+    std::vector<std::string> assignments, backup_options;
     line.option("pgdata,D", "DIRECTORY", container.directory, "data directory, inside the volume (default: $PGDATA)");
     line.option("hosts", "HOST[:PORT],...", hosts, "all servers, in the same order on each; the first creates the cluster (default: $PG_HA_HOSTS)");
     line.option("host", "HOST[:PORT]", self, "this server's entry in the list (default: $PG_HA_HOST, or the host name)");
     line.option("setting,c", "NAME=VALUE", assignments, "a setting of this server, written at each start; can be repeated");
+    line.operands("backup-option", backup_options);
     line.parse({
         .description = "pg_hactl run is the entry point of a container. If the volume is empty, it joins the\n"
                        "cluster, or creates one if all hosts are new. It then runs PostgreSQL.\n"
                        "$POSTGRES_PASSWORD, or the file named by $POSTGRES_PASSWORD_FILE, holds the password of\n"
-                       "the superuser. It must be the same on all hosts.",
-        .usage = {"[OPTION]..."},
+                       "the superuser. It must be the same on all hosts.\n\n"
+                       "The first host passes the options after -- to pg_hactl backup setup at each start. If that\n"
+                       "stanza has data, it creates no empty cluster. It restores the stanza if $PG_HA_RESTORE_TO,\n"
+                       "or the file named by $PG_HA_RESTORE_TO_FILE, holds \"latest\" or a time, and otherwise waits.",
+        .usage = {"[OPTION]... [-- --repository LOCATION [BACKUP OPTION]...]"},
         .exit_status = "that of PostgreSQL, or 1 failed, 4 invalid command line or environment.",
     });
     if (container.directory.empty())
@@ -347,6 +400,8 @@ ContainerOptions parse_container(CommandLine &line) {
     container.hosts = *list;
     container.self = find_host(line, container.hosts, self.empty() ? host_name() : self);
     container.password = password_from_environment(line);
+    if (!backup_options.empty())
+        container.backups = parse_container_backups(backup_options);
     return container;
 }
 

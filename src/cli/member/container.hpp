@@ -5,9 +5,11 @@
 //
 // Nobody keeps a record of what exists, so the volumes are the record.  A cluster is made only if every host that is named
 // says that it is new: a member that is down, or cut off, does not say that, so a lost volume never makes a second cluster.
+// A host with earlier data anywhere in its volume is not new, and the first host also checks the backup repository.
 #pragma once
 
 #include "cli/command/command_line.hpp"
+#include "container_backups.hpp"
 #include "core/configuration.hpp"
 #include "cli/host/member_settings.hpp"
 
@@ -22,6 +24,7 @@ struct ContainerOptions {
     std::size_t self = 0;        // in `hosts`
     std::string password;        // of the superuser, on every host
     Settings settings;           // of this server, each time it starts
+    std::optional<ContainerBackups> backups;
 };
 int run_container(const ContainerOptions &options); // returns only by throwing Failure
 
