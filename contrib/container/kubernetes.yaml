@@ -19,11 +19,12 @@ spec:
   maxUnavailable: 1
   selector: {matchLabels: {app: "db"}}
 ---
-# In the pod template, a longer list would restart all servers.
+# In the pod template, a change of this data would restart all servers.
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: "db"}
-data: {hosts: "db-0.db,db-1.db,db-2.db"}
+data:
+  hosts: "db-0.db,db-1.db,db-2.db"
 ---
 # The Service leads to every router, whichever server is the primary.
 apiVersion: v1

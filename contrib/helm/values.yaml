@@ -39,7 +39,8 @@ router:
   resources:
     requests: {cpu: 500m, memory: 256Mi}
 
-# The first server's pod passes these to "pg_hactl backup setup" at each start.
+# The first server's pod passes these to "pg_hactl backup setup" at each start. If all volumes are empty and the
+# repository has data, the servers wait instead of creating an empty cluster.
 backups:
   # A directory below /mnt, or a bucket such as s3://backups/shop. Empty sets up no backups.
   repository: ""
@@ -49,3 +50,5 @@ backups:
   secret: ""
   # Further options, such as [--s3-region=eu-west-1, --keep-full=4].
   options: []
+  # "latest" or a time such as "2026-12-27 14:05 UTC" restores the cluster, but only while all volumes are empty.
+  restoreTo: ""

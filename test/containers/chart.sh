@@ -37,6 +37,9 @@ gives resources.limits.memory=8Gi '"limits":{"memory":"8Gi"}'
 omits oneServerPerNode=false podAntiAffinity
 omits router.replicas=0 db-router
 omits backups.repository=s3://backups/shop persistentVolumeClaim
+gives 'backups.repository=s3://b,backups.options={--keep-full=4}' '"--", --repository, "s3://b", "--keep-full=4"]'
+gives 'backups.repository=s3://b,backups.restoreTo=2026-12-27 14:05' 'restore-to: "2026-12-27 14:05"'
+gives backups.repository=s3://b,backups.restoreTo=null 'restore-to: ""' # as with --reuse-values from 1.4
 # shellcheck disable=SC2016
 gives 'router.options={--zone=$(A) "b"}' '"--zone=$$(A) \"b\""'
 release=no gives replicas=3 'serviceName: "no"'
@@ -53,6 +56,7 @@ for size in 10 10GB 10m 0Gi; do refuses "storage.size=$size" 'a size with a unit
 refuses router.replicas=-1 "'/router/replicas'"
 refuses router.poolMode=statement "must be one of 'session', 'transaction'"
 refuses router.options=--threads=2 "'/router/options': got string, want array"
+refuses backups.restoreTo=latest 'backups.repository is empty'
 refuses backups.claim=backups 'backups.repository is empty'
 refuses backups.repository=/mnt/backups 'backups.claim must name a claim'
 refuses backups.repository=s3://backups,backups.claim=backups 'backups.claim must be empty'

@@ -49,6 +49,16 @@ remove_containers() {
     podman network prune -f
 } >/dev/null 2>&1
 
+# archive_wal COMMAND...: waits until the primary has archived all commits so far. The command runs one query there.
+archive_wal() {
+    local file
+    file=$("$@" 'SELECT pg_walfile_name(pg_switch_wal())')
+    wait_for 300 "$file is archived" is_true "$@" "SELECT last_archived_wal ~ '^[0-9A-F]{24}'
+        AND last_archived_wal >= '$file' FROM pg_stat_archiver"
+    good "the WAL is archived up to $file"
+}
+is_true() { [ "$("$@")" = t ]; }
+
 sql_in() { podman exec "$1" psql -XAtqc "$2"; }
 is_healthy() { podman exec "$1" pg_hactl status | grep '^healthy.* 3 voters'; }
 has_other_primary() { sql_in "$1" "SELECT name FROM ha_primary() WHERE name <> '$2'" | grep .; }

@@ -92,3 +92,16 @@ chmod 0600 contrib/container/password
 compose up --wait || bad "docker compose up, again"
 [ "$(lost_rows)" = 1 ] || bad "the rows survive"
 good "the data survives down and up, also without the first server's volume"
+
+mount -t tmpfs none /srv
+run_printed 'Backups in containers'
+has_backup() { podman exec "$(container db1)" pg_hactl backup list --json | jq -e '.backups != []'; }
+wait_for 300 "the schedule takes a backup" has_backup
+"${client[@]}" -Xqc "INSERT INTO written VALUES ($(head -n 1 "$dir/written"))"
+archive_wal "${client[@]}" -XAtc
+compose down --volumes || bad "docker compose down, with the volumes"
+run_printed 'Restoring with Compose' 1
+[ "$(lost_rows)" = 0 ] || bad "the restore has every row"
+run_printed 'Restoring with Compose' 2
+archive_wal "${client[@]}" -XAtc
+good "after the loss of all volumes, the cluster has every row and archives again"

@@ -11,7 +11,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/cluster.sh"
 source "$root/test/containers/load.sh"
 
 upgrade() { quietly helm upgrade db contrib/helm --reuse-values "$@"; }
-setup_says() { kubectl logs db-0 -c backup-setup | grep "$1"; }
+setup_says() { kubectl logs db-0 | grep "$1"; }
 backups() { in_pod "$(primary_pod)" pg_hactl backup list --json; }
 has_backup() { backups | jq -e '.encrypted and .backups != []'; }
 has_pool() { psql "$service dbname=pgbouncer" -XAtc 'SHOW POOLS' | grep transaction; }
@@ -34,7 +34,7 @@ set_up_backups() {
 
 # Only the first pod runs the setup, so it must stay unready and say why.
 give_wrong_option() {
-    upgrade --set 'backups.options={--keep-ful-backups=4}'
+    upgrade --set 'backups.options={--option=keep-ful-backups=4}'
     wait_for 300 "the setup reports the wrong option" setup_says keep-ful-backups
     ! kubectl wait --for=condition=Ready pod/db-0 --timeout=60s 2>/dev/null || bad "db-0 is not ready"
     upgrade --set 'backups.options={--keep-full=4}'

@@ -25,7 +25,7 @@ Refuses the values that values.schema.json cannot judge or explain. It creates n
   {{- $is_directory := regexMatch "^/mnt/[^:]+$" .repository -}}
   {{- $is_bucket := and (regexMatch "^[a-z0-9]+://." .repository) (not (hasPrefix "ssh:" .repository)) -}}
   {{- if not .repository -}}
-    {{- if or .claim .secret .options -}}
+    {{- if or .claim .secret .options .restoreTo -}}
       {{- fail "backups.repository is empty, so the other values under backups would have no effect" -}}
     {{- end -}}
   {{- else if not (or $is_directory $is_bucket) -}}

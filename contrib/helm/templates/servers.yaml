@@ -2,11 +2,15 @@
 {{- $name := quote .Release.Name -}}
 {{- $password := .Values.passwordSecret | default .Release.Name -}}
 {{- $backups := .Values.backups -}}
-# In the pod template, a longer list would restart all servers.
+# In the pod template, a change of this data would restart all servers.
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: {{ $name }}}
-data: {hosts: {{ include "pg-ha.hosts" (list .Release.Name .Values.replicas) | quote }}}
+data:
+  hosts: {{ include "pg-ha.hosts" (list .Release.Name .Values.replicas) | quote }}
+  {{- if $backups.repository }}
+  restore-to: {{ $backups.restoreTo | default "" | quote }}
+  {{- end }}
 ---
 apiVersion: v1
 kind: Service
@@ -52,11 +56,19 @@ spec:
           resources: {{ toJson .Values.resources }}
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
           args: [-c, pg_ha.http_port=8008, -c, pg_ha.router_key_file=/etc/pg_ha/router.key,
-                 -c, ssl=on, -c, ssl_cert_file=/etc/pg_ha/tls.crt, -c, ssl_key_file=/etc/pg_ha/tls.key]
+                 -c, ssl=on, -c, ssl_cert_file=/etc/pg_ha/tls.crt, -c, ssl_key_file=/etc/pg_ha/tls.key
+                 {{- with $backups.repository }},
+                 "--", --repository, {{ include "pg-ha.argument" . }}
+                 {{- if $backups.secret }}, --secrets=/etc/pg_ha_backup/backup.secrets{{ end }}
+                 {{- range $backups.options }}, {{ include "pg-ha.argument" . }}{{ end }}
+                 {{- end }}]
           env:
             - {name: PG_HA_HOSTS, valueFrom: {configMapKeyRef: {name: {{ $name }}, key: hosts}}}
             - name: POSTGRES_PASSWORD
               valueFrom: {secretKeyRef: {name: {{ quote $password }}, key: password}}
+            {{- if $backups.repository }}
+            - {name: PG_HA_RESTORE_TO_FILE, value: /etc/pg_ha_cluster/restore-to}
+            {{- end }}
           ports:
             - {name: postgres, containerPort: 5432}
             - {name: pg-ha, containerPort: 7432}
@@ -68,53 +80,33 @@ spec:
             # Members and routers find a new pod only when its old address has expired from the DNS caches, commonly
             # after 30 s. Until then, no update or drain may stop the next server.
             initialDelaySeconds: 40
-          volumeMounts: {{- if $backups.repository }} &mounts{{ end }}
+          {{- if $backups.repository }}
+          # The first pod is not ready until changed backup options have been applied. The probe never gives up,
+          # because a restore or a clone can take days.
+          startupProbe:
+            exec: {command: [pg_ha_health]}
+            periodSeconds: 5
+            timeoutSeconds: 10
+            failureThreshold: 100000000
+          {{- end }}
+          volumeMounts:
             - {name: data, mountPath: /var/lib/postgresql/data}
             - {name: shm, mountPath: /dev/shm}
             - {name: keys, mountPath: /etc/pg_ha, readOnly: true}
         {{- if $backups.repository }}
-            - {name: socket, mountPath: /var/run/postgresql}
+            - {name: cluster, mountPath: /etc/pg_ha_cluster, readOnly: true}
             {{- if $backups.claim }}
             - {name: backups, mountPath: {{ quote $backups.repository }}}
             {{- end }}
             {{- if $backups.secret }}
             - {name: backup-secrets, mountPath: /etc/pg_ha_backup, readOnly: true}
             {{- end }}
-        # An update replaces the first pod last, so all servers have the repository by then. That pod is not ready
-        # until the setup has succeeded. The servers take the backups themselves.
-        - name: backup-setup
-          {{- include "pg-ha.image" . | nindent 10 }}
-          resources: {requests: {cpu: 10m, memory: 32Mi}}
-          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
-          command:
-            - sh
-            - -c
-            - |
-              if [ "$HOSTNAME" = {{ .Release.Name }}-0 ]; then
-                  until psql -XAtc 'SELECT voters >= 3 FROM ha_cluster' | grep -qx t && pg_hactl backup setup "$@"; do
-                      sleep 10
-                  done
-              fi
-              touch /tmp/done
-              exec sleep infinity
-            - backup-setup
-          args:
-            - --repository
-            - {{ include "pg-ha.argument" $backups.repository }}
-            {{- if $backups.secret }}
-            - --secrets=/etc/pg_ha_backup/backup.secrets
-            {{- end }}
-            {{- range $backups.options }}
-            - {{ include "pg-ha.argument" . }}
-            {{- end }}
-          startupProbe: {exec: {command: [test, -e, /tmp/done]}, periodSeconds: 5, failureThreshold: 100000}
-          volumeMounts: *mounts
         {{- end }}
       volumes:
         - {{ include "pg-ha.keys" . }}
         - {name: shm, emptyDir: {medium: Memory, sizeLimit: 1Gi}}  # for parallel queries; 64 MB is the default
         {{- if $backups.repository }}
-        - {name: socket, emptyDir: {}}
+        - {name: cluster, configMap: {name: {{ $name }}}}
         {{- end }}
         {{- with $backups.claim }}
         - {name: backups, persistentVolumeClaim: {claimName: {{ quote . }}}}
