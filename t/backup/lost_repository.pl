@@ -88,6 +88,7 @@ $cluster->restores_rows('spare', '10 11 12', 'which has the last row', 'latest')
 my $report = decode_json($cluster->last_restore =~ /^([{].*)/ ? $1 : '{}');
 is_deeply([ @$report{qw(backup repository stanza postgres_major)} ], [ $label, $second, 'main', PgHaCluster::major() ],
     'a restore names its source');
-my ($from, $commit, $to) = map { $cluster->must_run('date', '+%s%6N', '-d', $_) } $before, $report->{last_commit} // '@0', $after;
+my ($from, $commit, $to) =
+    map { $cluster->must_run('date', '+%s%6N', '-d', $_) } $before, $report->{last_commit} // '@0', $after;
 ok($from < $commit && $commit < $to, 'and the time of the last commit');
 done_testing();

@@ -68,10 +68,12 @@ type('db5', $_) for 'pg_hactl create', psql('SELECT pg_switch_wal()');
 like(type('db5', documented('backups', 'Setting up')), qr/restarting db5 in place/, 'a sole server turns archiving on');
 type('db5', psql('SELECT pg_current_xact_id(); COMMIT; SELECT pg_switch_wal()'));
 my $unarchived = psql(q{SELECT count(*) FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]+$'
-    AND name < pg_walfile_name(pg_current_wal_insert_lsn()) AND name || '.done' NOT IN (SELECT name FROM pg_ls_archive_statusdir())});
+    AND name < pg_walfile_name(pg_current_wal_insert_lsn())
+    AND name || '.done' NOT IN (SELECT name FROM pg_ls_archive_statusdir())});
 wait_for('db5', $unarchived, qr/^0$/, 'also for the WAL from before that restart');
 PgHaDebianHosts::must_run($s3->bucket_command('offsite'));
-type('db5', $_) for 'pg_hactl config set pg_ha.backup_second_retention=365d', documented('backups', 'A second repository'),
+type('db5', $_) for 'pg_hactl config set pg_ha.backup_second_retention=365d',
+    documented('backups', 'A second repository'),
     psql('CREATE TABLE orders AS SELECT 1 AS id'), 'pg_hactl backup now --second';
 type('db5', psql("INSERT INTO orders VALUES ($_); COMMIT; SELECT pg_switch_wal()")) for 2, 3;
 wait_for('db5', $unarchived, qr/^0$/, 'all is archived');
@@ -84,7 +86,8 @@ my ($restore, $create, $join) = documented('restore', 'After the loss of all hos
 my $output = type('db1', $restore);
 manual_shows('docs/restore.md', 'the server is stopped', $output =~ s/[(].* ago[)]/(2 hours ago)/gr);
 like($output, qr/^  \Q$create\E$/m, 'the restore prints the next command');
-like(type('db1', $create), qr/8 full backups.* 365d .*is encrypted.*archives its WAL again/s, 'the stanza keeps its retention');
+like(type('db1', $create), qr/8 full backups.* 365d .*is encrypted.*archives its WAL again/s,
+    'the stanza keeps its retention');
 type($_, $join) for qw(db2 db3);
 wait_for('db1', 'pg_hactl status', qr/\Ahealthy/, 'the cluster is healthy');
 my $rows = psql(q{SELECT string_agg(id::text, ' ' ORDER BY id) FROM orders});

@@ -45,7 +45,10 @@ sub new_repository {
         secrets => pick([], [ '--secrets', "$path.secrets" ]), %properties };
 }
 
-sub options_of { my ($repository) = @_; return ($repository->{path}, '--stanza', $repository->{stanza}, @{ $repository->{secrets} }); }
+sub options_of {
+    my ($repository) = @_;
+    return ($repository->{path}, '--stanza', $repository->{stanza}, @{ $repository->{secrets} });
+}
 
 sub back_up {
     my ($repository) = @_;
@@ -183,7 +186,8 @@ sub draw_step {
 
 sub check_checksums {
     my ($one, $other) = map {
-        +{ map { m{/(\d+)-\d+/\w+/(\w{24})-(\w{40})} ? ("$1 $2" => $3) : () } glob "$_->{path}/archive/$_->{stanza}/*/*/*" }
+        +{ map { m{/(\d+)-\d+/\w+/(\w{24})-(\w{40})} ? ("$1 $2" => $3) : () }
+                glob "$_->{path}/archive/$_->{stanza}/*/*/*" }
     } $first, $second;
     return safety(is_deeply([ grep { $one->{$_} ne ($other->{$_} // $one->{$_}) } sort keys %$one ], [],
         'equal names have equal checksums'));
@@ -193,13 +197,15 @@ sub check_repository {
     my ($repository) = @_;
     $cluster->new_spare(options_of($repository));
     $restores++;
-    $cluster->restores_rows('spare', "@rows", 'a new host has the last row', 'latest', choice_in($repository, $repository->{last}));
-    is_deeply([ grep { !-d "$repository->{path}/backup/$repository->{stanza}/$_" } @{ $repository->{labels} // [] } ], [],
-        'no backup within the retention is deleted');
+    $cluster->restores_rows('spare', "@rows", 'a new host has the last row', 'latest',
+        choice_in($repository, $repository->{last}));
+    is_deeply([ grep { !-d "$repository->{path}/backup/$repository->{stanza}/$_" } @{ $repository->{labels} // [] } ],
+        [], 'no backup within the retention is deleted');
     for my $mark ($repository->{marks} ? pick(@{ $repository->{marks} }) : ()) {
         local $cluster->{bindir} = $mark->{bindir};
         $restores++;
-        $cluster->restores_rows('spare', $mark->{rows}, 'an earlier time has its rows', $mark->{time}, choice_in($repository, $mark));
+        $cluster->restores_rows('spare', $mark->{rows}, 'an earlier time has its rows', $mark->{time},
+            choice_in($repository, $mark));
     }
     return if !$old_bindir || $cluster->{bindir} eq $old_bindir;
     local $cluster->{bindir} = $old_bindir;

@@ -73,7 +73,8 @@ my $version = $cluster->sql($primary, 'SELECT version FROM ha_config_current');
 my ($absent) = grep { $_ ne $primary && $_ ne $standby } $cluster->names;
 $cluster->stop($absent);
 section_says($standby, 'Setting up', qr/\A(?!.*testing).*backups are set up/s);
-$cluster->hactl_says($standby, 3, qr/cannot be tested on $absent/, 'a change needs all members', @setup, qw(--keep-full 3));
+$cluster->hactl_says($standby, 3, qr/cannot be tested on $absent/, 'a change needs all members', @setup,
+    qw(--keep-full 3));
 $cluster->start($absent);
 $cluster->wait_whole;
 is($cluster->sql($primary, 'SELECT version FROM ha_config_current'), $version, 'a repeated setup changes nothing');

@@ -13,7 +13,8 @@ my $cluster = PgHaSites->new;
 my ($dir, $first) = ($cluster->dir, $cluster->repository);
 my $second = "$dir/off_site";
 
-$cluster->hactl_says('paris', 1, qr/was not restored/, 'only a restored server takes backups over', qw(create --take-over));
+$cluster->hactl_says('paris', 1, qr/was not restored/, 'only a restored server takes backups over',
+    qw(create --take-over));
 $cluster->start_site('london');
 $cluster->must('london', qw(backup setup --keep-full 1 --repository), @$_) for [$first], [ $second, '--second' ];
 $cluster->write_rows('london', 1);
@@ -34,7 +35,8 @@ $cluster->hactl_says('paris', 0, qr/\A(?!.*deletes).*no backup expires until/s, 
 $cluster->hactl_says('paris', 1, qr/deletes full backup $labels[0].*add --yes/s, 'a setup that would delete one asks',
     @take_over, qw(--keep-full 1));
 PgHaCluster::write_file($file, $record);
-$cluster->hactl_says('paris', 0, qr/365d .pg_ha.backup_retention.*has only one/s, 'a recorded one is inherited', @take_over);
+$cluster->hactl_says('paris', 0, qr/365d .pg_ha.backup_retention.*has only one/s, 'a recorded one is inherited',
+    @take_over);
 is($cluster->sql('paris', 'SHOW pg_ha.backup_second_repository'), '', 'the lost second repository is off');
 $cluster->must('paris', qw(restore cleanup --yes));
 $cluster->write_rows('paris', 666);
@@ -47,7 +49,8 @@ $cluster->recover_site('london', [$first]);
 $cluster->write_rows('london', 2);
 my $files = "find $second/*/main -type f -exec sha1sum {} + | sort";
 my $before = $cluster->shell($files);
-$cluster->hactl_says('london', 1, qr/has another file \w+[.]history.*--stanza/s, 'the stanza of that restore is refused',
+$cluster->hactl_says('london', 1, qr/has another file \w+[.]history.*--stanza/s,
+    'the stanza of that restore is refused',
     @take_over, '--second');
 safety(is($cluster->shell($files), $before, 'and is unchanged'));
 $cluster->must('london', @take_over, qw(--second --stanza again));
