@@ -199,6 +199,15 @@ TEST_F(WalCopy, WalOfAnAbsentFirstRepositoryStaysWanted) {
     EXPECT_TRUE(is_copied(1, 6));
 }
 
+TEST_F(WalCopy, ADamagedFileIsNotCopied) {
+    set_stanzas(17, {backup_in(1, 8)});
+    archive(1, {8});
+    const std::string files = task.first.config_file() + ".d/archive/main/17/0000000100000000/";
+    std::ofstream(files + os::entries(files).at(0)) << std::string(test_segment_bytes, 'y');
+    EXPECT_EQ(copy(), gap_at(8));
+    EXPECT_FALSE(is_copied(1, 8));
+}
+
 TEST_F(WalCopy, AFileWithAnotherChecksumIsNoCopy) {
     set_stanzas(17, {backup_in(1, 7)});
     archive(1, {7, 8});
