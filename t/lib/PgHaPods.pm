@@ -98,6 +98,17 @@ sub save_volumes {
     return;
 }
 
+# The same while they run. They are idle, so only their state files can vanish during the copy.
+sub snapshot_volumes {
+    my ($self, $state) = @_;
+    $self->wait_whole;
+    for my $volume (map { $self->volume($_) } $self->names) {
+        $self->until_true(60, "$volume is copied",
+            sub { !(PgHaCluster::run_command(60, qw(cp -aT), $volume, "$volume.$state"))[0] });
+    }
+    return;
+}
+
 # A database without pg_ha, with this row.
 sub make_database {
     my ($self, $data, $row) = @_;

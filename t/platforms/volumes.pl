@@ -30,8 +30,9 @@ my ($time_of_row_2, %outcomes);
 
 # Where a volume has a database without pg_ha, and to which cluster a member's volume belongs.
 my %layouts = (plain => 'main', root => '.', pgdata => 'pgdata', nested => '18/docker', locked => 'locked');
-my %cluster_of = (current => 'ours', stale => 'ours', other => 'other');
-my %rows_of = (empty => [], current => [ 1, 2, 3 ], stale => [1], other => [200], map { $_ => [100] } keys %layouts);
+my %cluster_of = (current => 'ours', stale => 'ours', snapshot => 'ours', other => 'other');
+my %rows_of = (empty => [], current => [ 1, 2, 3 ], stale => [1], snapshot => [ 1, 2 ], other => [200],
+    map { $_ => [100] } keys %layouts);
 
 sub insert { my ($row) = @_; return $pods->sql($pods->wait_primary(@names), "INSERT INTO precious VALUES ($row)"); }
 sub empty_volumes { return $pods->empty(map { $pods->volume($_) } @names); }
@@ -56,6 +57,7 @@ sub make_history {
     $pods->start_pod('rome', @backups);
     insert(2);
     $time_of_row_2 = $pods->sql('london', 'SELECT now()');
+    $pods->snapshot_volumes('snapshot');    # on the timeline of the last row
     insert(3);
     PgHaBackup::archive_all($pods, $pods->wait_whole);
     $pods->save_volumes('current');
@@ -75,7 +77,7 @@ sub draw_case {
     my ($seed) = @_;
     my $draws = 0;
     my $pick = sub { my (@choices) = @_; return $choices[ unpack('N', md5("$seed " . $draws++)) % @choices ]; };
-    my $common = $pick->(qw(empty empty empty empty current stale other));
+    my $common = $pick->(qw(empty empty empty empty current stale snapshot other));
     return {
         (map { $_ => $pick->($common, $common, $pick->(sort keys %rows_of)) } @names),
         repository => $pick->(qw(none empty backups backups backups backups damaged unmounted unreadable)),
@@ -102,12 +104,12 @@ sub arrange {
     return $pods->request_restore({ latest => 'latest', time => $time_of_row_2 }->{ $case->{request} } // '');
 }
 
-# Old copies of a majority's volumes are recognized only by the repository, and only while no other member runs.
-sub has_stale_majority { my ($case) = @_; return (grep { $_ eq 'stale' } @$case{@names}) >= 2; }
+# Old copies of a majority's volumes are recognized only by the repository.
+sub has_stale_majority { my ($case) = @_; return (grep { /stale|snapshot/ } @$case{@names}) >= 2; }
 
 sub shows_staleness {
     my ($case) = @_;
-    return $case->{repository} eq 'backups' && $case->{request} ne 'new_stanza' && "@$case{@names}" !~ /current/;
+    return $case->{repository} eq 'backups' && $case->{request} ne 'new_stanza';
 }
 
 sub required_rows {
@@ -122,7 +124,7 @@ sub required_rows {
 # The hosts that must serve: those of a surviving or a new cluster.
 sub expected_hosts {
     my ($case) = @_;
-    return if has_stale_majority($case) && shows_staleness($case);
+    return if has_stale_majority($case) && shows_staleness($case) && "@$case{@names}" !~ /current/;
     my @empty = grep { $case->{$_} eq 'empty' } @names;
     for my $cluster (qw(ours other)) {
         my @members = grep { ($cluster_of{ $case->{$_} } // '') eq $cluster } @names;
@@ -217,7 +219,9 @@ run_case("seed $_", draw_case($_)) for $first_seed .. $first_seed + $case_count 
 if (!defined($ENV{PG_HA_SEED} // $ENV{PG_HA_CASES})) {
     run_case('written', written_case($_))
         for 'pgdata empty empty none none', 'empty empty locked none none', 'plain empty empty backups latest',
-        'empty empty empty unmounted none', 'stale stale stale backups none', 'empty empty empty damaged none';
+        'empty empty empty unmounted none', 'stale stale stale backups none', 'empty empty empty damaged none',
+        'snapshot snapshot snapshot backups none', 'current stale stale backups none',
+        'snapshot snapshot current backups none';
     lose_site();
 }
 note(join ', ', map {"$outcomes{$_} $_"} sort keys %outcomes);
