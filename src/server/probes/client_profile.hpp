@@ -43,6 +43,9 @@ inline constexpr std::array client_profile_entries = {
     "idle_in_transaction_session_timeout",
     "idle_session_timeout",
     "ssl_min_protocol_version",
+    "ssl_cert_file",
+    "ssl_ca_file",
+    "ssl_crl_file",
 };
 static_assert(client_profile_entries.size() <= std::tuple_size_v<ClientProfile>);
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "profile.hpp"
 
+#include "net/client_tls.hpp"
 #include "os/descriptor.hpp"
 #include "probes/client_profile.hpp"
 #include "routing/router_key.hpp"
@@ -92,6 +93,30 @@ void profile_rules(Round &round, const std::vector<config::Fields> &rules) {
     put_entry(round, "pg_ident.conf", text_of(mappings));
 }
 
+std::string value_of_setting(const char *name) {
+    const char *found = nullptr;
+    guarded([&] { found = GetConfigOption(name, true, false); });
+    return found != nullptr ? found : "";
+}
+
+// Revocation lists are renewed on one host after the other, so only their presence counts. With ssl_sni, pg_hosts.conf
+// names the files.
+void profile_tls(Round &round, const std::vector<config::Fields> &rules) {
+    if (value_of_setting("ssl") != "on" || value_of_setting("ssl_sni") == "on")
+        return;
+    const bool demands_certificates = std::ranges::any_of(
+        rules, [](const config::Fields &rule) { return rule[hba_method].find("clientcert=") != std::string::npos; });
+    const auto tls = client_tls_of_files(value_of_setting("ssl_cert_file"), value_of_setting("ssl_ca_file"), "");
+    if (!tls)
+        return;
+    put_entry(round, "ssl_cert_file", tls->issuer);
+    if (!demands_certificates)
+        return;
+    put_entry(round, "ssl_ca_file", text_of(tls->authority_keys));
+    put_entry(round, "ssl_crl_file",
+              (value_of_setting("ssl_crl_file") + value_of_setting("ssl_crl_dir")).empty() ? "" : "set");
+}
+
 // A time in the future comes from another clock, and proves nothing.
 bool hba_file_is_newer_than(std::int64_t time_us) {
     struct stat status = {};
@@ -110,9 +135,10 @@ void profile_settings(Round &round) {
         const bool is_custom = (setting->flags & GUC_CUSTOM_PLACEHOLDER) != 0;
         if (!is_custom && std::count(client_profile_entries.begin(), client_profile_entries.end(), name) == 0)
             continue;
-        const char *found = nullptr;
-        guarded([&] { found = GetConfigOption(setting->name, false, false); });
-        const std::string value = found != nullptr ? found : "";
+        // profile_tls() compares what these files contain.
+        if (!is_custom && name.starts_with("ssl_") && name.ends_with("_file"))
+            continue;
+        const std::string value = value_of_setting(setting->name);
         if (!is_custom)
             put_entry(round, name, name == "pg_ha.router_key_file" ? own_router_keys() : normalized(name, value));
         else if (!value.empty() && !name.starts_with("pg_ha.") && !is_ignored(name))
@@ -133,6 +159,7 @@ void check_login_rules(Round &round, std::int64_t reloaded_us) {
         return;
     }
     profile_rules(round, rules);
+    profile_tls(round, rules);
 
     std::string text;
     for (const config::Fields &rule : rules)
