@@ -324,6 +324,8 @@ bool Session::is_primary() const {
     return standby && std::string_view(standby) == "off";
 }
 
+const void *Session::tls_connection() const { return ::PQsslStruct(connection_.get(), "OpenSSL"); }
+
 bool Session::is_superuser() const { return reported("is_superuser") == "on"; }
 
 std::string Session::server() const { return host_and_port(conninfo_.get("host"), conninfo_.get("port")); }

@@ -90,6 +90,7 @@ public:
     std::string server() const;                            // "db1:5432", for people
     bool is_primary() const;
     bool is_superuser() const;
+    const void *tls_connection() const; // OpenSSL's SSL object; null without TLS
     // pg_ha's schema, quoted and with a dot; nothing if this database has no extension pg_ha.
     std::optional<std::string> schema();
     std::string required_schema(); // throws Failure with exit_unreachable

@@ -21,6 +21,7 @@ inline constexpr std::string_view insufficient_privilege = "42501";
 inline constexpr std::string_view undefined_function = "42883";
 inline constexpr std::string_view undefined_table = "42P01";
 inline constexpr std::string_view too_many_connections = "53300";
+inline constexpr std::string_view lock_not_available = "55P03";
 inline constexpr std::string_view query_canceled = "57014";
 inline constexpr std::string_view admin_shutdown = "57P01";
 inline constexpr std::string_view cannot_connect_now = "57P03";

@@ -191,6 +191,12 @@ subtest 'a standby leaves, and is interrupted' => sub {
     $cluster->poll($primary, 'SELECT voters FROM ha_cluster', 1, 'the primary is the only voter');
     $ctl->says(1, qr{cannot switch over.*HINT:.*on the standbys}s, 'the primary cannot leave first',
         on($primary, 'leave', '--yes'));
+    my $first = $ctl->start("$dir/undone.log", on($standby, 'leave', '--yes'));
+    $cluster->until_true(60, 'it stops', sub { PgHaCluster::read_file("$dir/undone.log") =~ /^stop /m });
+    kill 'INT', $first;
+    $cluster->until_true(60, 'the command ends', sub { !PgHaCluster::is_running($first) });
+    ok(-e $cluster->data($standby) . '/postmaster.pid', 'after Ctrl-C, the server runs again');
+    $cluster->adopt($standby);
     my $pid = $ctl->start("$dir/leave.log", on($standby, 'leave', '--yes'));
     $cluster->until_true(60, 'it is stopped', sub { PgHaCluster::read_file("$dir/leave.log") =~ /from the cluster/ });
     kill 'KILL', $pid;

@@ -152,7 +152,7 @@ subtest 'an interruption, then a failover' => sub {
     my $pid = $ctl->start("$dir/interrupted.log", rotate_on($standby));
     $cluster->poll($primary, q{SELECT count(*) FROM pg_locks WHERE relation = 'pg_authid'::regclass AND NOT granted},
         1, 'the rotation is about to change the role');
-    $ctl->says(1, qr{another rotation is running}, 'a second rotation is refused', rotate_on($third));
+    $ctl->says(1, qr{another command .*"pg_hactl rotate"}, 'a second rotation is refused', rotate_on($third));
     kill 'KILL', $pid;
     $blocker->begin('COMMIT');
     $blocker->answer(60);

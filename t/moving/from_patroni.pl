@@ -78,7 +78,7 @@ sub add_program {
     PgHaCluster::write_file("$dir/commands/$name", "#!/bin/sh\n$script\n");
     chmod 0755, "$dir/commands/$name";
 }
-add_program(systemctl => '[ "$*" = "disable --now patroni" ] && kill "$PATRONI_PID"');
+add_program(systemctl => '[ "$*" = "disable --now patroni patroni@15-main" ] && kill "$PATRONI_PID"');
 add_program(pg_hactl => 'case $1 in create | join) set -- "$@" --advertise-address 127.0.0.1 --restart ;; esac' . "\n"
     . qq{exec $cluster->{bindir}/pg_hactl "\$@" -D "\$DATA"});
 

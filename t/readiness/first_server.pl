@@ -55,7 +55,7 @@ is(psql('port=5432', 'SELECT max(version) FROM public.ha_config_history'), 1, '.
 PgHaCluster::write_file("$dir/invitation", ($ctl->run('invite'))[1]);
 for my $number (2, 3) {
     local $ENV{PGCLUSTER} = "$major/db$number";
-    unlike($ctl->says(0, qr/primary db1/, "db$number joins", join_command($number)), qr/Lines for clients/,
+    unlike($ctl->says(0, qr/primary db1/, "db$number joins", join_command($number)), qr/lacks these lines/,
         '... and lacks no line');
 }
 

@@ -5,6 +5,7 @@
 #include "setup.hpp"
 
 #include "cli/command/command_line.hpp"
+#include "cli/command/refusals.hpp"
 #include "cli/config/change.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/output/consent.hpp"
@@ -14,6 +15,7 @@
 #include "info.hpp"
 #include "member/control_data.hpp"
 #include "os/files.hpp"
+#include "other_archiver.hpp"
 #include "pgbackrest.hpp"
 #include "probe.hpp"
 #include "repository_arguments.hpp"
@@ -49,7 +51,8 @@ struct Archiving {
     bool needs_restart = false;
     bool has_timeout = false;
     bool has_library = false;
-    std::string overrides_retention; // a member that does
+    std::set<std::string> of_other_tool; // settings
+    std::string overrides_retention;     // a member that does
 };
 
 constexpr const char *overrides_cluster = "(source = 'command line' OR sourcefile LIKE '%/postgresql.auto.conf')";
@@ -61,7 +64,7 @@ Failure own_value(const std::string &member, const std::string &name) {
 }
 
 // The other tool's command is not shown, because it may contain a password.
-void examine_member(Connection &member, bool replace, Archiving &archiving) {
+void examine_member(Connection &member, bool replace, Archiving &archiving, Refusals &refusals) {
     const Answer settings = member.session.ask(
         std::string("SELECT name, reset_val, ") + overrides_cluster +
         " AS overrides FROM pg_catalog.pg_settings WHERE name IN"
@@ -78,11 +81,14 @@ void examine_member(Connection &member, bool replace, Archiving &archiving) {
             continue;
         archiving.needs_restart = archiving.needs_restart || is_mode;
         archiving.has_library = archiving.has_library || name == "archive_library";
-        if (!is_mode && !replace && !is_our_command(value))
-            throw Failure("another tool has set " + name + " on " + member.name,
-                          "pg_ha also works with that tool; see docs/archiving.md. To stop using it, add --replace.");
+        const bool is_first_of_other_tool =
+            !is_mode && !is_our_command(value) && archiving.of_other_tool.insert(name).second;
+        if (is_first_of_other_tool && !replace)
+            refusals.add(
+                Failure("another tool has set " + name + " on " + member.name,
+                        "pg_ha also works with that tool; see docs/archiving.md. To stop using it, add --replace."));
         if (settings.is_true(row, "overrides"))
-            throw own_value(member.name, name);
+            refusals.add(own_value(member.name, name));
     }
 }
 
@@ -101,6 +107,7 @@ void require_support_of_second(Connection &member) {
 
 Archiving examine_archiving(Cluster &cluster, const BackupSetup &setup, bool needs_all_members) {
     Archiving archiving;
+    Refusals refusals;
     Connection primary = cluster.primary();
     const Answer members =
         primary.session.ask("SELECT * FROM " + primary.schema + "ha_members WHERE kind = 'data' ORDER BY name");
@@ -111,7 +118,7 @@ Archiving examine_archiving(Cluster &cluster, const BackupSetup &setup, bool nee
             if (setup.second.is_given)
                 require_support_of_second(member);
             else
-                examine_member(member, setup.replace, archiving);
+                examine_member(member, setup.replace, archiving, refusals);
             const std::string query =
                 std::string("SELECT FROM pg_catalog.pg_settings WHERE name = $1 AND ") + overrides_cluster;
             if (member.session.ask(query, {retention_setting_of(setup.second.which())}).rows() > 0)
@@ -124,6 +131,7 @@ Archiving examine_archiving(Cluster &cluster, const BackupSetup &setup, bool nee
                               "Start that member, or remove it with \"pg_hactl remove\".", exit_unreachable);
         }
     }
+    refusals.raise();
     return archiving;
 }
 
@@ -311,6 +319,11 @@ int set_up_backups(const BackupSetup &setup, const LocalServer &server) {
         if (repository.is_staged && !setup.dry_run)
             create_stanza(repository, server);
         Takeover takeover(cluster, server, repository, current_id);
+        // A stanza that the site's own pgBackRest writes to may still lack the timeline of a recent switchover.
+        if (takeover.needs_consent() && !setup.take_over && archiving.of_other_tool.contains("archive_command")) {
+            flush_to_other_archiver(cluster);
+            takeover = Takeover(cluster, server, repository, current_id);
+        }
         if (takeover.needs_consent() && !setup.take_over)
             throw other_writer(repository);
         retention_seconds = takeover.keep_retention(repository, setup.changes, local);

@@ -4,6 +4,7 @@
 #include "cli/host/account.hpp"
 #include "client/wait.hpp"
 #include "core/address_text.hpp"
+#include "command_lock.hpp"
 #include "connection_option.hpp"
 #include "drill_client.hpp"
 #include "client/failure.hpp"
@@ -85,8 +86,9 @@ void kill_primary(Cluster &cluster, const DrillOptions &options) {
 }
 
 // `take_away`: the primary, in whatever way.
-void interrupt(Cluster &cluster, DrillClient &client, const std::function<void()> &take_away) {
+void interrupt(Cluster &cluster, CommandLock &lock, DrillClient &client, const std::function<void()> &take_away) {
     write_some(client);
+    lock.hold();
     wait_until_healthy(cluster, false); // a server that has just died is known by now
     client.longest_pause();
     take_away();
@@ -185,6 +187,8 @@ int run_drill(const DrillOptions &options) {
     const View before = look(cluster);
     if (const std::string obstacle = obstacle_in(before); !obstacle.empty())
         throw Failure("cannot run the drill: " + obstacle, "Nothing has been done. Run \"pg_hactl doctor\" to see how to fix it.");
+    CommandLock lock("drill", cluster);
+    lock.hold({});
     std::cout << format_status(before, judge(before)) << std::endl;
     const std::string first = before.cluster.text(0, "primary_name");
     Conninfo writer = cluster.client_conninfo();
@@ -198,10 +202,10 @@ int run_drill(const DrillOptions &options) {
     DrillClient client(clients_login, table);
     const auto hand_over_to = [&](const std::string &name) { return [&cluster, &options, name] { switch_over(cluster, name, options.ends_lock_holders); }; };
     if (options.kill.empty())
-        interrupt(cluster, client, hand_over_to(""));
+        interrupt(cluster, lock, client, hand_over_to(""));
     else
-        interrupt(cluster, client, [&] { kill_primary(cluster, options); });
-    interrupt(cluster, client, hand_over_to(first));
+        interrupt(cluster, lock, client, [&] { kill_primary(cluster, options); });
+    interrupt(cluster, lock, client, hand_over_to(first));
     client.stop();
     if (client.errors().empty())
         std::cout << "the client got no error" << std::endl;

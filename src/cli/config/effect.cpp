@@ -34,31 +34,7 @@ void examine_role_settings(Effect &effect, Connection &member, const std::set<st
             effect.remarks.try_emplace("some roles or databases keep their own " + name + "; see \\drds in psql");
 }
 
-struct MemberRules {
-    HbaRules rules;
-    std::vector<std::string> places;
-};
-
-// Options are left out of `places`, because they can contain a password.
-MemberRules rules_in_rows(const Json &rows) {
-    MemberRules found;
-    for (const Json &row : rows) {
-        const auto list = [&row](const char *key) { return row.value(key, std::vector<std::string>{}); };
-        HbaRule rule{row.value("type", ""),        list("database"), list("user_name"), row.value("address", ""),
-                     row.value("auth_method", ""), list("options")};
-        if (row.contains("netmask"))
-            rule.address = in_cidr_notation(rule.address, row.value("netmask", ""));
-        std::string text = rule.type;
-        for (const auto *names : {&rule.databases, &rule.users})
-            for (const std::string &name : *names)
-                text += (&name == names->data() ? " " : ",") + name;
-        text += (rule.address.empty() ? "" : " " + rule.address) + " " + rule.method;
-        found.places.push_back("line " + row.at("line_number").dump() + " of " + row.value("file_name", "pg_hba.conf") +
-                                   " (" += text + ")");
-        found.rules.push_back(std::move(rule));
-    }
-    return found;
-}
+std::string place_and_text(const HbaRule &rule) { return rule.place + " (" + rule_text(rule) + ")"; }
 
 void examine_rules(Effect &effect, const Intent &intent, const std::string &member, const Answer &files) {
     const auto remark = [&](const std::string &text, bool overrides, const char *hint) {
@@ -69,18 +45,18 @@ void examine_rules(Effect &effect, const Intent &intent, const std::string &memb
         effect.hints.insert(hint);
     };
     const char *remove_hint = "Remove that line too. A member's own line must be removed in its file, with a reload.";
-    const MemberRules hba = rules_in_rows(json_from_server(files.text(0, "hba"), Json::array()));
+    const HbaRules hba = hba_rules_in_json(files.text(0, "hba"));
     for (const std::string &line : intent.added_hba)
         if (const std::optional<HbaRule> rule = parse_hba_rule(line))
-            if (const std::optional<RuleMatch> match = rule_hiding(hba.rules, *rule))
-                remark(hba.places[match->index] + (match->is_total ? " matches" : " may match") + " before \"" +=
-                       line + "\"",
+            if (const std::optional<RuleMatch> match = rule_hiding(hba, *rule))
+                remark(place_and_text(hba[match->index]) + (match->is_total ? " matches" : " may match") +
+                           " before \"" += line + "\"",
                        match->is_total,
                        "The first matching line counts. \"config set --first --hba\" moves a line up.");
     for (const std::string &line : intent.removed_hba)
         if (const std::optional<HbaRule> rule = parse_hba_rule(line))
-            if (const std::optional<RuleMatch> match = rule_replacing(hba.rules, *rule))
-                remark(hba.places[match->index] + (match->is_total ? " still matches" : " may still match") +
+            if (const std::optional<RuleMatch> match = rule_replacing(hba, *rule))
+                remark(place_and_text(hba[match->index]) + (match->is_total ? " still matches" : " may still match") +
                            " the clients of \"" += line + "\"",
                        match->is_total && intent.revokes, remove_hint);
     for (const Json &row : json_from_server(files.text(0, "ident"), Json::array())) {

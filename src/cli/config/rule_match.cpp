@@ -80,6 +80,27 @@ std::optional<RuleMatch> rule_hiding(const HbaRules &rules, const HbaRule &added
     }
 }
 
+std::optional<RuleMatch> rule_preempting(const HbaRules &first, const HbaRules &own, std::size_t index) {
+    const HbaRule &line = own[index];
+    const auto is_decided_earlier = [&](const HbaRule &rule) {
+        return std::any_of(own.data(), &line, [&rule](const HbaRule &above) { return includes_rule(above, rule); });
+    };
+    if (is_decided_earlier(line))
+        return std::nullopt;
+    std::optional<RuleMatch> partial;
+    for (std::size_t at = 0; at < first.size(); at++) {
+        const HbaRule &rule = first[at];
+        // Exceptions to a line that both lists have are the cluster's wish.
+        if (includes_rule(rule, line))
+            return rule.method != line.method  ? RuleMatch{at, true}
+                   : includes_rule(line, rule) ? std::nullopt
+                                               : partial;
+        if (!partial && rule.method != line.method && may_overlap(rule, line) && !is_decided_earlier(rule))
+            partial = {at, false};
+    }
+    return partial;
+}
+
 std::optional<RuleMatch> rule_replacing(const HbaRules &rules, const HbaRule &removed) {
     std::optional<RuleMatch> partial;
     for (std::size_t index = 0; index < rules.size(); index++) {

@@ -22,6 +22,9 @@ struct RuleMatch {
 // match, unless that is a narrower exception.
 std::optional<RuleMatch> rule_hiding(const HbaRules &rules, const HbaRule &added);
 
+// The rule of `first` that would treat connections of own[index] differently, if `first` went above `own`.
+std::optional<RuleMatch> rule_preempting(const HbaRules &first, const HbaRules &own, std::size_t index);
+
 // The rule that still admits, or still rejects, the connections of a removed line. Total if its method is the same.
 std::optional<RuleMatch> rule_replacing(const HbaRules &rules, const HbaRule &removed);
 

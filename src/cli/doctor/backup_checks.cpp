@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "backup_checks.hpp"
 
+#include "cli/backup/other_archiver.hpp"
 #include "cli/backup/probe.hpp"
 
 namespace pg_ha::cli {
@@ -12,7 +13,7 @@ void check_members_reach(Which which, Session &local, const Answer &members, Rep
     if (id.empty())
         return;
     if (which == Which::first)
-        report.look("repository", "each member has pgBackRest and reads the backup repository");
+        report.look("repository", "each reachable member has pgBackRest and reads the backup repository");
     const char *lead =
         which == Which::first ? "cannot archive WAL or take backups: " : "cannot use the second repository: ";
     Cluster cluster(local.conninfo());
@@ -36,6 +37,22 @@ void check_members_reach(Which which, Session &local, const Answer &members, Rep
 void check_backup_repository(Session &local, const Answer &members, Report &report) {
     for (const Which which : both_repositories)
         check_members_reach(which, local, members, report);
+}
+
+void check_other_archiver(const ServerFacts &local, Report &report) {
+    Settings settings = local.settings;
+    if (settings["archive_mode"] != "on" ||
+        (is_our_command(settings["archive_command"]) && settings["archive_library"].empty()))
+        return;
+    report.omit("archive", "the archive_command of standbys on other hosts");
+    if (local.primary || !may_lead(local) || ignores_check(local, "cannot_archive"))
+        return;
+    const std::optional<std::string> problem = test_other_archiver(settings["archive_command"]);
+    if (!problem)
+        report.omit("archive", local.name);
+    else if (!problem->empty())
+        report.find("archive", local.name, "as the primary, it could not archive WAL: " + *problem,
+                    "Give this host pgBackRest's configuration and storage, as the primary has them.");
 }
 
 } // namespace pg_ha::cli

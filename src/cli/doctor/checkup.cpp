@@ -169,8 +169,8 @@ void check_state(const ServerFacts &server, Report &report) {
          "Start that server, which re-clones itself, or run pg_hactl reinit there. If it is permanently lost: pg_hactl remove NAME.");
     find("slots", server.idle_slots, "the slots " + server.idle_slots + " are inactive, and each retains more than 1 GB of WAL",
          "Start their consumers, or on the primary: SELECT pg_drop_replication_slot('NAME').");
-    find("settings", server.overruled, "the cluster's values override those in its files for " + server.overruled,
-         "SELECT * FROM ha_settings there shows both: change the files, or the cluster with pg_hactl set.");
+    if (!server.overruled.empty())
+        report.note("On " + server.name + ", the cluster's values override those in its files for " + server.overruled + ". ha_settings there shows both.");
     find("ports", server.unheard, "receives no heartbeats from " + server.unheard,
          "Start the servers that are down. If they run, open port " + setting_of(server, "pg_ha.port") + " between them and " + server.name + ", both ways.");
     if (server.free_slots < 1)
@@ -206,10 +206,6 @@ void check_limits(const std::vector<ServerFacts> &servers, Report &report) {
     }
 }
 
-bool may_lead(const ServerFacts &server) {
-    return setting_of(server, "pg_ha.voter") != "off" && setting_of(server, "pg_ha.failover_priority") != "0";
-}
-
 void check_agreement(const std::vector<ServerFacts> &servers, Report &report) {
     const ServerFacts &first = servers.front();
     for (const ServerFacts &server : servers) {
@@ -243,6 +239,8 @@ void check_libraries(const std::vector<ServerFacts> &servers, Report &report) {
                 missing += (missing.empty() ? "" : ", ") + library + " (as on " + there.second + ")";
                 all.insert(library == "citus" ? all.begin() : all.end(), there.first); // Citus starts only as the first of all
             }
+        if (may_lead(server) && own.empty())
+            report.omit("libraries", server.name);
         if (may_lead(server) && !own.empty() && !missing.empty())
             report.find("libraries", server.name, "shared_preload_libraries lacks " + missing + ": it would be missing after a failover to this server",
                         "Install its package there. " + set_there(server, "shared_preload_libraries", all, true));
@@ -285,13 +283,30 @@ void note_differences(const std::vector<ServerFacts> &servers, Report &report) {
     }
 }
 
-bool ignores_rules(const ServerFacts &server) { return std::ranges::count(split_list(setting_of(server, "pg_ha.ignored_checks")), "pg_hba.conf") > 0; }
+void check_certificates(const ServerFacts &server, const ServerFacts &primary, Report &report) {
+    if (setting_of(server, "ssl") != setting_of(primary, "ssl") || (setting_of(server, "ssl") == "on" && !(server.tls.facts && primary.tls.facts)))
+        report.omit("clients", "TLS on " + server.name);
+    for (const TlsDifference &difference : tls_differences(server.tls, primary.tls, primary.name))
+        if (ignores_check(server, difference.setting) || ignores_check(primary, difference.setting))
+            report.omit("clients", "TLS on " + server.name);
+        else if (difference.is_certain)
+            report.find("clients", server.name, difference.text,
+                        "Install the missing file, set " + difference.setting + ", and reload. If no client needs it, add that name to pg_ha.ignored_checks.");
+        else
+            report.note("On " + server.name + ", " + difference.text + ".");
+}
 
 void check_clients(const std::vector<ServerFacts> &servers, Report &report) {
     const auto primary = std::find_if(servers.begin(), servers.end(), [](const ServerFacts &server) { return server.primary; });
     for (const ServerFacts &server : servers) {
-        if (primary == servers.end() || !may_lead(server) || ignores_rules(server) || ignores_rules(*primary))
+        if (server.primary || !may_lead(server))
             continue;
+        if (primary != servers.end())
+            check_certificates(server, *primary, report);
+        if (primary == servers.end() || !server.clients || !primary->clients || ignores_check(server, "pg_hba.conf") || ignores_check(*primary, "pg_hba.conf")) {
+            report.omit("clients", server.name);
+            continue;
+        }
         std::string admitting, rejecting;
         for (const std::string &rule : missing_rules(primary->clients, server.clients)) {
             std::string &missing = rule.ends_with(" reject") ? rejecting : admitting;
@@ -316,6 +331,14 @@ void check_clients(const std::vector<ServerFacts> &servers, Report &report) {
 }
 
 } // namespace
+
+bool may_lead(const ServerFacts &server) {
+    return setting_of(server, "pg_ha.voter") != "off" && setting_of(server, "pg_ha.failover_priority") != "0";
+}
+
+bool ignores_check(const ServerFacts &server, const std::string &name) {
+    return std::ranges::count(split_list(setting_of(server, "pg_ha.ignored_checks")), name) > 0;
+}
 
 std::string with_unit(const std::string &value, const std::string &unit) {
     using Step = std::tuple<const char *, long long, const char *>;
@@ -350,7 +373,12 @@ void Report::attempt(const std::string &about, const std::function<void()> &chec
     }
 }
 
-void Report::look(const std::string &about, const std::string &fine) { looked_.emplace_back(about, fine); }
+void Report::look(const std::string &about, const std::string &fine) {
+    looked_.emplace_back(about, fine);
+    omitted_[about].insert(omitted_[""].begin(), omitted_[""].end());
+}
+
+void Report::omit(const std::string &about, const std::string &member) { omitted_[about].insert(member); }
 
 void Report::find(const std::string &about, const std::string &where, const std::string &text, const std::string &cure) {
     findings_.push_back({about, where, text, cure});
@@ -367,8 +395,11 @@ std::string Report::for_people() const {
                 rows.push_back({"MEND", about, (finding.where.empty() ? "" : finding.where + ": ") + finding.text + ". " + finding.cure});
                 good = false;
             }
+        std::string omitted;
+        for (const std::string &member : omitted_.at(about))
+            omitted += (omitted.empty() ? "; not checked: " : ", ") + member;
         if (good)
-            rows.push_back({"ok", about, fine});
+            rows.push_back({"ok", about, fine + omitted});
     }
     const std::size_t count = findings_.size();
     std::string text = format_table(rows) + (count == 0 ? "\nno problems found\n" : "\n" + std::to_string(count) + " to fix\n");
@@ -398,7 +429,7 @@ void check_zones(const std::vector<PlacedMember> &members, Report &report) {
     }
     if (voters.size() == 1 && voters.contains(""))
         return;
-    report.look("zones", "commits reach two zones, and the cluster survives the loss of any one");
+    report.look("zones", "two zones have voting servers, and a majority of the voters remains without any one zone");
     for (const PlacedMember &member : members)
         if (member.zone.empty())
             report.find("zones", member.name, "it has no zone, so it does not count as a copy in another zone",
@@ -424,19 +455,20 @@ void check_servers(const std::vector<ServerFacts> &servers, Report &report) {
     if (servers.empty())
         return;
     const bool agree = std::ranges::all_of(servers, [&](const ServerFacts &server) { return differences(server, servers.front()).empty(); });
-    report.look("settings", agree ? "safe, and the same on all members" : "safe; the notes below list the differences between members");
-    report.look("libraries", "every server loads what the others load");
-    report.look("clients", "every server that may be promoted accepts the same clients");
+    report.look("settings", std::string("fsync, full_page_writes and synchronous_commit are on; ") +
+                                (agree ? "the compared settings are equal" : "the notes below list the differences between members"));
+    report.look("libraries", "the servers that may be promoted have the same shared_preload_libraries");
+    report.look("clients", "the servers that may be promoted have the primary's login rules, in any order, and the names of its certificate authorities");
     report.look("limits", "max_connections and the other limits of recovery are equal");
-    report.look("crash", "a demoted server restarts by itself");
-    report.look("rewind", "a former primary can be rewound");
+    report.look("crash", "restart_after_crash is on");
+    report.look("rewind", "wal_log_hints or data checksums are on, as pg_rewind needs");
     report.look("slots", "there are WAL senders and replication slots to spare");
-    report.look("workers", "the workers of pg_ha run");
+    report.look("workers", "each worker of pg_ha has a slot, and its manager runs");
     report.look("health", "ha_health reports no other problem");
-    report.look("archive", "the archiver reports no failure");
-    report.look("clocks", "agree");
-    report.look("versions", "agree");
-    report.look("restart", "no server needs a restart");
+    report.look("archive", setting_of(servers.front(), "archive_mode") == "off" ? "archive_mode is off" : "the archiver reports no failure");
+    report.look("clocks", "each server's is within 2 s of this host's");
+    report.look("versions", "the servers run one version of PostgreSQL, and the extension needs no update");
+    report.look("restart", "no reloaded setting and no replaced program waits for a restart");
     for (const ServerFacts &server : servers) {
         check_settings(server, report);
         check_state(server, report);
@@ -449,6 +481,8 @@ void check_servers(const std::vector<ServerFacts> &servers, Report &report) {
     check_other_subscribers(servers.front(), report);
     check_clients(servers, report);
     note_differences(servers, report);
+    if (const std::string &names = servers.front().weak_commits; !names.empty())
+        report.note("A failover can lose the last commits of these, which have their own synchronous_commit: " + names + ".");
     const auto &settings = servers.front().settings;
     if (const auto repository = settings.find("pg_ha.backup_repository"); repository != settings.end() && repository->second.empty())
         report.note("pg_ha makes no backups of this cluster. Unless another tool does, run \"pg_hactl backup setup\".");

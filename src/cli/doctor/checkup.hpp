@@ -3,7 +3,7 @@
 // What pg_hactl doctor finds wrong with servers whose settings and state are known, each with its cure.  Pure.
 #pragma once
 
-#include "cli/host/member_settings.hpp"
+#include "cli/host/client_certificates.hpp"
 #include "cli/cluster/routed_sessions.hpp"
 #include "cli/cluster/verdicts.hpp"
 
@@ -29,6 +29,8 @@ public:
     void note(const std::string &text); // to be known, not to be mended
     // Runs a check.  If it throws, that is a finding, and the caller continues with the next check.
     void attempt(const std::string &about, const std::function<void()> &check);
+    // The check has not examined this member, which its "ok" line then says.  An empty `about` stands for each later look().
+    void omit(const std::string &about, const std::string &member);
     const std::vector<Finding> &findings() const { return findings_; }
 
     std::string for_people() const;
@@ -38,6 +40,7 @@ private:
     std::vector<std::pair<std::string, std::string>> looked_;
     std::vector<Finding> findings_;
     std::vector<std::string> notes_;
+    std::map<std::string, std::set<std::string>> omitted_;
 };
 
 // A line of a configuration file that has no effect, because a later line sets another value.
@@ -73,7 +76,9 @@ struct ServerFacts {
     std::string unheard;         // members that this one does not hear
     std::string overruled;       // its own settings of which the cluster has others
     std::string other_origins;   // replication origins that belong to no built-in subscription
+    std::string weak_commits;    // roles and databases with their own synchronous_commit
     ClientRules clients, mappings;
+    ServerTls tls;
 
     bool has_cluster_config = false; // it supports pg_hactl config
     std::set<std::string> altered;   // settings whose values come from ALTER SYSTEM
@@ -94,6 +99,9 @@ void check_zones(const std::vector<PlacedMember> &members, Report &report);
 
 // One finding for each defect of each member.
 void check_verdicts(const Verdicts &verdicts, Report &report);
+
+bool may_lead(const ServerFacts &server);
+bool ignores_check(const ServerFacts &server, const std::string &name); // pg_ha.ignored_checks lists it
 
 void check_servers(const std::vector<ServerFacts> &servers, Report &report);
 

@@ -33,13 +33,16 @@ namespace {
 
 // Each member as this one would stream from it.
 void visit_members(const Answer &members, const Conninfo &login, std::vector<ServerFacts> &servers, Report &report) {
-    report.look("ports", "all members reach each other");
-    report.look("access", "every member accepts connections from this one");
+    report.look("ports", "this host reaches each member, and each server receives all heartbeats");
+    report.look("access", "each other server accepts this member's login");
     for (const MemberInfo &member : members_of(members)) {
         os::leave_if_stopped();
         if (const std::string why = member.gone ? "" : why_unreachable(member.peer); !why.empty())
             report.find("ports", member.name, "cannot be reached at " + address_text(member.peer) + " from this host: " + why,
                         "Open that port in its firewall; pg_ha.listen_addresses there must include this address, and this host must resolve the name.");
+        if (member.data && member.gone)
+            for (const char *about : {"access", ""})
+                report.omit(about, member.name);
         if (!member.data || member.gone || member.name == servers.front().name)
             continue;
         Conninfo conninfo = login;
@@ -49,6 +52,7 @@ void visit_members(const Answer &members, const Conninfo &login, std::vector<Ser
             Session session(conninfo, Session::Kind::brief);
             servers.push_back(read_server_facts(member.name, session, login.get("user")));
         } catch (const Failure &failure) {
+            report.omit("", member.name);
             report.find("access", member.name, failure.what(),
                         failure.hint().empty() ? "Check that PostgreSQL's port is open between the two hosts, "
                                                  "and that listen_addresses there includes this address."
@@ -89,9 +93,9 @@ std::string how_to_enable_failover(const View &view, bool has_lockout) {
 void check_cluster(const View &view, bool has_lockout, Report &report) {
     const std::string time = expected_failover_time(view.verdicts);
     check_verdicts(view.verdicts, report);
-    report.look("streaming", "every standby receives WAL" + lags_in(view));
-    report.look("failover", "another server would take over now" + (time.empty() ? "" : ", in about " + time));
-    report.look("fence", "no member is fenced");
+    report.look("streaming", "every reachable standby receives WAL" + lags_in(view));
+    report.look("failover", "ha_cluster reports that another server would take over now" + (time.empty() ? "" : ", in about " + time));
+    report.look("fence", "no member is fenced by an operator");
     for (std::size_t row = 0; row < view.members.rows(); row++) {
         const std::string reason = view.members.text(row, "reason");
         if (const std::string name = view.members.text(row, "name"); view.members.is_true(row, "fenced"))
@@ -165,6 +169,7 @@ void check_running(const LocalServer &server, Report &report) {
     omit_from_unheard(servers, refusing);
     check_servers(servers, report);
     check_backup_repository(here, view.members, report);
+    check_other_archiver(servers.front(), report);
     check_routers(servers, report);
     check_router_key(servers.front(), server.directory, report);
     if (const std::string unit = stopped_router_unit(server); !unit.empty())

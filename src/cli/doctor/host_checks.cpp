@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "host_checks.hpp"
 
+#include "cli/host/unit.hpp"
 #include "cli/host/volumes.hpp"
 #include "client/session.hpp"
 #include "driver/state_file.hpp"
@@ -13,7 +14,6 @@
 #include "cli/host/programs.hpp"
 #include "cli/output/table.hpp"
 #include "os/process.hpp"
-#include "os/user_text.hpp"
 
 #include <algorithm>
 #include <cerrno>
@@ -30,7 +30,7 @@ namespace {
 constexpr unsigned spare_percent = 10;
 
 void check_server(const LocalServer &server, bool running, Report &report) {
-    report.look("server", "runs, with pg_ha loaded");
+    report.look("server", "runs, and its configuration loads pg_ha");
     if (!server.exists())
         return report.find("server", "", server.name() + " does not exist", not_a_member_hint);
     if (!lists_library(server.setting("shared_preload_libraries").value_or(""), "pg_ha"))
@@ -68,7 +68,7 @@ void check_certificate(const LocalServer &server, const std::string &secret, Rep
     const CredentialFiles files{secret, {set("pg_ha.ssl_cert_file"), set("pg_ha.ssl_key_file"), set("pg_ha.ssl_ca_file")}, set("pg_ha.advertise_address")};
     const bool has_one = files.certificate != CertificateFiles{};
     if (has_one)
-        report.look("certificate", "the other members accept it, and it does not expire soon");
+        report.look("certificate", "this member's is valid for its address and pg_ha.ssl_ca_file, and does not expire soon");
     try {
         const Credentials credentials = read_credentials(files);
         if (has_one && certificate_times(credentials).renew <= std::time(nullptr))
@@ -81,7 +81,7 @@ void check_certificate(const LocalServer &server, const std::string &secret, Rep
 
 void check_state(const LocalServer &server, Report &report) {
     const std::string directory = server.state_directory(), secret = server.secret_file();
-    report.look("state", "the state directory is private and persistent");
+    report.look("state", "the state directory is private, and not in memory");
     if (!os::exists(directory))
         return report.find("state", "", "the state directory " + directory + " is missing",
                            "If this server was a member, mount that file system, or move the directory here if the data has moved. If it is lost: "
@@ -95,7 +95,7 @@ void check_state(const LocalServer &server, Report &report) {
                     "Set pg_ha.state_directory to a place on disk.");
     else if (const std::string why = why_vote_may_go(directory, server.directory); !why.empty())
         report.note(why);
-    report.look("secret", "the cluster secret is valid");
+    report.look("secret", "this host's copy is private and well-formed");
     try {
         read_secret(secret);
     } catch (const std::exception &error) {
@@ -112,26 +112,27 @@ void check_state(const LocalServer &server, Report &report) {
     check_certificate(server, secret, report);
 }
 
-void check_unit(const LocalServer &server, Report &report) {
-    report.look("unit", "the server starts at boot, and restarts after a crash");
-    const std::string start = server.config_file.substr(0, server.config_file.rfind('/')) + "/start.conf";
-    const auto is_not_automatic = [](const std::string &line) { return os::trim_blanks(line).starts_with("manual") || os::trim_blanks(line).starts_with("disabled"); };
-    if (std::ranges::any_of(os::text_lines(os::read_text(start), 65536), is_not_automatic))
-        report.find("unit", "", "it does not start at boot", "Write auto into " + start + ".");
-    if (!starts_at_boot(server))
-        report.find("unit", "", "it does not start at boot", "Run: systemctl enable " + server.unit() + ".");
+void check_unit(const LocalServer &server, bool running, Report &report) {
+    report.look("unit", "systemd starts this server at boot, and again after a crash");
+    for (const Failure &problem : unit_problems(server))
+        report.find("unit", "", problem.what(), problem.hint());
+    if (const std::string commands = commands_for_boot(server); !commands.empty())
+        report.find("unit", "", "it does not start at boot", "Run: " + commands + ".");
+    if (const std::string state = unit_property(server.unit(), "ActiveState"); running && (state == "inactive" || state == "failed"))
+        report.find("unit", "", "it was not started by " + server.unit() + ", so systemd would not notice a crash",
+                    "Stop it in the way that it was started, and start that unit.");
     if (!comes_back(server))
         report.find("unit", "", "systemd does not start it again after a crash",
                     "systemctl edit " + shell_argument(server.unit()) +
                         ", and write there: [Unit], StartLimitIntervalSec=0, [Service], Restart=on-failure, RestartSec=1s, each on its own line.");
 }
 
-// pg_rewind reads these directories on both sides, and stops at what it may not read.
-void check_lost_and_found(const LocalServer &server, Report &report) {
+void check_other_disks(const LocalServer &server, Report &report) {
     std::vector<std::string> places = {server.directory + "/pg_wal"};
     if (const std::string links = server.directory + "/pg_tblspc"; os::exists(links))
         for (const std::string &oid : os::entries(links))
-            places.push_back(links + "/" + oid);
+            check_space("the file system of tablespace " + oid, places.emplace_back(links + "/" + oid), report);
+    // pg_rewind reads these directories on both sides, and stops at what it may not read.
     for (const std::string &place : places)
         if (const std::string found = place + "/lost+found"; os::exists(found) && ::access(found.c_str(), R_OK | X_OK) != 0)
             report.find("disk", "", found + " cannot be read, so a former primary needs a re-clone instead of a rewind", "chown it to the server's user.");
@@ -145,14 +146,14 @@ void check_host(const LocalServer &server, bool running, Report &report) {
         return;
     check_programs(report);
     report.attempt("state", [&] { check_state(server, report); });
-    report.look("disk", "enough space is free");
+    report.look("disk", std::to_string(spare_percent) + " % or more is free for this host's data, WAL and tablespaces");
     check_space("the file system of the data", server.directory, report);
     if (const std::string wal = os::link_target(server.directory + "/pg_wal"); !wal.empty())
         check_space("the file system of the WAL", wal, report);
-    report.attempt("disk", [&] { check_lost_and_found(server, report); });
+    report.attempt("disk", [&] { check_other_disks(server, report); });
     report.attempt("unit", [&] {
         if (!server.unit().empty())
-            check_unit(server, report);
+            check_unit(server, running, report);
     });
 }
 

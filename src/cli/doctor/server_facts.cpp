@@ -23,6 +23,17 @@ constexpr const char *comparable_settings =
     " 'wal_level', 'wal_log_hints', 'wal_buffers', 'restart_after_crash', 'synchronous_commit', 'application_name',"
     " 'role', 'session_authorization', 'bonjour_name')";
 
+// A role's or a database's own value can hide the server's from pg_settings.
+constexpr const char *settings_of_role =
+    "SELECT name, coalesce((SELECT f.setting FROM pg_file_settings f WHERE lower(f.name) = lower(s.name)"
+    "  ORDER BY seqno DESC LIMIT 1), boot_val) AS setting FROM pg_settings s"
+    " WHERE name IN (SELECT split_part(unnest(setconfig), '=', 1) FROM pg_db_role_setting)";
+
+constexpr const char *roles_with_weak_commits =
+    "SELECT string_agg(concat_ws(' in ', 'role ' || nullif(setrole, 0)::regrole, coalesce('database ' || datname,"
+    " 'all databases')), ', ') AS names FROM pg_db_role_setting LEFT JOIN pg_database d ON d.oid = setdatabase,"
+    " unnest(setconfig) c WHERE c ~* '^synchronous_commit=(?!on|true|yes|1|remote_apply)'";
+
 // The last line for a setting wins. The column `applied` is also false for a value that waits for a restart.
 constexpr const char *overridden_lines =
     "SELECT * FROM (SELECT seqno, lower(name) AS name, setting, sourcefile || ':' || sourceline AS place,"
@@ -57,6 +68,7 @@ public:
             facts_.errors_in_hba = errors_in_hba(session_);
             facts_.clients = client_rules(session_, members_role);
             facts_.mappings = ident_mappings(session_);
+            facts_.tls = tls_of(session_, facts_.settings["pg_ha.advertise_address"]);
         });
         attempt("clocks", [this] { read_clock(); });
         attempt("slots", [this] { read_slots(); });
@@ -108,6 +120,13 @@ private:
         for (std::size_t row = 0; row < chosen.rows(); row++)
             facts_.chosen[chosen.text(row, "name")] =
                 with_unit(chosen.text(row, "reset_val"), chosen.text(row, "unit"));
+        const auto hidden = session_.try_ask(settings_of_role);
+        for (std::size_t row = 0; hidden && row < hidden->rows(); row++)
+            for (auto *values : {&facts_.settings, &facts_.chosen})
+                if (const auto found = values->find(hidden->text(row, "name")); found != values->end())
+                    found->second = hidden->text(row, "setting");
+        if (const auto weak = session_.try_ask(roles_with_weak_commits))
+            facts_.weak_commits = weak->text(0, "names");
     }
 
     void read_files() {
@@ -160,7 +179,8 @@ private:
                    "SELECT string_agg(name, ', ') FROM " + schema + "ha_members WHERE liveness = 'unreachable'");
         // Release 1.0 has neither view.
         if (const auto own = session_.try_ask("SELECT string_agg('pg_ha.' || name, ', ') AS names FROM " + schema +
-                                              "ha_settings WHERE value <> own AND own <> 'auto'"))
+                                              "ha_settings WHERE value <> own AND own <> 'auto' AND 'pg_ha.' || name IN"
+                                              " (SELECT s.name FROM pg_settings s WHERE s.source <> 'default')"))
             facts_.overruled = own->text(0, "names");
         if (has_view("ha_routed_sessions"))
             facts_.routed = read_routed_sessions(session_, schema);

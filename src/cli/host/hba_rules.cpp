@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "hba_rules.hpp"
 
+#include "cli/output/json.hpp"
 #include "client/failure.hpp"
 #include "member_login.hpp"
 #include "net/addresses.hpp"
@@ -94,7 +95,7 @@ void add_hba_file(HbaRules &rules, const std::string &file, int depth) {
             whole.pop_back();
             continue;
         }
-        if (const std::optional<HbaRule> rule = parse_hba_rule(whole); rule && rule->type != "local")
+        if (const std::optional<HbaRule> rule = parse_hba_rule(whole))
             rules.push_back(*rule);
         const std::vector<HbaField> fields = hba_fields(std::exchange(whole, ""));
         if (depth < include_depth_max)
@@ -240,30 +241,63 @@ std::string hba_role(const std::string &role) {
 
 } // namespace
 
-HbaRules read_hba_rules(const std::string &file) {
+HbaRules read_all_hba_rules(const std::string &file) {
     HbaRules rules;
     add_hba_file(rules, file, 0);
     return rules;
 }
 
-HbaRules replication_rules_of(Session &member, const std::string &role) {
-    const auto found = member.try_ask(
-        "SELECT type, address, netmask, auth_method, pg_catalog.array_to_string(options, ',') AS options"
-        " FROM pg_catalog.pg_hba_file_rules WHERE $1 = ANY (user_name) AND 'replication' = ANY (database)"
-        " AND address IS NOT NULL AND auth_method <> 'reject'",
-        {role});
+HbaRules read_hba_rules(const std::string &file) {
+    HbaRules rules = read_all_hba_rules(file);
+    std::erase_if(rules, [](const HbaRule &rule) { return rule.type == "local"; });
+    return rules;
+}
+
+HbaRules hba_rules_in_json(const std::string &rows) {
     HbaRules rules;
-    for (std::size_t row = 0; found && row < found->rows(); row++) {
-        const std::string address = found->text(row, "address");
-        const std::string mask = found->text(row, "netmask");
-        rules.push_back({found->text(row, "type"),
-                         {"replication"},
-                         {role},
-                         mask.empty() ? address : in_cidr_notation(address, mask),
-                         found->text(row, "auth_method"),
-                         split_list(found->text(row, "options"))});
+    for (const Json &row : json_from_server(rows, Json::array())) {
+        const auto list = [&row](const char *key) { return row.value(key, std::vector<std::string>{}); };
+        const std::string address = row.value("address", "");
+        rules.push_back({row.value("type", ""), list("database"), list("user_name"),
+                         row.contains("netmask") ? in_cidr_notation(address, row.value("netmask", "")) : address,
+                         row.value("auth_method", ""), list("options"),
+                         "line " + row.at("line_number").dump() + " of " + row.value("file_name", "pg_hba.conf")});
     }
     return rules;
+}
+
+HbaRules hba_rules_of(Session &member) {
+    const auto found =
+        member.try_ask("SELECT json_strip_nulls(json_agg(r)) AS rules FROM pg_hba_file_rules r WHERE type IS NOT NULL");
+    return found ? hba_rules_in_json(found->text(0, "rules")) : HbaRules{};
+}
+
+HbaRules replication_rules_of(Session &member, const std::string &role) {
+    HbaRules rules = hba_rules_of(member);
+    std::erase_if(rules, [&role](const HbaRule &rule) {
+        return !field_has(rule.users, role) || !field_has(rule.databases, "replication") || rule.type == "local" ||
+               rule.method == "reject";
+    });
+    return rules;
+}
+
+HbaRules rules_for_clients(HbaRules rules, const std::string &role) {
+    std::erase_if(rules, [&role](const HbaRule &rule) {
+        return rule.users == HbaField{role} || rule.databases == HbaField{"replication"};
+    });
+    return rules;
+}
+
+std::string rule_text(const HbaRule &rule) {
+    std::string text = rule.type;
+    for (const auto *names : {&rule.databases, &rule.users})
+        for (const std::string &name : *names)
+            text += (&name == names->data() ? " " : ",") + hba_word(name);
+    text += (rule.address.empty() ? "" : " " + rule.address) + " " + rule.method;
+    for (const std::string &option : rule.options)
+        if (option.starts_with("map="))
+            text += " " + hba_word(option);
+    return text;
 }
 
 HbaRules rules_for_members(const HbaRules &site, const MemberAccess &access) {

@@ -21,6 +21,7 @@ struct HbaRule {
     std::string address; // in CIDR notation, a host name or a keyword
     std::string method;
     std::vector<std::string> options; // name=value
+    std::string place{};              // "line 3 of pg_hba.conf", if a server has reported the rule
 };
 using HbaRules = std::vector<HbaRule>;
 
@@ -36,6 +37,17 @@ std::string in_cidr_notation(const std::string &address, const std::string &mask
 
 // The lines for TCP, with those of included files. Lines that are not understood are left out.
 HbaRules read_hba_rules(const std::string &file);
+HbaRules read_all_hba_rules(const std::string &file); // also those for the Unix socket
+
+// From the rows of pg_hba_file_rules. A member's rules are empty if the session may not see them.
+HbaRules hba_rules_in_json(const std::string &rows);
+HbaRules hba_rules_of(Session &member);
+
+// Without the lines that are only for replication, or only for the members' `role`.
+HbaRules rules_for_clients(HbaRules rules, const std::string &role);
+
+// It has no option but map=, because the others can contain a password.
+std::string rule_text(const HbaRule &rule);
 
 // The lines of another member that name `role` and let it replicate. Empty if the session may not see them.
 HbaRules replication_rules_of(Session &member, const std::string &role);

@@ -27,8 +27,6 @@ namespace pg_ha::cli {
 
 namespace {
 
-// debian/extension/postrm and rpm/pg_ha.spec recognize the file by this text, too.
-constexpr const char *restart_drop_in = "[Unit]\nStartLimitIntervalSec=0\n\n[Service]\nRestart=on-failure\nRestartSec=1s\n";
 constexpr const char *debian_tools = "/usr/bin/pg_createcluster";
 
 void must(const std::vector<std::string> &command, const std::string &what) {
@@ -180,8 +178,6 @@ void keep_port_from_environment(const LocalServer &server) {
         os::write_file(file, os::read_for_edit(file) + "\nport = '" + *port + "'\n");
 }
 
-std::string drop_in_directory(const LocalServer &server) { return "/etc/systemd/system/" + server.unit() + ".service.d"; }
-
 std::string debian_name_of(const std::string &directory) {
     const std::string file = debian_config_file(directory);
     const std::string root = "/etc/postgresql/", tail = "/postgresql.conf";
@@ -306,8 +302,8 @@ void check_may_control(const LocalServer &server) {
     const std::string service = service_of(read_lock_file(server.directory).process);
     if (!service.empty() && service != server.unit() + ".service" && service != service_of("self") && is_active(service))
         throw Failure(server.name() + " was started by " + service + ", which would conflict with pg_hactl",
-                      "If that is another cluster manager, such as Patroni, stop it on all hosts first (\"systemctl disable --now\"), "
-                      "and run the same command again. If it only starts this server, see docs/install.md, \"Manual setup\".");
+                      "If that is another cluster manager, such as Patroni, pause it, stop it on all hosts (\"systemctl disable --now " + shell_argument(service) +
+                          "\"), and run the same command again. If it only starts this server, see docs/install.md, \"Manual setup\".");
 }
 
 void make_server(const LocalServer &server, const std::string &password_file) {
@@ -409,37 +405,6 @@ void start_without_delay(const LocalServer &server) {
     if (!is_ready())
         throw Failure("could not start " + server.name() + ":\n" + os::last_lines(end_of_log(server)),
                       "These are the last lines of \"" + server.log_file() + "\".");
-}
-
-bool comes_back(const LocalServer &server) {
-    const AsRoot root;
-    const os::Ran ran = os::run({"/usr/bin/systemctl", "show", "--value", "--property=Restart", server.unit()}, os::Echo::off);
-    return ran.output != "no\n";
-}
-
-void let_come_back(const LocalServer &server) {
-    const AsRoot root;
-    const std::string directory = drop_in_directory(server);
-    os::make_directory(directory, 0755);
-    os::write_file(directory + "/restart.conf", restart_drop_in);
-    must({"/usr/bin/systemctl", "daemon-reload"}, "systemd did not read " + directory);
-}
-
-bool starts_at_boot(const LocalServer &server) { return server.pgdg == 0 || is_enabled(server.unit()); }
-
-void let_start_at_boot(const LocalServer &server) { control_pgdg_unit(server, "enable"); }
-
-bool has_restart_drop_in(const LocalServer &server) {
-    const AsRoot root;
-    return !server.unit().empty() && os::read_text(drop_in_directory(server) + "/restart.conf") == restart_drop_in;
-}
-
-void remove_restart_drop_in(const LocalServer &server) {
-    const AsRoot root;
-    const std::string directory = drop_in_directory(server);
-    os::remove_tree(directory + "/restart.conf");
-    ::rmdir(directory.c_str()); // unless it has other drop-ins
-    must({"/usr/bin/systemctl", "daemon-reload"}, "systemd did not reload its units");
 }
 
 } // namespace pg_ha::cli

@@ -53,12 +53,6 @@ bool holds_data(const LocalServer &server);        // tables or databases that s
 bool is_running(const LocalServer &server);
 void control(const LocalServer &server, const std::string &action); // start, stop, restart; returns when it is done
 std::string end_of_log(const LocalServer &server);                  // empty: there is none, or not for us
-bool comes_back(const LocalServer &server);                         // systemd starts it again after a crash; Debian's unit does not by itself
-void let_come_back(const LocalServer &server);
-bool starts_at_boot(const LocalServer &server); // only PGDG's unit has to be enabled for that
-void let_start_at_boot(const LocalServer &server);
-bool has_restart_drop_in(const LocalServer &server); // as let_come_back() has written it
-void remove_restart_drop_in(const LocalServer &server);
 
 // Starts a member that was shut down cleanly, without the seconds for which pg_ctlcluster tries to log in to it.
 void start_without_delay(const LocalServer &server);

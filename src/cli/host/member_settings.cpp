@@ -214,11 +214,15 @@ Settings missing_settings(const LocalServer &server, Settings settings) {
     return settings;
 }
 
-std::string listed(const Settings &settings) {
+std::string without_secret(const std::string &name, const std::string &value) {
     static const std::regex secret("(pass|password|secret|token|key) *=|://[^/@]*:[^/@]*@", std::regex::icase);
+    return std::regex_search(name + "=" + value, secret) ? "..." : value;
+}
+
+std::string listed(const Settings &settings) {
     std::string text;
     for (const auto &[name, value] : settings)
-        text += "\n    " + name + " = " + (std::regex_search(value, secret) ? "..." : value);
+        text += "\n    " + name + " = " + without_secret(name, value);
     return text;
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "clone.hpp"
 
+#include "cli/command/refusals.hpp"
 #include "cli/host/programs.hpp"
 #include "clone_source.hpp"
 #include "clone_target.hpp"
@@ -48,6 +49,7 @@ std::vector<Part> parts_of(const CloneSource &source, const CloneOptions &option
 
 void check_parts(const CloneSource &source, const CloneOptions &options, const CloneTarget &target, const std::string &vacated) {
     std::map<std::string, std::string> taken;
+    Refusals refusals;
     for (const Part &part : parts_of(source, options)) {
         if ((part.place + "/").starts_with(options.directory + "/"))
             throw Failure(part.what + " would go into the data directory, to \"" + part.place + "\"",
@@ -55,8 +57,9 @@ void check_parts(const CloneSource &source, const CloneOptions &options, const C
         if (const auto [other, fresh] = taken.emplace(part.place, part.what); !fresh)
             throw Failure(other->second + " and " + part.what + " would both go to \"" + part.place + "\"");
         if (part.place != vacated)
-            target.check_place(part.place, part.what, part.option);
+            refusals.check([&] { target.check_place(part.place, part.what, part.option); });
     }
+    refusals.raise();
 }
 
 BaseBackup plan_copy(const CloneSource &source, const CloneOptions &options, const CloneTarget &target) {
@@ -153,13 +156,18 @@ void check_space(const CloneSource &source, const CloneOptions &options) {
 } // namespace
 
 void check_copy(CloneSource &source, const CloneOptions &options, const CloneTarget &target, const std::string &vacated) {
-    check_mapping(source, options);
-    check_parts(source, options, target, vacated);
-    if (const std::string there = os::existing_part_of(options.directory); ::access(there.c_str(), W_OK | X_OK) != 0)
-        throw Failure("directory \"" + options.directory + "\" cannot be created: \"" + there + "\" is not writable",
-                      "Run pg_hactl as the server's user.");
-    check_space(source, options);
-    check_room_on_source(source);
+    const auto check_is_writable = [&options] {
+        if (const std::string there = os::existing_part_of(options.directory); ::access(there.c_str(), W_OK | X_OK) != 0)
+            throw Failure("directory \"" + options.directory + "\" cannot be created: \"" + there + "\" is not writable",
+                          "Run pg_hactl as the server's user.");
+    };
+    check_all({
+        [&] { check_mapping(source, options); },
+        [&] { check_parts(source, options, target, vacated); },
+        check_is_writable,
+        [&] { check_space(source, options); },
+        [&] { check_room_on_source(source); },
+    });
 }
 
 int run_clone(const CloneOptions &options) {

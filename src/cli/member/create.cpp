@@ -17,6 +17,7 @@
 #include "server_options.hpp"
 #include "server_settings.hpp"
 #include "shared_config.hpp"
+#include "site_differences.hpp"
 
 #include <algorithm>
 #include <chrono>
@@ -97,7 +98,7 @@ std::string plan_login(Plan &plan, const ReadSetting &planned, const CreateOptio
 }
 
 // Everything that can be checked without a session.  Changes nothing.
-Plan make_plan(const LocalServer &server, const CreateOptions &options, bool member) {
+Plan make_plan(const LocalServer &server, const CreateOptions &options, bool member, Refusals &refusals) {
     Plan plan;
     if (!member)
         plan.of_other_host = settings_of_other_host(server, options.settings);
@@ -113,25 +114,25 @@ Plan make_plan(const LocalServer &server, const CreateOptions &options, bool mem
     else if (const std::string name = cluster_name_in(in_files("pg_ha.tags").value_or("")); !name.empty() && cluster_name_in(tags).empty())
         settings["pg_ha.tags"] = with_cluster_name(tags, name);
     plan.password_file = password_file(server, options.settings);
-    settings["pg_ha.replication_conninfo"] = plan_login(plan, planned, options);
+    refusals.check([&] { settings["pg_ha.replication_conninfo"] = plan_login(plan, planned, options); });
     plan.settings = settings;
     std::erase_if(plan.settings, [&](const auto &setting) { return present(setting.first) == setting.second; });
-    plan.targets = old_targets(server);
+    refusals.check([&] { plan.targets = old_targets(server); });
     plan.auto_conf = edit_settings(without_settings(os::read_for_edit(settings_file(server)), plan.of_other_host), plan.settings);
 
-    try_all_settings({server.directory, server.config_file, plan.auto_conf}, settings["shared_preload_libraries"]);
+    refusals.check([&] { try_all_settings({server.directory, server.config_file, plan.auto_conf}, settings["shared_preload_libraries"]); });
     if (member)
-        check_keeps_identity(server, planned);
+        refusals.check([&] { check_keeps_identity(server, planned); });
     else
-        check_can_be_primary(planned);
-    check_needed_files(planned, server.directory);
-    check_can_write(parent_of(plan.password_file), hint_for_state_directory);
-    check_log_file(server);
+        refusals.check([&] { check_can_be_primary(planned); });
+    refusals.check([&] { check_needed_files(planned, server.directory); });
+    refusals.check([&] { check_can_write(parent_of(plan.password_file), hint_for_state_directory); });
+    refusals.check([&] { check_log_file(server); });
     if (!plan.settings.empty() && server.exists())
-        check_can_write(settings_file(server), "Make that user the owner of the file: ALTER SYSTEM needs it, too.");
+        refusals.check([&] { check_can_write(settings_file(server), "Make that user the owner of the file: ALTER SYSTEM needs it, too."); });
     if (options.checks_address && (server.exists() || server.debian.empty())) // pg_createcluster chooses a port
-        check_own_address(planned, server);
-    check_router(server, options, planned);
+        refusals.check([&] { check_own_address(planned, server); });
+    refusals.check([&] { check_router(server, options, planned); });
     return plan;
 }
 
@@ -207,23 +208,24 @@ void write_files(const Steps &steps, const LocalServer &server, const Plan &plan
     take_hba_change(steps, plan.hba, undo);
 }
 
-void check_restart(const LocalServer &server, const CreateOptions &options) {
-    check_command_line(server, options.settings);
-    check_would_start(server);
+void check_restart(const LocalServer &server, const CreateOptions &options, Refusals &refusals) {
+    refusals.check([&] { check_command_line(server, options.settings); });
+    refusals.check([&] { check_would_start(server); });
     if (!options.dry_run && holds_data(server))
-        ask_for_restart(server, "holds data", options.restart);
+        ask_for_restart(server, "holds data", options.restart, refusals);
 }
 
 // People may work with a server that runs: it must not stay down because of a setting, nor be restarted twice.
 void start(const Steps &steps, const LocalServer &server, bool running, Undo &undo) {
     steps.take((running ? "restart " : "start ") + server.name(), [&] {
-        if (running)
+        if (running) {
             write_out(server);
-        control(server, running ? "restart" : "start");
-        if (running)
-            undo.commit();
-        else
+            undo.stop_server(server);
+            undo.start_server();
+        } else {
+            control(server, "start");
             undo.add([&server] { control(server, "stop"); });
+        }
     });
 }
 
@@ -252,14 +254,21 @@ void wait_until_member(const LocalServer &server) {
 // Returns whether new settings wait for a restart.
 bool set_up(const Steps &steps, const CreateOptions &options, const LocalServer &server, Undo &undo) {
     const bool running = is_running(server);
-    std::unique_ptr<Session> session = running ? std::make_unique<Session>(superuser_session(server)) : nullptr;
+    Refusals refusals;
+    check_service(server, refusals);
+    std::unique_ptr<Session> session;
+    if (running)
+        refusals.check([&] { session = std::make_unique<Session>(superuser_session(server)); });
     const bool member = os::exists(server.secret_file()) || (session && is_member(*session));
     if (!member)
         check_is_no_standby(server);
-    Plan plan = make_plan(server, options, member);
+    Plan plan = make_plan(server, options, member, refusals);
     if (!server.exists()) {
+        refusals.raise();
         take_new_server(steps, server, undo);
-        plan = make_plan(server, options, member);
+        plan = make_plan(server, options, member, refusals);
+    } else if (!member) {
+        warn_of_what_stays(server, !options.keeps_config_local && has_configuration_outside(server));
     }
     const bool changes = !plan.settings.empty() || !plan.targets.empty();
     const bool restarts = session && !member && (changes || !has_pg_ha(*session));
@@ -267,13 +276,9 @@ bool set_up(const Steps &steps, const CreateOptions &options, const LocalServer 
         std::cerr << "WARNING:  pg_ha replaces synchronous_standby_names ('" << standbys << "'): commits will wait for members only\n";
     if (restarts && !options.dry_run)
         session.reset(); // it is not one of the sessions that the restart ends
-    if (restarts) {
-        check_restart(server, options);
-        undo.add([&server] {
-            if (!is_running(server))
-                control(server, "start");
-        });
-    }
+    if (restarts)
+        check_restart(server, options, refusals);
+    refusals.raise();
     write_files(steps, server, plan, undo);
     if (!running || restarts)
         start(steps, server, running, undo);
@@ -314,7 +319,6 @@ void warn_of_members_login(const LocalServer &server) {
 
 bool create_cluster(const CreateOptions &options, const LocalServer &server) {
     const Steps steps(options.dry_run);
-    check_may_control(server);
     warn_of_state(server, options.settings);
     bool waits = false;
     Undo undo;

@@ -2,6 +2,7 @@
 #include "host_member.hpp"
 
 #include "cli/host/libraries.hpp"
+#include "cli/host/reach.hpp"
 #include "client/failure.hpp"
 #include "client/member_password.hpp"
 #include "client/wait.hpp"
@@ -115,15 +116,30 @@ void check_majority_without(const std::string &name, const Answer &members) {
             continue;
         voters++;
         const bool is_alive = members.text(row, "liveness") == "alive";
+        const Endpoint peer = {members.text(row, "peer_host"),
+                               static_cast<std::uint16_t>(number(members.text(row, "peer_port")))};
         if (members.text(row, "name") == name)
             is_live_voter = is_alive;
-        else if (is_alive)
+        else if (is_alive && why_unreachable(peer).empty()) // the primary notices a stop only after a lease
             other_live_voters++;
     }
     if (is_live_voter && 2 * other_live_voters <= voters)
         throw Failure("without " + name + ", only " + std::to_string(other_live_voters) + " of " +
                           std::to_string(voters) + " voters would be reachable, and all writes would stop",
                       "Nothing has been changed. Start the missing members, or run \"pg_hactl remove\" for them.");
+}
+
+ReachedPrimary reach_other_primary(const HostMember &member) {
+    ReachedPrimary primary = reach_primary(member);
+    if (primary.name == member.name())
+        throw Failure(member.name() + " is the primary", "Run \"pg_hactl switchover\" first.");
+    return primary;
+}
+
+ReachedPrimary primary_that_can_spare(const HostMember &member) {
+    ReachedPrimary primary = reach_other_primary(member);
+    check_majority_without(member.name(), primary.session.ask("SELECT * FROM " + primary.schema + "ha_members"));
+    return primary;
 }
 
 void check_configuration_found(const LocalServer &server, const std::string &alternative) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "host_software.hpp"
 
+#include "cli/command/refusals.hpp"
 #include "cli/host/libraries.hpp"
 #include "cli/host/programs.hpp"
 #include "client/failure.hpp"
@@ -30,27 +31,28 @@ std::string extension_directory() {
                           {"/../share/extension/", "/../share/postgresql/extension/", debian + "/extension/"});
 }
 
-void check_libraries_exist(const ReadSetting &planned) {
+void check_libraries_exist(const ReadSetting &planned, Refusals &refusals) {
     const std::string library_path = planned("dynamic_library_path").value_or("$libdir");
     for (const char *setting : {"shared_preload_libraries", "session_preload_libraries"})
         for (const std::string &entry : path_entries(planned(setting).value_or("")))
             if (!is_library_installed(entry, library_path))
-                throw Failure("library \"" + entry + "\" of " + setting + " is not installed on this host",
-                              "Install the package that it comes from. The server would not work without it.");
+                refusals.add(Failure("library \"" + entry + "\" of " + setting + " is not installed on this host",
+                                     "Install the package that it comes from. The server would not work without it."));
 }
 
-void check_tls_files(const ReadSetting &planned, const std::string &data_directory) {
+void check_tls_files(const ReadSetting &planned, const std::string &data_directory, Refusals &refusals) {
     if (!is_on(planned("ssl").value_or("off")) || is_on(planned("ssl_sni").value_or("off")))
         return; // with ssl_sni, pg_hosts.conf names the files
-    for (const char *setting : {"ssl_cert_file", "ssl_key_file", "ssl_ca_file"}) {
+    for (const char *setting : {"ssl_cert_file", "ssl_key_file", "ssl_ca_file", "ssl_crl_file", "ssl_dh_params_file"}) {
         std::string file = planned(setting).value_or("");
         if (file.empty() || (!file.starts_with('/') && data_directory.empty()))
             continue;
         if (!file.starts_with('/'))
             file.insert(0, data_directory + "/");
         if (::access(file.c_str(), R_OK) != 0)
-            throw Failure(setting + (" \"" + file + "\" cannot be read: ") + std::strerror(errno),
-                          "The server would not start with ssl = on. Provide that file, or name another with -c.");
+            refusals.add(
+                Failure(setting + (" \"" + file + "\" cannot be read: ") + std::strerror(errno),
+                        "The server would not start with ssl = on. Provide that file, or name another with -c."));
     }
 }
 
@@ -107,8 +109,10 @@ bool is_library_installed(const std::string &entry, const std::string &library_p
 }
 
 void check_needed_files(const ReadSetting &planned, const std::string &data_directory) {
-    check_libraries_exist(planned);
-    check_tls_files(planned, data_directory);
+    Refusals refusals;
+    check_libraries_exist(planned, refusals);
+    check_tls_files(planned, data_directory, refusals);
+    refusals.raise();
 }
 
 void compare_software(Session &source) {

@@ -26,6 +26,7 @@
 #include "server_options.hpp"
 #include "set_aside.hpp"
 #include "shared_config.hpp"
+#include "site_differences.hpp"
 #include "unattended.hpp"
 
 #include <algorithm>
@@ -55,7 +56,9 @@ struct Join {
     CloneOptions clone{}; // with what tells this server from the others
     std::string password_file{}, secret_file{};
     HbaChange hba{};
-    ClientRules clients{}; // that the other members let in
+    HbaRules clients{}; // of the source, if it has a cluster-wide configuration
+    Refusals refusals{};
+    bool has_clients = false; // it is a standby that runs
 
     // Only with --unattended.
     std::vector<MemberInfo> members{};
@@ -157,12 +160,12 @@ CloneOptions clone_options(const Join &join) {
     return clone;
 }
 
-void check_ports(const std::vector<MemberInfo> &members) {
+void check_ports(const std::vector<MemberInfo> &members, Refusals &refusals) {
     for (const MemberInfo &member : members)
         if (const std::string why = member.gone ? "" : why_unreachable(member.peer); !why.empty())
-            throw Failure("member \"" + member.name + "\" cannot be reached at " + address_text(member.peer) + ": " + why,
-                          "Members connect to each other on that port. Open it in the firewall, in both directions. If the name is unknown, put it "
-                          "into DNS or /etc/hosts on every host.");
+            refusals.add(Failure("member \"" + member.name + "\" cannot be reached at " + address_text(member.peer) + ": " + why,
+                                 "Members connect to each other on that port. Open it in the firewall, in both directions. If the name is unknown, put it "
+                                 "into DNS or /etc/hosts on every host."));
 }
 
 // Otherwise the server would be refused only after the copy, and keep that secret.  A certificate may count instead.
@@ -216,7 +219,7 @@ void complete_settings(Join &join, NewServer &server) {
 }
 
 // TLS files and pg_hba.conf are often in the data directory, where the source's files will replace them.
-void check_files_set_aside(const Join &join) {
+void check_files_set_aside(Join &join) {
     const LocalServer &server = join.server;
     const ReadSetting own = overlay(join.clone.settings, settings_of(server));
     std::vector<const char *> names(peer_tls_settings.begin(), peer_tls_settings.end());
@@ -226,8 +229,8 @@ void check_files_set_aside(const Join &join) {
         const std::string file = own(name).value_or("");
         const std::string path = file.starts_with('/') ? file : server.directory + "/" + file;
         if (!file.empty() && path.starts_with(server.directory + "/") && os::exists(path))
-            throw Failure(name + (" \"" + file + "\" is in the data directory, which the copy replaces"),
-                          "Move the file out of \"" + server.directory + "\", and give its absolute path with -c " + name + "=FILE.");
+            join.refusals.add(Failure(name + (" \"" + file + "\" is in the data directory, which the copy replaces"),
+                                      "Move the file out of \"" + server.directory + "\", and give its absolute path with -c " + name + "=FILE."));
     }
     const auto restricts = [](const HbaRule &rule) { return rule.type == "hostssl" || rule.method == "reject"; };
     if (!join.configured() && std::ranges::any_of(read_hba_rules(server.setting("hba_file").value_or("")), restricts))
@@ -236,15 +239,15 @@ void check_files_set_aside(const Join &join) {
                   << join.aside->place() << "\".\n";
 }
 
-void check_data(const Join &join, NewServer &server) {
+void check_data(Join &join, NewServer &server) {
     if (!join.keeps_data) {
-        check_lost_and_found(join.server.directory);
+        join.refusals.check([&] { check_lost_and_found(join.server.directory); });
         const CloneTarget target(join.server.directory + (join.aside ? "/pg_hactl.copy" : "")); // that place is free, as this one will be
         return check_copy(server.source, join.clone, target, join.aside && !join.aside->vacated_wal_directory().empty() ? join.clone.wal_directory : "");
     }
     const bool running = is_running(join.server);
     if (running) {
-        check_command_line(join.server, join.clone.settings);
+        join.refusals.check([&] { check_command_line(join.server, join.clone.settings); });
         write_out(join.server); // so that its control file shows how far it has replayed
     }
     check_adoptable(server, running);
@@ -259,10 +262,11 @@ void check(Join &join) {
     join.clone.from = invited_login(join, login_of_new_member(own, theirs, role, ""));
     NewServer server(join.clone, open_source(join.clone, local_version()));
     Session &source = *server.source.session;
-    check_ports(server.source.members);
-    check_secret(join, server);
+    Refusals &refusals = join.refusals;
+    check_ports(server.source.members, refusals);
+    refusals.check([&] { check_secret(join, server); });
     complete_settings(join, server);
-    check_data(join, server);
+    refusals.check([&] { check_data(join, server); });
     if (join.aside)
         check_files_set_aside(join);
 
@@ -272,25 +276,27 @@ void check(Join &join) {
     if (login.get("passfile") == join.password_file)
         before_password_file.set_default("password", join.invitation.password);
     settings[setting] = before_password_file.text();
-    check_new_server(server);
+    refusals.check([&] { check_new_server(server); });
     settings[setting] = login.text();
     join.secret_file = server.secret.path;
 
-    check_log_file(join.server);
+    refusals.check([&] { check_log_file(join.server); });
     if (join.configured() && is_running(join.server))
-        check_would_start(join.server);
+        refusals.check([&] { check_would_start(join.server); });
     if (join.options.checks_address)
-        check_own_address(settings_of(server), join.server);
-    check_router(join.server, join.options, settings_of(server));
+        refusals.check([&] { check_own_address(settings_of(server), join.server); });
+    refusals.check([&] { check_router(join.server, join.options, settings_of(server)); });
     if (join.options.router_port.value_or(0) != 0 && !is_on(source.value("SELECT pg_catalog.current_setting('ssl')")))
-        throw Failure("ssl is off on " + source.server() + ", but a router for the network needs TLS", "Set ssl = on on every member.");
+        refusals.add(Failure("ssl is off on " + source.server() + ", but a router for the network needs TLS", "Set ssl = on on every member."));
     if (join.configured() && join.server.exists()) {
-        join.hba = plan_hba_change(settings_of(server), {role, join.options.networks, replication_rules_of(source, role), login});
-        join.clients = client_rules(source, role);
-        if (!source.value("SELECT pg_catalog.current_setting('pg_ha.config_version', true)").empty())
-            check_can_take_cluster_wide(join.server.config_file);
+        refusals.check([&] { join.hba = plan_hba_change(settings_of(server), {role, join.options.networks, replication_rules_of(source, role), login}); });
+        if (!source.value("SELECT pg_catalog.current_setting('pg_ha.config_version', true)").empty()) {
+            join.clients = rules_for_clients(hba_rules_of(source), role);
+            refusals.check([&] { check_can_take_cluster_wide(join.server.config_file); });
+        }
     }
-    compare_software(source);
+    refusals.check([&] { compare_software(source); });
+    warn_of_differences(join.server, server, role);
 }
 
 void check_is_empty(const LocalServer &server) {
@@ -301,14 +307,13 @@ void check_is_empty(const LocalServer &server) {
 
 void make_room(const Steps &steps, const Join &join, Undo &undo) {
     const LocalServer &server = join.server;
-    if ((join.keeps_data || join.aside) && is_running(server)) {
-        if (join.keeps_data && !steps.only_say())
-            ask_for_restart(server, "is a standby", join.options.restart);
-        steps.take("stop " + server.name() + (join.keeps_data ? ", a standby, which keeps its data" : ", which is empty"), [&] {
+    if (join.has_clients)
+        steps.take("stop " + server.name() + ", a standby, which keeps its data", [&] { undo.stop_server(server); });
+    else if (join.aside && is_running(server))
+        steps.take("stop " + server.name() + ", which is empty", [&] {
             control(server, "stop");
             undo.add([&server] { control(server, "start"); });
         });
-    }
     if (!join.aside)
         return;
     steps.take("set its data directory aside", [&] {
@@ -336,11 +341,16 @@ void plan_set_aside(Join &join) {
 // Returns the replication slot that a standby has used so far.
 std::string make_member(const Steps &steps, Join &join, Undo &undo) {
     if (!join.server.debian.empty() && !join.server.exists()) {
+        join.refusals.raise();
         take_new_server(steps, join.server, undo);
         plan_set_aside(join);
     }
     join.clone = clone_options(join);
-    check(join);
+    join.refusals.check([&] { check(join); });
+    join.has_clients = join.keeps_data && is_running(join.server);
+    if (join.has_clients && !steps.only_say())
+        ask_for_restart(join.server, "is a standby", join.options.restart, join.refusals);
+    join.refusals.raise();
     std::string slot = join.keeps_data ? join.server.setting("primary_slot_name").value_or("") : "";
     make_room(steps, join, undo);
     write_files(steps, join, undo);
@@ -353,8 +363,12 @@ std::string make_member(const Steps &steps, Join &join, Undo &undo) {
         if (join.configured())
             for (const std::string &file : {join.server.config_file, parent_of(join.server.config_file) + "/" + cluster_conf_name})
                 undo.keep_file(file);
+        if (join.keeps_data)
+            undo.keep_file(join.server.directory + "/postgresql.auto.conf");
         run_clone(join.clone);
     });
+    if (join.has_clients)
+        steps.take("start " + join.server.name(), [&] { undo.start_server(); });
     return slot;
 }
 
@@ -425,20 +439,6 @@ void start_and_wait(const LocalServer &server) {
     warn_of_unusable_repository(login_to_watch(server));
 }
 
-// They are not copied: what PostgreSQL tells of a line lacks its quotes, without which it may mean something else.
-void tell_missing_clients(const Join &join) {
-    Session here(login_to_watch(join.server));
-    wait_for_shared_configuration(here);
-    const std::vector<std::string> missing = missing_rules(join.clients, client_rules(here, join.invitation.role));
-    if (missing.empty())
-        return;
-    std::cout << "\nLines for clients that pg_hba.conf has on " << join.clone.from.get("host") << ", and not here:\n";
-    for (const std::string &rule : missing)
-        std::cout << "    " << rule << "\n";
-    std::cout << "Copy them to " << join.server.setting("hba_file").value_or("pg_hba.conf") << " and reload, or these clients cannot log in after a failover.\n"
-              << "A line with map= also needs that map's lines in pg_ident.conf.\n";
-}
-
 // A template may have replaced pg_hba.conf.  Lines that admit the role in another way are left alone.
 void restore_member_rules(const Steps &steps, const LocalServer &server, const JoinOptions &options) {
     const Conninfo login(server.setting("pg_ha.replication_conninfo").value_or(""));
@@ -453,6 +453,7 @@ void restore_member_rules(const Steps &steps, const LocalServer &server, const J
 
 void start_member(const LocalServer &server, const JoinOptions &options) {
     const Steps steps(options.dry_run);
+    check_may_control(server);
     std::cout << server.name() << " is a member of a cluster already\n";
     check_router(server, options, settings_of(server));
     if (!options.unattended)
@@ -467,22 +468,31 @@ void start_member(const LocalServer &server, const JoinOptions &options) {
 
 void add_member(const LocalServer &server, const JoinOptions &options, const std::vector<MemberInfo> &members) {
     const Steps steps(options.dry_run);
-    check_is_empty(server);
     Join join{server, options, is_plain_standby(server), {}};
     join.members = members;
-    plan_set_aside(join);
-    warn_of_state(server, options.settings);
-    join.invitation = invitation_for(options);
+    check_service(server, join.refusals);
+    join.refusals.check([&] { check_is_empty(server); });
+    try {
+        plan_set_aside(join);
+        warn_of_state(server, options.settings);
+        join.invitation = invitation_for(options);
+    } catch (const Failure &failure) { // the other checks need these
+        join.refusals.add(failure);
+        join.refusals.raise();
+    }
     std::string slot;
     Undo undo;
     undo.on_failure_of([&] { slot = make_member(steps, join, undo); });
     see_to_unit(steps, server);
     if (!options.caller_starts)
-        steps.take("start " + server.name(), [&] { start_and_wait(server); });
-    if (!slot.empty())
+        steps.take(join.has_clients ? "wait until it has joined" : "start " + server.name(), [&] { start_and_wait(server); });
+    if (!slot.empty() && !options.dry_run)
         std::cout << "\nThe slot \"" << slot << "\" is not needed any more, and keeps WAL. On the primary: SELECT pg_drop_replication_slot('" << slot << "')\n";
-    if (join.configured() && !options.caller_starts && !options.dry_run)
-        tell_missing_clients(join);
+    if (!join.clients.empty() && !options.caller_starts && !options.dry_run) {
+        Session here(login_to_watch(server));
+        wait_for_shared_configuration(here);
+        warn_of_missing_tcp_rules(server, join.clients, options.host);
+    }
     set_up_router(steps, server, options);
 }
 
@@ -557,7 +567,8 @@ void join_unattended(const LocalServer &server, const JoinOptions &options) {
 
 int run_join(JoinOptions options) {
     const LocalServer server = find_local_server(options.directory);
-    check_may_control(server);
+    if (options.unattended || !os::is_root()) // otherwise with the other checks
+        check_may_control(server);
     if (!options.dry_run)
         undo_interrupted_set_aside(server.directory);
     if (const auto port = is_plain_standby(server) ? port_from_environment(server) : std::nullopt) // a copy brings the source's port

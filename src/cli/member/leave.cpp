@@ -6,10 +6,12 @@
 // Must never leave a writable server at a member's address: standby.signal is written before pg_ha is removed from
 // the libraries. Only the last data member becomes an ordinary server.
 #include "cli/backup/repository.hpp"
+#include "cli/cluster/command_lock.hpp"
 #include "cli/cluster/connection_option.hpp"
 #include "cli/cluster/operator.hpp"
 #include "cli/cluster/status.hpp"
 #include "cli/host/member_settings.hpp"
+#include "cli/host/unit.hpp"
 #include "client/failure.hpp"
 #include "cli/output/consent.hpp"
 #include "client/wait.hpp"
@@ -85,17 +87,17 @@ void check_can_switch_over(const HostMember &member) {
                       "first, and \"pg_hactl remove\" for those that are lost. To keep it, add a voter first.");
 }
 
+ReachedPrimary primary_for_leaving(const HostMember &member) try {
+    return reach_primary(member);
+} catch (const Failure &failure) {
+    throw Failure(failure.what(),
+                  "Nothing has been changed. Repeat the command when the cluster has a primary. If the "
+                  "cluster is gone, or has removed this member, use --local-only.",
+                  failure.status());
+}
+
 Remaining check_cluster_can_spare(const HostMember &member) {
-    ReachedPrimary primary = [&member] {
-        try {
-            return reach_primary(member);
-        } catch (const Failure &failure) {
-            throw Failure(failure.what(),
-                          "Nothing has been changed. Repeat the command when the cluster has a primary. If the "
-                          "cluster is gone, or has removed this member, use --local-only.",
-                          failure.status());
-        }
-    }();
+    ReachedPrimary primary = primary_for_leaving(member);
     const bool is_primary = primary.name == member.name();
     if (is_primary)
         check_can_switch_over(member);
@@ -127,9 +129,20 @@ void remove_from_cluster(const HostMember &member) {
                                                    std::to_string(raw(member.state.self)), removal_timeout);
         return reply.status == ReplyStatus::done ? "" : reply.text.empty() ? "it refuses" : reply.text;
     };
-    wait_for_none(obstacle, {removal_timeout,
-                             "The server is stopped. Run the same command again, or start the server to stay a member.",
+    wait_for_none(obstacle, {removal_timeout, "Run the same command again.",
                              "the cluster has not removed " + member.name() + ": "});
+}
+
+// With an even number, the primary takes one member's vote away. The next command must count the voters after that.
+void wait_for_odd_voters(const HostMember &member) {
+    (void)poll_until(std::chrono::seconds(10), [&member] {
+        try {
+            ReachedPrimary primary = reach_primary(member);
+            return primary.session.value("SELECT voters % 2 FROM " + primary.schema + "ha_cluster") == "1";
+        } catch (const Failure &) {
+            return false;
+        }
+    });
 }
 
 void make_standby(const LocalServer &server) {
@@ -189,7 +202,11 @@ void announce_end_of_backups(const LocalServer &server, bool is_last) {
 
 void leave_as_standby(const LocalServer &server, const std::optional<HostMember> &member, const LeaveOptions &options) {
     const bool tells_cluster = member && !options.local_only;
+    CommandLock lock("leave", [&member] { return primary_for_leaving(member.value()).session; });
     const auto check = [&] {
+        // A stopped server has no vote to lose, and may be what another command is waiting for.
+        if (tells_cluster && !options.consent.dry_run && has_postmaster(server))
+            lock.hold();
         if (!tells_cluster && is_acting_primary(server))
             throw Failure(server.name() + " is the primary", "Run the command without --local-only.");
         return tells_cluster ? check_cluster_can_spare(*member) : Remaining{};
@@ -209,15 +226,27 @@ void leave_as_standby(const LocalServer &server, const std::optional<HostMember>
             Cluster cluster(server.conninfo());
             switch_over(cluster, "", options.ends_lock_holders);
         });
-    steps.take("stop " + server.name(), [&] {
-        wait_for_recovery(server, is_primary);
-        stop_host_server(server);
-        make_standby(server);
+    Undo undo;
+    undo.on_failure_of([&] {
+        steps.take("stop " + server.name(), [&] {
+            wait_for_recovery(server, is_primary);
+            if (is_primary) {
+                lock.hold();
+                primary_that_can_spare(member.value());
+            }
+            if (has_postmaster(server))
+                undo.stop_server(server);
+            else
+                stop_host_server(server);
+            make_standby(server);
+        });
+        if (tells_cluster)
+            steps.take("remove " + member->name() + " from the cluster",
+                       [&] { remove_from_cluster(find_host_member(server).value_or(*member)); });
     });
-    if (tells_cluster)
-        steps.take("remove " + member->name() + " from the cluster",
-                   [&] { remove_from_cluster(find_host_member(server).value_or(*member)); });
     unload_pg_ha(server, steps);
+    if (lock.is_held())
+        wait_for_odd_voters(member.value());
 }
 
 // A site's read-only default applies again, now that pg_ha is not loaded. No standby confirms these commits.
@@ -347,7 +376,7 @@ void report_what_is_left(const LocalServer &server, const std::vector<std::strin
         std::cout << "If it is started, it is a read-only standby with its current data. Remove it from the clients' "
                      "host lists and from\npg_ha.peers. Only then may you remove standby.signal to make it writable. "
                      "If its disk leaves your control,\nrun \"pg_hactl rotate\" on a member.\n";
-    if (is_standby && !server.debian.empty()) // not written here, because a later join would not reset it
+    if (is_standby && !server.debian.empty())
         std::cout << "To keep it from starting at the next boot, write \"manual\" to /etc/postgresql/" << server.debian
                   << "/start.conf.\n";
     if (is_standby && server.pgdg != 0)

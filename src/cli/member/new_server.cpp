@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "new_server.hpp"
 
+#include "cli/command/refusals.hpp"
 #include "cli/host/programs.hpp"
 #include "driver/rejoin_journal.hpp"
 #include "driver/state_file.hpp"
@@ -91,6 +92,14 @@ std::string write_cluster_wide(const NewSettings &settings, const std::string &a
     return without_settings(auto_conf, names);
 }
 
+void check_members_login(NewServer &server) {
+    if (const auto conninfo = server.settings.get("pg_ha.replication_conninfo"))
+        for (const std::string &warning : check_streaming(server.source, *conninfo))
+            std::cerr << "WARNING:  " << warning << "\n";
+    else
+        std::cerr << "WARNING:  the role may not see pg_ha.replication_conninfo, so it was not tried from here\n";
+}
+
 } // namespace
 
 ReadSetting settings_of(NewServer &server) {
@@ -109,22 +118,20 @@ void check_can_take_cluster_wide(const std::string &config_file) {
 
 void check_new_server(NewServer &server) {
     const NewNode node = server.settings.node();
-    check_identity(node, server.source.members);
-    server.settings.check(*server.source.session);
-    check_needed_files(settings_of(server), server.options.restored ? server.options.directory : "");
-    check_state_directory(state_directory_of(server), node.name);
+    server.to_write = server.settings.to_write();
+    check_all({
+        [&] { check_identity(node, server.source.members); },
+        [&] { server.settings.check(*server.source.session); },
+        [&] { check_needed_files(settings_of(server), server.options.restored ? server.options.directory : ""); },
+        [&] { check_state_directory(state_directory_of(server), node.name); },
+        [&] { check_members_login(server); },
+    });
     if (!server.options.caller_starts) { // such a caller has checked these before its own changes
         compare_software(*server.source.session);
         warn_of_own_address(settings_of(server));
         if (!server.settings.cluster_wide().empty())
             check_can_take_cluster_wide(server.settings.config_file());
     }
-    if (const auto conninfo = server.settings.get("pg_ha.replication_conninfo"))
-        for (const std::string &warning : check_streaming(server.source, *conninfo))
-            std::cerr << "WARNING:  " << warning << "\n";
-    else
-        std::cerr << "WARNING:  the role may not see pg_ha.replication_conninfo, so it was not tried from here\n";
-    server.to_write = server.settings.to_write();
     if (server.settings.from_source() && !server.options.restored) // its postgresql.conf comes along
         for (const auto &[name, usual] : of_one_server)
             if (!server.options.settings.contains(name) && server.settings.get(name).value_or(usual) != usual)

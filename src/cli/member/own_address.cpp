@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "own_address.hpp"
 
+#include "cli/command/refusals.hpp"
 #include "cli/host/libraries.hpp"
 #include "cli/host/reach.hpp"
 #include "client/failure.hpp"
@@ -167,21 +168,27 @@ void warn_of_own_address(const ReadSetting &planned) {
 }
 
 void check_own_address(const ReadSetting &planned, const LocalServer &server) {
-    const bool tests_address = !is_taken_on_trust(planned);
-    if (tests_address)
-        check_listen_addresses(planned);
+    Refusals refusals;
+    bool tests_address = false;
+    if (!is_taken_on_trust(planned))
+        refusals.check([&] {
+            check_listen_addresses(planned);
+            tests_address = !is_this_host(advertised_in(planned));
+        });
     std::set<std::uint16_t> ports;
-    for (const Service &service : {postgres_service, peer_service, http_service}) {
-        const std::uint16_t port = port_for(service, planned);
-        if (port != 0 && !ports.insert(port).second)
-            throw Failure(service.port_setting + (" " + std::to_string(port)) + " is also another port of this server",
-                          std::string("Choose another one with ") + service.port_option + ".");
-    }
-    for (const Service &service : advertised_services)
-        if (check_port_is_free(service, planned, server) && tests_address && !is_this_host(advertised_in(planned)))
-            check_leads_here(service, planned);
-    if (port_for(http_service, planned) != 0)
-        check_port_is_free(http_service, planned, server);
+    for (const Service *service : {&postgres_service, &peer_service, &http_service})
+        refusals.check([&] {
+            const std::uint16_t port = port_for(*service, planned);
+            if (port == 0)
+                return;
+            if (!ports.insert(port).second)
+                throw Failure(service->port_setting + (" " + std::to_string(port)) +
+                                  " is also another port of this server",
+                              std::string("Choose another one with ") + service->port_option + ".");
+            if (check_port_is_free(*service, planned, server) && tests_address && service != &http_service)
+                check_leads_here(*service, planned);
+        });
+    refusals.raise();
 }
 
 void connect_to_own_address(const LocalServer &server) {

@@ -7,6 +7,7 @@
 // the helper. If the server's settings are lost as well, it joins again under its old name.
 //
 // Must never replace data that has acknowledged commits which the primary lacks (I13).
+#include "cli/cluster/command_lock.hpp"
 #include "client/damage_mark.hpp"
 #include "client/failure.hpp"
 #include "client/wait.hpp"
@@ -194,17 +195,14 @@ void run_rejoin_helper(const HostMember &member) {
     check_outcome(member);
 }
 
-ReachedPrimary reach_other_primary(const HostMember &member) {
-    ReachedPrimary primary = reach_primary(member);
-    if (primary.name == member.name())
-        throw Failure(member.name() + " is the primary", "Run \"pg_hactl switchover\" first.");
-    return primary;
-}
-
-// Call this right before the stop: the member may have been elected, or another one lost, during the prompt.
-ReachedPrimary primary_that_can_spare(const HostMember &member) {
-    ReachedPrimary primary = reach_other_primary(member);
-    check_majority_without(member.name(), primary.session.ask("SELECT * FROM " + primary.schema + "ha_members"));
+// The other commands see a stopped voter, so the lock does not have to last for the copy.
+ReachedPrimary stop_if_spare(const HostMember &member, const Steps &steps) {
+    CommandLock lock("reinit", [&member] { return reach_primary(member).session; });
+    if (!steps.only_say() && has_postmaster(member.server))
+        lock.hold();
+    ReachedPrimary primary = primary_that_can_spare(member);
+    if (has_postmaster(member.server) || !member.server.unit().empty())
+        steps.take("stop " + member.server.name(), [&] { stop_host_server(member.server); });
     return primary;
 }
 
@@ -217,6 +215,8 @@ void run_after_stop(const LocalServer &server, const std::function<void()> &work
             throw;
         throw Failure(failure.what(), "The server is stopped." + (failure.hint().empty() ? "" : " " + failure.hint()),
                       failure.status(), failure.sqlstate());
+    } catch (const os::Stopped &) {
+        throw Failure("interrupted", "The server may be stopped. Run the same command again to finish the copy.");
     }
 }
 
@@ -229,17 +229,28 @@ void copy_from_primary(const HostMember &member, const ReachedPrimary &primary) 
     run_rejoin_helper(member);
 }
 
+void start_with_old_data(const LocalServer &server) try { control(server, "start"); } catch (const Failure &failure) {
+    std::cerr << "WARNING:  " << failure.what() << "\n";
+}
+
 // The member's evidence can grow until the server has stopped, so it is checked again.
 void reclone_stopped(const HostMember &running, const Steps &steps) {
     const LocalServer &server = running.server;
     refuse_to_stop_container(server, "Remove the container and its volume. A new one clones the data at its start.");
     check_may_control(server);
-    const ReachedPrimary primary = primary_that_can_spare(running);
-    if (has_postmaster(server) || !server.unit().empty())
-        steps.take("stop " + server.name(), [&] { stop_host_server(server); });
-    steps.take("copy the data from " + primary.name + ", then remove the old data", [&] {
-        run_after_stop(server, [&] { copy_from_primary(find_host_member(server).value_or(running), primary); });
-    });
+    const bool was_running = has_postmaster(server);
+    const ReachedPrimary primary = stop_if_spare(running, steps);
+    const auto copy = [&] {
+        try {
+            copy_from_primary(find_host_member(server).value_or(running), primary);
+        } catch (const Failure &) {
+            if (was_running && !is_under_way(read_rejoin_journal(running.state_directory)))
+                start_with_old_data(server);
+            throw;
+        }
+    };
+    steps.take("copy the data from " + primary.name + ", then remove the old data",
+               [&] { run_after_stop(server, copy); });
     steps.take("start " + server.name(), [&] { control(server, "start"); });
 }
 
@@ -329,14 +340,11 @@ int join_again(const HostMember &member, ReachedPrimary &primary, const ReinitOp
               << primary.name << ", and with:" << listed(join.settings)
               << "\nFor other settings, --waldir or --tablespace-mapping, use \"pg_hactl join\" instead.\n";
     consent.require("Re-clone " + member.name() + "?");
-    ReachedPrimary source = primary_that_can_spare(member);
+    const Steps steps(consent.dry_run);
+    ReachedPrimary source = stop_if_spare(member, steps);
     join.host = source.session.conninfo().get("host");
     join.port = source.session.conninfo().get("port");
-    const Steps steps(consent.dry_run);
-    steps.take("stop " + server.name() + ", and wait until the cluster has noticed", [&] {
-        stop_host_server(server);
-        await_unreachable(member, source);
-    });
+    steps.take("wait until the cluster has noticed the stop", [&] { await_unreachable(member, source); });
     if (rest)
         steps.take("move what is left of the data directory to " + rest->place(),
                    [&] { run_after_stop(server, [&] { rest->move(); }); });

@@ -5,7 +5,7 @@
 // Each changes in three rounds over the members: add the new value, prefer it, drop the others. A round starts only
 // after all members have stored the previous one, so the command can stop anywhere without locking a member out.
 // The values travel only over the peer port (net/member_request.hpp). The primary's SQL port gets a SCRAM verifier.
-#include "cli/cluster/cluster.hpp"
+#include "cli/cluster/command_lock.hpp"
 #include "client/failure.hpp"
 #include "client/wait.hpp"
 #include "driver/password_file.hpp"
@@ -23,7 +23,6 @@ namespace pg_ha::cli {
 namespace {
 
 constexpr std::chrono::seconds password_replay_timeout{10};
-constexpr const char *rotation_lock = "8099547302466711412"; // an arbitrary key for an advisory lock
 constexpr const char *repeat_rotation = "No member is locked out. Fix the cause, and run the same command again.";
 
 struct RotateOptions {
@@ -195,17 +194,13 @@ void rotate_secret(Rotation &rotation) {
     os::remove_tree(file_for_witnesses(rotation.host));
 }
 
-// The session holds a lock to its end, because the last of two changes would win on the primary.
-Connection lock_primary(Cluster &cluster, const HostMember &host) {
+Connection primary_for_rotation(Cluster &cluster, const HostMember &host) {
     reach_primary(host); // after an interrupted rotation, this finds the password that it accepts
     Connection primary = cluster.primary();
     if (primary.session.value("SELECT pg_catalog.to_regprocedure($1) IS NULL",
                               {primary.schema + "ha_set_replication_password(pg_catalog.text)"}) == "t")
         throw Failure("the extension is too old to change the replication password",
                       "Nothing has been changed. Run ALTER EXTENSION pg_ha UPDATE on the primary, or use --secret.");
-    if (primary.session.value("SELECT pg_catalog.pg_try_advisory_lock($1::pg_catalog.int8)", {rotation_lock}) != "t")
-        throw Failure("another rotation is running",
-                      "Nothing has been changed. On the primary, pg_locks shows the session with an advisory lock.");
     return primary;
 }
 
@@ -275,9 +270,11 @@ int rotate_cluster(const HostMember &host, RotateOptions options) {
     }
     std::optional<Cluster> cluster;
     std::optional<Connection> primary;
+    std::optional<CommandLock> lock;
     if (options.password) {
         check_passwords(rotation);
-        primary.emplace(lock_primary(cluster.emplace(host.server.conninfo()), host));
+        primary.emplace(primary_for_rotation(cluster.emplace(host.server.conninfo()), host));
+        lock.emplace("rotate", *cluster).hold({}); // the last of two changes would win on the primary
     }
     // The secret goes first, so that the new password never travels under the old one.
     const Steps steps(options.dry_run);

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "setup.hpp"
 
+#include "cli/command/refusals.hpp"
 #include "cli/host/reach.hpp"
+#include "cli/host/unit.hpp"
 #include "client/failure.hpp"
 #include "cli/host/volumes.hpp"
 #include "client/wait.hpp"
@@ -25,8 +27,9 @@ constexpr auto start_patience = std::chrono::minutes(10); // a large server has 
 constexpr auto silence = std::chrono::seconds(5);
 constexpr auto defects_may_pass = std::chrono::seconds(3); // such as not_ready, just after a start
 
+// A line that only cannot match, such as hostssl without ssl, has an error and a type.
 constexpr const char *hba_errors =
-    "'pg_hba.conf, line ' || line_number || ': ' || error, ', ') AS found FROM pg_catalog.pg_hba_file_rules WHERE error IS NOT NULL";
+    "'pg_hba.conf, line ' || line_number || ': ' || error, ', ') AS found FROM pg_catalog.pg_hba_file_rules WHERE error IS NOT NULL AND type IS NULL";
 
 std::string errors_in(Session &server, const std::string &rows) {
     const auto answer = server.try_ask("SELECT pg_catalog.string_agg(" + rows);
@@ -62,32 +65,38 @@ void check_would_start(const LocalServer &server) {
     } catch (const Failure &) {
         return;
     }
-    // A line that only cannot match, such as hostssl without ssl, has an error and a type.
-    for (const std::string &broken : {errors_in_settings(*session), errors_in(*session, std::string(hba_errors) + " AND type IS NULL")})
+    Refusals refusals;
+    for (const std::string &broken : {errors_in_settings(*session), errors_in_hba(*session)})
         if (!broken.empty())
-            throw Failure(server.name() + " would not start again: " + broken, "Fix that first. Nothing has been changed.");
+            refusals.add(Failure(server.name() + " would not start again: " + broken, "Fix that first. Nothing has been changed."));
+    refusals.raise();
 }
 
-void ask_for_restart(const LocalServer &server, const std::string &reason, bool allowed) {
-    Session session = superuser_session(server);
-    if (allowed)
-        return;
-    const std::string sessions = session.value("SELECT count(*) - 1 FROM pg_catalog.pg_stat_activity WHERE backend_type = 'client backend'");
-    const std::string why = server.name() + " " + reason + " and has to be restarted, which ends its " + sessions + " sessions";
-    if (!::isatty(STDIN_FILENO))
-        throw Failure(why, "Nothing has been changed. Run the same command with --restart when that is allowed.");
-    Consent{}.require(why + ". Restart it now?");
+void ask_for_restart(const LocalServer &server, const std::string &reason, bool allowed, Refusals &refusals) {
+    std::string why;
+    refusals.check([&] {
+        const std::string sessions = superuser_session(server).value("SELECT count(*) - 1 FROM pg_catalog.pg_stat_activity WHERE backend_type = 'client backend'");
+        why = server.name() + " " + reason + " and has to be restarted, which ends its " + sessions + " sessions";
+        if (!allowed && !::isatty(STDIN_FILENO))
+            throw Failure(why, "Nothing has been changed. Run the same command with --restart when that is allowed.");
+    });
+    refusals.raise();
+    if (!allowed)
+        Consent{}.require(why + ". Restart it now?");
 }
 
 void check_command_line(const LocalServer &server, const Settings &asked) {
     const Answer given = superuser_session(server).ask(
         "SELECT name, reset_val, source FROM pg_catalog.pg_settings WHERE source = 'command line' AND pg_catalog.strpos(name, '.') = 0"
         " OR source = 'environment variable' AND name = 'port'");
+    Refusals refusals;
     for (std::size_t row = 0; row < given.rows(); row++)
         if (const std::string name = given.text(row, "name"); !asked.contains(name) && server.setting(name) != given.text(row, "reset_val"))
-            throw Failure(server.name() + " was started with " + name + (given.text(row, "source") == "command line" ? " on its command line" : " in its environment") +
-                              ", which a restart by pg_hactl would lose",
-                          "Put that setting into its configuration, or give it to pg_hactl with -c. Nothing has been changed.");
+            refusals.add(Failure(server.name() + " was started with " + name +
+                                     (given.text(row, "source") == "command line" ? " on its command line" : " in its environment") +
+                                     ", which a restart by pg_hactl would lose",
+                                 "Put that setting into its configuration, or give it to pg_hactl with -c. Nothing has been changed."));
+    refusals.raise();
 }
 
 void write_out(const LocalServer &server) {
@@ -104,10 +113,22 @@ void warn_of_state(const LocalServer &server, const Settings &asked) {
 }
 
 void see_to_unit(const Steps &steps, const LocalServer &server) {
-    if (!server.unit().empty() && !comes_back(server))
+    if (server.unit().empty())
+        return;
+    if (!comes_back(server))
         steps.take("let systemd start " + server.unit() + " again after a crash", [&] { let_come_back(server); });
-    if (!starts_at_boot(server))
-        steps.take("let systemd start " + server.unit() + " at boot", [&] { let_start_at_boot(server); });
+    if (const std::string commands = commands_for_boot(server); !commands.empty())
+        steps.take("let systemd start " + server.unit() + " at boot: " + commands, [&] { let_start_at_boot(server); });
+}
+
+void check_service(const LocalServer &server, Refusals &refusals) {
+    refusals.check([&] { check_may_control(server); });
+    if (server.unit().empty())
+        return;
+    if (!os::is_root()) // most other checks would fail for the same reason
+        refusals.raise();
+    for (const Failure &problem : unit_problems(server))
+        refusals.add(problem);
 }
 
 void take_new_server(const Steps &steps, const LocalServer &server, Undo &undo) {

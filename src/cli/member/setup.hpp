@@ -4,6 +4,7 @@
 // has done it: so both can be interrupted anywhere and called again.  With --dry-run the steps are only said.
 #pragma once
 
+#include "cli/command/refusals.hpp"
 #include "cli/output/prompt.hpp"
 #include "cli/host/hba_rules.hpp"
 #include "cli/host/member_settings.hpp"
@@ -45,7 +46,10 @@ std::string errors_in_hba(Session &server);
 // Throws Failure for such an error.  Only a running server with a local login can be checked.
 void check_would_start(const LocalServer &server);
 // Of a server that somebody may be working with, since it `holds data` or `is a standby`.  Throws Failure if not allowed.
-void ask_for_restart(const LocalServer &server, const std::string &why, bool allowed);
+// It raises the `refusals` before it prompts.
+void ask_for_restart(const LocalServer &server, const std::string &why, bool allowed, Refusals &refusals);
+// That pg_hactl can stop and start the server, and that no other manager will.
+void check_service(const LocalServer &server, Refusals &refusals);
 // Throws Failure if a restart would lose a setting that is only on the running server's command line.
 void check_command_line(const LocalServer &server, const Settings &asked);
 void write_out(const LocalServer &server);                            // a checkpoint, so that the stop is short; does nothing if the server cannot be reached

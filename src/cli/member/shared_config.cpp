@@ -15,19 +15,20 @@ namespace pg_ha::cli {
 
 namespace {
 
-// Leaves out defaults, what describes one host, what pg_ha manages, and what join takes over itself: the limits, the
-// libraries and postgresql.auto.conf.
-constexpr const char *shareable_settings =
+// Leaves out defaults, and postgresql.auto.conf, which a clone brings along. A role's or a database's own value hides
+// that of the file from pg_settings.
+constexpr const char *changed_settings =
     "SELECT f.name, f.setting FROM (SELECT DISTINCT ON (1) lower(name) AS name, setting, sourcefile"
     "  FROM pg_file_settings WHERE name IS NOT NULL ORDER BY 1, seqno DESC) f"
     " LEFT JOIN pg_settings s ON lower(s.name) = f.name"
-    " WHERE f.sourcefile NOT LIKE '%/postgresql.auto.conf' AND (s.reset_val = s.boot_val) IS NOT TRUE"
-    " AND f.name !~ '^(pg_ha[.]|unix_socket_|primary_|recovery_target|bonjour|huge_page|ssl_passphrase|syslog_ident)'"
-    " AND f.name !~ '^[^.]*(file|_dir|_directory)$'"
-    " AND f.name NOT IN ('listen_addresses', 'port', 'cluster_name', 'ssl', 'lc_messages',"
-    "  'dynamic_shared_memory_type', 'recovery_min_apply_delay', 'synchronous_standby_names',"
-    "  'synchronized_standby_slots', 'shared_preload_libraries', 'max_connections', 'max_worker_processes',"
-    "  'max_wal_senders', 'max_prepared_transactions', 'max_locks_per_transaction')";
+    " WHERE f.sourcefile NOT LIKE '%/postgresql.auto.conf' AND ((s.reset_val = s.boot_val) IS NOT TRUE"
+    "  OR f.name IN (SELECT lower(split_part(unnest(setconfig), '=', 1)) FROM pg_db_role_setting))";
+
+bool is_shareable(const std::string &name) {
+    static const std::regex of_host("ssl|lc_messages|huge_page.*|recovery_min_apply_delay|unix_socket_.*|"
+                                    "ssl_passphrase.*|[^.]*(file|_dir|_directory)");
+    return !describes_member(name) && !std::regex_match(name, of_host);
+}
 
 constexpr const char *rules_for_other_hosts =
     "SELECT FROM pg_hba_file_rules WHERE address !~ '^(127[.]|::1$|localhost$)'"
@@ -61,7 +62,8 @@ std::vector<std::string> rule_lines(const std::string &text) {
 }
 
 // The lines go above the server's own. So they are all its lines for TCP, or another one might match first.
-void read_rules(const LocalServer &server, SharedContent &content) {
+// Returns false if they include other files.
+bool read_rules(const LocalServer &server, SharedContent &content) {
     const auto lines_of = [&server](const char *setting) {
         return rule_lines(without_member_rules(os::read_for_edit(server.setting(setting).value_or(""))));
     };
@@ -74,9 +76,10 @@ void read_rules(const LocalServer &server, SharedContent &content) {
         for (const std::string &line : lines_of("ident_file"))
             ident += line + "\n";
     if (std::regex_search("\n" + hba + ident, std::regex(R"(\ninclude(_dir|_if_exists)?\s|[\s,]@)")))
-        return warn_of_unshared("the lines of pg_hba.conf", "they include other files");
+        return false;
     content.hba = hba;
     content.ident = ident;
+    return true;
 }
 
 // Returns the reason for a refusal, or an empty text.
@@ -117,9 +120,10 @@ SharedContent acceptable_part(Session &session, const SharedContent &content) {
 void copy_configuration(const LocalServer &server) {
     Session session = superuser_session(server);
     SharedContent content;
-    const Answer settings = session.ask(shareable_settings);
+    const Answer settings = session.ask(changed_settings);
     for (std::size_t row = 0; row < settings.rows(); row++)
-        content.settings[settings.text(row, "name")] = settings.text(row, "setting");
+        if (is_shareable(settings.text(row, "name")))
+            content.settings[settings.text(row, "name")] = settings.text(row, "setting");
     if (session.ask(rules_for_other_hosts, {members_role}).rows() > 0)
         read_rules(server, content);
     if (!store_content(session, content, false).empty()) {
@@ -145,9 +149,27 @@ bool is_alone_and_unconfigured(Session &member) {
 
 } // namespace
 
-void share_configuration(const Steps &steps, const LocalServer &server) {
+bool describes_member(const std::string &name) {
+    static const std::regex names(
+        "(pg_ha[.]|primary_|recovery_target|bonjour).*|data_directory|(config|hba|ident|external_pid)_file|"
+        "listen_addresses|port|unix_socket_directories|cluster_name|syslog_ident|dynamic_shared_memory_type|"
+        "synchronous_standby_names|synchronized_standby_slots|shared_preload_libraries|"
+        "max_(connections|worker_processes|wal_senders|prepared_transactions|locks_per_transaction)");
+    return std::regex_match(name, names);
+}
+
+bool has_configuration_outside(const LocalServer &server) {
     const std::string inside = server.directory + "/";
-    if (server.config_file.starts_with(inside) && server.setting("hba_file").value_or(inside).starts_with(inside))
+    return !server.config_file.starts_with(inside) || !server.setting("hba_file").value_or(inside).starts_with(inside);
+}
+
+bool can_share_rules(const LocalServer &server) {
+    SharedContent content;
+    return read_rules(server, content);
+}
+
+void share_configuration(const Steps &steps, const LocalServer &server) {
+    if (!has_configuration_outside(server))
         return;
     if (is_running(server))
         if (Session session = superuser_session(server); is_member(session) && !is_alone_and_unconfigured(session))

@@ -10,6 +10,12 @@
 
 namespace pg_ha::cli {
 
+// True for the settings that identify one member, that pg_ha manages, or that join takes over itself.
+bool describes_member(const std::string &name);
+
+bool has_configuration_outside(const LocalServer &server); // of its data directory
+bool can_share_rules(const LocalServer &server);           // not if they include other files
+
 // The server is a running member, except in a dry run. What the cluster refuses is left out, with a warning.
 void share_configuration(const Steps &steps, const LocalServer &server);
 

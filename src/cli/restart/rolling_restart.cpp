@@ -6,6 +6,7 @@
 // restarts in place for new settings. Otherwise pg_hactl runs the user's command, or prompts the user.
 #include "rolling_restart.hpp"
 
+#include "cli/cluster/command_lock.hpp"
 #include "cli/cluster/connection_option.hpp"
 #include "cli/cluster/operator.hpp"
 #include "cli/cluster/reason_codes.hpp"
@@ -115,6 +116,7 @@ private:
 
     const RollingOptions &options_;
     Cluster cluster_;
+    CommandLock lock_{"restart", cluster_};
     std::set<std::string> forced_; // by --all, and not restarted yet
     std::set<std::string> restarted_;
     std::set<std::pair<std::string, std::string>> tried_; // each server's name, with what its restart was to renew
@@ -181,7 +183,11 @@ Survey RollingRestart::wait_for_step() {
                            " s: " + obstacle.what(),
                        std::string("Run \"pg_hactl doctor\" to find the cause. ") + repeat_hint);
     };
-    return wait_until(obstacle_of, at_timeout, options_.patience);
+    for (;;) {
+        lock_.hold(std::chrono::seconds(options_.patience));
+        if (Survey survey = wait_until(obstacle_of, at_timeout, options_.patience); lock_.is_held())
+            return survey;
+    }
 }
 
 // In a cluster that was degraded before, the next standby may be what keeps it so.
@@ -403,6 +409,8 @@ void RollingRestart::take(const Survey &before, const Step &step) {
 
 int RollingRestart::run() {
     Survey survey = first_survey();
+    if (!options_.dry_run && lock_.hold(std::chrono::seconds(options_.patience)))
+        survey = first_survey();
     for (const RollingServer &server : survey.servers)
         if (options_.all)
             forced_.insert(server.name);

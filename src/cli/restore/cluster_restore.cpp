@@ -6,6 +6,7 @@
 #include "cli/backup/check.hpp"
 #include "cli/backup/restore_point.hpp"
 #include "cli/backup/writer.hpp"
+#include "cli/cluster/command_lock.hpp"
 #include "cli/cluster/status.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/member/setup.hpp"
@@ -74,6 +75,7 @@ private:
     const ClusterRestoreOptions &options_;
     LocalServer server_;
     std::optional<Fd> lock_;
+    mutable CommandLock cluster_lock_{"restore", [this] { return Cluster(server_.conninfo()).primary().session; }};
     RestoreJournal journal_;
     std::unique_ptr<ClusterCopy> copy_;
     std::optional<RestorePlan> plan_; // none if an earlier run has settled the goal
@@ -297,6 +299,12 @@ void ClusterRestore::confirm() const {
         return;
     const std::string tagged = cluster_name_in(server_.setting("pg_ha.tags").value_or(""));
     require_confirmation(options_, tagged.empty() ? copy_->repository().stanza() : tagged);
+    try {
+        cluster_lock_.hold({});
+    } catch (const Failure &failure) { // without a primary, no other command stops a server
+        if (failure.sqlstate() == sqlstate::lock_not_available)
+            throw;
+    }
 }
 
 // ---- the actions ----

@@ -2,6 +2,9 @@
 //
 // The lines of pg_hba.conf and the login that members get are never weaker than the site's own.
 #include "cli/command/command_line.hpp"
+#include "cli/command/refusals.hpp"
+#include "cli/config/rule_match.hpp"
+#include "cli/host/client_certificates.hpp"
 #include "cli/host/hba_rules.hpp"
 #include "cli/host/libraries.hpp"
 #include "cli/host/member_settings.hpp"
@@ -160,4 +163,53 @@ TEST(Settings, NameTheCluster) {
 TEST(Paths, AreCanonicalAndQuoted) {
     EXPECT_EQ(absolute("/srv//a/../main/./"), "/srv/main");
     EXPECT_NE(start_command("/it's", "").find(R"( -D '/it'\''s' )"), std::string::npos);
+}
+
+TEST(SiteRules, NamesTheLinesOfAHostThatTheClusterPreempts) {
+    const auto effect_on_last = [](const char *cluster, const char *host) -> std::string {
+        const HbaRules own = hba_rules_in(host);
+        const std::optional<RuleMatch> match = rule_preempting(hba_rules_in(cluster), own, own.size() - 1);
+        return !match ? "none" : match->is_total ? "total" : "partial";
+    };
+    EXPECT_EQ(effect_on_last("host all all all reject", "host all ann 10.0.0.0/8 md5"), "total");
+    EXPECT_EQ(effect_on_last("host all all all md5", "host all ann all reject"), "total");
+    EXPECT_EQ(effect_on_last("host all all 0.0.0.0/0 reject", "host all ann samenet md5"), "partial");
+    EXPECT_EQ(effect_on_last("host all ann all md5\nhost all all all reject", "host all ann 10.0.0.0/8 md5"), "none");
+    EXPECT_EQ(effect_on_last("host all bob all reject", "host all bob all reject\nhost all all all md5"), "none");
+    EXPECT_EQ(effect_on_last("host all all 10.1.0.0/16 reject", "host all ann 10.2.0.0/16 md5"), "none");
+}
+
+TEST(SiteRules, ShowsALineWithoutItsPassword) {
+    EXPECT_EQ(rule_text(hba_rules_in("host a,b \"c d\" 10.0.0.0 255.0.0.0 ldap ldapbindpasswd=x map=m").front()),
+              "host a,b \"c d\" 10.0.0.0/8 ldap map=m");
+}
+
+TEST(SiteRules, ComparesWhatCertificatesMeanForClients) {
+    const ClientTls of_shop = {"/CN=shop", "key", true, {"/CN=shop"}, {}};
+    ServerTls primary = {of_shop, true, true, false};
+    const auto differing = [&primary](const ClientTls &facts, bool has_list) {
+        std::string names;
+        for (const TlsDifference &difference : tls_differences({facts, has_list}, primary, "db1"))
+            names += difference.setting + (difference.is_certain ? "!" : "?");
+        return names;
+    };
+    EXPECT_EQ(differing({"/CN=shop", "other", true, {"/CN=more", "/CN=shop"}, {}}, true), "");
+    EXPECT_EQ(differing({"/CN=shop", "key", false, {"/CN=shop"}, {}}, true), "ssl_cert_file!");
+    EXPECT_EQ(differing({}, false), "ssl_cert_file!ssl_ca_file!ssl_crl_file!");
+    primary = {ClientTls{"", "key", true, {"/CN=shop"}, {}}, true, false, false};
+    EXPECT_EQ(differing({}, false), "ssl_cert_file?");
+    primary.has_default_certificate = true;
+    EXPECT_EQ(differing({}, false), "");
+}
+
+TEST(Refusals, ListsNestedReasonsOnceEach) {
+    const auto fails = [](const char *text) { return [text] { throw Failure(text, "Fix it.", exit_unreachable); }; };
+    try {
+        check_all({fails("a"), [] {}, [&] { check_all({fails("b"), fails("a")}); }});
+        ADD_FAILURE();
+    } catch (const Failure &failure) {
+        EXPECT_STREQ(failure.what(),
+                     "there are 2 reasons for refusal:\n\n1. a\nHINT:  Fix it.\n\n2. b\nHINT:  Fix it.");
+        EXPECT_EQ(failure.status(), exit_unreachable);
+    }
 }

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// Finds the TLS clients that one server serves and another would not, for join and doctor.
+#pragma once
+
+#include "member_settings.hpp"
+#include "net/client_tls.hpp"
+
+namespace pg_ha::cli {
+
+struct ServerTls {
+    // Nothing if ssl is off, or if the certificate could not be examined.
+    std::optional<ClientTls> facts;
+    bool has_revocation_list = false;
+
+    // A line of pg_hba.conf demands a client certificate.
+    bool demands_certificates = false;
+
+    // Debian makes this certificate on each host, so no client is expected to trust it.
+    bool has_default_certificate = false;
+};
+
+// From the session's own handshake, or from the files if the session uses a Unix socket. `host` is the name that the
+// certificate should have.
+ServerTls tls_of(Session &server, const std::string &host);
+ServerTls tls_of(const ReadSetting &setting, const std::string &data_directory, const std::string &host);
+
+struct TlsDifference {
+    std::string setting; // as pg_ha.ignored_checks names it
+    std::string text;
+
+    // False if it matters only to a client that trusts the model's self-signed certificate.
+    bool is_certain = true;
+};
+std::vector<TlsDifference> tls_differences(const ServerTls &server, const ServerTls &model,
+                                           const std::string &model_name);
+
+} // namespace pg_ha::cli

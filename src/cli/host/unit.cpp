@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: PostgreSQL
+#include "unit.hpp"
+
+#include "account.hpp"
+#include "member_settings.hpp"
+#include "os/descriptor.hpp"
+#include "os/files.hpp"
+
+#include <sstream>
+#include <unistd.h>
+
+namespace pg_ha::cli {
+
+namespace {
+
+// debian/extension/postrm and rpm/pg_ha.spec recognize the file by this text, too.
+constexpr const char *restart_drop_in =
+    "[Unit]\nStartLimitIntervalSec=0\n\n[Service]\nRestart=on-failure\nRestartSec=1s\n";
+
+os::Ran run_systemctl(std::vector<std::string> arguments) {
+    const AsRoot root; // other users need a message bus, which not every host has
+    arguments.insert(arguments.begin(), "/usr/bin/systemctl");
+    return os::run(arguments, os::Echo::off);
+}
+
+std::string require_systemctl(const std::vector<std::string> &arguments) {
+    const os::Ran ran = run_systemctl(arguments);
+    if (ran.status != 0)
+        throw Failure("systemctl " + arguments.front() + " has failed: " + os::last_lines(ran.output));
+    return ran.output.substr(0, ran.output.find('\n'));
+}
+
+// The exit status is also 0 for a unit that is enabled only until the next boot.
+bool has_unit_file_state(const std::string &unit, const std::string &state) {
+    return run_systemctl({"is-enabled", unit}).output == state + "\n";
+}
+
+std::string drop_in_directory(const LocalServer &server) {
+    return "/etc/systemd/system/" + server.unit() + ".service.d";
+}
+
+std::string start_file(const LocalServer &server) { return parent_of(server.config_file) + "/start.conf"; }
+
+// As Debian's generator reads it at boot.
+std::string start_mode(const LocalServer &server) {
+    if (server.debian.empty() || !os::exists(start_file(server)))
+        return "auto";
+    std::istringstream lines(os::read_text(start_file(server)));
+    std::string mode;
+    for (std::string line; std::getline(lines, line);)
+        if (std::string word; std::istringstream(line.substr(0, line.find('#'))) >> word)
+            mode += word;
+    return mode;
+}
+
+// Debian's generator attaches the clusters to postgresql.service.
+std::string unit_to_enable(const LocalServer &server) { return server.debian.empty() ? server.unit() : "postgresql"; }
+
+std::string command_for_start_mode(const LocalServer &server) {
+    return "echo auto >" + shell_argument(start_file(server));
+}
+
+// Debian enables patroni.service on each host that has the package, so that unit counts only for Patroni's own data.
+std::string enabled_patroni_units(const LocalServer &server) {
+    std::string units;
+    if (os::exists(server.directory + "/patroni.dynamic.json") && has_unit_file_state("patroni", "enabled"))
+        units = " patroni";
+    if (const std::size_t at = server.unit().find('@'); at != std::string::npos)
+        if (const std::string unit = "patroni" + server.unit().substr(at); has_unit_file_state(unit, "enabled"))
+            units += " " + shell_argument(unit);
+    return units;
+}
+
+} // namespace
+
+std::string unit_property(const std::string &unit, const std::string &name) {
+    return require_systemctl({"show", "--value", "--property=" + name, unit});
+}
+
+std::string commands_for_boot(const LocalServer &server) {
+    if (has_unit_file_state(server.unit(), "enabled"))
+        return "";
+    std::string commands = start_mode(server) == "auto" ? "" : command_for_start_mode(server);
+    if (!has_unit_file_state(unit_to_enable(server), "enabled"))
+        commands += (commands.empty() ? "systemctl enable " : "; systemctl enable ") + unit_to_enable(server);
+    return commands;
+}
+
+// The server's user writes the file, because root must not follow a link in that user's directory.
+void let_start_at_boot(const LocalServer &server) {
+    if (start_mode(server) != "auto")
+        write_configuration(start_file(server), "auto\n");
+    require_systemctl({"enable", unit_to_enable(server)});
+}
+
+std::vector<Failure> unit_problems(const LocalServer &server) {
+    std::vector<Failure> problems;
+    const std::string mode = start_mode(server);
+    if (mode == "disabled" || (mode != "auto" && ::access(start_file(server).c_str(), W_OK) != 0))
+        problems.emplace_back("\"" + start_file(server) + "\" says " + mode,
+                              "As root, run: " + command_for_start_mode(server));
+    for (const std::string &unit : std::set{server.unit(), unit_to_enable(server)})
+        if (has_unit_file_state(unit, "masked"))
+            problems.emplace_back("the unit " + unit + " is masked", "Run: systemctl unmask " + shell_argument(unit));
+    if (const std::string units = enabled_patroni_units(server); !units.empty())
+        problems.emplace_back("Patroni would manage this server after the next boot",
+                              "If Patroni still runs, pause it first. Run: systemctl disable --now" + units);
+    return problems;
+}
+
+bool comes_back(const LocalServer &server) {
+    const std::string restart = unit_property(server.unit(), "Restart");
+    return restart != "no" && restart != "on-success" && restart != "on-watchdog";
+}
+
+void let_come_back(const LocalServer &server) {
+    const AsRoot root;
+    const std::string directory = drop_in_directory(server);
+    os::make_directory(directory, 0755);
+    os::write_file(directory + "/restart.conf", restart_drop_in);
+    require_systemctl({"daemon-reload"});
+}
+
+bool has_restart_drop_in(const LocalServer &server) {
+    const AsRoot root;
+    return !server.unit().empty() && os::read_text(drop_in_directory(server) + "/restart.conf") == restart_drop_in;
+}
+
+void remove_restart_drop_in(const LocalServer &server) {
+    const AsRoot root;
+    const std::string directory = drop_in_directory(server);
+    os::remove_tree(directory + "/restart.conf");
+    ::rmdir(directory.c_str()); // unless it has other drop-ins
+    require_systemctl({"daemon-reload"});
+}
+
+} // namespace pg_ha::cli
