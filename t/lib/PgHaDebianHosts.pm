@@ -36,6 +36,7 @@ for bindir; do
 done
 install -t "$programs/usr/bin" "$tree/debian/pg_hactl" "$witness" "$(command -v pgbackrest)"
 install "$tree/t/lib/plain_ssh" "$programs/usr/bin/ssh"
+install -D -t "$programs/generators" /lib/systemd/system-generators/postgresql-generator
 cp "$tree/src/witness/pg_ha_witness.service.in" "$programs"
 END
 

@@ -22,10 +22,20 @@ sub new {
 sub site { return $_[0]{site}; }
 sub judge { return $_[0]{judge}; }
 
+# The files that the operator adds are no leftovers of pg_ha.
+sub follow_warnings {
+    my ($self, $action, $result) = @_;
+    my ($site, $host) = ($self->{site}, $action->{host});
+    return if !$action->{joins} || !$site->history;
+    $site->history->follow_warnings($host, $result->{text});
+    return push @{ $site->{installed}{$host} }, grep { m{/conf[.]d/} } $site->files($host);
+}
+
 # Returns the result of the command that has finished it, with the output of both.
 sub finish_interrupted {
     my ($self, $name, $action, $first) = @_;
     my ($site, $judge) = @$self{qw(site judge)};
+    $self->follow_warnings($action, $first);
     $judge->check_advice_for_joining($action->{host}) if $action->{joins};
     if (!$action->{is_boundary}) {
         return { %$first, status => 0 } if $judge->settle_interruption($action->{journal});
@@ -46,6 +56,10 @@ sub take {
     my ($site, $judge, $model) = (@$self{qw(site judge)}, $self->{site}->model);
     my ($name, $interruption) = PgHaWalkPlan::parse($step);
     $site->note("==== $step");
+    if ($name =~ /^site-/) {
+        PgHaWalkPlan::apply($model, $name);
+        return '';
+    }
     my $had_backups = $model->{backups};
     my $action = PgHaWalkSteps::prepare($site, $name);
     my $result = $site->run(@$action{qw(host command)}, $interruption);
@@ -57,14 +71,22 @@ sub take {
         $site->finding($is_interrupted ? 'repetition_fails' : 'command_fails', $result->{report}) if $result->{status};
         $action->{after}->() if $action->{after};
         PgHaWalkPlan::apply($model, $name);
+        $self->follow_warnings($action, $result);
+        $judge->compare_clients(($action->{host}) x 2, $result->{text}) if $action->{has_clients};
+    }
+    if ($action->{reboots}) {
+        $site->power_off($site->members);
+        $judge->boot($site->members);
     }
     if ($model->{servers}) {
         $judge->settle($action->{degrades});
+        $judge->check_clients;
         $judge->check_members;
         $judge->check_cluster($model->{backups}, 1);
         $self->mark_time if $model->{backups};
     } else {
         $judge->check_stands_alone($action->{host});
+        $judge->check_clients($action->{host});
     }
     $judge->check_files_are_named($action->{host}, $result->{text},
         $had_backups && !$model->{backups} ? '/mnt/backups' : ()) if $action->{leaves} && $judge->probes('files');

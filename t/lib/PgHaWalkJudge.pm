@@ -6,6 +6,9 @@
 #   rows_lost           an acknowledged row is missing, and no command has announced that
 #   writes_fail         the cluster is in order, but the client cannot write
 #   archiving_fails, backup_fails, failover_fails     the cluster is in order, but this does not work
+#   clients_differ      a member treats a client otherwise than before "create", and no command has said so
+#   doctor_objects      the cluster is healthy, but doctor has a finding
+#   not_started         a member's server does not start at boot
 #   members_differ      the status lists other members than the commands should have left
 #   cause_not_named     the cluster is not in order, and neither status nor doctor reports a problem
 #   unfinished_not_named, no_fix, fix_fails           they print no command that brings it back in order
@@ -181,6 +184,46 @@ sub check_advice_for_few_members {
 
 # ---- what a healthy cluster promises ----
 
+sub compare_clients {
+    my ($self, @arguments) = @_;
+    my ($site, $found) = ($self->{site});
+    return $site->poll($site->{timeout}, sub { !($found = $site->history->differences(@arguments)) })
+        // $site->finding('clients_differ', $found);
+}
+
+# Any member may be the next primary. The operator may have admitted the old standby's analyst to all of them.
+sub check_clients {
+    my ($self, @hosts) = @_;
+    my $site = $self->{site};
+    $self->compare_clients($_, 'db1', 'analyst') for $site->history ? (@hosts, $site->servers) : ();
+    return;
+}
+
+# It asks the hosts in turn. A setting that waits for a restart is half of a procedure, which a later step finishes.
+sub check_doctor {
+    my ($self) = @_;
+    my ($site, $findings) = ($self->{site});
+    my $host = ($site->servers)[ $self->{checkups}++ % $site->servers ];
+    my $is_pending = any { $site->sql($_, 'SELECT bool_or(pending_restart) FROM pg_settings') eq 't' } $site->servers;
+    my $is_clean = sub {
+        $findings = ($site->inspect($host, 'doctor') // return)->{findings};
+        return all { $is_pending && $_->{check} =~ /^(?:restart|limits)$/ } @$findings;
+    };
+    return $site->poll($site->{timeout}, sub { $is_clean->() || !sleep 2 })
+        // $site->finding('doctor_objects', join '', map { "$host: $_->{check}: $_->{problem}\n" } @$findings);
+}
+
+sub boot {
+    my ($self, @hosts) = @_;
+    my $site = $self->{site};
+    my $state = 'systemctl show --value -p ActiveState -p Job ' . $site->unit;
+    $site->boot(@hosts);
+    for my $host (grep { $_ ne 'witness' } @hosts) {
+        $site->finding('not_started', $host) if $site->hosts->run($host, $state)->{out} =~ /\A\s*inactive\s*\z/;
+    }
+    return;
+}
+
 # With archive_mode on, WAL piles up unless the archiver succeeds, whether backups are set up or not.
 sub check_archiver {
     my ($self, $host, $code) = @_;
@@ -219,7 +262,7 @@ sub check_failover {
     $self->check_writes($successor);
     $self->check_rows($successor);
     $self->check_backups($successor, $has_backups);
-    return $site->boot($primary);
+    return $self->boot($primary);
 }
 
 # A busy machine can cause a failover at any time. That is no finding, but it spoils a check that needs the primary.
@@ -251,6 +294,7 @@ sub check_cluster {
     });
     delete $site->{printed_join};
     return $self->check_advice_for_few_members($site->primary) if $status->{health} ne 'healthy';
+    $self->check_doctor if $is_finished;
     return if !$self->probes('failover');
     $self->check_failover($site->primary, $has_backups);
     return $self->settle;

@@ -5,6 +5,7 @@
 #
 # A step is a name, and perhaps an interruption: "join:kill@3" is killed after 3 lines of output, and
 # "rotate:int@200ms" gets a Ctrl-C after that time. A step names members by their role, so that a list can be replayed.
+# The steps "site-TRAIT" come before the first "create", and give the site a trait of PgHaWalkHistory.pm.
 package PgHaWalkPlan;
 
 use strict;
@@ -12,9 +13,12 @@ use warnings;
 use Digest::MD5 qw(md5);
 use List::Util qw(any);
 use PgHaStateJudge;
+use PgHaWalkHistory;
 
 # The model is a hash of these keys, which are all false at first:
 #   servers     the number of data members
+#   created     the walk has had a cluster
+#   site        its traits, as a text
 #   witness     the cluster has one
 #   former      the host of a server that has left still has its data
 #   backups     they are set up
@@ -42,19 +46,35 @@ sub upgrades {
             ->(@_);
     };
 }
-sub can_upgrade { my ($m) = @_; return !$m->{upgraded} && !$m->{old_version}; }
+
+# The operator would have to upgrade the stanza of the site's own archive_command, and a standby that is no member.
+sub can_upgrade {
+    my ($m) = @_;
+    return 0 if $m->{site} =~ /archive/ && !$m->{backups} || $m->{site} =~ /standby/ && $m->{servers} < 2;
+    return !$m->{upgraded} && !$m->{old_version};
+}
+
+# Undoing the first version would take the site's rules away on purpose.
+sub can_undo { my ($m) = @_; return !$m->{site}; }
+
+sub site_step {
+    my ($trait) = @_;
+    return { weight => 0, when => sub { $trait ne 'revocation' || $_[0]{site} =~ /tls/ },
+        then => sub { $_[0]{site} .= " $trait" } };
+}
 
 # weight: how often it is drawn (default: 2). when: its precondition, besides a cluster. then: its effect.
 # lines or ms: an interruption comes within so much output or time. The manual promises that these can be repeated.
 my %steps = (
-    'create' => { then => sets(servers => 1), lines => 8 },
+    (map { ("site-$_" => site_step($_)) } PgHaWalkHistory::names()),
+    'create' => { then => sets(servers => 1, created => 1), lines => 8 },
     'join' => { weight => sub { $_[0]{servers} < 3 ? 60 : 2 }, when => sub { $_[0]{servers} < 4 },
         then => changes_servers(1), lines => 10 },
     'join-former' => { weight => 30, when => sub { $_[0]{former} && $_[0]{servers} < 4 },
         then => changes_servers(1, former => 0), lines => 6 },
     'leave-standby' => { when => \&has_standby, then => changes_servers(-1, former => 1), lines => 7 },
     'leave-primary' => { when => \&can_fail_over, then => changes_servers(-1, former => 1), lines => 9 },
-    'uninstall' => { weight => 3, then => sub { %{ $_[0] } = (%{ start() }, upgraded => $_[0]{upgraded}) },
+    'uninstall' => { weight => 3, then => sub { %{ $_[0] } = (%{ start() }, %{ $_[0] }{qw(upgraded created site)}) },
         lines => 9 },
     'remove' => { when => \&has_standby, then => changes_servers(-1) },
     'rebuild-standby' => { when => \&has_standby, then => sets(way_back => 0), lines => 10 },
@@ -70,9 +90,9 @@ my %steps = (
     'config-set-memory' => { weight => 1 },
     'config-set-limit' => { weight => 1 },
     'config-set-schedule' => { weight => 1 },
-    'config-undo' => { weight => 3 },
-    'config-undo-to-first' => {},
-    'config-undo-to-empty' => { weight => 1 },
+    'config-undo' => { weight => 3, when => \&can_undo },
+    'config-undo-to-first' => { when => \&can_undo },
+    'config-undo-to-empty' => { weight => 1, when => \&can_undo },
     'backup-setup' => { weight => 25, when => sub { !$_[0]{backups} }, then => sets(backups => 1), lines => 6 },
     'backup-setup-again' => { weight => 1, when => \&has_backups, lines => 2 },
     'backup-off' => { when => \&has_backups, then => sub { $_[0]{backups} = 0; ends_way_back_by_backup(@_) } },
@@ -95,6 +115,10 @@ my %steps = (
         then => sets(upgraded => 0, way_back => 0, former => 0), lines => 12 },
     'upgrade-cleanup' => { weight => 3, when => sub { $_[0]{old_version} },
         then => sets(old_version => 0, way_back => 0), lines => 3 },
+    'pair-leave' => { weight => 3, when => sub { $_[0]{servers} >= 3 }, then => changes_servers(-2, former => 1) },
+    'pair-restart' => { when => \&can_fail_over },
+    'protocol-set' => {},
+    'reboot' => { weight => 3 },
     'stop' => { weight => 1, when => \&has_standby },
     'pause' => { weight => 1 },
     'fence' => { weight => 1, when => \&has_standby },
@@ -103,7 +127,10 @@ my %steps = (
 # One step in so many is interrupted, if it can be.
 my $interrupted_share = 4;
 
-sub start { return { map { $_ => 0 } qw(servers witness former backups restored upgraded old_version way_back) }; }
+sub start {
+    return { map { $_ => 0 } qw(servers created site witness former backups restored upgraded old_version way_back) };
+}
+
 sub names { my @names = sort keys %steps; return @names; }
 
 # Returns the name of a step, and its interruption for PgHaDebianHosts::run.
@@ -117,6 +144,7 @@ sub parse {
 sub is_possible {
     my ($model, $name) = @_;
     return !$model->{servers} if $name eq 'create';
+    return !$model->{created} && $steps{$name}{when}->($model) if $name =~ /^site-/;
     return $model->{servers} && (!$steps{$name}{when} || $steps{$name}{when}->($model));
 }
 
@@ -132,11 +160,18 @@ sub is_among {
     return any { index("$name-", "$_-") == 0 } @words;
 }
 
-# Returns the steps of a seed. They include none of @without, which may also name "interruptions".
+# Returns the steps of a seed. They include none of @without, which may also name "interruptions". The traits
+# of the site do not count for the length, and one site in four has none.
 sub generate {
     my ($seed, $length, @without) = @_;
     my ($model, $draws, @list) = (start(), 0);
     my $below = sub { unpack('N', md5("$seed " . $draws++)) % $_[0] };
+    for my $name ($below->(4) == 0 ? () : reverse grep { /^site-/ } names()) {
+        next if $below->(2) == 0 || !is_possible($model, $name) || is_among($name, @without);
+        push @list, $name;
+        apply($model, $name);
+        $length++;
+    }
     while (@list < $length) {
         my @lots = map { my $weight = $steps{$_}{weight} // 2; ($_) x (ref $weight ? $weight->($model) : $weight) }
             grep { is_possible($model, $_) && !is_among($_, @without) } names();
@@ -183,7 +218,8 @@ sub shrink {
         my ($last, @earlier) = ($shortest[-1], map { { step => $_ } } @shortest[ 0 .. $#shortest - 1 ]);
         PgHaStateJudge::shrink_list(\@earlier, sub {
             my @steps = map { $_->{step} } @earlier;
-            $try->(@$beginning, (grep { !@$beginning || !/^(?:create|join)\b/ } @steps), $last);
+            my @commands = grep { !/^site-/ && (!@$beginning || !/^(?:create|join)\b/) } @steps;
+            $try->((grep { /^site-/ } @steps), @$beginning, @commands, $last);
         });
     }
     for my $at (reverse 0 .. $#shortest) {

@@ -37,6 +37,7 @@ sub new {
 
 sub hosts { return $_[0]{hosts}; }
 sub model { return $_[0]{model}; }
+sub history { return $_[0]{history}; }    # undef for a site that begins with an empty server
 sub rows { return $_[0]{rows}; }
 sub servers { return @{ $_[0]{servers} }; }
 sub members { return ($_[0]->servers, $_[0]{model}{witness} ? 'witness' : ()); }
@@ -117,6 +118,7 @@ sub build {
     my ($self, $host) = @_;
     $self->note("$host is installed from scratch");
     $self->hosts->build($host, $self->major, $self->servers ? 'joining' : 'first');
+    $self->history->install_default_certificate($host) if $self->history;
     $self->{installed}{$host} = [ $self->files($host) ];
     return $host;
 }
@@ -138,9 +140,10 @@ sub boot {
 
 # Returns the answer, or '' if the query fails. No session stays open, because commands count the sessions.
 sub sql {
-    my ($self, $host, $query) = @_;
-    my $conninfo = 'user=postgres sslmode=disable gssencmode=disable connect_timeout=10 host=';
-    my ($status, $out, $error) = $ask->ask('once', $conninfo . PgHaDebianHosts::address($host), $query, 30);
+    my ($self, $host, $query, $login) = @_;
+    my $conninfo = "user=postgres sslmode=disable gssencmode=disable connect_timeout=10 host=$host hostaddr="
+        . PgHaDebianHosts::address($host);
+    my ($status, $out, $error) = $ask->ask('once', join(' ', $conninfo, $login // ()), $query, 30);
     $self->{last_error} = $error if $status != 0;
     return $status == 0 ? $out =~ s/\n\z//r : '';
 }

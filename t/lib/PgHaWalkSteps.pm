@@ -9,9 +9,11 @@
 #   must_refuse      the same, and success is a finding
 #   needs            a repetition has to run on the 'primary' or the 'standby' of that time
 #   journal          the subcommand that finishes it after an interruption
+#   reboots          all hosts lose power afterwards
 #   degrades         it leaves the cluster degraded on purpose
 #   leaves           its host is no member afterwards
 #   joins            its host is no member before
+#   has_clients      that host has a standby with clients of its own
 #   is_boundary      it begins or ends the cluster, or replaces a host, so the cluster is not in order meanwhile
 package PgHaWalkSteps;
 
@@ -20,6 +22,7 @@ use warnings;
 use List::Util qw(first uniq);
 use PgHaCluster;
 use PgHaDebianHosts;
+use PgHaWalkHistory;
 use PgHaWalkPlan;
 
 sub on_primary {
@@ -53,10 +56,22 @@ sub lose {
     return wait_until_lost($site, $name);
 }
 
+sub build_site {
+    my ($site) = @_;
+    $site->build('db1');
+    my @traits = $site->model->{site} =~ / (\S+)/g or return 'db1';
+    $site->{history} = PgHaWalkHistory->new($site, @traits);
+    my @hosts = $site->history->build;
+    $site->history->stop_patroni(@hosts);
+    $site->{installed}{$_} = [ $site->files($_) ] for @hosts;
+    $site->{old_standby} = $hosts[1];
+    return 'db1';
+}
+
 # After an uninstallation, the next cluster begins with the data of the last server.
 sub create {
     my ($site) = @_;
-    my $host = delete $site->{last_server} // $site->build('db1');
+    my $host = delete $site->{last_server} // build_site($site);
     my $after = sub {
         $site->{servers} = [$host];
         $site->must_sql($host, <<'END');
@@ -78,6 +93,10 @@ sub join_from {
 
 sub join_new_host {
     my ($site) = @_;
+    if (my $standby = delete $site->{old_standby}) {
+        my $action = join_from($site, $standby, has_clients => 1);
+        return { %$action, command => "$action->{command} --restart" };
+    }
     my %is_used = map { $_ => 1 } $site->servers, $site->{former} // ();
     return join_from($site, $site->build(first { !$is_used{$_} } PgHaDebianHosts::servers()));
 }
@@ -86,6 +105,20 @@ sub leave {
     my ($site, $host) = @_;
     my $after = sub { forget_server($site, $host); $site->{former} = $host };
     return { host => $host, command => 'pg_hactl leave --yes', after => $after, leaves => 1 };
+}
+
+# As a tool for configurations runs a command on several hosts.
+sub in_pair {
+    my ($action, $other) = @_;
+    return { %$action, command => qq{ssh $other "sleep 0.5; $action->{command}" & $action->{command} && wait \$!} };
+}
+
+sub leave_in_pair {
+    my ($site) = @_;
+    my $primary = $site->primary;
+    my ($one, $other) = grep { $_ ne $primary } sort $site->servers;
+    forget_server($site, $other);
+    return in_pair(leave($site, $one), $other);
 }
 
 sub uninstall {
@@ -98,7 +131,7 @@ sub uninstall {
     my ($last) = $site->servers;
     my $after = sub {
         $site->power_off(grep { $_ ne $last } $site->hosts->running);
-        @$site{qw(servers marks last_server former printed_join)} = ([], [], $last);
+        @$site{qw(servers marks last_server former printed_join old_standby)} = ([], [], $last);
         $site->{stanza_is_foreign} = -e $site->hosts->repository . '/archive/main';
     };
     return { host => $last, command => 'pg_hactl leave --yes', after => $after, leaves => 1, is_boundary => 1 };
@@ -144,6 +177,7 @@ sub backup_setup {
     my ($site) = @_;
     my @restarted = PgHaWalkPlan::can_fail_over($site->model) ? () : uniq($site->standby, $site->primary);
     my $options = (@restarted ? ' --no-restart' : '') . ($site->{stanza_is_foreign} ? ' --take-over' : '');
+    $options .= ' --replace --keep-full 2' if $site->model->{site} =~ /archive/;
     my $after = sub {
         @$site{qw(marks stanza_is_foreign)} = ([], 0);
         $site->must_run($_, 'systemctl restart ' . $site->unit) for @restarted;
@@ -230,6 +264,11 @@ sub restart {
     return on_standby($site, "restart --rolling$options", may_refuse => @limits > 1);
 }
 
+sub restart_all {
+    my ($site) = @_;
+    return restart($site, " --all --command 'ssh {host} systemctl restart ${\ $site->unit }'");
+}
+
 # Each change has a value that the previous one had not.
 sub config_set {
     my ($format, @values) = @_;
@@ -257,7 +296,7 @@ my %steps = (
     },
     'rotate' => sub { on_standby($_[0], 'rotate') },
     'config-set' => config_set('work_mem=%dMB', 5 .. 9),
-    'config-set-hba' => config_set(q{--hba 'host shop app%d samenet scram-sha-256'}, 1 .. 99),
+    'config-set-hba' => config_set(q{--first --hba 'host shop app%d samenet scram-sha-256'}, 1 .. 99),
     'config-set-memory' => config_set('shared_buffers=%dMB', 33 .. 36),
     'config-set-limit' => config_set('max_connections=%d', 120, 80),
     'config-set-schedule' => config_set('pg_ha.backup_interval=%s', '1d', '0'),
@@ -282,11 +321,15 @@ my %steps = (
     'failover-return' => sub { my ($site) = @_; force_failover($site, sub { $site->boot(@_) }) },
     'failover-remove' => sub { my ($site) = @_; force_failover($site, sub { remove_lost($site, @_) }) },
     'restart-pending' => sub { restart($_[0], '') },
-    'restart-all' => sub { restart($_[0], " --all --command 'ssh {host} systemctl restart ${\ $_[0]->unit }'") },
+    'restart-all' => \&restart_all,
     'upgrade-link' => sub { upgrade($_[0], 0) },
     'upgrade-copy' => sub { upgrade($_[0], 1) },
     'upgrade-rollback' => \&roll_back,
     'upgrade-cleanup' => sub { on_primary($_[0], 'upgrade cleanup --yes') },
+    'pair-leave' => \&leave_in_pair,
+    'pair-restart' => sub { in_pair(restart_all($_[0]), $_[0]->primary) },
+    'protocol-set' => sub { on_standby($_[0], 'set retention_size=' . (5 + $_[0]{changes}{retention}++) . 'GB') },
+    'reboot' => sub { on_primary($_[0], 'events', reboots => 1) },
     'stop' => sub { +{ host => $_[0]->standby, command => 'systemctl stop ' . $_[0]->unit, degrades => 1 } },
     'pause' => sub { on_standby($_[0], 'pause', degrades => 1) },
     'fence' => sub { on_primary($_[0], 'fence ' . $_[0]->standby, degrades => 1, may_refuse => 1) },

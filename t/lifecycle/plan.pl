@@ -18,7 +18,7 @@ my @walks = map { [ PgHaWalkPlan::generate($_, 25) ] } 1 .. 60;
 is_deeply([ PgHaWalkPlan::generate(1, 25) ], $walks[0], 'a seed always gives the same steps');
 is_deeply([ map { [ PgHaWalkPlan::possible_steps(@$_) ] } @walks ], \@walks, 'each step is possible in its place');
 is_deeply(sorted_names(map { @$_ } @walks), [ PgHaWalkPlan::names() ], 'each kind of step is drawn');
-is_deeply([ PgHaWalkSteps::names() ], [ PgHaWalkPlan::names() ], 'and can be taken');
+is_deeply([ PgHaWalkSteps::names() ], [ grep { !/^site-/ } PgHaWalkPlan::names() ], 'and can be taken');
 ok((grep { /^config-undo|:/ } map { @$_ } @walks), 'control: the walks have undos and interruptions');
 is_deeply([ grep { /^config-undo|:/ } map { PgHaWalkPlan::generate($_, 25, qw(config-undo interruptions)) } 1 .. 20 ],
     [], 'both can be left out');

@@ -72,7 +72,7 @@ for (my $seed = $option{seed} + $option{job}; $taken < $share; $seed += $option{
     my $name = @replay ? 'replay' : "seed-$seed";
     my @steps = @replay ? @replay : PgHaWalkPlan::generate($seed, min($option{length}, $share - $taken), @without);
     my $outcome = walk($name, sub { print "$name: $_[0]" =~ s/ *\z/\n/r }, @steps);
-    $taken += @{ $outcome->{steps} };
+    $taken += grep { !/^site-/ } @{ $outcome->{steps} };
     if (my $finding = $outcome->{finding}) {
         $findings++;
         report($name, $outcome);
