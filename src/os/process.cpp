@@ -3,6 +3,7 @@
 
 #include "interruption.hpp"
 
+#include <algorithm>
 #include <cerrno>
 #include <csignal>
 #include <cstdio>
@@ -231,9 +232,14 @@ Ran run(const std::vector<std::string> &command, Echo echo, const Hear &hear, Fa
 
 std::string last_lines(const std::string &output) {
     constexpr std::size_t most = 600;
-    std::string text = output;
-    if (output.size() > most)
-        text.erase(0, output.find('\n', output.size() - most) + 1); // from the beginning of a line
+    std::string text;
+    for (std::size_t at = 0, end = 0; at < output.size(); at = end + 1) {
+        end = std::min(output.find('\n', at), output.size());
+        // A long line, such as a quoted statement, must leave space for the error before it.
+        text += end - at + 1 < most ? output.substr(at, end - at + 1) : output.substr(at, most / 3) + "...\n";
+    }
+    if (text.size() > most)
+        text.erase(0, text.find('\n', text.size() - most) + 1); // from the beginning of a line
     while (!text.empty() && text.back() == '\n')
         text.pop_back();
     return text;
