@@ -264,7 +264,8 @@ Health judge(const View &view) {
     if (cluster.get(0, "lease_left") == "00:00:00")
         headless("the primary's lease has expired: it cannot acknowledge commits");
     if (!cluster.is_true(0, "failover_possible")) {
-        const std::string why = cluster.text(0, "failover_reason");
+        // The server's reason advises a resume, a promotion or a start, which would disturb the unfinished command.
+        const std::string why = view.unfinished.empty() ? cluster.text(0, "failover_reason") : "finish that command first";
         degraded("a failover is not possible" + (why.empty() ? "" : ": " + why));
     }
     return health;
@@ -286,7 +287,9 @@ std::string format_status(const View &view, const Health &health) {
     std::string text = format_summary(view, health);
     for (const std::string &problem : health.problems)
         text += "  ! " + problem + "\n";
-    if (!view.cluster.is_true(0, "quorum"))
+    if (view.unfinished.empty() && view.cluster.is_true(0, "paused")) // the journals may be on other hosts
+        text += "  If a major upgrade has paused the elections, do not resume them: finish the upgrade.\n";
+    if (view.unfinished.empty() && !view.cluster.is_true(0, "quorum"))
         text += "  Start the missing voters. If they are permanently lost, \"pg_hactl failover\" shows what a forced failover would lose.\n";
     text += format_fixes(view.verdicts);
     if (const std::string time = expected_failover_time(view.verdicts); !time.empty())

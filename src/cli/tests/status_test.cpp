@@ -182,3 +182,13 @@ TEST(MembersOf, ReadsTheView) {
     EXPECT_EQ(members[0].postgres, (pg_ha::Endpoint{"h", 5432}));
     EXPECT_TRUE(!members[1].data && members[1].gone);
 }
+
+TEST(Status, GivesNoAdviceThatDisturbsAnUnfinishedCommand) {
+    View view = healthy();
+    view.cluster = Answer({"quorum", "paused", "failover_possible", "failover_reason"}, {{"f", "t", "f", "run SELECT ha_resume()"}});
+    for (const char *advice : {"ha_resume()", "Start the missing voters", "finish the upgrade"})
+        EXPECT_NE(shown(view).find(advice), std::string::npos) << advice;
+    view.unfinished = {{"the upgrade is unfinished", "Repeat it."}};
+    for (const char *advice : {"ha_resume()", "Start the missing voters"})
+        EXPECT_EQ(shown(view).find(advice), std::string::npos) << advice;
+}
