@@ -80,6 +80,7 @@ $cluster->replacing_step('paris', 'check', qq{mv $synonyms $synonyms.gone; "\$@"
 # ---- the comparison ----
 
 # This installation restores the schema incorrectly. Meanwhile an application changes the original, which is no finding.
+# The table "brief" stands for one that has existed only during the dump.
 my ($faulty, $port) = ("$dir/faulty", $cluster->node('london')->{port});
 $cluster->must_run('sh', '-ec', "mkdir $faulty; ln -s $bindir/* $faulty; rm $faulty/pg_restore");
 PgHaCluster::write_file("$faulty/pg_restore", <<"END");
@@ -87,12 +88,16 @@ PgHaCluster::write_file("$faulty/pg_restore", <<"END");
 $bindir/pg_restore "\$@" || exit
 case "\$*" in *--clean*dbname=?template1*) ;; *) exit 0 ;; esac
 while [ "\$1" != -d ]; do shift; done
-$bindir/psql -Xq -d "\$2 dbname=postgres" -f $dir/faults.sql
+$bindir/psql -Xq -v ON_ERROR_STOP=1 -d "\$2 dbname=postgres" -f $dir/faults.sql
 $bindir/psql -Xq -h $dir -p $port -c 'CREATE SCHEMA meanwhile; ALTER TABLE fees SET (fillfactor = 50)'
 END
 chmod 0755, "$faulty/pg_restore";
 PgHaCluster::write_file("$dir/faults.sql", <<'END');
 ALTER TABLE fees ALTER fee SET DEFAULT '1500', ALTER kind SET NOT NULL;
+ALTER TABLE fees ADD CONSTRAINT extra CHECK (true);
+SELECT binary_upgrade_set_next_heap_pg_class_oid(900001), binary_upgrade_set_next_heap_relfilenode(900001),
+    binary_upgrade_set_next_pg_type_oid(900002), binary_upgrade_set_next_array_pg_type_oid(900003);
+CREATE TABLE brief (id int DEFAULT 1 CHECK (id > 0));
 GRANT SELECT ON ledger TO web;
 ALTER ROLE web PASSWORD 'secret';
 ALTER ROLE web SET work_mem = '2MB';
@@ -101,13 +106,14 @@ END
 replicate(q{ALTER ROLE web SET work_mem = '1MB'; GRANT pg_signal_backend TO web});
 my @arguments = map { $_ eq $bindir ? $faulty : $_ } $cluster->upgrade_arguments('--dry-run');
 my (undef, undef, $error) = $cluster->hactl('london', @arguments);
-is(join('', sort map { s/(rolpassword|relacl) .*/$1/r } $error =~ /^  (\S.*\n)/mg),
+is(join('', sort map { s/(rolpassword|relacl) .*/$1/r } $error =~ /^  [0-9a-f]{8}  (\S.*\n)/mg),
     <<'END', 'each difference of the trial restore is named, and nothing else') or diag($error);
 default value for public.fees.fee in database "postgres": adbin changes from "'$15.00'" to "'$1,500.00'"
 role web: a row is added to pg_auth_members
 role web: rolpassword
 role web: setconfig changes from "work_mem=1MB" to "work_mem=2MB"
 table column public.fees.kind in database "postgres": attnotnull changes from "f" to "t"
+table constraint extra on public.fees in database "postgres": a row is added to pg_constraint
 table public.ledger in database "postgres": relacl
 END
 unlike($error, qr/SCRAM/, 'but no password hash');

@@ -26,7 +26,8 @@ sub refuses {
 }
 $cluster->hactl_says('london', 4, qr/give --to/, 'the version is required', 'upgrade');
 $cluster->hactl_says('london', 1, qr/already runs/, 'and must be later', qw(upgrade --to), $old);
-$cluster->hactl_says('london', 1, qr/does not exist.*Install/s, 'and installed', qw(upgrade --to 99));
+$cluster->hactl_says('london', 1, qr/does not exist.*Install/s, 'and installed', qw(upgrade --to 99),
+    $cluster->member_command);
 $cluster->upgrade_says('paris', 1, qr/Run the command on london/, 'a standby names the primary');
 $cluster->upgrade_says('london', 1, qr/no upgrade to roll back/, 'there is nothing to roll back', '--rollback');
 $cluster->upgrade_says('london', 1, qr/rome is running/, 'a running member is not left out', qw(--without rome));

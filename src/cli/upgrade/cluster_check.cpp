@@ -16,37 +16,40 @@ namespace {
 constexpr std::chrono::seconds settle_timeout{15};
 
 // pg_upgrade demands that a slot has consumed all WAL, but can check that only after the shutdown.
-void check_logical_slots(Session &session, const UpgradePlan &plan) {
-    const auto idle =
-        first_column(session, "SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT active");
-    if (plan.from >= first_major_that_keeps_slots && !idle.empty())
-        throw Failure("logical slot \"" + idle.front() + "\" has no consumer, so it would lag behind",
+void check_logical_slots(Session &session, const UpgradePlan &plan, UpgradeObstacles &obstacles) {
+    if (plan.from < first_major_that_keeps_slots)
+        return;
+    for (const std::string &slot :
+         first_column(session, "SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT active"))
+        obstacles.add("logical slot \"" + slot + "\" has no consumer, so it would lag behind",
                       "Start its consumer, or drop the slot.");
 }
 
-void check_members(Session &session, const UpgradePlan &plan) {
+void check_members(Session &session, const UpgradePlan &plan, UpgradeObstacles &obstacles) {
     const std::string schema = session.required_schema();
-    wait_for_none([&] { return streaming_obstacle(session, plan); },
-                  {settle_timeout, "Repair that member, or stop it and leave it out with --without."});
+    obstacles.attempt([&] {
+        wait_for_none([&] { return streaming_obstacle(session, plan); },
+                      {settle_timeout, "Repair that member, or stop it and leave it out with --without."});
+    });
     const Answer members =
         session.ask("SELECT name, liveness = 'unreachable' AS is_down FROM " + schema + "ha_members");
     for (std::size_t row = 0; row < members.rows(); row++)
         if (const std::string name = members.text(row, "name");
             std::ranges::count(plan.left_out, name) > 0 && !members.is_true(row, "is_down"))
-            throw Failure(name + " is running, so it cannot be left out", "Stop it first.");
+            obstacles.add(name + " is running, so it cannot be left out", "Stop it first.");
 }
 
 // A late rollback restores the last backup, and replays all WAL after it.
-bool has_backup_for_rollback(const LocalServer &server, const UpgradePlan &plan) {
+bool has_backup_for_rollback(const LocalServer &server, const UpgradePlan &plan, UpgradeObstacles &obstacles) {
     PrimaryHost primary(server.directory);
     const Retention retention = primary.retention(); // it refuses the stanza of another cluster
     if (plan.copies || read_stanza(primary.repository()).backups.empty())
         return false;
     if (const RestorableSpan span = primary.read_archive_view().span(); span.backups.empty())
-        throw Failure("a rollback could not restore the tables: " + span.problem,
+        obstacles.add("a rollback could not restore the tables: " + span.problem,
                       R"(Run "pg_hactl backup now", or add --copy.)");
     if (retention.seconds == 0 && retention.full_backups == 1)
-        throw Failure("the backup after the upgrade would expire the one that a rollback needs",
+        obstacles.add("the backup after the upgrade would expire the one that a rollback needs",
                       R"(Run "pg_hactl backup setup --keep-full 2", or add --copy.)");
     return true;
 }
@@ -106,26 +109,30 @@ void check_left_out(const Configuration &cluster, const std::vector<std::string>
                       R"(They could elect a primary of the other version. Repair them, or run "pg_hactl remove".)");
 }
 
-ClusterFindings check_cluster(const LocalServer &server, const UpgradePlan &plan) {
+ClusterFindings check_cluster(const LocalServer &server, const UpgradePlan &plan, UpgradeObstacles &obstacles) {
     ClusterFindings findings;
     Session session = upgrade_session(server);
     if (const auto prepared = first_column(session, "SELECT gid FROM pg_prepared_xacts"); !prepared.empty())
-        throw Failure("transaction \"" + prepared.front() + "\" is prepared, and pg_upgrade cannot keep it",
+        obstacles.add("transaction \"" + prepared.front() + "\" is prepared, and pg_upgrade cannot keep it",
                       "Commit or roll back each transaction in pg_prepared_xacts.");
-    check_logical_slots(session, plan);
-    check_members(session, plan);
+    check_logical_slots(session, plan, obstacles);
+    check_members(session, plan, obstacles);
     if (archives_wal(session)) {
         const std::string file = unarchived_file(server);
-        wait_for_none(
-            [&] {
-                return file.empty() || unarchived_file(server) != file ? "" : "WAL file " + file + " is not archived";
-            },
-            {settle_timeout, "The new version cannot archive the old WAL. Repair the archiving first."});
+        obstacles.attempt([&] {
+            wait_for_none(
+                [&] {
+                    return file.empty() || unarchived_file(server) != file ? ""
+                                                                           : "WAL file " + file + " is not archived";
+                },
+                {settle_timeout, "The new version cannot archive the old WAL. Repair the archiving first."});
+        });
         if (!plan.has_repository)
             findings.warnings.emplace_back("pg_ha does not manage the WAL archive: prepare it for the new version, and "
                                            "take a base backup afterwards");
     }
-    findings.has_backup = plan.has_repository && has_backup_for_rollback(server, plan);
+    if (plan.has_repository)
+        obstacles.attempt([&] { findings.has_backup = has_backup_for_rollback(server, plan, obstacles); });
     return findings;
 }
 
@@ -133,10 +140,11 @@ std::string streaming_obstacle(Session &primary, const UpgradePlan &plan) {
     const std::vector<std::string> streaming = first_column(
         primary,
         "SELECT application_name FROM pg_stat_replication WHERE state = 'streaming' AND flush_lsn IS NOT NULL");
+    std::string text;
     for (const UpgradeMember &member : plan.members)
         if (member.name != plan.primary && std::ranges::count(streaming, member.name) == 0)
-            return member.name + " does not stream from the primary";
-    return "";
+            text += (text.empty() ? "" : "; ") + member.name + " does not stream from the primary";
+    return text;
 }
 
 bool archives_wal(Session &session) {

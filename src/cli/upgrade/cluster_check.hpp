@@ -4,6 +4,7 @@
 #pragma once
 
 #include "core/configuration.hpp"
+#include "obstacles.hpp"
 #include "upgrade_steps.hpp"
 
 namespace pg_ha::cli {
@@ -14,7 +15,7 @@ struct ClusterFindings {
     std::vector<std::string> warnings;
     bool has_backup = false; // from which a late rollback can restore the tables
 };
-ClusterFindings check_cluster(const LocalServer &server, const UpgradePlan &plan);
+ClusterFindings check_cluster(const LocalServer &server, const UpgradePlan &plan, UpgradeObstacles &obstacles);
 
 // The data members outside `included` keep the other version, and must be unable to elect a primary.
 void check_left_out(const Configuration &cluster, const std::vector<std::string> &included);

@@ -11,6 +11,7 @@
 #include "new_cluster.hpp"
 #include "os/files.hpp"
 #include "rollback.hpp"
+#include "schema_comparison.hpp"
 #include "statistics.hpp"
 
 #include <cmath>
@@ -62,7 +63,6 @@ private:
     std::vector<Step> steps();
     void take_up_earlier_run();
     void roll_back();
-
     void check_host(const std::string &name);
     void accept_schema_changes(const std::vector<std::string> &changes);
     void record_losses(const UpgradeReply &reply);
@@ -87,6 +87,7 @@ private:
     std::unique_ptr<NewCluster> new_cluster_;
     std::map<std::string, PlannerStatistics> statistics_; // by database
     std::string role_defaults_;
+    UpgradeObstacles obstacles_;
     std::mutex losses_mutex_;
     std::map<std::string, UpgradeLoss> losses_; // of all members, by what is lost
     std::vector<std::string> database_tasks_;
@@ -124,7 +125,6 @@ std::vector<ProcedureStep> ClusterUpgrade::steps() {
     add("pause", "pause failover, and have routers hold their clients", here, [this](Host) { pause(); });
     add("stop", "stop the primary", here, [this](Host) { stop_primary(); });
     add("convert", "run pg_upgrade on the primary, and stop the standbys", all, [this](Host name) { convert(name); });
-    steps.back().check = [this](Host name) { check_host(name); };
     add("start",
         std::string(plan_.copies ? "copy" : "link") + " the tables, and start PostgreSQL " + std::to_string(plan_.to),
         all, [this](Host name) { install(name); });
@@ -203,10 +203,14 @@ void ClusterUpgrade::prepare() {
         }
     if (is_past_admission())
         return;
-    const ClusterFindings findings = check_cluster(server_, plan_);
+    const ClusterFindings findings = check_cluster(server_, plan_, obstacles_);
     plan_.has_backup = findings.has_backup;
     for (const std::string &warning : findings.warnings)
         warn(warning);
+    for (const std::string &name : hosts_->names())
+        obstacles_.attempt([&] { check_host(name); });
+    accept_losses();
+    obstacles_.refuse_if_any();
 }
 
 void ClusterUpgrade::check_host(const std::string &name) {
@@ -215,23 +219,32 @@ void ClusterUpgrade::check_host(const std::string &name) {
     rehearsal_seconds_ += reply.rehearsal_seconds;
     for (const std::string &note : reply.notes)
         warn(std::string(name).append(": ").append(note));
-    accept_schema_changes(reply.schema_changes);
+    for (const UpgradeObstacle &obstacle : reply.obstacles)
+        obstacles_.add(obstacle.text, obstacle.hint, name);
+    if (name == plan_.primary)
+        accept_schema_changes(reply.schema_changes);
     record_losses(reply);
-    if (name == hosts_->names().back())
-        accept_losses();
 }
 
 void ClusterUpgrade::accept_schema_changes(const std::vector<std::string> &changes) {
-    std::string lines;
-    for (const std::string &change : changes)
-        lines += "\n  " + change;
-    if (!changes.empty() && !options_.accepts_schema_changes)
-        throw Failure("the trial restore differs from the original:" + lines,
-                      "Change or drop these objects. Or add --accept-schema-changes, and repair them afterwards.");
+    std::vector<std::string> unused = options_.accepted_changes;
+    std::string refused;
     for (const std::string &change : changes) {
-        warn("the upgrade changes " + change);
-        journal_.schema_changes.push_back(change);
+        const std::string id = difference_id(change);
+        std::erase(unused, id);
+        if (options_.accepts_schema_changes || std::ranges::count(options_.accepted_changes, id) > 0) {
+            warn("the upgrade changes " + change);
+            journal_.schema_changes.push_back(change);
+        } else {
+            refused.append("\n  " + id + "  ").append(change);
+        }
     }
+    for (const std::string &id : unused)
+        warn("no difference has the ID \"" + id + "\" of --accept-schema-change");
+    if (!refused.empty())
+        obstacles_.add("the trial restore differs from the original:" + refused,
+                       "Change or drop these objects. Or repair them after the upgrade: --accept-schema-change ID "
+                       "accepts the line with that ID, and --accept-schema-changes accepts all.");
 }
 
 void ClusterUpgrade::record_losses(const UpgradeReply &reply) {
@@ -247,11 +260,11 @@ void ClusterUpgrade::accept_losses() {
     for (const auto &[what, loss] : losses)
         if (loss.needs_consent && !options_.accepts_slot_loss)
             refused += (refused.empty() ? "" : ", ") + what;
+        else
+            warn("the upgrade loses " + loss.text());
     if (!refused.empty())
-        throw Failure("the upgrade would lose " + refused,
-                      "Drop them, or add --accept-slot-loss, which prints the commands that set them up again.");
-    for (const auto &[what, loss] : losses)
-        warn("the upgrade loses " + loss.text());
+        obstacles_.add("the upgrade would lose " + refused,
+                       "Drop them, or add --accept-slot-loss, which prints the commands that set them up again.");
 }
 
 void ClusterUpgrade::announce() const {
@@ -313,12 +326,15 @@ void ClusterUpgrade::pause() {
     for (const std::string &name : hosts_->names())
         record_losses(hosts_->take(name, UpgradeStep::flush));
     accept_losses();
+    obstacles_.refuse_if_any();
     session.ask("SELECT " + schema + "ha_pause()");
     const UpgradePlan now = plan_upgrade(server_, options_);
     if (now.timeline != plan_.timeline ||
         !std::ranges::equal(now.members, plan_.members, {}, &UpgradeMember::name, &UpgradeMember::name))
         throw Failure("the primary or the members have changed since the checks");
-    if (const ClusterFindings findings = check_cluster(server_, plan_); plan_.has_backup && !findings.has_backup)
+    const ClusterFindings findings = check_cluster(server_, plan_, obstacles_);
+    obstacles_.refuse_if_any();
+    if (plan_.has_backup && !findings.has_backup)
         throw Failure("the backup for a rollback has been deleted since the checks");
     role_defaults_ = export_role_defaults(server_);
     was_archiving_ = archives_wal(session);
@@ -439,12 +455,16 @@ std::vector<std::string> ClusterUpgrade::tasks() const {
 }
 
 Json ClusterUpgrade::details() const {
+    Json refusals = Json::array();
+    for (const UpgradeObstacle &obstacle : obstacles_.all())
+        refusals.push_back({{"error", obstacle.message()}, {"hint", text_or_null(obstacle.hint)}});
     return {{"from", plan_.from == 0 ? Json() : Json(plan_.from)},
             {"to", options_.to},
             {"primary", text_or_null(plan_.primary)},
             {"expected_downtime_seconds", rehearsal_seconds_ > 0 ? Json(expected_seconds()) : Json()},
             {"downtime_seconds", downtime_seconds_ ? Json(*downtime_seconds_) : Json()},
             {"rolled_back", has_rolled_back_},
+            {"refusals", refusals},
             {"tasks", tasks()}};
 }
 

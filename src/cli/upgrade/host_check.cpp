@@ -114,34 +114,35 @@ void check_installation(const Installation &installation, unsigned major) {
         throw Failure("\"" + installation.directory + "\" has another release of pg_ha", hint + ".");
 }
 
-void check_running_server(const LocalServer &server, bool is_primary) {
-    refuse_to_stop_container(server, manual_upgrade_hint);
-    check_may_control(server);
-    check_log_file(server);
-    check_would_start(server);
-    check_command_line(server, {});
-    check_needed_files(settings_of(server), server.directory);
+void check_running_server(const LocalServer &server, bool is_primary, UpgradeObstacles &obstacles) {
+    obstacles.attempt([&] { refuse_to_stop_container(server, manual_upgrade_hint); });
+    obstacles.attempt([&] { check_may_control(server); });
+    obstacles.attempt([&] { check_log_file(server); });
+    obstacles.attempt([&] { check_would_start(server); });
+    obstacles.attempt([&] { check_command_line(server, {}); });
+    obstacles.attempt([&] { check_needed_files(settings_of(server), server.directory); });
     Session session = upgrade_session(server);
     if (session.value("SELECT current_setting('pg_ha.replaced_files', true) = '' AND NOT bool_or(pending_restart) FROM "
                       "pg_settings") != "t")
-        throw Failure("the server needs a restart, for updated programs or a changed setting",
+        obstacles.add("the server needs a restart, for updated programs or a changed setting",
                       R"(Run "pg_hactl restart --rolling" first. For updated programs, add )"
                       "--command 'ssh {host} systemctl restart UNIT'.");
     if (!is_primary &&
         session.value("SELECT current_setting('recovery_min_apply_delay') <> '0' OR pg_is_wal_replay_paused()") == "t")
-        throw Failure("its WAL replay is delayed or paused",
+        obstacles.add("its WAL replay is delayed or paused",
                       "Let it catch up first, or stop it and leave it out with --without.");
     if (is_primary && !server.conninfo().get("host").starts_with('/'))
-        throw Failure("the server has no Unix socket, which pg_upgrade needs", "Set unix_socket_directories.");
+        obstacles.add("the server has no Unix socket, which pg_upgrade needs", "Set unix_socket_directories.");
 }
 
-void check_directories(const UpgradeHost &host, std::uint64_t catalog_bytes) {
+// It throws for a lack of space, which the trial would make worse.
+void check_directories(const UpgradeHost &host, std::uint64_t catalog_bytes, UpgradeObstacles &obstacles) {
     const std::string data = os::real_path(host.journal.old_directory);
     if (const std::string path = find_inner_mount_point(data); !path.empty())
-        throw Failure("\"" + path + "\" is a mount point, so its old data cannot be set aside", manual_upgrade_hint);
+        obstacles.add("\"" + path + "\" is a mount point, so its old data cannot be set aside", manual_upgrade_hint);
     for (const auto &link : std::filesystem::directory_iterator(data + "/pg_tblspc"))
         if (!os::link_target(link.path()).starts_with('/') || os::real_path(link.path()).starts_with(data + "/"))
-            throw Failure("tablespace \"" + link.path().string() +
+            obstacles.add("tablespace \"" + link.path().string() +
                               "\" is inside the data directory, or has a relative link",
                           "Give it an absolute location outside the data directory.");
     const bool copies = host.journal.plan.copies;
@@ -150,9 +151,9 @@ void check_directories(const UpgradeHost &host, std::uint64_t catalog_bytes) {
     for (const auto &[name, directory] : host.journal.outer) {
         for (const std::string &kept : {host.old_data().part_of(directory), host.new_data().part_of(directory)})
             if (os::exists(kept))
-                throw Failure("\"" + kept + "\" exists", "Move it away.");
+                obstacles.add("\"" + kept + "\" exists", "Move it away.");
         if (!directories_of_version(directory, host.journal.plan.to).empty())
-            throw Failure("tablespace \"" + directory + "\" already has a directory of the new version",
+            obstacles.add("tablespace \"" + directory + "\" already has a directory of the new version",
                           "Move that directory away.");
         room.add(directory,
                  name == "pg_wal" ? upgrade_wal_bytes : catalog_bytes + (copies ? os::tree_bytes(directory) : 0));
@@ -172,27 +173,33 @@ void check_new_settings(const LocalServer &server, const Installation &installat
                   R"(Remove the setting from that file, or with "pg_hactl config reset".)");
 }
 
-void check_software(const NewCluster &trial, const DatabaseNeeds &needs) {
+// Returns the libraries that are missing.
+std::set<std::string> check_software(const NewCluster &trial, const DatabaseNeeds &needs, UpgradeObstacles &obstacles) {
     const char *hint = "Install its package for the new version on this host, or drop what uses it.";
     Session session(trial.conninfo("postgres"));
     const std::vector<std::string> available = first_column(session, "SELECT name FROM pg_available_extensions");
     for (const std::string &name : needs.extensions)
         if (std::ranges::count(available, name) == 0)
-            throw Failure("the new version lacks extension \"" + name + "\"", hint);
+            obstacles.add("the new version lacks extension \"" + name + "\"", hint);
     // A transform needs the libraries of its type and its language, whose names are shorter.
     std::vector<std::pair<std::string, std::string>> libraries(needs.libraries.begin(), needs.libraries.end());
     std::ranges::stable_sort(libraries, {}, [](const auto &library) { return library.first.size(); });
+    std::set<std::string> missing;
     for (const auto &[name, user] : libraries)
         try {
             session.ask(session.value("SELECT format('LOAD %L', $1::text)", {name}));
         } catch (const Failure &failure) {
-            throw Failure("the new version cannot load a library for " + user + ": " + failure.what(), hint);
+            obstacles.add("the new version cannot load a library for " + user + ": " + server_message(session, failure),
+                          hint);
+            missing.insert(name);
         }
+    return missing;
 }
 
 // In another sort order, an index or a partitioned table gives wrong results without any error. The upgrade would
 // also overwrite the recorded version, from which PostgreSQL warns of an earlier change.
-void check_collations(const LocalServer &server, const NewCluster &trial, const std::string &database) {
+void check_collations(const LocalServer &server, const NewCluster &trial, const std::string &database,
+                      UpgradeObstacles &obstacles) {
     const Answer used = upgrade_session(server, database).ask(collation_versions);
     const Answer restored = Session(trial.conninfo(database)).ask(collation_versions);
     std::map<std::string, std::string> new_versions;
@@ -204,14 +211,14 @@ void check_collations(const LocalServer &server, const NewCluster &trial, const 
         std::string use = "database \"" + database + "\" uses " + used.text(row, "name") + " in version ";
         use += recorded;
         if (recorded != actual)
-            throw Failure(use + ", but this host has version " + used.text(row, "actual"),
+            obstacles.add(use + ", but this host has version " + used.text(row, "actual"),
                           "Give all hosts the same ICU and C library. Rebuild the indexes and check the partitions "
                           "that use it, and then run ALTER " +
                               used.text(row, "refresh") + " VERSION.");
         // Only a temporary table or an invalid index uses a collation that the trial does not.
-        if (const auto found = new_versions.find(used.text(row, "name"));
-            found != new_versions.end() && found->second != actual)
-            throw Failure(use + ", which the new installation lacks",
+        else if (const auto found = new_versions.find(used.text(row, "name"));
+                 found != new_versions.end() && found->second != actual)
+            obstacles.add(use + ", which the new installation lacks",
                           "Indexes and partitions could give wrong results. Install a build with the same ICU and C "
                           "library, or upgrade with logical replication.");
     }
@@ -267,64 +274,47 @@ void note_ending_sessions(const LocalServer &server, std::vector<std::string> &n
 
 // The standbys will get the primary's new catalogs, so only those are compared.
 void rehearse(const UpgradeHost &host, const std::string &directory, const DatabaseNeeds &needs, bool is_primary,
-              UpgradeReply &reply) {
+              UpgradeReply &reply, UpgradeObstacles &obstacles) {
     const LocalServer server = host.old_server();
     const NewCluster trial(host, directory);
     std::filesystem::create_hard_link(server.directory + "/base/" + os::entries(server.directory + "/base").at(0) +
                                           "/PG_VERSION",
                                       directory + "/link");
-    trial.start("-c hba_file=" + shell_word(server.setting("hba_file").value_or("")));
-    trial.stop();
     trial.start();
-    check_software(trial, needs);
+    const std::set<std::string> missing_libraries = check_software(trial, needs, obstacles);
     note_changed_defaults(server, trial, reply.notes);
-    if (is_primary) {
-        const SchemaComparison comparison(server, trial);
-        trial.stop();
-        const auto start = std::chrono::steady_clock::now();
-        trial.check();
-        trial.start();
-        trial.restore_schema();
+    std::optional<SchemaComparison> comparison;
+    if (is_primary)
+        comparison.emplace(server, trial);
+    trial.stop();
+    obstacles.attempt([&] { trial.start("-c hba_file=" + shell_word(server.setting("hba_file").value_or(""))); });
+    trial.stop();
+    const auto start = std::chrono::steady_clock::now();
+    if (is_primary)
+        obstacles.attempt([&] { trial.check(); });
+    trial.start();
+    const RestoredSchema restored = restore_trial_schema(server, trial, missing_libraries, obstacles);
+    if (comparison) {
         reply.rehearsal_seconds = std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count();
-        reply.schema_changes = comparison.differences();
-    } else {
-        trial.restore_schema();
+        reply.schema_changes = comparison->differences(restored);
     }
-    for (const std::string &database : database_names(server))
-        check_collations(server, trial, database);
+    for (const auto &[database, omitted] : restored.databases)
+        check_collations(server, trial, database, obstacles);
 }
 
-} // namespace
-
-UpgradeReply check_upgrade_host(const UpgradeHost &host, bool is_primary) {
-    const UpgradePlan &plan = host.journal.plan;
+void check_new_version(const UpgradeHost &host, bool is_primary, UpgradeReply &reply, UpgradeObstacles &obstacles) {
     const LocalServer server = host.old_server();
     const Installation installation = host.new_server().installation;
-    check_installation(server.installation, plan.from);
-    if (server.pgdg != 0)
-        throw Failure("the upgrade cannot replace the unit " + server.unit(), manual_upgrade_hint);
-    check_installation(installation, plan.to);
-    check_running_server(server, is_primary);
-    check_new_settings(server, installation);
-    check_origin_limit(server, plan);
-    if (plan.has_repository) {
-        if (const std::string problem = version_problem(pgbackrest_version(), static_cast<int>(plan.to));
-            !problem.empty())
-            throw Failure(problem, "Update pgBackRest on all hosts.");
-        read_stanza(host_repository(server)); // in a late rollback, each host restores its own tables
-    }
     const DatabaseNeeds needs = database_needs(server);
-    check_directories(host, needs.catalog_bytes);
-    UpgradeReply reply = {.losses = find_losses(host, is_primary)};
-    note_ending_sessions(server, reply.notes);
-    note_smaller_lock_table(server, plan, reply.notes);
-    if (check_can_rename(server, host.new_server()))
-        reply.notes.push_back(host.new_server().name() + " has no tables, and will be dropped");
-    if (host.new_server().directory != server.directory)
-        for (const std::string &suffix : kept_suffixes(server.directory, ".before_"))
-            reply.notes.push_back("\"" + kept_directory(server.directory, suffix) +
-                                  "\" has old data, which you must remove yourself after the upgrade");
-
+    const bool has_space = obstacles.attempt([&] { check_directories(host, needs.catalog_bytes, obstacles); });
+    check_installation(installation, host.journal.plan.to);
+    obstacles.attempt([&] { check_new_settings(server, installation); });
+    obstacles.attempt([&] {
+        if (check_can_rename(server, host.new_server()))
+            reply.notes.push_back(host.new_server().name() + " has no tables, and will be dropped");
+    });
+    if (!has_space)
+        return;
     const JournalFiles scratch = {host.files.data_directory, "upgrade_check", ""};
     const Fd lock = scratch.lock_command();
     const std::string directory = scratch.directory() + "/data";
@@ -336,7 +326,7 @@ UpgradeReply check_upgrade_host(const UpgradeHost &host, bool is_primary) {
         os::sync_directory(os::existing_part_of(scratch.directory()));
     };
     try {
-        rehearse(host, directory, needs, is_primary, reply);
+        rehearse(host, directory, needs, is_primary, reply, obstacles);
         clear();
     } catch (const std::exception &) {
         clear();
@@ -345,6 +335,39 @@ UpgradeReply check_upgrade_host(const UpgradeHost &host, bool is_primary) {
         remove_kept_directory(scratch.directory()); // a server ends within a minute once its lock file is gone
         throw;
     }
+}
+
+void check_backup_program(const LocalServer &server, const UpgradePlan &plan, UpgradeObstacles &obstacles) {
+    if (const std::string problem = version_problem(pgbackrest_version(), static_cast<int>(plan.to)); !problem.empty())
+        obstacles.add(problem, "Update pgBackRest on all hosts.");
+    read_stanza(host_repository(server)); // in a late rollback, each host restores its own tables
+}
+
+} // namespace
+
+UpgradeReply check_upgrade_host(const UpgradeHost &host, bool is_primary, UpgradeObstacles &obstacles) {
+    const UpgradePlan &plan = host.journal.plan;
+    const LocalServer server = host.old_server();
+    UpgradeReply reply;
+    if (server.pgdg != 0) {
+        obstacles.add("the upgrade cannot replace the unit " + server.unit(), manual_upgrade_hint);
+        return reply;
+    }
+    obstacles.attempt([&] { check_installation(server.installation, plan.from); });
+    obstacles.attempt([&] { check_running_server(server, is_primary, obstacles); });
+    obstacles.attempt([&] { check_origin_limit(server, plan); });
+    if (plan.has_repository)
+        obstacles.attempt([&] { check_backup_program(server, plan, obstacles); });
+    obstacles.attempt([&] {
+        reply.losses = find_losses(host, is_primary);
+        note_ending_sessions(server, reply.notes);
+        note_smaller_lock_table(server, plan, reply.notes);
+    });
+    if (host.new_server().directory != server.directory)
+        for (const std::string &suffix : kept_suffixes(server.directory, ".before_"))
+            reply.notes.push_back("\"" + kept_directory(server.directory, suffix) +
+                                  "\" has old data, which you must remove yourself after the upgrade");
+    obstacles.attempt([&] { check_new_version(host, is_primary, reply, obstacles); });
     return reply;
 }
 

@@ -190,6 +190,9 @@ struct UpgradeRequest {
     std::string sender;
     UpgradePlan plan;
 
+    // A sender before release 1.5 would ignore the obstacles of a reply, so it must get them as an error.
+    bool reads_obstacles = false;
+
     // Such a step has a timeout. A rehearsal has none, because its time depends on the schema.
     [[nodiscard]] bool only_checks() const {
         return kind == UpgradeStep::inspect || kind == UpgradeStep::check_rollback;
@@ -200,6 +203,20 @@ struct UpgradeRequest {
         key.required("member", self.member);
         key.required("sender", self.sender);
         key.required("plan", self.plan);
+        key.optional("reads_obstacles", self.reads_obstacles);
+    }
+};
+
+// A reason to refuse the upgrade.
+struct UpgradeObstacle {
+    std::string text, hint;
+    std::string members; // that have reported it; only the coordinating host knows them
+
+    [[nodiscard]] std::string message() const { return members.empty() ? text : members + ": " + text; }
+
+    static void keys(auto &self, auto &key) {
+        key.required("text", self.text);
+        key.required("hint", self.hint);
     }
 };
 
@@ -208,6 +225,7 @@ struct UpgradeReply {
     double rehearsal_seconds = 0;
     std::vector<std::string> schema_changes{};
     std::vector<UpgradeLoss> losses{};
+    std::vector<UpgradeObstacle> obstacles{};
 
     // Of inspect. check_rollback reports only has_admitted.
     std::vector<std::string> kept_data{};
@@ -222,6 +240,7 @@ struct UpgradeReply {
         key.required("is_unfinished", self.is_unfinished);
         key.optional("schema_changes", self.schema_changes);
         key.optional("losses", self.losses);
+        key.optional("obstacles", self.obstacles);
     }
 };
 

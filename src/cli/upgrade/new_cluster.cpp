@@ -3,7 +3,6 @@
 
 #include "cli/member/server_settings.hpp"
 #include "client/failure.hpp"
-#include "losses.hpp"
 #include "member/control_data.hpp"
 #include "member/wal_files.hpp"
 #include "os/files.hpp"
@@ -11,7 +10,6 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <sstream>
 #include <thread>
 
 namespace pg_ha::cli {
@@ -20,6 +18,7 @@ namespace {
 
 constexpr const char *private_port = "50432";
 constexpr unsigned first_major_with_default_checksums = 18;
+constexpr unsigned first_major_with_worker_slots = 18;
 constexpr unsigned pg_upgrade_jobs_max = 8;
 
 // What the schema needs, and what the control file records for the standbys.
@@ -30,31 +29,31 @@ constexpr const char *inherited_settings =
     " 'dynamic_shared_memory_type', 'output_plugin_libraries', 'extension_control_path',"
     " 'max_active_replication_origins') AND source <> 'default'";
 
-// A job or a login trigger could write to a table of which the standbys have their own copy.
-std::string without_user_code(const std::string &data) {
-    return std::string("-c max_worker_processes=0") + (has_login_triggers(data) ? " -c event_triggers=off" : "");
+// How many processes' shares of the lock table hold a lock on each relation that pg_upgrade's jobs handle at once.
+std::uint64_t slots_for_locks(const LocalServer &server) {
+    constexpr std::uint64_t slots_max = 50000;
+    std::uint64_t sum = 0;
+    std::uint64_t largest = 0;
+    for (const std::string &database : database_names(server)) {
+        const std::uint64_t slots =
+            number(upgrade_session(server, database)
+                       .value("SELECT count(*) / current_setting('max_locks_per_transaction')::int + 1 FROM pg_class"));
+        sum += slots;
+        largest = std::max(largest, slots);
+    }
+    return std::min({sum, largest * pg_upgrade_jobs_max, slots_max});
 }
 
-// pg_upgrade names the file with the details, which is about to be removed.
+// pg_upgrade names the file with the details, which is about to be removed. A .txt file lists objects.
 std::string with_named_reports(const std::string &output, const std::string &directory) {
     std::string text = os::last_lines(output);
     std::error_code missing;
     for (const auto &entry : std::filesystem::recursive_directory_iterator(directory + "/pg_upgrade_output.d", missing))
         if (const std::string name = entry.path().filename();
-            entry.is_regular_file() && output.find(name) != std::string::npos)
-            text.append("\n" + name + ":\n").append(os::last_lines(os::read_text(entry.path())));
-    return text;
-}
-
-// The statement that follows pg_restore's error can be long, and begins with calls that only preserve OIDs.
-std::string first_error(const std::string &output) {
-    constexpr int lines_max = 8;
-    std::istringstream lines(output);
-    std::string text;
-    int count = 0;
-    for (std::string line; count < lines_max && std::getline(lines, line);)
-        if (!line.empty() && !line.starts_with("--") && !line.starts_with("SELECT pg_catalog.binary_upgrade_"))
-            text.append(count++ == 0 ? "" : "\n").append(line);
+            entry.is_regular_file() && output.find(name) != std::string::npos) {
+            const std::string report = os::read_whole_file(entry.path());
+            text.append("\n" + name + ":\n").append(name.ends_with(".txt") ? report : os::last_lines(report));
+        }
     return text;
 }
 
@@ -63,7 +62,8 @@ std::string first_error(const std::string &output) {
 // pg_upgrade takes each database's encoding and locale from the old cluster, but only after it has restored the roles.
 // Their names keep their bytes if the new server has the encoding of the database from which they are dumped.
 NewCluster::NewCluster(const UpgradeHost &host, std::string directory)
-    : old_(host.old_server()), installation_{host.journal.new_bindir}, directory_(std::move(directory)) {
+    : old_(host.old_server()), installation_{host.journal.new_bindir}, directory_(std::move(directory)),
+      worker_slots_(slots_for_locks(old_)) {
     Session session = upgrade_session(old_);
     superuser_ = session.ask_verbatim("SELECT rolname FROM pg_roles WHERE oid = 10").text(0, "rolname");
     const ControlData control = read_control_data(old_.installation.directory, old_.directory);
@@ -100,6 +100,16 @@ NewCluster::~NewCluster() {
     std::filesystem::remove_all(sockets_, ignored);
 }
 
+// A job or a login trigger could write to a table of which the standbys have their own copy.
+//
+// Unused slots for autovacuum enlarge the lock table. A higher max_locks_per_transaction would enter the control file
+// and the WAL, and then keep the standbys from starting, also after a rollback.
+std::string NewCluster::server_options(const std::string &data) const {
+    const bool has_slots = number(os::read_text(data + "/PG_VERSION")) >= first_major_with_worker_slots;
+    return std::string("-c max_worker_processes=0") + (has_login_triggers(data) ? " -c event_triggers=off" : "") +
+           (has_slots ? " -c autovacuum_worker_slots=" : " -c autovacuum_max_workers=") + std::to_string(worker_slots_);
+}
+
 // The old server keeps its WAL for the archive, in case of a rollback. The check logs in with the caller's password.
 void NewCluster::run_pg_upgrade(const std::vector<std::string> &options) const {
     std::vector<std::string> command = {"/usr/bin/env", "--chdir=" + directory_};
@@ -113,10 +123,11 @@ void NewCluster::run_pg_upgrade(const std::vector<std::string> &options) const {
     command.insert(command.end(), {"-B", installation_.directory, "-D", directory_, "--socketdir=" + sockets_});
     command.push_back("--old-options=-c archive_command= -c archive_library= -c ssl=off -c config_file=" +
                       shell_word(old_.config_file) + " -c hba_file=" + shell_word(directory_ + "/pg_hba.conf"));
-    command.insert(command.end(), {"-o", without_user_code(old_.directory), "-O", without_user_code(directory_)});
+    command.insert(command.end(), {"-o", server_options(old_.directory), "-O", server_options(directory_)});
     command.insert(command.end(), options.begin(), options.end());
     if (const os::Ran ran = os::run(command, os::Echo::off); ran.status != 0)
-        throw Failure("pg_upgrade has failed:\n" + with_named_reports(ran.output, directory_));
+        throw Failure("pg_upgrade has failed:\n" + with_named_reports(ran.output, directory_),
+                      "Correct what pg_upgrade names.");
 }
 
 void NewCluster::check() const { run_pg_upgrade({"--check", "--old-port=" + old_.conninfo().get("port")}); }
@@ -128,7 +139,8 @@ void NewCluster::upgrade() const {
 
 void NewCluster::start(const std::string &options) const {
     const std::string log = directory_ + "/server.log";
-    const std::string all = without_user_code(directory_) + " -b -k " + sockets_ + " " + options;
+    os::remove_tree(log);
+    const std::string all = server_options(directory_) + " -b -k " + sockets_ + " " + options;
     const std::vector<std::string> command = {
         installation_.program("pg_ctl"), "start", "-D", directory_, "-l", log, "-o", all};
     if (os::run(without_client_variables(command), os::Echo::off).status != 0)
@@ -145,45 +157,6 @@ Conninfo NewCluster::conninfo(const std::string &database) const {
     conninfo.set("dbname", database);
     conninfo.set("options", dump_options);
     return conninfo;
-}
-
-void NewCluster::restore_schema() const {
-    const std::string file = directory_ + "/schema";
-    const auto dump = [&](const char *program, const std::string &database, std::vector<std::string> command) {
-        Conninfo source = upgrade_conninfo(old_, database);
-        source.set("user", superuser_);
-        command.insert(command.begin(), {"/usr/bin/env", "-u", "PGCLIENTENCODING", installation_.program(program),
-                                         "--binary-upgrade", "--quote-all-identifiers"});
-        command.insert(command.end(), {"--no-tablespaces", "--no-sync", "--lock-wait-timeout=60000", "-w", "-d",
-                                       source.text(), "-f", file});
-        run_or_fail(command, "could not dump the schema of database \"" + database + "\"",
-                    "Try again while no table is locked. On a standby, set hot_standby_feedback = on first.");
-    };
-    const char *hint =
-        "Install the latest minor release of the new version. If it is installed, change or drop that object.";
-    dump("pg_dumpall", "postgres", {"--globals-only"});
-    run_or_fail(without_client_variables({installation_.program("psql"), "-Xq", "-vON_ERROR_STOP=1", "-o/dev/null",
-                                          "-f", file, conninfo("postgres").text()}),
-                "the new version cannot restore the roles", hint);
-    for (const std::string &database : database_names(old_)) {
-        dump("pg_dump", database, {"--schema-only", "--format=custom"});
-        std::vector<std::string> restore = {installation_.program("pg_restore"), "--create", "--exit-on-error"};
-        if (database == "postgres" || database == "template1")
-            restore.emplace_back("--clean");
-        restore.insert(restore.end(), {"--no-tablespaces", "-d",
-                                       conninfo(database == "template1" ? "postgres" : "template1").text(), file});
-        if (const os::Ran ran = os::run(without_client_variables(restore), os::Echo::off); ran.status != 0)
-            throw Failure("the new version cannot restore the schema of database \"" + database + "\":\n" +
-                              first_error(ran.output),
-                          hint);
-    }
-    try {
-        Session target(conninfo("postgres"));
-        import_role_defaults(target, export_role_defaults(old_));
-    } catch (const Failure &failure) {
-        throw Failure(std::string("the new version rejects a setting of ALTER ROLE ALL: ") + failure.what(),
-                      "Remove it with ALTER ROLE ALL RESET.");
-    }
 }
 
 } // namespace pg_ha::cli

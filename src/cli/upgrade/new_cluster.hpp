@@ -29,11 +29,11 @@ public:
     void start(const std::string &options = "") const;
     void stop() const;
     [[nodiscard]] Conninfo conninfo(const std::string &database) const;
-
-    // Copies the old server's schema into the started server, as pg_upgrade does.
-    void restore_schema() const;
+    [[nodiscard]] std::string program(const char *name) const { return installation_.program(name); }
+    [[nodiscard]] const std::string &directory() const { return directory_; }
 
 private:
+    [[nodiscard]] std::string server_options(const std::string &data) const;
     void run_pg_upgrade(const std::vector<std::string> &options) const;
 
     LocalServer old_;
@@ -41,6 +41,7 @@ private:
     std::string directory_;
     std::string superuser_;
     std::string sockets_;
+    std::uint64_t worker_slots_ = 0;
 };
 
 } // namespace pg_ha::cli

@@ -4,6 +4,7 @@
 // collation, so those go by name.
 #include "statistics.hpp"
 
+#include "client/failure.hpp"
 #include "upgrade_host.hpp"
 
 #include <algorithm>
@@ -11,6 +12,23 @@
 namespace pg_ha::cli {
 
 namespace {
+
+// From version 17 on, ANALYZE finds only built-in objects by their plain names, unless a function has its own search
+// path. $1 is the table, $2 its error, $3 the SQLSTATE, and $4 the database's search path.
+constexpr const char *task_after_failed_analyze = R"(
+    SELECT format('ANALYZE has failed for %1$s: %2$s. In database %3$I, %4$sANALYZE %1$s;', c.oid::regclass, $2::text,
+        current_database(), coalesce('run: ' || (
+            SELECT string_agg(DISTINCT format('ALTER FUNCTION %s SET search_path = %s; ', p.oid::regprocedure,
+                array_to_string(ARRAY(SELECT quote_ident(s)
+                    FROM unnest(CASE WHEN nspname = ANY ($4::name[]) THEN $4 ELSE $4 || nspname END) s), ', ')), '')
+            FROM pg_depend part JOIN pg_depend call USING (classid, objid)
+            JOIN pg_proc p ON (p.tableoid, p.oid) = (call.refclassid, call.refobjid)
+            JOIN pg_namespace n ON n.oid = pronamespace
+            WHERE classid IN (c.tableoid, 'pg_statistic_ext'::regclass) AND part.refclassid = c.tableoid
+                AND part.refobjid IN (SELECT c.oid UNION SELECT relid FROM pg_partition_tree(c.oid))
+                AND probin IS NULL AND concat(proconfig) !~ 'search_path=' AND $3 IN ('42883', '42P01', '42704')
+                AND current_setting('server_version_num')::int >= 170000), 'remove the cause, and run: '))
+    FROM pg_class c WHERE c.oid = $1)";
 
 // Repeats the text for the five slots of pg_statistic, whose number replaces "#".
 std::string for_slots(const std::string &pattern) {
@@ -62,6 +80,31 @@ void import_statistics(Session &session, const PlannerStatistics &statistics) {
         ") JOIN pg_attribute a ON (attrelid, attnum, a.atttypid) = (starelid, staattnum, r.atttypid)";
     for (const std::string &batch : statistics.columns)
         session.ask(insert, {batch});
+}
+
+// ANALYZE of a whole database ends at the first error.
+std::vector<std::string> analyze_database(Session &session) {
+    const Answer tables = session.ask("SELECT oid, format('%s.%I', relnamespace::regnamespace, relname) AS name"
+                                      " FROM pg_class WHERE relkind IN ('r', 'm', 'p') AND relpersistence <> 't'");
+    session.ask("RESET search_path"); // the functions of an index may depend on it
+    const std::string path = session.value("SELECT pg_catalog.current_schemas(false)");
+    std::vector<std::vector<std::string>> failures;
+    if (!session.try_ask("ANALYZE"))
+        for (std::size_t row = 0; row < tables.rows(); row++)
+            try {
+                session.ask("ANALYZE " + tables.text(row, "name"));
+            } catch (const Failure &failure) {
+                if (failure.status() == exit_unreachable)
+                    throw;
+                failures.push_back(
+                    {tables.text(row, "oid"), server_message(session, failure), failure.sqlstate(), path});
+            }
+    session.ask("SET search_path = ''");
+    std::vector<std::string> tasks;
+    for (const std::vector<std::string> &failure : failures)
+        if (std::string task = session.value(task_after_failed_analyze, failure); !task.empty()) // else it was dropped
+            tasks.push_back(std::move(task));
+    return tasks;
 }
 
 } // namespace pg_ha::cli

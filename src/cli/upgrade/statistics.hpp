@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // Carries the planner's statistics to a version before 18, whose pg_upgrade drops them. Unlike ANALYZE, this reads no
-// table, so its time does not depend on the data, and the shared files stay unchanged.
+// table, so its time does not depend on the data, and the shared files stay unchanged. ANALYZE follows later.
 #pragma once
 
 #include "client/session.hpp"
@@ -18,5 +18,8 @@ struct PlannerStatistics {
 // Both throw Failure. Sample values are carried only for built-in types and enums.
 PlannerStatistics export_statistics(Session &session);
 void import_statistics(Session &session, const PlannerStatistics &statistics);
+
+// Runs ANALYZE, and returns a task for the operator for each table on which it fails.
+std::vector<std::string> analyze_database(Session &session);
 
 } // namespace pg_ha::cli

@@ -99,7 +99,9 @@ Action upgrade_command(CommandLine &line) {
     line.flag("accept-slot-loss", options.accepts_slot_loss,
               "give up slots, origins and subscriptions that cannot be kept");
     line.flag("accept-schema-changes", options.accepts_schema_changes,
-              "accept the differences that the trial restore finds");
+              "accept all differences that the trial restore finds");
+    line.option("accept-schema-change", "ID", options.accepted_changes,
+                "accept the difference with this ID in the dry run; can be repeated");
     line.flag("rollback", rolls_back, "return to the old version");
     line.flag("accept-data-loss", options.accepts_data_loss, "with --rollback: discard the commits since the upgrade");
     line.flag("json", options.json, "print the result as one JSON object");

@@ -86,6 +86,12 @@ std::vector<std::string> first_column(Session &session, const std::string &query
     return values;
 }
 
+std::string server_message(const Session &session, const std::exception &error) {
+    const std::string text = error.what();
+    const std::string address = session.server() + ": ";
+    return text.substr(text.starts_with(address) ? address.size() : 0);
+}
+
 // A connection names its database by the stored bytes.
 std::vector<std::string> database_names(const LocalServer &server) {
     Session session = upgrade_session(server);

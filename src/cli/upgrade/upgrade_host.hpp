@@ -63,6 +63,9 @@ Session upgrade_session(const LocalServer &server, const std::string &database =
 // The first column of each row.
 std::vector<std::string> first_column(Session &session, const std::string &query);
 
+// The error of a query without the server's address, so that it is the same on all members.
+std::string server_message(const Session &session, const std::exception &error);
+
 // Those that accept connections.
 std::vector<std::string> database_names(const LocalServer &server);
 

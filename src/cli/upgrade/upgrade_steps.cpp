@@ -12,6 +12,7 @@
 #include "member_data.hpp"
 #include "os/file_system.hpp"
 #include "os/files.hpp"
+#include "statistics.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -95,15 +96,7 @@ UpgradeReply analyze_databases(const LocalServer &server) {
         Session session = upgrade_session(server, database);
         session.set_answer_timeout(std::chrono::hours(24 * 365)); // so that Ctrl-C ends the wait
         session.ask("SET statement_timeout = 0");
-        session.ask("RESET search_path"); // the functions of an index may depend on it
-        try {
-            session.ask("ANALYZE");
-        } catch (const Failure &failure) {
-            if (failure.status() == exit_unreachable)
-                throw;
-            reply.notes.push_back("Run ANALYZE in database " + database + ", where it has failed: " + failure.what());
-        }
-        session.ask("SET search_path = ''");
+        std::ranges::copy(analyze_database(session), std::back_inserter(reply.notes));
         for (const std::string &note : first_column(
                  session, "SELECT format('In database %I: ALTER EXTENSION %I UPDATE', current_database(), name)"
                           " FROM pg_available_extensions WHERE installed_version <> default_version ORDER BY name"))
@@ -188,7 +181,12 @@ UpgradeReply take_upgrade_step(const LocalServer &server, const UpgradeRequest &
     UpgradeHost host(server);
     if (request.kind == check) {
         begin_on_member(host, request);
-        return check_upgrade_host(host, request.member == request.plan.primary);
+        UpgradeObstacles obstacles;
+        UpgradeReply reply = check_upgrade_host(host, request.member == request.plan.primary, obstacles);
+        if (!request.reads_obstacles)
+            obstacles.refuse_if_any();
+        reply.obstacles = obstacles.all();
+        return reply;
     }
     if (request.kind == prepare) {
         prepare_member(host, request);
@@ -256,8 +254,8 @@ UpgradeReply UpgradeHosts::take(const std::string &name, UpgradeStep step, int i
     const auto member = std::ranges::find(plan_.members, name, &UpgradeMember::name);
     if (member == plan_.members.end())
         throw Failure(name + " has not taken part in the upgrade", "Switch over to a member that has.");
-    return hosts_.take<UpgradeReply>({name, member->host, member->port}, UpgradeRequest{step, name, own_name_, plan_},
-                                     input);
+    return hosts_.take<UpgradeReply>({name, member->host, member->port},
+                                     UpgradeRequest{step, name, own_name_, plan_, true}, input);
 }
 
 UpgradeReply UpgradeHosts::take_on_primary(UpgradeStep step) const {

@@ -20,6 +20,7 @@ struct UpgradeOptions {
     bool copies = false;
     bool accepts_slot_loss = false;
     bool accepts_schema_changes = false;
+    std::vector<std::string> accepted_changes; // the IDs of single differences
     bool accepts_data_loss = false;
 
     // The options that a later command needs too, for a shell.
