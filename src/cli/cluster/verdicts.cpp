@@ -38,7 +38,8 @@ constexpr DefectHint defect_hints[] = {
     {"replay_slow", "Check its disk and CPU load, queries that delay replay, and recovery_min_apply_delay."},
     {"replay_paused", "Run SELECT pg_wal_replay_resume() there."},
     {"refuses_members", "Its log says why. To restore the members' lines in pg_hba.conf, repeat pg_hactl create or "
-                        "join there. The members' role needs LOGIN, REPLICATION and its password."},
+                        "join there. For a new network, add such a line with pg_hactl config set --first --hba LINE. "
+                        "The members' role needs LOGIN, REPLICATION and its password."},
     {"cannot_log_in", "Check pg_ha.replication_conninfo and its password file there, and pg_hba.conf on the member "
                       "that refuses it."},
     {"would_not_start", "Correct its files, or install what is missing. Its log has the details."},
@@ -48,7 +49,7 @@ constexpr DefectHint defect_hints[] = {
      "tool, correct archive_command. \"pg_hactl doctor\" shows the error."},
     {"rules_not_loaded", "Check the file, and run SELECT pg_reload_conf() there."},
     {"config_differs", "Make the change on all members with \"pg_hactl config set\"; \"pg_hactl doctor\" shows the "
-                       "values. Name a deliberate difference in pg_ha.ignored_checks."},
+                       "values. Install TLS files on each host. Name a deliberate difference in pg_ha.ignored_checks."},
     {"weak_commits", "Set synchronous_commit = on, or add weak_commits to pg_ha.ignored_checks."},
     {"not_checked", "If no worker slot is free, raise max_worker_processes on all members, and run \"pg_hactl restart "
                     "--rolling\". Otherwise its log says why."},

@@ -114,6 +114,8 @@ void check_cluster(const View &view, bool has_lockout, Report &report) {
     check_zones(placed, report);
     if (view.cluster.is_true(0, "failover_possible"))
         return;
+    if (std::ranges::count(report.findings(), "commands", &Finding::about) > 0) // any other fix would disturb it
+        return report.find("failover", "", "not possible", "Finish that command first.");
     report.find("failover", "", "not possible: " + view.cluster.text(0, "failover_reason"), how_to_enable_failover(view, has_lockout));
 }
 

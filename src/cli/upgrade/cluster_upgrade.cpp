@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "cluster_upgrade.hpp"
 
+#include "cli/cluster/command_lock.hpp"
 #include "cli/procedure/procedure.hpp"
 #include "client/wait.hpp"
 #include "cluster_check.hpp"
@@ -79,6 +80,7 @@ private:
     LocalServer server_;
     const UpgradeOptions &options_;
     std::optional<Fd> lock_;
+    CommandLock cluster_lock_{"upgrade", [this] { return upgrade_session(server_); }};
     std::string own_name_; // the plan's primary, unless that was lost after the admission
     std::string package_;
     UpgradeJournal journal_;
@@ -203,6 +205,8 @@ void ClusterUpgrade::prepare() {
         }
     if (is_past_admission())
         return;
+    if (!options_.consent.dry_run)
+        cluster_lock_.hold({});
     const ClusterFindings findings = check_cluster(server_, plan_, obstacles_);
     plan_.has_backup = findings.has_backup;
     for (const std::string &warning : findings.warnings)

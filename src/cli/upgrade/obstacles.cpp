@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "obstacles.hpp"
 
+#include "cli/command/refusals.hpp"
 #include "os/process.hpp"
 
 #include <algorithm>
@@ -32,17 +33,10 @@ bool UpgradeObstacles::attempt(const std::function<void()> &check) {
 }
 
 void UpgradeObstacles::refuse_if_any() const {
-    if (all_.empty())
-        return;
-    if (all_.size() == 1)
-        throw Failure(all_.front().message(), all_.front().hint, status_);
-    std::string text = "the upgrade is refused for " + std::to_string(all_.size()) + " reasons:\n";
-    for (std::size_t index = 0; index < all_.size(); index++) {
-        text += "\n" + std::to_string(index + 1) + ". " + all_[index].message() + "\n";
-        if (!all_[index].hint.empty())
-            text += "   Fix: " + all_[index].hint + "\n";
-    }
-    throw Failure(text, "Fix each of them, and run the command again.", status_);
+    Refusals refusals;
+    for (const UpgradeObstacle &obstacle : all_)
+        refusals.add(Failure(obstacle.message(), obstacle.hint, status_));
+    refusals.raise();
 }
 
 } // namespace pg_ha::cli
