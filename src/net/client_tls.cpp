@@ -37,6 +37,26 @@ std::string public_key_of(const X509 *certificate) {
     return {ASN1_STRING_get0_data(key), ASN1_STRING_get0_data(key) + ASN1_STRING_length(key)};
 }
 
+std::set<std::string> dns_names_of(const X509 *certificate) {
+    std::set<std::string> names;
+    const auto add = [&names](const ASN1_STRING *text) {
+        std::string name(ASN1_STRING_get0_data(text), ASN1_STRING_get0_data(text) + ASN1_STRING_length(text));
+        for (char &c : name)
+            c = c >= ' ' && c <= '~' ? static_cast<char>(std::tolower(c)) : '?';
+        names.insert(name);
+    };
+    const std::unique_ptr<GENERAL_NAMES, decltype(&GENERAL_NAMES_free)> all(
+        static_cast<GENERAL_NAMES *>(X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr)),
+        &GENERAL_NAMES_free);
+    for (int i = 0; i < sk_GENERAL_NAME_num(all.get()); i++)
+        if (const GENERAL_NAME *name = sk_GENERAL_NAME_value(all.get(), i); name->type == GEN_DNS)
+            add(name->d.dNSName);
+    const X509_NAME *subject = X509_get_subject_name(certificate);
+    if (const int at = X509_NAME_get_index_by_NID(subject, NID_commonName, -1); !all && at >= 0)
+        add(X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at)));
+    return names;
+}
+
 // The server's own certificate comes first, and the others in any order.
 ClientTls client_tls_of_chain(const Certificates &chain, const std::string &host) {
     X509 *own = chain.front().get();
@@ -50,6 +70,7 @@ ClientTls client_tls_of_chain(const Certificates &chain, const std::string &host
             issuer = X509_get_issuer_name(found->get());
     ClientTls tls;
     tls.issuer = is_self_signed ? "" : distinguished_name(issuer);
+    tls.names = dns_names_of(own);
     tls.public_key = public_key_of(own);
     tls.names_host =
         X509_check_ip_asc(own, host.c_str(), 0) == 1 || X509_check_host(own, host.c_str(), 0, 0, nullptr) == 1;

@@ -21,6 +21,9 @@ struct ClientTls {
     // The authorities in ssl_ca_file. A connection shows only their names.
     std::set<std::string> authorities;
     std::set<std::string> authority_keys;
+
+    // The certificate's DNS names, or else its common name.
+    std::set<std::string> names{};
 };
 
 // Returns nothing if `certificate_file` has no certificate.

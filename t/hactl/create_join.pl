@@ -169,7 +169,7 @@ PgHaCluster::append("$bern/pg_hba.conf", "nonsense\n");
 $ctl->says(1, qr{would not start again: pg_hba.conf}, 'join checks pg_hba.conf first', adopt($oslo_port, "$dir/invitation_of_oslo", '--dry-run'));
 PgHaCluster::write_file("$bern/pg_hba.conf", PgHaCluster::read_file("$bern/pg_hba.conf") =~ s/nonsense\n//r);
 $ctl->says(1, qr{is a standby and has to be restarted}, 'a standby is not restarted unasked', adopt($oslo_port, "$dir/invitation_of_oslo"));
-$ctl->says(0, qr{keeps its data.*bern.*pg_drop_replication_slot\('old_slot'\).*^    host  all  app  10\.1\.2\.0 255\.255\.255\.0  scram-sha-256$}ms,
+$ctl->says(0, qr{keeps its data.*bern.*pg_drop_replication_slot\('old_slot'\).*^    host all app 10\.1\.2\.0/24 scram-sha-256$}ms,
     'join makes a member of it, and says which clients it would turn away', adopt($oslo_port, "$dir/invitation_of_oslo", '--restart'));
 note_process('bern');
 ok(-e "$bern/is_here", '... without a copy');

@@ -55,8 +55,9 @@ is(psql('port=5432', 'SELECT max(version) FROM public.ha_config_history'), 1, '.
 PgHaCluster::write_file("$dir/invitation", ($ctl->run('invite'))[1]);
 for my $number (2, 3) {
     local $ENV{PGCLUSTER} = "$major/db$number";
-    unlike($ctl->says(0, qr/primary db1/, "db$number joins", join_command($number)), qr/lacks these lines/,
-        '... and lacks no line');
+    my ($status, $out, $err) = $ctl->run(join_command($number));
+    like("$status $out$err", qr/\A0 .*primary db1/s, "db$number joins");
+    unlike($err, qr/lacks these lines/, '... and lacks no line');
 }
 
 $ctl->comes_to_say(0, qr/db2 is the primary/, 'switchover', qw(switchover --to db2));

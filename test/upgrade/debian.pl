@@ -32,7 +32,9 @@ mount --bind "$dir/lib" /var/lib/postgresql
 mount --bind "$dir/etc" /etc/postgresql
 mount --bind "$dir/logs" /var/log/postgresql
 mount --bind "$dir/units" /etc/systemd/system
-cp /lib/systemd/system/postgresql@.service "$dir/units"
+cp /lib/systemd/system/postgresql@.service /lib/systemd/system/postgresql.service "$dir/units"
+mkdir "$dir/units/multi-user.target.wants"
+ln -s /etc/systemd/system/postgresql.service "$dir/units/multi-user.target.wants"
 END
 my $dir = $cluster->dir;
 $cluster->write_unit("$_.target", "[Unit]\nDefaultDependencies=no\n") for qw(basic sysinit shutdown network);

@@ -85,6 +85,15 @@ std::optional<RuleMatch> rule_preempting(const HbaRules &first, const HbaRules &
     const auto is_decided_earlier = [&](const HbaRule &rule) {
         return std::any_of(own.data(), &line, [&rule](const HbaRule &above) { return includes_rule(above, rule); });
     };
+    // The method cert implies the option clientcert.
+    const auto differs = [&line](const HbaRule &rule) {
+        const auto is_new_demand = [&line](const std::string &option) {
+            return (option.starts_with("map=") || (option.starts_with("clientcert=") && line.method != "cert")) &&
+                   !lists(line.options, option);
+        };
+        return rule.method != line.method || !includes_names(rule.options, line.options, false) ||
+               std::ranges::any_of(rule.options, is_new_demand);
+    };
     if (is_decided_earlier(line))
         return std::nullopt;
     std::optional<RuleMatch> partial;
@@ -92,10 +101,8 @@ std::optional<RuleMatch> rule_preempting(const HbaRules &first, const HbaRules &
         const HbaRule &rule = first[at];
         // Exceptions to a line that both lists have are the cluster's wish.
         if (includes_rule(rule, line))
-            return rule.method != line.method  ? RuleMatch{at, true}
-                   : includes_rule(line, rule) ? std::nullopt
-                                               : partial;
-        if (!partial && rule.method != line.method && may_overlap(rule, line) && !is_decided_earlier(rule))
+            return differs(rule) ? RuleMatch{at, true} : includes_rule(line, rule) ? std::nullopt : partial;
+        if (!partial && differs(rule) && may_overlap(rule, line) && !is_decided_earlier(rule))
             partial = {at, false};
     }
     return partial;

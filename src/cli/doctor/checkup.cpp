@@ -458,7 +458,7 @@ void check_servers(const std::vector<ServerFacts> &servers, Report &report) {
     report.look("settings", std::string("fsync, full_page_writes and synchronous_commit are on; ") +
                                 (agree ? "the compared settings are equal" : "the notes below list the differences between members"));
     report.look("libraries", "the servers that may be promoted have the same shared_preload_libraries");
-    report.look("clients", "the servers that may be promoted have the primary's login rules, in any order, and the names of its certificate authorities");
+    report.look("clients", "the servers that may be promoted have the primary's login rules, apart from order and options, and its authorities' names");
     report.look("limits", "max_connections and the other limits of recovery are equal");
     report.look("crash", "restart_after_crash is on");
     report.look("rewind", "wal_log_hints or data checksums are on, as pg_rewind needs");

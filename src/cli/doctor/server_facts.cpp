@@ -25,9 +25,12 @@ constexpr const char *comparable_settings =
 
 // A role's or a database's own value can hide the server's from pg_settings.
 constexpr const char *settings_of_role =
-    "SELECT name, coalesce((SELECT f.setting FROM pg_file_settings f WHERE lower(f.name) = lower(s.name)"
+    "SELECT name, coalesce((SELECT regexp_replace(f.setting, '^(off|false|no)$', 'off', 'i')"
+    "  FROM pg_file_settings f WHERE lower(f.name) = lower(s.name)"
     "  ORDER BY seqno DESC LIMIT 1), boot_val) AS setting FROM pg_settings s"
-    " WHERE name IN (SELECT split_part(unnest(setconfig), '=', 1) FROM pg_db_role_setting)";
+    " WHERE name IN (SELECT split_part(unnest(setconfig), '=', 1) FROM pg_db_role_setting"
+    "  WHERE setrole IN (0, quote_ident(session_user)::regrole::oid)"
+    "  AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database())))";
 
 constexpr const char *roles_with_weak_commits =
     "SELECT string_agg(concat_ws(' in ', 'role ' || nullif(setrole, 0)::regrole, coalesce('database ' || datname,"
@@ -121,10 +124,10 @@ private:
             facts_.chosen[chosen.text(row, "name")] =
                 with_unit(chosen.text(row, "reset_val"), chosen.text(row, "unit"));
         const auto hidden = session_.try_ask(settings_of_role);
-        for (std::size_t row = 0; hidden && row < hidden->rows(); row++)
-            for (auto *values : {&facts_.settings, &facts_.chosen})
-                if (const auto found = values->find(hidden->text(row, "name")); found != values->end())
-                    found->second = hidden->text(row, "setting");
+        for (std::size_t row = 0; hidden && row < hidden->rows(); row++) {
+            facts_.settings[hidden->text(row, "name")] = hidden->text(row, "setting");
+            facts_.chosen.erase(hidden->text(row, "name"));
+        }
         if (const auto weak = session_.try_ask(roles_with_weak_commits))
             facts_.weak_commits = weak->text(0, "names");
     }

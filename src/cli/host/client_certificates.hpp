@@ -18,6 +18,8 @@ struct ServerTls {
 
     // Debian makes this certificate on each host, so no client is expected to trust it.
     bool has_default_certificate = false;
+
+    std::string host{};
 };
 
 // From the session's own handshake, or from the files if the session uses a Unix socket. `host` is the name that the
@@ -29,7 +31,7 @@ struct TlsDifference {
     std::string setting; // as pg_ha.ignored_checks names it
     std::string text;
 
-    // False if it matters only to a client that trusts the model's self-signed certificate.
+    // False if no client may depend on it, as with a self-signed certificate or a further name.
     bool is_certain = true;
 };
 std::vector<TlsDifference> tls_differences(const ServerTls &server, const ServerTls &model,

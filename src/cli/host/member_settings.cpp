@@ -178,7 +178,7 @@ ClientRules client_rules(Session &server, const std::string &members_role) {
     return lines_in(server.try_ask("SELECT pg_catalog.concat_ws('  ', type, pg_catalog.array_to_string(database, ','), pg_catalog.array_to_string(user_name, ','),"
                                    " NULLIF(pg_catalog.concat_ws(' ', address, netmask), ''), auth_method,"
                                    " (SELECT o FROM pg_catalog.unnest(options) o WHERE o LIKE 'map=%' LIMIT 1)) AS line FROM pg_catalog.pg_hba_file_rules"
-                                   " WHERE type IS NOT NULL AND 'replication' <> ALL (database) AND user_name <> ARRAY[$1]",
+                                   " WHERE type IS NOT NULL AND database <> '{replication}' AND user_name <> ARRAY[$1]",
                                    {members_role}));
 }
 
@@ -214,15 +214,11 @@ Settings missing_settings(const LocalServer &server, Settings settings) {
     return settings;
 }
 
-std::string without_secret(const std::string &name, const std::string &value) {
-    static const std::regex secret("(pass|password|secret|token|key) *=|://[^/@]*:[^/@]*@", std::regex::icase);
-    return std::regex_search(name + "=" + value, secret) ? "..." : value;
-}
-
 std::string listed(const Settings &settings) {
+    static const std::regex secret("(pass|password|secret|token|key) *=|://[^/@]*:[^/@]*@", std::regex::icase);
     std::string text;
     for (const auto &[name, value] : settings)
-        text += "\n    " + name + " = " + without_secret(name, value);
+        text += "\n    " + name + " = " + (std::regex_search(value, secret) ? "..." : value);
     return text;
 }
 

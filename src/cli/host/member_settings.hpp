@@ -52,7 +52,6 @@ std::string password_in(std::string text); // of such a file; empty: there is no
 
 // Those that the server's files do not say already.
 Settings missing_settings(const LocalServer &server, Settings settings);
-std::string without_secret(const std::string &name, const std::string &value);
 std::string listed(const Settings &settings);                               // for a screen, each in a line; no secrets
 void write_configuration(const std::string &file, const std::string &text); // keeps its owner and mode
 // Throws Failure unless the server's user can write or create this file or directory.

@@ -90,7 +90,8 @@ std::string commands_for_boot(const LocalServer &server) {
 void let_start_at_boot(const LocalServer &server) {
     if (start_mode(server) != "auto")
         write_configuration(start_file(server), "auto\n");
-    require_systemctl({"enable", unit_to_enable(server)});
+    if (!has_unit_file_state(unit_to_enable(server), "enabled"))
+        require_systemctl({"enable", unit_to_enable(server)});
 }
 
 std::vector<Failure> unit_problems(const LocalServer &server) {

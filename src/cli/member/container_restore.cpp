@@ -194,8 +194,9 @@ void wait_while_volume_is_stale(const ContainerBackups &backups, const LocalServ
         return;
     std::cerr << "waiting: the backups have WAL file " << archived
               << ", which is newer than this volume, and no other member runs\n"
-              << "HINT:  Start the other members. If all volumes are old copies, empty them, and set "
-              << restore_variable << ". To continue from the old data, choose a new name with --stanza.\n";
+              << "HINT:  Start the other members. If the last primary's volume is lost, or all volumes are old copies, "
+                 "empty them, and set "
+              << restore_variable << ". To continue without that WAL, choose a new name with --stanza.\n";
     while (!has_company())
         os::wait_a_second();
 }

@@ -136,12 +136,6 @@ ReachedPrimary reach_other_primary(const HostMember &member) {
     return primary;
 }
 
-ReachedPrimary primary_that_can_spare(const HostMember &member) {
-    ReachedPrimary primary = reach_other_primary(member);
-    check_majority_without(member.name(), primary.session.ask("SELECT * FROM " + primary.schema + "ha_members"));
-    return primary;
-}
-
 void check_configuration_found(const LocalServer &server, const std::string &alternative) {
     if (!server.exists() && os::exists(server.directory + "/PG_VERSION"))
         throw Failure("\"" + server.directory + "\" has data, but there is no \"" + server.config_file + "\"",

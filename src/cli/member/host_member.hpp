@@ -49,9 +49,6 @@ void check_majority_without(const std::string &name, const Answer &members);
 
 ReachedPrimary reach_other_primary(const HostMember &member); // throws Failure if this member is the primary
 
-// Call this right before a stop, with the CommandLock: the member may have been elected, or another one lost.
-ReachedPrimary primary_that_can_spare(const HostMember &member);
-
 // Throws Failure if the server has data, but its configuration file is not where pg_hactl looks. Every setting would
 // then appear to be unset. `alternative` is the hint for a server that is not one of Debian's clusters.
 void check_configuration_found(const LocalServer &server, const std::string &alternative);

@@ -232,7 +232,8 @@ void leave_as_standby(const LocalServer &server, const std::optional<HostMember>
             wait_for_recovery(server, is_primary);
             if (is_primary) {
                 lock.hold();
-                primary_that_can_spare(member.value());
+                reach_other_primary(member.value());
+                check_cluster_can_spare(member.value());
             }
             if (has_postmaster(server))
                 undo.stop_server(server);

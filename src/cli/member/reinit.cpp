@@ -195,17 +195,6 @@ void run_rejoin_helper(const HostMember &member) {
     check_outcome(member);
 }
 
-// The other commands see a stopped voter, so the lock does not have to last for the copy.
-ReachedPrimary stop_if_spare(const HostMember &member, const Steps &steps) {
-    CommandLock lock("reinit", [&member] { return reach_primary(member).session; });
-    if (!steps.only_say() && has_postmaster(member.server))
-        lock.hold();
-    ReachedPrimary primary = primary_that_can_spare(member);
-    if (has_postmaster(member.server) || !member.server.unit().empty())
-        steps.take("stop " + member.server.name(), [&] { stop_host_server(member.server); });
-    return primary;
-}
-
 // For the steps after the stop, whose own hints do not mention it.
 void run_after_stop(const LocalServer &server, const std::function<void()> &work) {
     try {
@@ -218,6 +207,19 @@ void run_after_stop(const LocalServer &server, const std::function<void()> &work
     } catch (const os::Stopped &) {
         throw Failure("interrupted", "The server may be stopped. Run the same command again to finish the copy.");
     }
+}
+
+// The other commands see a stopped voter, so the lock does not have to last for the copy.
+ReachedPrimary stop_if_spare(const HostMember &member, const Steps &steps) {
+    CommandLock lock("reinit", [&member] { return reach_primary(member).session; });
+    if (!steps.only_say() && has_postmaster(member.server))
+        lock.hold();
+    ReachedPrimary primary = reach_other_primary(member); // it may have been elected during the prompt
+    check_majority_without(member.name(), primary.session.ask("SELECT * FROM " + primary.schema + "ha_members"));
+    if (has_postmaster(member.server) || !member.server.unit().empty())
+        steps.take("stop " + member.server.name(),
+                   [&] { run_after_stop(member.server, [&] { stop_host_server(member.server); }); });
+    return primary;
 }
 
 void copy_from_primary(const HostMember &member, const ReachedPrimary &primary) {

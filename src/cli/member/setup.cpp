@@ -117,7 +117,10 @@ void see_to_unit(const Steps &steps, const LocalServer &server) {
         return;
     if (!comes_back(server))
         steps.take("let systemd start " + server.unit() + " again after a crash", [&] { let_come_back(server); });
-    if (const std::string commands = commands_for_boot(server); !commands.empty())
+    const std::vector<Failure> problems = unit_problems(server); // of a server that is a member already
+    for (const Failure &problem : problems)
+        std::cerr << "WARNING:  " << problem.what() << "\nHINT:  " << problem.hint() << "\n";
+    if (const std::string commands = commands_for_boot(server); !commands.empty() && problems.empty())
         steps.take("let systemd start " + server.unit() + " at boot: " + commands, [&] { let_start_at_boot(server); });
 }
 

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "shared_config.hpp"
 
+#include "cli/host/reach.hpp"
 #include "client/failure.hpp"
 #include "client/wait.hpp"
 #include "member_traces.hpp"
 #include "os/files.hpp"
 #include "server_settings.hpp"
 
+#include <algorithm>
 #include <iostream>
 #include <regex>
 #include <sstream>
@@ -29,10 +31,6 @@ bool is_shareable(const std::string &name) {
                                     "ssl_passphrase.*|[^.]*(file|_dir|_directory)");
     return !describes_member(name) && !std::regex_match(name, of_host);
 }
-
-constexpr const char *rules_for_other_hosts =
-    "SELECT FROM pg_hba_file_rules WHERE address !~ '^(127[.]|::1$|localhost$)'"
-    " AND 'replication' <> ALL (database) AND user_name <> ARRAY[$1]";
 
 struct SharedContent {
     Settings settings{};
@@ -124,7 +122,7 @@ void copy_configuration(const LocalServer &server) {
     for (std::size_t row = 0; row < settings.rows(); row++)
         if (is_shareable(settings.text(row, "name")))
             content.settings[settings.text(row, "name")] = settings.text(row, "setting");
-    if (session.ask(rules_for_other_hosts, {members_role}).rows() > 0)
+    if (can_share_rules(server))
         read_rules(server, content);
     if (!store_content(session, content, false).empty()) {
         content = acceptable_part(session, content);
@@ -152,7 +150,7 @@ bool is_alone_and_unconfigured(Session &member) {
 bool describes_member(const std::string &name) {
     static const std::regex names(
         "(pg_ha[.]|primary_|recovery_target|bonjour).*|data_directory|(config|hba|ident|external_pid)_file|"
-        "listen_addresses|port|unix_socket_directories|cluster_name|syslog_ident|dynamic_shared_memory_type|"
+        "listen_addresses|port|cluster_name|syslog_ident|dynamic_shared_memory_type|"
         "synchronous_standby_names|synchronized_standby_slots|shared_preload_libraries|"
         "max_(connections|worker_processes|wal_senders|prepared_transactions|locks_per_transaction)");
     return std::regex_match(name, names);
@@ -163,9 +161,16 @@ bool has_configuration_outside(const LocalServer &server) {
     return !server.config_file.starts_with(inside) || !server.setting("hba_file").value_or(inside).starts_with(inside);
 }
 
+bool has_rules_for_other_hosts(const HbaRules &rules) {
+    return std::ranges::any_of(rules_for_clients(rules, members_role), [](const HbaRule &rule) {
+        return rule.type != "local" && !is_loopback(rule.address.substr(0, rule.address.find('/')));
+    });
+}
+
 bool can_share_rules(const LocalServer &server) {
     SharedContent content;
-    return read_rules(server, content);
+    return has_rules_for_other_hosts(read_hba_rules(server.setting("hba_file").value_or(""))) &&
+           read_rules(server, content);
 }
 
 void share_configuration(const Steps &steps, const LocalServer &server) {

@@ -14,7 +14,10 @@ namespace pg_ha::cli {
 bool describes_member(const std::string &name);
 
 bool has_configuration_outside(const LocalServer &server); // of its data directory
-bool can_share_rules(const LocalServer &server);           // not if they include other files
+
+// The lines for TCP are shared if there are such rules, and if they include no other files.
+bool has_rules_for_other_hosts(const HbaRules &rules);
+bool can_share_rules(const LocalServer &server);
 
 // The server is a running member, except in a dry run. What the cluster refuses is left out, with a warning.
 void share_configuration(const Steps &steps, const LocalServer &server);

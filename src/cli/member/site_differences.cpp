@@ -49,7 +49,8 @@ Settings settings_in_files(const LocalServer &server) {
 std::string shown_value(const Settings &settings, const std::string &name) {
     if (!settings.contains(name))
         return "not set";
-    return name.ends_with("_command") ? "a command" : "'" + without_secret(name, settings.at(name)) + "'";
+    const bool may_be_secret = name.ends_with("_command") || name.find('.') != std::string::npos;
+    return may_be_secret ? "set to a hidden value" : "'" + settings.at(name) + "'";
 }
 
 // Both hosts' values of the settings in which they differ.
@@ -95,6 +96,8 @@ Settings warn_of_settings(const LocalServer &host, NewServer &server, const std:
     warn_of_lines("these settings of this host lose their effect",
                   differing_values(before, ", and will be ", replacing, ""),
                   "To keep a value for some clients, use ALTER ROLE ... SET on the primary.");
+    if (server.options.settings.contains("unix_socket_directories")) // the user has chosen it for this host
+        theirs["unix_socket_directories"] = after["unix_socket_directories"];
     warn_of_lines("these settings will differ from those of " + source,
                   differing_values(after, " here, and ", theirs, " there"),
                   "Clients see the values of the current primary. \"pg_hactl config set\" sets one on all members.");
@@ -118,6 +121,8 @@ void warn_of_other_archiver(Settings settings) {
 void warn_of_certificates(const LocalServer &host, NewServer &server, const std::string &source) {
     Session &session = *server.source.session;
     const ServerTls theirs = tls_of(session, session.conninfo().get("host"));
+    if (!theirs.facts && session.value("SHOW ssl") == "on")
+        std::cerr << "WARNING:  the members' login uses no TLS, so the certificates were not compared\n";
     if (!theirs.facts)
         return;
     const std::string address = server.settings.node().peer.host;
@@ -128,7 +133,7 @@ void warn_of_certificates(const LocalServer &host, NewServer &server, const std:
     std::string lines;
     for (const TlsDifference &difference : tls_differences(own, theirs, source))
         lines += "\n    " + difference.text;
-    warn_of_lines("this server will not serve the same TLS clients as " + source, lines,
+    warn_of_lines("this server may not serve the same TLS clients as " + source, lines,
                   "Keys are never copied. Install this host's files, name them in its configuration, and reload.");
 }
 
@@ -164,7 +169,8 @@ void warn_of_rules(const LocalServer &host, Session &session, const std::string 
     if (theirs.empty())
         return;
     HbaRules first;
-    if (!session.value("SELECT current_setting('pg_ha.config_version', true)").empty())
+    if (!session.value("SELECT current_setting('pg_ha.config_version', true)").empty() &&
+        has_rules_for_other_hosts(theirs))
         std::ranges::remove_copy_if(theirs, std::back_inserter(first), is_local_rule);
     std::string hidden;
     HbaRules effective;
@@ -199,8 +205,11 @@ void warn_of_what_stays(const LocalServer &server, bool shares) {
         HbaRules rules = own_client_rules(server, members_role);
         if (can_share_rules(server))
             std::erase_if(rules, std::not_fn(is_local_rule));
-        lines += lines_not_in(rules, {{"local", {"all"}, {"postgres"}, "", "peer", {}}, // Debian's on each host
-                                      {"local", {"all"}, {"all"}, "", "peer", {}}});
+        const HbaRules of_debian = {{"local", {"all"}, {"postgres"}, "", "peer", {}},
+                                    {"local", {"all"}, {"all"}, "", "peer", {}},
+                                    {"host", {"all"}, {"all"}, "127.0.0.1/32", "scram-sha-256", {}},
+                                    {"host", {"all"}, {"all"}, "::1/128", "scram-sha-256", {}}};
+        lines += lines_not_in(rules, of_debian);
     }
     warn_of_lines("these are not copied to other members", lines,
                   "Provide them on each host. \"pg_hactl join --dry-run\" there lists what still differs.");

@@ -7,19 +7,31 @@
 #include "os/files.hpp"
 #include "os/process.hpp"
 
+#include <iostream>
+
 namespace pg_ha::cli {
+
+namespace {
+
+// Ctrl-C also ends a program that `work` runs, which then looks like a failure.
+void run_interruptible(const std::function<void()> &work) try { work(); } catch (const Failure &) {
+    os::leave_if_stopped();
+    throw;
+}
+
+} // namespace
 
 void Undo::on_failure_of(const std::function<void()> &body) {
     try {
-        body();
+        run_interruptible(body);
     } catch (const Failure &failure) {
         throw Failure(failure.what() + run(), failure.hint(), failure.status(), failure.sqlstate());
     } catch (const std::exception &error) {
         throw Failure(error.what() + run());
     } catch (const os::Stopped &) {
-        if (stopped_ == nullptr)
-            throw;
-        throw Failure("interrupted" + run());
+        if (stopped_ != nullptr)
+            std::cerr << run() << ".\n";
+        throw;
     }
 }
 
@@ -28,22 +40,17 @@ void Undo::stop_server(const LocalServer &server) {
     stop_host_server(server);
 }
 
-// Ctrl-C also ends the program that starts the server, which then looks like a failure.
 void Undo::start_server() {
     const LocalServer &server = *stopped_;
     try {
-        try {
-            control(server, "start");
-        } catch (const Failure &) {
-            os::leave_if_stopped();
-            throw;
-        }
+        run_interruptible([&server] { control(server, "start"); });
     } catch (const os::Stopped &) {
         commit();
         os::forget_stop();
         stop_host_server(server);
         control(server, "start");
-        throw Failure("interrupted", server.name() + " runs with its new settings. Run the same command again.");
+        std::cerr << server.name() << " runs with its new settings. Run the same command again.\n";
+        throw;
     }
     commit();
 }
@@ -68,6 +75,7 @@ void Undo::keep_absent(const std::string &path) {
 std::string Undo::run() {
     if (actions_.empty() && stopped_ == nullptr)
         return "";
+    std::string still_stopped = stopped_ == nullptr ? "" : "\n" + stopped_->name() + " may still be stopped";
     try {
         if (stopped_ != nullptr) {
             os::forget_stop();
@@ -81,9 +89,9 @@ std::string Undo::run() {
         control(*stopped_, "start");
         return "\nThe changes have been undone, and " + stopped_->name() + " runs again";
     } catch (const os::Stopped &) {
-        return stopped_ == nullptr ? "" : "\n" + stopped_->name() + " may still be stopped";
+        return still_stopped;
     } catch (const std::exception &error) {
-        return std::string("\nNot all changes could be undone: ") + error.what();
+        return std::string("\nNot all changes could be undone: ") + error.what() + still_stopped;
     }
 }
 

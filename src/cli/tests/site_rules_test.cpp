@@ -173,6 +173,7 @@ TEST(SiteRules, NamesTheLinesOfAHostThatTheClusterPreempts) {
     };
     EXPECT_EQ(effect_on_last("host all all all reject", "host all ann 10.0.0.0/8 md5"), "total");
     EXPECT_EQ(effect_on_last("host all all all md5", "host all ann all reject"), "total");
+    EXPECT_EQ(effect_on_last("host all all all ldap ldapserver=a", "host all ann all ldap ldapserver=b"), "total");
     EXPECT_EQ(effect_on_last("host all all 0.0.0.0/0 reject", "host all ann samenet md5"), "partial");
     EXPECT_EQ(effect_on_last("host all ann all md5\nhost all all all reject", "host all ann 10.0.0.0/8 md5"), "none");
     EXPECT_EQ(effect_on_last("host all bob all reject", "host all bob all reject\nhost all all all md5"), "none");
@@ -189,13 +190,19 @@ TEST(SiteRules, ComparesWhatCertificatesMeanForClients) {
     ServerTls primary = {of_shop, true, true, false};
     const auto differing = [&primary](const ClientTls &facts, bool has_list) {
         std::string names;
-        for (const TlsDifference &difference : tls_differences({facts, has_list}, primary, "db1"))
+        for (const TlsDifference &difference : tls_differences({facts, has_list, false, false, "db2"}, primary, "db1"))
             names += difference.setting + (difference.is_certain ? "!" : "?");
         return names;
     };
     EXPECT_EQ(differing({"/CN=shop", "other", true, {"/CN=more", "/CN=shop"}, {}}, true), "");
     EXPECT_EQ(differing({"/CN=shop", "key", false, {"/CN=shop"}, {}}, true), "ssl_cert_file!");
     EXPECT_EQ(differing({}, false), "ssl_cert_file!ssl_ca_file!ssl_crl_file!");
+    primary = {ClientTls{"/CN=shop", "key", false, {}, {}, {"db1.shop.test", "rw.shop.test"}}, false, false, false,
+               "db1"};
+    EXPECT_EQ(differing({"/CN=shop", "other", false, {}, {}, {"db2.shop.test", "rw.shop.test"}}, false), "");
+    EXPECT_EQ(differing({"/CN=shop", "other", false, {}, {}, {"*.shop.test"}}, false), "");
+    EXPECT_EQ(differing({"/CN=shop", "other", false, {}, {}, {"db2.shop.test"}}, false), "ssl_cert_file?");
+    EXPECT_EQ(differing(primary.facts.value_or(of_shop), false), "ssl_cert_file?");
     primary = {ClientTls{"", "key", true, {"/CN=shop"}, {}}, true, false, false};
     EXPECT_EQ(differing({}, false), "ssl_cert_file?");
     primary.has_default_certificate = true;
