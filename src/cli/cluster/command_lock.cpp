@@ -32,7 +32,9 @@ CommandLock::CommandLock(std::string command, std::function<Session()> connect_t
     : command_(std::move(command)), connect_to_primary_(std::move(connect_to_primary)) {}
 
 CommandLock::CommandLock(std::string command, Cluster &cluster)
-    : CommandLock(std::move(command), [&cluster] { return cluster.primary().session; }) {}
+    : CommandLock(std::move(command), [&cluster] { return cluster.primary().session; }) {
+    has_seen_primary_ = true;
+}
 
 bool CommandLock::is_held() {
     try {
@@ -42,43 +44,38 @@ bool CommandLock::is_held() {
     }
 }
 
-// Returns why the lock was not taken, or an empty text.
-std::string CommandLock::try_to_take() {
-    try {
-        Session primary = connect_to_primary_();
-        primary.set_answer_timeout(lock_answer_timeout);
-        const Answer taken = primary.ask(take_command_lock, {command_lock_key, "pg_hactl " + command_});
-        has_seen_primary_ = true;
-        const auto holders = primary.try_ask(other_lock_holder, {command_lock_key});
-        const std::string other = holders ? holders->text(0, "holder") : "";
-        if (!taken.is_true(0, "is_taken") || !other.empty())
-            return "another command is changing the cluster" + (other.empty() ? "" : ": " + other);
-        holder_.emplace(std::move(primary));
-        return "";
-    } catch (const Failure &failure) {
-        if (!has_seen_primary_)
-            throw;
-        return failure.what();
-    }
+void CommandLock::take() {
+    Session primary = connect_to_primary_();
+    primary.set_answer_timeout(lock_answer_timeout);
+    const Answer taken = primary.ask(take_command_lock, {command_lock_key, "pg_hactl " + command_});
+    has_seen_primary_ = true;
+    const auto holders = primary.try_ask(other_lock_holder, {command_lock_key});
+    const std::string other = holders ? holders->text(0, "holder") : "";
+    if (!taken.is_true(0, "is_taken") || !other.empty())
+        throw Failure("another command is changing the cluster" + (other.empty() ? "" : ": " + other),
+                      "Run the same command again when the other one has ended.", exit_failed,
+                      std::string(sqlstate::lock_not_available));
+    holder_.emplace(std::move(primary));
 }
 
 bool CommandLock::hold(std::chrono::seconds timeout) {
     if (is_held())
         return false;
     holder_.reset();
+    const auto deadline = std::chrono::steady_clock::now() + timeout;
     std::string reason;
-    const auto is_taken = [&] {
-        const std::string found = try_to_take();
-        if (found.empty())
-            return true;
-        if (found != reason && timeout.count() > 0)
-            std::cout << "waiting: " << found << std::endl;
-        reason = found;
-        return false;
-    };
-    if (!poll_until(timeout, is_taken))
-        throw Failure(reason, "Run the same command again when the other one has ended.", exit_failed,
-                      std::string(sqlstate::lock_not_available));
+    (void)poll_until(no_timeout, [&] {
+        try {
+            take();
+        } catch (const Failure &failure) {
+            if (!has_seen_primary_ || std::chrono::steady_clock::now() >= deadline)
+                throw;
+            if (reason != failure.what())
+                std::cout << "waiting: " << failure.what() << std::endl;
+            reason = failure.what();
+        }
+        return holder_.has_value();
+    });
     return !reason.empty();
 }
 

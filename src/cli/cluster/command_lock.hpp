@@ -19,16 +19,17 @@ class CommandLock {
 public:
     // `command` is the subcommand's name, which the other commands print.
     CommandLock(std::string command, std::function<Session()> connect_to_primary);
+
+    // For a command that has just seen a primary.
     CommandLock(std::string command, Cluster &cluster);
 
-    // Returns whether it had to wait for another command. Throws Failure after the timeout, and at once if its first
-    // attempt ever finds no primary.
+    // Returns whether it had to wait. Throws Failure after the timeout, and at once if it has never seen a primary.
     bool hold(std::chrono::seconds timeout = command_lock_timeout);
 
     bool is_held();
 
 private:
-    std::string try_to_take();
+    void take();
 
     std::string command_;
     std::function<Session()> connect_to_primary_;

@@ -408,6 +408,8 @@ int run_leave(const LeaveOptions &options) {
         return exit_done;
     const std::vector<std::string> files = kept_traces(server, state_directory, secret_file);
     kept.insert(kept.begin(), files.begin(), files.end());
+    if (!server.unit().empty() && commands_for_boot(server).empty())
+        kept.emplace_back("its start at boot, in /etc/systemd/system/multi-user.target.wants");
     report_what_is_left(server, kept, options.local_only);
     return exit_done;
 }
