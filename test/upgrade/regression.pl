@@ -37,10 +37,8 @@ sub create_regression_database {
     my $passed = () = $text =~ /[.]{3} ok|^ok \d+/mg;
     cmp_ok($passed, '>', 150, "$passed regression tests have passed") or $cluster->give_up($text);
 
-    # Without the versions of its columns, the row of an altered composite type is unreadable.
     $cluster->psql('london', 'regression', <<'END');
 UPDATE pg_proc SET probin = regexp_replace(probin, '^/.*/', '$libdir/') WHERE probin ~ '^/';
-TRUNCATE test_tbl3;
 END
 
     # PostgreSQL itself cannot upgrade these.
@@ -48,7 +46,20 @@ END
 ALTER TABLE tab_core_types DROP COLUMN aclitem;
 DROP TABLE gtest_normal_child, gtest_normal_child2;
 END
-    return $cluster->drop_column_versions('london', 'regression');
+    $cluster->drop_column_versions('london', 'regression');
+
+    # Without the versions of its columns, the row of an altered composite type is unreadable.
+    return $cluster->psql('london', 'regression', <<'END');
+DO $$ DECLARE name regclass; BEGIN
+    FOR name IN SELECT oid FROM pg_class WHERE relkind = 'r' AND oid >= 16384 LOOP
+        BEGIN
+            EXECUTE format('SELECT count(whole::text) FROM ONLY %s whole', name);
+        EXCEPTION WHEN OTHERS THEN
+            EXECUTE format('TRUNCATE %s', name);
+        END;
+    END LOOP;
+END $$
+END
 }
 
 # All that may differ, which is PostgreSQL's own doing.
