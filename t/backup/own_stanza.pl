@@ -21,7 +21,8 @@ is($cluster->wait_whole, 'paris', 'a new timeline begins');
 my @setup = (qw(backup setup --keep-full 2 --repository), $repository);
 sub restore_command_on_rome {
     my ($value) = @_;
-    $cluster->sql('rome', $_) for 'ALTER SYSTEM SET restore_command = ' . ($value || 'DEFAULT'), 'SELECT pg_reload_conf()';
+    $cluster->sql('rome', $_)
+        for 'ALTER SYSTEM SET restore_command = ' . ($value || 'DEFAULT'), 'SELECT pg_reload_conf()';
     return $cluster->poll('rome', 'SHOW restore_command', $value, 'rome has reloaded');
 }
 restore_command_on_rome('false');

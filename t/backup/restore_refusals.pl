@@ -105,7 +105,8 @@ $cluster->sql('london', q{SELECT ha_unfence('paris')});
 
 # -- a running server that would not start again
 for my $case ([ 'node.conf', "shared_preload_libraries = 'pg_ha, removed'", qr{"removed" .* is not installed} ],
-    [ 'node.conf', 'ssl = on', qr{ssl_cert_file .* cannot be read} ], [ 'pg_hba.conf', 'typo', qr{would not start} ])
+    [ 'node.conf', 'ssl = on', qr{2 reasons.*ssl_cert_file .* cannot be read.*ssl_key_file}s ],
+    [ 'pg_hba.conf', 'typo', qr{would not start} ])
 {
     my ($file, $line, $pattern) = @$case;
     my $text = PgHaCluster::read_file("$dir/rome/$file");

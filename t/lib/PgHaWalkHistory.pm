@@ -44,7 +44,8 @@ printf '%s\n' "wal_log_hints = 'on'" "recovery_target = ''" "recovery_target_tim
 printf '%s\n' '[Service]' Type=oneshot RemainAfterExit=yes KillMode=process User=postgres \
     "ExecStart=/usr/lib/postgresql/$major/bin/pg_ctl start -D $data -l /var/log/postgresql/patroni.log \
         -o '--config-file=$PWD/postgresql.conf --port=5432 --wal_log_hints=on'" \
-    '[Install]' WantedBy=multi-user.target | tee /etc/systemd/system/patroni.service >/etc/systemd/system/patroni@.service
+    '[Install]' WantedBy=multi-user.target |
+    tee /etc/systemd/system/patroni.service >/etc/systemd/system/patroni@.service
 systemctl enable --now patroni@$major-main
 END
 

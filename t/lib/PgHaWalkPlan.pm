@@ -166,7 +166,7 @@ sub generate {
     my ($seed, $length, @without) = @_;
     my ($model, $draws, @list) = (start(), 0);
     my $below = sub { unpack('N', md5("$seed " . $draws++)) % $_[0] };
-    for my $name ($below->(4) == 0 ? () : reverse grep { /^site-/ } names()) {
+    for my $name (is_among('site', @without) || $below->(4) == 0 ? () : reverse grep { /^site-/ } names()) {
         next if $below->(2) == 0 || !is_possible($model, $name) || is_among($name, @without);
         push @list, $name;
         apply($model, $name);

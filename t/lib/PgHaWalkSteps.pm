@@ -202,6 +202,7 @@ sub restore {
     my $mark = $choose->(grep { $_->{epoch} >= $from } @{ $site->{marks} })
         // { time => 'latest', rows => [ $site->rows->owed ] };
     $site->rows->announce_loss(@{ $mark->{rows} });
+    delete $site->{old_standby};    # it has the abandoned WAL, so its host is installed again
     my $after = sub {
         $site->must_run('witness', copy_secret_command($site) . ' && systemctl restart pg_ha_witness')
             if $site->model->{witness};

@@ -62,7 +62,7 @@ $site->{servers} = ['db1'];
 
 # -- its standby
 $output = next_step('db2');
-like($output, qr/host all analyst all scram-sha-256, after: host all all all reject/, 'join names a rule that it hides');
+like($output, qr/host all analyst all scram-sha-256, after: host all all all reject/, 'join names a hidden rule');
 like($output, qr/temp_buffers is '64MB', and will be '9MB'/, '... and a setting that it replaces');
 unlike($output, qr/pg_drop_replication_slot/, 'a dry run does not give up the slot');
 unlike($output, qr/TLS clients|archive_command|will differ/, 'control: the standby lacks nothing');

@@ -16,12 +16,14 @@ use Test::More;
 PgHaBackup::skip_without_pgbackrest();
 if (my $reason = PgHaDebianHosts::unavailable()) { plan skip_all => $reason; }
 
-my %lengths = (61 => 3, 321 => 6);    # by seed
+# By seed, the length and the steps to leave out.
+my @plain = qw(site pair protocol reboot);
+my %walks = (61 => [ 3, @plain ], 321 => [ 6, @plain ], 187 => [2]);
 
 my $hosts = PgHaDebianHosts->new(limit => 1800);
 
-for my $seed (sort keys %lengths) {
-    my @steps = PgHaWalkPlan::generate($seed, $lengths{$seed}, 'upgrade');
+for my $seed (sort keys %walks) {
+    my @steps = PgHaWalkPlan::generate($seed, @{ $walks{$seed} }, 'upgrade');
     my $logs = "$ENV{PG_HA_TMP}/seed-$seed";
     my $walk = PgHaWalk->new(hosts => $hosts, directory => $logs, on_step => sub { note(@_) });
     my $finding = $walk->run(@steps)->{finding};

@@ -50,7 +50,7 @@ std::string shown_value(const Settings &settings, const std::string &name) {
     if (!settings.contains(name))
         return "not set";
     const bool may_be_secret = name.ends_with("_command") || name.find('.') != std::string::npos;
-    return may_be_secret ? "set to a hidden value" : "'" + settings.at(name) + "'";
+    return may_be_secret ? "set" : "'" + settings.at(name) + "'";
 }
 
 // Both hosts' values of the settings in which they differ.
@@ -61,9 +61,13 @@ std::string differing_values(const Settings &first, const std::string &between, 
     std::string lines;
     for (const auto &[name, value] : all) {
         const bool is_equal = first.contains(name) && second.contains(name) && second.at(name) == value;
-        if (!is_equal && !describes_member(name) && !is_tls_path(name))
-            lines.append("\n    ").append(name).append(" is ").append(shown_value(first, name)).append(between) +=
-                shown_value(second, name) + after;
+        if (is_equal || describes_member(name) || is_tls_path(name))
+            continue;
+        const std::string one = shown_value(first, name);
+        const std::string other = shown_value(second, name);
+        lines += "\n    " + name;
+        if (one != other)
+            lines.append(" is ").append(one).append(between).append(other).append(after);
     }
     return lines;
 }
@@ -197,7 +201,7 @@ void warn_of_what_stays(const LocalServer &server, bool shares) {
     for (const auto &[name, value] : settings)
         if (names_host_file(name) && !value.empty() && value.find("/ssl-cert-snakeoil.") == std::string::npos &&
             (shares || value.starts_with('/')))
-            lines += "\n    " + name + " = " + shown_value(settings, name);
+            lines += "\n    " + name + " is " + shown_value(settings, name);
     for (const char *name : {"archive_command", "restore_command"})
         if (!is_our_command(settings[name]))
             lines += std::string("\n    the programs, configuration and storage of ") + name;
