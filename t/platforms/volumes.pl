@@ -124,7 +124,7 @@ sub required_rows {
 # The hosts that must serve: those of a surviving or a new cluster.
 sub expected_hosts {
     my ($case) = @_;
-    return if has_stale_majority($case) && shows_staleness($case) && "@$case{@names}" !~ /current/;
+    return if has_stale_majority($case) && shows_staleness($case) && "@$case{@names}" !~ /current|snapshot/;
     my @empty = grep { $case->{$_} eq 'empty' } @names;
     for my $cluster (qw(ours other)) {
         my @members = grep { ($cluster_of{ $case->{$_} } // '') eq $cluster } @names;

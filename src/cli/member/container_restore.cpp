@@ -4,12 +4,9 @@
 #include "cli/backup/catalog.hpp"
 #include "cli/backup/pgbackrest.hpp"
 #include "cli/backup/staging.hpp"
-#include "cli/backup/stored_segment.hpp"
-#include "cli/backup/stored_wal.hpp"
 #include "cli/host/reach.hpp"
 #include "driver/state_file.hpp"
 #include "member/control_data.hpp"
-#include "member/wal_files.hpp"
 #include "os/files.hpp"
 #include "os/process.hpp"
 #include "os/user_text.hpp"
@@ -98,34 +95,20 @@ bool has_attached(const LocalServer &server, const Repository &repository) {
     return attached && attached->has_stanza_of(repository);
 }
 
-// A server keeps each WAL file until a later checkpoint, so the member that has archived `segment` passes this test.
-bool volume_reaches(const LocalServer &server, const ControlData &control, const std::string &segment,
-                    StoredWal stored) {
-    if (segment <
-        segment_name({control.redo.timeline, raw(control.redo.lsn) / control.segment_bytes}, control.segment_bytes))
-        return true;
-    const std::string bytes = os::read_text(server.directory + "/pg_wal/" + segment);
-    return has_checksum_of(stored.path_of(segment),
-                           {reinterpret_cast<const unsigned char *>(bytes.data()), bytes.size()});
-}
-
-// Returns the archive's newest WAL file if the volume lacks it. An outage of the repository must not keep a cluster
-// from starting, so it gives only a warning.
-std::string archived_wal_beyond_volume(const ContainerBackups &backups, const LocalServer &server) {
+// Returns 0 if it is unknown, because an outage of the repository must not keep a cluster from starting.
+std::uint64_t archived_timeline_of(const ContainerBackups &backups, const LocalServer &server) {
     try {
         const Repository repository = staged_from_options(backups, server);
         const Staging staging(repository);
         const RepositoryInfo info = parse_info(run_pgbackrest(
             repository, {.command = "info", .arguments = {"--output=json"}, .timeout = stale_check_timeout}));
-        const ControlData control = read_control_data(program_directory(), server.directory);
-        if (info.system_identifier != control.system_identifier ||
-            volume_reaches(server, control, info.newest_wal, StoredWal(repository, info)))
-            return "";
-        return info.newest_wal;
+        if (info.system_identifier != read_control_data(program_directory(), server.directory).system_identifier)
+            return 0;
+        return std::strtoull(info.newest_wal.substr(0, timeline_digits).c_str(), nullptr, 16);
     } catch (const std::runtime_error &error) {
         std::cerr << "WARNING:  could not check whether the backups are newer than this volume: " << error.what()
                   << "\n";
-        return "";
+        return 0;
     }
 }
 
@@ -188,15 +171,13 @@ void wait_while_volume_is_stale(const ContainerBackups &backups, const LocalServ
     // A server that is not a member yet takes part in no election.
     if (view.condition != StateCondition::valid || view.state.configuration.members.empty() || has_company())
         return;
-    const std::string archived = archived_wal_beyond_volume(backups, server);
-    // A restored cluster has a later timeline than the archive, and may not have finished a checkpoint on it.
-    if (archived.empty() || std::stoull(archived.substr(0, timeline_digits), nullptr, 16) < raw(view.state.term))
+    const std::uint64_t archived = archived_timeline_of(backups, server);
+    if (archived <= raw(view.state.term))
         return;
-    std::cerr << "waiting: the backups have WAL file " << archived
+    std::cerr << "waiting: the backups have timeline " << archived
               << ", which is newer than this volume, and no other member runs\n"
-              << "HINT:  Start the other members. If the last primary's volume is lost, or all volumes are old copies, "
-                 "empty them, and set "
-              << restore_variable << ". To continue without that WAL, choose a new name with --stanza.\n";
+              << "HINT:  Start the other members. If all volumes are old copies, empty them, and set "
+              << restore_variable << ". To continue from the old data, choose a new name with --stanza.\n";
     while (!has_company())
         os::wait_a_second();
 }
