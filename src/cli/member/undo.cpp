@@ -14,9 +14,13 @@ namespace pg_ha::cli {
 namespace {
 
 // Ctrl-C also ends a program that `work` runs, which then looks like a failure.
-void run_interruptible(const std::function<void()> &work) try { work(); } catch (const Failure &) {
-    os::leave_if_stopped();
-    throw;
+void run_interruptible(const std::function<void()> &work) {
+    try {
+        work();
+    } catch (const Failure &) {
+        os::leave_if_stopped();
+        throw;
+    }
 }
 
 } // namespace
