@@ -4,8 +4,9 @@
 // catalog or a column of a later PostgreSQL needs no code.
 #include "schema_comparison.hpp"
 
+#include "os/descriptor.hpp"
+
 #include <algorithm>
-#include <boost/crc.hpp>
 #include <iomanip>
 #include <numeric>
 #include <set>
@@ -388,10 +389,8 @@ std::vector<std::string> SchemaComparison::differences(const RestoredSchema &res
 }
 
 std::string difference_id(const std::string &line) {
-    boost::crc_32_type sum;
-    sum.process_bytes(line.data(), line.size());
     std::ostringstream id;
-    id << std::hex << std::setfill('0') << std::setw(8) << sum.checksum();
+    id << std::hex << std::setfill('0') << std::setw(8) << crc32c(0, line.data(), line.size());
     return id.str();
 }
 
