@@ -107,7 +107,7 @@ void begin_answer() {
 void note_message_sent(char type, std::string_view body) {
     AnswerSoFar &answer = answer_so_far;
     const bool is_report = type == routing::message_type;
-    if (type == 'N' || type == 'A' || (is_report && routed.attaches && routing::is_asynchronous_report(body)))
+    if (type == 'N' || type == 'A' || (is_report && routed.attaches() && routing::is_asynchronous_report(body)))
         return;
     answer.messages++;
     if (type == 'C' || type == 'E')
@@ -181,6 +181,6 @@ void mark_external_effects() {
 
 bool has_external_effects() { return external_effects_are_marked; }
 
-void end_external_effects() { external_effects_are_marked = external_effects_are_marked && !routed.attaches; }
+void end_external_effects() { external_effects_are_marked = external_effects_are_marked && !routed.attaches(); }
 
 } // namespace pg_ha

@@ -140,17 +140,11 @@ bool accept_router(std::string_view negotiation) {
     if (request.purpose == routing::Purpose::session)
         refuse_unless_serving();
     own_log_level() = log_level;
-    routed.reports_lock_waits = (hello.capabilities & routing::reports_lock_waits) != 0;
+    routed.capabilities = hello.capabilities;
     if (request.purpose == routing::Purpose::status)
         stream_status();
     routed.active = true;
-    routed.attaches = (hello.capabilities & routing::attaches) != 0;
     routed.answer_key = hello.answer_key;
-    routed.carries_tickets = (hello.capabilities & routing::carries_tickets) != 0;
-    routed.carries_transactions = (hello.capabilities & routing::carries_transactions) != 0;
-    routed.replays = (hello.capabilities & routing::replays) != 0;
-    routed.stores_statements = routed.is_pooled() && (hello.capabilities & routing::stores_statements) != 0;
-    routed.reports_pins = (hello.capabilities & routing::reports_pins) != 0;
     routed.router_address = MyProcPort->remote_host;
     if (routed.proven) {
         take_client_address(request.client_address, request.client_port);

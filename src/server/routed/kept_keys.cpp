@@ -188,7 +188,7 @@ void check_record(XLogReaderState *reader, void *context) {
     for (auto &[key, origin, refusal] : keys)
         if (origin != nullptr && refusal == ReplayObstacle::none &&
             (!is_readable || (mark.connection == origin->connection && mark.request >= origin->request &&
-                              !is_of_aborted_transaction(mark))))
+                              verdict_on_transaction(mark) != routing::Verdict::not_committed)))
             refusal = ReplayObstacle::key_in_use;
 }
 

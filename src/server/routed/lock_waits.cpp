@@ -45,7 +45,7 @@ void report_lock_wait() {
 }
 
 void note_function_that_may_wait(Oid function) {
-    if (!routed.reports_lock_waits || !routed.is_pooled() || !can_wait_for_session_lock(function))
+    if (!routed.has(routing::reports_lock_waits) || !routed.is_pooled() || !can_wait_for_session_lock(function))
         return;
     transaction_has_lock_call = true;
     report_lock_wait();

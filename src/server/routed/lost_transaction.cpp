@@ -39,11 +39,6 @@ void mark_open_transaction_lost(routing::ReplayObstacle obstacle) {
     lost_transaction = LostTransaction::open;
 }
 
-void lose_open_transaction(routing::ReplayObstacle obstacle) {
-    mark_open_transaction_lost(obstacle);
-    fail_if_transaction_is_lost();
-}
-
 std::string_view lost_transaction_error() {
     Buffer body = new_buffer();
     appendStringInfo(&body.bytes, "SERROR%cVERROR%cC40001%cM%s%c", 0, 0, 0, loss_text.message, 0);

@@ -16,9 +16,8 @@ bool transaction_is_lost();
 
 void fail_if_transaction_is_lost();
 
-// The current transaction is a replay that cannot continue. The first only marks it, and the second raises the error.
+// The current transaction is a replay that cannot continue.
 void mark_open_transaction_lost(routing::ReplayObstacle obstacle);
-void lose_open_transaction(routing::ReplayObstacle obstacle);
 
 // The body of an ErrorResponse. It replaces errors that only follow from the loss, such as a missing savepoint.
 std::string_view lost_transaction_error();

@@ -3,7 +3,7 @@
 
 #include "positions.hpp"
 #include "routed.hpp"
-#include "routing/commit_mark.hpp"
+#include "routing/decisions.hpp"
 #include "session/outcome.hpp"
 #include "shared/compat_statements.hpp"
 #include "upgrade_notes.hpp"
@@ -32,27 +32,6 @@ void log_unreadable_mark(XLogRecPtr lsn) {
                   errhint("If the former primary runs a later release of pg_ha, install that release here too.")));
 }
 
-void apply_mark(const CommitMark &mark, routing::Outcome *outcome) {
-    if (mark.kind == CommitMark::Kind::external_effects) {
-        outcome->external_effects = true;
-        return;
-    }
-    const char *status = mark.kind == CommitMark::Kind::commit ? transaction_status(mark.xid) : nullptr;
-    if (status != nullptr && strcmp(status, "aborted") == 0)
-        return;
-    const bool committed = status != nullptr && strcmp(status, "committed") == 0;
-    if (!committed || outcome->verdict == routing::Verdict::unknown) {
-        outcome->verdict = routing::Verdict::unknown;
-        return;
-    }
-    outcome->verdict = routing::Verdict::committed;
-    outcome->request = mark.request;
-    outcome->answer = mark.answer;
-    Buffer copy = new_buffer();
-    copy.append(mark.answer.messages.data(), mark.answer.messages.size());
-    outcome->answer.messages = copy.view();
-}
-
 [[noreturn]] void report_unreadable_wal(const char *reason) {
     ereport(ERROR,
             (errcode(ERRCODE_DATA_CORRUPTED), errmsg("could not read the WAL that has the outcome of a request: %s",
@@ -60,8 +39,7 @@ void apply_mark(const CommitMark &mark, routing::Outcome *outcome) {
 }
 
 struct OutcomeSearch {
-    routing::ConnectionId connection;
-    std::uint64_t first_request = 0;
+    routing::Resume resume;
     routing::Outcome outcome{};
 };
 
@@ -73,8 +51,12 @@ void search_record(XLogReaderState *reader, void *context) {
         log_unreadable_mark(reader->ReadRecPtr);
         search->outcome.verdict = routing::Verdict::unknown;
     }
-    if (reading == MarkReading::read && mark.connection == search->connection && mark.request >= search->first_request)
-        apply_mark(mark, &search->outcome);
+    if (reading != MarkReading::read || !routing::is_mark_of_unanswered(mark, search->resume))
+        return;
+    Buffer copy = new_buffer();
+    copy.append(mark.answer.messages.data(), mark.answer.messages.size());
+    mark.answer.messages = copy.view();
+    routing::apply_mark(mark, verdict_on_transaction(mark), search->outcome);
 }
 
 } // namespace
@@ -99,9 +81,12 @@ MarkReading read_mark(XLogReaderState *reader, CommitMark *mark) {
     return routing::read_commit_mark({XLogRecGetData(reader), XLogRecGetDataLen(reader)}, *mark);
 }
 
-bool is_of_aborted_transaction(const CommitMark &mark) {
+routing::Verdict verdict_on_transaction(const CommitMark &mark) {
     const char *status = mark.kind == CommitMark::Kind::commit ? transaction_status(mark.xid) : nullptr;
-    return status != nullptr && strcmp(status, "aborted") == 0;
+    if (status != nullptr && strcmp(status, "aborted") == 0)
+        return routing::Verdict::not_committed;
+    return status != nullptr && strcmp(status, "committed") == 0 ? routing::Verdict::committed
+                                                                 : routing::Verdict::unknown;
 }
 
 void read_wal(XLogRecPtr from, XLogRecPtr end, void (*visit)(XLogReaderState *reader, void *context), void *context) {
@@ -130,9 +115,9 @@ void read_wal(XLogRecPtr from, XLogRecPtr end, void (*visit)(XLogReaderState *re
     XLogReaderFree(reader);
 }
 
-routing::Outcome search_outcome(const routing::ConnectionId &connection, std::uint64_t first_request,
-                                const routing::Position &from) {
-    if (const auto verdict = verdict_before_upgrade(connection, first_request))
+routing::Outcome search_outcome(const routing::Resume &resume) {
+    const routing::Position &from = resume.search_from;
+    if (const auto verdict = verdict_before_upgrade(resume.previous, resume.first_unanswered))
         return {*verdict};
     const routing::Position now = current_position();
     if (from.timeline > now.timeline)
@@ -140,7 +125,7 @@ routing::Outcome search_outcome(const routing::ConnectionId &connection, std::ui
                         errmsg("cannot resume a session yet: it comes from a later timeline")));
     if (from.timeline == 0 || from.lsn <= static_cast<XLogRecPtr>(wal_segment_size))
         return {routing::Verdict::unknown};
-    OutcomeSearch search = {connection, first_request};
+    OutcomeSearch search = {resume};
     read_wal(from.lsn, end_in_history(from, now), search_record, &search);
     return search.outcome;
 }

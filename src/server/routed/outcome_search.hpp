@@ -15,8 +15,7 @@ namespace pg_ha {
 
 // On the primary, after the connection's backend has exited and all WAL has been flushed. Needs a transaction.
 // Raises an error if the WAL has been removed.
-routing::Outcome search_outcome(const routing::ConnectionId &connection, std::uint64_t first_request,
-                                const routing::Position &from);
+routing::Outcome search_outcome(const routing::Resume &resume);
 
 // Returns where this server's history leaves the timeline of `start`, or 0 if it does not have that timeline.
 XLogRecPtr end_in_history(const routing::Position &start, const routing::Position &now);
@@ -25,6 +24,6 @@ XLogRecPtr end_in_history(const routing::Position &start, const routing::Positio
 void read_wal(XLogRecPtr from, XLogRecPtr end, void (*visit)(XLogReaderState *reader, void *context), void *context);
 
 routing::MarkReading read_mark(XLogReaderState *reader, routing::CommitMark *mark);
-bool is_of_aborted_transaction(const routing::CommitMark &mark);
+routing::Verdict verdict_on_transaction(const routing::CommitMark &mark);
 
 } // namespace pg_ha

@@ -49,7 +49,7 @@ uint32 signature_of(const CachedPlanSource *statement) {
 
 // Appends nothing if the contract is too large.
 void encode_contract(Buffer *out, const CachedPlanSource *statement) {
-    if (!routed.attaches)
+    if (!routed.attaches())
         return;
     Buffer lists = new_buffer();
     for (int i = 0; i < statement->num_params; i++)
@@ -265,7 +265,7 @@ void restore_statements(const routing::Attach &attach) {
 }
 
 bool restore_unnamed_if_announced() {
-    if (!routed.attaches || debug_query_string == nullptr || debug_query_string[0] != routing::unnamed_command[0] ||
+    if (!routed.attaches() || debug_query_string == nullptr || debug_query_string[0] != routing::unnamed_command[0] ||
         debug_query_string != routing::unnamed_command)
         return false;
     without_errors([] {

@@ -45,7 +45,8 @@ void refuse_if_restricted() {
     if (!are_reads_restricted())
         return;
     prevent_replay(routing::ReplayObstacle::key_snapshot);
-    lose_open_transaction(routing::ReplayObstacle::key_snapshot);
+    mark_open_transaction_lost(routing::ReplayObstacle::key_snapshot);
+    fail_if_transaction_is_lost();
 }
 
 uint64 hash_of(uint64 number, uint64 seed) {

@@ -5,6 +5,7 @@
 #include "kept_keys.hpp"
 #include "lost_transaction.hpp"
 #include "read_digest.hpp"
+#include "routing/decisions.hpp"
 #include "sequence_values.hpp"
 #include "session/statements.hpp"
 #include "shared/compat_statements.hpp"
@@ -22,28 +23,16 @@ namespace {
 
 using routing::ReplayObstacle;
 
-// Since the session was last idle.
-struct ReplayGuard {
-    ReplayObstacle obstacle = ReplayObstacle::none;
-    bool is_reported = false;
-    bool has_block = false;
-    bool listens = false;
-};
-
-ReplayGuard replay_guard;
-uint32 replayed_requests_left = 0;
+routing::ReplayGuard replay_guard;
+bool block_listens = false;
 
 // The router may ignore the report, so the transaction is lost here too.
-void end_request_of_replay() {
-    const ReplayObstacle obstacle = check_order_of_keys(replayed_requests_left == 1);
-    if (obstacle != ReplayObstacle::none) {
-        replay_guard.obstacle = obstacle;
-        replay_guard.is_reported = true;
-        send_to_router(routing::NoReplay{obstacle});
-        mark_open_transaction_lost(obstacle);
-    }
-    if (--replayed_requests_left == 0)
-        expect_replay({});
+bool fails_replay(ReplayObstacle obstacle) {
+    if (obstacle == ReplayObstacle::none || !replay_guard.prevent_replay(obstacle))
+        return false;
+    send_to_router(routing::NoReplay{obstacle});
+    mark_open_transaction_lost(obstacle);
+    return true;
 }
 
 // DDL and TRUNCATE take table locks that keep out readers and writers, and COPY TO reads without the executor.
@@ -55,21 +44,18 @@ bool has_unwatched_reads(const Node *statement) {
 
 } // namespace
 
-bool wants_replay() { return guc_replay_transactions != replay_off && guc_repeat_requests && routed.replays; }
+bool wants_replay() {
+    return guc_replay_transactions != replay_off && guc_repeat_requests && routed.has(routing::replays);
+}
 
 void expect_replay(const routing::ReplayPlan &plan) {
-    replayed_requests_left = plan.requests;
+    replay_guard.expect_replay(plan);
     offer_kept_keys(plan.requests > 0 ? plan.keys : "");
 }
 
 void prevent_replay(ReplayObstacle obstacle) {
-    if (replay_guard.obstacle == ReplayObstacle::none)
-        replay_guard.obstacle = obstacle;
-    if (replayed_requests_left == 0)
-        return;
-    replay_guard.is_reported = true;
-    send_to_router(routing::NoReplay{obstacle});
-    lose_open_transaction(obstacle);
+    if (fails_replay(obstacle))
+        fail_if_transaction_is_lost();
 }
 
 // Such locks often guard work outside the database, which another client may have done meanwhile.
@@ -81,7 +67,7 @@ void check_query_for_replay(const PlannedStmt *planned) {
 }
 
 void check_utility_for_replay(const Node *statement) {
-    replay_guard.listens = replay_guard.listens || IsA(statement, ListenStmt);
+    block_listens = block_listens || IsA(statement, ListenStmt);
     if (has_unwatched_reads(statement))
         note_unwatched_read();
     if (IsA(statement, LockStmt))
@@ -107,29 +93,28 @@ void check_function_for_replay(Oid function) {
 
 // LISTEN leaves no commit mark. If the original has committed it, notifications may have been lost since.
 void check_commit_for_replay() {
-    if (replay_guard.listens)
+    if (block_listens)
         prevent_replay(ReplayObstacle::commit);
     check_rows_of_foreign_keys();
 }
 
-// The router's own exchanges between Attach and the replay end idle, and do not count.
 void report_for_replay(bool idle) {
-    ReplayGuard &guard = replay_guard;
+    if (const uint32 left = replay_guard.requests_left(); left > 0 && !idle)
+        (void)fails_replay(check_order_of_keys(left == 1));
+    replay_guard.end_request(idle);
+    if (replay_guard.requests_left() == 0)
+        offer_kept_keys("");
     if (idle) {
-        if (std::exchange(guard, {}).has_block)
-            expect_replay({});
+        block_listens = false;
         return forget_generated_keys();
     }
-    guard.has_block = true;
     note_unlogged_sequences();
-    if (replayed_requests_left > 0)
-        end_request_of_replay();
     if (!wants_replay())
         return;
-    if (guard.obstacle == ReplayObstacle::none)
+    if (replay_guard.allows_replay())
         report_generated_keys();
-    else if (!std::exchange(guard.is_reported, true))
-        send_to_router(routing::NoReplay{guard.obstacle});
+    else if (const ReplayObstacle obstacle = replay_guard.take_unreported(); obstacle != ReplayObstacle::none)
+        send_to_router(routing::NoReplay{obstacle});
 }
 
 } // namespace pg_ha

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Decides whether a router may replay the open transaction. A replay can take another branch than the original, and
-// the router would notice that too late. So whatever would prevent a replay is refused during one, before it happens.
+// Finds what prevents a replay of the open transaction, and applies routing::ReplayGuard to it.
 #pragma once
 
 #include "routed.hpp"

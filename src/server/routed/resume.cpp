@@ -7,6 +7,7 @@
 #include "outcome_search.hpp"
 #include "positions.hpp"
 #include "routed.hpp"
+#include "routing/decisions.hpp"
 #include "session/outcome.hpp"
 #include "session_settings.hpp"
 #include "session_state.hpp"
@@ -86,7 +87,7 @@ void resume_session(std::string_view body) {
     if (resume.first_unanswered != 0 && !routed.request.read_only && !planted(Bug::outcome_not_searched)) {
         // As in ha_transaction_outcome(), no later failover may change the answer.
         confirm_wal_with_quorum(FATAL, ERRCODE_CANNOT_CONNECT_NOW);
-        outcome = search_outcome(resume.previous, resume.first_unanswered, resume.search_from);
+        outcome = search_outcome(resume);
     }
     if (outcome.verdict == routing::Verdict::committed)
         report_position(current_position());
@@ -101,7 +102,7 @@ void resume_session(std::string_view body) {
     ReportChangedGUCOptions();
     ExitOnAnyError = exits_on_error;
     MemoryContextSwitchTo(caller);
-    if (outcome.verdict != routing::Verdict::committed && resume.in_transaction && !outcome.continues_transaction)
+    if (routing::has_lost_transaction(resume, outcome))
         expect_lost_transaction(resume.has_left_standby, resume.replay_obstacle);
 }
 

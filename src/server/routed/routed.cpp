@@ -215,7 +215,7 @@ int put_message(char type, const char *data, std::size_t size) {
         [[fallthrough]];
     case 'A':
         // Either may tell the client of a commit whose request is still running.
-        if (routed.logged_in && routed.attaches && (type == 'A' || has_committed_in_request()))
+        if (routed.logged_in && routed.attaches() && (type == 'A' || has_committed_in_request()))
             report_seen();
         return put_plain(type, type == 'A' ? with_client_pid(body) : body);
     default:

@@ -22,18 +22,15 @@ struct RoutedSession {
     bool proven = false;    // which has proved its key
     bool logged_in = false; // the first ReadyForQuery has been sent
     routing::Request request{};
-    bool attaches = false; // the router has that capability
-    bool replays = false;
+    routing::Capabilities capabilities = 0; // of the router
     std::string_view answer_key{};
-    bool carries_tickets = false;
-    bool carries_transactions = false;
-    bool reports_lock_waits = false;
-    bool stores_statements = false; // only in a pool
-    bool reports_pins = false;
     const char *router_address = "";
     uint64 ready_count = 0; // ReadyForQuery messages so far, which is the number of the current request
 
-    bool is_pooled() const { return attaches && request.pooled; }
+    bool has(routing::Capabilities capability) const { return (capabilities & capability) != 0; }
+    bool attaches() const { return has(routing::attaches); }
+    bool is_pooled() const { return attaches() && request.pooled; }
+    bool stores_statements() const { return is_pooled() && has(routing::stores_statements); }
     bool reports() const; // it is no replication connection
 };
 extern RoutedSession routed;

@@ -12,6 +12,7 @@
 #include "positions.hpp"
 #include "replay_guard.hpp"
 #include "routed.hpp"
+#include "routing/decisions.hpp"
 #include "session/fence.hpp"
 #include "settings_report.hpp"
 #include "shared/compat.hpp"
@@ -56,23 +57,26 @@ bool has_aborted = false; // since the session was last idle
 bool has_backend_memory = false;
 bool state_fits_in_ticket = true;
 
-constexpr unsigned bit_of(Pin pin) { return 1U << static_cast<unsigned>(pin); }
-
 // Applications often have this state only for a moment.
 constexpr unsigned brief_pins =
     bit_of(Pin::temporary_objects) | bit_of(Pin::advisory_locks) | bit_of(Pin::held_cursors);
 
 void set_pin(Pin pin, bool present) { pins_found = present ? pins_found | bit_of(pin) : pins_found & ~bit_of(pin); }
 
+routing::SessionPins current_pins() {
+    return {pins_found,
+            pins_to_check,
+            pin_of_login(),
+            pin_of_router,
+            has_backend_memory,
+            holds_transaction_locks() || awaits_carried_transaction(),
+            !carried_transaction().empty()};
+}
+
 // A drain must know of a lock or a LISTEN before the transaction that creates it ends.
 void publish_departure() {
-    constexpr unsigned carried = bit_of(Pin::advisory_locks) | bit_of(Pin::listen);
-    const bool has_other_pin = (pins_found & ~carried) != 0 || (pins_to_check & bit_of(Pin::backup)) != 0 ||
-                               pin_of_login() != Pin::none || pin_of_router != Pin::none;
-    const bool has_carried_state =
-        holds_transaction_locks() ? !carried_transaction().empty() : ((pins_found | pins_to_check) & carried) != 0;
-    const bool departs = has_carried_state && !has_other_pin && state_fits_in_ticket && routed.carries_tickets &&
-                         !routed.request.read_only;
+    const bool departs = current_pins().moves_with_ticket() && state_fits_in_ticket &&
+                         routed.has(routing::carries_tickets) && !routed.request.read_only;
     pg_atomic_write_u32(&own_session_slot()->departing_pid, departs ? MyProcPid : 0);
 }
 
@@ -99,20 +103,14 @@ void check_pins() {
         end_brief_state();
 }
 
-// A rollback does not release a session-level advisory lock, so one that the open transaction may have taken counts.
 void report_mobility() {
-    const unsigned pins = pins_found | (pins_to_check & (bit_of(Pin::advisory_locks) | bit_of(Pin::backup)));
-    const Pin pin = pins != 0 ? static_cast<Pin>(std::countr_zero(pins)) : pin_of_login();
-    routing::Mobility now = {pin, guc_repeat_requests, static_cast<uint32>(IdleSessionTimeout),
-                             static_cast<uint32>(IdleInTransactionSessionTimeout),
-                             routed.request.splitting != routing::Splitting::none ? hash_of_configuration() : 0};
+    routing::Mobility now = current_pins().mobility(routed.is_pooled(), routed.capabilities);
+    now.may_repeat = guc_repeat_requests;
+    now.idle_timeout_ms = IdleSessionTimeout;
+    now.idle_in_transaction_timeout_ms = IdleInTransactionSessionTimeout;
+    now.configuration = routed.request.splitting != routing::Splitting::none ? hash_of_configuration() : 0;
     now.may_replay = wants_replay();
-    now.reuses_plans = guc_reuse_plans && routed.attaches;
-    now.holds_transaction_locks = holds_transaction_locks() || awaits_carried_transaction();
-    if (now.holds_transaction_locks && now.pin == Pin::none && !routed.carries_transactions)
-        now.pin = Pin::advisory_locks;
-    now.keeps_backend = routed.is_pooled() && ((pins & ~bit_of(Pin::unlogged_tables)) != 0 ||
-                                               pin_of_login() != Pin::none || has_backend_memory);
+    now.reuses_plans = guc_reuse_plans && routed.attaches();
     if (now == reported_mobility && routed.logged_in)
         return;
     send_to_router(now);
@@ -183,7 +181,7 @@ void note_pin_of_router(Pin pin) {
     const bool is_kept = reported_mobility.keeps_backend || pin != Pin::none;
     // A shared backend does not know whether its last client is still connected, so the router counts those pins.
     const bool router_counts =
-        routed.reports_pins && routed.is_pooled() && !is_kept && of_session == Pin::unlogged_tables;
+        routed.has(routing::reports_pins) && routed.is_pooled() && !is_kept && of_session == Pin::unlogged_tables;
     own_session_slot()->pin = of_session != Pin::none && !router_counts ? of_session : of_transaction;
     own_session_slot()->is_kept = is_kept;
 }
@@ -230,7 +228,7 @@ void report_session_state(bool idle) {
         report_position(current_position());
     else if (const LastCommit commit = fence_last_commit(); commit.end > reported_position.lsn)
         report_position(commit_position(commit.end, commit.flushed));
-    if (idle || routed.attaches)
+    if (idle || routed.attaches())
         report_seen();
 }
 

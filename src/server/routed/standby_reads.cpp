@@ -111,7 +111,7 @@ bool function_only_reads(Oid function) {
     ReleaseSysCache(row);
     if (language == INTERNALlanguageId || language == ClanguageId)
         return volatility == PROVOLATILE_IMMUTABLE || (volatility == PROVOLATILE_STABLE && is_same_everywhere);
-    if (function >= FirstNormalObjectId && routed.attaches &&
+    if (function >= FirstNormalObjectId && routed.attaches() &&
         std::exchange(request_that_may_decline, routed.ready_count) != routed.ready_count)
         send_to_router(routing::MayDecline{});
     return (volatility != PROVOLATILE_VOLATILE || in_read_only_block) &&

@@ -89,7 +89,8 @@ Oid object_whose_backends_yield() {
         objects.insert(pg_atomic_read_u32(&session_table->at_limit));
     // An older router would also close the backends of open sessions, which must make such a command fail.
     for (SessionSlot &slot : session_slots())
-        if (const Oid database = database_awaited_by(slot); OidIsValid(database) && routed.reports_lock_waits)
+        if (const Oid database = database_awaited_by(slot);
+            OidIsValid(database) && routed.has(routing::reports_lock_waits))
             objects.insert(database);
     if (objects.empty())
         return InvalidOid;

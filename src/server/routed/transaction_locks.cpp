@@ -100,7 +100,7 @@ bool has_written(LOCKMASK table_modes) {
 }
 
 CarryObstacle find_carry_obstacle(const TableLocks &tables) {
-    if (!routed.carries_transactions || routed.request.read_only)
+    if (!routed.has(routing::carries_transactions) || routed.request.read_only)
         return CarryObstacle::session_state;
     if (IsSubTransaction())
         return CarryObstacle::savepoint;
