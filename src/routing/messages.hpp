@@ -425,7 +425,7 @@ inline constexpr PinText pin_texts[] = {
     {"random_seed", "It has set the seed of random()."},
     {"backup", "It has called pg_backup_start()."},
     {"login", "Its role's name, password or privileges have changed, so it could not log in again."},
-    {"transaction_locks", "Its open transaction holds advisory locks, or locks from LOCK TABLE."},
+    {"transaction_locks", "Its open transaction holds advisory locks, locks from LOCK TABLE, or idle row locks."},
 };
 
 inline const PinText &text_of(Pin pin) {

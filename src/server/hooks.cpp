@@ -25,6 +25,7 @@
 #include "routed/shared_caches.hpp"
 #include "routed/standby_reads.hpp"
 #include "routed/statement_hooks.hpp"
+#include "routed/transaction_locks.hpp"
 #include "routed/upgrade_notes.hpp"
 #include "session/admission.hpp"
 #include "session/cancelled_wait.hpp"
@@ -275,10 +276,11 @@ void on_function_call(FmgrHookEventType event, FmgrInfo *function, Datum *state)
     fence_transaction_event(event); // last: it must see all WAL of the transaction, and no wait may follow its check
 }
 
-void on_subtransaction_event(SubXactEvent event, SubTransactionId /*own*/, SubTransactionId /*parent*/,
+void on_subtransaction_event(SubXactEvent event, SubTransactionId own, SubTransactionId /*parent*/,
                              void * /*argument*/) {
     end_nested_database_command(event);
     after_caught_error(event);
+    release_row_locks(event, own);
 }
 
 // ---- WAL replay, through the table of resource managers ----

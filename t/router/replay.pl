@@ -97,7 +97,10 @@ my @replayed = (
     (map { [ $_, [ "BEGIN ISOLATION LEVEL $_", 'TABLE steady', insert(1) ],
         [ insert(q{current_setting('transaction_isolation')}) ], "1,$_" ] }
         'read committed', 'repeatable read', 'serializable'),
-    [ 'row locks', [ 'BEGIN', 'SELECT * FROM steady FOR SHARE', insert(1) ], [], '1' ],
+    [ 'row locks', [ 'BEGIN', sub {
+        $_[0]->request(simple('SELECT * FROM steady FOR SHARE; ' . insert(1)),
+            simple('SELECT pg_sleep(600) FROM changing WHERE n = 0'));    # idle row locks would end the session
+    } ], [ sub { $_[0]->answer } ], '1' ],
     [ 'values that the client has not seen', [ 'BEGIN', insert('(TABLE changing)'), insert('now() IS NULL') ], [],
         '1,false' ],
     [ 'a savepoint and an error', [ 'BEGIN', insert(1), 'SAVEPOINT s', insert(2), 'SELECT 1 / 0' ],
@@ -137,7 +140,8 @@ my @refused = (
     [ 'an advisory lock', 'on', [ 'SAVEPOINT s', 'SELECT pg_try_advisory_xact_lock(1)', 'ROLLBACK TO s' ],
         qr/advisory lock/ ],
     [ 'LOCK TABLE', 'on', ['LOCK steady IN ACCESS SHARE MODE'], qr/LOCK TABLE/ ],
-    (map { [ $_, 'on', ["WITH s AS (SELECT * FROM steady FOR SHARE $_) TABLE s"], qr/$_/ ] } 'SKIP LOCKED', 'NOWAIT'),
+    (map { [ $_, 'on', ["SAVEPOINT s; WITH s AS (TABLE steady FOR SHARE $_) TABLE s; ROLLBACK TO s"], qr/$_/ ] }
+        'SKIP LOCKED', 'NOWAIT'),
     [ 'an exported snapshot', 'on', ['SELECT pg_export_snapshot() IS NULL'], qr/snapshot/ ],
     [ 'setval()', 'on', [q{SELECT setval('other', 5)}], qr/setval/ ],
     [ 'over 1 MB', 'on', [ ('SELECT 1 -- ' . 'x' x 200_000) x 6 ], qr/exceed 1 MB/ ],

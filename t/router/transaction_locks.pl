@@ -24,6 +24,8 @@ sub pooled { return PgHaWire->new($pool->port)->must(@_); }
 sub direct { return PgHaWire->new($cluster->node($primary)->{port})->must(@_); }
 sub elsewhere { return PgHaWire->new($cluster->node($primary)->{port}, database => 'template1')->must(@_); }
 sub others { return grep { $_ ne $primary } $cluster->names; }
+sub with_row { return ('BEGIN', "SELECT FROM guard WHERE id = $_[0] FOR UPDATE"); }
+sub sleep_here { return "SELECT pg_sleep(600) WHERE current_setting('pg_ha.node_name') = '$primary'"; }
 sub with_lock { return ('BEGIN', "SELECT pg_advisory_xact_lock($_[0])"); }
 
 sub wait_for_standbys {
@@ -41,6 +43,8 @@ sub start_cluster {
     wait_for_standbys();
     direct('CREATE ROLE slow LOGIN', 'CREATE ROLE app', 'CREATE SEQUENCE s', 'CREATE TABLE versions (v int)',
         'CREATE TABLE counter (n int)', 'CREATE TABLE whole ()', 'CREATE TABLE t (v int PRIMARY KEY)',
+        'CREATE TABLE guard AS SELECT generate_series(1, 9) AS id', 'ALTER TABLE guard ADD PRIMARY KEY (id)',
+        'CREATE TABLE child (id int REFERENCES guard)', 'CREATE SEQUENCE cached', q{SELECT nextval('cached')},
         'GRANT ALL ON versions, counter, whole, t TO PUBLIC');
     $router = PgHaRouter->new($cluster, split => 1, options => [qw(--wait-timeout 120)]);
     $ctl = PgHaCtl->new($cluster);
@@ -79,7 +83,7 @@ sub slow_session {
     return $session;
 }
 sub admit_slow_session { return elsewhere('ALTER ROLE slow CONNECTION LIMIT -1'); }
-my @slow_locks = (with_lock(9), 'LOCK counter IN EXCLUSIVE MODE', 'LOCK whole', 'TABLE t');
+my @slow_locks = (with_lock(9), 'LOCK counter IN EXCLUSIVE MODE', 'TABLE t');
 
 start_cluster();
 $pool = PgHaRouter->new($cluster, options => [qw(--wait-timeout 120 --pool-mode transaction --pool-size 6)]);
@@ -92,13 +96,14 @@ sub reason_of {
     return $reason;
 }
 my %obstacles = (
-    'has written' => [ 'INSERT INTO t VALUES (1)', 'SELECT FROM t FOR SHARE', 'SELECT pg_current_xact_id()',
-        'LOCK whole; INSERT INTO whole DEFAULT VALUES' ],
+    'has written' => [ 'INSERT INTO t VALUES (1)', 'SELECT FROM guard FOR SHARE', 'SELECT pg_current_xact_id()',
+        'LOCK whole; INSERT INTO whole DEFAULT VALUES', 'LOCK whole; SELECT ha_transaction_token()', 'LOCK whole',
+        q{LOCK whole; SELECT nextval('s')}, 'LOCK whole; SELECT txid_current()' ],
     'a savepoint' => ['SAVEPOINT s'],
     'an open cursor' => ['DECLARE c CURSOR FOR SELECT 1'],
     'done more' => [ 'NOTIFY c', q{SELECT pg_notify('c', '')}, 'LISTEN c', 'SET CONSTRAINTS ALL DEFERRED',
-        'SELECT pg_export_snapshot()', 'LOCK pg_am IN SHARE MODE', q{LOCK whole; SELECT nextval('s')},
-        'LOCK whole; SELECT txid_current()', 'SET work_mem = 100; SET LOCAL work_mem = 200' ],
+        'SELECT pg_export_snapshot()', 'LOCK pg_am IN SHARE MODE', q{SELECT nextval('cached')},
+        'SET work_mem = 100; SET LOCAL work_mem = 200' ],
     'too many' => ['SELECT count(pg_advisory_xact_lock(n)) FROM generate_series(100, 1100) n'],
     'session cannot move' => ['SELECT setseed(0)'],
 );
@@ -112,6 +117,19 @@ my @no_holders = (session('BEGIN', 'SAVEPOINT s', 'LOCK t IN SHARE MODE', 'ROLLB
 is(direct()->value('SELECT count(*) FROM ha_routed_sessions WHERE NOT can_move'), 0,
     'a transaction without such locks is no holder');
 $_->must('ROLLBACK') for splice @no_holders;
+
+# -- row locks
+@no_holders = (session(with_row(0)), session('BEGIN', 'INSERT INTO child VALUES (9)'),
+    session('BEGIN', 'UPDATE guard SET id = id WHERE id = 8'),
+    session('BEGIN', 'SAVEPOINT s', with_row(7), 'ROLLBACK TO s'));
+my ($keycloak, $pinging, $working) = (pooled(with_row(1)), session(with_row(2)), session(with_row(3)));
+my $count_holders = 'SELECT count(*) FROM ha_routed_sessions WHERE NOT can_move';
+$cluster->until_true(60, 'idle row locks make a holder, also with pings',
+    sub { $pinging->must('', 'SELECT 1') && $working->must('TABLE t')->value($count_holders) >= 2 });
+is($working->must('TABLE t')->value($count_holders), 2, 'those of a working transaction and implicit ones do not');
+safety(is(direct()->query('SELECT ha_switchover()'), $refused, 'a switchover is refused for idle row locks'));
+is($keycloak->query('COMMIT'), $committed, 'whose holder continues');
+$_->must('ROLLBACK') for splice(@no_holders), $pinging, $working;
 
 # -- a refusal
 my $listener = session('LISTEN news', 'SELECT pg_advisory_lock(3)');
@@ -154,6 +172,8 @@ my $without_snapshot = session('BEGIN ISOLATION LEVEL SERIALIZABLE', 'LOCK t IN 
 my $on_split_port = PgHaWire->new($router->split_port)->must(with_lock(10));
 my $slow = slow_session(@slow_locks);
 my $worker = session();
+my $sleeper = session(with_lock(12))->put(simple('SET LOCAL statement_timeout = 0; ' . sleep_here()));
+wait_event('PgSleep', 1);
 my $second_ecto = session('BEGIN')->put(simple('LOCK TABLE versions IN SHARE UPDATE EXCLUSIVE MODE'));
 my $inserter = direct('BEGIN', 'TABLE t')->put(simple('INSERT INTO counter VALUES (-1); COMMIT'));
 my $routed_inserter = session()->put(simple('INSERT INTO counter SELECT max(n) + 1 FROM counter RETURNING n'));
@@ -162,11 +182,8 @@ $operator->must(q{SET pg_ha.lock_holder_timeout = '4min'})->put(simple('SELECT h
 like(join('', $operator->next_message, $operator->next_message), qr/waits, because process $blocker_pid /,
     'a switchover waits for the holder');
 is($worker->query('INSERT INTO t VALUES (1)'), 'INSERT 0 1; ready I', 'other connections work meanwhile');
-my $newcomer = session('BEGIN')->put(simple('SELECT pg_advisory_xact_lock(77)'));
-$cluster->until_true(60, 'a new holder waits, or has its lock', sub {
-    $newcomer->has_input(0) || direct()->value(q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'Extension'
-        AND query ~ 'lock\(77\)$'});
-});
+is($worker->value(q{SELECT pg_advisory_xact_lock(77), current_setting('pg_ha.node_name')}), "|$primary",
+    'also if they take locks');
 is($blocker->query('COMMIT'), $committed, 'the holder commits');
 like($operator->answer, qr/^handed over/, 'and then the switchover happens');
 $primary = $cluster->wait_primary(others());
@@ -178,7 +195,7 @@ my $login = PgHaWire->dial($router->port)
     ->put(PgHaWire::startup_packet(application_name => 'late', options => '-c idle_session_timeout=1000'));
 my $reaper = elsewhere()->put(simple(q{SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND objid = 9}));
 safety(is(direct()->query($_), 'ERROR 40001; ready I', "while a holder is late, this fails: $_"))
-    for 'INSERT INTO counter VALUES (-2)', 'TABLE whole';
+    for 'INSERT INTO counter VALUES (-2)', 'TABLE counter FOR SHARE';
 is(direct()->query('TABLE counter; INSERT INTO t VALUES (2)'), 'SELECT 0; INSERT 0 1; ready I',
     'statements without a conflict run');
 $cluster->poll($primary, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'Extension'
@@ -195,7 +212,9 @@ safety(is(direct()->value('SELECT pg_try_advisory_xact_lock(42)'), 'f', 'a secon
 safety(is(direct('BEGIN')->query('LOCK versions IN SHARE UPDATE EXCLUSIVE MODE NOWAIT'), 'ERROR 55P03; ready E',
     'nor does a second Ecto'));
 is($second_ecto->answer, 'ERROR 40001; ready E', 'one that was waiting has to retry');
-is($newcomer->answer, 'ERROR 40001; ready E', 'so has one that would have prolonged the wait as a new holder');
+is($sleeper->answer, 'SET; SELECT 0; ready T', 'a running request is repeated in the carried transaction');
+safety(is(direct()->value('SELECT pg_try_advisory_xact_lock(12)'), 'f', 'which has its lock'));
+$sleeper->must('COMMIT');
 is($ecto->request(run_prepared(''), sync), 'unnamed; SELECT 1; ready T', 'the unnamed statement survives');
 is($detailed->value($state), $state_before, 'so do now(), the role and the settings');
 is($without_snapshot->value('SHOW transaction_isolation'), 'serializable', 'and the isolation level');
@@ -206,7 +225,7 @@ is($detailed->value(q{SELECT current_user, current_setting('app.kept'), current_
     string_agg(objid || mode, ' ') FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()}),
     'app|new|f|7ExclusiveLock', 'the commit ends only what belongs to the transaction');
 isnt($undone->must('ROLLBACK')->value('SHOW work_mem'), '100kB', 'a rollback undoes its settings');
-undef $_ for $newcomer, $second_ecto, $inserter, $slow, @rivals;
+undef $_ for $second_ecto, $inserter, $slow, @rivals;
 
 # -- a switchover that is given up, because the successor does not replay
 wait_for_standbys();
@@ -222,14 +241,13 @@ kill 'CONT', $startup;
 safety(is($inserter->answer, 'ERROR 40001; ready E', 'a waiter cannot use the lock while its holder is away'));
 is($ecto->query('COMMIT'), $committed, 'and the holder continues');
 
-# -- a query on the successor that waits for the holder's lock there
+# -- a query on the successor that has a conflicting lock there
 wait_for_standbys();
 ($successor) = others();
-$ecto->must('BEGIN', 'LOCK whole');
-direct('INSERT INTO t VALUES (3)');
-$cluster->poll($successor, q{SELECT count(*) FROM pg_locks WHERE relation = 'whole'::regclass}, 1, 'it has the lock');
-my $report = PgHaWire->new($cluster->node($successor)->{port})->put(simple('SELECT count(*), pg_sleep(50) FROM whole'));
-$cluster->poll($successor, 'SELECT count(*) FROM pg_locks WHERE NOT granted', 1, 'the query waits');
+$ecto->must('BEGIN', 'LOCK whole IN EXCLUSIVE MODE');
+my $report = PgHaWire->new($cluster->node($successor)->{port})
+    ->put(simple(q{DO 'BEGIN LOCK whole IN ROW SHARE MODE; PERFORM pg_sleep(600); END'}));
+$cluster->poll($successor, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'}, 1, 'the query runs');
 switch_over($successor);
 is($report->answer, 'ERROR 40001; ready I', 'a query from the time as a standby gives way to a carried lock');
 is($ecto->query('COMMIT'), $committed, 'whose holder continues');
@@ -252,27 +270,27 @@ $flyway->must(with_lock(42));
 # -- the override
 wait_for_standbys();
 my @holders = map { $_->must('INSERT INTO versions VALUES (1)') } session(with_lock(1)), pooled(with_lock(2));
-my $busy = session(with_lock(5))
-    ->put(simple("SELECT pg_sleep(60) WHERE current_setting('pg_ha.node_name') = '$primary'"));
-wait_event('PgSleep', 1);
-is(direct()->value(q{SELECT count(*) FROM ha_routed_sessions WHERE reason LIKE '%running a request.'}), 1,
-    'a holder that runs a request blocks a switchover');
+my @unrepeatable = map { session($_->[0], with_lock(1000 + length "@$_"))->put(simple("$_->[1]; " . sleep_here())) }
+    [ '', q{SELECT repeat('x', 99999)} ], [ '', 'SELECT pg_advisory_lock(5)' ],
+    [ '', 'SELECT pg_cancel_backend(n) FROM counter WHERE n < -99' ], [ 'SET pg_ha.repeat_requests = off', '' ];
+wait_event('PgSleep', 4);
+is(direct()->value(q{SELECT count(*) FROM ha_routed_sessions WHERE reason LIKE '%cannot be repeated.'}), 4,
+    'a holder whose request cannot be repeated blocks a switchover');
+direct(q{SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'PgSleep'});
+$_->answer && $_->must('ROLLBACK', 'DISCARD ALL') for splice @unrepeatable;
 $ctl->says(0, qr/is the primary/, 'the operator overrides the refusal', qw(switchover --end-lock-holders), @all);
 $primary = $cluster->wait_primary(others());
 safety(is($_->answer, $ended, 'the session of a holder ends at once')) for @holders;
-like($holders[0]->error('D'), qr/advisory locks, or locks from LOCK TABLE/, 'with the reason');
+like($holders[0]->error('D'), qr/advisory locks, locks from LOCK TABLE/, 'with the reason');
 is($router->metric('pg_ha_router_sessions_ended_total{reason="transaction_locks"}'), 1, 'and is counted');
 is($flyway->query('COMMIT'), $committed, 'a holder that can be carried survives');
-is($busy->answer, 'SELECT 0; ready T', 'a running request is repeated in the carried transaction');
-is(direct()->value('SELECT pg_try_advisory_xact_lock(5)'), 'f', 'which has its lock');
-$busy->must('COMMIT');
 
 # -- holders that do not arrive in time
 wait_for_standbys();
 $cluster->sql($_, q{ALTER SYSTEM SET pg_ha.reclaim_timeout = '200ms'}) for others();
 $cluster->sql($_, 'SELECT pg_reload_conf()') for others();
 my $impatient = PgHaWire->new($router->port, user => 'slow')->must(with_lock(6));
-$slow = slow_session('BEGIN', 'LOCK whole');
+$slow = slow_session('BEGIN', 'LOCK whole IN EXCLUSIVE MODE');
 undef $_ for $listener, $detailed;
 switch_over();
 $impatient->put(simple('SELECT 1'));
@@ -281,7 +299,8 @@ $cluster->until_true(60, 'the cancel request has found the request', sub {
     return $impatient->has_input(0.1);
 });
 is($impatient->answer, 'FATAL 57014; closed', 'a holder whose request is cancelled during its move ends');
-$cluster->poll($primary, 'SELECT count(*) FROM whole', 0, 'a table is free after pg_ha.reclaim_timeout');
+$cluster->poll($primary, 'SELECT count(*) FROM (TABLE whole FOR SHARE) w', 0,
+    'a table is free after pg_ha.reclaim_timeout');
 admit_slow_session();
 safety(is($slow->answer, 'FATAL 08006; closed', 'and its late holder ends, although the lock is free again'));
 
@@ -319,14 +338,19 @@ safety(is($_->answer, $ended, 'a fast shutdown ends a holder at once')) for @hol
 $cluster->start($old);
 
 wait_for_standbys();
-@holders = idle_holders();
-$busy = session(with_lock(4))->put(simple('SELECT pg_sleep(60)'));
-my $bystander = session('BEGIN', 'TABLE t');
+@holders = (idle_holders(), session(with_row(1)), pooled(with_row(2)),
+    session(with_lock(4))->put(simple('SELECT pg_sleep(600)')));
+my ($bystander, @pingers) = map { session('BEGIN', 'TABLE t') } 1 .. 4;
 wait_event('PgSleep', 1);
-wait_for_holders(5, 1);
+wait_for_holders(5, 3);
 $cluster->kill_everything($primary);
 safety(is($_->answer, $ended, 'so does a failover')) for @holders;
-is($busy->answer, 'ERROR 40001; ready E', 'a holder that waits for an answer learns it from that');
+for my $ping (simple(''), extended('-- ping') . sync, sync) {
+    my $session = shift @pingers;
+    safety(is($session->request($ping), 'ERROR 40001; ready E', 'a ping fails in a lost transaction'));
+    like($session->request($ping), qr/^ERROR (?:40001|25P02); ready E/, 'each time');
+    unlike($session->must('ROLLBACK')->request($ping), qr/ERROR/, 'until its end');
+}
 is($bystander->query('COMMIT'), 'ERROR 40001; ready I', 'any other transaction fails at its next use');
 $cluster->end;
 

@@ -21,7 +21,6 @@ std::string refusal_for_lock_holder() {
     const SessionSlot *holder = find_lock_holder();
     if (holder == nullptr)
         return "";
-    hold_back_new_holders(*holder);
     return std::string(name_of_holder(*holder).text) +
            " holds locks that a relayed switchover cannot carry; pg_ha.end_lock_holders overrides this";
 }

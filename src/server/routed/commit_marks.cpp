@@ -8,6 +8,7 @@
 #include "session/outcome.hpp"
 #include "session/wal_notes.hpp"
 #include "session_state.hpp"
+#include "transaction_locks.hpp"
 #include "upgrade_notes.hpp"
 
 extern "C" {
@@ -123,6 +124,8 @@ void note_message_sent(char type, std::string_view body) {
         restart_tail();
 }
 
+bool has_begun_answer() { return answer_so_far.messages > 0; }
+
 void note_statement_started() { answer_so_far.unsent_tag = CMDTAG_UNKNOWN; }
 
 // Only the portal of a simple query is invisible. After an Execute, a Query of the same request may be yet to run.
@@ -168,6 +171,7 @@ uint64 mark_claim_of_keys(const routing::ConnectionId &connection) {
 // The message covers a server that crashes, and the mark a host that loses its network.
 void mark_external_effects() {
     prevent_replay(routing::ReplayObstacle::outside_effects);
+    note_unrepeatable_request();
     if (external_effects_are_marked)
         return;
     if (!routed.request.read_only) {

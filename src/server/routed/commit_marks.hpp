@@ -15,6 +15,7 @@ extern "C" {
 namespace pg_ha {
 
 void begin_answer();
+bool has_begun_answer();
 void note_message_sent(char type, std::string_view body);
 
 // A statement of the client has started or finished. PostgreSQL may commit before it sends the statement's tag.

@@ -197,7 +197,10 @@ bool may_carry_transaction() {
 
 } // namespace
 
-void note_lock_change() { locks_may_have_changed = true; }
+void note_lock_change() {
+    locks_may_have_changed = true;
+    note_unrepeatable_request();
+}
 
 // A cursor can call a function in each request of its transaction.
 bool note_answered_locks(bool idle) {

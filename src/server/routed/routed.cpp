@@ -40,9 +40,16 @@ extern "C" {
 #include "storage/proc.h"
 #include "utils/memutils.h"
 #include "utils/timeout.h"
+#include "utils/timestamp.h"
+#include "utils/wait_event.h"
 }
 
 #include <utility>
+
+#if PG_VERSION_NUM < 170000
+#define pq_buffer_remaining_data()                                                                                     \
+    int { pq_buffer_has_data() }
+#endif
 
 namespace pg_ha {
 
@@ -156,6 +163,9 @@ int put_ready(std::string_view body) {
         if (routed.is_pooled() && IdleSessionTimeout > 0) // only the router knows how long a client is idle
             disable_timeout(IDLE_SESSION_TIMEOUT, false);
         terminate_if_deferred();
+    } else if (idles_with_row_locks()) {
+        report_session_state(false);
+        pq_flush();
     }
     return result;
 }
@@ -196,8 +206,10 @@ int put_message(char type, const char *data, std::size_t size) {
         return 0;
     if (type == '2')
         after_bind();
-    if (type != 'A' && type != 'N' && type != 'Z')
-        note_partial_answer();
+    // A driver's ping is an empty query, or only a Sync.
+    if (type == 'I' || (type == 'Z' && !has_begun_answer()))
+        fail_if_transaction_is_lost();
+    note_partial_answer(type, size);
     switch (type) {
     case '1':
         return put_parse_complete();
@@ -260,6 +272,24 @@ std::string_view receive_from_router(std::size_t bytes_max, char type) {
     if (received == EOF || pq_getmessage(&body.bytes, static_cast<int>(bytes_max)) == EOF)
         proc_exit(0);
     return body.view();
+}
+
+// PostgreSQL calls no hook while a session is idle, so this is its own wait with a timeout. It discards a pending
+// cancel when it reads the next request.
+bool router_is_silent_until(TimestampTz end) {
+    bool has_input = pq_flush() != 0 || pq_buffer_remaining_data() > 0 ||
+                     (MyProcPort->ssl_in_use && SSL_pending(MyProcPort->ssl) > 0);
+    for (long left_ms = 0; (left_ms = TimestampDifferenceMilliseconds(GetCurrentTimestamp(), end)) > 0;) {
+        if (has_input)
+            return false;
+        ResetLatch(MyLatch);
+        without_errors([] { CHECK_FOR_INTERRUPTS(); });
+        ModifyWaitEvent(FeBeWaitSet, FeBeWaitSetSocketPos, WL_SOCKET_READABLE, nullptr);
+        WaitEvent event = {};
+        has_input = WaitEventSetWait(FeBeWaitSet, left_ms, &event, 1, WAIT_EVENT_CLIENT_READ) > 0 &&
+                    event.events != WL_LATCH_SET;
+    }
+    return true;
 }
 
 void reject_router_message() {

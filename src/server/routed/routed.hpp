@@ -63,6 +63,9 @@ template <class Message> void send_to_router(const Message &message) {
 std::string_view receive_from_router(std::size_t bytes_max, char type = routing::message_type);
 [[noreturn]] void reject_router_message();
 
+// Flushes, and returns false if a message arrives before that TimestampTz.
+bool router_is_silent_until(int64 end);
+
 // For a change that must not stay half done: no cancel interrupts it, and any error ends the backend.
 void without_errors(void (*change)());
 

@@ -190,6 +190,7 @@ void statement_hooks_install() {
     if (is_observed()) {
         fail_if_role_is_lost();
         check_query_for_replay(query->plannedstmt);
+        note_query_of_transaction(query->plannedstmt);
         before_tables_of_query(query->plannedstmt->rtable);
     }
 }

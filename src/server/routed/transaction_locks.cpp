@@ -11,6 +11,7 @@
 #include "session/fence.hpp"
 #include "session/statements.hpp"
 #include "session_settings.hpp"
+#include "shared/drain.hpp"
 #include "shared/guc.hpp"
 #include "shared/own_locks.hpp"
 #include "shared/sessions.hpp"
@@ -34,6 +35,7 @@ namespace pg_ha {
 namespace {
 
 constexpr std::size_t description_bytes_max = std::size_t{16} * 1024;
+constexpr std::size_t repeatable_answer_bytes_max = std::size_t{32} * 1024; // a router holds back twice as much
 
 // What the open transaction has run.
 struct TransactionTraits {
@@ -41,6 +43,13 @@ struct TransactionTraits {
     LOCKMASK explicit_modes = 0; // of LOCK TABLE
     bool changes_settings = false;
     bool has_other_state = false;
+
+    // The oldest subtransaction with FOR UPDATE or the like, and the end of the last request that has used a table.
+    SubTransactionId locks_rows_in = InvalidSubTransactionId;
+    TimestampTz idle_since = 0;
+    bool has_idle_row_locks = false;
+
+    std::size_t answer_bytes = 0; // of a holder's running request
 };
 
 struct TableLocks {
@@ -92,19 +101,12 @@ bool has_open_cursor() {
     return has_other;
 }
 
-// A lock in ACCESS EXCLUSIVE mode takes a transaction ID for the standbys. Any write or row lock uses a command ID.
-bool has_written(LOCKMASK table_modes) {
-    const bool needs_id = (table_modes & LOCKBIT_ON(AccessExclusiveLock)) != 0;
-    return GetCurrentCommandId(false) != FirstCommandId ||
-           (TransactionIdIsValid(GetTopTransactionIdIfAny()) && !needs_id);
-}
-
 CarryObstacle find_carry_obstacle(const TableLocks &tables) {
     if (!routed.has(routing::carries_transactions) || routed.request.read_only)
         return CarryObstacle::session_state;
     if (IsSubTransaction())
         return CarryObstacle::savepoint;
-    if (has_written(tables.all_modes) && !planted(Bug::any_transaction_carried))
+    if (TransactionIdIsValid(GetTopTransactionIdIfAny()) && !planted(Bug::any_transaction_carried))
         return CarryObstacle::write;
     if (IsolationUsesXactSnapshot() && FirstSnapshotSet && !planted(Bug::any_transaction_carried))
         return CarryObstacle::snapshot;
@@ -173,6 +175,8 @@ CarryObstacle describe_transaction(std::string_view advisory_locks, const TableL
 void publish_holder(CarryObstacle obstacle) {
     LockHolder &holder = own_session_slot()->holder;
     holder.obstacle = obstacle;
+    holder.has_results = false;
+    transaction_traits.answer_bytes = 0;
     if (std::exchange(is_holder, true))
         return;
     holder.transaction_start = GetCurrentTransactionStartTimestamp();
@@ -189,11 +193,6 @@ void withdraw_holder() {
     pg_atomic_write_u32(&own_session_slot()->holder.pid, 0);
     if (transaction_description.bytes.data != nullptr)
         resetStringInfo(&transaction_description.bytes);
-}
-
-void before_lock_request() {
-    if (!transaction_traits.requests_advisory_locks && transaction_traits.explicit_modes == 0)
-        wait_to_become_holder();
 }
 
 // No gate has stopped a query that began while this server was a standby. It fails as in a conflict with recovery.
@@ -225,14 +224,46 @@ void set_transaction_start(TimestampTz start) {
 
 } // namespace
 
+// The queries of a foreign key run in that mode, and lock rows unasked.
+void note_query_of_transaction(const PlannedStmt *planned) {
+    if (!guc_repeat_requests)
+        note_unrepeatable_request();
+    if (planned->relationOids != NIL)
+        transaction_traits.idle_since = 0;
+    ListCell *cell = nullptr;
+    foreach (cell, planned->rowMarks)
+        if (static_cast<const PlanRowMark *>(lfirst(cell))->strength != LCS_NONE && !InNoForceRLSOperation() &&
+            transaction_traits.locks_rows_in == InvalidSubTransactionId)
+            transaction_traits.locks_rows_in = GetCurrentSubTransactionId();
+}
+
+// A subtransaction has a lower ID than all that it contains.
+void release_row_locks(SubXactEvent event, SubTransactionId ended) {
+    if (event != SUBXACT_EVENT_ABORT_SUB || ended > transaction_traits.locks_rows_in)
+        return;
+    transaction_traits.locks_rows_in = InvalidSubTransactionId;
+    transaction_traits.has_idle_row_locks = false;
+}
+
+// A query that has found no row to lock takes no transaction ID.
+bool idles_with_row_locks() {
+    TransactionTraits &traits = transaction_traits;
+    if (traits.locks_rows_in == InvalidSubTransactionId || is_holder ||
+        !TransactionIdIsValid(GetTopTransactionIdIfAny()))
+        return false;
+    traits.idle_since = traits.idle_since != 0 ? traits.idle_since : GetCurrentTimestamp();
+    return traits.has_idle_row_locks =
+               router_is_silent_until(TimestampTzPlusMilliseconds(traits.idle_since, departure_timeout_ms()));
+}
+
 // A lock in ACCESS SHARE mode is that of any SELECT, and excludes no other session's work.
 void note_utility_of_transaction(const Node *statement) {
+    if (!guc_repeat_requests)
+        note_unrepeatable_request();
     switch (nodeTag(statement)) {
     case T_LockStmt:
-        if (const LOCKMODE mode = reinterpret_cast<const LockStmt *>(statement)->mode; mode != AccessShareLock) {
-            before_lock_request();
+        if (const LOCKMODE mode = reinterpret_cast<const LockStmt *>(statement)->mode; mode != AccessShareLock)
             transaction_traits.explicit_modes |= LOCKBIT_ON(mode);
-        }
         break;
     case T_VariableSetStmt:
         transaction_traits.changes_settings = true;
@@ -248,6 +279,7 @@ void note_utility_of_transaction(const Node *statement) {
         break;
     default:
         transaction_traits.has_other_state = true;
+        transaction_traits.idle_since = 0;
     }
 }
 
@@ -257,33 +289,41 @@ void note_function_of_transaction(Oid function) {
         transaction_traits.changes_settings = true;
         break;
     case F_LO_OPEN:
-    case F_PG_CURRENT_XACT_ID:
-    case F_PG_CURRENT_XACT_ID_IF_ASSIGNED:
     case F_PG_EXPORT_SNAPSHOT:
     case F_PG_NOTIFY:
-    case F_TXID_CURRENT:
-    case F_TXID_CURRENT_IF_ASSIGNED:
         transaction_traits.has_other_state = true;
         break;
     default:
-        if (takes_advisory_lock(function) && !takes_session_advisory_lock(function)) {
-            before_lock_request();
+        if (takes_advisory_lock(function) && !takes_session_advisory_lock(function))
             transaction_traits.requests_advisory_locks = true;
-        }
     }
 }
 
-void note_partial_answer() {
+// A router passes an answer on early for COPY, or if a notice follows a result.
+void note_partial_answer(char type, std::size_t bytes) {
+    if (!is_holder)
+        return;
+    LockHolder &holder = own_session_slot()->holder;
+    holder.has_results = holder.has_results || type == 'C' || type == 'D';
+    transaction_traits.answer_bytes += 1 + sizeof(uint32) + bytes;
+    if (type == 'G' || type == 'H' || (type == 'N' && holder.has_results) ||
+        transaction_traits.answer_bytes > repeatable_answer_bytes_max)
+        note_unrepeatable_request();
+}
+
+void note_unrepeatable_request() {
     if (is_holder && own_session_slot()->holder.obstacle == CarryObstacle::none)
         own_session_slot()->holder.obstacle = CarryObstacle::request;
 }
 
 // The reader of the split port has only locks of its standby, and the router may drop it at any time.
 void check_transaction_locks() {
-    if (!transaction_traits.requests_advisory_locks && transaction_traits.explicit_modes == 0)
-        return;
     if (routed.request.splitting == routing::Splitting::standby || planted(Bug::transaction_locks_unreported))
         return;
+    if (transaction_traits.has_idle_row_locks)
+        return publish_holder(CarryObstacle::write);
+    if (!transaction_traits.requests_advisory_locks && transaction_traits.explicit_modes == 0)
+        return withdraw_holder();
     Buffer advisory_locks = new_buffer();
     encode_advisory_locks(&advisory_locks, LockScope::transaction);
     const TableLocks tables = own_table_locks();

@@ -8,19 +8,23 @@
 #pragma once
 
 #include "routed.hpp"
-
-extern "C" {
-#include "nodes/nodes.h"
-}
+#include "shared/hook_arguments.hpp"
 
 namespace pg_ha {
 
 // Before each statement or function, at any depth.
+void note_query_of_transaction(const PlannedStmt *planned);
 void note_utility_of_transaction(const Node *statement);
 void note_function_of_transaction(Oid function);
 
-// The client may now have a part of a request's answer.
-void note_partial_answer();
+// A switchover carries a holder in the middle of a request, unless the router could not repeat that request.
+void note_partial_answer(char type, std::size_t bytes);
+void note_unrepeatable_request();
+
+// After ReadyForQuery. With explicit row locks, it waits for the next request, and returns true if the transaction has
+// used no table for longer than a drain. The next check then finds a lock holder.
+bool idles_with_row_locks();
+void release_row_locks(SubXactEvent event, SubTransactionId ended); // for hooks.cpp
 
 // At ReadyForQuery inside a transaction, and at the transaction's end.
 void check_transaction_locks();

@@ -27,6 +27,8 @@ extern "C" {
 #include "utils/timestamp.h"
 }
 
+#include <utility>
+
 namespace pg_ha {
 
 namespace {
@@ -102,35 +104,38 @@ void end_drain_on_error(int, Datum) { end_drain(); }
 // Without a drain, no transaction is short enough to finish.
 Holders holders_to_wait_for() { return guc_drain_timeout_ms > 0 ? Holders::long_running : Holders::all; }
 
-enum class Waiting { no,
-                     yes };
-
 // Returns why a lock holder stands in the way of a switchover, or null.
-const char *obstacle_of_lock_holders(Holders holders, Waiting waiting = Waiting::no) {
+const char *obstacle_of_lock_holders(Holders holders) {
     CarryObstacle obstacle = CarryObstacle::none;
     const SessionSlot *holder = guc_end_lock_holders ? nullptr : find_blocking_holder(holders, &obstacle);
     if (holder == nullptr)
         return nullptr;
-    if (waiting == Waiting::yes)
-        hold_back_new_holders(*holder);
     return psprintf("%s holds locks that a switchover cannot carry: %s", name_of_holder(*holder).text, describe_obstacle(obstacle));
 }
 
 [[noreturn]] void refuse_for_lock_holder(const char *obstacle) {
     ereport(ERROR, (errcode(errcode_order_refused), errmsg("cannot switch over: %s", obstacle),
-                    errdetail("Other connections may be working under these advisory or table locks, and would continue without them."),
-                    errhint("Try again when that transaction has ended. To end its session instead, use --end-lock-holders of pg_hactl, "
-                            "or SET pg_ha.end_lock_holders = on.")));
+                    errdetail("Other connections may be working under these locks, and would continue without them."),
+                    errhint("If it is a job, try again when it has finished. A process that leads by this lock never releases it: "
+                            "stop that process, or end its session with --end-lock-holders of pg_hactl or SET pg_ha.end_lock_holders = on.")));
 }
 
-// There is no drain meanwhile, because a holder may be waiting for the transactions of other connections.
-void wait_for_lock_holders(const char *obstacle, TimestampTz deadline) {
-    if (GetCurrentTimestamp() < deadline)
-        ereport(NOTICE, (errmsg("the switchover waits, because %s", obstacle)));
-    for (; obstacle != nullptr; obstacle = obstacle_of_lock_holders(holders_to_wait_for(), Waiting::yes)) {
-        if (GetCurrentTimestamp() >= deadline)
-            refuse_for_lock_holder(obstacle);
-        pause_briefly();
+// No client is held meanwhile, because a holder may be waiting for any other transaction. The wait ends at a moment
+// without such holders, or when all of them have been short for as long as a drain takes.
+void wait_for_lock_holders() {
+    TimestampTz short_since = GetCurrentTimestamp();
+    const TimestampTz deadline = TimestampTzPlusMilliseconds(short_since, guc_lock_holder_timeout_ms);
+    for (bool has_announced = false; obstacle_of_lock_holders(Holders::all) != nullptr; pause_briefly()) {
+        const TimestampTz now = GetCurrentTimestamp();
+        if (const char *obstacle = obstacle_of_lock_holders(holders_to_wait_for())) {
+            if (now >= deadline)
+                refuse_for_lock_holder(obstacle);
+            if (!std::exchange(has_announced, true))
+                ereport(NOTICE, (errmsg("the switchover waits, because %s", obstacle)));
+            short_since = now;
+        } else if (now >= deadline || TimestampDifferenceExceeds(short_since, now, departure_timeout_ms())) {
+            return;
+        }
     }
 }
 
@@ -147,7 +152,7 @@ const char *drain_sessions() {
     const TimestampTz since = GetCurrentTimestamp();
     while (transactions_may_finish(Drained::all_sessions, since))
         nap();
-    if (const char *obstacle = obstacle_of_lock_holders(Holders::all, Waiting::yes))
+    if (const char *obstacle = obstacle_of_lock_holders(Holders::all))
         return obstacle;
     session_table->carries_transactions = cluster_carries_transactions();
     while (drain_waits(Drained::all_sessions, since))
@@ -155,19 +160,17 @@ const char *drain_sessions() {
     return obstacle_of_lock_holders(Holders::all);
 }
 
-// Returns null if a lock holder has outlasted the drain before the deadline.
-const pg_ha::Snapshot *drain_and_hand_over(const char *target, TimestampTz deadline) {
+// There is only one drain, so that no client is held twice.
+const pg_ha::Snapshot *drain_and_hand_over(const char *target) {
     if (!begin_drain())
         ereport(ERROR, (errcode(errcode_order_refused), errmsg("cannot switch over: another switchover or a shutdown has begun"),
                         errhint("Wait for it to finish. SELECT * FROM ha_members shows the state of each member.")));
     const pg_ha::Snapshot *volatile after = nullptr;
     PG_ENSURE_ERROR_CLEANUP(end_drain_on_error, 0);
     {
-        const char *obstacle = drain_sessions();
-        if (obstacle == nullptr)
-            after = hand_over(target);
-        else if (GetCurrentTimestamp() >= deadline)
+        if (const char *obstacle = drain_sessions())
             refuse_for_lock_holder(obstacle);
+        after = hand_over(target);
     }
     PG_END_ENSURE_ERROR_CLEANUP(end_drain_on_error, 0);
     end_drain();
@@ -176,20 +179,13 @@ const pg_ha::Snapshot *drain_and_hand_over(const char *target, TimestampTz deadl
 
 // A switchover that would be refused holds no transaction up. It is not tried either: it might succeed without a drain.
 const pg_ha::Snapshot *switch_over_when_possible(const char *target) {
-    const TimestampTz deadline = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), guc_lock_holder_timeout_ms);
-    for (;;) {
-        wait_for_reservations(InvalidOid, reserved_locks | reserved_notifications | reserved_tables); // they last for one change of primary
+    wait_for_reservations(InvalidOid, reserved_locks | reserved_notifications | reserved_tables); // they last for one change of primary
+    require_successor(target);
+    if (obstacle_of_lock_holders(Holders::all) != nullptr) {
+        wait_for_lock_holders();
         require_successor(target);
-        if (const char *obstacle = obstacle_of_lock_holders(holders_to_wait_for())) {
-            wait_for_lock_holders(obstacle, deadline);
-            continue;
-        }
-        if (guc_drain_timeout_ms == 0)
-            return hand_over(target);
-        if (const pg_ha::Snapshot *after = drain_and_hand_over(target, deadline))
-            return after;
-        pause_briefly(); // the transactions that the drain has held may begin
     }
+    return guc_drain_timeout_ms == 0 ? hand_over(target) : drain_and_hand_over(target);
 }
 
 Datum said(const char *text) { return PointerGetDatum(cstring_to_text(text)); }

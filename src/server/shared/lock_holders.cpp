@@ -3,7 +3,6 @@
 
 #include "drain.hpp"
 #include "guc.hpp"
-#include "refusal.hpp"
 #include "sessions.hpp"
 
 extern "C" {
@@ -25,11 +24,6 @@ bool is_long_running(const SessionSlot &slot) {
     return TimestampDifferenceExceeds(slot.holder.transaction_start, GetCurrentTimestamp(), departure_timeout_ms());
 }
 
-bool waits_for_client(pid_t pid) {
-    const volatile PGPROC *process = BackendPidGetProc(pid);
-    return process != nullptr && process->wait_event_info == WAIT_EVENT_CLIENT_READ;
-}
-
 // Another standby wins the election if the chosen one fails.
 bool may_take_over(const MemberRow &member) {
     return !member.self && member.voter && strcmp(member.kind, "data") == 0 &&
@@ -43,7 +37,7 @@ const char *describe_obstacle(CarryObstacle obstacle) {
     case CarryObstacle::none:
         break;
     case CarryObstacle::write:
-        return "its transaction has written, or has locked rows";
+        return "its transaction has written, or has locked rows or a table in ACCESS EXCLUSIVE mode";
     case CarryObstacle::snapshot:
         return "its transaction has a snapshot of REPEATABLE READ or SERIALIZABLE";
     case CarryObstacle::savepoint:
@@ -55,7 +49,7 @@ const char *describe_obstacle(CarryObstacle obstacle) {
     case CarryObstacle::size:
         return "its transaction has too many locks or settings";
     case CarryObstacle::request:
-        return "it is running a request";
+        return "it is running a request that cannot be repeated";
     case CarryObstacle::session_state:
         return "its session cannot move, or uses the read port or a router of release 1.3 or earlier";
     case CarryObstacle::cluster:
@@ -88,7 +82,11 @@ CarryObstacle carry_obstacle_of(SessionSlot *slot, bool cluster_carries) {
         return CarryObstacle::cluster;
     if (!can_depart(slot) || !login_is_repeatable_hook(*slot))
         return CarryObstacle::session_state;
-    if (!waits_for_client(static_cast<pid_t>(pg_atomic_read_u32(&slot->routed_pid))))
+    // The router repeats a running request. But it passes the results on if the client has yet to send the rest.
+    const volatile PGPROC *process = BackendPidGetProc(static_cast<pid_t>(pg_atomic_read_u32(&slot->routed_pid)));
+    if (process != nullptr && TransactionIdIsValid(process->xid))
+        return CarryObstacle::write;
+    if (process != nullptr && slot->holder.has_results && process->wait_event_info == WAIT_EVENT_CLIENT_READ)
         return CarryObstacle::request;
     return CarryObstacle::none;
 }
@@ -112,25 +110,6 @@ SessionSlot *find_lock_holder() {
         if (is_lock_holder(&slot))
             return &slot;
     return nullptr;
-}
-
-// The hold ends by itself, also if the switchover is cancelled.
-void hold_back_new_holders(const SessionSlot &awaited) {
-    constexpr uint64 hold_ns = UINT64CONST(1000000000);
-    if (!TimestampDifferenceExceeds(awaited.holder.transaction_start, GetCurrentTimestamp(),
-                                    guc_lock_holder_timeout_ms))
-        pg_atomic_write_u64(&session_table->no_new_holders_until_ns, boot_now_ns() + hold_ns);
-}
-
-// A transaction that has been held back also waits for the drain, which would not give it time to finish.
-void wait_to_become_holder() {
-    const auto is_held_back = [] {
-        return boot_now_ns() < pg_atomic_read_u64(&session_table->no_new_holders_until_ns);
-    };
-    if (!is_held_back())
-        return;
-    while (is_held_back() || is_draining())
-        nap();
 }
 
 // Other users choose these names, in any encoding, and must not control the operator's terminal with them.

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// A lock holder is a routed session whose client has been told that its open transaction has an advisory lock, or a
-// lock from LOCK TABLE. Other connections may work under that lock, so a switchover must never drop it unasked.
+// A lock holder is a routed session whose client has been told that its open transaction has an advisory lock or a
+// lock from LOCK TABLE, or that has idled with explicit row locks for longer than a drain. Other connections may work
+// under that lock, so a switchover must never drop it unasked.
 #pragma once
 
 extern "C" {
@@ -44,13 +45,6 @@ SessionSlot *find_blocking_holder(Holders holders, CarryObstacle *obstacle);
 
 // Returns any holder, or null. It raises no error.
 SessionSlot *find_lock_holder();
-
-// A switchover calls this again and again while it waits for a holder. Unless that holder is unlikely to finish in
-// time, other sessions cannot become holders for a moment: overlapping transactions would never leave a gap.
-void hold_back_new_holders(const SessionSlot &awaited);
-
-// Before the first such lock of a routed transaction. May raise an error.
-void wait_to_become_holder();
 
 // The process ID, user, database and application of a holder. It raises no error.
 struct HolderName {

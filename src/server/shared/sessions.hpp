@@ -18,7 +18,8 @@ struct LockHolder {
     // The routed backend that is a holder, or 0. It is written after the other fields.
     pg_atomic_uint32 pid;
     volatile CarryObstacle obstacle;
-    int64 transaction_start; // TimestampTz
+    volatile bool has_results; // of an unfinished request
+    int64 transaction_start;   // TimestampTz
     char user[NAMEDATALEN];
     char database[NAMEDATALEN];
     char application[NAMEDATALEN];
@@ -98,9 +99,6 @@ struct SessionTable {
 
     // Until then, a former primary does not restart, so that ha_switchover() can answer (BOOTTIME). Writer: its caller.
     pg_atomic_uint64 no_restart_until_ns;
-
-    // Until then, no routed session becomes a lock holder (BOOTTIME). Writer: a switchover that waits for holders.
-    pg_atomic_uint64 no_new_holders_until_ns;
 
     // The end of the newest commit record, which may not be flushed. Writer: each backend, before the fence
     // checks its lease.
