@@ -161,7 +161,7 @@ void on_authentication(Port *port, int status) {
 // ---- statements ----
 
 [[gnu::hot]] void on_analysis(ParseState *state, Query *query, QueryJumble *jumble) {
-    note_analysis(state);
+    note_analysis(state, query);
     if (previous.analysis != nullptr)
         previous.analysis(state, query, jumble);
 }
@@ -197,13 +197,14 @@ template <class... Parameters> [[gnu::hot]] void on_executor_run(QueryDesc *quer
 }
 
 // Each of them encloses the later ones.
-constexpr std::array<UtilityWrapper, 8> utility_wrappers = {
+constexpr std::array<UtilityWrapper, 9> utility_wrappers = {
     config::around_utility,
     gate_utility,
     run_database_command,
     run_reading_utility, // before the fence, as for a query
     run_routed_utility,
     cover_reservations_before_discard,
+    publish_prepared_commit,
     fence_utility, // last, so that none of our waits follows its check of the lease
     run_utility,
 };

@@ -217,14 +217,14 @@ sub temporary_table {
     return { %{ $self->around($text) }, pins => 1 };
 }
 
-# A Parse locks the table, and a Bind its indexes.
+# A Parse locks the table. The locks on indexes are those of a named statement.
 sub locks {
     my ($self) = @_;
     return if $self->{status} ne 'I';
     my $statement = $self->some_statement;
     my @locks = named(q{SELECT relname, mode, (SELECT count(*) FROM pg_prepared_statements)
         FROM pg_locks JOIN pg_class c ON c.oid = relation
-        WHERE pid = pg_backend_pid() AND relname !~ '^pg_' ORDER BY 1, 2} =~ s/\s+/ /gr);
+        WHERE pid = pg_backend_pid() AND relname !~ '^pg_' AND relkind <> 'i' ORDER BY 1, 2} =~ s/\s+/ /gr);
     return pipeline_of($self->warm_up($statement), named('BEGIN READ WRITE'), $self->parsing($statement), @locks,
         $self->binding($statement), @locks, Sync => sync, named('ROLLBACK'));
 }

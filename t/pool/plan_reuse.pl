@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaPool;
+use PgHaRouter;
 use PgHaWire qw(extended message parse run_prepared sync);
 use Test::More;
 
@@ -82,9 +83,10 @@ is($admin->value("SELECT calls, plans FROM pg_stat_statements WHERE query = '$re
 $one->must('BEGIN')->request(parse('', $read), sync);
 is($admin->value(q{SELECT query FROM pg_stat_activity WHERE usename = 'app'}), $read,
     'pg_stat_activity shows the statement');
+is($admin->value(q{SELECT backend_xmin FROM pg_stat_activity WHERE usename = 'app'}), 'NULL', 'and no snapshot');
 $one->request(run_prepared('', 1), sync);
 my $index_locks = q{FROM pg_locks JOIN pg_index ON indexrelid = relation WHERE indrelid = 'item'::regclass};
-is($admin->value("SELECT count(*) $index_locks"), 3, 'pg_locks has each index, as after planning');
+is($admin->value("SELECT count(*) $index_locks"), 1, 'pg_locks has only the index in use, as for a named statement');
 $one->must('ROLLBACK');
 
 $two->must('SELECT 1');
@@ -124,6 +126,39 @@ is(run_often(3, $read, $one), 2, 'a transaction reuses a plan');
 $admin->must('REVOKE SELECT ON item FROM reader');
 is($one->request(extended($read, 1), sync), 'ERROR 42501; ready E', 'but not after a REVOKE, which takes no lock');
 $one->must('ROLLBACK; RESET ROLE');
+
+# -- an index that an older snapshot must not use
+
+$admin->must('CREATE TABLE coded WITH (fillfactor = 50) AS SELECT g AS id, g AS code FROM generate_series(1, 5000) g');
+my $exporter = PgHaWire->new($cluster->node('london')->{port})->must('BEGIN ISOLATION LEVEL REPEATABLE READ');
+my $snapshot = $exporter->value('SELECT pg_export_snapshot()');
+$admin->must('UPDATE coded SET code = -2 WHERE id = 2', 'CREATE UNIQUE INDEX ON coded (code)');
+my $by_code = 'SELECT id FROM coded WHERE code = $1';
+my $router = PgHaRouter->new($cluster);
+my $importer = PgHaWire->new($router->port);
+run_often(4, $by_code, $importer);
+$importer->must('BEGIN ISOLATION LEVEL REPEATABLE READ', "SET TRANSACTION SNAPSHOT '$snapshot'");
+is($importer->request(extended($by_code, 2), sync), '2; SELECT 1; ready T', 'an imported snapshot finds its row');
+$_->must('ROLLBACK') for $importer, $exporter;
+
+# -- what does not end the sharing of plans
+
+for my $setting (qw(app.tenant statement_timeout application_name)) {
+    $one->must("SET $setting = 900001");
+    $two->must("SET $setting = 900002");
+    run_often(4, $read, $one, $two);
+    is(run_often(6, $read, $one, $two), 6, "clients that differ in $setting share a plan");
+}
+$admin->must(<<'END');
+CREATE FUNCTION greet() RETURNS text LANGUAGE plpgsql
+    AS $$BEGIN RETURN concat('see you now', 'infinity'::date, now() - '1 day'::interval, '{}'::int[]); END$$;
+CREATE FUNCTION inlined() RETURNS text LANGUAGE sql AS $$SELECT 'today: ' || now()$$
+END
+run_often(4, $read, $one, $two);
+for my $sql (q{SELECT 'see you now', 'now'::timestamptz}, 'SELECT greet()', 'SELECT inlined()') {
+    $two->must($sql);
+    is(run_often(1, $read, $one), 1, "the plans outlast $sql");
+}
 
 # -- only the router sends lookups
 

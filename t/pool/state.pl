@@ -132,6 +132,18 @@ my $temporary = 'CREATE TEMP TABLE once ON COMMIT DROP AS SELECT 1';
 as_directly("temp_buffers is restored after another client's temporary table",
     0, 'SET temp_buffers = 200', 1, $temporary, 0, 'SHOW temp_buffers', 0, $temporary, 1, 'SHOW temp_buffers');
 as_directly('and can be set after one', 1, $temporary, 0, 'SET temp_buffers = 300', 0, 'SHOW temp_buffers');
+{
+    my $fresh = PgHaPool->new($cluster, 1);
+    my ($sized, $other) = $fresh->clients(2);
+    my $backend = $sized->must('SET temp_buffers = 400')->value('SELECT pg_backend_pid()');
+    $other->must($temporary);
+    is($sized->value('SELECT pg_backend_pid()'), $backend, 'which costs the pool no backend');
+    $fresh->stop;
+}
+as_directly("lastval() follows $_->[1] after two sequences have returned the same number",
+    0, 'CREATE SEQUENCE one; CREATE SEQUENCE two', 0, 'SELECT ' . join(', ', map { "nextval('$_')" } qw(one two), @$_),
+    1, 'SELECT', 0, q{SELECT setval('one', 7), lastval()}, 0, 'DROP SEQUENCE one, two')
+    for [qw(one two)], [qw(two one)];
 as_directly('PL/pgSQL resolves %TYPE by the search_path of each client', 0, 'SET search_path = whole',
     1, 'SET search_path = exact', map { ($_, 'SELECT public.typed()') } 0, 1, 0);
 as_directly('also if a transaction sets it', map { ($_->[0], "SET LOCAL search_path = $_->[1]; SELECT public.typed()") }
@@ -199,6 +211,9 @@ CREATE FUNCTION count_items() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN (SEL
 CREATE FUNCTION fixed_time() RETURNS timestamptz LANGUAGE plpgsql AS $$BEGIN RETURN 'now'::timestamptz; END$$;
 CREATE FUNCTION inlined() RETURNS timestamptz STABLE LANGUAGE sql AS $$SELECT 'now'::timestamptz$$;
 CREATE FUNCTION inlined_time() RETURNS timestamptz LANGUAGE plpgsql AS 'BEGIN RETURN inlined(); END';
+CREATE FUNCTION like_a_call(OUT at timestamptz) LANGUAGE plpgsql AS $$BEGIN at = 'now()'; END$$;
+CREATE FUNCTION escaped() RETURNS timestamptz LANGUAGE plpgsql AS $$BEGIN RETURN E'\x6eow'::timestamptz; END$$;
+CREATE FUNCTION in_range() RETURNS timestamptz LANGUAGE plpgsql AS $$BEGIN RETURN lower('[now,)'::tstzrange); END$$;
 CREATE FUNCTION midnight() RETURNS timestamptz LANGUAGE plpgsql AS $$BEGIN RETURN '2000-01-01'::timestamptz; END$$;
 CREATE FUNCTION version_of() RETURNS int RETURN 1; CREATE SCHEMA patch;
 CREATE FUNCTION calls_version() RETURNS int LANGUAGE plpgsql SET search_path = patch, public
@@ -215,7 +230,11 @@ as_directly("an INSERT does not use another client's plan for the real table", @
     0, "BEGIN; $hide", 0, $insert_item, 0, 'COMMIT', 1, $insert_item,
     0, "BEGIN; $hide", 0, execute('s'), 0, 'SELECT count(*) FROM item', 0, 'COMMIT');
 as_directly("'now' in $_ is no earlier client's time", 0, "SELECT $_() = now()", 1, "SELECT $_() = now()")
-    for qw(fixed_time inlined_time);
+    for qw(fixed_time inlined_time like_a_call escaped in_range);
+my @timed = $pool->clients(2);
+$_->request(parse(s => q{SELECT 'now()'::timestamptz = now()}), sync) for @timed;
+is($_->request(run_prepared('s'), sync), 't; SELECT 1; ready I', 'nor in a shared prepared statement')
+    for splice @timed;
 as_directly('a literal in PL/pgSQL has the time zone of its first call', 0, 'SELECT midnight()',
     1, q{SET LOCAL TimeZone = 'Asia/Tokyo'; SELECT midnight()}, 2, 'SELECT midnight()');
 as_directly('a new client calls a function that hides an older one', 0, 'SELECT calls_version()',

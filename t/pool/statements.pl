@@ -80,6 +80,8 @@ my @parsed_execute = (simple('PREPARE p AS SELECT 1'), prepare(s => 'EXECUTE p')
 as_directly("a parsed EXECUTE has the columns of its own client's statement",
     0, [ @parsed_execute, simple('DEALLOCATE p') ], 1, \@parsed_execute,
     0, simple('SELECT 1'), 1, [ describe('s'), execute('s') ]);
+as_directly('a statement that executes itself fails', 0, [ prepare(u => 'EXECUTE u'), execute('u') ],
+    1, simple('SELECT 1'), 0, execute('u'));
 my $version = prepare(s => 'SELECT version_of(1)');
 as_directly("no client gets an analysis that is older than its Parse",
     0, [ simple('CREATE FUNCTION version_of(bigint) RETURNS int RETURN 1'), $version ], 1, simple('SELECT 1'),

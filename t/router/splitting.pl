@@ -263,6 +263,21 @@ my $newest = 'SELECT max(v), place() FROM t';
     $alone->stop;
 }
 
+# -- an open write, after which the flushed WAL ends inside a record
+{
+    my $reader = session();
+    my $flushed = q{SELECT pg_current_wal_flush_lsn() - '0/0'};
+    $writer->must('CREATE TABLE bulk (v text)', 'BEGIN');
+    $cluster->until_true(60, 'a standby answers while no standby can replay all flushed WAL', sub {
+        my $before = $writer->value($flushed);
+        $writer->must(q{INSERT INTO bulk SELECT repeat('x', 1900) FROM generate_series(1, 20)}) if $before % 8192;
+        return !($before % 8192) && $reader->value('SELECT place() -- ' . ++$serial) eq 'standby'
+            && $writer->value($flushed) == $before
+            && !grep { $cluster->sql($_, q{SELECT pg_last_wal_replay_lsn() - '0/0'}) >= $before } @standbys;
+    });
+    $writer->must('ROLLBACK');
+}
+
 # -- failures
 my ($orphan, $lost) = start_slow_read();
 my @open = map { session()->must('BEGIN READ ONLY', 'SET LOCAL app.x = 3') } 1 .. 3;

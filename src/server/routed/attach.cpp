@@ -60,6 +60,7 @@ void attach_session(const routing::Attach &attach) {
         reject_router_message();
     if (changes_client) {
         change_client(client);
+        take_caches_from_client();
         exit_on_leftover_statements(attach.former_statements);
     }
     std::string_view settings = attach.settings;
@@ -97,7 +98,7 @@ void attach_session(const routing::Attach &attach) {
         replace_sequence_values(attach.sequences);
     if (changes_client) {
         exit_on_leftover_statements(client.statements);
-        pass_caches_to_client(changes_settings);
+        pass_caches_to_client();
     }
     ReportChangedGUCOptions();
     note_pin_of_router(attach.pin);

@@ -4,7 +4,7 @@
 #include "pooled_client.hpp"
 #include "expression_steps.hpp"
 #include "routed.hpp"
-#include "shared/compat.hpp"
+#include "shared/compat_statements.hpp"
 #include "shared/sessions.hpp"
 
 extern "C" {
@@ -39,11 +39,7 @@ bool serves_its_client(const SessionSlot &slot, pid_t pid) {
     if (!slot.is_pooled || slot.is_kept)
         return true;
     const PGPROC *process = BackendPidGetProc(pid);
-#if PG_VERSION_NUM >= 170000
-    return process != nullptr && LocalTransactionIdIsValid(process->vxid.lxid);
-#else
-    return process != nullptr && LocalTransactionIdIsValid(process->lxid);
-#endif
+    return process != nullptr && LocalTransactionIdIsValid(local_transaction_of(process));
 }
 
 struct SignalTarget {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "expression_steps.hpp"
 
+#include "shared/compat_statements.hpp"
+
 extern "C" {
 #include "executor/executor.h"
 #include "nodes/nodeFuncs.h"
@@ -47,7 +49,7 @@ bool visit_plan(PlanState *node, void *context) {
         visit_expression(&node->ps_ProjInfo->pi_state, visit);
     if (IsA(node, ValuesScanState))
         visit_values(reinterpret_cast<ValuesScanState *>(node), visit);
-    return walk_children(node, visit_plan, context);
+    return planstate_tree_walker(node, as_walker(visit_plan), context);
 }
 
 // The interpreter may replace each opcode by the address of its code. Opcode 0 ends an expression.
@@ -62,14 +64,6 @@ intptr_t opcode_of_call() {
 }
 
 } // namespace
-
-bool walk_children(PlanState *node, bool (*visit)(PlanState *child, void *context), void *context) {
-#if PG_VERSION_NUM >= 160000
-    return planstate_tree_walker(node, visit, context);
-#else
-    return planstate_tree_walker(node, reinterpret_cast<bool (*)()>(reinterpret_cast<void (*)()>(visit)), context);
-#endif
-}
 
 void visit_expression_steps(QueryDesc *query, StepVisitor visit, void *context) {
     if (query->planstate == nullptr)

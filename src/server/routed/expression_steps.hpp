@@ -14,9 +14,6 @@ namespace pg_ha {
 
 using StepVisitor = void (*)(ExprState *expression, ExprEvalStep *step, void *context);
 
-// planstate_tree_walker(), with the same type on each version.
-bool walk_children(PlanState *node, bool (*visit)(PlanState *child, void *context), void *context);
-
 // Visits the target lists, filters and VALUES lists that are not compiled by JIT, in the query's memory context.
 void visit_expression_steps(QueryDesc *query, StepVisitor visit, void *context);
 

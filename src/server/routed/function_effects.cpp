@@ -160,11 +160,9 @@ void before_user_function(Oid function) {
     const bool has_interpreter = is_procedural && language != get_language_oid("plpgsql", true);
     if (language == ClanguageId)
         before_c_function(row);
-    else if (language == SQLlanguageId)
-        before_sql_function(row);
+    else if (language != INTERNALlanguageId && !has_interpreter)
+        before_cached_function(row);
     ReleaseSysCache(row);
-    if (is_procedural && !has_interpreter)
-        before_plpgsql_function(function);
     // Once the router knows of the pin, it tries nothing again.
     if (has_interpreter && !has_used_interpreter) {
         note_lasting_state(routing::Pin::loaded_code);

@@ -43,9 +43,8 @@ struct StoredPlan {
     uint64 catalog_version;
     Size bytes;
 
-    // Both are in the statement's memory. The first is the body of the client's Parse, and empty until all is checked.
+    // In the statement's memory: the body of the client's Parse, and empty until all is checked.
     std::string_view parse;
-    List *indexes;
 };
 
 struct MissedLookup {
@@ -60,7 +59,6 @@ struct MissedLookup {
 struct UnnamedStatement {
     MemoryContextCallback on_end;
     CachedPlanSource *statement;
-    const StoredPlan *lender; // null after a miss
 };
 
 HTAB *stored_plans = nullptr;
@@ -69,7 +67,7 @@ Size reused_bytes = 0;
 
 MissedLookup missed_lookup;
 bool awaits_missed_parse = false;
-UnnamedStatement *unnamed_statement = nullptr;
+UnnamedStatement *unnamed_statement = nullptr; // only after a miss
 
 // ---- what an analysis depends on ----
 
@@ -146,7 +144,7 @@ std::string_view body_of_missed_parse(const char *text) {
 void store_plan(CachedPlanSource *original) {
     CachedPlanSource *statement = CopyCachedPlan(original);
     auto *plan = static_cast<StoredPlan *>(hash_search(stored_plans, &missed_lookup.key, HASH_ENTER, nullptr));
-    *plan = {missed_lookup.key, {}, statement, missed_lookup.catalog_version, 0, {}, NIL};
+    *plan = {missed_lookup.key, {}, statement, missed_lookup.catalog_version, 0, {}};
     dlist_push_tail(&recent_plans, &plan->node);
     SaveCachedPlan(statement);
     statement->fixed_result = false;
@@ -155,7 +153,6 @@ void store_plan(CachedPlanSource *original) {
     if (!original->is_valid || !is_reusable_plan(statement->gplan))
         return drop_plan(plan);
     MemoryContext caller = MemoryContextSwitchTo(statement->context);
-    plan->indexes = indexes_of_statement(statement);
     plan->parse = body_of_missed_parse(statement->query_string);
     MemoryContextSwitchTo(caller);
     count_bytes(plan);
@@ -171,12 +168,12 @@ void end_unnamed_statement(void *argument) {
         unnamed_statement = nullptr;
 }
 
-void watch_unnamed_statement(CachedPlanSource *statement, const StoredPlan *lender) {
+UnnamedStatement *watch_unnamed_statement(CachedPlanSource *statement) {
     auto *watch =
         static_cast<UnnamedStatement *>(MemoryContextAlloc(statement->query_context, sizeof(UnnamedStatement)));
-    *watch = {{end_unnamed_statement, watch, nullptr}, statement, lender};
+    *watch = {{end_unnamed_statement, watch, nullptr}, statement};
     MemoryContextRegisterResetCallback(statement->query_context, &watch->on_end);
-    unnamed_statement = watch;
+    return watch;
 }
 
 // PostgreSQL frees only the borrower's own memory contexts, and counts the references to the plan. It invalidates the
@@ -190,7 +187,7 @@ void lend(const StoredPlan *plan, CachedPlanSource *borrower) {
     borrower->fixed_result = true;
     borrower->cursor_options |= CURSOR_OPT_GENERIC_PLAN;
     borrower->gplan->refcount++;
-    watch_unnamed_statement(borrower, plan);
+    (void)watch_unnamed_statement(borrower);
 }
 
 // ---- a lookup ----
@@ -206,7 +203,8 @@ bool can_take_snapshot() {
 bool claim(const StoredPlan *plan) {
     if (!is_current(plan) || !can_take_snapshot())
         return false;
-    (void)GetTransactionSnapshot();
+    PushActiveSnapshot(GetTransactionSnapshot());
+    PopActiveSnapshot();
     const RangeTblEntry *table = table_of_statement(plan->statement);
     if (!planted(Bug::reuse_takes_no_lock) && !ConditionalLockRelationOid(table->relid, table->rellockmode))
         return false;
@@ -263,7 +261,7 @@ void look_up_plan(CachedPlanSource *lookup) {
 
 bool look_up_plan_if_asked() {
     if (std::exchange(awaits_missed_parse, false) && is_unnamed(newest_saved_statement())) {
-        watch_unnamed_statement(newest_saved_statement(), nullptr);
+        unnamed_statement = watch_unnamed_statement(newest_saved_statement());
         return false;
     }
     if (debug_query_string == nullptr || debug_query_string[0] != routing::lookup_command[0] ||
@@ -277,12 +275,6 @@ void after_bind() {
     if (unnamed_statement == nullptr || debug_query_string != unnamed_statement->statement->query_string)
         return;
     CachedPlanSource *statement = unnamed_statement->statement;
-    if (const StoredPlan *plan = unnamed_statement->lender) {
-        ListCell *cell = nullptr;
-        foreach (cell, plan->indexes)
-            LockRelationOid(lfirst_oid(cell), table_of_statement(statement)->rellockmode);
-        return;
-    }
     unnamed_statement = nullptr;
     if (guc_reuse_plans && statement->is_valid && !missed_lookup.has_notice && !IsAbortedTransactionBlockState() &&
         missed_lookup.catalog_version == catalog_version && missed_lookup.key == current_key(missed_lookup.key.parse) &&

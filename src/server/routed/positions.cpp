@@ -8,7 +8,10 @@ extern "C" {
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "access/xlogrecovery.h"
+#include "replication/logicalworker.h"
 }
+
+#include <utility>
 
 namespace pg_ha {
 
@@ -22,24 +25,47 @@ routing::Position position_on(TimeLineID timeline, XLogRecPtr lsn) {
     return {timeline, cached.timeline_start, lsn};
 }
 
+bool has_unpublished_commit = false;
+
+void begin_commit() {
+    if (session_table != nullptr && !std::exchange(has_unpublished_commit, true))
+        pg_atomic_fetch_add_u32(&session_table->unpublished_commits, 1);
+}
+
 } // namespace
 
 // A commit without WAL of its own, as on an unlogged table, changes nothing on a standby and is flushed late.
 [[gnu::hot]] void publish_commit(XactEvent event) {
-    static bool changes_standbys = false;
-    if (event == XACT_EVENT_PRE_COMMIT)
-        changes_standbys = XactLastRecEnd != InvalidXLogRecPtr && TransactionIdIsValid(GetTopTransactionIdIfAny());
-    if (event != XACT_EVENT_COMMIT || !changes_standbys || session_table == nullptr)
+    // An apply worker also commits prepared transactions.
+    if (event == XACT_EVENT_PRE_COMMIT && XactLastRecEnd != InvalidXLogRecPtr &&
+        (TransactionIdIsValid(GetTopTransactionIdIfAny()) || IsLogicalWorker()))
+        begin_commit();
+    if ((event != XACT_EVENT_COMMIT && event != XACT_EVENT_ABORT) || !std::exchange(has_unpublished_commit, false))
         return;
     uint64 newest = pg_atomic_read_u64(&session_table->newest_commit);
-    while (newest < XactLastCommitEnd &&
+    while (event == XACT_EVENT_COMMIT && newest < XactLastCommitEnd &&
            !pg_atomic_compare_exchange_u64(&session_table->newest_commit, &newest, XactLastCommitEnd)) {
     }
+    pg_atomic_fetch_sub_u32(&session_table->unpublished_commits, 1);
 }
 
+[[gnu::hot]] void publish_prepared_commit(UtilityCall &call) {
+    if (const Node *statement = call.planned->utilityStmt;
+        IsA(statement, TransactionStmt) &&
+        reinterpret_cast<const TransactionStmt *>(statement)->kind == TRANS_STMT_COMMIT_PREPARED)
+        begin_commit();
+    call.proceed();
+}
+
+// The flushed WAL can end with a page, inside a record of an open transaction. No standby can replay up to there.
 routing::Position visible_position() {
     routing::Position position = current_position();
-    position.lsn = std::max<uint64>(position.lsn, pg_atomic_read_u64(&session_table->newest_commit));
+    const bool has_all_commits = pg_atomic_read_u32(&session_table->unpublished_commits) == 0;
+    pg_read_barrier();
+    const uint64 newest = pg_atomic_read_u64(&session_table->newest_commit);
+    if (position.lsn % XLOG_BLCKSZ == 0 && has_all_commits)
+        position.lsn = newest != 0 ? newest : std::max(GetXLogReplayRecPtr(nullptr), GetRedoRecPtr());
+    position.lsn = std::max<uint64>(position.lsn, newest);
     return position;
 }
 

@@ -11,6 +11,7 @@ namespace pg_ha {
 
 // For hooks.cpp.
 void publish_commit(XactEvent event);
+void publish_prepared_commit(UtilityCall &call);
 
 // On a primary: a position at or after each commit that a client can know of, even with synchronous_commit = off.
 routing::Position visible_position();

@@ -160,7 +160,7 @@ bool watch_node(PlanState *node, void *context) {
     default:
         break;
     }
-    return walk_children(node, watch_node, context);
+    return planstate_tree_walker(node, as_walker(watch_node), context);
 }
 
 } // namespace

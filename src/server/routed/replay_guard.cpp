@@ -39,6 +39,9 @@ bool fails_replay(ReplayObstacle obstacle) {
 bool has_unwatched_reads(const Node *statement) {
     if (IsA(statement, CopyStmt))
         return !reinterpret_cast<const CopyStmt *>(statement)->is_from;
+    // What these run passes the hooks. GetCommandLogLevel() would never return for a statement that executes itself.
+    if (IsA(statement, ExecuteStmt) || IsA(statement, ExplainStmt))
+        return false;
     return IsA(statement, TruncateStmt) || GetCommandLogLevel(const_cast<Node *>(statement)) == LOGSTMT_DDL;
 }
 

@@ -168,10 +168,12 @@ bool has_equality(const List *conditions, int column, Oid family) {
     return false;
 }
 
+// With indcheckxmin, the planner decides by the transaction's snapshot whether it may use the index.
 bool finds_one_row(Oid index_id, const List *conditions) {
     Relation index = index_open(index_id, NoLock);
     bool finds_one = index->rd_rel->relam == BTREE_AM_OID && index->rd_index->indisunique &&
-                     index->rd_index->indimmediate && RelationGetIndexPredicate(index) == NIL;
+                     index->rd_index->indimmediate && !index->rd_index->indcheckxmin &&
+                     RelationGetIndexPredicate(index) == NIL;
     for (int i = 0; finds_one && i < index->rd_index->indnkeyatts; i++)
         finds_one = has_equality(conditions, i + 1, index->rd_opfamily[i]);
     index_close(index, NoLock);
@@ -182,15 +184,6 @@ bool finds_one_row(Oid index_id, const List *conditions) {
 
 const RangeTblEntry *table_of_statement(const CachedPlanSource *statement) {
     return node_as<RangeTblEntry>(linitial(query_of(statement)->rtable));
-}
-
-List *indexes_of_statement(const CachedPlanSource *statement) {
-    if (query_of(statement)->commandType == CMD_INSERT)
-        return NIL;
-    Relation table = table_open(table_of_statement(statement)->relid, NoLock);
-    List *indexes = RelationGetIndexList(table);
-    table_close(table, NoLock);
-    return indexes;
 }
 
 // A view, a rule, a join and a list of rows each add a query or an entry of the range table.

@@ -15,7 +15,4 @@ bool is_reusable_plan(const CachedPlan *plan);
 // Returns the table of a statement that passes.
 const RangeTblEntry *table_of_statement(const CachedPlanSource *statement);
 
-// Returns the indexes that the planner locks for such a statement.
-List *indexes_of_statement(const CachedPlanSource *statement);
-
 } // namespace pg_ha

@@ -297,14 +297,6 @@ void reject_router_message() {
                     errhint("If the router is of a later release, install that release on this server too.")));
 }
 
-void without_errors(void (*change)()) {
-    const bool exits_on_error = std::exchange(ExitOnAnyError, true);
-    QueryCancelHoldoffCount = QueryCancelHoldoffCount + 1;
-    change();
-    QueryCancelHoldoffCount = QueryCancelHoldoffCount - 1;
-    ExitOnAnyError = exits_on_error;
-}
-
 char *c_string(std::string_view text) { return text.empty() ? pstrdup("") : pnstrdup(text.data(), text.size()); }
 
 } // namespace pg_ha

@@ -11,7 +11,10 @@
 extern "C" {
 #include "postgres.h"
 #include "lib/stringinfo.h"
+#include "miscadmin.h"
 }
+
+#include <utility>
 
 namespace pg_ha {
 
@@ -67,7 +70,13 @@ std::string_view receive_from_router(std::size_t bytes_max, char type = routing:
 bool router_is_silent_until(int64 end);
 
 // For a change that must not stay half done: no cancel interrupts it, and any error ends the backend.
-void without_errors(void (*change)());
+template <class Change> void without_errors(Change change) {
+    const bool exits_on_error = std::exchange(ExitOnAnyError, true);
+    QueryCancelHoldoffCount = QueryCancelHoldoffCount + 1;
+    change();
+    QueryCancelHoldoffCount = QueryCancelHoldoffCount - 1;
+    ExitOnAnyError = exits_on_error;
+}
 
 char *c_string(std::string_view text);
 

@@ -3,6 +3,7 @@
 
 #include "backend_internals.hpp"
 #include "session_state.hpp"
+#include "shared/compat_statements.hpp"
 
 extern "C" {
 #include "access/xact.h"
@@ -130,6 +131,17 @@ std::optional<int64> call_unchecked(PGFunction function, Oid sequence) {
     return is_defined ? std::optional<int64>(+value) : std::nullopt;
 }
 
+// Several sequences can have the same value.
+bool is_source_of_lastval(SequenceEntry *entry) {
+    bool follows = false;
+    without_errors([&] {
+        entry->value = ~entry->value;
+        follows = call_unchecked(lastval, InvalidOid) == entry->value;
+        entry->value = ~entry->value;
+    });
+    return follows;
+}
+
 // lastval() belongs to the same sequence as before, or to one that was used since. It locks that sequence, and the
 // session must not wait for that.
 const SequenceEntry *find_last_used() {
@@ -144,9 +156,9 @@ const SequenceEntry *find_last_used() {
             return nullptr;
     const std::optional<int64> value = call_unchecked(lastval, InvalidOid);
     for (const WatchedSequence &each : watch.sequences)
-        if (each.was_used() && value == each.entry->value)
+        if (value == each.entry->value && is_source_of_lastval(each.entry))
             return each.entry;
-    return watch.last_used != nullptr && value == watch.last_used->value ? watch.last_used : nullptr;
+    return nullptr;
 }
 
 // Only nextval() sets the sequence of lastval(). With one value in the session's cache, it leaves the sequence alone.
@@ -232,11 +244,6 @@ SequenceEntry *find_sequence_entry(Oid sequence) {
 }
 
 List *sequences_of_transaction() {
-#if PG_VERSION_NUM >= 170000
-    const LocalTransactionId transaction = MyProc->vxid.lxid;
-#else
-    const LocalTransactionId transaction = MyProc->lxid;
-#endif
     update_watch();
     if (sequence_watch.of_postgres.table == nullptr)
         return NIL;
@@ -244,7 +251,7 @@ List *sequences_of_transaction() {
     HASH_SEQ_STATUS scan;
     hash_seq_init(&scan, sequence_watch.of_postgres.table);
     while (auto *entry = static_cast<SequenceEntry *>(hash_seq_search(&scan)))
-        if (entry->has_value && entry->used_in == transaction)
+        if (entry->has_value && entry->used_in == local_transaction_of(MyProc))
             used = lappend(used, entry);
     return used;
 }

@@ -3,6 +3,7 @@
 
 #include "backend_internals.hpp"
 #include "changed_settings.hpp"
+#include "clock_literals.hpp"
 #include "core/planted.hpp"
 #include "routed.hpp"
 #include "session_settings.hpp"
@@ -12,6 +13,7 @@ extern "C" {
 #include "access/htup_details.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "common/hashfn.h"
@@ -43,24 +45,12 @@ bool has_seen_other_settings = false;
 // Some plan is right only for the current client.
 bool plans_are_private = false;
 
+// Any setting can be part of a plan, through a function that is wrongly marked IMMUTABLE.
+bool has_immutable_code = false;
+bool has_changed_settings = false;
+
 // The cache of types has them as planned expressions.
 void discard_domain_constraints() { CallSyscacheCallbacks(CONSTROID, 0); }
-
-bool is_word_character(char c) { return isalpha(static_cast<unsigned char>(c)) != 0 || c == '_'; }
-
-// PostgreSQL evaluates a literal such as 'now' or 'today 12:00' once, when it analyzes the statement.
-bool may_fix_time(const char *text) {
-    for (const char *at = text != nullptr ? strpbrk(text, "'$") : nullptr; at != nullptr;
-         at = strpbrk(at + 1, "nNtTyY")) {
-        if (*at == '\'' || *at == '$' || is_word_character(at[-1]))
-            continue;
-        for (const std::string_view word : {"now", "today", "tomorrow", "yesterday"})
-            if (pg_strncasecmp(at, word.data(), word.size()) == 0 && !is_word_character(at[word.size()]) &&
-                at[word.size()] != '(')
-                return true;
-    }
-    return false;
-}
 
 // ---- compiled functions ----
 
@@ -153,9 +143,12 @@ bool check_shared_temp_buffers(int *value, void **extra, GucSource source) {
 
 } // namespace
 
-[[gnu::hot]] void note_analysis(const ParseState *state) {
-    if (compiled_functions != nullptr)
-        plans_are_private = plans_are_private || may_fix_time(state->p_sourcetext);
+// A statement that the client has just sent leaves with that client. Only a prepared one can have come from the store.
+[[gnu::hot]] void note_analysis(const ParseState *state, Query *query) {
+    if (compiled_functions == nullptr || plans_are_private)
+        return;
+    if (state->p_sourcetext != debug_query_string || !routed.stores_statements() || count_prepared_statements() > 0)
+        plans_are_private = has_clock_literal(query);
 }
 
 void share_caches() {
@@ -173,19 +166,30 @@ void share_caches() {
             watch_setting(setting, note_assigned_setting);
 }
 
-void note_changed_settings() { plans_are_private = true; }
+// The settings of a library that was loaded after the login are not watched.
+void note_changed_settings() {
+    has_changed_settings = true;
+    plans_are_private = plans_are_private || hash_of_plan_settings() != settings_of_plans;
+}
 
-// Any setting can be part of a plan, through a function that is wrongly marked IMMUTABLE.
-void pass_caches_to_client(bool has_other_settings) {
+// No plan is made while the next client's settings are assigned.
+void take_caches_from_client() {
     client_number++;
     has_inherited_buffers = NLocBuffer > 0;
-    has_seen_other_settings = false;
+    has_seen_other_settings = true;
+}
+
+// PostgreSQL does not track the search path of a function that is inlined into a domain's constraint.
+void pass_caches_to_client() {
     const uint64 settings = hash_of_plan_settings();
-    if (plans_are_private || has_other_settings || settings != settings_of_plans) {
+    const bool discards =
+        plans_are_private || settings != settings_of_plans || (has_changed_settings && has_immutable_code);
+    if (discards)
         ResetPlanCache();
+    if (discards || has_changed_settings)
         discard_domain_constraints();
-    }
-    plans_are_private = false;
+    has_immutable_code = has_immutable_code && !discards;
+    plans_are_private = has_changed_settings = has_seen_other_settings = false;
     settings_of_plans = settings;
 }
 
@@ -197,23 +201,16 @@ void note_new_object(Oid catalog) {
         ResetPlanCache();
 }
 
-void before_plpgsql_function(Oid function) {
-    if (compiled_functions != nullptr)
-        check_compiled_function(function);
-}
-
-// The planner analyzes the body of a function that it inlines, and calls no hook for that. From PostgreSQL 18 on, SQL
-// functions also stay compiled.
-void before_sql_function(HeapTuple row) {
+// From PostgreSQL 18 on, SQL functions also stay compiled.
+void before_cached_function(HeapTuple row) {
     if (compiled_functions == nullptr)
         return;
-    bool is_null = false;
-    const Datum body = SysCacheGetAttr(PROCOID, row, Anum_pg_proc_prosrc, &is_null);
-    char *source = TextDatumGetCString(body); // NOLINT(performance-no-int-to-ptr)
-    plans_are_private = plans_are_private || may_fix_time(source);
-    pfree(source);
-    if (PG_VERSION_NUM >= 180000)
-        check_compiled_function(reinterpret_cast<Form_pg_proc>(GETSTRUCT(row))->oid);
+    const auto *function = reinterpret_cast<Form_pg_proc>(GETSTRUCT(row));
+    const bool is_sql = function->prolang == SQLlanguageId;
+    has_immutable_code = has_immutable_code || function->provolatile == PROVOLATILE_IMMUTABLE;
+    plans_are_private = plans_are_private || (is_sql && inlines_clock_literal(row));
+    if (!is_sql || PG_VERSION_NUM >= 180000)
+        check_compiled_function(function->oid);
 }
 
 } // namespace pg_ha

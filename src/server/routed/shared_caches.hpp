@@ -17,18 +17,18 @@ namespace pg_ha {
 // At the end of a pooled backend's login.
 void share_caches();
 
-// After the next client's settings have been applied.
-void pass_caches_to_client(bool has_other_settings);
+// Before and after the next client's settings are applied.
+void take_caches_from_client();
+void pass_caches_to_client();
 
 // Also if the client resets them before the next client comes.
 void note_changed_settings();
 
 // These have no effect outside a pool.
 void note_new_object(Oid catalog);
-void before_plpgsql_function(Oid function);
-void before_sql_function(HeapTuple row);
+void before_cached_function(HeapTuple row); // in SQL or PL/pgSQL
 
 // For hooks.cpp.
-void note_analysis(const ParseState *state);
+void note_analysis(const ParseState *state, Query *query);
 
 } // namespace pg_ha

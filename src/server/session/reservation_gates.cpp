@@ -90,9 +90,11 @@ bool shows_locks(Oid function) {
            function == F_PG_ISOLATION_TEST_SESSION_IS_BLOCKED;
 }
 
+// GetCommandLogLevel() would never return for a statement that executes itself.
 bool may_lock_tables(Node *statement) {
     return IsA(statement, LockStmt) || IsA(statement, CopyStmt) || IsA(statement, VacuumStmt) ||
-           IsA(statement, ReindexStmt) || GetCommandLogLevel(statement) != LOGSTMT_ALL;
+           IsA(statement, ReindexStmt) || IsA(statement, ExecuteStmt) || IsA(statement, ExplainStmt) ||
+           GetCommandLogLevel(statement) != LOGSTMT_ALL;
 }
 
 bool holds_advisory_locks() {

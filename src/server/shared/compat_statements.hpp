@@ -35,6 +35,23 @@ constexpr bool has_only_standard_strings = PG_VERSION_NUM >= 190000;
 // From 19 on, the check of a foreign key looks its row up without the executor, and so without any hook.
 constexpr bool checks_keys_without_executor = PG_VERSION_NUM >= 190000;
 
+// Before 16, the walkers of trees take a function without a prototype.
+template <class Function> auto as_walker(Function *visit) {
+#if PG_VERSION_NUM >= 160000
+    return visit;
+#else
+    return reinterpret_cast<bool (*)()>(reinterpret_cast<void (*)()>(visit));
+#endif
+}
+
+inline LocalTransactionId local_transaction_of(const PGPROC *process) {
+#if PG_VERSION_NUM >= 170000
+    return process->vxid.lxid;
+#else
+    return process->lxid;
+#endif
+}
+
 inline bool is_wait_for_lsn([[maybe_unused]] const Node *statement) {
 #if PG_VERSION_NUM >= 190000
     return IsA(statement, WaitStmt);

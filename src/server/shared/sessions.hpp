@@ -103,6 +103,7 @@ struct SessionTable {
     // The end of the newest commit record, which may not be flushed. Writer: each backend, before the fence
     // checks its lease.
     pg_atomic_uint64 newest_commit;
+    pg_atomic_uint32 unpublished_commits; // other sessions may see these before `newest_commit` covers them
 
     // Until then, routers are told that connections are short (BOOTTIME). Writer: a routed login that is refused.
     pg_atomic_uint64 full_until_ns;
