@@ -390,6 +390,7 @@ add_executable(slow_link test/helpers/slow_link.cpp) # of scripts/soak chaos and
 # Only so that scripts/compile-commands knows the server's sources; never built here.
 execute_process(COMMAND pg_config --includedir-server OUTPUT_VARIABLE pg_include OUTPUT_STRIP_TRAILING_WHITESPACE)
 file(GLOB server_sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/server/*.cpp ${CMAKE_SOURCE_DIR}/src/server/*/*.cpp
+  ${CMAKE_SOURCE_DIR}/src/server/routed/*/*.cpp
   ${CMAKE_SOURCE_DIR}/test/helpers/*_module.cpp ${CMAKE_SOURCE_DIR}/test/helpers/older_server.cpp)
 if(server_sources AND pg_include AND json_include)
   add_library(server_for_tools OBJECT EXCLUDE_FROM_ALL ${server_sources})

@@ -9,7 +9,7 @@ DATA        = pg_ha--1.1.sql pg_ha--1.1--1.2.sql pg_ha--1.2--1.3.sql pg_ha--1.3-
 DATA_built  = pg_ha--1.0.sql pg_ha--1.0--1.1.sql pg_ha--1.0--1.2.sql pg_ha--1.2.sql
 MODULE_big  = pg_ha
 SCRIPTS_built = $(BUILD)/pg_ha_rejoin $(BUILD)/pg_ha_webhook $(BUILD)/pg_hactl
-SERVER      = $(wildcard src/server/*.cpp src/server/*/*.cpp)
+SERVER      = $(wildcard src/server/*.cpp src/server/*/*.cpp src/server/routed/*/*.cpp)
 # The files of a room are compiled as one, as in CMakeLists.txt.  Not those of sessions: a Node is a part of a statement there.
 ALONE       = $(wildcard src/server/*.cpp src/server/session/*.cpp)
 ROOMS       = $(filter-out session,$(sort $(patsubst src/server/%/,%,$(dir $(wildcard src/server/*/*.cpp)))))

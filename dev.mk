@@ -23,7 +23,7 @@ $(OBJS): | archives
 ROOM_SOURCES = $(ROOMS:%=$(BUILD)/server/%.cpp)
 $(ROOM_SOURCES): $(BUILD)/server/%.cpp: FORCE
 	@mkdir -p $(@D)
-	@printf '#include "%s"\n' $(patsubst src/server/%,%,$(wildcard src/server/$*/*.cpp)) >$@.new
+	@printf '#include "%s"\n' $(patsubst src/server/%,%,$(filter src/server/$*/%,$(SERVER))) >$@.new
 	@cmp -s $@.new $@ && rm $@.new || mv $@.new $@
 .PHONY: FORCE
 

@@ -294,6 +294,9 @@ void add_routed_sessions(Text &text, const HttpRoutedSessions &routed) {
     text.begin("pg_ha_routed_sessions", "gauge", "Sessions on this server that came through pg_ha_router.");
     text.add(routed.write_port, label("port", "write"));
     text.add(routed.read_port, label("port", "read"));
+    text.begin("pg_ha_statement_evictions_total", "counter", "Plans, and clients' prepared statements, that routed backends dropped at their limits.");
+    text.add(routed.evicted_plans, label("kind", "plan"));
+    text.add(routed.evicted_clients, label("kind", "client"));
     text.begin("pg_ha_unmovable_sessions", "gauge", "Routed sessions that cannot move to another server.");
     for (const auto &[reason, count] : routed.unmovable)
         text.add(count, label("reason", reason));

@@ -87,6 +87,7 @@ struct HttpBackups {
 struct HttpRoutedSessions { // on this server, as in ha_routed_sessions
     std::uint32_t write_port = 0, read_port = 0;
     std::map<std::string, std::uint32_t> unmovable{}; // by reason code
+    std::uint64_t evicted_plans = 0, evicted_clients = 0;
 };
 
 // The port has no authentication, so these two name no role, database or application.

@@ -21,7 +21,7 @@ inline constexpr char upgrade_application_name[] = "pg_hactl upgrade";
 // The primary was shut down cleanly, and its next start continues its term.
 inline constexpr char upgrade_resume_file[] = "pg_ha.upgrade_resume";
 
-// What the old version's routed backends have left for their sessions (server/routed/upgrade_notes.hpp).
+// What the old version's routed backends have left for their sessions (server/routed/link/upgrade_notes.hpp).
 inline constexpr char upgrade_sessions_file[] = "pg_ha.upgrade_sessions";
 
 } // namespace pg_ha

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// The format of a commit mark (server/routed/commit_marks.hpp). A mark that cannot be read must never be taken for
-// another record, because its request would then count as not committed, and run again.
+// The format of a commit mark (server/routed/outcome/commit_marks.hpp). A mark that cannot be read must never be taken
+// for another record, because its request would then count as not committed, and run again.
 #pragma once
 
 #include "messages.hpp"

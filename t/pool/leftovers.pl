@@ -62,6 +62,24 @@ for my $state (sort keys %leftovers) {
     like("$answer $message", qr/^FATAL XX000; closed .* has left $state\z/, "it exits if it finds $state");
 }
 
+# -- each other kind of state: what the previous client runs, the next one's query, and its answer
+$cluster->sql('london', <<'END');
+CREATE SEQUENCE s;
+CREATE FUNCTION fixed() RETURNS timestamptz LANGUAGE plpgsql AS $$BEGIN RETURN 'now'::timestamptz; END$$
+END
+my %resets = (
+    'an identity' => [ 'SELECT 1', 'SELECT client_id FROM ha_pooled_backends WHERE pid = pg_backend_pid()', 0 ],
+    'a setting' => [ 'SET work_mem = 99', 'SHOW work_mem', '4MB' ],
+    'a custom setting' => [ 'SET app.tenant = 1', 'SHOW app.tenant', '' ],
+    'a sequence value' => [ q{SELECT nextval('s')}, 'SELECT lastval()', 'ERROR 55000' ],
+    'a plan' => [ 'SELECT fixed()', 'SELECT fixed() = now()', 't' ]);
+my @kinds = PgHaCluster::read_file("$FindBin::Bin/../../src/server/routed/session_state.cpp") =~ /^ {4}\{"(.+?)",/mg;
+is_deeply([ sort keys %leftovers, keys %resets ], [ sort @kinds ], "each row of the server's table has a case");
+for my $kind (grep { $resets{$_} } @kinds) {
+    my ($statement, $query, $expected) = @{ $resets{$kind} };
+    like((next_client_after($statement, $query))[0], qr/^$expected; /, "the next client does not get $kind");
+}
+
 # -- a backend that stores statements must not drop one that the router does not know
 my $stores_statements = 512;
 for my $case ([ 1, qr/^1; SELECT 1; ready I/ ], [ 0, qr/^FATAL XX000; closed .* has left a prepared statement\z/ ]) {

@@ -7,11 +7,12 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
+use PgHaHttp;
 use PgHaPool qw(backends_of bytes_to);
 use PgHaWire qw(message parse run_prepared simple sync);
 use Test::More;
 
-my $cluster = PgHaCluster->new(nodes => ['london'], settings => "pg_ha.lease_duration = '10s'\n");
+my $cluster = PgHaCluster->new(nodes => ['london'], http => 1, settings => "pg_ha.lease_duration = '10s'\n");
 $cluster->start_first;
 my $direct = $cluster->node('london')->{port};
 $cluster->sql('london', <<'END');
@@ -70,6 +71,9 @@ my %uses = (
     'pg_prepared_statements' => $listing,
     'a transaction' => [ simple('BEGIN'), execute('s'), simple('DEALLOCATE p'), simple('ROLLBACK') ],
     'a failed transaction' => [ @failed, execute('s'), describe('p'), close_statement('twin') . sync, execute('end') ],
+    'a savepoint that has failed' => [ simple('BEGIN; SAVEPOINT a; SELECT 1 / 0'),
+        (map { describe($_) } qw(p empty end)),
+        execute('p'), simple('ROLLBACK TO a'), describe('p'), execute('p'), execute('end') ],
     'another encoding' => [ simple('SET client_encoding = LATIN1'), execute("\xe4") ],
 );
 for my $use (sort keys %uses) {
@@ -117,6 +121,20 @@ value_of($clients[0], 'a501');
 is($clients[1]->value(q{SELECT generic_plans FROM pg_prepared_statements WHERE name = 'a500'}), 1,
     'equal statements share a plan under different names');
 
+# Their parse trees would exceed the limit for texts.
+sub evictions {
+    my (undef, $metrics) = PgHaHttp::ask($cluster, 'london', '/metrics');
+    return $metrics =~ /^pg_ha_statement_evictions_total\{.*kind="$_[0]".*\} (\d+)/m ? $1 : undef;
+}
+my $columns = join ', ', map { "c.relname AS column_$_" } 1 .. 40;
+my @orms = $pool->clients(3);
+for my $number (0 .. $#orms) {
+    prepare_many($orms[$number], 1000, sub { "SELECT $columns FROM pg_class c WHERE oid = -1$number$_[0]" });
+}
+value_of($_, 'a1') for @orms;
+cmp_ok(bytes_for(sub { value_of($_, 'a2') for @orms }), '<', 1500, "an ORM's statements stay stored");
+is(evictions('client'), 0, 'and no eviction is counted');
+
 # -- limits
 sub megabytes_of_backend {
     return $clients[0]->value('SELECT sum(total_bytes)::bigint >> 20 FROM pg_backend_memory_contexts');
@@ -129,6 +147,7 @@ for my $round (1, 2) {
     is(join(' ', map { value_of($_, "a$round") } @large), join(' ', map { "$_|$round" } 0 .. $#large),
         "clients whose statements exceed the backend's memory get their own, round $round");
 }
+cmp_ok(evictions('client'), '>', 0, 'a metric shows the evictions');
 cmp_ok(megabytes_of_backend(), '<', 50, "the backend's memory stays bounded");
 is(join(' ', map { value_of($_, 'a9') } @clients), '-9 10', 'a forgotten client has its statements too');
 is_deeply([ backends_of($cluster, 'london', 'app') ], \@backends, 'all on the same backend');

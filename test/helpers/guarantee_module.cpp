@@ -5,7 +5,7 @@
 //
 // ha_bench_guarantee(false) makes the backend treat its router as an ordinary client: it writes no commit mark, and
 // neither tracks nor reports the session's state. With either argument, the backend logs its TCP segments at its exit.
-#include "routed/routed.hpp"
+#include "routed/link/link.hpp"
 
 extern "C" {
 #include "fmgr.h"

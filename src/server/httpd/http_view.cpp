@@ -98,6 +98,8 @@ std::map<std::uint32_t, std::string> primaries() {
 
 HttpRoutedSessions count_routed_sessions() {
     HttpRoutedSessions counts;
+    counts.evicted_plans = pg_atomic_read_u64(&session_table->evicted_plans);
+    counts.evicted_clients = pg_atomic_read_u64(&session_table->evicted_clients);
     for (SessionSlot &slot : session_slots()) {
         if (pg_atomic_read_u32(&slot.routed_pid) == 0)
             continue;

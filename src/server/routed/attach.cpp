@@ -1,31 +1,18 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "attach.hpp"
 
-#include "backend_internals.hpp"
-#include "custom_settings.hpp"
-#include "leftovers.hpp"
-#include "login_check.hpp"
-#include "pooled_client.hpp"
-#include "prepared_statements.hpp"
-#include "resume.hpp"
-#include "shared_caches.hpp"
-#include "replay_guard.hpp"
-#include "sequence_values.hpp"
-#include "session_settings.hpp"
+#include "routed/internals/backend_internals.hpp"
+#include "routed/link/link.hpp"
+#include "routed/login/login_check.hpp"
+#include "routed/replay/replay_guard.hpp"
+#include "routed/state/pins.hpp"
+#include "routed/state/stored_statements.hpp"
 #include "session_state.hpp"
-#include "settings_report.hpp"
-#include "stored_statements.hpp"
 
 extern "C" {
-#include "access/parallel.h"
-#include "access/xact.h"
-#include "miscadmin.h"
 #include "utils/guc.h"
 #include "utils/portal.h"
-#include "utils/timestamp.h"
 }
-
-#include <utility>
 
 namespace pg_ha {
 
@@ -49,57 +36,11 @@ void note_statement_lookup(const char *name) {
         enter_stored_statement(name);
 }
 
-// Most changes of the client need no catalog, and so no transaction.
 void attach_session(const routing::Attach &attach) {
     if ((!routed.is_pooled() && !(attach.client.empty() && attach.resume.empty())) ||
         (!routed.stores_statements() && attach.statements_of != 0))
         reject_router_message();
-    routing::PooledClient client;
-    const bool changes_client = !attach.client.empty();
-    if (changes_client && !routing::decode_fields(attach.client, client))
-        reject_router_message();
-    if (changes_client) {
-        change_client(client);
-        take_caches_from_client();
-        exit_on_leftover_statements(attach.former_statements);
-    }
-    std::string_view settings = attach.settings;
-    if (!attach.resume.empty()) {
-        resume_session(attach.resume);
-    } else if (changes_client && settings.empty()) {
-        settings = settings_to_restore(client.settings);
-        if (settings.empty())
-            continue_login(login_rules_of_session());
-    }
-    const bool changes_settings = !settings.empty() || !attach.resume.empty();
-    const bool stores = attach.statements_of != 0;
-    const bool needs_transaction =
-        changes_settings || attach.replaces_custom_settings ||
-        (stores ? needs_catalog_to_store(attach.statements) : defines_statements(attach.statements));
-    MemoryContext caller = CurrentMemoryContext;
-    if (needs_transaction) {
-        SetCurrentStatementStartTimestamp();
-        StartTransactionCommand();
-    }
-    if (!settings.empty())
-        restore_settings(settings);
-    if (attach.replaces_custom_settings)
-        replace_custom_settings(attach.custom_settings);
-    if (stores)
-        load_statements(attach);
-    else
-        restore_statements(attach);
-    if (needs_transaction) {
-        CommitTransactionCommand();
-        MemoryContextSwitchTo(caller);
-        report_session_state(true);
-    }
-    if (attach.replaces_sequences)
-        replace_sequence_values(attach.sequences);
-    if (changes_client) {
-        exit_on_leftover_statements(client.statements);
-        pass_caches_to_client();
-    }
+    restore_session_state(attach);
     ReportChangedGUCOptions();
     note_pin_of_router(attach.pin);
     expect_replay(attach.replay);
@@ -150,9 +91,7 @@ void restore_start_time() {
     const TimestampTz start = std::exchange(replayed_start_time, 0);
     if (routed.ready_count != first_replayed_request || start < MyStartTimestamp || start > GetCurrentTimestamp())
         return;
-    const int own_number = std::exchange(ParallelWorkerNumber, 0); // only for an assertion in the next function
-    SetParallelStartTimestamps(start, GetCurrentStatementStartTimestamp());
-    ParallelWorkerNumber = own_number;
+    set_transaction_start(start);
 }
 
 } // namespace pg_ha

@@ -4,38 +4,28 @@
 // wait. Callbacks run in reverse order, so this one precedes those that end LISTEN and release the locks.
 #include "departure.hpp"
 
-#include "advisory_locks.hpp"
 #include "core/planted.hpp"
 #include "member/upgrade_marks.hpp"
+#include "routed/state/advisory_locks.hpp"
+#include "routed/state/pins.hpp"
+#include "routed/state/session_objects.hpp"
+#include "routed/state/transaction_locks.hpp"
 #include "routing/reservation_record.hpp"
 #include "session/reservation_gates.hpp"
-#include "session_state.hpp"
-#include "shared/compat.hpp"
 #include "shared/drain.hpp"
 #include "shared/refusal.hpp"
 #include "shared/sessions.hpp"
 #include "shared/wake_sources.hpp"
 #include "shared/wal_files.hpp"
-#include "transaction_locks.hpp"
 
 extern "C" {
-#include "access/xact.h"
-#include "access/xlog.h"
 #include "commands/async.h"
-#include "executor/executor.h"
-#undef ENABLE_GSS // libpq/libpq.h would need the Kerberos headers for one pointer that is not used here
-#include "libpq/libpq.h"
-#include "miscadmin.h"
 #include "storage/ipc.h"
-#include "utils/builtins.h"
-#include "utils/memutils.h"
 #include "utils/timeout.h"
-#include "utils/timestamp.h"
 }
 
 #include <sys/socket.h>
 #include <unistd.h>
-#include <utility>
 
 namespace pg_ha {
 
@@ -44,29 +34,11 @@ namespace {
 // A Resume must also hold 64 kB of settings.
 constexpr std::size_t ticket_lists_bytes_max = std::size_t{128} * 1024;
 
-Buffer answered_locks;
-Buffer listened_channels;
-bool locks_may_have_changed = false;
 routing::Unavailable departure_report;
 volatile sig_atomic_t departure_has_timed_out = 0;
 
 // The ticket whose transaction has yet to continue.
 Buffer awaited_ticket;
-
-// Returns the buffer, empty and in memory that lasts for the session.
-Buffer *emptied(Buffer *buffer) {
-    if (buffer->bytes.data == nullptr) {
-        MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
-        *buffer = new_buffer();
-        MemoryContextSwitchTo(caller);
-    }
-    resetStringInfo(&buffer->bytes);
-    return buffer;
-}
-
-bool fits_in_ticket() {
-    return answered_locks.view().size() + listened_channels.view().size() <= ticket_lists_bytes_max;
-}
 
 // Runs in a signal handler. An exiting backend ignores SIGTERM, so only this ends a write to a router that hangs.
 void time_out_departure() {
@@ -85,8 +57,7 @@ std::string_view new_ticket() {
         elog(ERROR, "could not generate a random number");
     Buffer ticket = new_buffer();
     routing::encode_fields(
-        ticket, routing::Ticket{
-                    {nonce, sizeof(nonce)}, answered_locks.view(), listened_channels.view(), carried_transaction()});
+        ticket, routing::Ticket{{nonce, sizeof(nonce)}, answered_locks(), listened_channels(), carried_transaction()});
     return ticket.view();
 }
 
@@ -95,12 +66,12 @@ std::string_view reserve_session_state() {
     Buffer locks = new_buffer();
     encode_advisory_locks(&locks, LockScope::session);
     // The router may send the request again, which would change the locks twice.
-    if (locks.view() != answered_locks.view())
+    if (locks.view() != answered_locks())
         return refuse_ticket("its unfinished request has acquired or released a lock");
     routing::CarriedTransaction transaction;
     (void)routing::decode_fields(carried_transaction(), transaction);
     const Reserved what = (locks.view().empty() && transaction.advisory_locks.empty() ? 0 : reserved_locks) |
-                          (listened_channels.view().empty() ? 0 : reserved_notifications) |
+                          (listened_channels().empty() ? 0 : reserved_notifications) |
                           (transaction.table_locks.empty() ? 0 : reserved_tables);
     const std::string_view ticket = new_ticket();
     if (!lease_holds())
@@ -197,35 +168,7 @@ bool may_carry_transaction() {
 
 } // namespace
 
-void note_lock_change() {
-    locks_may_have_changed = true;
-    note_unrepeatable_request();
-}
-
-// A cursor can call a function in each request of its transaction.
-bool note_answered_locks(bool idle) {
-    if (locks_may_have_changed)
-        encode_advisory_locks(emptied(&answered_locks), LockScope::session);
-    locks_may_have_changed = locks_may_have_changed && !idle;
-    return fits_in_ticket();
-}
-
-// PostgreSQL exports the list only through pg_listening_channels().
-bool note_channels() {
-    FmgrInfo function;
-    fmgr_info(F_PG_LISTENING_CHANNELS, &function);
-    ReturnSetInfo result = {};
-    result.type = T_ReturnSetInfo;
-    result.econtext = CreateStandaloneExprContext();
-    result.allowedModes = SFRM_ValuePerCall;
-    LOCAL_FCINFO(call, 1);
-    InitFunctionCallInfoData(*call, &function, 0, InvalidOid, nullptr, reinterpret_cast<Node *>(&result));
-    Buffer *list = emptied(&listened_channels);
-    for (Datum name = FunctionCallInvoke(call); result.isDone != ExprEndResult; name = FunctionCallInvoke(call))
-        routing::encode(*list, routing::ListenedChannel{TextDatumGetCString(name)});
-    FreeExprContext(result.econtext, true);
-    return !list->view().empty();
-}
+bool fits_in_ticket() { return answered_locks().size() + listened_channels().size() <= ticket_lists_bytes_max; }
 
 // A session whose router knows of no pin moves without a ticket. No reservation outlasts a major upgrade.
 bool begin_departure(const routing::Unavailable &report) {
@@ -260,6 +203,7 @@ void reclaim(std::string_view ticket) {
         emptied(&awaited_ticket)->append(ticket.data(), ticket.size());
     else if (!end_reservation(ticket))
         fail_without_reservation();
+    session_pins.holds_transaction_locks = awaits_carried_transaction();
     note_lock_change();
     note_session_state(routing::Pin::listen);
 }

@@ -8,7 +8,7 @@
 // A session must never continue if it has missed a notification, or if another session could have held its lock.
 #pragma once
 
-#include "routed.hpp"
+#include "routed/link/link.hpp"
 
 extern "C" {
 #include "nodes/nodes.h"
@@ -16,14 +16,8 @@ extern "C" {
 
 namespace pg_ha {
 
-// The request may acquire or release session-level advisory locks.
-void note_lock_change();
-
-// At ReadyForQuery: records the locks that the client knows it has. Returns false if they exceed a ticket.
-bool note_answered_locks(bool idle);
-
-// In a transaction: records the channels of LISTEN, and returns whether there are any.
-bool note_channels();
+// False if the session's locks and channels exceed a ticket.
+bool fits_in_ticket();
 
 // At the FATAL error of a drain or a shutdown. If this returns true, the backend sends the report during its exit.
 bool begin_departure(const routing::Unavailable &report);

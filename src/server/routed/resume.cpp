@@ -3,27 +3,22 @@
 
 #include "core/planted.hpp"
 #include "departure.hpp"
-#include "lost_transaction.hpp"
-#include "outcome_search.hpp"
-#include "positions.hpp"
-#include "routed.hpp"
+#include "routed/link/link.hpp"
+#include "routed/link/lost_transaction.hpp"
+#include "routed/link/positions.hpp"
+#include "routed/outcome/outcome_search.hpp"
+#include "routed/state/session_settings.hpp"
 #include "routing/decisions.hpp"
 #include "session/outcome.hpp"
-#include "session_settings.hpp"
-#include "session_state.hpp"
 #include "shared/errcodes.hpp"
 #include "shared/refusal.hpp"
 #include "shared/sessions.hpp"
 
 extern "C" {
-#include "access/xact.h"
-#include "access/xlog.h"
-#include "miscadmin.h"
 #include "utils/guc.h"
 }
 
 #include <csignal>
-#include <utility>
 
 namespace pg_ha {
 

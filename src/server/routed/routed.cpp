@@ -6,64 +6,44 @@
 #include "routed.hpp"
 
 #include "attach.hpp"
-#include "client_pids.hpp"
-#include "plan_reuse.hpp"
-#include "positions.hpp"
-#include "prepared_statements.hpp"
-#include "commit_marks.hpp"
-#include "custom_settings.hpp"
-#include "database_commands.hpp"
 #include "departure.hpp"
-#include "handshake.hpp"
-#include "lock_waits.hpp"
-#include "login.hpp"
-#include "lost_transaction.hpp"
-#include "replay_guard.hpp"
+#include "resume.hpp"
+#include "routed/link/answer.hpp"
+#include "routed/link/client_pids.hpp"
+#include "routed/link/handshake.hpp"
+#include "routed/link/link.hpp"
+#include "routed/link/lost_transaction.hpp"
+#include "routed/link/positions.hpp"
+#include "routed/login/login.hpp"
+#include "routed/login/login_check.hpp"
+#include "routed/pool/plan_reuse.hpp"
+#include "routed/pool/shared_caches.hpp"
+#include "routed/replay/replay_guard.hpp"
+#include "routed/state/custom_settings.hpp"
+#include "routed/state/pins.hpp"
+#include "routed/state/prepared_statements.hpp"
+#include "routed/state/transaction_locks.hpp"
 #include "session/reservations.hpp"
 #include "session_state.hpp"
 #include "shared/drain.hpp"
 #include "shared/errcodes.hpp"
 #include "shared/sessions.hpp"
 #include "shared/wake_sources.hpp"
-#include "standby_reads.hpp"
 #include "statement_hooks.hpp"
-#include "transaction_locks.hpp"
 
 extern "C" {
-#include "access/xlog.h"
-#undef ENABLE_GSS // libpq/libpq.h would need the Kerberos headers for one pointer that is not used here
-#include "libpq/libpq.h"
-#include "miscadmin.h"
 #include "replication/walsender.h"
 #include "storage/ipc.h"
 #include "storage/pmsignal.h"
-#include "storage/proc.h"
-#include "utils/memutils.h"
 #include "utils/timeout.h"
-#include "utils/timestamp.h"
 #include "utils/wait_event.h"
 }
 
-#include <utility>
-
-#if PG_VERSION_NUM < 170000
-#define pq_buffer_remaining_data()                                                                                     \
-    int { pq_buffer_has_data() }
-#endif
-
 namespace pg_ha {
-
-RoutedSession routed;
 
 namespace {
 
-const PQcommMethods *plain_methods = nullptr;
 PQcommMethods routed_methods;
-
-int put_plain(char type, std::string_view body) {
-    note_message_sent(type, body);
-    return plain_methods->putmessage(type, body.data(), body.size());
-}
 
 std::string_view error_field(std::string_view body, char name) {
     while (body.size() > 1) {
@@ -103,7 +83,7 @@ int put_error(std::string_view body) {
     if (severity == "PANIC")
         return 0;
     if (is_due_to_server_state(sqlstate)) {
-        const routing::Unavailable report = {ends_session, is_held_by_drain() && !has_committed_in_request()};
+        const routing::Unavailable report = {ends_session, is_held_by_drain() && !routed.has_committed};
         if (begin_departure(report))
             return 0;
         send_to_router(report);
@@ -158,7 +138,7 @@ int put_ready(std::string_view body) {
     routed.ready_count++;
     begin_answer();
     if (idle) {
-        end_external_effects();
+        routed.has_external_effects = routed.has_external_effects && !routed.attaches();
         expect_attach();
         if (routed.is_pooled() && IdleSessionTimeout > 0) // only the router knows how long a client is idle
             disable_timeout(IDLE_SESSION_TIMEOUT, false);
@@ -187,6 +167,32 @@ int put_close_complete() {
     if (has_attached)
         begin_answer();
     return result;
+}
+
+// Login event triggers have run by now, so they cannot overwrite what the client has set.
+void finish_login() {
+    send_to_router(routing::Started{current_position()});
+    session_pins.of_login = pin_of_login();
+    if (routed.is_pooled()) {
+        report_admission();
+        share_caches();
+        if (OidIsValid(MyProc->tempNamespaceId)) // from a login trigger
+            session_pins.has_backend_memory = true;
+    }
+    if (!routed.request.resumes)
+        return;
+    pq_flush();
+    resume_session(receive_from_router(routing::message_bytes_max));
+}
+
+void before_login_message(char type, std::string_view body) {
+    restore_tls_of_router();
+    if (type == 'R' || type == 'E')
+        check_login_method();
+    else if (type == 'K')
+        take_session_slot(body);
+    else if (type == 'Z' && routed.reports())
+        finish_login();
 }
 
 int put_message(char type, const char *data, std::size_t size) {
@@ -227,7 +233,7 @@ int put_message(char type, const char *data, std::size_t size) {
         [[fallthrough]];
     case 'A':
         // Either may tell the client of a commit whose request is still running.
-        if (routed.logged_in && routed.attaches() && (type == 'A' || has_committed_in_request()))
+        if (routed.logged_in && routed.attaches() && (type == 'A' || routed.has_committed))
             report_seen();
         return put_plain(type, type == 'A' ? with_client_pid(body) : body);
     default:
@@ -237,8 +243,6 @@ int put_message(char type, const char *data, std::size_t size) {
 
 } // namespace
 
-bool RoutedSession::reports() const { return active && !am_walsender; }
-
 void routed_install() {
     plain_methods = PqCommMethods;
     routed_methods = *plain_methods;
@@ -247,56 +251,5 @@ void routed_install() {
     statement_hooks_install();
     login_is_repeatable_hook = login_is_repeatable;
 }
-
-Buffer new_buffer() {
-    Buffer buffer{};
-    initStringInfo(&buffer.bytes);
-    return buffer;
-}
-
-Buffer new_lasting_buffer() {
-    MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
-    const Buffer buffer = new_buffer();
-    MemoryContextSwitchTo(caller);
-    return buffer;
-}
-
-void send_body_to_router(std::string_view body) { (void)put_plain(routing::message_type, body); }
-
-std::string_view receive_from_router(std::size_t bytes_max, char type) {
-    Buffer body = new_buffer();
-    pq_startmsgread();
-    const int received = pq_getbyte();
-    if (received != EOF && received != type)
-        reject_router_message();
-    if (received == EOF || pq_getmessage(&body.bytes, static_cast<int>(bytes_max)) == EOF)
-        proc_exit(0);
-    return body.view();
-}
-
-// PostgreSQL calls no hook while a session is idle, so this is its own wait with a timeout. It discards a pending
-// cancel when it reads the next request.
-bool router_is_silent_until(TimestampTz end) {
-    bool has_input = pq_flush() != 0 || pq_buffer_remaining_data() > 0 ||
-                     (MyProcPort->ssl_in_use && SSL_pending(MyProcPort->ssl) > 0);
-    for (long left_ms = 0; (left_ms = TimestampDifferenceMilliseconds(GetCurrentTimestamp(), end)) > 0;) {
-        if (has_input)
-            return false;
-        ResetLatch(MyLatch);
-        without_errors([] { CHECK_FOR_INTERRUPTS(); });
-        ModifyWaitEvent(FeBeWaitSet, FeBeWaitSetSocketPos, WL_SOCKET_READABLE, nullptr);
-        WaitEvent event = {};
-        has_input = WaitEventSetWait(FeBeWaitSet, left_ms, &event, 1, WAIT_EVENT_CLIENT_READ) > 0 &&
-                    event.events != WL_LATCH_SET;
-    }
-    return true;
-}
-
-void reject_router_message() {
-    ereport(FATAL, (errcode(ERRCODE_PROTOCOL_VIOLATION), errmsg("invalid message from pg_ha_router"),
-                    errhint("If the router is of a later release, install that release on this server too.")));
-}
-
-char *c_string(std::string_view text) { return text.empty() ? pstrdup("") : pnstrdup(text.data(), text.size()); }
 
 } // namespace pg_ha

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The rows of the views ha_routed_sessions, ha_pools and ha_pooled_backends.
-#include "login.hpp"
+#include "routed/login/login.hpp"
 #include "shared/drain.hpp"
 #include "shared/sessions.hpp"
 

@@ -1,41 +1,22 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "session_state.hpp"
 
-#include "commit_marks.hpp"
-#include "custom_settings.hpp"
 #include "departure.hpp"
-#include "login_defaults.hpp"
-#include "sequence_values.hpp"
-#include "shared/drain.hpp"
-#include "shared/refusal.hpp"
-#include "login.hpp"
-#include "positions.hpp"
-#include "replay_guard.hpp"
-#include "routed.hpp"
-#include "routing/decisions.hpp"
-#include "session/fence.hpp"
-#include "settings_report.hpp"
-#include "shared/compat.hpp"
-#include "shared/guc.hpp"
-#include "shared/sessions.hpp"
-#include "transaction_locks.hpp"
-
-extern "C" {
-#include "access/genam.h"
-#include "access/table.h"
-#include "access/xact.h"
-#include "access/xlog.h"
-#include "storage/proc.h"
-#include "catalog/namespace.h"
-#include "catalog/pg_depend.h"
-#include "catalog/pg_namespace.h"
-#include "miscadmin.h"
-#include "utils/memutils.h"
-#include "utils/portal.h"
-}
-
-#include <bit>
-#include <utility>
+#include "resume.hpp"
+#include "routed/internals/backend_internals.hpp"
+#include "routed/link/positions.hpp"
+#include "routed/login/login_check.hpp"
+#include "routed/pool/pooled_client.hpp"
+#include "routed/pool/shared_caches.hpp"
+#include "routed/state/advisory_locks.hpp"
+#include "routed/state/custom_settings.hpp"
+#include "routed/state/pins.hpp"
+#include "routed/state/sequence_values.hpp"
+#include "routed/state/session_objects.hpp"
+#include "routed/state/session_settings.hpp"
+#include "routed/state/settings_report.hpp"
+#include "routed/state/stored_statements.hpp"
+#include "routed/state/transaction_locks.hpp"
 
 namespace pg_ha {
 
@@ -43,208 +24,193 @@ namespace {
 
 using routing::Pin;
 
-// Sets of Pin.
-unsigned pins_to_check = 0;
-unsigned pins_found = 0;
+struct Attachment : routing::Attach {
+    routing::PooledClient next{};
+    [[nodiscard]] bool changes_client() const { return !client.empty(); }
+};
 
-bool request_has_committed = false;
-List *held_cursor_names = NIL;
-routing::Mobility reported_mobility;
-routing::Position reported_position;
-routing::Seen reported_as_seen;
-Pin pin_of_router = Pin::none;
-bool has_aborted = false; // since the session was last idle
-bool has_backend_memory = false;
-bool state_fits_in_ticket = true;
+// The members are references, so a row that omits one does not compile. t/pool/leftovers.pl needs a case for each name.
+struct StateKind {
+    const char *name;
+    bool (&has_changed)(Ending ending);
+    void (&report)(bool idle);
 
-// Applications often have this state only for a moment.
-constexpr unsigned brief_pins =
-    bit_of(Pin::temporary_objects) | bit_of(Pin::advisory_locks) | bit_of(Pin::held_cursors);
+    // A change of client runs each of these for all rows, before the next one. The first asks PostgreSQL, and must not
+    // depend on what the hooks have noticed.
+    bool (&find_leftover)(const Attachment &attach);
+    void (&reset_for_next_client)(Attachment &attach);
+    void (&restore)(const Attachment &attach); // also if the client stays
+};
 
-void set_pin(Pin pin, bool present) { pins_found = present ? pins_found | bit_of(pin) : pins_found & ~bit_of(pin); }
+// The reasons why a row has nothing to do.
+bool reported_at_once(Ending /*ending*/) { return false; }
+void reported_at_once(bool /*idle*/) {}
+bool never_reported(Ending /*ending*/) { return false; }
+void never_reported(bool /*idle*/) {}
+bool always_replaced(const Attachment & /*attach*/) { return false; }
+void replaced_by_restore(Attachment & /*attach*/) {}
+void set_by_reset(const Attachment & /*attach*/) {}
+void keeps_its_backend(Attachment & /*attach*/) {}
+void moves_only_by_ticket(const Attachment & /*attach*/) {}
+void cannot_move(const Attachment & /*attach*/) {}
 
-routing::SessionPins current_pins() {
-    return {pins_found,
-            pins_to_check,
-            pin_of_login(),
-            pin_of_router,
-            has_backend_memory,
-            holds_transaction_locks() || awaits_carried_transaction(),
-            !carried_transaction().empty()};
+template <Pin... pins> bool is_unchecked(Ending /*ending*/) {
+    return (session_pins.unchecked & (bit_of(pins) | ...)) != 0;
+}
+template <bool (&is_present)()> bool ask_postgres(const Attachment & /*attach*/) { return is_present(); }
+
+// With `triggers`, the check costs too much for each request.
+template <Pin pin, bool (&is_present)(), Pin... triggers> void check_pin(bool idle) {
+    if (idle && (sizeof...(triggers) == 0 || is_unchecked<pin, triggers...>(Ending::none)))
+        set_pin(pin, is_present());
 }
 
-// A drain must know of a lock or a LISTEN before the transaction that creates it ends.
-void publish_departure() {
-    const bool departs = current_pins().moves_with_ticket() && state_fits_in_ticket &&
-                         routed.has(routing::carries_tickets) && !routed.request.read_only;
-    pg_atomic_write_u32(&own_session_slot()->departing_pid, departs ? MyProcPid : 0);
+void reset_identity(Attachment &attach) { change_client(attach.next); }
+
+bool has_unmovable_settings() { return !report_settings(); }
+
+// The backend compares its own values, whatever the router has recorded.
+void reset_settings(Attachment &attach) {
+    if (!attach.settings.empty() || !attach.resume.empty())
+        return;
+    attach.settings = settings_to_restore(attach.next.settings);
+    if (attach.settings.empty())
+        continue_login(login_rules_of_session());
 }
 
-bool has_held_cursors() {
-    while (held_cursor_names != NIL && GetPortalByName(static_cast<char *>(linitial(held_cursor_names))) == nullptr) {
-        pfree(linitial(held_cursor_names));
-        held_cursor_names = list_delete_first(held_cursor_names);
-    }
-    return held_cursor_names != NIL;
+void attach_settings(const Attachment &attach) {
+    if (!attach.resume.empty())
+        resume_session(attach.resume);
+    if (!attach.settings.empty())
+        restore_settings(attach.settings);
+}
+
+void report_custom_names(bool idle) {
+    if (!report_custom_settings() && idle)
+        set_pin(Pin::settings, true);
+}
+
+void attach_custom_names(const Attachment &attach) {
+    if (attach.replaces_custom_settings)
+        replace_custom_settings(attach.custom_settings);
+}
+
+void exit_for_leftover(const char *state) {
+    ereport(FATAL, (errcode(ERRCODE_INTERNAL_ERROR),
+                    errmsg("pg_ha: closing a pooled backend, because its previous client has left %s", state),
+                    errdetail("That client has lost this state. No other client has received it."),
+                    errhint("Report this as a bug of pg_ha, with that client's statements.")));
+}
+
+bool has_unknown_statements(const Attachment &attach) { return count_named_statements() > attach.former_statements; }
+
+void attach_statements(const Attachment &attach) {
+    restore_statements(attach);
+    if (count_named_statements() > attach.next.statements)
+        exit_for_leftover("a prepared statement");
+}
+
+void reset_sequences(Attachment &attach) { attach.replaces_sequences = true; }
+
+void attach_sequences(const Attachment &attach) {
+    if (attach.replaces_sequences)
+        replace_sequence_values(attach.sequences);
 }
 
 // Outside a transaction, the only locks left are session-level advisory locks.
-void check_pins() {
-    if ((pins_to_check & (bit_of(Pin::temporary_objects) | bit_of(Pin::listen))) != 0)
-        in_own_transaction([] {
-            set_pin(Pin::temporary_objects, has_temporary_objects());
-            set_pin(Pin::listen, note_channels());
-        });
-    set_pin(Pin::advisory_locks, holds_heavyweight_locks());
-    set_pin(Pin::held_cursors, has_held_cursors());
-    set_pin(Pin::backup, get_backup_status() != SESSION_BACKUP_NONE);
-    pins_to_check = 0;
-    if ((pins_found & brief_pins) == 0)
-        end_brief_state();
+void report_locks(bool idle) {
+    idle ? set_pin(Pin::advisory_locks, holds_heavyweight_locks()) : check_transaction_locks();
+    note_answered_locks(idle);
 }
 
-void report_mobility() {
-    routing::Mobility now = current_pins().mobility(routed.is_pooled(), routed.capabilities);
-    now.may_repeat = guc_repeat_requests;
-    now.idle_timeout_ms = IdleSessionTimeout;
-    now.idle_in_transaction_timeout_ms = IdleInTransactionSessionTimeout;
-    now.configuration = routed.request.splitting != routing::Splitting::none ? hash_of_configuration() : 0;
-    now.may_replay = wants_replay();
-    now.reuses_plans = guc_reuse_plans && routed.attaches();
-    if (now == reported_mobility && routed.logged_in)
-        return;
-    send_to_router(now);
-    reported_mobility = now;
-    note_pin_of_router(pin_of_router);
+bool runs_backup() { return get_backup_status() != SESSION_BACKUP_NONE; }
+void reset_lasting_pins(Attachment &attach) { reset_pins(attach.next); }
+void check_caches(bool /*idle*/) { check_settings_of_plans(); }
+void reset_caches(Attachment & /*attach*/) { take_caches_from_client(); }
+
+void attach_caches(const Attachment &attach) {
+    if (attach.changes_client())
+        pass_caches_to_client(!attach.settings.empty() || !attach.resume.empty());
+}
+
+constexpr StateKind state_kinds[] = {
+    // First: the previous client's signals must end before anything else runs, and application_name is a setting.
+    {"an identity", never_reported, never_reported, always_replaced, reset_identity, set_by_reset},
+    // This includes the role, whose privileges the later rows use. A Resume has its own transaction, so no earlier row
+    // may begin one.
+    {"a setting", settings_differ_after, check_pin<Pin::settings, has_unmovable_settings>, always_replaced,
+     reset_settings, attach_settings},
+    // After the settings, which define some of these names, and whose pin it shares.
+    {"a custom setting", is_unchecked<Pin::settings>, report_custom_names, always_replaced, replaced_by_restore,
+     attach_custom_names},
+    {"a prepared statement", reported_at_once, reported_at_once, has_unknown_statements, replaced_by_restore,
+     attach_statements},
+    {"a sequence value", reported_at_once, report_sequences_of_aborted, always_replaced, reset_sequences,
+     attach_sequences},
+
+    // The order of the pins does not matter. DISCARD ALL ends LISTEN too, and notes only temporary objects.
+    {"an advisory lock", is_unchecked<Pin::advisory_locks>, report_locks, ask_postgres<holds_heavyweight_locks>,
+     keeps_its_backend, moves_only_by_ticket},
+    {"a LISTEN", is_unchecked<Pin::listen>, check_pin<Pin::listen, note_channels, Pin::temporary_objects>,
+     ask_postgres<note_channels>, keeps_its_backend, moves_only_by_ticket},
+    {"a cursor", is_unchecked<Pin::held_cursors>, check_pin<Pin::held_cursors, has_held_cursors>,
+     ask_postgres<has_portals>, keeps_its_backend, cannot_move},
+    {"a temporary object", is_unchecked<Pin::temporary_objects>,
+     check_pin<Pin::temporary_objects, has_temporary_objects, Pin::temporary_objects>,
+     ask_postgres<has_new_temporary_objects>, keeps_its_backend, cannot_move},
+    {"a backup", is_unchecked<Pin::backup>, check_pin<Pin::backup, runs_backup>, ask_postgres<runs_backup>,
+     keeps_its_backend, cannot_move},
+    // This row has all pins that the hooks set, because PostgreSQL shows no other state of that kind.
+    {"a replication origin", is_unchecked<Pin::loaded_code, Pin::random_seed, Pin::unlogged_tables>, reported_at_once,
+     ask_postgres<has_replication_origin>, reset_lasting_pins, cannot_move},
+
+    // Last: it compares the settings that the earlier rows have reported or restored.
+    {"a plan", never_reported, check_caches, always_replaced, reset_caches, attach_caches},
+};
+
+// Unrolled, so that the compiler drops the calls that do nothing.
+template <std::size_t row = 0, class Visit> void for_each_kind(Visit visit) {
+    visit(state_kinds[row]);
+    if constexpr (row + 1 < std::size(state_kinds))
+        for_each_kind<row + 1>(visit);
 }
 
 } // namespace
 
-bool has_temporary_objects() {
-    Oid schema = InvalidOid;
-    Oid toast_schema = InvalidOid;
-    GetTempNamespaceState(&schema, &toast_schema);
-    if (!OidIsValid(schema))
-        return false;
-    ScanKeyData keys[2];
-    ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ, NamespaceRelationId);
-    ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ, schema);
-    Relation dependencies = table_open(DependRelationId, AccessShareLock);
-    SysScanDesc scan = systable_beginscan(dependencies, DependReferenceIndexId, true, nullptr, 2, keys);
-    const bool found = HeapTupleIsValid(systable_getnext(scan));
-    systable_endscan(scan);
-    table_close(dependencies, AccessShareLock);
-    return found;
+bool session_state_changes(Ending ending) {
+    bool changes = false;
+    for_each_kind([&](const StateKind &kind) { changes = changes || kind.has_changed(ending); });
+    return changes;
 }
 
-// The client's request has been answered, so a late cancel request must not raise an error here.
-void in_own_transaction(void (*check)()) {
-    MemoryContext caller = CurrentMemoryContext;
-    const bool had_committed = request_has_committed;
-    InterruptHoldoffCount = InterruptHoldoffCount + 1; // HOLD_INTERRUPTS(), which C++20 deprecates
-    StartTransactionCommand();
-    check();
-    CommitTransactionCommand();
-    InterruptHoldoffCount = InterruptHoldoffCount - 1;
-    request_has_committed = had_committed;
-    MemoryContextSwitchTo(caller);
-}
-
-void note_session_state(Pin kind) {
-    pins_to_check |= bit_of(kind);
-    publish_departure();
-    if ((bit_of(kind) & brief_pins) != 0)
-        begin_brief_state();
-}
-
-void note_lasting_state(Pin kind) {
-    pins_to_check |= bit_of(kind) & ~pins_found;
-    set_pin(kind, true);
-}
-
-void note_discard_all() { set_pin(Pin::unlogged_tables, false); }
-
-void note_backend_memory() { has_backend_memory = true; }
-
-void note_other_client(bool uses_unlogged_tables) {
-    if (reported_mobility.keeps_backend)
-        reject_router_message();
-    set_pin(Pin::unlogged_tables, uses_unlogged_tables);
-    report_mobility();
-}
-
-void note_pin_of_router(Pin pin) {
-    pin_of_router = pin;
-    publish_departure();
-    const Pin of_transaction = reported_mobility.holds_transaction_locks ? Pin::transaction_locks : Pin::none;
-    const Pin of_session = reported_mobility.pin != Pin::none ? reported_mobility.pin : pin;
-    const bool is_kept = reported_mobility.keeps_backend || pin != Pin::none;
-    // A shared backend does not know whether its last client is still connected, so the router counts those pins.
-    const bool router_counts =
-        routed.has(routing::reports_pins) && routed.is_pooled() && !is_kept && of_session == Pin::unlogged_tables;
-    own_session_slot()->pin = of_session != Pin::none && !router_counts ? of_session : of_transaction;
-    own_session_slot()->is_kept = is_kept;
-}
-
-void note_held_cursor(const char *name) {
-    note_session_state(Pin::held_cursors);
-    MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
-    held_cursor_names = lappend(held_cursor_names, pstrdup(name));
-    MemoryContextSwitchTo(caller);
-}
-
-void note_commit() {
-    request_has_committed = true;
-    forget_transaction_locks();
-}
-
-void note_abort() {
-    has_aborted = true;
-    forget_transaction_locks();
-}
-
-bool has_committed_in_request() { return request_has_committed; }
-
-bool session_state_may_have_changed() { return pins_to_check != 0 || settings_differ_after(Ending::commit); }
-
+// Most state can be read only between transactions.
 void report_session_state(bool idle) {
-    const bool names_can_move = report_custom_settings();
-    if (idle) {
-        if (std::exchange(has_aborted, false) && has_unreported_sequence_values())
-            in_own_transaction(report_sequence_values);
-        check_pins();
-        set_pin(Pin::settings, !(report_settings() && names_can_move));
-        set_pin(Pin::chained_transaction, false);
-    } else if (request_has_committed && (pins_to_check != 0 || settings_differ_after(Ending::rollback))) {
-        set_pin(Pin::chained_transaction, true); // the state can be read only between transactions
+    for_each_kind([idle](const StateKind &kind) { kind.report(idle); });
+    if (idle || (routed.has_committed && session_state_changes(Ending::rollback)))
+        set_pin(Pin::chained_transaction, !idle);
+    routed.has_committed = false;
+    report_pins(idle, fits_in_ticket());
+    report_positions(idle);
+}
+
+void restore_session_state(const routing::Attach &attach) {
+    MemoryContext caller = CurrentMemoryContext;
+    Attachment given = {attach};
+    if (given.changes_client()) {
+        if (!routing::decode_fields(attach.client, given.next))
+            reject_router_message();
+        for_each_kind([&given](const StateKind &kind) {
+            if (kind.find_leftover(given))
+                exit_for_leftover(kind.name);
+        });
+        for_each_kind([&given](const StateKind &kind) { kind.reset_for_next_client(given); });
     }
-    request_has_committed = false;
-    if (!idle)
-        check_transaction_locks();
-    state_fits_in_ticket = note_answered_locks(idle);
-    publish_departure();
-    report_mobility();
-    if (routed.request.read_only)
-        report_position(current_position());
-    else if (const LastCommit commit = fence_last_commit(); commit.end > reported_position.lsn)
-        report_position(commit_position(commit.end, commit.flushed));
-    if (idle || routed.attaches())
-        report_seen();
-}
-
-// The lease is checked second, so no other primary can have had a commit when the position was read.
-void report_seen() {
-    if (routed.request.read_only ||
-        !(routed.request.reports_seen || routed.request.splitting == routing::Splitting::primary))
-        return;
-    const routing::Seen now = {visible_position(), lease_holds()};
-    if (std::exchange(reported_as_seen, now) != now)
-        send_to_router(now);
-}
-
-void report_position(const routing::Position &position) {
-    if (std::exchange(reported_position, position) != position)
-        send_to_router(routing::Reached{position});
+    for_each_kind([&given](const StateKind &kind) { kind.restore(given); });
+    if (IsTransactionState())
+        CommitTransactionCommand();
+    MemoryContextSwitchTo(caller);
+    if (routed.has_committed)
+        report_session_state(true);
 }
 
 } // namespace pg_ha

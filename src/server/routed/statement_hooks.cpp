@@ -2,42 +2,41 @@
 #include "statement_hooks.hpp"
 
 #include "attach.hpp"
-#include "client_pids.hpp"
-#include "custom_settings.hpp"
 #include "departure.hpp"
-#include "prepared_statements.hpp"
-#include "sequence_values.hpp"
-#include "shared/compat.hpp"
-#include "shared/drain.hpp"
-#include "table_effects.hpp"
-#include "commit_marks.hpp"
-#include "function_effects.hpp"
-#include "generated_keys.hpp"
-#include "login_check.hpp"
-#include "lost_transaction.hpp"
-#include "replay_guard.hpp"
-#include "routed.hpp"
-#include "session_role.hpp"
+#include "routed/internals/setting_values.hpp"
+#include "routed/link/answer.hpp"
+#include "routed/link/client_pids.hpp"
+#include "routed/link/link.hpp"
+#include "routed/link/lost_transaction.hpp"
+#include "routed/login/login_check.hpp"
+#include "routed/outcome/commit_marks.hpp"
+#include "routed/pool/shared_caches.hpp"
+#include "routed/replay/function_effects.hpp"
+#include "routed/replay/generated_keys.hpp"
+#include "routed/replay/replay_guard.hpp"
+#include "routed/replay/table_effects.hpp"
+#include "routed/state/advisory_locks.hpp"
+#include "routed/state/custom_settings.hpp"
+#include "routed/state/pins.hpp"
+#include "routed/state/prepared_statements.hpp"
+#include "routed/state/sequence_values.hpp"
+#include "routed/state/session_objects.hpp"
+#include "routed/state/session_role.hpp"
+#include "routed/state/stored_statements.hpp"
+#include "routed/state/transaction_locks.hpp"
 #include "session_state.hpp"
-#include "shared_caches.hpp"
-#include "stored_statements.hpp"
-#include "transaction_locks.hpp"
+#include "shared/drain.hpp"
 
 extern "C" {
-#include "access/xact.h"
-#include "access/xlog.h"
 #include "catalog/objectaccess.h"
 #include "commands/defrem.h"
 #include "executor/executor.h"
 #include "fmgr.h"
 #include "storage/ipc.h"
-#include "storage/proc.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 #include "utils/fmgroids.h"
 }
-
-#include <utility>
 
 namespace pg_ha {
 
@@ -57,11 +56,12 @@ template <class Statement> const Statement *as(const Node *statement) {
     return reinterpret_cast<const Statement *>(statement);
 }
 
-void refuse_write_of_read_only_session() {
+void before_marked_commit() {
     if (routed.request.read_only)
         ereport(ERROR, (errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
                         errmsg("cannot commit changes through the read port of pg_ha_router"),
                         errhint("Connect to the router's write port.")));
+    prevent_replay(routing::ReplayObstacle::commit);
 }
 
 bool is_plpgsql(const DoStmt *block) {
@@ -85,6 +85,7 @@ void before_utility(const Node *statement) {
         fail_if_transaction_is_lost();
     if (!IsA(statement, TransactionStmt) && !IsA(statement, VariableSetStmt) && !IsA(statement, DiscardStmt))
         fail_if_role_is_lost();
+    withdraw_stand_ins();
     check_utility_for_replay(statement);
     reclaim_transaction(statement);
     note_utility_of_transaction(statement);
@@ -97,7 +98,7 @@ void before_utility(const Node *statement) {
         restore_start_time();
         if (const TransactionStmtKind kind = as<TransactionStmt>(statement)->kind;
             (kind == TRANS_STMT_COMMIT_PREPARED || kind == TRANS_STMT_ROLLBACK_PREPARED) && !RecoveryInProgress()) {
-            refuse_write_of_read_only_session();
+            before_marked_commit();
             mark_two_phase();
         }
         break;
@@ -116,7 +117,7 @@ void before_utility(const Node *statement) {
         [[fallthrough]];
     case T_LoadStmt:
         note_lasting_state(Pin::loaded_code);
-        mark_external_effects();
+        before_external_effects();
         break;
     case T_CopyStmt:
         if (as<CopyStmt>(statement)->filename == nullptr)
@@ -128,7 +129,7 @@ void before_utility(const Node *statement) {
         wait_for_drain();
         [[fallthrough]];
     case T_AlterSystemStmt:
-        mark_external_effects();
+        before_external_effects();
         break;
     default:
         break;
@@ -151,7 +152,7 @@ void after_utility(NodeTag kind, const Node *statement, const PlannedStmt *plann
             note_sequences_discarded();
         if (as<DiscardStmt>(statement)->target == DISCARD_ALL) {
             report_deallocated(nullptr);
-            note_discard_all();
+            set_pin(Pin::unlogged_tables, false);
             note_lock_change();
         }
         break;
@@ -172,14 +173,6 @@ bool before_new_seed(double *value, void **extra, GucSource source) {
 }
 
 } // namespace
-
-// A comment after the last semicolon counts as a further statement, which is the safe mistake.
-bool is_last_statement(const PlannedStmt *planned, const char *text) {
-    if (planned->stmt_location < 0 || planned->stmt_len <= 0)
-        return planned->stmt_location >= 0;
-    const char *rest = text + planned->stmt_location + planned->stmt_len;
-    return rest[strspn(rest, "; \t\r\n")] == '\0';
-}
 
 void statement_hooks_install() {
     next_seed_check = std::exchange(as_real(find_setting("seed"))->check_hook, before_new_seed);
@@ -262,10 +255,12 @@ void before_routed_function(Oid function) {
         read_rules_of_login();
     if (!is_observed())
         return;
-    if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_PREPARE)
-        note_commit();
+    const bool has_committed = event == XACT_EVENT_COMMIT || event == XACT_EVENT_PREPARE;
+    routed.has_committed = routed.has_committed || has_committed;
+    if (has_committed || event == XACT_EVENT_ABORT)
+        forget_transaction_locks();
     if (event == XACT_EVENT_ABORT) {
-        note_abort();
+        note_abort_for_sequences();
         (void)take_notification();
     }
     if (event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE)
@@ -277,14 +272,14 @@ void before_routed_function(Oid function) {
     // NOTIFY takes its transaction ID only after this callback.
     if (!take_notification() && !TransactionIdIsValid(GetTopTransactionIdIfAny()) && event == XACT_EVENT_PRE_COMMIT)
         return;
-    refuse_write_of_read_only_session();
+    before_marked_commit();
     if (!report_custom_settings())
         note_session_state(Pin::settings);
     const bool has_created = std::exchange(may_have_created_temporary_object, false);
     if (has_created || (MyXactFlags & XACT_FLAGS_ACCESSEDTEMPNAMESPACE) != 0)
         note_session_state(Pin::temporary_objects);
     if (event == XACT_EVENT_PRE_COMMIT)
-        mark_commit();
+        mark_commit(session_state_changes(Ending::commit));
     else
         mark_two_phase();
 }

@@ -18,7 +18,4 @@ void before_routed_access(ObjectAccessType access, Oid catalog, Oid object);
 void before_routed_function(Oid function);
 void at_routed_transaction_event(XactEvent event);
 
-// Of a query string that may have several.
-bool is_last_statement(const PlannedStmt *planned, const char *text);
-
 } // namespace pg_ha

@@ -13,7 +13,7 @@ namespace pg_ha {
 
 struct SessionSlot;
 
-// Why a switchover cannot carry a holder's transaction (routed/transaction_locks.hpp).
+// Why a switchover cannot carry a holder's transaction (routed/state/transaction_locks.hpp).
 enum class CarryObstacle : uint8 {
     none,
     write,
@@ -30,7 +30,7 @@ enum class CarryObstacle : uint8 {
 // Returns a clause such as "its transaction has written".
 const char *describe_obstacle(CarryObstacle obstacle);
 
-// Only a router's backend can tell how it has logged in (routed/login.hpp). The function needs a transaction.
+// Only a router's backend can tell how it has logged in (routed/login/login.hpp). The function needs a transaction.
 extern bool (*login_is_repeatable_hook)(const SessionSlot &slot);
 
 bool is_lock_holder(SessionSlot *slot);

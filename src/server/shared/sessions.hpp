@@ -74,7 +74,7 @@ struct alignas(PG_CACHE_LINE_SIZE) SessionSlot {
     bool is_pooled;
     volatile bool is_kept;
 
-    // The signals for the client with that key (routed/pooled_client.hpp). Writer: their senders.
+    // The signals for the client with that key (routed/pool/pooled_client.hpp). Writer: their senders.
     pg_atomic_uint32 signals_begun;
     pg_atomic_uint32 signals_ended;
 
@@ -111,6 +111,10 @@ struct SessionTable {
     // The same for the CONNECTION LIMIT of the role or database with this OID.
     pg_atomic_uint64 at_limit_until_ns;
     pg_atomic_uint32 at_limit;
+
+    // What the backends have dropped from their statement stores for lack of memory.
+    pg_atomic_uint64 evicted_plans;
+    pg_atomic_uint64 evicted_clients;
 
     // A futex that status connections wait on. Writer: node worker, after each snapshot.
     pg_atomic_uint32 snapshots;

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: PostgreSQL
+//
+// WAL positions as routers carry them from one server to the next.
+#pragma once
+
+#include "routing/messages.hpp"
+#include "session/token.hpp"
+#include "shared/hook_arguments.hpp"
+
+namespace pg_ha {
+
+// For hooks.cpp.
+void publish_commit(XactEvent event);
+void publish_prepared_commit(UtilityCall &call);
+
+// On a primary: a position at or after each commit that a client can know of, even with synchronous_commit = off.
+routing::Position visible_position();
+
+routing::Position current_position(); // flushed on a primary, replayed on a standby
+routing::Position commit_position(XLogRecPtr end, bool flushed);
+
+// Whether this server's history has the WAL up to there.
+Place place_of(const routing::Position &position);
+
+// These send only what has changed. The last one is for each ReadyForQuery.
+void report_seen();
+void report_position(const routing::Position &position);
+void report_positions(bool idle);
+
+} // namespace pg_ha
