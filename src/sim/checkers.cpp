@@ -73,7 +73,7 @@ void Checkers::started(Host &host, const DurableState &state) {
 void Checkers::saved(Host &host, const DurableState &state) {
     for (int i = 0; i < world_.options.hosts; i++) // perhaps for less than a moment
         if (state.configuration.fences.contains(world_.host(i).name))
-            world_.copies.interrupted(world_.host(i));
+            world_.copies->interrupted(world_.host(i));
     if (state.self == host.impostor) {
         Stored &own = *stored_of(host, state.self);
         own = {state.incarnation, state.term, state.voted_for, state.configuration, own.newest, own.started};
@@ -595,7 +595,7 @@ void Checkers::waits(Host &host, Time longest) {
     const Options &o = world_.options;
     statistics.longest_wait = std::max(statistics.longest_wait, longest);
     Time &kept = record_kept_at_[static_cast<std::size_t>(host.index)];
-    if (longest > 0 && world_.copies.full_disks_keep_record(host))
+    if (longest > 0 && world_.copies->full_disks_keep_record(host))
         kept = world_.now();
     longest = std::min(longest, world_.now() - kept);
     const Time for_disks = world_.now() < world_.slow_disks_until ? 4 * flushes_per_segment * std::max(2 * o.lease, world_.slow_flush) : 0;

@@ -9,6 +9,7 @@
 #pragma once
 
 #include "options.hpp"
+#include "participants.hpp"
 #include "wal.hpp"
 
 namespace pg_ha::sim {
@@ -16,16 +17,16 @@ namespace pg_ha::sim {
 class Host;
 class World;
 
-class Copies {
+class Copies final : public CopyObserver {
 public:
     explicit Copies(World &world) : world_(world) {}
-    void look(Host &host);                   // several times per heartbeat
-    void delayed(int from, int to, Time in); // a packet, and with it all that follow
-    void interrupted(Host &host);            // its server was started, or fenced, perhaps between two looks
-    void wal_put_back(Host &host);
-    void gets_further(Host &host, Time in, Time waited); // with the piece of WAL that is on its way to it
-    void last_check(Host &primary, std::uint64_t commit);
-    bool full_disks_keep_record(Host &primary) const; // those who answer it are a majority only with a voter that cannot save
+    void look(Host &host) override;                   // several times per heartbeat
+    void delayed(int from, int to, Time in) override; // a packet, and with it all that follow
+    void interrupted(Host &host) override;            // its server was started, or fenced, perhaps between two looks
+    void wal_put_back(Host &host) override;
+    void gets_further(Host &host, Time in, Time waited) override; // with the piece of WAL that is on its way to it
+    void last_check(Host &primary, std::uint64_t commit) override;
+    bool full_disks_keep_record(Host &primary) const override; // those who answer it are a majority only with a voter that cannot save
 
 private:
     bool runs(Host &host) const;

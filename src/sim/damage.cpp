@@ -100,7 +100,7 @@ void Postgres::read_local_wal() {
         wal = world().wal.at(wal, *std::exchange(files.damaged_at, std::nullopt));
         files.lost = true;
         world().trace(host_, "recovery cannot read WAL after " + to_string(world().wal.position(wal)));
-        world().copies.interrupted(host_);
+        world().copies->interrupted(host_);
         restore_later();
     } else if (world().options.long_records) {
         files.lost = has_lost_wal(); // earlier damage may have been repaired
@@ -138,7 +138,7 @@ void Postgres::restart_if_blocked() {
     if (world().faults_on && world().random.chance(0.2))
         world().on(host_, Lane::server, world().random.magnitude(1, world().options.lease / 4), [this] {
             if (Host *primary = world().acting_primary(); primary && primary != &host_ && world().faults_on)
-                world().faults.power_off(*primary);
+                world().faults->power_off(*primary);
         });
     world().on(host_, Lane::server, world().options.lease / 2, [this] {
         if (replay_is_blocked() && follows() && world().options.sabotage != Sabotage::blocked_replay_promotes)

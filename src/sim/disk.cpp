@@ -25,7 +25,7 @@ bool Disk::save(const DurableState &state) {
     World &world = host_.world;
     if (host_.doomed())
         return false;
-    if (world.faults.overtakes(host_, state.self, {state.saves, UINT64_MAX}))
+    if (world.faults->overtakes(host_, state.self, {state.saves, UINT64_MAX}))
         return false;
     const Options &options = world.options;
     const bool calm = !world.faults_on;
@@ -53,7 +53,7 @@ bool Disk::save(const DurableState &state) {
     write(state);
     last_save_failed = false;
     world.checkers.saved(host_, state);
-    world.election.saved(host_, state);
+    world.election->saved(host_, state);
     return true;
 }
 
@@ -72,7 +72,7 @@ void Disk::note_lost() {
 
 void Disk::lose() {
     note_lost();
-    host_.world.election.identity_lost();
+    host_.world.election->identity_lost();
     state_.reset();
     before_.reset();
 }
@@ -81,7 +81,7 @@ bool Disk::lose_newest_save() {
     if (!state_ || !before_ || before_->self != state_->self || before_->saves >= state_->saves ||
         host_.postgres.echo != echo_of(*state_))
         return false;
-    host_.world.election.identity_lost();
+    host_.world.election->identity_lost();
     note_lost();
     state_ = *std::exchange(before_, std::nullopt);
     return true;

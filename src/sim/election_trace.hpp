@@ -12,6 +12,7 @@
 #pragma once
 
 #include "options.hpp"
+#include "participants.hpp"
 #include "postgres_fake.hpp"
 #include "wal.hpp"
 
@@ -26,27 +27,26 @@ class World;
 // A cluster as the model has it: 3 or 5 voters, all data nodes, synchronous, nobody loses its identity.
 Options options_of_model(Options options);
 
-class ElectionTrace {
+class ElectionTrace final : public ElectionObserver {
 public:
     ElectionTrace(World &world) : world_(world) {}
-    using Writer = std::function<void(const std::string &)>;
-    void begin(Writer writer); // after the cluster was set up; without it nothing is written
+    void begin(Writer writer) override; // after the cluster was set up; without it nothing is written
 
-    void saved(Host &host, const DurableState &state);
-    void read_state(Host &host); // what is on disk counts from now on
-    void sent(Host &host, const Message &message);
-    void gate_changed(Host &host); // has been opened or shut
-    void promotion_asked(Host &host);
-    void opens(Host &host); // PostgreSQL is about to leave recovery
-    void promotion_failed(Host &host);
-    void released(Host &host, std::uint64_t lsn, const StandbyRule &rule);
-    void passed_last_check(Host &host, std::uint64_t lsn, const std::vector<StandbyRule> &rules);
-    void became(Host &host, Role role);
-    void started(Host &host); // PostgreSQL, as a standby
-    void read_wal(Host &host);
-    void wal_changes(Host &host); // before a clone: what it had still counts
-    void cloned(Host &host, Host &source);
-    void identity_lost() { writer_ = nullptr; } // the model ends here
+    void saved(Host &host, const DurableState &state) override;
+    void read_state(Host &host) override; // what is on disk counts from now on
+    void sent(Host &host, const Message &message) override;
+    void gate_changed(Host &host) override; // has been opened or shut
+    void promotion_asked(Host &host) override;
+    void opens(Host &host) override; // PostgreSQL is about to leave recovery
+    void promotion_failed(Host &host) override;
+    void released(Host &host, std::uint64_t lsn, const StandbyRule &rule) override;
+    void passed_last_check(Host &host, std::uint64_t lsn, const std::vector<StandbyRule> &rules) override;
+    void became(Host &host, Role role) override;
+    void started(Host &host) override; // PostgreSQL, as a standby
+    void read_wal(Host &host) override;
+    void wal_changes(Host &host) override; // before a clone: what it had still counts
+    void cloned(Host &host, Host &source) override;
+    void identity_lost() override { writer_ = nullptr; } // the model ends here
 
 private:
     struct Answer {

@@ -192,7 +192,7 @@ void Faults::promote_by_hand(Host &host) {
     const DurableState *state = host.disk.usable();
     if (!state || host.witness() || !world_.can_lose_identity(host) || !host.postgres.promote_by_hand())
         return;
-    world_.election.identity_lost();
+    world_.election->identity_lost();
     host.disk.note_lost();
 }
 
@@ -202,7 +202,7 @@ void Faults::cut_until(Time end, const Cut &cut) {
     world_.network.cut(static_cast<Plane>(cut.plane), cut.from, cut.to);
     cuts_.push_back(cut);
     for (const int host : {cut.from, cut.to}) // it may be over before the next look, and yet a stream waits long for its next try
-        world_.copies.look(world_.host(host));
+        world_.copies->look(world_.host(host));
     if (world_.options.sabotage == Sabotage::never_heals)
         return;
     world_.at(end, [this, cut] {

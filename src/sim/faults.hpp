@@ -6,6 +6,7 @@
 #pragma once
 
 #include "options.hpp"
+#include "participants.hpp"
 #include "postgres_fake.hpp"
 
 #include <memory>
@@ -21,16 +22,16 @@ namespace pg_ha::sim {
 class Host;
 class World;
 
-class Faults {
+class Faults final : public FaultSource {
 public:
     explicit Faults(World &world);
 
-    void begin();
-    void end();                                              // heal everything; what is down is started
-    void restart_later(Host &host);                          // after a drawn time
-    void power_off(Host &host);                              // and restarts it later
-    void memory_lost(const Host &restarted);                 // its worker starts and knows nothing of the others' runs
-    bool overtakes(Host &host, NodeId identity, Heard copy); // then it is taken away
+    void begin() override;
+    void end() override;                                              // heal everything; what is down is started
+    void restart_later(Host &host) override;                          // after a drawn time
+    void power_off(Host &host) override;                              // and restarts it later
+    void memory_lost(const Host &restarted) override;                 // its worker starts and knows nothing of the others' runs
+    bool overtakes(Host &host, NodeId identity, Heard copy) override; // then it is taken away
 
 private:
     struct Cut {

@@ -3,6 +3,7 @@
 // Gray failures: the node worker runs, but its server is slow, cannot be promoted or serves no clients. This file
 // has the faults, the simulated server's part of a WAL relay, and the check of the status' prediction (L8).
 #include "postgres_fake.hpp"
+#include "faults.hpp"
 #include "world.hpp"
 
 #include <algorithm>

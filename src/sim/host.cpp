@@ -122,7 +122,7 @@ void Host::after_step() {
             return rejoin();
         world.trace(*this, "dies in the middle of a step");
         kill_all();
-        world.faults.restart_later(*this);
+        world.faults->restart_later(*this);
         return;
     }
     if (driver_->durable().self != handshake_id_ && !saves()) { // a new identity: the server opens its links anew
@@ -176,11 +176,11 @@ void Host::send(const Message &message) {
         return;
     if (const MemberReport *report = report_in(message)) {
         reported = report->sequence;
-        if (world.faults.overtakes(*this, message.from, {message.saves, reported}))
+        if (world.faults->overtakes(*this, message.from, {message.saves, reported}))
             return;
     }
     world.checkers.sent(*this, message);
-    world.election.sent(*this, message);
+    world.election->sent(*this, message);
     world.trace_message(*this, message);
     const Time held_back = std::max<Time>(0, stalled_until_ - world.now());
     world.network.send(index, message, held_back);

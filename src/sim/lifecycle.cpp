@@ -83,7 +83,7 @@ void Host::start_worker() {
     // As server/identity.cpp: a voter stores a term before its server gets on that term's timeline.
     const bool behind_our_back = found && found->configuration.cluster != no_cluster &&
                                  raw(world.wal.branch(postgres.wal.branch).timeline) > raw(found->term);
-    world.faults.memory_lost(*this);
+    world.faults->memory_lost(*this);
     if (found && !behind_our_back) {
         state = *found;
     } else {
@@ -132,7 +132,7 @@ void Host::begin(const DurableState &state) {
     told_ = {};
     handshake_id_ = state.self;
     world.checkers.started(*this, state);
-    world.election.read_state(*this);
+    world.election->read_state(*this);
 }
 
 void Host::reload(const Settings &settings) {

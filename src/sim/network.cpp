@@ -17,7 +17,7 @@ Time Network::latency(int from, int to) {
     Time t = o.delay + random.below(o.jitter) + extra_[from][to] + ((from ^ to) & 1 ? o.far : 0);
     if (world_.faults_on && random.chance(o.spike_chance)) {
         t += random.exponential(o.heartbeat);
-        world_.copies.delayed(from, to, t);
+        world_.copies->delayed(from, to, t);
     }
     return t;
 }

@@ -212,7 +212,7 @@ void Operators::look(int index) {
         since = 0;
         if (deposed) {
             host.stop(false);
-            world_.faults.restart_later(host);
+            world_.faults->restart_later(host);
         } else {
             clone(host);
         }
@@ -251,7 +251,7 @@ void Operators::copy(Host &host, Host &source) {
     host.postgres.replace_wal(source.postgres.wal);
     host.postgres.saved_rule = source.postgres.saved_rule;
     host.postgres.echo = source.postgres.echo;
-    world_.election.cloned(host, source);
+    world_.election->cloned(host, source);
     host.start();
 }
 
@@ -279,7 +279,7 @@ void Operators::swap(Host &host) {
     const bool removes_state = world_.random.chance(0.5);
     world_.trace(host, removes_state ? "operator has cloned it and removed its state directory" : "operator has cloned it");
     host.kill_all();
-    world_.election.wal_changes(host);
+    world_.election->wal_changes(host);
     if (removes_state)
         host.disk.lose();
     copy(host, *source);

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "options.hpp"
+#include "participants.hpp"
 
 #include "core/event.hpp"
 
@@ -17,11 +18,11 @@ namespace pg_ha::sim {
 class Host;
 class World;
 
-class Operators {
+class Operators final : public OperatorSource {
 public:
     explicit Operators(World &world);
-    void begin();
-    void join(Host &host); // pg_basebackup from the acting primary, then the first start
+    void begin() override;
+    void join(Host &host) override; // pg_basebackup from the acting primary, then the first start
 
 private:
     void look(int index);

@@ -31,9 +31,9 @@ void Postgres::forget_shared_memory() {
 
 void Postgres::start(bool as_standby) {
     world().checkers.opened(host_, half_rewound());
-    world().copies.interrupted(host_);
+    world().copies->interrupted(host_);
     if (as_standby)
-        world().election.started(host_);
+        world().election->started(host_);
     as_standby = as_standby || files.damaged_at || has_lost_wal(); // the start gate reads an only voter's WAL
     if (as_standby && planted(Bug::archive_unchecked))
         restore_unchecked();
@@ -54,7 +54,7 @@ void Postgres::start(bool as_standby) {
         if (!in_recovery)
             begin_sessions();
         else
-            world().election.read_wal(host_);
+            world().election->read_wal(host_);
         host_.sample();
     });
 }
@@ -174,7 +174,7 @@ LocalState Postgres::close_gate() {
     if (world().options.sabotage != Sabotage::gate_stays_open) {
         receiver_.gate = false;
         drop_receiver();
-        world().election.gate_changed(host_);
+        world().election->gate_changed(host_);
     }
     if (position_known_)
         raise_watermark();
@@ -193,12 +193,12 @@ void Postgres::open_gate(const OpenGate &upstream) {
     const int target = upstream.postgres.port - postgres_port_base;
     receiver_.term = upstream.term;
     if (receiver_.gate && receiver_.upstream == target && !upstream.anew)
-        return world().election.gate_changed(host_);
+        return world().election->gate_changed(host_);
     streams_remade_ += upstream.anew;
     drop_receiver();
     receiver_.gate = true;
     receiver_.upstream = target;
-    world().election.gate_changed(host_);
+    world().election->gate_changed(host_);
     world().trace(host_, "gate open for " + world().host(target).name);
     connect_later(world().random.below(5 * millisecond));
 }
@@ -211,7 +211,7 @@ void Postgres::promote(const Promote &order) {
     const Term term = order.term;
     replay_held_at.reset();
     world().checkers.promotion_asked(host_, term);
-    world().election.promotion_asked(host_);
+    world().election->promotion_asked(host_);
     if (!promoting_ && server_alive_ && !promotion_is_held(order))
         begin_promotion(order);
 }
@@ -239,7 +239,7 @@ void Postgres::finish_promotion(Term term) {
     }
     promoting_ = false;
     if (world().faults_on && world().random.chance(world().options.promote_fails)) {
-        world().election.promotion_failed(host_);
+        world().election->promotion_failed(host_);
         const bool refused = world().random.chance(0.5);
         host_.post([refused](Host &) { return PromotionFailed{"it took too long", refused}; });
         connect_later(world().options.reconnect); // recovery goes on, and asks for WAL where the gate has been opened meanwhile
@@ -252,7 +252,7 @@ void Postgres::finish_promotion(Term term) {
         connect_later(world().options.reconnect);
         return;
     }
-    world().election.opens(host_);
+    world().election->opens(host_);
     finish_senders(); // cascading standbys reach the end of the old timeline
     const bool other =
         world().faults_on && world().options.other_number > 0 && world().random.chance(world().options.other_number);
@@ -395,7 +395,7 @@ void Postgres::note(const Note &note) {
         held_.reset();
     if (std::string_view(note.code) == "rejoin_refused")
         world().checkers.rejoin_refused(host_);
-    world().election.became(host_, note.to);
+    world().election->became(host_, note.to);
     world().trace(host_, std::string("NOTE ") + to_string(note.from) + " -> " + to_string(note.to) + " " +
                              to_string(note.position) + ": " + note.reason);
 }

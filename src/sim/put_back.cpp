@@ -30,7 +30,7 @@ void Faults::put_back(Fault fault, Host &host) {
         return;
     host.kill_all();
     world_.trace(host, std::string("an older copy is put back: ") + to_string(fault));
-    world_.election.identity_lost();
+    world_.election->identity_lost();
     host.disk.note_lost();
     host.impostor = present->self;
     host.known_by_peers_only = fault == Fault::machine_put_back || fault == Fault::memory_put_back;
@@ -42,7 +42,7 @@ void Faults::put_back(Fault fault, Host &host) {
         host.postgres.wal = copy->wal;
         host.postgres.files = copy->files;
         host.postgres.wrote_last = copy->wrote_last;
-        world_.copies.wal_put_back(host);
+        world_.copies->wal_put_back(host);
         host.postgres.saved_rule = copy->rule;
     }
     if (fault == Fault::memory_put_back)

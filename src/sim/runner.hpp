@@ -4,6 +4,7 @@
 // number, so the result of a seed does not depend on how many there are.
 #pragma once
 
+#include "election_trace.hpp"
 #include "world.hpp"
 
 namespace pg_ha::sim {

@@ -96,7 +96,7 @@ void Postgres::release(std::uint64_t lsn, const StandbyRule &rule) {
     if (lsn <= released_)
         return;
     released_ = lsn;
-    world().election.released(host_, lsn, rule);
+    world().election->released(host_, lsn, rule);
 }
 
 Time Postgres::longest_wait() const {
@@ -137,8 +137,8 @@ void Postgres::last_check(int session, std::uint64_t lsn) {
     if (std::ranges::all_of(rules_, [](const StandbyRule &rule) { return rule.needed > 0; }))
         files.evidence.acknowledged = std::max(files.evidence.acknowledged, world().wal.position(commit));
     world().checkers.lease_checked(host_);
-    world().copies.last_check(host_, lsn);
-    world().election.passed_last_check(host_, lsn, rules_);
+    world().copies->last_check(host_, lsn);
+    world().election->passed_last_check(host_, lsn, rules_);
     world().on(host_, Lane::backend, world().random.between(5 * microsecond, 100 * microsecond),
                [this, session, commit] { answer(session, commit); });
     took_step(3);

@@ -246,7 +246,7 @@ bool World::heal_core() {
 
 void World::liveness_phase() {
     faults_on = false;
-    faults.end();
+    faults->end();
     for (int i = 0; i < 40; i++) { // what is frozen, paused or down comes back by itself
         run_until(now() + options.lease / 2);
         bool all_up = true;

@@ -257,7 +257,7 @@ void Postgres::pump(int standby) {
     const Time wire = world().network.latency(host_.index, standby);
     const Chunk chunk{static_cast<std::int8_t>(host_.index), static_cast<std::int8_t>(standby), sender.connection, 0,
                       world().wal.at(wal, sender.sent), wire};
-    world().copies.gets_further(target, wire, 0);
+    world().copies->gets_further(target, wire, 0);
     world().on(target, Lane::server, wire,
                [&w = world(), chunk] { w.host(chunk.standby).postgres.arrived(chunk); });
 }
@@ -272,7 +272,7 @@ void Postgres::arrived(Chunk chunk) {
     }
     receiver_.held_since = 0;
     const Time disk = receiver_flush_time();
-    world().copies.gets_further(host_, disk, chunk.wire);
+    world().copies->gets_further(host_, disk, chunk.wire);
     world().on(host_, Lane::server, disk, [this, chunk] { flushed(chunk); });
     world().on(world().host(chunk.upstream), Lane::server, 0, [&w = world(), chunk] {
         Postgres &up = w.host(chunk.upstream).postgres;
@@ -303,7 +303,7 @@ void Postgres::acknowledge(std::uint64_t lsn) {
     const std::uint32_t connection = receiver_.connection;
     Time &fifo = world().host(up).postgres.senders_[static_cast<std::size_t>(standby)].acknowledgement_fifo;
     fifo = std::max(fifo + 1, world().now() + world().network.latency(standby, up));
-    world().copies.gets_further(host_, fifo - world().now(), 0);
+    world().copies->gets_further(host_, fifo - world().now(), 0);
     world().on(world().host(up), Lane::server, fifo - world().now(), [&w = world(), up, standby, connection, lsn] {
         w.host(up).postgres.acknowledged(standby, connection, lsn);
     });

@@ -11,15 +11,6 @@ namespace {
 constexpr std::uint64_t first_lsn = 0x1FF000000; // more than 32 bits
 }
 
-World::World(const Options &o, TraceSink *sink, ElectionTrace::Writer events)
-    : options(o), random(o.seed), network(*this), checkers(*this), copies(*this), election(*this), faults(*this),
-      operators(*this), sink_(sink), events_(std::move(events)) {
-    cluster = {random.next() | 1, random.next()};
-    system_identifier = random.next() | 1;
-    for (int i = 0; i < options.hosts; i++)
-        hosts_.push_back(std::make_unique<Host>(*this, i));
-}
-
 World::~World() = default;
 
 Time World::flush_time() {
@@ -78,11 +69,11 @@ Verdict World::run() {
         else
             set_up_bootstrap();
         if (events_)
-            election.begin(events_);
+            election->begin(events_);
         for (int i = 0; i < options.hosts; i++)
             housekeeping(i);
-        operators.begin();
-        faults.begin();
+        operators->begin();
+        faults->begin();
         run_until(options.fault_phase);
         if (!stopped())
             liveness_phase();
@@ -102,7 +93,7 @@ void World::housekeeping(int index) {
     h.postgres.watch_stream();
     if (!h.blocked(Lane::worker))
         checkers.waits(h, h.postgres.longest_wait());
-    copies.look(h);
+    copies->look(h);
     if (!h.frozen)
         h.sample();
     after(options.heartbeat / 4 + random.below(options.heartbeat / 2), [this, index] { housekeeping(index); });
@@ -134,7 +125,7 @@ void World::set_up_bootstrap() {
     first.handle(Bootstrap{cluster, system_identifier, static_cast<Timeline>(options.first_timeline)});
     faults_on = true;
     for (int i = 1; i < options.hosts; i++)
-        after(random.below(4 * options.lease), [this, i] { operators.join(host(i)); });
+        after(random.below(4 * options.lease), [this, i] { operators->join(host(i)); });
 }
 
 // Everybody votes, and everybody was stopped: the first thing to happen is an election.

@@ -6,13 +6,10 @@
 #pragma once
 
 #include "checkers.hpp"
-#include "copies.hpp"
-#include "election_trace.hpp"
-#include "faults.hpp"
 #include "host.hpp"
 #include "network.hpp"
-#include "operators.hpp"
 #include "options.hpp"
+#include "participants.hpp"
 #include "random.hpp"
 #include "scheduler.hpp"
 #include "wal.hpp"
@@ -53,7 +50,7 @@ struct Verdict {
 
 class World {
 public:
-    World(const Options &options, TraceSink *sink, ElectionTrace::Writer events = nullptr);
+    World(const Options &options, TraceSink *sink, ElectionObserver::Writer events = nullptr);
     ~World();
     Verdict run();
 
@@ -65,10 +62,10 @@ public:
     WalTree wal;
     Network network;
     Checkers checkers;
-    Copies copies;
-    ElectionTrace election;
-    Faults faults;
-    Operators operators;
+    const std::unique_ptr<CopyObserver> copies;
+    const std::unique_ptr<ElectionObserver> election;
+    const std::unique_ptr<FaultSource> faults;
+    const std::unique_ptr<OperatorSource> operators;
     ClusterId cluster;
     std::uint64_t system_identifier = 0;
     bool faults_on = true;
@@ -143,7 +140,7 @@ private:
     void trace_hosts();
 
     TraceSink *sink_;
-    ElectionTrace::Writer events_;
+    ElectionObserver::Writer events_;
     std::vector<std::unique_ptr<Host>> hosts_;
     HostSet apart_ = 0;            // cut off from all others for a while after the faults
     Time standbys_wait_until_ = 0; // at the latest, for a primary that restarts

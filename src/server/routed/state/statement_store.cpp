@@ -40,8 +40,7 @@ StoredStatement &as_of(uint64 version, StoredStatement &stored) {
 void make_room(Size bytes) {
     dlist_node *next = recent_statements.head.next;
     while (statement_bytes + text_bytes + bytes > store_bytes_max && next != &recent_statements.head) {
-        const auto *entry =
-            reinterpret_cast<StoreEntry *>(reinterpret_cast<char *>(next) - offsetof(StoreEntry, node));
+        const auto *entry = reinterpret_cast<StoreEntry *>(reinterpret_cast<char *>(next) - offsetof(StoreEntry, node));
         next = next->next;
         if (entry->stored.is_pinned)
             continue;
