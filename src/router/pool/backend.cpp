@@ -40,6 +40,9 @@ Backend::Event Backend::receive(const Piece &piece, std::string &to_client) {
         return take_report(piece);
     if (piece.type == 'Z')
         note_ready(piece);
+    // Only the end of a lost block has a tag.
+    if (may_hide_lost_locks_ && steps_.empty() && (piece.type == 'C' || !in_transaction_))
+        may_hide_lost_locks_ = false;
     has_parsed_ = has_parsed_ || piece.type == '1' || piece.type == 'E'; // a lookup that fails leaves a statement too
     return steps_.empty() ? Event::answer : step_piece(piece);
 }
@@ -88,14 +91,14 @@ Backend::Event Backend::take_report(const Piece &piece) {
         return Event::cancelled;
     else if (body.starts_with(routing::Settings::kind) && is_reader_ && reports_on_client_request())
         applied_.settings.clear();
-    return steps_.empty() && !(takes_attach_ && routing::is_asynchronous_report(body)) ? Event::answer : Event::none;
+    return steps_.empty() && !(takes_attach() && routing::is_asynchronous_report(body)) ? Event::answer : Event::none;
 }
 
 void Backend::note_ready(const Piece &piece) {
     ready_count_++;
     reports_.waits_for_session_lock = false;
     in_transaction_ = !piece.whole() || piece.body() != "I";
-    if (!in_transaction_ && takes_attach_)
+    if (!in_transaction_ && takes_attach())
         reports_.external_effects = false;
     note_flushed(reports_.reached.timeline, reports_.reached.lsn);
 }
@@ -114,9 +117,8 @@ Backend::Event Backend::login_piece(const Piece &piece, std::string &to_client) 
         if (welcomed.error)
             return fail(*welcomed.error);
         cluster_ = welcomed.cluster;
-        takes_attach_ = (welcomed.capabilities & routing::attaches) != 0;
-        guards_replays_ = (welcomed.capabilities & routing::replays) != 0;
-        applied_.statements.stores = is_pooled() && (welcomed.capabilities & routing::stores_statements) != 0;
+        capabilities_ = welcomed.capabilities;
+        applied_.statements.stores = is_pooled() && has(routing::stores_statements);
         stage_ = Stage::login;
     } else if (piece.type == 'E') {
         return fail(read_error(piece.body()));

@@ -53,7 +53,7 @@ bool Backend::attach(const SessionState &state, const AttachOptions &options) {
     HeldStatements &held = applied_.statements;
     HeldStatements::Difference difference =
         held.stores ? held.load(statements, client, was_attached_to(client)) : held.change_to(statements, is_pooled());
-    if (takes_attach_)
+    if (takes_attach())
         send_attach(state, options, difference);
     else
         send_without_attach(state, difference.drops_all);
@@ -66,6 +66,7 @@ bool Backend::attach(const SessionState &state, const AttachOptions &options) {
         restore_unnamed(statements.find(""));
         applied_.unnamed = statements.unnamed().version;
     }
+    may_hide_lost_locks_ = options.begins_block && !has(routing::carries_transactions);
     if (options.begins_block)
         send_query("BEGIN");
     else if (options.pipelines && std::ranges::count(steps_, Step::Kind::preparation, &Step::kind) == 0)
@@ -141,7 +142,7 @@ void Backend::check_login() {
 }
 
 void Backend::restore_unnamed(const Statement *statement) {
-    if (!takes_attach_ || statement == nullptr || statement->contract().empty())
+    if (!takes_attach() || statement == nullptr || statement->contract().empty())
         return prepare_again("", statement);
     put_message(to_server, 'P', '\0' + zero_terminated(routing::unnamed_command) + '\0' + '\0');
     put_routing(to_server, definition_of("", *statement));

@@ -62,6 +62,9 @@ void Recovery::lose_main(Loss loss, std::optional<routing::Unavailable> announce
                                      (core_.options().read_only && loss == Loss::silent) ||
                                      (!conversation_.may_repeat() && !has_only_waited);
     }
+    // The report of a lock may have crossed a request, and is then held back with its answer.
+    if (was_serving && lost.reports().mobility.holds_transaction_locks)
+        conversation_.mobility.holds_transaction_locks = true;
     core_.close_main();
     replayer_.stop();
     const bool is_resolving = core_.is(State::resolving);
@@ -75,7 +78,7 @@ void Recovery::lose_main(Loss loss, std::optional<routing::Unavailable> announce
     } else if (was_serving && !is_resolving && core_.in_transaction() && lost.reports().external_effects) {
         core_.end("outcome_unknown", unknown_effects());
     } else if (conversation_.holds_transaction_locks() && !has_ticket() && !is_resolving) {
-        // Other connections may be working under these locks. A client that waits for an answer learns of it by that.
+        // Other connections may be working under these locks. A request first needs its outcome, in resolve().
         core_.end(lost_locks().code, cannot_move(lost_locks().reason));
     } else if (!core_.is_for_reader()) {
         replayer_.yield_next_request();
@@ -137,19 +140,29 @@ bool Recovery::takes_commit(const routing::Outcome &outcome) {
 }
 
 void Recovery::resolve(const routing::Outcome &outcome) {
-    const auto lose_locks = [this] { core_.end(lost_locks().code, cannot_move(lost_locks().reason)); };
     if (const routing::PinText &pin = routing::text_of(core_.pin()); has_ticket() && !outcome.takes_ticket)
         return core_.end(pin.code, cannot_move(pin.reason));
-    if (outcome.continues_transaction) {
-        // The router could not fail a request of a transaction that the backend continues.
-        if (!conversation_.holds_transaction_locks() || attempts_.cancelled || !conversation_.can_resend())
-            return lose_locks();
-        core_.attach(core_.main(), replayer_.state(), {.continues_block = true, .pin = core_.pin_of_router()});
-    } else if (conversation_.holds_transaction_locks() && !core_.is(State::resolving)) {
-        return lose_locks();
-    }
-    if (!core_.is(State::resolving))
+    const bool was_resolving = core_.is(State::resolving);
+    if (was_resolving)
+        take_verdict(outcome);
+    if (core_.has_ended())
         return;
+    // The router could not fail a request of a transaction that the backend continues.
+    const bool can_continue = conversation_.holds_transaction_locks() && !attempts_.cancelled && conversation_.can_resend();
+    if (outcome.continues_transaction ? !can_continue : conversation_.holds_transaction_locks())
+        return core_.end(lost_locks().code, cannot_move(lost_locks().reason));
+    if (outcome.continues_transaction)
+        core_.attach(core_.main(), replayer_.state(), {.continues_block = true, .pin = core_.pin_of_router()});
+    if (!was_resolving || !conversation_.is_busy())
+        return;
+    if (outcome.continues_transaction)
+        core_.counters.interrupted_requests["repeated"]++;
+    else
+        repeat_or_fail();
+}
+
+// Afterwards the session has ended, or its remaining requests have had no effect.
+void Recovery::take_verdict(const routing::Outcome &outcome) {
     // The effects may be those of a later request in a pipeline.
     const bool may_have_effects = attempts_.may_have_effects || outcome.external_effects;
     if (outcome.verdict != routing::Verdict::not_committed) {
@@ -174,10 +187,6 @@ void Recovery::resolve(const routing::Outcome &outcome) {
         core_.end("outcome_unknown", unknown_effects());
     else if (attempts_.crashes > crashes_max)
         core_.end("not_repeatable", unknown_resolution("Two backends have crashed while they ran the request."));
-    else if (outcome.continues_transaction)
-        core_.counters.interrupted_requests["repeated"]++;
-    else
-        repeat_or_fail();
 }
 
 // ---- requests that have had no effect ----
@@ -196,7 +205,8 @@ void Recovery::repeat_or_fail() {
         return fail_waiting_requests();
     }
     if (conversation_.can_resend() || replayer_.has_replay()) {
-        interrupted[replayer_.has_replay() ? "replayed" : core_.in_transaction() ? "failed" : "repeated"]++;
+        interrupted[replayer_.has_replay() ? "replayed" : core_.in_transaction() ? "failed"
+                                                                                 : "repeated"]++;
         return;
     }
     if (!conversation_.can_fail())

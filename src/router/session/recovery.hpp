@@ -4,7 +4,7 @@
 // as a table.
 //
 // It must never send a request again that may have committed, and never report an error for one that has. Where the
-// outcome is unknown, it ends the session without a message.
+// outcome is unknown, it ends the session without a message. A session never outlives a lock that it has lost.
 #pragma once
 
 #include "replayer.hpp"
@@ -73,6 +73,7 @@ private:
     };
 
     bool takes_commit(const routing::Outcome &outcome);
+    void take_verdict(const routing::Outcome &outcome);
     void repeat_or_fail();
 
     SessionCore &core_;

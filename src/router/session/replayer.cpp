@@ -38,7 +38,7 @@ Replayer::Failure Replayer::start() {
     Backend &backend = core_.main();
     if (!backend.is_ready() || replay_->is_running())
         return std::nullopt;
-    if (!backend.guards_replays() && !transcript_.is_of_standby())
+    if (!backend.has(routing::replays) && !transcript_.is_of_standby())
         return ReplayObstacle::other;
     // A further Attach would withdraw the plan.
     const routing::ReplayPlan plan = replay_->take_plan(transcript_);

@@ -23,6 +23,11 @@ bool is_lookup(const Piece &piece) {
     return is_unnamed_parse(piece) && piece.body().substr(1).starts_with(routing::lookup_command);
 }
 
+// A driver's ping is an empty query, or a Sync alone.
+bool answers_ping(const Piece &piece, const Request &request) {
+    return piece.type == 'I' || (piece.type == 'Z' && piece.body() == "T" && request.replies_due == 0);
+}
+
 } // namespace
 
 Session::Session(const StartupPacket &startup, SessionOptions options, Counters &counters)
@@ -273,6 +278,9 @@ void Session::main_event(Backend::Event event, const Piece &piece) {
 
 void Session::main_piece(const Piece &piece) {
     Conversation &conversation = core_.conversation;
+    // A transaction that idles after its replay may report a lock, which counts toward the next answer.
+    if (piece.type == routing::message_type && core_.is_detached() && core_.main().in_transaction())
+        begin_forwarding();
     const bool forwards = core_.is(State::forwarding);
     const bool ends_session = piece.type == 'E' && piece.whole() && is_fatal(piece.body());
     // This backend cannot tell whether the client is idle. idle_timeout_ms() covers that.
@@ -288,6 +296,11 @@ void Session::main_piece(const Piece &piece) {
             recovery_.give_up_replay(replayer_.take_answer(piece));
         skips_message_ = skips_message_ && !core_.is(State::forwarding);
         return;
+    }
+    // A ping must not tell the client that it still has its transaction's locks.
+    if (core_.main().may_hide_lost_locks() && core_.has_request() && answers_ping(piece, core_.first_request())) {
+        core_.counters.sessions_ended[routing::text_of(routing::Pin::transaction_locks).code]++;
+        return end_now(std::nullopt);
     }
     conversation.from_server(piece, core_.to_client);
     if (ends_session) {
@@ -416,6 +429,11 @@ void Session::send_to_main() {
                       .pin = core_.pin_of_router(),
                       .pipelines = core_.identity.is_pooled()}))
         return;
+    begin_forwarding();
+}
+
+void Session::begin_forwarding() {
+    Backend &backend = core_.main();
     invariant(backend.was_attached_to(core_.identity.cancel_key()), "a backend serves only the attached session");
     // Such a backend does not report sequences, so their values would become outdated.
     if (!backend.takes_attach())

@@ -116,7 +116,9 @@ public:
 private:
     friend std::unique_ptr<Session> import_session(std::string_view bytes, Counters &counters);
 
-    enum class ClientEnd { none, terminated, closed };
+    enum class ClientEnd { none,
+                           terminated,
+                           closed };
 
     void client_piece(const Piece &piece);
     void main_event(Backend::Event event, const Piece &piece);
@@ -126,6 +128,7 @@ private:
     void lose_main(Loss loss, std::optional<routing::Unavailable> announced = std::nullopt);
     void advance();
     void send_to_main();
+    void begin_forwarding();
     void change_to_successor();
     [[nodiscard]] bool needs_main() const;
     [[nodiscard]] bool is_behind() const;

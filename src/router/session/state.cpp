@@ -21,7 +21,7 @@ constexpr auto state_table = [] {
     constexpr unsigned detached = set_of(idle, waiting, attaching, ended);
     return std::to_array<StateRow>({
         {"logging_in", set_of(idle, forwarding, ended)},
-        {"idle", detached | set_of(routing, replaying)},
+        {"idle", detached | set_of(forwarding, routing, replaying)},
         {"waiting", detached | set_of(replaying)},
         {"attaching", detached | set_of(forwarding, replaying)},
         {"forwarding", detached | set_of(routing, resolving)},

@@ -86,6 +86,12 @@ public:
                 handle(piece->type, piece->body());
     }
 
+    template <class Message> void report(const Message &content) {
+        std::string body;
+        routing::encode_message(body, content);
+        send(routing::message_type, body);
+    }
+
 private:
     void send(char type, std::string_view body = "") {
         output += message(type, body);
@@ -96,12 +102,6 @@ private:
             tail_.clear();
             before_tail_ = messages_;
         }
-    }
-
-    template <class Message> void report(const Message &content) {
-        std::string body;
-        routing::encode_message(body, content);
-        send(routing::message_type, body);
     }
 
     void ready() {
@@ -128,6 +128,10 @@ private:
     }
 
     bool execute(const std::string &sql, bool simple) {
+        if (sql.empty()) {
+            send('I');
+            return true;
+        }
         const bool was_lost = lost_ && status_ == 'T';
         const bool ends = sql == "COMMIT" || sql == "ROLLBACK";
         if (was_lost && sql != "ROLLBACK") {
@@ -137,7 +141,8 @@ private:
         if (status_ == 'E' && !ends)
             return fail("25P02");
         const std::string tag = status_ == 'E' ? "ROLLBACK" : sql.substr(0, sql.find(' '));
-        status_ = ends ? 'I' : sql == "BEGIN" ? 'T' : status_;
+        status_ = ends ? 'I' : sql == "BEGIN" ? 'T'
+                                              : status_;
         lost_ = sql == "BEGIN" ? std::exchange(expects_lost_, false) : lost_;
         if (tag == "ROLLBACK")
             rows_.clear();
@@ -220,10 +225,14 @@ private:
         send('K', "pid_key_");
         if (request.pooled)
             report(routing::Admitted{.server_start = database_.server_start});
+        if (!request.resumes)
+            finish_login();
+    }
+
+    void finish_login() {
         if (database_.replays)
             report(routing::Mobility{.may_replay = true});
-        if (!request.resumes)
-            ready();
+        ready();
     }
 
     void handle(char type, std::string_view body) {
@@ -231,7 +240,7 @@ private:
             return greet(hello.request);
         if (routing::Resume wanted; type == routing::message_type && routing::decode_message(body, wanted)) {
             resume(wanted);
-            return ready();
+            return finish_login();
         }
         if (routing::AttachedStatement given; type == routing::message_type && routing::decode_message(body, given))
             return void(statements[""] = given.text);
