@@ -167,18 +167,11 @@ public:
     [[nodiscard]] const routing::Position &search_from() const { return search_from_; }
 
 private:
-    enum class Stage { closed,
-                       greeting,
-                       login,
-                       logged_in };
+    enum class Stage { closed, greeting, login, logged_in };
 
     // An exchange whose answer no session gets. A `closing` ends with CloseComplete, any other with ReadyForQuery.
     struct Step {
-        enum class Kind { required,
-                          closing,
-                          preparation,
-                          discarded,
-                          rollback };
+        enum class Kind { required, closing, preparation, discarded, rollback };
         Kind kind = Kind::required;
         std::string name{};
         std::string signature{};

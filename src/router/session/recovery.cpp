@@ -148,7 +148,8 @@ void Recovery::resolve(const routing::Outcome &outcome) {
     if (core_.has_ended())
         return;
     // The router could not fail a request of a transaction that the backend continues.
-    const bool can_continue = conversation_.holds_transaction_locks() && !attempts_.cancelled && conversation_.can_resend();
+    const bool can_continue =
+        conversation_.holds_transaction_locks() && !attempts_.cancelled && conversation_.can_resend();
     if (outcome.continues_transaction ? !can_continue : conversation_.holds_transaction_locks())
         return core_.end(lost_locks().code, cannot_move(lost_locks().reason));
     if (outcome.continues_transaction)
@@ -205,8 +206,7 @@ void Recovery::repeat_or_fail() {
         return fail_waiting_requests();
     }
     if (conversation_.can_resend() || replayer_.has_replay()) {
-        interrupted[replayer_.has_replay() ? "replayed" : core_.in_transaction() ? "failed"
-                                                                                 : "repeated"]++;
+        interrupted[replayer_.has_replay() ? "replayed" : core_.in_transaction() ? "failed" : "repeated"]++;
         return;
     }
     if (!conversation_.can_fail())

@@ -116,9 +116,7 @@ public:
 private:
     friend std::unique_ptr<Session> import_session(std::string_view bytes, Counters &counters);
 
-    enum class ClientEnd { none,
-                           terminated,
-                           closed };
+    enum class ClientEnd { none, terminated, closed };
 
     void client_piece(const Piece &piece);
     void main_event(Backend::Event event, const Piece &piece);

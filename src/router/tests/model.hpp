@@ -141,8 +141,7 @@ private:
         if (status_ == 'E' && !ends)
             return fail("25P02");
         const std::string tag = status_ == 'E' ? "ROLLBACK" : sql.substr(0, sql.find(' '));
-        status_ = ends ? 'I' : sql == "BEGIN" ? 'T'
-                                              : status_;
+        status_ = ends ? 'I' : sql == "BEGIN" ? 'T' : status_;
         lost_ = sql == "BEGIN" ? std::exchange(expects_lost_, false) : lost_;
         if (tag == "ROLLBACK")
             rows_.clear();
