@@ -186,10 +186,6 @@ private:
         stop_at_ = std::min(stop_at_, std::chrono::steady_clock::now() + timeout);
         listeners_.close();
         context_.successor = nullptr;
-        std::string seconds;
-        routing::encode(seconds, static_cast<std::uint32_t>(timeout.count()));
-        if (context_.predecessor)
-            context_.predecessor->send(Handover::Kind::shut_down, seconds);
         if (!std::exchange(is_stopping_, true) && !is_replaced_) {
             write_log(LogLevel::info, "", "shutting down; transactions have " + std::to_string(timeout.count()) + " s");
             const std::chrono::microseconds needed = timeout + std::chrono::seconds(5);
@@ -202,10 +198,30 @@ private:
     void end_sessions() {
         const auto now = std::chrono::steady_clock::now();
         const Error error = shutdown_error();
-        clients_.for_each(
-            [&](Client &client) { now < stop_at_ ? client.end_between_transactions(error) : client.end_now(error); });
+        bool has_work = false;
+        clients_.for_each([&](Client &client) {
+            now < stop_at_ ? client.end_between_transactions(error) : client.end_now(error);
+            has_work = has_work || (client.relay() != nullptr && !client.relay()->core().is_at_rest());
+        });
+        if (!has_work)
+            end_lock_holders(std::chrono::ceil<std::chrono::seconds>(std::max(stop_at_, now) - now));
         if (now > stop_at_ + std::chrono::seconds(2)) // the predecessor hangs
             io_.stop();
+    }
+
+    // They end last, because any other session may be working under their locks. After an update, the predecessor has
+    // the older holders.
+    void end_lock_holders(std::chrono::seconds time_left) {
+        if (context_.predecessor) {
+            std::string seconds;
+            routing::encode(seconds, static_cast<std::uint32_t>(time_left.count()));
+            context_.predecessor->send(Handover::Kind::shut_down, seconds);
+            return;
+        }
+        clients_.for_each([](Client &client) {
+            if (Relay *relay = client.relay())
+                relay->end_now(shutdown_error());
+        });
     }
 
     // ---- the metrics port ----

@@ -39,6 +39,8 @@ sub blocked_insert {
 # -- SIGTERM
 {
     my $router = PgHaRouter->new($cluster);
+    my @holders = map { PgHaWire->new($router->port)->must('SELECT pg_advisory_lock_shared(1)', @$_) } [],
+        ['CREATE TEMP TABLE own ()'];
     my ($idle, $open, $running) = map { PgHaWire->new($router->port) } 1 .. 3;
     $open->must('BEGIN');
     blocked_insert($running, 1);
@@ -47,8 +49,9 @@ sub blocked_insert {
     ok(!listens($router->port), 'the port is free for another router');
     $admin->must('COMMIT');
     is($running->answer, 'INSERT 0 1; ready I', 'a running statement gets its answer');
+    safety(is($_->query('SELECT 1'), '1; SELECT 1; ready I', 'a lock holder outlasts the work of others')) for @holders;
     is($open->query('INSERT INTO ledger VALUES (2); COMMIT'), 'INSERT 0 1; COMMIT; ready I', 'a transaction finishes');
-    is($_->answer, 'FATAL 57P01; closed', 'then its session ends') for $running, $open;
+    is($_->answer, 'FATAL 57P01; closed', 'then its session ends') for $running, $open, @holders;
     is($router->stop, 0, 'and the router exits');
 }
 for my $case ([ TERM => 1, 3 ], [ INT => 3600, 4 ]) {
@@ -154,7 +157,7 @@ blocked_insert($open, 6)->cancel;
 is($open->answer, 'ERROR 57014; ready I', 'and its cancel key');
 $admin->must('COMMIT');
 
-$pinned = PgHaWire->new($router->port)->must('LISTEN news');
+$pinned = PgHaWire->new($router->port)->must('SELECT pg_advisory_lock(1)');
 my $last = update();
 wait_for_rows();
 kill 'ALRM', @writers;    # ends -T
@@ -163,6 +166,11 @@ my $report = PgHaCluster::read_file("$dir/pgbench.log");
 unlike($report, qr/error/, 'neither a busy client nor one that connects all the time has had an error');
 my @counts = $report =~ /actually processed: (\d+)/g;
 safety(is($admin->value('SELECT count(*) FROM t'), $counts[0] + $counts[1], 'each of their rows exists once'));
+my ($worker, $bystander) = map { PgHaWire->new($router->port)->must($_) } 'BEGIN', 'SELECT 1';
+kill 'TERM', $router->pid;
+$bystander->answer;
+safety(is($pinned->query('SELECT 1'), '1; SELECT 1; ready I', "the old program's lock holder outlasts new work"));
+$worker->must('COMMIT');
 is($router->stop, 0, 'the successor has the first process ID');
 is($pinned->answer, 'FATAL 57P01; closed', 'SIGTERM also reaches the old program');
 wait_exit($last);

@@ -64,6 +64,11 @@ public:
                transcript.bytes();
     }
 
+    // A server reports only the first pin, so temporary objects can hide advisory locks.
+    bool may_hold_session_locks() const {
+        return mobility.pin == routing::Pin::advisory_locks || mobility.pin == routing::Pin::temporary_objects;
+    }
+
     Requests &requests() { return requests_; }
     const Requests &requests() const { return requests_; }
 

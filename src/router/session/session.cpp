@@ -401,7 +401,7 @@ void Session::advance() {
     const bool server_has_all = !core_.has_request() || (core_.is(State::forwarding) && client_ == ClientEnd::closed);
     if (client_has_terminated() && server_has_all && !checks_login)
         core_.end(std::nullopt);
-    if (pending_end_ && core_.is_between_transactions() && core_.conversation.requests().is_tracked() && !checks_login)
+    if (pending_end_ && core_.is_at_rest() && !core_.conversation.may_hold_session_locks() && !checks_login)
         core_.end(*pending_end_);
     if (core_.has_ended())
         return replayer_.discard();

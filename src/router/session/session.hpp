@@ -105,6 +105,7 @@ public:
     [[nodiscard]] std::uint32_t idle_timeout_ms() const;
     void time_out_idle();
 
+    // It spares a session while that may hold session-level locks.
     void end_between_transactions(const Error &error);
 
     // The client gets no error while one of its requests could commit.

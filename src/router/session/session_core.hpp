@@ -98,6 +98,7 @@ public:
     [[nodiscard]] bool has_request() const { return conversation.is_busy() && !conversation.is_skipping(); }
     [[nodiscard]] bool in_transaction() const { return conversation.in_transaction(); }
     [[nodiscard]] bool is_between_transactions() const { return !conversation.is_busy() && !in_transaction(); }
+    [[nodiscard]] bool is_at_rest() const { return is_between_transactions() && conversation.requests().is_tracked(); }
 
     // True if the router can tell the answer to a request of its own from those to the client's.
     [[nodiscard]] bool may_interpose() const {
