@@ -165,6 +165,7 @@ void ServerPools::finish_login(PooledBackend &backend, Group &group) {
     backend.state = BackendState::active;
     count(backend, 1);
     group.has_refused_password = false;
+    group.logged_in_at = context_.now();
     ask_for_growth();
 }
 

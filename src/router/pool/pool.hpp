@@ -112,6 +112,7 @@ struct Group {
     Instant grows_at{};         // after a refused login
     Instant holds_back_until{}; // after a refused login of a group without backends
     Instant had_clients_at{};
+    Instant logged_in_at{};
     bool yields = false; // the next backend that returns closes, for another group
     bool needs_serving = false;
 

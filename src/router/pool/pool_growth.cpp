@@ -13,6 +13,8 @@ using namespace std::chrono_literals;
 constexpr std::ptrdiff_t first_logins_max = 4;
 constexpr auto first_login_counts_for = 250ms;
 
+constexpr auto trial_login_time_max = 1s;
+
 // As PgBouncer's reserve_pool_timeout.
 constexpr auto reserve_after = 5s;
 
@@ -37,6 +39,14 @@ bool expects_refusal(const Group &group, Instant now) {
         const bool is_outdated = each.state == BackendState::active && now - each.since >= reserve_after;
         return each.can_be_lent() && (group.has_refused_password || (each.irreplaceable_since && !is_outdated));
     });
+}
+
+// The role's password may have changed since the group's last login, and one refusal is enough to learn that.
+bool awaits_trial_login(const Group &group, Instant now) {
+    const auto is_trial = [now](const PooledBackend &each) {
+        return each.state == BackendState::login && now - each.opened < trial_login_time_max;
+    };
+    return now > group.logged_in_at && group.has_backend_to_lend() && std::ranges::any_of(group.backends, is_trial);
 }
 
 auto value_of(const PooledBackend &idle) {
@@ -111,6 +121,8 @@ bool ServerPools::take_irreplaceable() {
 
 bool ServerPools::make_room(Group &needy) {
     if (context_.now() < std::max(needy.grows_at, needy.holds_back_until) || expects_refusal(needy, context_.now()))
+        return false;
+    if (awaits_trial_login(needy, context_.now()))
         return false;
     while (!pool_has_room(needy))
         if (!take_from_others(needy, groups_of(&needy.pool)))

@@ -99,6 +99,18 @@ TEST_F(BusyPools, AllPoolsTogetherStayBelowMaxConnections) {
         EXPECT_EQ(pool.shared, 3U) << name.role;
 }
 
+TEST_F(BusyPools, OneLoginTriesThePasswordBeforeOthersFollow) {
+    add_clients(1, "app", 0);
+    run_for(1s);
+    add_clients(5, "app", 0);
+    pools.serve();
+    Group &group = *clients.front().group;
+    ASSERT_EQ(group.backends.size(), 2U);
+    pools.finish_login(group.backends.back(), group);
+    pools.serve();
+    EXPECT_EQ(group.backends.size(), 4U);
+}
+
 // On a busy server, the process can hold the role's last connection for seconds.
 TEST_F(BusyPools, AnExitingBackendMakesRoomForALogin) {
     struct SlowExit : Connection {
