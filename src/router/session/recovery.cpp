@@ -150,7 +150,8 @@ void Recovery::resolve(const routing::Outcome &outcome) {
     // The router could not fail a request of a transaction that the backend continues.
     const bool can_continue =
         conversation_.holds_transaction_locks() && !attempts_.cancelled && conversation_.can_resend();
-    if (outcome.continues_transaction ? !can_continue : conversation_.holds_transaction_locks())
+    const bool has_lost_locks = outcome.continues_transaction ? !can_continue : conversation_.holds_transaction_locks();
+    if (has_lost_locks && !is_injected(InjectedBug::busy_lock_holder_spared))
         return core_.end(lost_locks().code, cannot_move(lost_locks().reason));
     if (outcome.continues_transaction)
         core_.attach(core_.main(), replayer_.state(), {.continues_block = true, .pin = core_.pin_of_router()});

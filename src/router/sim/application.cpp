@@ -5,8 +5,8 @@ namespace pg_ha::router::sim {
 
 namespace {
 
-constexpr std::array workload_names{"worker",    "idler",   "probe",     "nested",
-                                    "impatient", "asyncpg", "migration", "contender"};
+constexpr std::array workload_names{"worker",  "idler",     "probe",     "nested", "impatient",
+                                    "asyncpg", "migration", "contender", "leader"};
 
 } // namespace
 
@@ -35,6 +35,8 @@ void Application::plan_work() {
     case 1:
         return add_statement("SLEEP", std::to_string(network_.below(100)));
     case 2:
+        if (network_.one_in(4))
+            steps_.push_back({0, "PING"});
         return add_statement("READ");
     case 4:
         return add_statement("WRITE");
@@ -51,6 +53,8 @@ void Application::plan_work() {
         if (writes && network_.one_in(2))
             add_statement("LOCK", std::to_string(network_.below(2)));
         add_pause(50ms);
+        if (network_.one_in(8))
+            steps_.push_back({0, "PING"});
         add_statement(writes ? "WRITE" : "READ");
         add_statement(network_.one_in(5) ? "ROLLBACK" : "COMMIT");
     }
@@ -97,6 +101,15 @@ void Application::begin_round() {
         steps_.insert(steps_.end(), {{0, "BEGIN"}, {0, "LOCK", std::string(Database::contested_lock)}});
         add_pause(1s);
         steps_.push_back({0, "COMMIT"});
+        break;
+    case Workload::leader:
+        steps_.insert(steps_.end(), {{0, "BEGIN"}, {0, "GUARD"}});
+        for (std::size_t i = network_.below(4); i < 4; i++) {
+            add_pause(200ms);
+            steps_.push_back({0, network_.one_of({"PING", "SLEEP"}), "100"});
+        }
+        steps_.insert(steps_.end(), {{0, "WRITE"}, {0, "COMMIT"}});
+        add_pause(200ms);
         break;
     case Workload::migration:
         steps_.push_back({0, "ACQUIRE", "migration"});

@@ -17,6 +17,7 @@ enum class Workload {
     asyncpg,   // prepares a statement on each of its connections without Sync, before it uses any
     migration, // holds an advisory lock on one connection, and works on another
     contender, // has a transaction whose replay waits for a lock, and cancels it
+    leader,    // holds a transaction's advisory lock, and idles, pings or sleeps in the server
 };
 
 class Application {
@@ -38,7 +39,7 @@ public:
     std::map<std::size_t, std::unique_ptr<Driver>> &connections() { return connections_; }
 
 private:
-    // Its verb is a statement of the model, or one of "connect", "disconnect", "prepare" and "pause".
+    // Its verb is a statement of the model, or one of "connect", "disconnect", "prepare", "pause" and "PING".
     struct Step {
         std::size_t connection;
         std::string verb;

@@ -48,6 +48,8 @@ std::string Driver::parse(const std::string &name, const std::string &text) {
 
 // Clients give the same few names to different statements, and different names to the same statement.
 std::string Driver::messages_for(Request &request, const std::string &verb) {
+    if (verb == "PING")
+        return message('Q', zero_terminated(""));
     request.text = verb + "#" + std::to_string(network_.below(2));
     const std::string arguments = name_ + " " + request.argument;
     if (!unfinished_ && network_.one_in(3)) {
@@ -66,7 +68,9 @@ void Driver::run(const std::string &verb, const std::string &argument, std::size
     std::string bytes;
     while (count-- > 0) {
         Request &request = requests_.emplace_back();
-        request.argument = verb == "WRITE" ? std::to_string(++site_.ledger.rows) : argument;
+        request.argument = verb == "WRITE" || verb == "GUARD" ? std::to_string(++site_.ledger.rows) : argument;
+        request.argument += verb == "GUARD" ? "g" : "";
+        request.follows_lost_guard = !guard_.empty() && !site_.database.locks.contains(guard_);
         request.must_see = std::max(seen_, site_.consistent_ports.contains(login_.port) && !in_transaction()
                                                ? site_.ledger.newest_acknowledged
                                                : 0);
@@ -160,6 +164,16 @@ void Driver::check_row(Request &request, std::string_view row) {
     seen_ = std::max(seen_, visible);
 }
 
+// A client may ignore errors and wait for its connection to close, so not even a failure may keep it open.
+void Driver::check_guard(const Request &request, char status) {
+    network_.require(guard_.empty() || (!request.follows_lost_guard && request.failure != "40001"),
+                     "a session that has lost a guarding lock ends, and gets no answer before");
+    if (status != 'T')
+        guard_.clear();
+    else if (request.tag == "GUARD")
+        guard_ = request.argument;
+}
+
 void Driver::end_request(char status) {
     const Request request = std::move(requests_.front());
     requests_.pop_front();
@@ -176,6 +190,7 @@ void Driver::end_request(char status) {
     const bool stays_in_transaction =
         request.tag == "BEGIN" || (in_transaction() && request.tag != "COMMIT" && request.tag != "ROLLBACK");
     network_.require(!has_succeeded || stays_in_transaction == (status != 'I'), "a transaction ends only at its end");
+    check_guard(request, status);
     status_ = status;
     if (status == 'I')
         note_rows(has_succeeded && request.tag != "ROLLBACK");

@@ -42,7 +42,8 @@ public:
 
     Driver(Site &site, Login login, bool has_wrong_password, Done done);
 
-    // Each of these calls the handler once. `count` copies of a WRITE go out as a pipeline.
+    // Each of these calls the handler once. `count` copies of a WRITE go out as a pipeline. PING is an empty
+    // query.
     void run(const std::string &verb, const std::string &argument, std::size_t count = 1);
 
     // Sends Parse, Describe and Flush, as asyncpg does. The next run() of that verb ends the request.
@@ -73,6 +74,7 @@ private:
         std::string failure{};
         std::string tag{};
         bool has_row = false;
+        bool follows_lost_guard = false;
     };
 
     std::shared_ptr<Wire> connect(const std::string &name);
@@ -80,6 +82,7 @@ private:
     std::string parse(const std::string &name, const std::string &text);
     void take_message(const Piece &piece);
     void check_row(Request &request, std::string_view row);
+    void check_guard(const Request &request, char status);
     void end_request(char status);
     void note_rows(bool are_committed);
     void note_rows_if_known();
@@ -106,6 +109,7 @@ private:
     std::vector<std::string> uncommitted_;
     std::uint64_t seen_ = 0;
     std::string setting_;
+    std::string guard_; // the lock that the client believes its transaction to hold
     std::map<std::string, std::string> statements_;
     std::optional<std::string> unfinished_; // the name of the statement whose request lacks its Sync
 };

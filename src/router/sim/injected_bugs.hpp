@@ -28,6 +28,7 @@ enum class InjectedBug : std::uint8_t {
     lock_waiter_counted,
     own_backend_awaited,
     home_not_released,
+    busy_lock_holder_spared,
     wrong_change_of_state,
 };
 
@@ -56,6 +57,7 @@ inline constexpr std::array injected_bugs{
     "a backend that waits for a session-level lock counts toward the pool's size",
     "a session waits for the place of a backend that only its next login would end",
     "a server still counts a session that has ended",
+    "a session with a request in flight outlives its transaction's advisory lock",
     "a session changes from `resolving` straight to `forwarding`",
 };
 #else

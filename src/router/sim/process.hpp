@@ -8,6 +8,7 @@
 //
 //     BEGIN  COMMIT  ROLLBACK  READ  WRITE row  SET value  SLEEP milliseconds
 //     LOCK name              until the end of the transaction
+//     GUARD name             a transaction-level advisory lock
 //     ACQUIRE name, RELEASE  a session-level advisory lock
 //     TEMP, DISCARD          a temporary table
 #pragma once
@@ -135,6 +136,7 @@ private:
     char status_ = 'I';
     bool expects_lost_ = false;
     bool is_lost_ = false;
+    bool holds_guard_ = false;
     bool is_skipping_ = false;
     std::uint32_t replayed_requests_ = 0; // that are yet to come, and must not commit
     Statement portal_;

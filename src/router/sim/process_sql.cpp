@@ -96,9 +96,14 @@ void Process::execute(Statement statement) {
         network_.require(owner_.empty() || owner_ == running_.client, "a backend has at most one client");
         owner_ = running_.client;
     }
+    // As in release 1.4, an empty query succeeds even in a lost transaction.
+    if (running_.text.empty()) {
+        send('I');
+        return ready();
+    }
     if (is_refused())
         return;
-    if (running_.verb() == "LOCK" || running_.verb() == "ACQUIRE")
+    if (running_.verb() == "LOCK" || running_.verb() == "GUARD" || running_.verb() == "ACQUIRE")
         lock();
     else if (running_.verb() == "SLEEP")
         pause(Wait::time, std::chrono::milliseconds(std::stoi(running_.argument)), [this] { complete(); });
@@ -118,6 +123,7 @@ void Process::lock() {
         return wire_->send(output_);
     }
     session_lock_ = is_of_session ? running_.argument : session_lock_;
+    holds_guard_ = holds_guard_ || running_.verb() == "GUARD";
     complete();
 }
 
@@ -190,6 +196,7 @@ void Process::release_locks(bool also_of_session) {
     const auto is_released = [&](const auto &lock) {
         return lock.second == this && (also_of_session || lock.first != session_lock_);
     };
+    holds_guard_ = false;
     if (std::erase_if(database_.locks, is_released) > 0)
         database_.wake_lock_waiters();
 }
@@ -224,7 +231,8 @@ void Process::report_state() {
                                                      : routing::Pin::advisory_locks;
     const routing::Mobility mobility{.pin = pin,
                                      .keeps_backend = request_.pooled && pin != routing::Pin::none,
-                                     .may_replay = database_.replays_transactions};
+                                     .may_replay = database_.replays_transactions,
+                                     .holds_transaction_locks = holds_guard_};
     if (std::exchange(reported_mobility_, mobility) != mobility)
         report(mobility);
 }

@@ -111,6 +111,8 @@ private:
             plans.emplace_back(Workload::contender, draw_login(true));
         if (!is_gentle_ && network_.one_in(6))
             plans.insert(plans.end(), 2 + network_.below(3), {Workload::migration, draw_login(true)});
+        if (!is_gentle_ && network_.one_in(4))
+            plans.emplace_back(Workload::leader, draw_login(true));
         return plans;
     }
 
