@@ -37,7 +37,7 @@ std::string take_encoded(std::vector<HeldStatements::Step> &steps, const Stateme
         if (defined != nullptr && defined->contract().empty())
             return false;
         routing::encode(list, defined != nullptr ? definition_of(step.name, *defined)
-                                                 : routing::AttachedStatement{step.action, step.name, step.place});
+                                                 : routing::AttachedStatement{step.action, step.name});
         return true;
     });
     return list;
@@ -52,7 +52,7 @@ bool Backend::attach(const SessionState &state, const AttachOptions &options) {
     const std::uint64_t client = options.client.cancel_key;
     HeldStatements &held = applied_.statements;
     HeldStatements::Difference difference =
-        held.stores ? held.load(statements, client, was_attached_to(client)) : held.change_to(statements, is_pooled());
+        held.stores ? held.load(statements, client, was_attached_to(client)) : held.change_to(statements);
     if (takes_attach())
         send_attach(state, options, difference);
     else

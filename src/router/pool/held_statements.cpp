@@ -6,20 +6,12 @@
 
 namespace pg_ha::router {
 
-namespace {
-
-bool can_be_parked(const std::string &name, const Statement &statement) {
-    return !statement.message.empty() && !statement.contract().empty() && routing::is_ascii_name(name);
-}
-
-} // namespace
-
 bool HeldStatements::Held::serves(const Statement &statement) const {
     return digest == statement.digest &&
            (statement.message.empty() ? as_of == statement.version : as_of >= statement.version);
 }
 
-HeldStatements::Difference HeldStatements::change_to(const Statements &wanted, bool parks) {
+HeldStatements::Difference HeldStatements::change_to(const Statements &wanted) {
     Difference difference;
     if (std::exchange(version_, wanted.version()) == wanted.version())
         return difference;
@@ -30,14 +22,16 @@ HeldStatements::Difference HeldStatements::change_to(const Statements &wanted, b
         named_.clear();
     }
     for (std::string &name : unwanted) {
-        const Held held = named_.extract(name).mapped();
-        if (parks && held.can_park)
-            difference.steps.push_back({Action::park, std::move(name), park(held)});
-        else
-            difference.steps.push_back({Action::drop, std::move(name)});
+        named_.erase(name);
+        difference.steps.push_back({Action::drop, std::move(name)});
     }
-    if (named_.size() < wanted.named().size())
-        add_missing(wanted, difference.steps);
+    // PostgreSQL analyzes a defined statement at its next use, which is after every Parse so far.
+    for (const auto &[name, statement] : wanted.named()) {
+        if (!statement.can_be_restored() || named_.contains(name))
+            continue;
+        named_[name] = {statement.digest, next_version()};
+        difference.steps.push_back({Action::define, name});
+    }
     return difference;
 }
 
@@ -76,41 +70,6 @@ std::vector<std::string> HeldStatements::unwanted_names(const Statements &wanted
     return names;
 }
 
-// PostgreSQL analyzes a defined or stale statement at its next use, which is after every Parse so far.
-void HeldStatements::add_missing(const Statements &wanted, std::vector<Step> &steps) {
-    for (const auto &[name, statement] : wanted.named()) {
-        if (!statement.can_be_restored() || named_.contains(name))
-            continue;
-        Held &held = named_[name] = {statement.digest, next_version(), can_be_parked(name, statement)};
-        const auto parked = parked_.lower_bound({statement.digest, 0});
-        if (!held.can_park || parked == parked_.end() || parked->first.first != statement.digest) {
-            steps.push_back({Action::define, name});
-            continue;
-        }
-        const bool is_stale = parked->second < statement.version;
-        held.as_of = is_stale ? held.as_of : parked->second;
-        steps.push_back({is_stale ? Action::take_stale : Action::take, name, parked->first.second});
-        free_places_.push_back(parked->first.second);
-        parked_.erase(parked);
-    }
-}
-
-std::uint16_t HeldStatements::park(const Held &statement) {
-    auto place = static_cast<std::uint16_t>(places_.size());
-    if (!free_places_.empty()) {
-        place = free_places_.back();
-        free_places_.pop_back();
-    } else if (places_.size() < routing::parked_statements_max) {
-        places_.emplace_back();
-    } else {
-        place = static_cast<std::uint16_t>(evictions_++ % places_.size());
-        parked_.erase({places_[place], place});
-    }
-    places_[place] = statement.digest;
-    parked_[{statement.digest, place}] = statement.as_of;
-    return place;
-}
-
 void HeldStatements::note_equal(const Statements &statements) {
     count_ = static_cast<std::uint32_t>(statements.named().size());
     if (std::exchange(version_, statements.version()) == statements.version() || stores)
@@ -122,7 +81,7 @@ void HeldStatements::note_equal(const Statements &statements) {
         if (next != named_.end() && next->first == name)
             ++next;
         else
-            named_.emplace_hint(next, name, Held{statement.digest, statement.version, can_be_parked(name, statement)});
+            named_.emplace_hint(next, name, Held{statement.digest, statement.version});
     }
 }
 

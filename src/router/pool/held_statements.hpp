@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The named statements that one backend has, and the steps that turn them into a session's. A pooled backend stores
-// those of each client, and gets only their changes. One of release 1.3 parks those that it no longer needs.
+// those of each client, and gets only their changes.
 #pragma once
 
 #include "statements.hpp"
@@ -18,7 +18,6 @@ public:
     struct Step {
         Action action;
         std::string name;
-        std::uint16_t place = 0;
     };
 
     struct Difference {
@@ -31,7 +30,7 @@ public:
     bool stores = false; // see routing::stores_statements
 
     // The caller must carry the result out. The second is for a backend that stores.
-    Difference change_to(const Statements &wanted, bool parks);
+    Difference change_to(const Statements &wanted);
     Difference load(const Statements &wanted, std::uint64_t client, bool is_same_client);
     void note_forgotten(std::uint64_t client) { stored_.erase(client); }
 
@@ -45,25 +44,16 @@ private:
     struct Held {
         Digest digest{};
         Version as_of = 0; // its analysis is no older than a Parse with this version
-        bool can_park = false;
 
         [[nodiscard]] bool serves(const Statement &statement) const;
     };
 
     std::vector<std::string> unwanted_names(const Statements &wanted) const;
-    void add_missing(const Statements &wanted, std::vector<Step> &steps);
-    std::uint16_t park(const Held &statement);
 
     std::map<std::string, Held> named_;
     std::optional<Version> version_ = 0;
     std::uint32_t count_ = 0;                           // of the backend's named statements, at most
-    std::unordered_map<std::uint64_t, Version> stored_; // by cancel key; it replaces named_ and the parked statements
-
-    // By digest and place.
-    std::map<std::pair<Digest, std::uint16_t>, Version> parked_;
-    std::vector<Digest> places_;
-    std::vector<std::uint16_t> free_places_;
-    std::size_t evictions_ = 0;
+    std::unordered_map<std::uint64_t, Version> stored_; // by cancel key; it replaces named_
 };
 
 } // namespace pg_ha::router

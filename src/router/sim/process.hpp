@@ -124,7 +124,6 @@ private:
     // Of the attached session.
     std::string setting_;
     std::map<std::string, std::string> statements_;
-    std::map<int, std::string> parked_;
     std::map<std::uint64_t, std::map<std::string, std::string>> stored_;
     std::string session_lock_;
     bool has_temporary_table_ = false;

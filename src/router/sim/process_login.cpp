@@ -187,12 +187,10 @@ void Process::attach_statements(routing::Attach given) {
     for (routing::AttachedStatement each; routing::decode(given.statements, each);) {
         using Action = routing::AttachedStatement::Action;
         const std::string name(each.name);
-        if (each.action == Action::park)
-            parked_[each.place] = statements_[name];
-        if (each.action == Action::park || each.action == Action::drop || client != 0)
+        if (each.action == Action::drop || client != 0)
             statements_.erase(name);
-        if (each.action != Action::park && each.action != Action::drop)
-            statements_.emplace(name, each.action == Action::define ? each.text : parked_[each.place]);
+        if (each.action == Action::define)
+            statements_.emplace(name, each.text);
     }
     if (client == 0)
         return;

@@ -196,12 +196,10 @@ private:
         for (routing::AttachedStatement each; routing::decode(given.statements, each);) {
             using Action = routing::AttachedStatement::Action;
             const std::string name(each.name);
-            if (each.action == Action::park)
-                parked_[each.place] = statements.at(name);
-            if (each.action == Action::park || each.action == Action::drop || given.statements_of != 0)
+            if (each.action == Action::drop || given.statements_of != 0)
                 statements.erase(name);
-            if (each.action != Action::park && each.action != Action::drop)
-                statements.emplace(name, each.action == Action::define ? each.text : parked_.at(each.place));
+            if (each.action == Action::define)
+                statements.emplace(name, each.text);
         }
         if (given.statements_of != 0)
             store_statements(given.statements_of);
@@ -285,7 +283,6 @@ private:
     bool lost_ = false;
     char status_ = 'I';
     std::string portal_;
-    std::map<int, std::string> parked_;
     std::map<std::uint64_t, std::map<std::string, std::string>> stored_;
     std::vector<std::string> rows_;
     std::uint64_t request_ = 0;

@@ -229,25 +229,13 @@ TEST(PooledSessions, EachRunsItsOwnStatementOnce) {
         EXPECT_EQ(wrong_turns(seed, true), 0) << "seed " << seed;
 }
 
-TEST(PooledSessions, SoTheyDoOnBackendsThatOnlyPark) {
+TEST(PooledSessions, SoTheyDoOnBackendsThatStoreNoStatements) {
     for (unsigned seed = 1; seed <= 20; seed++)
         EXPECT_EQ(wrong_turns(seed, true, routing::own_capabilities & ~routing::stores_statements), 0)
             << "seed " << seed;
 }
 
 TEST(PooledSessions, WithoutTheAttachTheyRunOthers) { EXPECT_GT(wrong_turns(1, false), 0); }
-
-TEST(ParkedStatements, AnEvictedOneIsDefinedAgain) {
-    Statements many;
-    for (std::size_t i = 0; i <= routing::parked_statements_max; i++)
-        many.add(std::to_string(i), {parse("", std::to_string(i)), "signature and contract"});
-    HeldStatements held;
-    held.note_equal(many);
-    held.change_to({}, true);
-    const std::vector<HeldStatements::Step> steps = held.change_to(many, true).steps;
-    EXPECT_EQ(std::ranges::count(steps, HeldStatements::Action::define, &HeldStatements::Step::action), 1);
-    EXPECT_EQ(std::ranges::count(steps, HeldStatements::Action::take, &HeldStatements::Step::action), 500);
-}
 
 // Returns the SQLSTATE with which the router refuses a repeated SCRAM login over TLS, or "ok".
 std::string check_scram_login(std::string_view password, const std::string &header,
