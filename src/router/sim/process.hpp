@@ -15,6 +15,7 @@
 
 #include "database.hpp"
 #include "router/protocol/startup.hpp"
+#include "routing/decisions.hpp"
 
 namespace pg_ha::router::sim {
 
@@ -137,7 +138,7 @@ private:
     bool is_lost_ = false;
     bool holds_guard_ = false;
     bool is_skipping_ = false;
-    std::uint32_t replayed_requests_ = 0; // that are yet to come, and must not commit
+    routing::ReplayGuard replay_guard_;
     Statement portal_;
     Statement running_;
     std::vector<std::string> rows_;

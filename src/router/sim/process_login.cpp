@@ -142,10 +142,12 @@ bool Process::resume(std::string_view body) {
     }
     routing::Outcome outcome;
     for (std::size_t i = given.search_from.lsn; given.first_unanswered != 0 && i < database_.wal.size(); i++) {
-        if (const Commit &each = database_.wal[i];
-            each.connection == given.previous && each.request >= given.first_unanswered) {
-            outcome = {
-                routing::Verdict::committed, false, each.request, {each.after_messages, each.unsent, each.ends_query}};
+        const Commit &each = database_.wal[i];
+        const routing::CommitMark mark{.connection = each.connection,
+                                       .request = each.request,
+                                       .answer = {each.after_messages, each.unsent, each.ends_query}};
+        if (routing::is_mark_of_unanswered(mark, given)) {
+            routing::apply_mark(mark, routing::Verdict::committed, outcome);
             database_.confirm(last_commit_ = i + 1);
         }
     }
@@ -155,7 +157,7 @@ bool Process::resume(std::string_view body) {
         return false;
     }
     reported_setting_ = setting_ = setting_in(given.settings);
-    expects_lost_ = given.in_transaction && outcome.verdict != routing::Verdict::committed;
+    expects_lost_ = routing::has_lost_transaction(given, outcome);
     return true;
 }
 
@@ -172,7 +174,7 @@ void Process::attach(routing::Attach given) {
     if (!given.settings.empty())
         reported_setting_ = setting_ = setting_in(given.settings);
     attach_statements(given);
-    replayed_requests_ = given.replay.requests;
+    replay_guard_.expect_replay(given.replay);
 }
 
 // It stores the statements of only two clients, so that it often forgets one.

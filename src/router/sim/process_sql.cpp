@@ -112,8 +112,11 @@ void Process::execute(Statement statement) {
 }
 
 void Process::lock() {
-    if (replayed_requests_ > 0 && running_.argument == Database::contested_lock)
+    if (replay_guard_.requests_left() > 0 && running_.argument == Database::contested_lock)
         running_.argument = Database::blocked_lock;
+    if (running_.verb() != "LOCK")
+        network_.require(!replay_guard_.prevent_replay(routing::ReplayObstacle::advisory_lock),
+                         "a transaction replay takes no advisory lock");
     const bool is_of_session = running_.verb() == "ACQUIRE";
     was_kept_ = was_kept_ || is_of_session;
     if (database_.locks.try_emplace(running_.argument, this).first->second != this) {
@@ -180,7 +183,8 @@ void Process::commit(const std::string &tag, const std::function<void()> &next) 
         release_locks(false);
         return next();
     }
-    network_.require(replayed_requests_ == 0, "a transaction replay commits nothing");
+    network_.require(!replay_guard_.prevent_replay(routing::ReplayObstacle::commit),
+                     "a transaction replay commits nothing");
     database_.wal.push_back({std::exchange(rows_, {}), request_.connection, request_number_, before_tail_,
                              tail_ + (tag.empty() ? "" : message('C', zero_terminated(tag))),
                              !tag.empty() && running_.is_simple});
@@ -202,12 +206,15 @@ void Process::release_locks(bool also_of_session) {
 }
 
 void Process::ready() {
+    replay_guard_.end_request(status_ == 'I');
+    if (const auto obstacle = replay_guard_.take_unreported();
+        obstacle != routing::ReplayObstacle::none && database_.replays_transactions)
+        report(routing::NoReplay{obstacle});
     report_state();
     put_message(output_, 'Z', {&status_, 1});
     request_number_++;
     messages_ = before_tail_ = 0;
     tail_.clear();
-    replayed_requests_ -= replayed_requests_ > 0 && status_ != 'I' ? 1 : 0;
     is_lost_ = is_lost_ && status_ != 'I';
     if (status_ == 'I' && session_lock_.empty() && !has_temporary_table_)
         owner_.clear();
@@ -226,13 +233,11 @@ void Process::report_state() {
         routing::encode(values, routing::NamedValue{"app.value", setting_});
         report(routing::Settings{.values = values});
     }
-    const routing::Pin pin = has_temporary_table_    ? routing::Pin::temporary_objects
-                             : session_lock_.empty() ? routing::Pin::none
-                                                     : routing::Pin::advisory_locks;
-    const routing::Mobility mobility{.pin = pin,
-                                     .keeps_backend = request_.pooled && pin != routing::Pin::none,
-                                     .may_replay = database_.replays_transactions,
-                                     .holds_transaction_locks = holds_guard_};
+    routing::SessionPins pins{.holds_transaction_locks = holds_guard_};
+    pins.found |= has_temporary_table_ ? bit_of(routing::Pin::temporary_objects) : 0;
+    pins.found |= session_lock_.empty() ? 0 : bit_of(routing::Pin::advisory_locks);
+    routing::Mobility mobility = pins.mobility(request_.pooled, routing::own_capabilities);
+    mobility.may_replay = database_.replays_transactions;
     if (std::exchange(reported_mobility_, mobility) != mobility)
         report(mobility);
 }
