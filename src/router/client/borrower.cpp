@@ -13,7 +13,7 @@ constexpr std::chrono::milliseconds repeated_login_timeout{250};
 Borrower::Borrower(Pooling &pooling, Session &session, Stream &client, SessionEvents &events)
     : pooling_(pooling), session_(session), client_(client), events_(events) {
     waiter_.grant = [this](PooledBackend &backend) { events_.handle([&] { take_grant(backend); }); };
-    waiter_.client = core_.identity.cancel_key();
+    waiter_.client = core_.identity().cancel_key();
 }
 
 Borrower::~Borrower() {
@@ -32,7 +32,7 @@ void Borrower::note_pin(std::uint64_t server_start) {
     pinned_to_ = server_start;
 }
 
-bool Borrower::exchange(bool client_has_closed) {
+bool Borrower::exchange() {
     const Split *split = session_.split();
     if (session_.wants_backend(core_.second_place()) && link(core_.second_place()) == nullptr)
         get_second();
@@ -44,7 +44,7 @@ bool Borrower::exchange(bool client_has_closed) {
         tried_successors_.clear();
     for (Place place = 0; place < places_.size(); place++)
         if (link(place) != nullptr)
-            settle(place, client_has_closed);
+            settle(place);
     last_main_ = core_.main_place();
     if (is_pooled_)
         note_pin(session_.pool_client().pinned_to());
@@ -112,7 +112,7 @@ Group *Borrower::group_for(Place place, const ServerPointer &server) {
     if (!is_pooled_)
         group = pools.unpooled();
     else if (core_.has_logged_in())
-        group = pools.group(name_, core_.identity.sharing_key(), reads_at(place));
+        group = pools.group(name_, core_.identity().sharing_key(), reads_at(place));
     else if (session_.login().repeated_admission() != nullptr || begin_repeated_login())
         group = pools.group(name_, session_.login().repeated_admission()->sharing_key, reads_at(place));
     else
@@ -124,7 +124,7 @@ bool Borrower::begin_repeated_login() {
     if (!session_.login().may_repeat())
         return false;
     const ServerPointer &server = places_[core_.main_place()].home;
-    std::shared_ptr<Admission> admission = pooling_.admission(*server, core_.identity.login_key());
+    std::shared_ptr<Admission> admission = pooling_.admission(*server, core_.identity().login_key());
     if (!admission ||
         !pooling_.on(server).group(name_, admission->sharing_key, core_.options().read_only)->has_backend_to_lend())
         return false;
@@ -173,14 +173,14 @@ bool Borrower::get_main() {
         return true;
     }
     // A session that holds another backend or continues a transaction must not wait behind new transactions.
-    waiter_.is_urgent = !core_.is(State::waiting) || core_.in_transaction();
+    waiter_.is_urgent = !core_.is(State::detached) || core_.in_transaction();
     waiter_.need = session_.login().repeated_admission() != nullptr ? Waiter::Need::existing_backend
                    : session_.pool_client().needs_new_backend()     ? Waiter::Need::new_backend
                                                                     : Waiter::Need::any;
     PooledBackend *backend =
         waiter_.need != Waiter::Need::new_backend ? group->server.take_idle(*group, waiter_.client) : nullptr;
     // Only the login of the next backend ends the session's previous one, so it must not wait for that one's place.
-    if (backend == nullptr && group->has_abandoned(core_.previous_backend) &&
+    if (backend == nullptr && group->has_abandoned(core_.previous_backend()) &&
         !is_injected(InjectedBug::own_backend_awaited))
         backend = &group->server.add(*group, waiter_.client);
     if (backend != nullptr)
@@ -244,7 +244,7 @@ void Borrower::log_in(Place place, PooledBackend &backend) {
     const bool can_wait = core_.has_logged_in() ? group.has_backend_to_lend() : group.server.can_make_room(name_);
     if (is_main)
         session_.pool_client().begin_login(is_pooled_ && can_wait);
-    const Error *refusal = core_.has_logged_in() ? pooling_.refusal(*server, core_.identity) : nullptr;
+    const Error *refusal = core_.has_logged_in() ? pooling_.refusal(*server, core_.identity()) : nullptr;
     if (is_main && !(is_pooled_ && can_wait) && server != cluster_.topology().primary())
         refusal = nullptr;
     if (const std::optional<Address> address = cluster_.address_of(server); address && refusal == nullptr) {
@@ -303,7 +303,7 @@ void Borrower::back_off() {
 
 // ---- releasing a backend ----
 
-void Borrower::settle(Place place, bool client_has_closed) {
+void Borrower::settle(Place place) {
     Link &own = *link(place);
     if (own.is_dialing() && !session_.wants_backend(place))
         return close(place);
@@ -312,7 +312,7 @@ void Borrower::settle(Place place, bool client_has_closed) {
     own.flush();
     if (!own.backend.is_open()) {
         // The end of a client's last request may still be on its way.
-        if (client_has_closed && core_.has_ended() && own.stream() != nullptr && !own.stream()->drain())
+        if (core_.client_has_closed() && core_.has_ended() && own.stream() != nullptr && !own.stream()->drain())
             return;
         close(place);
         if (place == core_.second_place() && last_main_ == core_.main_place())
@@ -348,14 +348,14 @@ void Borrower::join_pool(Place place) {
     backend.admitted = source.link->backend.reports().admitted;
     if (backend.group != pools.first_logins().get())
         return pools.finish_login(backend, *backend.group);
-    source.group = pools.group(name_, core_.identity.sharing_key(), core_.options().read_only);
+    source.group = pools.group(name_, core_.identity().sharing_key(), core_.options().read_only);
     pools.finish_login(backend, *source.group);
     pools.retire([&backend](const PoolName &, const PooledBackend &other) {
         return other.group == backend.group && other.state != BackendState::login &&
                other.admitted.fingerprint != backend.admitted.fingerprint;
     });
     if (std::shared_ptr<Admission> admission = session_.login().take_admission())
-        pooling_.remember(*source.home, core_.identity.login_key(), std::move(admission));
+        pooling_.remember(*source.home, core_.identity().login_key(), std::move(admission));
 }
 
 PooledBackend &Borrower::release(Place place) {
@@ -375,9 +375,9 @@ void Borrower::close(Place place) {
     const std::string_view sqlstate = own->backend.has_failed() ? own->backend.error().sqlstate : std::string_view();
     Group &group = *own->entry().group;
     if (core_.has_ended())
-        own->note_ended_session(core_.identity.cancel_key(), core_.options().cancel_tail);
+        own->note_ended_session(core_.identity().cancel_key(), core_.options().cancel_tail);
     if (sqlstate == "28P01" && core_.has_logged_in() && !is_injected(InjectedBug::refused_credentials_repeated)) {
-        pooling_.note_refusal(*own->server(), core_.identity, own->backend.error());
+        pooling_.note_refusal(*own->server(), core_.identity(), own->backend.error());
         group.has_refused_password = is_pooled_;
     }
     own->backend.log_out();

@@ -33,7 +33,7 @@ public:
 
     // Sends what the session has written, releases the backends that it no longer needs, and gets those that it wants.
     // Returns true if the caller must call it again.
-    bool exchange(bool client_has_closed);
+    bool exchange();
 
     // Before a request on the split port.
     void take_idle_reader();
@@ -88,7 +88,7 @@ private:
     void use(Place place, PooledBackend &backend);
     void log_in(Place place, PooledBackend &backend);
 
-    void settle(Place place, bool client_has_closed);
+    void settle(Place place);
     void join_pool(Place place);
     PooledBackend &release(Place place);
     void close(Place place);
@@ -101,8 +101,8 @@ private:
     const SessionCore &core_ = session_.core();
     Stream &client_;
     SessionEvents &events_;
-    const bool is_pooled_ = core_.identity.is_pooled() && !core_.options().is_for_console;
-    const PoolName name_ = is_pooled_ ? pool_name_of(core_.identity.parameters()) : PoolName();
+    const bool is_pooled_ = core_.identity().is_pooled() && !core_.options().is_for_console;
+    const PoolName name_ = is_pooled_ ? pool_name_of(core_.identity().parameters()) : PoolName();
     std::array<Source, 2> places_;
     Timer login_timer_{cluster_.io()};
     std::uint64_t pinned_to_ = 0; // what `pooling_` has counted

@@ -57,8 +57,8 @@ Relay::Handlers Client::relay_handlers() {
     const auto logged_in = [this] {
         login_timer_.stop();
         if (Relay *own = relay()) {
-            context_.by_cancel_key[own->core().identity.cancel_key()] = this;
-            context_.pooling.forget_refusals(own->core().identity);
+            context_.by_cancel_key[own->core().identity().cancel_key()] = this;
+            context_.pooling.forget_refusals(own->core().identity());
         }
     };
     return {logged_in, [this] { end_session(); }};
@@ -81,7 +81,7 @@ void Client::expect_startup(Port port, std::optional<Refusal> refusal) {
     stream_->start(std::move(handlers));
     login_timer_.start(refusal_ ? short_timeout : context_.options.login_timeout, [this] {
         Error error{"08P01", "the login has taken too long", "", "See --login-timeout of pg_ha_router."};
-        if (const std::optional<Error> refusal = relay_ ? relay_->core().last_refusal : std::nullopt)
+        if (const std::optional<Error> refusal = relay_ ? relay_->core().last_refusal() : std::nullopt)
             error.detail = "The last attempt failed: " + refusal->message + ".";
         if (!relay_)
             return refuse("login_timeout", std::nullopt);
@@ -174,7 +174,7 @@ void Client::end_session() {
     const SessionCore &session = own->core();
     if (!session.options().is_for_console || !session.has_logged_in())
         return end();
-    console_ = std::make_unique<Console>(context_, *stream_.stream, pool_name_of(session.identity.parameters()).role,
+    console_ = std::make_unique<Console>(context_, *stream_.stream, pool_name_of(session.identity().parameters()).role,
                                          own->session().login().is_superuser(), [this] { end(); });
 }
 
@@ -276,15 +276,15 @@ void Client::end() {
     if (!ended_)
         return;
     if (const SessionCore *session = relay_ ? &relay_->core() : nullptr;
-        session != nullptr && session->has_ended() && !session->has_logged_in() && session->last_refusal)
-        note_refused_login(context_.counters, peer_, session->identity.parameters(), *session->last_refusal);
+        session != nullptr && session->has_ended() && !session->has_logged_in() && session->last_refusal())
+        note_refused_login(context_.counters, peer_, session->identity().parameters(), *session->last_refusal());
     std::exchange(ended_, nullptr)();
 }
 
 void Client::forget_cancel_key() {
     if (!relay_)
         return;
-    const auto entry = context_.by_cancel_key.find(relay_->core().identity.cancel_key());
+    const auto entry = context_.by_cancel_key.find(relay_->core().identity().cancel_key());
     if (entry != context_.by_cancel_key.end() && entry->second == this)
         context_.by_cancel_key.erase(entry);
 }

@@ -30,7 +30,7 @@ void Relay::from_client(std::string_view bytes) {
         const bool is_read_only = core_.options().read_only;
         // This shortens the search for the outcome of the next request.
         if (Link *link = borrower_.link(core_.main_place());
-            link != nullptr && !is_read_only && link->backend.is_logged_in() && !core_.conversation.is_busy())
+            link != nullptr && !is_read_only && link->backend.is_logged_in() && !core_.conversation().is_busy())
             link->backend.note_flushed(link->server()->timeline, link->server()->flushed_lsn);
         if (is_read_only && cluster_.options().read_your_writes && is_in_current_cluster())
             session_->require_position(cluster_.newest_commit());
@@ -41,8 +41,6 @@ void Relay::from_client(std::string_view bytes) {
 }
 
 void Relay::client_closed() {
-    client_has_closed_ = true;
-    waits_.note_client_closed();
     run([this] { session_->client_closed(); });
 }
 
@@ -56,8 +54,9 @@ void Relay::cancel_for_server() {
     const std::optional<Place> place = session_->cancel();
     const ServerPointer server = place ? borrower_.server(*place) : nullptr;
     if (const std::optional<Address> address = server ? cluster_.address_of(server) : std::nullopt)
-        cancellation_ = std::make_unique<Cancellation>(cluster_.dial_settings(), *address, server->address.host,
-                                                       core_.identity.cancel_key(), core_.options().cancel_tail, [] {});
+        cancellation_ =
+            std::make_unique<Cancellation>(cluster_.dial_settings(), *address, server->address.host,
+                                           core_.identity().cancel_key(), core_.options().cancel_tail, [] {});
 }
 
 // ---- the servers' events ----
@@ -86,7 +85,7 @@ void Relay::link_closed(Link &link, bool in_order) {
 void Relay::advance() {
     const SessionOptions &options = core_.options();
     // The other sessions must know of a commit before its client does.
-    if (!options.read_only && !core_.to_client.empty())
+    if (!options.read_only && !session_->to_client().empty())
         if (const routing::Position known = core_.position();
             routing::is_before(cluster_.newest_commit(), known) && is_in_current_cluster())
             cluster_.note_commit(known);
@@ -95,23 +94,23 @@ void Relay::advance() {
             cancel_for_server();
         if (options.splits || options.read_only)
             waits_.serve_reads();
-    } while (borrower_.exchange(client_has_closed_));
+    } while (borrower_.exchange());
     if (core_.has_logged_in() && borrower_.is_pooled())
         count_work();
     if (core_.has_logged_in() && !reported_login_) {
         reported_login_ = true;
         handlers_.logged_in();
     }
-    if (!core_.to_client.empty())
+    if (!session_->to_client().empty())
         client_.send(session_->to_client());
     const Link *main = borrower_.link(core_.main_place());
-    const std::size_t for_client = client_has_closed_ ? 0 : client_.backlog();
+    const std::size_t for_client = core_.client_has_closed() ? 0 : client_.backlog();
     client_.set_reading(session_->takes_client_data() && backlog_of(main) < backlog_bytes_max);
     for (const Link *link : {borrower_.link(0), borrower_.link(1)})
         if (link != nullptr && link->stream() != nullptr)
             link->stream()->set_reading(for_client < backlog_bytes_max);
     waits_.update_timers();
-    if (core_.has_ended() && main == nullptr && (client_has_closed_ || client_.drain()))
+    if (core_.has_ended() && main == nullptr && (core_.client_has_closed() || client_.drain()))
         handlers_.ended();
 }
 
@@ -135,11 +134,11 @@ void Relay::count_work() {
     work.requests += answered.requests;
     work.transactions += answered.transactions;
     work.assignments += borrower_.assignments() - counted_.assignments;
-    work.bytes_sent += core_.to_client.size();
+    work.bytes_sent += session_->to_client().size();
     work.wait_time += nanoseconds_of(borrower_.time_in_queue() - counted_.time_in_queue);
     work.request_time += counted_.was_busy ? time : 0;
     work.transaction_time += counted_.was_served ? time : 0;
-    const bool is_busy = core_.conversation.is_busy() && !session_->is_waiting();
+    const bool is_busy = core_.conversation().is_busy() && !session_->is_waiting();
     counted_ = {&work,
                 pooling_.now(),
                 borrower_.time_in_queue(),
@@ -149,7 +148,7 @@ void Relay::count_work() {
 }
 
 std::size_t Relay::memory_bytes() const {
-    return sizeof(Session) + core_.identity.parameters().size() + core_.conversation.memory_bytes() +
+    return sizeof(Session) + core_.identity().parameters().size() + core_.conversation().memory_bytes() +
            client_.backlog() + backlog_of(borrower_.link(0)) + backlog_of(borrower_.link(1));
 }
 

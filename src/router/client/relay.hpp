@@ -79,7 +79,7 @@ private:
 
     [[nodiscard]] Place place_of(const Link &link) const { return &link == borrower_.link(0) ? 0 : 1; }
     [[nodiscard]] bool is_in_current_cluster() const {
-        return core_.identity.cluster() == cluster_.topology().cluster();
+        return core_.identity().cluster() == cluster_.topology().cluster();
     }
     void advance();
     void abort(const BrokenInvariant &broken);
@@ -96,7 +96,6 @@ private:
     Waits waits_{pooling_, *session_, borrower_, *this};
     std::unique_ptr<Cancellation> cancellation_;
     bool reported_login_ = false;
-    bool client_has_closed_ = false;
     Instant last_request_at_;
 
     // The figures of the session's pool, and what the session had done when they were last updated.

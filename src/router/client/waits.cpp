@@ -37,7 +37,7 @@ void Waits::serve_reads() {
 
 // A session reads only while it has a backend on the primary, where an administrator can find and end it.
 void Waits::find_position(Split &split) {
-    const bool is_in_cluster = core_.identity.cluster() == cluster_.topology().cluster();
+    const bool is_in_cluster = core_.identity().cluster() == cluster_.topology().cluster();
     if (const std::optional<routing::Position> position = split.take_primary_position(); position && is_in_cluster)
         cluster_.position_rounds().answer(asked_round_, *position);
     const bool asks = cluster_.options().split_asks_primary;
@@ -130,13 +130,13 @@ void Waits::update_deadline() {
 void Waits::time_out() {
     // Requests whose clients have timed out would prolong an overload. One that was followed by a Terminate message may
     // be meant to run, so it only returns to the end of the queue.
-    if (borrower_.queued_since() && client_ == ClientState::gave_up)
+    if (borrower_.queued_since() && core_.client_end() == ClientEnd::gave_up)
         return session_.end_now(std::nullopt);
-    if (client_ == ClientState::left)
+    if (core_.client_end() == ClientEnd::left)
         borrower_.leave_queue();
     const Options &options = cluster_.options();
     const Instant now = pooling_.now();
-    const std::optional<Error> &refusal = core_.last_refusal;
+    const std::optional<Error> &refusal = core_.last_refusal();
     const bool is_paused = borrower_.is_pooled() && pooling_.is_paused(borrower_.pool_name().database);
     const Instant::duration in_queue = borrower_.time_in_queue() + (now - borrower_.queued_since().value_or(now));
     // These wait for the pool outside its queue: a login at a connection limit, and a paused client without a server.

@@ -21,13 +21,7 @@ public:
 
     void note_client_data() { idle_since_.reset(); }
 
-    // Before Session::client_closed().
-    void note_client_closed() { client_ = session_.client_has_terminated() ? ClientState::left : ClientState::gave_up; }
-
 private:
-    // A client that gives up disconnects without a Terminate message.
-    enum class ClientState { connected, left, gave_up };
-
     void find_position(Split &split);
     void wait_for_wal();
     void wait_for_replays();
@@ -45,7 +39,6 @@ private:
     // Of the wait for a server. The time in a pool's queue is counted from `queue_time_before_`.
     Instant waiting_since_;
     Instant::duration queue_time_before_{};
-    ClientState client_ = ClientState::connected;
     Timer deadline_{cluster_.io()};
 
     // Of the wait for the primary's position.

@@ -146,8 +146,8 @@ void Console::finish_pause(const std::string &database) {
         });
     for (const auto &[key, client] : context_.by_cancel_key)
         if (const Relay *relay = client->relay();
-            relay != nullptr && !relay->core().identity.is_pooled() &&
-            (database.empty() || pool_name_of(relay->core().identity.parameters()).database == database))
+            relay != nullptr && !relay->core().identity().is_pooled() &&
+            (database.empty() || pool_name_of(relay->core().identity().parameters()).database == database))
             kept++;
     if (kept > 0)
         put_error(output_, "WARNING",

@@ -109,7 +109,7 @@ Table clients_table(const ClientContext &context) {
         routing::ClientFacts facts;
         routing::decode_fields(session.options().client_facts, facts);
         table.push_back(row_of(
-            "C", {.name = pool_name_of(session.identity.parameters()),
+            "C", {.name = pool_name_of(session.identity().parameters()),
                   .state = relay->session().is_waiting() ? "waiting" : "active",
                   .address = session.options().client_address,
                   .port = session.options().client_port,
@@ -121,8 +121,8 @@ Table clients_table(const ClientContext &context) {
                   .id = key >> 32,
                   .link = session.main().is_open() ? session.main().reports().admitted.pid : 0,
                   .tls = facts.tls_version_name,
-                  .application_name = find_parameter(session.identity.parameters(), "application_name").value_or(""),
-                  .reason_to_keep = session.identity.is_pooled() ? session.reason_to_keep() : "session_mode"}));
+                  .application_name = find_parameter(session.identity().parameters(), "application_name").value_or(""),
+                  .reason_to_keep = session.identity().is_pooled() ? session.reason_to_keep() : "session_mode"}));
     }
     return table;
 }
@@ -172,9 +172,9 @@ template <class KeyOf> auto sum_pools(const ClientContext &context, KeyOf key_of
         sums[key_of(name)];
     for (const auto &[key, client] : context.by_cancel_key) {
         const Relay *relay = client->relay();
-        if (relay == nullptr || !relay->core().identity.is_pooled())
+        if (relay == nullptr || !relay->core().identity().is_pooled())
             continue;
-        PoolSum &sum = sums[key_of(pool_name_of(relay->core().identity.parameters()))];
+        PoolSum &sum = sums[key_of(pool_name_of(relay->core().identity().parameters()))];
         sum.clients++;
         sum.waiting += relay->session().is_waiting() ? 1 : 0;
         const auto waited = (now - relay->borrower().queued_since().value_or(now)) / std::chrono::microseconds(1);

@@ -18,13 +18,23 @@ bool ends_reply(char type) { return is_one_of<'1', '2', '3', 'T', 'n', 'C', 'I',
 
 } // namespace
 
-void Conversation::from_client(const Piece &piece, bool was_sent, std::string &to_client) {
+Conversation::Conversation(const StartupPacket &startup, ReplayTotals &totals)
+    : transcript_(totals), to_client_(startup.negotiation) {
+    if (startup.replication)
+        requests_.lose_track();
+}
+
+void Conversation::begin_with(SessionState state, const routing::Mobility &mobility) {
+    state_ = std::move(state);
+    mobility_ = mobility;
+}
+
+void Conversation::from_client(const Piece &piece, bool was_sent) {
     requests_.add(piece, was_sent || skipping_);
-    client_sends_message_ = !piece.last;
-    if (transcript.is_recording() && requests_.queue().size() == 1)
-        transcript.take_from_client(piece);
+    if (transcript_.is_recording() && requests_.queue().size() == 1)
+        transcript_.take_from_client(piece);
     if (skipping_)
-        finish_skipped_request(to_client);
+        finish_skipped_request();
 }
 
 // A client that has not closed its request may be waiting for the replies so far.
@@ -43,67 +53,81 @@ void Conversation::record(const Piece &piece) {
     if (!is_busy())
         return;
     const Request &request = requests_.queue().front();
-    if (!answer_.has_arrived && !in_transaction() && !transcript.is_of_standby())
-        transcript.begin(request, state, false);
-    transcript.take_answer(piece, request);
+    if (!answer_.has_arrived && !in_transaction() && !transcript_.is_of_standby())
+        transcript_.begin(request, state_, false);
+    transcript_.take_answer(piece, request);
 }
 
-void Conversation::from_server(const Piece &piece, std::string &to_client) {
-    if (mobility.may_replay || transcript.is_recording())
+void Conversation::from_server(const Piece &piece) {
+    if (mobility_.may_replay || transcript_.is_recording())
         record(piece);
     answer_.has_arrived = is_busy();
     // A notice must not wait for the end of a long statement. It may overtake messages that have no result.
     if (is_asynchronous(piece.type) && piece.whole() && !answer_.held_has_result) {
-        to_client += piece.bytes;
+        to_client_ += piece.bytes;
     } else if (piece.type == 'A' && piece.whole()) {
         // A departing backend sends these in the middle of an answer, whose request must stay repeatable.
         answer_.notifications += piece.bytes;
         if (answer_.notifications.size() > held_bytes_max)
-            flush_notifications(to_client);
+            flush_notifications();
     } else if (!is_asynchronous(piece.type) && holds_back(piece)) {
         answer_.held += piece.bytes;
         answer_.held_has_result = answer_.held_has_result || is_one_of<'D', 'C', 'E'>(piece.type);
     } else {
-        flush(to_client);
-        deliver(piece, to_client);
+        flush();
+        deliver(piece);
     }
 }
 
-// A backend may report its default first, and then the session's value.
-void Conversation::announce(std::string_view messages, std::string &to_client) {
+void Conversation::note_attached(Backend &backend) {
+    mobility_ = backend.reports().mobility;
+    for (const std::string &name : backend.take_refused_statements())
+        state_.statements.remove(name);
+    // The reader may be in the middle of a message.
+    if (backend.announcements.empty() || client_is_inside_message())
+        return;
+    // A backend may report its default first, and then the session's value.
     std::string last_values;
-    for_each_message(messages, [&](const Piece &piece) {
+    for_each_message(std::exchange(backend.announcements, {}), [&](const Piece &piece) {
         if (piece.type == 'S')
             replace_parameter(last_values, piece);
         else if (piece.type == 'A')
-            to_client += piece.bytes;
+            to_client_ += piece.bytes;
     });
     for_each_message(last_values, [&](const Piece &piece) {
-        if (replace_parameter(parameters, piece))
-            to_client += piece.bytes;
+        if (replace_parameter(parameters_, piece))
+            to_client_ += piece.bytes;
     });
 }
 
-void Conversation::flush(std::string &to_client) {
-    for_each_message(answer_.held, [&](const Piece &piece) { deliver(piece, to_client); });
+void Conversation::flush() {
+    for_each_message(answer_.held, [&](const Piece &piece) { deliver(piece); });
     release(answer_.held);
     answer_.held_has_result = false;
-    flush_notifications(to_client);
+    flush_notifications();
 }
 
-void Conversation::flush_notifications(std::string &to_client) {
+void Conversation::flush_notifications() {
     if (!answer_.notifications.empty())
-        to_client += std::exchange(answer_.notifications, {});
+        to_client_ += std::exchange(answer_.notifications, {});
+}
+
+void Conversation::note_lost(const Backend &backend) {
+    // The report of a lock may have crossed a request, and is then held back with its answer.
+    if (backend.is_logged_in() && backend.in_transaction() && backend.reports().mobility.holds_transaction_locks)
+        mobility_.holds_transaction_locks = true;
+    requests_.expect_no_spare_ready();
+    flush_notifications();
 }
 
 void Conversation::discard_answer() {
     release(answer_.held);
     answer_.held_has_result = false;
     if (!answer_.was_started)
-        in_transaction() ? transcript.discard_answer() : transcript.clear();
+        in_transaction() ? transcript_.discard_answer() : transcript_.clear();
 }
 
-void Conversation::deliver(const Piece &piece, std::string &to_client) {
+void Conversation::deliver(const Piece &piece) {
     if (piece.first && !is_asynchronous(piece.type))
         answer_.delivered++;
     if (piece.type == routing::message_type) {
@@ -114,9 +138,9 @@ void Conversation::deliver(const Piece &piece, std::string &to_client) {
         return;
     }
     if (piece.type == '1')
-        put_message(to_client, '1', ""); // without the description
+        put_message(to_client_, '1', ""); // without the description
     else
-        to_client += piece.bytes;
+        to_client_ += piece.bytes;
     answer_.inside_message = !piece.last;
     answer_.was_started = is_busy();
     if (piece.first)
@@ -133,8 +157,8 @@ void Conversation::note_delivery(const Piece &piece) {
     switch (piece.type) {
     case '1':
         if (std::optional<StatementChange> parse = requests_.confirm_change()) {
-            transcript.before_change(state.statements, parse->name);
-            state.statements.add(parse->name, {std::move(parse->parse_message), std::string(body)});
+            transcript_.before_change(state_.statements, parse->name);
+            state_.statements.add(parse->name, {std::move(parse->parse_message), std::string(body)});
         }
         break;
     case '3':
@@ -143,11 +167,11 @@ void Conversation::note_delivery(const Piece &piece) {
         break;
     case 'S':
         if (piece.whole())
-            replace_parameter(parameters, piece);
+            replace_parameter(parameters_, piece);
         if (const std::string_view name = take_string(body); name == "client_encoding")
-            state.statements.note_new_meaning_of([](char c) { return static_cast<unsigned char>(c) > 127; });
+            state_.statements.note_new_meaning_of([](char c) { return static_cast<unsigned char>(c) > 127; });
         else if (name == "standard_conforming_strings")
-            state.statements.note_new_meaning_of([](char c) { return c == '\\'; });
+            state_.statements.note_new_meaning_of([](char c) { return c == '\\'; });
         break;
     case 'V':
         return requests_.expect_no_spare_ready();
@@ -176,14 +200,14 @@ void Conversation::forget_answered_start() {
 }
 
 bool Conversation::is_answered_so_far() const {
-    if (requests_.queue().size() != 1 || skipping_ || answer_.inside_message || client_sends_message_)
+    if (requests_.queue().size() != 1 || skipping_ || answer_.inside_message || client_sends_message())
         return false;
     const Request &request = requests_.queue().front();
     return !request.closed && !request.runs && !request.simple && (request.replies_due == 0 || request.is_skipped);
 }
 
 void Conversation::end_unfinished_request() {
-    transcript.clear();
+    transcript_.clear();
     skipping_ = requests_.queue().front().is_skipped;
     if (skipping_)
         return;
@@ -192,40 +216,40 @@ void Conversation::end_unfinished_request() {
 }
 
 void Conversation::remove_statement(std::string_view name) {
-    transcript.before_change(state.statements, name);
-    state.statements.remove(name);
+    transcript_.before_change(state_.statements, name);
+    state_.statements.remove(name);
 }
 
 // Before the report changes the state.
 void Conversation::record_report(std::string_view body) {
-    if (!transcript.is_recording())
+    if (!transcript_.is_recording())
         return;
     if (routing::Prepared prepared; routing::decode_message(body, prepared)) {
-        transcript.before_change(state.statements, prepared.name);
+        transcript_.before_change(state_.statements, prepared.name);
     } else if (routing::Deallocated deallocated; routing::decode_message(body, deallocated)) {
         if (!deallocated.name.empty())
-            return transcript.before_change(state.statements, deallocated.name);
-        for (const auto &[name, statement] : state.statements.named())
-            transcript.before_change(state.statements, name);
+            return transcript_.before_change(state_.statements, deallocated.name);
+        for (const auto &[name, statement] : state_.statements.named())
+            transcript_.before_change(state_.statements, name);
     } else if (body.starts_with(routing::SequenceValue::kind) || body.starts_with(routing::SequencesDiscarded::kind)) {
-        transcript.give_up(routing::ReplayObstacle::commit);
+        transcript_.give_up(routing::ReplayObstacle::commit);
     }
 }
 
 // A transaction can turn pg_ha.replay_transactions off for itself.
 void Conversation::record_step(char status) {
-    if (status == 'I' || !(mobility.may_replay || transcript.is_of_standby()))
-        transcript.clear();
-    else if (!is_busy() || skipping_ || (client_sends_message_ && requests_.queue().size() == 1))
-        transcript.give_up(routing::ReplayObstacle::protocol);
+    if (status == 'I' || !(mobility_.may_replay || transcript_.is_of_standby()))
+        transcript_.clear();
+    else if (!is_busy() || skipping_ || (client_sends_message() && requests_.queue().size() == 1))
+        transcript_.give_up(routing::ReplayObstacle::protocol);
     else
-        transcript.end_step(requests_.queue().front(), status);
+        transcript_.end_step(requests_.queue().front(), status);
 }
 
 // A Parse drops the unnamed statement before it can fail.
 void Conversation::note_error(const Piece &piece) {
     if (is_busy())
-        transcript.note_error(error_field(piece.body(), 'C'), requests_.queue().front());
+        transcript_.note_error(error_field(piece.body(), 'C'), requests_.queue().front());
     if (is_busy() && !requests_.queue().front().changes.empty())
         if (const StatementChange &next = requests_.queue().front().changes.front();
             next.name.empty() && next.parse_number == answer_.replies + 1)
@@ -246,14 +270,14 @@ void Conversation::end_answer(char status) {
 
 void Conversation::take_report(std::string_view body) {
     if (routing::Reached reached; routing::decode_message(body, reached))
-        position = reached.position;
+        position_ = reached.position;
     else if (routing::Mobility reported; routing::decode_message(body, reported))
-        mobility = reported;
+        mobility_ = reported;
     else
-        state.take_report(body);
+        state_.take_report(body);
 }
 
-bool Conversation::complete(const routing::AnswerEnd &end, std::string &to_client) {
+bool Conversation::complete(const routing::AnswerEnd &end) {
     if (!is_busy() || !requests_.queue().front().closed || end.changes_session || answer_.inside_message)
         return false;
     // What the router has received, up to the backend's count, and then what the backend had yet to send.
@@ -280,10 +304,10 @@ bool Conversation::complete(const routing::AnswerEnd &end, std::string &to_clien
     if (count != number || has_error || !(request.simple ? end.ends_query : replies == request.replies_due))
         return false;
     answer_.held = std::move(rest);
-    flush(to_client);
+    flush();
     std::string ready;
     put_message(ready, 'Z', "I");
-    deliver({'Z', true, true, ready}, to_client);
+    deliver({'Z', true, true, ready});
     return true;
 }
 
@@ -292,24 +316,27 @@ bool Conversation::can_fail() const {
     return requests_.queue().size() == 1 && !answer_.inside_message && !answer_.has_tag_or_error;
 }
 
-void Conversation::fail(const Error &error, std::string &to_client) {
+void Conversation::fail(const Error &error) {
     discard_answer();
-    put_error(to_client, "ERROR", error);
+    put_error(to_client_, "ERROR", error);
     skipping_ = true;
     requests_.end_copy();
-    finish_skipped_request(to_client);
+    finish_skipped_request();
 }
 
-void Conversation::finish_skipped_request(std::string &to_client) {
+void Conversation::finish_skipped_request() {
     if (is_busy() && !requests_.queue().front().closed)
         return;
     const char status = in_transaction() ? 'E' : 'I';
-    put_message(to_client, 'Z', {&status, 1});
+    put_message(to_client_, 'Z', {&status, 1});
     end_answer(status);
     skipping_ = false;
 }
 
 void Conversation::resend(Backend &backend) {
+    // Such a backend does not report sequences, so their values would become outdated.
+    if (!backend.takes_attach())
+        state_.sequences.clear();
     answer_ = {};
     if (skipping_)
         return;
@@ -318,7 +345,7 @@ void Conversation::resend(Backend &backend) {
 }
 
 bool Conversation::can_continue_answer() const {
-    return answer_.was_started && !answer_.inside_message && !skipping_ && !client_sends_message_ && is_busy() &&
+    return answer_.was_started && !answer_.inside_message && !skipping_ && !client_sends_message() && is_busy() &&
            requests_.queue().front().closed && requests_.all_are_kept();
 }
 

@@ -14,13 +14,25 @@ class Conversation {
 public:
     static constexpr std::size_t held_bytes_max = std::size_t{64} * 1024;
 
-    void from_client(const Piece &piece, bool was_sent, std::string &to_client);
-    void from_server(const Piece &piece, std::string &to_client);
+    Conversation(const StartupPacket &startup, ReplayTotals &totals);
+
+    // For a session whose login no backend of this router has answered.
+    void begin_with(SessionState state, const routing::Mobility &mobility);
+    void note_first_parameters(std::string statuses) { parameters_ = std::move(statuses); }
+
+    std::optional<Piece> read_client(std::string_view &bytes, std::size_t whole_bytes_max) {
+        return client_frames_.next(bytes, whole_bytes_max);
+    }
+    void from_client(const Piece &piece, bool was_sent);
+    void from_server(const Piece &piece);
     void take_report(std::string_view body); // a routing message
     bool holds_back(const Piece &piece) const;
 
-    // Passes on the notifications among these messages, and each ParameterStatus that is news to the client.
-    void announce(std::string_view messages, std::string &to_client);
+    // The backend has the session's state. The client gets its notifications, and each ParameterStatus that is news.
+    void note_attached(Backend &backend);
+    void note_configuration(std::uint64_t hash) { mobility_.configuration = hash; }
+    void note_reached(const routing::Position &position) { position_ = position; }
+    void note_lost(const Backend &backend);
 
     // True if the only request has run nothing, lacks its Sync, and has all its replies or an error.
     bool is_answered_so_far() const;
@@ -33,11 +45,11 @@ public:
     // ---- after the backend has failed; each concerns the first request ----
 
     // Sends the answer of a request that has committed. False, with nothing sent, if a part of it is missing.
-    bool complete(const routing::AnswerEnd &end, std::string &to_client);
+    bool complete(const routing::AnswerEnd &end);
 
     // Answers with an error, and skips what the client has yet to send of the request.
     bool can_fail() const;
-    void fail(const Error &error, std::string &to_client);
+    void fail(const Error &error);
 
     bool can_resend() const { return !answer_.was_started && requests_.all_are_kept(); }
     void resend(Backend &backend); // all requests
@@ -47,8 +59,7 @@ public:
     bool can_continue_answer() const;
     void resend_later_requests(std::string &to_server) const;
 
-    void flush(std::string &to_client);
-    void flush_notifications(std::string &to_client);
+    void flush();
 
     // ---- state ----
 
@@ -56,31 +67,32 @@ public:
     bool is_busy() const { return !requests_.queue().empty(); }
     bool in_transaction() const { return status_ != 'I'; }
     bool has_failed_block() const { return status_ == 'E'; }
-    bool holds_transaction_locks() const { return in_transaction() && mobility.holds_transaction_locks; }
+    bool holds_transaction_locks() const { return in_transaction() && mobility_.holds_transaction_locks; }
     bool client_is_inside_message() const { return answer_.inside_message; }
-    bool may_repeat() const { return mobility.may_repeat; }
+    bool client_sends_message() const { return client_frames_.inside_message(); } // a part of it has arrived
     std::size_t memory_bytes() const {
-        return state.memory_bytes() + requests_.kept_bytes() + answer_.held.size() + answer_.notifications.size() +
-               transcript.bytes();
+        return state_.memory_bytes() + requests_.kept_bytes() + answer_.held.size() + answer_.notifications.size() +
+               transcript_.bytes();
     }
 
     // A server reports only the first pin, so temporary objects can hide advisory locks.
     bool may_hold_session_locks() const {
-        return mobility.pin == routing::Pin::advisory_locks || mobility.pin == routing::Pin::temporary_objects;
+        return mobility_.pin == routing::Pin::advisory_locks || mobility_.pin == routing::Pin::temporary_objects;
     }
 
-    Requests &requests() { return requests_; }
     const Requests &requests() const { return requests_; }
-
-    SessionState state;
-    routing::Mobility mobility;
-    Transcript transcript;
+    const Framer &client_frames() const { return client_frames_; }
+    const SessionState &state() const { return state_; }
+    const routing::Mobility &mobility() const { return mobility_; }
+    Transcript &transcript() { return transcript_; }
+    std::string &to_client() { return to_client_; }
+    bool has_output() const { return !to_client_.empty(); }
 
     // The session's last commit, or what a read-only session could see.
-    routing::Position position;
+    const routing::Position &position() const { return position_; }
 
     // The last ParameterStatus of each name that the client has received.
-    std::string parameters;
+    const std::string &parameters() const { return parameters_; }
 
 private:
     struct Answer {
@@ -95,7 +107,8 @@ private:
         bool has_arrived = false; // a part of it
     };
 
-    void deliver(const Piece &piece, std::string &to_client);
+    void deliver(const Piece &piece);
+    void flush_notifications();
     void note_delivery(const Piece &piece);
     void end_answer(char status);
     void note_error(const Piece &piece);
@@ -104,12 +117,18 @@ private:
     void record_step(char status);
     void record_report(std::string_view body);
     void remove_statement(std::string_view name);
-    void finish_skipped_request(std::string &to_client);
+    void finish_skipped_request();
 
+    SessionState state_;
+    routing::Mobility mobility_;
+    routing::Position position_;
+    std::string parameters_;
+    Transcript transcript_;
+    Framer client_frames_;
+    std::string to_client_;
     Requests requests_;
     Answer answer_;
     bool skipping_ = false;
-    bool client_sends_message_ = false; // a large one, of which a part has arrived
     char status_ = 'I';
 };
 

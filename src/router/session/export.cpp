@@ -48,13 +48,13 @@ struct ExportedSession {
 } // namespace
 
 std::optional<std::string> export_session(const SessionCore &core) {
-    const Conversation &conversation = core.conversation;
-    const Identity &identity = core.identity;
+    const Conversation &conversation = core.conversation();
+    const Identity &identity = core.identity();
     if (core.has_ended() || (identity.is_pooled() && (core.main().is_open() || core.second().is_open())) ||
-        !core.can_move() || !core.is_between_transactions() || !core.may_interpose() || !core.to_client.empty() ||
-        !core.client_frames.is_between_messages() || conversation.client_is_inside_message())
+        !core.can_move() || !core.is_between_transactions() || !core.may_interpose() || conversation.has_output() ||
+        !conversation.client_frames().is_between_messages() || conversation.client_is_inside_message())
         return std::nullopt;
-    const SessionState &state = conversation.state;
+    const SessionState &state = conversation.state();
     std::string statements;
     const auto add = [&statements](std::string_view name, const Statement &each) {
         routing::encode(statements, ExportedStatement{name, each.message, each.description, each.needs_contract});
@@ -62,14 +62,14 @@ std::optional<std::string> export_session(const SessionCore &core) {
     add("", state.statements.unnamed());
     for (const auto &[name, statement] : state.statements.named())
         add(name, statement);
-    const routing::ConnectionId &last = core.main().is_logged_in() ? core.main().id() : core.previous_backend;
+    const routing::ConnectionId &last = core.main().is_logged_in() ? core.main().id() : core.previous_backend();
     const SessionOptions &options = core.options();
     std::string bytes;
     routing::encode_message(bytes, ExportedSession{identity.request_for(last, true, false), options.has_key,
                                                    identity.authentication().credentials(), identity.parameters(),
-                                                   options.cancel_tail, identity.cluster(), conversation.position,
+                                                   options.cancel_tail, identity.cluster(), conversation.position(),
                                                    options.splits ? core.position() : core.required(),
-                                                   conversation.mobility, conversation.parameters, state.settings,
+                                                   conversation.mobility(), conversation.parameters(), state.settings,
                                                    state.custom_settings, statements, state.encoded_sequences()});
     return bytes;
 }
@@ -93,25 +93,23 @@ std::unique_ptr<Session> import_session(std::string_view bytes, Counters &counte
                        .client_facts = std::string(request.client_facts),
                        .pooled_key = request.pooled ? request.cancel_key : 0},
         counters);
-    SessionCore &core = session->core_;
-    core.previous_backend = request.connection;
-    core.require(given.required);
-    Conversation &conversation = core.conversation;
-    conversation.position = given.position;
-    conversation.mobility = given.mobility;
-    conversation.parameters = given.parameter_statuses;
-    conversation.state.take_report(given.settings);
-    conversation.state.custom_settings = given.custom_settings;
+    SessionState state;
+    state.take_report(given.settings);
+    state.custom_settings = given.custom_settings;
     for (ExportedStatement each; routing::decode(given.statements, each);)
-        conversation.state.statements.add(
-            each.name, {std::string(each.message), std::string(each.description), 0, each.needs_contract});
+        state.statements.add(each.name,
+                             {std::string(each.message), std::string(each.description), 0, each.needs_contract});
     for (routing::SequenceValue each; routing::decode(given.sequences, each);)
-        conversation.state.take_sequence(each);
+        state.take_sequence(each);
     const std::string cluster(given.cluster);
-    core.identity.authentication().finish_with(given.credentials);
-    core.identity.finish_login(
-        {cluster, request.cancel_key, core.identity.compute_sharing_key(cluster, conversation.state)});
-    core.enter(State::idle);
+    SessionCore &core = session->core_;
+    core.identity().authentication().finish_with(given.credentials);
+    core.finish_login({cluster, request.cancel_key, core.identity().compute_sharing_key(cluster, state)});
+    core.inherit_backend(request.connection);
+    core.require(given.required);
+    core.conversation().begin_with(std::move(state), given.mobility);
+    core.conversation().note_reached(given.position);
+    core.conversation().note_first_parameters(std::string(given.parameter_statuses));
     return session;
 }
 

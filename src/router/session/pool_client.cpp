@@ -18,13 +18,13 @@ void PoolClient::begin_login(bool pool_has_backends) {
 
 void PoolClient::take_borrowed() {
     main_is_borrowed_ = true;
-    core_.last_refusal.reset();
+    core_.note_acceptance();
     if (!core_.has_logged_in())
         return core_.main().check_login();
     const bool has_moved = note_server();
     if ((!has_moved && !recovery_.has_lost_transaction()) || core_.has_ended())
         return;
-    core_.counters.sessions_moved++;
+    core_.counters().sessions_moved++;
     std::string resume;
     routing::encode_message(resume, recovery_.resume_request(true));
     core_.attach(core_.main(), replayer_.state(), {.needs_unnamed = false, .resume = resume});
@@ -45,8 +45,8 @@ std::uint64_t PoolClient::pinned_to() const {
     if (core_.has_ended() || core_.pin() != routing::Pin::unlogged_tables)
         return 0;
     // The server lists these sessions with the backends that they hold.
-    if (core_.conversation.mobility.keeps_backend || core_.pin_of_router() != routing::Pin::none ||
-        core_.conversation.holds_transaction_locks())
+    if (core_.conversation().mobility().keeps_backend || core_.pin_of_router() != routing::Pin::none ||
+        core_.conversation().holds_transaction_locks())
         return 0;
     return server_start_;
 }
@@ -62,7 +62,7 @@ bool PoolClient::survives(const Error &error, bool backend_was_logged_in) {
     }
     if (core_.has_logged_in())
         return pool_has_backends_ && !needs_new_backend_;
-    if (error.sqlstate != "53300" || !core_.identity.authentication().can_repeat())
+    if (error.sqlstate != "53300" || !core_.identity().authentication().can_repeat())
         return false;
     refused_logins_ += pool_has_backends_ ? 0 : 1;
     return pool_has_backends_ || refused_logins_ <= refused_logins_max;

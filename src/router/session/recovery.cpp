@@ -41,18 +41,16 @@ bool Recovery::takes_announced_loss(const routing::Unavailable &report) {
            (can_recover && attempts_.interruptions < interruptions_max);
 }
 
-void Recovery::lose_main(Loss loss, std::optional<routing::Unavailable> announced, bool client_has_terminated) {
+void Recovery::lose_main(Loss loss, std::optional<routing::Unavailable> announced) {
     const Backend &lost = core_.main();
     const bool was_serving = core_.is(State::forwarding);
     // Unlogged tables belong to the server. PoolClient::note_server() ends the session if that changes.
     const bool had_own_state = !core_.remembers_unlogged_tables();
-    const bool was_replaying = replayer_.is_running();
     const bool has_crashed = loss == Loss::closed && !announced && !lost.reports().announced_end;
     if (was_serving && conversation_.has_unfinished_request() && core_.may_interpose())
         conversation_.end_unfinished_request();
     if (was_serving && core_.has_request()) {
         core_.enter(State::resolving);
-        unresolved_ = {lost.request_number(), lost.search_from(), lost.answer_key()};
         attempts_.interruptions++;
         attempts_.crashes += has_crashed ? 1 : 0;
         const bool has_only_waited =
@@ -60,16 +58,12 @@ void Recovery::lose_main(Loss loss, std::optional<routing::Unavailable> announce
         // A standby writes no mark, and its report of an effect may not have arrived.
         attempts_.may_have_effects = lost.reports().external_effects ||
                                      (core_.options().read_only && loss == Loss::silent) ||
-                                     (!conversation_.may_repeat() && !has_only_waited);
+                                     (!conversation_.mobility().may_repeat && !has_only_waited);
     }
-    // The report of a lock may have crossed a request, and is then held back with its answer.
-    if (was_serving && lost.reports().mobility.holds_transaction_locks)
-        conversation_.mobility.holds_transaction_locks = true;
     core_.close_main();
-    replayer_.stop();
     const bool is_resolving = core_.is(State::resolving);
     const bool moves = has_ticket() ? core_.pin_of_router() == routing::Pin::none : core_.can_move();
-    if (was_serving && client_has_terminated && !announced) {
+    if (was_serving && core_.client_has_terminated() && !announced) {
         core_.end(std::nullopt);
     } else if ((!moves && had_own_state) || (was_serving && conversation_.client_is_inside_message())) {
         const routing::PinText &reason = routing::text_of(moves ? routing::Pin::protocol : core_.pin());
@@ -82,8 +76,8 @@ void Recovery::lose_main(Loss loss, std::optional<routing::Unavailable> announce
         core_.end(lost_locks().code, cannot_move(lost_locks().reason));
     } else if (!core_.is_for_reader()) {
         replayer_.yield_next_request();
-        if (was_replaying)
-            give_up_replay(replayer_.count_lost_backend(has_crashed));
+        if (replayer_.has_replay())
+            give_up_replay(replayer_.note_lost_backend(has_crashed));
         else
             replayer_.prepare(core_.can_move() && !has_ticket(), 0);
     }
@@ -95,7 +89,7 @@ void Recovery::take_over_from_reader(std::int64_t start_time) {
     if (can_continue)
         replayer_.prepare(core_.can_move() && !has_ticket(), start_time);
     if (!core_.in_transaction())
-        conversation_.transcript.clear();
+        conversation_.transcript().clear();
     else if (!replayer_.has_replay())
         give_up_replay(routing::ReplayObstacle::protocol);
     if (!can_continue) {
@@ -113,38 +107,38 @@ bool Recovery::has_lost_transaction() const {
 }
 
 routing::Resume Recovery::resume_request(bool is_main) const {
-    routing::Resume resume{.settings = conversation_.state.settings,
-                           .position = conversation_.position,
+    routing::Resume resume{.settings = conversation_.state().settings,
+                           .position = conversation_.position(),
                            .in_transaction = is_main && has_lost_transaction(),
-                           .previous = core_.previous_backend,
+                           .previous = core_.previous_backend(),
                            .has_left_standby = has_left_standby_,
                            .ticket = ticket_,
-                           .replay_obstacle = conversation_.transcript.obstacle()};
+                           .replay_obstacle = conversation_.transcript().obstacle()};
     if (replayer_.has_replay() && core_.options().read_only)
         resume.position = core_.position();
-    if (core_.is(State::resolving) && !is_injected(InjectedBug::outcome_not_searched)) {
-        resume.first_unanswered = unresolved_.first_request;
-        resume.search_from = unresolved_.search_from;
+    if (const auto &unresolved = core_.unresolved(); unresolved && !is_injected(InjectedBug::outcome_not_searched)) {
+        resume.first_unanswered = unresolved->first_request;
+        resume.search_from = unresolved->search_from;
     }
     return resume;
 }
 
 // Returns true if the client has got the whole answer to the request that has committed.
-bool Recovery::takes_commit(const routing::Outcome &outcome) {
+bool Recovery::takes_commit(const routing::Outcome &outcome, const Unresolved &unresolved) {
     routing::AnswerEnd answer = outcome.answer;
-    const std::optional<std::string> messages = routing::decrypt_answer(unresolved_.answer_key, answer.messages);
-    if (outcome.verdict != routing::Verdict::committed || outcome.request != unresolved_.first_request || !messages)
+    const std::optional<std::string> messages = routing::decrypt_answer(unresolved.answer_key, answer.messages);
+    if (outcome.verdict != routing::Verdict::committed || outcome.request != unresolved.first_request || !messages)
         return false;
     answer.messages = *messages;
-    return conversation_.complete(answer, core_.to_client);
+    return conversation_.complete(answer);
 }
 
 void Recovery::resolve(const routing::Outcome &outcome) {
     if (const routing::PinText &pin = routing::text_of(core_.pin()); has_ticket() && !outcome.takes_ticket)
         return core_.end(pin.code, cannot_move(pin.reason));
     const bool was_resolving = core_.is(State::resolving);
-    if (was_resolving)
-        take_verdict(outcome);
+    if (const auto &unresolved = core_.unresolved())
+        take_verdict(outcome, *unresolved);
     if (core_.has_ended())
         return;
     // The router could not fail a request of a transaction that the backend continues.
@@ -158,30 +152,26 @@ void Recovery::resolve(const routing::Outcome &outcome) {
     if (!was_resolving || !conversation_.is_busy())
         return;
     if (outcome.continues_transaction)
-        core_.counters.interrupted_requests["repeated"]++;
+        core_.counters().interrupted_requests["repeated"]++;
     else
         repeat_or_fail();
 }
 
 // Afterwards the session has ended, or its remaining requests have had no effect.
-void Recovery::take_verdict(const routing::Outcome &outcome) {
+void Recovery::take_verdict(const routing::Outcome &outcome, const Unresolved &unresolved) {
     // The effects may be those of a later request in a pipeline.
     const bool may_have_effects = attempts_.may_have_effects || outcome.external_effects;
     if (outcome.verdict != routing::Verdict::not_committed) {
-        if (!takes_commit(outcome))
+        if (!takes_commit(outcome, unresolved))
             return core_.end("outcome_unknown", std::nullopt);
-        core_.counters.interrupted_requests["committed"]++;
-        conversation_.position = core_.main().reports().reached;
+        core_.counters().interrupted_requests["committed"]++;
+        conversation_.note_reached(core_.main().reports().reached);
         replayer_.discard();
         attempts_ = {};
     }
-    unresolved_ = {};
     if (is_injected(InjectedBug::wrong_change_of_state))
         core_.enter(State::forwarding);
-    if (replayer_.has_replay())
-        core_.enter(State::replaying);
-    else
-        core_.detach();
+    core_.enter(replayer_.has_replay() ? State::replaying : State::detached);
     conversation_.discard_answer();
     if (!conversation_.is_busy())
         return;
@@ -201,7 +191,7 @@ void Recovery::note_answer(Place place) {
 
 // Inside a transaction, the new backend fails the requests itself, and accepts a ROLLBACK.
 void Recovery::repeat_or_fail() {
-    Counters::ByLabel &interrupted = core_.counters.interrupted_requests;
+    Counters::ByLabel &interrupted = core_.counters().interrupted_requests;
     if (attempts_.cancelled && (conversation_.can_fail() || conversation_.can_resend())) {
         interrupted["failed"]++;
         return fail_waiting_requests();
@@ -214,8 +204,8 @@ void Recovery::repeat_or_fail() {
         return core_.end("not_repeatable", cannot_move("Its requests were rolled back, and cannot be sent again."));
     interrupted["failed"]++;
     const routing::LossText text = routing::text_of_loss(has_left_standby_);
-    conversation_.fail({"40001", text.message, routing::text_of(conversation_.transcript.obstacle()).detail, text.hint},
-                       core_.to_client);
+    conversation_.fail(
+        {"40001", text.message, routing::text_of(conversation_.transcript().obstacle()).detail, text.hint});
     attempts_ = {};
 }
 
@@ -229,14 +219,14 @@ void Recovery::fail_waiting_requests() {
     if (replayer_.has_replay() || (core_.main().is_logged_in() && core_.main().in_transaction()))
         give_up_replay(routing::ReplayObstacle::interrupted);
     while (core_.has_request() && !core_.has_ended())
-        conversation_.fail(cancellation(), core_.to_client);
+        conversation_.fail(cancellation());
     attempts_ = {};
 }
 
 void Recovery::give_up_replay(Replayer::Failure failure) {
     if (!failure)
         return;
-    if (conversation_.transcript.is_of_standby())
+    if (conversation_.transcript().is_of_standby())
         has_left_standby_ = has_failed_read_ = true;
     const bool had_begun_answer = replayer_.give_up(*failure);
     core_.close_main();

@@ -27,7 +27,7 @@ public:
     bool takes_announced_loss(const routing::Unavailable &report);
 
     // For a session that has logged in.
-    void lose_main(Loss loss, std::optional<routing::Unavailable> announced, bool client_has_terminated);
+    void lose_main(Loss loss, std::optional<routing::Unavailable> announced);
 
     // Both concern the next backend. A transaction is not lost while it continues on a standby, or can be replayed.
     [[nodiscard]] routing::Resume resume_request(bool is_main) const;
@@ -57,13 +57,6 @@ public:
     void give_up_replay(Replayer::Failure failure);
 
 private:
-    // Requests that a lost backend has not answered.
-    struct Unresolved {
-        std::uint64_t first_request = 0;
-        routing::Position search_from{};
-        std::string answer_key{};
-    };
-
     // Of the first unanswered request.
     struct Attempts {
         int interruptions = 0;
@@ -72,14 +65,13 @@ private:
         bool may_have_effects = false;
     };
 
-    bool takes_commit(const routing::Outcome &outcome);
-    void take_verdict(const routing::Outcome &outcome);
+    bool takes_commit(const routing::Outcome &outcome, const Unresolved &unresolved);
+    void take_verdict(const routing::Outcome &outcome, const Unresolved &unresolved);
     void repeat_or_fail();
 
     SessionCore &core_;
-    Conversation &conversation_ = core_.conversation;
+    Conversation &conversation_ = core_.conversation();
     Replayer &replayer_;
-    Unresolved unresolved_;
     Attempts attempts_;
 
     // From routing::Unavailable, until the next backend has logged in.

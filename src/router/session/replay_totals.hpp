@@ -4,7 +4,6 @@
 #pragma once
 
 #include <cstdint>
-#include <utility>
 
 namespace pg_ha::router {
 
@@ -21,12 +20,8 @@ struct ReplayTotals {
 class ShareOfTotal {
 public:
     ShareOfTotal() = default;
-    ShareOfTotal(ShareOfTotal &&other) noexcept { *this = std::move(other); }
-    ShareOfTotal &operator=(ShareOfTotal &&other) noexcept {
-        std::swap(total_, other.total_);
-        std::swap(own_, other.own_);
-        return *this;
-    }
+    ShareOfTotal(const ShareOfTotal &) = delete;
+    ShareOfTotal &operator=(const ShareOfTotal &) = delete;
     ~ShareOfTotal() {
         if (total_ != nullptr)
             *total_ -= own_;

@@ -13,7 +13,7 @@ constexpr int replay_losses_max = 3;
 } // namespace
 
 void Replayer::prepare(bool can_move, std::int64_t start_time) {
-    const Conversation &conversation = core_.conversation;
+    const Conversation &conversation = core_.conversation();
     if (!core_.in_transaction() || replay_)
         return;
     if (!conversation.can_resend() && !conversation.can_continue_answer())
@@ -24,10 +24,11 @@ void Replayer::prepare(bool can_move, std::int64_t start_time) {
     // A replay has its own copy of the state and of the request.
     transcript_.add_to_total(conversation.memory_bytes() - transcript_.bytes());
     if (transcript_.can_replay()) {
-        losses_ = 0;
-        start_time_ = start_time;
-        replay_ = std::make_unique<Replay>(transcript_, conversation.state,
-                                           conversation.can_resend() ? "" : core_.first_request().bytes);
+        replay_ = std::make_unique<Replay>();
+        replay_->state_before = transcript_.state_before(conversation.state());
+        replay_->unfinished = conversation.can_resend() ? "" : core_.first_request().bytes;
+        replay_->start_time = start_time;
+        replay_->share.add(core_.counters().replay_totals.unfinished, transcript_.is_of_standby() ? 0 : 1);
         if (!core_.is(State::resolving))
             core_.enter(State::replaying);
     }
@@ -36,65 +37,100 @@ void Replayer::prepare(bool can_move, std::int64_t start_time) {
 
 Replayer::Failure Replayer::start() {
     Backend &backend = core_.main();
-    if (!backend.is_ready() || replay_->is_running())
+    if (!backend.is_ready() || is_running())
         return std::nullopt;
     if (!backend.has(routing::replays) && !transcript_.is_of_standby())
         return ReplayObstacle::other;
     // A further Attach would withdraw the plan.
-    const routing::ReplayPlan plan = replay_->take_plan(transcript_);
-    if (plan.requests == 0 || !core_.attach(backend, state(),
-                                            {.needs_unnamed = transcript_.needs_unnamed_statement(),
-                                             .pin = core_.pin_of_router(),
-                                             .start_time = std::exchange(start_time_, 0),
-                                             .replay = plan}))
-        replay_->start(transcript_, backend.to_server);
+    if (replay_->attempt.stage == Stage::unstarted) {
+        replay_->attempt.stage = Stage::has_plan;
+        const std::size_t requests = transcript_.steps().size() + (replay_->unfinished.empty() ? 0 : 1);
+        const std::string_view keys = replay_->keeps_keys ? transcript_.keys() : std::string_view();
+        if (core_.attach(backend, state(),
+                         {.needs_unnamed = transcript_.needs_unnamed_statement(),
+                          .pin = core_.pin_of_router(),
+                          .start_time = std::exchange(replay_->start_time, 0),
+                          .replay = {static_cast<std::uint32_t>(requests), keys}}))
+            return std::nullopt;
+    }
+    replay_->attempt.stage = Stage::running;
+    backend.to_server += transcript_.steps().front().request;
     return std::nullopt;
 }
 
 Replayer::Failure Replayer::take_answer(const Piece &piece) {
     if (piece.type == 'S' && piece.whole())
         core_.main().announcements += piece.bytes;
-    if (piece.type == routing::message_type && piece.whole() && piece.body().starts_with(routing::CustomSetting::kind))
-        core_.conversation.state.take_report(piece.body());
-    switch (replay_->take_answer(transcript_, piece, core_.main().to_server)) {
-    case Replay::Progress::continues:
-        break;
-    case Replay::Progress::matches:
-        finish();
-        break;
-    case Replay::Progress::needs_keys:
-        core_.close_main();
-        stop();
-        break;
-    case Replay::Progress::fails:
-        return replay_->obstacle();
+    const std::string_view report = piece.type == routing::message_type && piece.whole() ? piece.body() : "";
+    if (report.starts_with(routing::CustomSetting::kind))
+        core_.conversation().take_report(report);
+    if (routing::NoReplay refusal; routing::decode_message(report, refusal))
+        return refusal.obstacle;
+    if (routing::SealedKeys keys; routing::decode_message(report, keys))
+        routing::encode(replay_->attempt.new_keys, keys);
+    return compare(piece);
+}
+
+Replayer::Failure Replayer::compare(const Piece &piece) {
+    Attempt &attempt = replay_->attempt;
+    AnswerDigest &answer = attempt.answer;
+    answer.add(piece);
+    const std::vector<Transcript::Step> &steps = transcript_.steps();
+    if (attempt.step == steps.size()) {
+        const AnswerDigest &received = transcript_.unfinished_answer();
+        if (answer.answer_bytes() < received.answer_bytes() && !answer.has_left(received) && piece.type != 'Z')
+            return std::nullopt;
+        return answer == received && piece.last ? finish() : differs(!transcript_.keys().empty());
     }
+    const Transcript::Step &step = steps[attempt.step];
+    if (answer.has_left(step.answer) || (step.is_compared && answer.answer_bytes() > step.answer.answer_bytes()))
+        return differs(step.follows_keys);
+    if (piece.type != 'Z')
+        return std::nullopt;
+    answer.finish();
+    if (!piece.whole() || !piece.body().starts_with(step.status) || (step.is_compared && answer != step.answer))
+        return differs(step.follows_keys);
+    answer = {};
+    attempt.step++;
+    if (attempt.step == steps.size() && replay_->unfinished.empty())
+        return finish();
+    core_.main().to_server += attempt.step < steps.size() ? steps[attempt.step].request : replay_->unfinished;
     return std::nullopt;
 }
 
-void Replayer::finish() {
+// Fresh keys come first, because a kept key is older than rows that were committed before the replay began.
+Replayer::Failure Replayer::differs(bool follows_keys) {
+    if (!follows_keys || replay_->keeps_keys)
+        return ReplayObstacle::different_answer;
+    replay_->keeps_keys = true;
+    replay_->attempt = {};
+    core_.close_main();
+    return std::nullopt;
+}
+
+Replayer::Failure Replayer::finish() {
     const std::unique_ptr<Replay> replay = std::move(replay_);
-    core_.counters.replays[replay->keeps_keys() ? "kept_keys" : "succeeded"]++;
-    core_.main().note_answered(core_.conversation.state);
-    if (replay->continues_answer()) {
+    // The client may yet see the keys that the replay has generated. They replace the earlier ones.
+    transcript_.replace_keys((replay->keeps_keys ? transcript_.keys() : "") + replay->attempt.new_keys);
+    core_.counters().replays[replay->keeps_keys ? "kept_keys" : "succeeded"]++;
+    core_.main().note_answered(core_.conversation().state());
+    if (!replay->unfinished.empty()) {
         core_.enter(State::forwarding);
-        core_.conversation.resend_later_requests(core_.main().to_server);
+        core_.conversation().resend_later_requests(core_.main().to_server);
     } else {
-        core_.detach();
+        core_.enter(State::detached);
     }
     core_.take_announcements();
     if (transcript_.is_of_standby())
         transcript_.clear();
+    return std::nullopt;
 }
 
-void Replayer::stop() {
-    if (replay_)
-        replay_->stop();
-}
-
-Replayer::Failure Replayer::count_lost_backend(bool has_crashed) {
-    losses_ += has_crashed ? 2 : 1;
-    return losses_ > replay_losses_max ? Failure(ReplayObstacle::interrupted) : std::nullopt;
+Replayer::Failure Replayer::note_lost_backend(bool has_crashed) {
+    if (is_running())
+        replay_->losses += has_crashed ? 2 : 1;
+    replay_->attempt = {};
+    return replay_->losses > replay_losses_max ? Failure(ReplayObstacle::interrupted) : std::nullopt;
 }
 
 bool Replayer::give_up(ReplayObstacle obstacle) {
@@ -103,23 +139,23 @@ bool Replayer::give_up(ReplayObstacle obstacle) {
     transcript_.take_new_obstacle();
     if (!replay)
         return false;
-    core_.counters.replays[routing::text_of(obstacle).code]++;
-    core_.detach();
-    return replay->continues_answer();
+    core_.counters().replays[routing::text_of(obstacle).code]++;
+    core_.enter(State::detached);
+    return !replay->unfinished.empty();
 }
 
 void Replayer::count_unprotected() {
-    if (core_.in_transaction() && core_.conversation.mobility.pin != routing::Pin::none)
+    if (core_.in_transaction() && core_.conversation().mobility().pin != routing::Pin::none)
         transcript_.give_up(ReplayObstacle::pinned);
     if (const ReplayObstacle obstacle = transcript_.take_new_obstacle();
         obstacle != ReplayObstacle::none && !transcript_.is_of_standby())
-        core_.counters.unprotected_transactions[routing::text_of(obstacle).code]++;
+        core_.counters().unprotected_transactions[routing::text_of(obstacle).code]++;
 }
 
 // ---- the replays of other sessions ----
 
 bool Replayer::must_yield() {
-    yield_ = yield_ != Yield::no && core_.counters.replay_totals.unfinished > 0 ? Yield::waits : Yield::no;
+    yield_ = yield_ != Yield::no && core_.counters().replay_totals.unfinished > 0 ? Yield::waits : Yield::no;
     return waits_for_others();
 }
 

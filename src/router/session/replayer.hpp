@@ -2,9 +2,9 @@
 //
 // An open transaction that has lost its backend, in a failover or on the split port, runs again on the main backend.
 // The client's next request waits for that. A backend whose replay has not matched must never serve anything else.
+// A replay sends one request at a time, so that nothing runs after the first difference, or outside the block.
 #pragma once
 
-#include "replay.hpp"
 #include "session_core.hpp"
 
 namespace pg_ha::router {
@@ -23,8 +23,7 @@ public:
     Failure take_answer(const Piece &piece);
 
     // The replay's backend is closed, and the next one starts over.
-    void stop();
-    Failure count_lost_backend(bool has_crashed);
+    Failure note_lost_backend(bool has_crashed);
 
     // Returns true if the client has a part of an answer, which the replay would have continued.
     bool give_up(routing::ReplayObstacle obstacle);
@@ -36,11 +35,11 @@ public:
     void count_unprotected();
 
     [[nodiscard]] bool has_replay() const { return replay_ != nullptr; }
-    [[nodiscard]] bool is_running() const { return replay_ && replay_->is_running(); }
+    [[nodiscard]] bool is_running() const { return replay_ && replay_->attempt.stage == Stage::running; }
 
     // Returns the state that the next backend needs.
     [[nodiscard]] const SessionState &state() const {
-        return replay_ ? replay_->state_before() : core_.conversation.state;
+        return replay_ ? replay_->state_before : core_.conversation().state();
     }
 
     // ---- the replays of other sessions ----
@@ -56,14 +55,34 @@ public:
 
 private:
     enum class Yield { no, will, waits };
+    enum class Stage { unstarted, has_plan, running };
 
-    void finish();
+    // Of one backend.
+    struct Attempt {
+        Stage stage = Stage::unstarted;
+        std::size_t step = 0;
+        AnswerDigest answer{};
+        std::string new_keys{};
+    };
+
+    // The data of State::replaying. The transcript must not change before the replay ends.
+    struct Replay {
+        SessionState state_before;
+        std::string unfinished; // the request of whose answer the client has a part
+        std::int64_t start_time = 0;
+        int losses = 0;
+        bool keeps_keys = false;
+        Attempt attempt;
+        ShareOfTotal share;
+    };
+
+    Failure compare(const Piece &piece);
+    Failure differs(bool follows_keys);
+    Failure finish();
 
     SessionCore &core_;
-    Transcript &transcript_ = core_.conversation.transcript;
+    Transcript &transcript_ = core_.conversation().transcript();
     std::unique_ptr<Replay> replay_;
-    std::int64_t start_time_ = 0;
-    int losses_ = 0;
     Yield yield_ = Yield::no;
 };
 

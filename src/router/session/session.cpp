@@ -37,29 +37,26 @@ Session::Session(const StartupPacket &startup, SessionOptions options, Counters 
 // ---- from the client ----
 
 void Session::from_client(std::string_view bytes) {
-    while (!core_.has_ended() && !client_has_terminated()) {
+    while (!core_.has_ended() && !core_.client_has_terminated()) {
         const bool is_logged_in = core_.has_logged_in();
-        if (!is_logged_in && !core_.identity.authentication().awaits_client()) {
+        if (!is_logged_in && !core_.identity().authentication().awaits_client()) {
             early_input_ += bytes;
             break;
         }
         const std::optional<Piece> piece =
-            core_.client_frames.next(bytes, is_logged_in ? routing::message_bytes_max : login_message_bytes_max);
+            conversation_.read_client(bytes, is_logged_in ? routing::message_bytes_max : login_message_bytes_max);
         if (!piece)
             break;
         client_piece(*piece);
     }
     advance();
-    if (core_.client_frames.broken() && !core_.has_ended()) {
-        core_.counters.refused["invalid_input"]++;
-        end_now(Error{"08P01", "invalid message length"});
-    }
+    if (conversation_.client_frames().broken() && !core_.has_ended())
+        reject_input({"08P01", "invalid message length"});
 }
 
 void Session::client_piece(const Piece &piece) {
-    Conversation &conversation = core_.conversation;
     if (piece.type == 'X') {
-        client_ = ClientEnd::terminated;
+        core_.note_terminate();
         if (core_.is(State::forwarding) && core_.has_request())
             core_.main().pass_terminate();
         return;
@@ -68,52 +65,51 @@ void Session::client_piece(const Piece &piece) {
         return login_.take_from_client(piece);
     if (piece.type == 'p')
         return; // a password that the server in the end did not ask for
-    if (piece.type == routing::message_type) {
-        core_.counters.refused["invalid_input"]++;
-        return end_now(Error{"08P01", "invalid frontend message type " + std::to_string(routing::message_type)});
-    }
-    if (is_lookup(piece)) {
-        core_.counters.refused["invalid_input"]++;
-        return end_now(Error{"08P01", "the text of this statement is reserved for pg_ha_router", "",
+    if (piece.type == routing::message_type)
+        return reject_input({"08P01", "invalid frontend message type " + std::to_string(routing::message_type)});
+    if (is_lookup(piece))
+        return reject_input({"08P01", "the text of this statement is reserved for pg_ha_router", "",
                              "Begin the statement with another comment."});
-    }
     // A server would close the connection without a message, and the request would seem worth a second attempt.
-    if (is_too_long_for_server(piece)) {
-        core_.counters.refused["invalid_input"]++;
-        return end_now(Error{"08P01", "invalid message length", "",
+    if (is_too_long_for_server(piece))
+        return reject_input({"08P01", "invalid message length", "",
                              "PostgreSQL accepts less than 1 GB for a statement with all its parameters."});
-    }
     if (core_.is_between_transactions() && (split_ || is_leaving_ || is_behind()) && begins_request(piece) &&
         core_.may_interpose()) {
-        core_.detach();
+        core_.enter(State::detached);
         if (split_)
             core_.enter(State::routing);
     }
     const bool forwards = core_.is(State::forwarding);
-    const bool is_sent = forwards && !conversation.is_skipping() && (piece.first || !skips_message_);
+    const bool is_sent = forwards && !conversation_.is_skipping() && (piece.first || !skips_message_);
     skips_message_ = !is_sent;
     if (is_sent && piece.whole())
         core_.main().send(piece.bytes);
     else if (is_sent)
         core_.main().to_server += piece.bytes;
     if (is_unnamed_parse(piece))
-        core_.counters.unnamed_statements++;
-    conversation.from_client(piece, is_sent, core_.to_client);
-    if (!forwards && !conversation.requests().is_tracked())
+        core_.counters().unnamed_statements++;
+    conversation_.from_client(piece, is_sent);
+    if (!forwards && !conversation_.requests().is_tracked())
         core_.end("protocol", std::nullopt);
+}
+
+void Session::reject_input(const Error &error) {
+    core_.counters().refused["invalid_input"]++;
+    end_now(error);
 }
 
 bool Session::takes_client_data() const {
     if (!early_input_.empty())
         return false;
-    const Requests &requests = core_.conversation.requests();
-    if (core_.is(State::forwarding) || core_.conversation.is_skipping())
+    const Requests &requests = conversation_.requests();
+    if (core_.is(State::forwarding) || conversation_.is_skipping())
         return requests.queue().size() < Requests::count_max;
     return requests.kept_bytes() < unsent_bytes_max;
 }
 
 void Session::client_closed() {
-    client_ = ClientEnd::closed;
+    core_.note_disconnect();
     advance();
 }
 
@@ -137,18 +133,18 @@ std::optional<Place> Session::cancel() {
 }
 
 bool Session::has_unfinished_request() const {
-    return core_.is(State::forwarding) && core_.conversation.has_unfinished_request() && core_.main().is_ready() &&
-           core_.may_interpose() && !client_has_terminated();
+    return core_.is(State::forwarding) && conversation_.has_unfinished_request() && core_.main().is_ready() &&
+           core_.may_interpose() && !core_.client_has_terminated();
 }
 
 void Session::end_unfinished_request() {
     if (!has_unfinished_request())
         return;
     if (!is_injected(InjectedBug::statements_not_noted))
-        core_.main().note_answered(core_.conversation.state);
+        core_.main().note_answered(conversation_.state());
     core_.main().probe();
-    core_.conversation.end_unfinished_request();
-    core_.detach();
+    conversation_.end_unfinished_request();
+    core_.enter(State::detached);
 }
 
 // ---- getting a backend ----
@@ -173,7 +169,7 @@ void Session::log_in(Place place, Backend &backend, const Channel &channel) {
     const bool is_main = place == core_.main_place();
     const bool is_reader = split_ && !is_main;
     const routing::Resume resume = recovery_.resume_request(is_main);
-    backend = core_.identity.log_in(channel, core_.has_logged_in() && !is_reader ? &resume : nullptr, is_reader);
+    backend = core_.identity().log_in(channel, core_.has_logged_in() && !is_reader ? &resume : nullptr, is_reader);
     core_.hold(place, backend);
     if (is_reader)
         split_->note_new_reader();
@@ -203,8 +199,8 @@ void Session::keys_derived(Place place) {
 }
 
 void Session::take_refusal(const Error &error) {
-    core_.last_refusal = error;
-    if (!core_.identity.is_pooled() || !pool_client_.survives(error, false))
+    core_.note_refusal(error);
+    if (!core_.identity().is_pooled() || !pool_client_.survives(error, false))
         time_out(error, "resume_failed");
 }
 
@@ -216,11 +212,11 @@ void Session::from_server(Place place, std::string_view bytes) {
         const std::optional<Piece> piece = backend.frames.next(bytes);
         if (!piece)
             break;
-        const Backend::Event event = backend.receive(*piece, core_.to_client);
+        const Backend::Event event = backend.receive(*piece, conversation_.to_client());
         if (core_.has_ended())
             backend.log_out();
         else if (event == Backend::Event::plan_reused)
-            core_.counters.plans_reused++;
+            core_.counters().plans_reused++;
         else if (place == core_.main_place())
             main_event(event, *piece);
         else if (event == Backend::Event::failed || event == Backend::Event::unavailable ||
@@ -249,7 +245,7 @@ void Session::main_event(Backend::Event event, const Piece &piece) {
             return recovery_.resolve(outcome);
         // The settings that a later backend reports are those that it was given.
         if (!core_.has_logged_in() || !piece.body().starts_with(routing::Settings::kind))
-            core_.conversation.take_report(piece.body());
+            conversation_.take_report(piece.body());
         return;
     case Backend::Event::logged_in:
         return main_logged_in();
@@ -277,9 +273,8 @@ void Session::main_event(Backend::Event event, const Piece &piece) {
 }
 
 void Session::main_piece(const Piece &piece) {
-    Conversation &conversation = core_.conversation;
     // A transaction that idles after its replay may report a lock, which counts toward the next answer.
-    if (piece.type == routing::message_type && core_.is_detached() && core_.main().in_transaction())
+    if (piece.type == routing::message_type && core_.is(State::detached) && core_.main().in_transaction())
         begin_forwarding();
     const bool forwards = core_.is(State::forwarding);
     const bool ends_session = piece.type == 'E' && piece.whole() && is_fatal(piece.body());
@@ -290,8 +285,8 @@ void Session::main_piece(const Piece &piece) {
     if (!forwards) {
         if (ends_session)
             core_.end(read_error(piece.body()));
-        else if (piece.type == 'A' && piece.whole() && !conversation.client_is_inside_message())
-            core_.to_client += piece.bytes;
+        else if (piece.type == 'A' && piece.whole() && !conversation_.client_is_inside_message())
+            conversation_.to_client() += piece.bytes;
         else if (replayer_.is_running())
             recovery_.give_up_replay(replayer_.take_answer(piece));
         skips_message_ = skips_message_ && !core_.is(State::forwarding);
@@ -299,12 +294,12 @@ void Session::main_piece(const Piece &piece) {
     }
     // A ping must not tell the client that it still has its transaction's locks.
     if (core_.main().may_hide_lost_locks() && core_.has_request() && answers_ping(piece, core_.first_request())) {
-        core_.counters.sessions_ended[routing::text_of(routing::Pin::transaction_locks).code]++;
+        core_.counters().sessions_ended[routing::text_of(routing::Pin::transaction_locks).code]++;
         return end_now(std::nullopt);
     }
-    conversation.from_server(piece, core_.to_client);
+    conversation_.from_server(piece);
     if (ends_session) {
-        conversation.flush(core_.to_client);
+        conversation_.flush();
         core_.main().log_out();
         core_.end(std::nullopt);
     } else if (piece.type == 'Z') {
@@ -313,20 +308,20 @@ void Session::main_piece(const Piece &piece) {
         recovery_.note_answer(core_.main_place());
         if (split_)
             split_->note_primary_answer();
-    } else if (conversation.is_answered_so_far()) {
+    } else if (conversation_.is_answered_so_far()) {
         recovery_.note_answer(core_.main_place());
     }
 }
 
 void Session::main_logged_in() {
     recovery_.backend_logged_in();
-    core_.last_refusal.reset();
-    const bool has_moved = !core_.identity.is_pooled() || pool_client_.note_server();
+    core_.note_acceptance();
+    const bool has_moved = !core_.identity().is_pooled() || pool_client_.note_server();
     if (!core_.has_logged_in())
         return login_.backend_logged_in();
     if (core_.has_ended())
         return;
-    core_.counters.sessions_moved += has_moved ? 1 : 0;
+    core_.counters().sessions_moved += has_moved ? 1 : 0;
     core_.take_announcements();
 }
 
@@ -336,8 +331,8 @@ void Session::main_failed(const Piece &piece) {
     const Backend &backend = core_.main();
     const Error error = backend.error();
     const std::string &code = error.sqlstate;
-    if (core_.identity.is_pooled() && pool_client_.survives(error, backend.is_logged_in())) {
-        core_.last_refusal = error;
+    if (core_.identity().is_pooled() && pool_client_.survives(error, backend.is_logged_in())) {
+        core_.note_refusal(error);
         return lose_main(Loss::closed, routing::Unavailable{true, piece.type == 'E' && is_fatal(piece.body())});
     }
     const bool is_of_server =
@@ -345,7 +340,7 @@ void Session::main_failed(const Piece &piece) {
     // A session that moves also waits for the backend that it has left to free its connection slot, and for a router
     // key to be corrected.
     if (is_of_server || (core_.has_logged_in() && (!backend.is_welcomed() || is_transient(code)))) {
-        core_.last_refusal = error;
+        core_.note_refusal(error);
         lose_main(Loss::closed);
     } else if (!core_.has_logged_in()) {
         login_.backend_refused(piece);
@@ -374,7 +369,7 @@ void Session::server_lost(Place place, Loss loss) {
 
 void Session::lose_main(Loss loss, std::optional<routing::Unavailable> announced) {
     if (core_.has_logged_in()) {
-        recovery_.lose_main(loss, announced, client_has_terminated());
+        recovery_.lose_main(loss, announced);
     } else {
         core_.close_main();
         login_.backend_lost();
@@ -389,19 +384,17 @@ void Session::advance() {
     if (is_leaving_)
         change_to_successor();
     if (core_.is_for_reader())
-        split_->route(!takes_client_data(), client_has_terminated());
+        split_->route(!takes_client_data());
     if (core_.is(State::replaying))
         recovery_.give_up_replay(replayer_.start());
-    if (core_.is_detached())
-        core_.detach();
-    if (core_.is(State::attaching))
+    if (core_.is_attaching())
         send_to_main();
     // A client that is not even authenticated must not cost the pool a backend.
     const bool checks_login = login_.repeated_admission() && core_.main().is_logged_in() && !core_.main().is_ready();
-    const bool server_has_all = !core_.has_request() || (core_.is(State::forwarding) && client_ == ClientEnd::closed);
-    if (client_has_terminated() && server_has_all && !checks_login)
+    const bool server_has_all = !core_.has_request() || (core_.is(State::forwarding) && core_.client_has_closed());
+    if (core_.client_has_terminated() && server_has_all && !checks_login)
         core_.end(std::nullopt);
-    if (pending_end_ && core_.is_at_rest() && !core_.conversation.may_hold_session_locks() && !checks_login)
+    if (pending_end_ && core_.is_at_rest() && !conversation_.may_hold_session_locks() && !checks_login)
         core_.end(*pending_end_);
     if (core_.has_ended())
         return replayer_.discard();
@@ -413,8 +406,8 @@ void Session::advance() {
     // The server lists the pins that only the router knows.
     if (const routing::Pin own = core_.pin_of_router();
         own != core_.main().listed_pin() && core_.is_between_transactions() && core_.may_interpose() &&
-        !core_.client_frames.inside_message() && core_.attach(core_.main(), core_.conversation.state, {.pin = own}))
-        core_.detach();
+        !conversation_.client_sends_message() && core_.attach(core_.main(), conversation_.state(), {.pin = own}))
+        core_.enter(State::detached);
 }
 
 void Session::send_to_main() {
@@ -423,25 +416,21 @@ void Session::send_to_main() {
         return;
     if (!core_.in_transaction() && (is_leaving_ || is_behind()))
         return;
-    if (core_.attach(backend, core_.conversation.state,
+    if (core_.attach(backend, conversation_.state(),
                      {.needs_unnamed = !replaces_unnamed_statement(core_.first_request()),
                       .begins_block = recovery_.has_lost_transaction(),
                       .pin = core_.pin_of_router(),
-                      .pipelines = core_.identity.is_pooled()}))
+                      .pipelines = core_.identity().is_pooled()}))
         return;
     begin_forwarding();
 }
 
 void Session::begin_forwarding() {
     Backend &backend = core_.main();
-    invariant(backend.was_attached_to(core_.identity.cancel_key()), "a backend serves only the attached session");
-    // Such a backend does not report sequences, so their values would become outdated.
-    if (!backend.takes_attach())
-        core_.conversation.state.sequences.clear();
     core_.enter(State::forwarding);
     skips_message_ = false;
-    core_.conversation.resend(backend);
-    if (client_has_terminated() && !core_.client_frames.inside_message())
+    conversation_.resend(backend);
+    if (core_.client_has_terminated() && !conversation_.client_sends_message())
         backend.pass_terminate();
 }
 
@@ -451,7 +440,7 @@ void Session::leave_server() {
     if (split_)
         split_->leave_reader();
     else
-        is_leaving_ = core_.main().is_logged_in() && core_.can_move() && !core_.identity.is_pooled();
+        is_leaving_ = core_.main().is_logged_in() && core_.can_move() && !core_.identity().is_pooled();
 }
 
 void Session::stay() {
@@ -464,13 +453,12 @@ void Session::stay() {
 
 void Session::change_to_successor() {
     const Backend &successor = core_.second();
-    const SessionState &state = core_.conversation.state;
+    const SessionState &state = conversation_.state();
     if (!core_.can_move() || !core_.main().is_logged_in() || core_.has_ended())
         return stay();
     const bool main_is_busy =
-        core_.is(State::forwarding) && (core_.conversation.is_busy() || core_.client_frames.inside_message());
-    if (!successor.is_ready() || core_.in_transaction() || main_is_busy ||
-        core_.conversation.client_is_inside_message())
+        core_.is(State::forwarding) && (conversation_.is_busy() || conversation_.client_sends_message());
+    if (!successor.is_ready() || core_.in_transaction() || main_is_busy || conversation_.client_is_inside_message())
         return;
     if (!successor.takes_attach() && !successor.has_settings_of(state))
         return stay();
@@ -480,7 +468,7 @@ void Session::change_to_successor() {
     is_leaving_ = false;
     core_.close_main();
     core_.change_to_second();
-    core_.counters.sessions_moved++;
+    core_.counters().sessions_moved++;
     if (successor.has_settings_of(state))
         core_.take_announcements();
 }
@@ -508,7 +496,7 @@ bool Session::is_behind() const {
 std::optional<Place> Session::waits_for_wal() const {
     if (split_)
         return split_->waits_for_wal() ? std::optional(core_.second_place()) : std::nullopt;
-    const bool waits = core_.is(State::attaching) && !core_.in_transaction() && is_behind();
+    const bool waits = core_.is_attaching() && !core_.in_transaction() && is_behind();
     return waits ? std::optional(core_.main_place()) : std::nullopt;
 }
 
@@ -522,7 +510,7 @@ void Session::stop_waiting_for_wal() {
         return;
     if (split_)
         split_->stop_waiting_for_wal();
-    else if (!core_.identity.is_pooled())
+    else if (!core_.identity().is_pooled())
         leave_server();
     else if (core_.can_move() && core_.reason_to_keep() == nullptr)
         core_.close_main();
@@ -547,7 +535,7 @@ void Session::check_replays(bool has_timed_out) {
 // ---- ending ----
 
 bool Session::is_waiting() const {
-    if (core_.is(State::forwarding) || core_.has_ended() || core_.identity.authentication().awaits_client() ||
+    if (core_.is(State::forwarding) || core_.has_ended() || core_.identity().authentication().awaits_client() ||
         replayer_.is_running())
         return false;
     // A read that only lacks the primary's answer is like any other request that a server has.
@@ -560,11 +548,11 @@ void Session::time_out(const Error &error, const char *reason) {
 }
 
 std::uint32_t Session::idle_timeout_ms() const {
-    const Conversation &conversation = core_.conversation;
-    if (conversation.is_busy() || !core_.has_logged_in() || core_.has_ended() || !conversation.requests().is_tracked())
+    if (conversation_.is_busy() || !core_.has_logged_in() || core_.has_ended() ||
+        !conversation_.requests().is_tracked())
         return 0;
     const bool is_on_reader = core_.is(State::reading) && core_.second().is_logged_in();
-    const routing::Mobility &limits = is_on_reader ? core_.second().reports().mobility : conversation.mobility;
+    const routing::Mobility &limits = is_on_reader ? core_.second().reports().mobility : conversation_.mobility();
     return core_.in_transaction() ? limits.idle_in_transaction_timeout_ms : limits.idle_timeout_ms;
 }
 
@@ -579,7 +567,7 @@ void Session::end_between_transactions(const Error &error) {
 }
 
 void Session::end_now(const std::optional<Error> &error) {
-    const Requests &requests = core_.conversation.requests();
+    const Requests &requests = conversation_.requests();
     const bool has_run = core_.has_request() && std::ranges::any_of(requests.queue(), [](const Request &each) {
                              return each.runs || each.simple || each.closed;
                          });
@@ -594,8 +582,8 @@ void Session::abort() {
         core_.backend(place).close();
         core_.backend(place).to_server.clear();
     }
-    core_.to_client.clear();
-    core_.counters.sessions_ended["internal_error"]++;
+    conversation_.to_client().clear();
+    core_.counters().sessions_ended["internal_error"]++;
     end_now(std::nullopt);
 }
 

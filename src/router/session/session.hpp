@@ -27,14 +27,13 @@ public:
 
     // ---- the client ----
 
-    std::string &to_client() { return core_.to_client; }
+    std::string &to_client() { return conversation_.to_client(); }
     SessionCore::Answered take_answered() { return core_.take_answered(); }
     void from_client(std::string_view bytes);
     [[nodiscard]] bool takes_client_data() const;
 
     // The session ends once a server has the requests that the client has sent.
     void client_closed();
-    [[nodiscard]] bool client_has_terminated() const { return client_ != ClientEnd::none; }
 
     // Cancels a request that waits in the router. For any other, returns the place whose server must cancel it.
     std::optional<Place> cancel();
@@ -117,9 +116,8 @@ public:
 private:
     friend std::unique_ptr<Session> import_session(std::string_view bytes, Counters &counters);
 
-    enum class ClientEnd { none, terminated, closed };
-
     void client_piece(const Piece &piece);
+    void reject_input(const Error &error);
     void main_event(Backend::Event event, const Piece &piece);
     void main_piece(const Piece &piece);
     void main_logged_in();
@@ -133,6 +131,7 @@ private:
     [[nodiscard]] bool is_behind() const;
 
     SessionCore core_;
+    Conversation &conversation_ = core_.conversation();
     ClientLogin login_{core_};
     Replayer replayer_{core_};
     Recovery recovery_{core_, replayer_};
@@ -140,7 +139,6 @@ private:
     std::unique_ptr<Split> split_;
 
     std::string early_input_; // what the client has sent during the login without being asked
-    ClientEnd client_ = ClientEnd::none;
     std::unique_ptr<Error> pending_end_;
     bool is_leaving_ = false;
     bool server_cancels_ = false;

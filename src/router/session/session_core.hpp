@@ -8,7 +8,6 @@
 #include "counters.hpp"
 #include "identity.hpp"
 #include "router/protocol/invariant.hpp"
-#include "state.hpp"
 
 #include <array>
 #include <utility>
@@ -19,40 +18,74 @@ namespace pg_ha::router {
 // split port, or the successor of a main backend that the session is about to leave.
 using Place = std::size_t;
 
+// SessionCore::may_enter() has the changes between these states. docs/architecture.md has a diagram.
+enum class State : std::uint8_t {
+    logging_in,
+
+    // No backend gets the client's messages as they come. The session has no request, or no backend for its request,
+    // or a backend that still lacks the session's state or WAL.
+    detached,
+
+    // The main backend has all unanswered requests, and gets the client's further messages as they come.
+    forwarding,
+
+    // On the split port: a transaction begins whose backend is yet to be chosen, or it runs on the standby.
+    routing,
+    reading,
+
+    // A backend was lost with unanswered requests. The next one must find out whether they have committed.
+    resolving,
+
+    // The open transaction has lost its backend, and runs again on the next one.
+    replaying,
+
+    ended,
+};
+
+// The data of State::resolving.
+struct Unresolved {
+    std::uint64_t first_request;
+    routing::Position search_from;
+    std::string answer_key;
+};
+
+// A client has left if it disconnected after a Terminate message, and has given up if it disconnected without one.
+enum class ClientEnd : std::uint8_t { none, terminated, left, gave_up };
+
 class SessionCore {
 public:
-    SessionCore(const StartupPacket &startup, SessionOptions options, Counters &all_counters);
+    SessionCore(const StartupPacket &startup, SessionOptions options, Counters &counters);
     SessionCore(const SessionCore &) = delete;
     SessionCore &operator=(const SessionCore &) = delete;
 
-    Identity identity;
-    Counters &counters;
-    Conversation conversation;
-    Framer client_frames;
-    std::string to_client;
-
-    // The last refusal of a server since the session began to wait. After a failed login, it is the client's error.
-    std::optional<Error> last_refusal;
-
-    [[nodiscard]] const SessionOptions &options() const { return identity.options(); }
+    [[nodiscard]] const Identity &identity() const { return identity_; }
+    [[nodiscard]] const SessionOptions &options() const { return identity_.options(); }
+    [[nodiscard]] const Conversation &conversation() const { return conversation_; }
+    Conversation &conversation() { return conversation_; }
+    Counters &counters() { return counters_; }
 
     // ---- the state ----
 
-    // The only function that changes the state. It throws BrokenInvariant for a change that may_change() refuses.
+    // The only function that changes the state. It throws BrokenInvariant unless the state's preconditions hold.
     void enter(State next);
-
-    // Enters idle, waiting or attaching, whichever describes the session now.
-    void detach();
+    void finish_login(LoginResult result);
 
     [[nodiscard]] bool is(State state) const { return state_ == state; }
-    [[nodiscard]] bool is_detached() const { return state_ >= State::idle && state_ <= State::attaching; }
+    [[nodiscard]] bool is_attaching() const { return is(State::detached) && has_request() && main().is_logged_in(); }
     [[nodiscard]] bool is_for_reader() const { return is(State::routing) || is(State::reading); }
     [[nodiscard]] bool has_ended() const { return is(State::ended); }
     [[nodiscard]] bool has_logged_in() const { return has_logged_in_; }
+    [[nodiscard]] const std::optional<Unresolved> &unresolved() const { return unresolved_; }
 
     // The second form counts the session under a reason of the metrics.
     void end(const std::optional<Error> &error);
     void end(const char *reason, const std::optional<Error> &error);
+
+    void note_terminate() { client_end_ = ClientEnd::terminated; }
+    void note_disconnect() { client_end_ = client_has_terminated() ? ClientEnd::left : ClientEnd::gave_up; }
+    [[nodiscard]] ClientEnd client_end() const { return client_end_; }
+    [[nodiscard]] bool client_has_terminated() const { return client_end_ != ClientEnd::none; }
+    [[nodiscard]] bool client_has_closed() const { return client_end_ >= ClientEnd::left; }
 
     // ---- the backends ----
 
@@ -87,22 +120,28 @@ public:
     [[nodiscard]] const char *reason_to_keep() const;
 
     // The next main backend ends this one, if it runs on the same server.
-    routing::ConnectionId previous_backend;
+    [[nodiscard]] const routing::ConnectionId &previous_backend() const { return previous_backend_; }
+    void inherit_backend(const routing::ConnectionId &id) { previous_backend_ = id; }
+
+    // The last refusal of a server since the session began to wait. After a failed login, it is the client's error.
+    [[nodiscard]] const std::optional<Error> &last_refusal() const { return last_refusal_; }
+    void note_refusal(const Error &error) { last_refusal_ = error; }
+    void note_acceptance() { last_refusal_.reset(); }
 
     // Returns true once after the session has closed a main backend that had logged in.
     bool take_lost_backend() { return std::exchange(has_lost_backend_, false); }
 
     // ---- the conversation ----
 
-    [[nodiscard]] const Request &first_request() const { return conversation.requests().queue().front(); }
-    [[nodiscard]] bool has_request() const { return conversation.is_busy() && !conversation.is_skipping(); }
-    [[nodiscard]] bool in_transaction() const { return conversation.in_transaction(); }
-    [[nodiscard]] bool is_between_transactions() const { return !conversation.is_busy() && !in_transaction(); }
-    [[nodiscard]] bool is_at_rest() const { return is_between_transactions() && conversation.requests().is_tracked(); }
+    [[nodiscard]] const Request &first_request() const { return conversation_.requests().queue().front(); }
+    [[nodiscard]] bool has_request() const { return conversation_.is_busy() && !conversation_.is_skipping(); }
+    [[nodiscard]] bool in_transaction() const { return conversation_.in_transaction(); }
+    [[nodiscard]] bool is_between_transactions() const { return !conversation_.is_busy() && !in_transaction(); }
+    [[nodiscard]] bool is_at_rest() const { return is_between_transactions() && conversation_.requests().is_tracked(); }
 
     // True if the router can tell the answer to a request of its own from those to the client's.
     [[nodiscard]] bool may_interpose() const {
-        return conversation.requests().is_tracked() && !conversation.requests().may_get_spare_ready();
+        return conversation_.requests().is_tracked() && !conversation_.requests().may_get_spare_ready();
     }
 
     // The client has received this backend's ReadyForQuery.
@@ -132,7 +171,16 @@ public:
     [[nodiscard]] const routing::Position &required() const { return required_; }
 
 private:
+    [[nodiscard]] bool may_enter(State next) const;
+
+    Identity identity_;
+    Counters &counters_;
+    Conversation conversation_;
     State state_ = State::logging_in;
+    std::optional<Unresolved> unresolved_;
+    ClientEnd client_end_ = ClientEnd::none;
+    std::optional<Error> last_refusal_;
+    routing::ConnectionId previous_backend_;
     bool has_logged_in_ = false;
     bool is_replication_;
     bool has_lost_backend_ = false;

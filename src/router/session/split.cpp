@@ -64,19 +64,20 @@ void Split::stop_waiting_for_wal() {
 }
 
 bool Split::transaction_needs_reader() const {
-    return core_.in_transaction() && conversation_.transcript.is_of_standby() && conversation_.transcript.is_at_risk();
+    return core_.in_transaction() && conversation_.transcript().is_of_standby() &&
+           conversation_.transcript().is_at_risk();
 }
 
 // ---- choosing the backend ----
 
 // Returns why the first request goes straight to the primary, or null.
-const char *Split::obstacle_to_reading(bool client_has_terminated) {
+const char *Split::obstacle_to_reading() {
     // The retry of a transaction that could not be replayed goes straight to the primary.
     if (recovery_.take_failed_read())
         remember_as_declined();
-    const Statements &statements = conversation_.state.statements;
+    const Statements &statements = conversation_.state().statements;
     if (!core_.can_move() || conversation_.requests().queue().size() > 1 || !core_.first_request().closed ||
-        client_has_terminated)
+        core_.client_has_terminated())
         return "skipped";
     // The primary would never get a statement that the reader prepares and the router cannot keep.
     if (statements.bytes() > Statements::bytes_max - Requests::kept_bytes_max)
@@ -95,11 +96,11 @@ const char *Split::obstacle_to_reading(bool client_has_terminated) {
     return core_.second().is_ready() ? nullptr : "unavailable";
 }
 
-void Split::route(bool is_held_up, bool client_has_terminated) {
+void Split::route(bool is_held_up) {
     if (!core_.has_request())
         return;
     if (core_.is(State::routing)) {
-        if (const char *obstacle = obstacle_to_reading(client_has_terminated))
+        if (const char *obstacle = obstacle_to_reading())
             return return_to_primary(obstacle);
         core_.enter(State::reading);
         block_ = {};
@@ -107,9 +108,9 @@ void Split::route(bool is_held_up, bool client_has_terminated) {
     if (!core_.second().is_logged_in())
         return return_to_primary("failed");
     if (read_.stage == Read::Stage::unstarted) {
-        const auto shape = [this] { return shape_of(core_.first_request(), conversation_.state.statements); };
+        const auto shape = [this] { return shape_of(core_.first_request(), conversation_.state().statements); };
         // The client may be waiting for a part of the answer.
-        if (!core_.first_request().closed && (is_held_up || client_has_terminated || shape().has_flush))
+        if (!core_.first_request().closed && (is_held_up || core_.client_has_terminated() || shape().has_flush))
             return return_to_primary("skipped");
         if (!core_.first_request().closed)
             return;
@@ -126,7 +127,7 @@ void Split::route(bool is_held_up, bool client_has_terminated) {
 
 bool Split::configurations_match() const {
     const std::uint64_t of_reader = core_.second().reports().mobility.configuration;
-    const std::uint64_t of_primary = conversation_.mobility.configuration;
+    const std::uint64_t of_primary = conversation_.mobility().configuration;
     return of_reader == of_primary || of_reader == 0 || of_primary == 0;
 }
 
@@ -135,9 +136,9 @@ void Split::send_to_reader() {
     Backend &reader = core_.second();
     if (waits_for_wal())
         return;
-    if (core_.attach(reader, conversation_.state,
+    if (core_.attach(reader, conversation_.state(),
                      {.needs_unnamed = !replaces_unnamed_statement(core_.first_request()),
-                      .pipelines = core_.identity.is_pooled() && configurations_match()}))
+                      .pipelines = core_.identity().is_pooled() && configurations_match()}))
         return;
     release(reader.announcements);
     reader.take_refused_statements(); // they stay valid on the primary
@@ -146,17 +147,17 @@ void Split::send_to_reader() {
         return reader.probe(); // for a reload that it has yet to notice
     }
     if (!core_.in_transaction())
-        conversation_.transcript.begin(core_.first_request(), conversation_.state, true);
+        conversation_.transcript().begin(core_.first_request(), conversation_.state(), true);
     read_.stage = Read::Stage::sent;
     reader.send(core_.first_request().bytes);
 }
 
 void Split::return_to_primary(const char *reason) {
-    core_.counters.split_transactions[reason]++;
+    core_.counters().split_transactions[reason]++;
     const bool was_reading = core_.is(State::reading);
     const bool was_sent = reader_is_answering();
     read_ = {};
-    core_.detach();
+    core_.enter(State::detached);
     if (!was_reading)
         return;
     Backend &reader = core_.second();
@@ -202,11 +203,11 @@ bool Split::take_report(std::string_view body) {
     if (routing::decode_message(body, block_)) {
         read_.has_more_statements = false;
         if (block_.keeps_results)
-            conversation_.transcript.require_same_results();
+            conversation_.transcript().require_same_results();
     } else if (body.starts_with(routing::MayDecline::kind)) {
         read_.may_decline = !transaction_needs_reader();
     } else if (body.starts_with(routing::CustomSetting::kind)) {
-        conversation_.state.take_report(body);
+        conversation_.take_report(body);
     } else if (body.starts_with(routing::Mobility::kind) &&
                (core_.second().reports().mobility.pin != routing::Pin::none ||
                 core_.second().reports().mobility.keeps_backend)) {
@@ -265,7 +266,7 @@ void Split::take_piece(const Piece &piece) {
 }
 
 void Split::deliver(const Piece &piece) {
-    conversation_.from_server(piece, core_.to_client);
+    conversation_.from_server(piece);
     if (!conversation_.requests().is_tracked())
         return core_.end("protocol", std::nullopt);
     if (piece.type != 'Z')
@@ -276,8 +277,8 @@ void Split::deliver(const Piece &piece) {
     primary_seems_idle_ = true;
     if (core_.in_transaction())
         return;
-    core_.counters.split_transactions["answered"]++;
-    core_.enter(conversation_.is_busy() ? State::routing : State::idle);
+    core_.counters().split_transactions["answered"]++;
+    core_.enter(conversation_.is_busy() ? State::routing : State::detached);
     if (leaves_reader_)
         drop_reader();
 }

@@ -16,7 +16,7 @@ public:
 
     // Takes the next step in the states `routing` and `reading`. `is_held_up` means that no more of the request will
     // arrive for now.
-    void route(bool is_held_up, bool client_has_terminated);
+    void route(bool is_held_up);
     void return_to_primary(const char *reason);
 
     // ---- the reader, which is the session's backend on a standby ----
@@ -83,7 +83,7 @@ private:
     };
 
     [[nodiscard]] bool is_at(Read::Stage stage) const { return core_.is(State::reading) && read_.stage == stage; }
-    const char *obstacle_to_reading(bool client_has_terminated);
+    const char *obstacle_to_reading();
     [[nodiscard]] bool configurations_match() const;
     void send_to_reader();
     void remember_as_declined();
@@ -92,7 +92,7 @@ private:
     void deliver(const Piece &piece);
 
     SessionCore &core_;
-    Conversation &conversation_ = core_.conversation;
+    Conversation &conversation_ = core_.conversation();
     Recovery &recovery_;
     bool wants_reader_ = false;
     bool leaves_reader_ = false; // after its transaction

@@ -43,7 +43,7 @@ bool Transcript::grow(std::size_t bytes) {
 }
 
 void Transcript::add_to_total(std::size_t bytes) {
-    if (record_ && totals != nullptr && record_->share.add(totals->bytes, bytes) > totals->bytes_max)
+    if (record_ && record_->share.add(totals_.bytes, bytes) > totals_.bytes_max)
         give_up(Obstacle::out_of_memory);
 }
 

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // The open transaction as its client knows it: the session's state before it, its answered requests, and a digest of
-// each answer. A Replay repeats it on another backend. A transcript that lacks anything must say so, by an obstacle.
+// each answer. The Replayer repeats it on another backend. A transcript that lacks anything must say so, by an
+// obstacle.
 #pragma once
 
 #include "answer_digest.hpp"
@@ -10,6 +11,7 @@
 #include "router/pool/session_state.hpp"
 
 #include <memory>
+#include <utility>
 #include <vector>
 
 namespace pg_ha::router {
@@ -31,8 +33,7 @@ public:
         bool follows_keys = false;
     };
 
-    // Null means no limit beyond bytes_max.
-    ReplayTotals *totals = nullptr;
+    explicit Transcript(ReplayTotals &totals) : totals_(totals) {}
 
     // Before the answer to a request outside a transaction block.
     void begin(const Request &request, const SessionState &state, bool on_standby);
@@ -114,6 +115,7 @@ private:
     // Gives up and returns false if that is too much.
     bool grow(std::size_t bytes);
 
+    ReplayTotals &totals_;
     std::unique_ptr<Record> record_;
     Obstacle obstacle_ = Obstacle::none;
     bool is_obstacle_new_ = false;

@@ -305,8 +305,8 @@ TEST_F(SessionScene, ASessionThatRelease1_3HasExportedIsImported) {
     report(routing::SequenceValue{9, true, 4, 9});
     report(routing::CustomSetting{"app.tenant"});
     ask(parse("s", "WRITE 1") + message('S'));
-    const SessionState &state = imported->core().conversation.state;
-    const SessionState &expected = session.core().conversation.state;
+    const SessionState &state = imported->core().conversation().state();
+    const SessionState &expected = session.core().conversation().state();
     EXPECT_EQ(state.custom_settings, expected.custom_settings);
     EXPECT_EQ(state.encoded_sequences(), expected.encoded_sequences());
     EXPECT_EQ(state.statements.named().at("s").message, expected.statements.named().at("s").message);
@@ -330,7 +330,7 @@ TEST_F(SessionScene, TheRouterEndsARequestThatHasOnlyPrepared) {
     ASSERT_EQ(ask(parse("", "WRITE 1") + message('H')), "1");
     session.end_unfinished_request();
     EXPECT_EQ(settle(), "");
-    EXPECT_TRUE(session.core().is(State::idle));
+    EXPECT_TRUE(session.core().is(State::detached) && !session.core().has_request());
     crash(false);
     EXPECT_EQ(ask(run("") + message('S')), "2CZ");
 }
@@ -339,7 +339,7 @@ TEST_F(SessionScene, AfterAnErrorInThatRequestItSkipsUpToTheClientsSync) {
     ask(parse("s", "WRITE 1") + message('S'));
     ASSERT_EQ(ask(parse("s", "WRITE 3") + message('H')), "E(42P05)");
     session.end_unfinished_request();
-    EXPECT_TRUE(session.core().is(State::idle));
+    EXPECT_TRUE(session.core().is(State::detached) && !session.core().has_request());
     EXPECT_EQ(ask(run("s") + message('S')), "Z");
     EXPECT_TRUE(database.wal.empty());
     EXPECT_EQ(ask(run("s") + message('S')), "2CZ");
@@ -369,14 +369,17 @@ TEST_F(SessionScene, AStatementThatWasPreparedWithoutSyncWaitsForALaterCommit) {
     EXPECT_EQ(settle(), "2CZ");
 }
 
-TEST(SessionStates, AChangeOutsideTheTableIsRefused) {
+TEST(SessionStates, AChangeWithoutItsPreconditionsIsRefused) {
     Counters counters;
     SessionCore core(startup_of_app(), {}, counters);
     EXPECT_THROW(core.enter(State::replaying), BrokenInvariant);
+    EXPECT_THROW(core.enter(State::detached), BrokenInvariant) << "it has not logged in";
+    core.finish_login({});
     EXPECT_THROW(core.enter(State::forwarding), BrokenInvariant) << "it has no backend";
-    core.enter(State::idle);
+    EXPECT_THROW(core.enter(State::replaying), BrokenInvariant) << "it has no transaction";
+    EXPECT_THROW(core.enter(State::routing), BrokenInvariant) << "it is not on the split port";
     core.enter(State::ended);
-    EXPECT_THROW(core.enter(State::idle), BrokenInvariant);
+    EXPECT_THROW(core.enter(State::detached), BrokenInvariant);
 }
 
 TEST_F(SessionScene, AReadWaitsUntilTheServerHasReplayedTheRequiredCommit) {
