@@ -270,11 +270,12 @@ void Borrower::log_in(Place place, PooledBackend &backend) {
     }
 }
 
-void Borrower::note_dial(Place place, const std::string &failure) {
-    dial_failure_ = failure;
-    if (!failure.empty())
-        close(place);
-    if (!failure.empty() && place != core_.main_place())
+void Borrower::take_dialed(Place place, const Dialer::Result &result) {
+    dial_failure_ = result.failure;
+    if (result.stream)
+        return session_.log_in(place, link(place)->backend, result.channel);
+    close(place);
+    if (place != core_.main_place())
         back_off();
 }
 

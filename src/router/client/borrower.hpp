@@ -38,7 +38,7 @@ public:
     // Before a request on the split port.
     void take_idle_reader();
 
-    void note_dial(Place place, const std::string &failure);
+    void take_dialed(Place place, const Dialer::Result &result);
     void follow_topology();
 
     // The server of the read port, or the standby of the split port. Null if there is none that the session could

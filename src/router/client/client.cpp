@@ -48,7 +48,7 @@ Stream::Handlers Client::stream_handlers() {
     };
     const auto drained = [this] {
         if (relay_)
-            relay_->client_drained();
+            relay_->drained();
     };
     return {received, [this](const std::string &) { relay_ ? relay_->client_closed() : end(); }, drained};
 }
@@ -281,7 +281,7 @@ void Client::end() {
     std::exchange(ended_, nullptr)();
 }
 
-void Client::forget_cancel_key() {
+Client::~Client() {
     if (!relay_)
         return;
     const auto entry = context_.by_cancel_key.find(relay_->core().identity().cancel_key());

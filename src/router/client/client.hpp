@@ -46,7 +46,7 @@ public:
     Client(ClientContext &context, std::shared_ptr<Stream> socket, std::function<void()> ended);
     Client(const Client &) = delete;
     Client &operator=(const Client &) = delete;
-    ~Client() { forget_cancel_key(); }
+    ~Client();
 
     // One of these two follows the construction. A client with a refusal may only cancel.
     void expect_startup(Port port, std::optional<Refusal> refusal);
@@ -76,7 +76,6 @@ private:
     void cancel(const StartupPacket &packet);
     void refuse(const char *reason, const std::optional<Error> &error, std::string_view parameters = {});
     void end();
-    void forget_cancel_key();
 
     ClientContext &context_;
     Address peer_;

@@ -40,17 +40,17 @@ void Link::flush() {
 void Link::dialed(Dialer::Result result) {
     dialer_.reset();
     if (!result.stream)
-        return holder_->link_not_connected(*this, result.failure);
-    stream_.reset(std::move(result.stream));
+        return holder_->link_dialed(*this, result);
+    stream_.reset(result.stream);
     stream_->start({.received = [this](std::string_view bytes) { received(bytes); },
                     .closed = [this](const std::string &) { closed(); },
                     .drained =
                         [this] {
                             if (holder_ != nullptr)
-                                holder_->link_drained();
+                                holder_->drained();
                         }});
     result.channel.cluster = cluster_.topology().cluster();
-    holder_->link_connected(*this, result.channel);
+    holder_->link_dialed(*this, result);
 }
 
 void Link::received(std::string_view bytes) {

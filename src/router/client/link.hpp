@@ -16,11 +16,10 @@ public:
     // Each of these calls may destroy the link.
     class Holder {
     public:
-        virtual void link_connected(Link &link, const Channel &channel) = 0;
-        virtual void link_not_connected(Link &link, const std::string &reason) = 0;
+        virtual void link_dialed(Link &link, const Dialer::Result &result) = 0;
         virtual void link_received(Link &link, std::string_view bytes) = 0;
         virtual void link_closed(Link &link, bool in_order) = 0;
-        virtual void link_drained() = 0;
+        virtual void drained() = 0;
         virtual void link_has_keys(Link &link) = 0;
 
     protected:

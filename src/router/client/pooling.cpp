@@ -54,18 +54,13 @@ std::uint64_t Pooling::new_cancel_key() {
 
 void Pooling::change_pin(const PoolName &name, std::uint64_t from, std::uint64_t to) {
     if (to != 0)
-        pinned_clients_[{name, to}]++;
-    if (from == 0)
-        return;
-    const auto former = pinned_clients_.find({name, from});
-    former->second--;
-    if (former->second == 0)
-        pinned_clients_.erase(former);
+        pinned_clients_.emplace(name, to);
+    if (from != 0)
+        pinned_clients_.erase(pinned_clients_.find({name, from}));
 }
 
 std::uint32_t Pooling::pinned_clients(const PoolName &name, std::uint64_t server_start) const {
-    const auto found = pinned_clients_.find({name, server_start});
-    return found != pinned_clients_.end() ? found->second : 0;
+    return static_cast<std::uint32_t>(pinned_clients_.count({name, server_start}));
 }
 
 // ---- admissions ----

@@ -91,7 +91,7 @@ private:
     std::map<Digest, std::map<std::pair<std::uint64_t, std::uint32_t>, Error>> refusals_;
 
     // By the pool and the server's start, because a client forgets its server while the router knows no primary.
-    std::map<std::pair<PoolName, std::uint64_t>, std::uint32_t> pinned_clients_;
+    std::multiset<std::pair<PoolName, std::uint64_t>> pinned_clients_;
 
     std::set<std::string> paused_;
     std::map<PoolName, WorkHistory> work_;

@@ -61,15 +61,8 @@ void Relay::cancel_for_server() {
 
 // ---- the servers' events ----
 
-void Relay::link_connected(Link &link, const Channel &channel) {
-    run([&] {
-        borrower_.note_dial(place_of(link), "");
-        session_->log_in(place_of(link), link.backend, channel);
-    });
-}
-
-void Relay::link_not_connected(Link &link, const std::string &reason) {
-    run([&] { borrower_.note_dial(place_of(link), reason); });
+void Relay::link_dialed(Link &link, const Dialer::Result &result) {
+    run([&] { borrower_.take_dialed(place_of(link), result); });
 }
 
 void Relay::link_received(Link &link, std::string_view bytes) {

@@ -23,7 +23,7 @@ public:
     ~Relay() { session_->end_now(std::nullopt); }
 
     void from_client(std::string_view bytes);
-    void client_drained() {
+    void drained() override {
         run([] {});
     }
 
@@ -66,13 +66,9 @@ private:
     }
 
     void handle(const std::function<void()> &event) override { run(event); }
-    void link_connected(Link &link, const Channel &channel) override;
-    void link_not_connected(Link &link, const std::string &reason) override;
+    void link_dialed(Link &link, const Dialer::Result &result) override;
     void link_received(Link &link, std::string_view bytes) override;
     void link_closed(Link &link, bool in_order) override;
-    void link_drained() override {
-        run([] {});
-    }
     void link_has_keys(Link &link) override {
         run([&] { session_->keys_derived(place_of(link)); });
     }

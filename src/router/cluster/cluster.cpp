@@ -100,9 +100,4 @@ std::string Cluster::describe_problems() const {
            " members answer the router, and " + (topology_.primary() ? "one" : "none") + " of them takes writes.";
 }
 
-void Cluster::note_commit(const routing::Position &position) {
-    if (routing::is_before(newest_commit_, position))
-        newest_commit_ = position;
-}
-
 } // namespace pg_ha::router

@@ -34,7 +34,7 @@ public:
 
     // The newest commit that a client of this router has been told of, also before its start.
     const routing::Position &newest_commit() const { return newest_commit_; }
-    void note_commit(const routing::Position &position);
+    void note_commit(const routing::Position &newer) { newest_commit_ = newer; }
 
     PositionRounds &position_rounds() { return position_rounds_; }
 

@@ -5,20 +5,14 @@
 
 #include "router/protocol/invariant.hpp"
 
+#include <boost/algorithm/hex.hpp>
+
 #include <algorithm>
 #include <utility>
 
 namespace pg_ha::router {
 
 namespace {
-
-std::string set_command(std::string_view settings) {
-    constexpr std::string_view digits = "0123456789abcdef";
-    std::string command = "SET " + std::string(routing::settings_parameter) + " = '";
-    for (const char byte : settings)
-        command += {digits[static_cast<unsigned char>(byte) >> 4], digits[byte & 15]};
-    return command + "'";
-}
 
 routing::AttachedStatement definition_of(std::string_view name, const Statement &statement) {
     return {.name = name,
@@ -152,7 +146,8 @@ void Backend::restore_unnamed(const Statement *statement) {
 // For a server of release 1.2. Only its readers take settings after the login.
 void Backend::send_without_attach(const SessionState &state, bool drops_statements) {
     if (!has_settings_of(state) && is_reader_)
-        send_query(set_command(state.settings));
+        send_query("SET " + std::string(routing::settings_parameter) + " = '" +
+                   boost::algorithm::hex_lower(state.settings) + "'");
     applied_.settings = state.settings;
     if (drops_statements)
         send_query("DEALLOCATE ALL");

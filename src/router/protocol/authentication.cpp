@@ -31,12 +31,6 @@ Error password_not_kept() {
             "", "Use scram-sha-256 on all members, or start the router with --keep-passwords."};
 }
 
-void put_request(std::string &out, std::uint32_t code, std::string_view data) {
-    std::string body;
-    routing::encode(body, code);
-    put_message(out, 'R', body.append(data));
-}
-
 } // namespace
 
 void Authentication::begin_attempt(const Channel &channel) {
@@ -64,10 +58,12 @@ std::optional<Error> Authentication::from_server(std::string_view request, Outpu
         succeeded_ = (scram_ == Scram::unused || scram_ == Scram::verified) && deferred_request_.empty();
         return succeeded_ ? std::nullopt : std::optional(unexpected_request());
     }
-    if (relaying_)
-        return relay(code, data, out);
     if (code != auth_password && code != auth_md5 && (code < auth_sasl || code > auth_sasl_final))
         return unsupported_method();
+    if (relaying_) {
+        ask_client(code, data, out);
+        return std::nullopt;
+    }
     if (password_ || keys_)
         return answer(code, data, out);
     if (finished_ || may_relay_)
@@ -78,17 +74,12 @@ std::optional<Error> Authentication::from_server(std::string_view request, Outpu
     return std::nullopt;
 }
 
-std::optional<Error> Authentication::relay(std::uint32_t code, std::string_view data, Output &out) {
-    if (code != auth_password && code != auth_md5 && (code < auth_sasl || code > auth_sasl_final))
-        return unsupported_method();
-    ask_client(code, data, out);
-    return std::nullopt;
-}
-
 void Authentication::ask_client(std::uint32_t code, std::string_view data, Output &out) {
     if (code == auth_sasl_continue)
         exchange_.server_first = data;
-    put_request(out.to_client, code, data);
+    std::string body;
+    routing::encode(body, code);
+    put_message(out.to_client, 'R', body.append(data));
     last_code_ = code;
     client_was_asked_ = true;
     awaits_client_ = code != auth_sasl_final;

@@ -75,7 +75,6 @@ public:
     void finish_with(const Credentials &credentials);
 
 private:
-    std::optional<Error> relay(std::uint32_t code, std::string_view data, Output &out);
     std::optional<Error> answer(std::uint32_t code, std::string_view data, Output &out);
     std::optional<Error> begin_scram(std::string_view mechanisms, Output &out);
     std::optional<Error> continue_scram(std::string_view server_first, Output &out);

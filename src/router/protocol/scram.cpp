@@ -3,6 +3,7 @@
 
 #include "routing/router_key.hpp"
 
+#include <boost/algorithm/hex.hpp>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
@@ -88,13 +89,7 @@ Secret normalized(std::string_view password) {
     return result;
 }
 
-std::string md5_text(std::string_view text) {
-    constexpr std::string_view digits = "0123456789abcdef";
-    std::string result;
-    for (const unsigned char byte : digest(EVP_md5(), text))
-        result += {digits[byte >> 4], digits[byte & 15]};
-    return result;
-}
+std::string md5_text(std::string_view text) { return boost::algorithm::hex_lower(digest(EVP_md5(), text)); }
 
 } // namespace
 
