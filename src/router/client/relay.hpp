@@ -23,7 +23,7 @@ public:
     ~Relay() { session_->end_now(std::nullopt); }
 
     void from_client(std::string_view bytes);
-    void client_drained() {
+    void drained() override {
         run([] {});
     }
 
@@ -66,20 +66,16 @@ private:
     }
 
     void handle(const std::function<void()> &event) override { run(event); }
-    void link_connected(Link &link, const Channel &channel) override;
-    void link_not_connected(Link &link, const std::string &reason) override;
+    void link_dialed(Link &link, const Dialer::Result &result) override;
     void link_received(Link &link, std::string_view bytes) override;
     void link_closed(Link &link, bool in_order) override;
-    void link_drained() override {
-        run([] {});
-    }
     void link_has_keys(Link &link) override {
         run([&] { session_->keys_derived(place_of(link)); });
     }
 
     [[nodiscard]] Place place_of(const Link &link) const { return &link == borrower_.link(0) ? 0 : 1; }
     [[nodiscard]] bool is_in_current_cluster() const {
-        return core_.identity.cluster() == cluster_.topology().cluster();
+        return core_.identity().cluster() == cluster_.topology().cluster();
     }
     void advance();
     void abort(const BrokenInvariant &broken);
@@ -96,7 +92,6 @@ private:
     Waits waits_{pooling_, *session_, borrower_, *this};
     std::unique_ptr<Cancellation> cancellation_;
     bool reported_login_ = false;
-    bool client_has_closed_ = false;
     Instant last_request_at_;
 
     // The figures of the session's pool, and what the session had done when they were last updated.

@@ -5,20 +5,14 @@
 
 #include "router/protocol/invariant.hpp"
 
+#include <boost/algorithm/hex.hpp>
+
 #include <algorithm>
 #include <utility>
 
 namespace pg_ha::router {
 
 namespace {
-
-std::string set_command(std::string_view settings) {
-    constexpr std::string_view digits = "0123456789abcdef";
-    std::string command = "SET " + std::string(routing::settings_parameter) + " = '";
-    for (const char byte : settings)
-        command += {digits[static_cast<unsigned char>(byte) >> 4], digits[byte & 15]};
-    return command + "'";
-}
 
 routing::AttachedStatement definition_of(std::string_view name, const Statement &statement) {
     return {.name = name,
@@ -37,7 +31,7 @@ std::string take_encoded(std::vector<HeldStatements::Step> &steps, const Stateme
         if (defined != nullptr && defined->contract().empty())
             return false;
         routing::encode(list, defined != nullptr ? definition_of(step.name, *defined)
-                                                 : routing::AttachedStatement{step.action, step.name, step.place});
+                                                 : routing::AttachedStatement{step.action, step.name});
         return true;
     });
     return list;
@@ -52,8 +46,8 @@ bool Backend::attach(const SessionState &state, const AttachOptions &options) {
     const std::uint64_t client = options.client.cancel_key;
     HeldStatements &held = applied_.statements;
     HeldStatements::Difference difference =
-        held.stores ? held.load(statements, client, was_attached_to(client)) : held.change_to(statements, is_pooled());
-    if (takes_attach_)
+        held.stores ? held.load(statements, client, was_attached_to(client)) : held.change_to(statements);
+    if (takes_attach())
         send_attach(state, options, difference);
     else
         send_without_attach(state, difference.drops_all);
@@ -66,6 +60,7 @@ bool Backend::attach(const SessionState &state, const AttachOptions &options) {
         restore_unnamed(statements.find(""));
         applied_.unnamed = statements.unnamed().version;
     }
+    may_hide_lost_locks_ = options.begins_block && !has(routing::carries_transactions);
     if (options.begins_block)
         send_query("BEGIN");
     else if (options.pipelines && std::ranges::count(steps_, Step::Kind::preparation, &Step::kind) == 0)
@@ -141,7 +136,7 @@ void Backend::check_login() {
 }
 
 void Backend::restore_unnamed(const Statement *statement) {
-    if (!takes_attach_ || statement == nullptr || statement->contract().empty())
+    if (!takes_attach() || statement == nullptr || statement->contract().empty())
         return prepare_again("", statement);
     put_message(to_server, 'P', '\0' + zero_terminated(routing::unnamed_command) + '\0' + '\0');
     put_routing(to_server, definition_of("", *statement));
@@ -151,7 +146,8 @@ void Backend::restore_unnamed(const Statement *statement) {
 // For a server of release 1.2. Only its readers take settings after the login.
 void Backend::send_without_attach(const SessionState &state, bool drops_statements) {
     if (!has_settings_of(state) && is_reader_)
-        send_query(set_command(state.settings));
+        send_query("SET " + std::string(routing::settings_parameter) + " = '" +
+                   boost::algorithm::hex_lower(state.settings) + "'");
     applied_.settings = state.settings;
     if (drops_statements)
         send_query("DEALLOCATE ALL");

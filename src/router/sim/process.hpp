@@ -8,12 +8,14 @@
 //
 //     BEGIN  COMMIT  ROLLBACK  READ  WRITE row  SET value  SLEEP milliseconds
 //     LOCK name              until the end of the transaction
+//     GUARD name             a transaction-level advisory lock
 //     ACQUIRE name, RELEASE  a session-level advisory lock
 //     TEMP, DISCARD          a temporary table
 #pragma once
 
 #include "database.hpp"
 #include "router/protocol/startup.hpp"
+#include "routing/decisions.hpp"
 
 namespace pg_ha::router::sim {
 
@@ -123,7 +125,6 @@ private:
     // Of the attached session.
     std::string setting_;
     std::map<std::string, std::string> statements_;
-    std::map<int, std::string> parked_;
     std::map<std::uint64_t, std::map<std::string, std::string>> stored_;
     std::string session_lock_;
     bool has_temporary_table_ = false;
@@ -135,8 +136,9 @@ private:
     char status_ = 'I';
     bool expects_lost_ = false;
     bool is_lost_ = false;
+    bool holds_guard_ = false;
     bool is_skipping_ = false;
-    std::uint32_t replayed_requests_ = 0; // that are yet to come, and must not commit
+    routing::ReplayGuard replay_guard_;
     Statement portal_;
     Statement running_;
     std::vector<std::string> rows_;

@@ -96,9 +96,14 @@ void Process::execute(Statement statement) {
         network_.require(owner_.empty() || owner_ == running_.client, "a backend has at most one client");
         owner_ = running_.client;
     }
+    // As in release 1.4, an empty query succeeds even in a lost transaction.
+    if (running_.text.empty()) {
+        send('I');
+        return ready();
+    }
     if (is_refused())
         return;
-    if (running_.verb() == "LOCK" || running_.verb() == "ACQUIRE")
+    if (running_.verb() == "LOCK" || running_.verb() == "GUARD" || running_.verb() == "ACQUIRE")
         lock();
     else if (running_.verb() == "SLEEP")
         pause(Wait::time, std::chrono::milliseconds(std::stoi(running_.argument)), [this] { complete(); });
@@ -107,8 +112,11 @@ void Process::execute(Statement statement) {
 }
 
 void Process::lock() {
-    if (replayed_requests_ > 0 && running_.argument == Database::contested_lock)
+    if (replay_guard_.requests_left() > 0 && running_.argument == Database::contested_lock)
         running_.argument = Database::blocked_lock;
+    if (running_.verb() != "LOCK")
+        network_.require(!replay_guard_.prevent_replay(routing::ReplayObstacle::advisory_lock),
+                         "a transaction replay takes no advisory lock");
     const bool is_of_session = running_.verb() == "ACQUIRE";
     was_kept_ = was_kept_ || is_of_session;
     if (database_.locks.try_emplace(running_.argument, this).first->second != this) {
@@ -118,6 +126,7 @@ void Process::lock() {
         return wire_->send(output_);
     }
     session_lock_ = is_of_session ? running_.argument : session_lock_;
+    holds_guard_ = holds_guard_ || running_.verb() == "GUARD";
     complete();
 }
 
@@ -174,7 +183,8 @@ void Process::commit(const std::string &tag, const std::function<void()> &next) 
         release_locks(false);
         return next();
     }
-    network_.require(replayed_requests_ == 0, "a transaction replay commits nothing");
+    network_.require(!replay_guard_.prevent_replay(routing::ReplayObstacle::commit),
+                     "a transaction replay commits nothing");
     database_.wal.push_back({std::exchange(rows_, {}), request_.connection, request_number_, before_tail_,
                              tail_ + (tag.empty() ? "" : message('C', zero_terminated(tag))),
                              !tag.empty() && running_.is_simple});
@@ -190,17 +200,21 @@ void Process::release_locks(bool also_of_session) {
     const auto is_released = [&](const auto &lock) {
         return lock.second == this && (also_of_session || lock.first != session_lock_);
     };
+    holds_guard_ = false;
     if (std::erase_if(database_.locks, is_released) > 0)
         database_.wake_lock_waiters();
 }
 
 void Process::ready() {
+    replay_guard_.end_request(status_ == 'I');
+    if (const auto obstacle = replay_guard_.take_unreported();
+        obstacle != routing::ReplayObstacle::none && database_.replays_transactions)
+        report(routing::NoReplay{obstacle});
     report_state();
     put_message(output_, 'Z', {&status_, 1});
     request_number_++;
     messages_ = before_tail_ = 0;
     tail_.clear();
-    replayed_requests_ -= replayed_requests_ > 0 && status_ != 'I' ? 1 : 0;
     is_lost_ = is_lost_ && status_ != 'I';
     if (status_ == 'I' && session_lock_.empty() && !has_temporary_table_)
         owner_.clear();
@@ -219,12 +233,11 @@ void Process::report_state() {
         routing::encode(values, routing::NamedValue{"app.value", setting_});
         report(routing::Settings{.values = values});
     }
-    const routing::Pin pin = has_temporary_table_    ? routing::Pin::temporary_objects
-                             : session_lock_.empty() ? routing::Pin::none
-                                                     : routing::Pin::advisory_locks;
-    const routing::Mobility mobility{.pin = pin,
-                                     .keeps_backend = request_.pooled && pin != routing::Pin::none,
-                                     .may_replay = database_.replays_transactions};
+    routing::SessionPins pins{.holds_transaction_locks = holds_guard_};
+    pins.found |= has_temporary_table_ ? bit_of(routing::Pin::temporary_objects) : 0;
+    pins.found |= session_lock_.empty() ? 0 : bit_of(routing::Pin::advisory_locks);
+    routing::Mobility mobility = pins.mobility(request_.pooled, routing::own_capabilities);
+    mobility.may_replay = database_.replays_transactions;
     if (std::exchange(reported_mobility_, mobility) != mobility)
         report(mobility);
 }

@@ -86,6 +86,12 @@ public:
                 handle(piece->type, piece->body());
     }
 
+    template <class Message> void report(const Message &content) {
+        std::string body;
+        routing::encode_message(body, content);
+        send(routing::message_type, body);
+    }
+
 private:
     void send(char type, std::string_view body = "") {
         output += message(type, body);
@@ -96,12 +102,6 @@ private:
             tail_.clear();
             before_tail_ = messages_;
         }
-    }
-
-    template <class Message> void report(const Message &content) {
-        std::string body;
-        routing::encode_message(body, content);
-        send(routing::message_type, body);
     }
 
     void ready() {
@@ -128,6 +128,10 @@ private:
     }
 
     bool execute(const std::string &sql, bool simple) {
+        if (sql.empty()) {
+            send('I');
+            return true;
+        }
         const bool was_lost = lost_ && status_ == 'T';
         const bool ends = sql == "COMMIT" || sql == "ROLLBACK";
         if (was_lost && sql != "ROLLBACK") {
@@ -192,12 +196,10 @@ private:
         for (routing::AttachedStatement each; routing::decode(given.statements, each);) {
             using Action = routing::AttachedStatement::Action;
             const std::string name(each.name);
-            if (each.action == Action::park)
-                parked_[each.place] = statements.at(name);
-            if (each.action == Action::park || each.action == Action::drop || given.statements_of != 0)
+            if (each.action == Action::drop || given.statements_of != 0)
                 statements.erase(name);
-            if (each.action != Action::park && each.action != Action::drop)
-                statements.emplace(name, each.action == Action::define ? each.text : parked_.at(each.place));
+            if (each.action == Action::define)
+                statements.emplace(name, each.text);
         }
         if (given.statements_of != 0)
             store_statements(given.statements_of);
@@ -220,10 +222,14 @@ private:
         send('K', "pid_key_");
         if (request.pooled)
             report(routing::Admitted{.server_start = database_.server_start});
+        if (!request.resumes)
+            finish_login();
+    }
+
+    void finish_login() {
         if (database_.replays)
             report(routing::Mobility{.may_replay = true});
-        if (!request.resumes)
-            ready();
+        ready();
     }
 
     void handle(char type, std::string_view body) {
@@ -231,7 +237,7 @@ private:
             return greet(hello.request);
         if (routing::Resume wanted; type == routing::message_type && routing::decode_message(body, wanted)) {
             resume(wanted);
-            return ready();
+            return finish_login();
         }
         if (routing::AttachedStatement given; type == routing::message_type && routing::decode_message(body, given))
             return void(statements[""] = given.text);
@@ -277,7 +283,6 @@ private:
     bool lost_ = false;
     char status_ = 'I';
     std::string portal_;
-    std::map<int, std::string> parked_;
     std::map<std::uint64_t, std::map<std::string, std::string>> stored_;
     std::vector<std::string> rows_;
     std::uint64_t request_ = 0;

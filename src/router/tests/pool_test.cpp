@@ -99,6 +99,18 @@ TEST_F(BusyPools, AllPoolsTogetherStayBelowMaxConnections) {
         EXPECT_EQ(pool.shared, 3U) << name.role;
 }
 
+TEST_F(BusyPools, OneLoginTriesThePasswordBeforeOthersFollow) {
+    add_clients(1, "app", 0);
+    run_for(1s);
+    add_clients(5, "app", 0);
+    pools.serve();
+    Group &group = *clients.front().group;
+    ASSERT_EQ(group.backends.size(), 2U);
+    pools.finish_login(group.backends.back(), group);
+    pools.serve();
+    EXPECT_EQ(group.backends.size(), 4U);
+}
+
 // On a busy server, the process can hold the role's last connection for seconds.
 TEST_F(BusyPools, AnExitingBackendMakesRoomForALogin) {
     struct SlowExit : Connection {
@@ -217,25 +229,13 @@ TEST(PooledSessions, EachRunsItsOwnStatementOnce) {
         EXPECT_EQ(wrong_turns(seed, true), 0) << "seed " << seed;
 }
 
-TEST(PooledSessions, SoTheyDoOnBackendsThatOnlyPark) {
+TEST(PooledSessions, SoTheyDoOnBackendsThatStoreNoStatements) {
     for (unsigned seed = 1; seed <= 20; seed++)
         EXPECT_EQ(wrong_turns(seed, true, routing::own_capabilities & ~routing::stores_statements), 0)
             << "seed " << seed;
 }
 
 TEST(PooledSessions, WithoutTheAttachTheyRunOthers) { EXPECT_GT(wrong_turns(1, false), 0); }
-
-TEST(ParkedStatements, AnEvictedOneIsDefinedAgain) {
-    Statements many;
-    for (std::size_t i = 0; i <= routing::parked_statements_max; i++)
-        many.add(std::to_string(i), {parse("", std::to_string(i)), "signature and contract"});
-    HeldStatements held;
-    held.note_equal(many);
-    held.change_to({}, true);
-    const std::vector<HeldStatements::Step> steps = held.change_to(many, true).steps;
-    EXPECT_EQ(std::ranges::count(steps, HeldStatements::Action::define, &HeldStatements::Step::action), 1);
-    EXPECT_EQ(std::ranges::count(steps, HeldStatements::Action::take, &HeldStatements::Step::action), 500);
-}
 
 // Returns the SQLSTATE with which the router refuses a repeated SCRAM login over TLS, or "ok".
 std::string check_scram_login(std::string_view password, const std::string &header,
