@@ -7,12 +7,12 @@ use warnings;
 use FindBin;
 use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/../bench", $FindBin::Bin;
 use Alternation;
-use Bench qw(conninfo cpu_us header in_turn median_interval options pgbench resident_bytes);
+use Bench qw(conninfo cpu_us header in_turn median_interval options percent pgbench resident_bytes);
 use Figures qw(median row thousands);
 use List::Util qw(shuffle);
 use PgHaCluster;
 use PgHaPool qw(backends_of enable_tls key_options segments_to);
-use PgHaWire qw(parse run_prepared simple sync);
+use PgHaWire qw(extended parse run_prepared simple sync);
 use POSIX qw(ceil);
 use Proxies;
 use ScramUser;
@@ -60,7 +60,8 @@ sub router_of {
     my ($servers, $size, @key) = @_;
     my $router = PgHaPool->new($servers, $size, options => [ '--max-connections', $option{idle} + 100,
         '--threads', $option{threads}, @key ? @key : qw(--sslmode disable) ]);
-    return { name => @key ? 'router with a key' : 'router', port => $router->port, pid => $router->pid };
+    return { name => @key ? 'router with a key' : 'router', port => $router->port, pid => $router->pid,
+        router => $router };
 }
 sub router { my (@arguments) = @_; return router_of($cluster, @arguments); }
 
@@ -266,57 +267,149 @@ sub scale {
 
 # ---- prepared statements ----------------------------------------------------------------------------
 
-# Like those of Rails, all clients prepare the same queries, each in its own order, as a0, a1 and so on.
+# Returns a pool with one backend. Like those of Rails, its clients prepare their queries each in its own order, as a0,
+# a1 and so on. A query is the text and a number.
 sub prepare_queries {
-    my ($path, $count) = @_;
-    for my $client (log_in($path, 10)) {
-        my @queries = shuffle(0 .. $count - 1);
-        $client->request((map { parse("a$_", "SELECT 1 FROM pgbench_branches WHERE bid = 1 AND bid > -$queries[$_]") }
-            0 .. $#queries), sync) eq 'ready I' or $cluster->give_up('a Parse has failed: ' . $client->error('M'));
+    my ($text, $clients, $count, $are_different) = @_;
+    my ($path, $first) = (router(1), 0);
+    for my $client (log_in($path, $clients)) {
+        my @queries = shuffle($first .. $first + $count - 1);
+        $first += $count if $are_different;
+        $client->request((map { parse("a$_", "$text$queries[$_]") } 0 .. $#queries), sync) eq 'ready I'
+            or $cluster->give_up('a Parse has failed: ' . $client->error('M'));
         push @{ $path->{clients} }, $client;
         push @{ $path->{names} }, [ map { "a$_" } sort { $queries[$a] <=> $queries[$b] } 0 .. $#queries ];
     }
+    return $path;
+}
+
+# A load has a `path`, and a function that returns the `request` of the client with an index. In this one, each request
+# is a random one of the client's first so many queries.
+sub prepared_load {
+    my ($path, $used, @values) = @_;
+    return { path => $path, used => $used, prepared => scalar @{ $path->{names}[0] },
+        request => sub { run_prepared($path->{names}[ $_[0] ][ rand $used ], @values) } };
+}
+
+# The clients take turns.
+sub execute_next {
+    my ($load) = @_;
+    my $clients = $load->{path}{clients};
+    my $index = $load->{path}{turns}++ % @$clients;
+    my $answer = $clients->[$index]->request($load->{request}->($index), sync);
+    return $answer =~ /^1\b.*; SELECT 1; ready I\z/ || $cluster->give_up("a query has failed: $answer");
+}
+
+# Adds the CPU time for an execution to the lists `backend`, `router` and `both` of the load.
+sub measure_executions {
+    my ($load) = @_;
+    my $sample = sub { return map { cpu_us($_) } @{ $load->{path} }{qw(backend pid)} };
+    my ($count, @before) = (0, $sample->());
+    for (my $end = time + $option{seconds}; time < $end; $count++) { execute_next($load); }
+    my ($backend, $router) = map { ($_ - shift @before) / $count } $sample->();
+    push @{ $load->{backend} }, $backend;
+    push @{ $load->{router} }, $router;
+    push @{ $load->{both} }, $backend + $router;
     return;
 }
 
-# The clients take turns, each with a random one of the first so many queries.
-sub execute_queries {
-    my ($path, $used, $figures) = @_;
-    my $sample = sub { return map { cpu_us($_) } $path->{backend}, $path->{pid} };
-    my ($end, $count, @before) = (time + $option{seconds}, 0, $sample->());
-    for (; time < $end; $count++) {
-        ask(run_prepared($path->{names}[ $count % 10 ][ rand $used ]) . sync, $path->{clients}[ $count % 10 ]);
+# PostgreSQL plans the first five executions of a statement for their values, so a warm-up comes first.
+sub measure_loads {
+    my (@loads) = @_;
+    for my $load (@loads) {
+        $load->{path}{backend} //= $load->{path}{clients}[0]->value('SELECT pg_backend_pid()');
+        my ($left, $end) = (10 * $load->{used} * @{ $load->{path}{clients} }, time + 5 * $option{seconds});
+        execute_next($load) while $left-- && time < $end;
     }
-    my @after = $sample->();
-    push @{ $figures->{backend} }, ($after[0] - $before[0]) / $count;
-    push @{ $figures->{router} }, ($after[1] - $before[1]) / $count;
+    measure_executions($_) for map { in_turn($_, @loads) } 1 .. $option{rounds};
     return;
+}
+
+sub stop_loads {
+    my (@loads) = @_;
+    return Proxies::stop($cluster, grep { delete $_->{clients} } map { $_->{path} } @loads);
+}
+
+sub cost {
+    my ($load, $base, $key) = @_;
+    return (medians('%.1f', $load->{$key}), $load == $base ? '' : ratio($load->{$key}, $base->{$key}));
 }
 
 sub statements {
-    my %paths;
-    for my $count (10, 100, 1000) {
-        my $path = $paths{$count} = router(1);
-        prepare_queries($path, $count);
-        $path->{backend} = $path->{clients}[0]->value('SELECT pg_backend_pid()');
-    }
-    my @loads = map { { prepared => $_->[0], used => $_->[1] } } [ 10, 10 ], [ 100, 10 ], [ 1000, 10 ], [ 1000, 1000 ];
-    execute_queries($paths{ $_->{prepared} }, $_->{used}, {}) for @loads;
-    execute_queries($paths{ $_->{prepared} }, $_->{used}, $_) for map { in_turn($_, @loads) } 1 .. $option{rounds};
+    my @paths = map { prepare_queries('SELECT 1 FROM pgbench_branches WHERE bid = 1 AND bid > -', 10, $_) }
+        10, 100, 1000;
+    my @loads = ((map { prepared_load($_, 10) } @paths), prepared_load($paths[-1], 1000));
+    measure_loads(@loads);
     print header('statements of each client', 'in use', 'backend CPU µs per execution', 'ratio (95 % interval)',
         'router CPU µs per execution', 'ratio (95 % interval)');
     for my $load (@loads) {
         print row(thousands($load->{prepared}), thousands($load->{used}),
-            map { (medians('%.1f', $load->{$_}), $load == $loads[0] ? '' : ratio($load->{$_}, $loads[0]{$_})) }
-                qw(backend router));
+            map { cost($load, $loads[0], $_) } qw(backend router));
     }
-    delete $_->{clients} for values %paths;
-    return Proxies::stop($cluster, values %paths);
+    return stop_loads(@loads);
+}
+
+# Returns a query for one row, which names each of 40 columns as an ORM does.
+sub wide_query {
+    my @columns = ('id', map { "field_$_" } 11 .. 49);
+    $cluster->sql($primary, 'DROP TABLE IF EXISTS orders; CREATE TABLE orders AS SELECT '
+        . join(', ', map { "n AS $_" } @columns)
+        . ' FROM generate_series(1, 10000) n; ALTER TABLE orders ADD PRIMARY KEY (id); ANALYZE orders');
+    return 'SELECT ' . join(', ', map { qq{"orders"."$_"} } @columns) . ' FROM "orders" WHERE "id" = $1';
+}
+
+# The texts of the last pool exceed the 32 MB that a backend stores. Loads do not share a pool, because one would evict
+# the plans of another.
+sub orm {
+    my $text = wide_query() . ' AND field_11 > -';
+    my @loads;
+    for ([ 10, 10, 0, 10 ], [ 10, 1000, 0, 10 ], [ 10, 1000, 0, 1000 ], [ 10, 1000, 1, 10 ], [ 10, 1000, 1, 1000 ],
+        [ 45, 1000, 1, 10 ]) {
+        my ($clients, $count, $are_different, $used) = @$_;
+        push @loads, prepared_load(prepare_queries($text, $clients, $count, $are_different), $used, 1);
+        $loads[-1]{labels} = [ $clients, thousands($count) . ($are_different ? ' different' : ' equal'),
+            sprintf('%.2f', length($text) * $count * ($are_different ? $clients : 1) / 2**20), thousands($used) ];
+    }
+    measure_loads(@loads);
+    print header('clients', 'statements of each', 'MB of texts', 'in use by each',
+        'backend and router CPU µs per execution', 'ratio (95 % interval)');
+    print row(@{ $_->{labels} }, cost($_, $loads[0], 'both')) for @loads;
+    return stop_loads(@loads);
+}
+
+# Ten clients of one backend run the same query. Their values of one setting differ, or none.
+sub tenant_load {
+    my ($text, $kind, $setting) = @_;
+    my ($path, $value) = (router(1), 100_000);
+    $path->{clients} = [ log_in($path, 10) ];
+    for my $client (@{ $path->{clients} }) {
+        $client->must('SET app.tenant = 1', $setting ? "SET $setting = " . $value++ : ());
+        $client->request(parse('wide', $text), sync) if $kind eq 'named';
+    }
+    my $request = $kind eq 'named' ? run_prepared('wide', 1) : extended($text, 1);
+    return { path => $path, used => 1, request => sub { $request }, name => $setting ? "`$setting`" : 'nothing' };
+}
+
+sub tenants {
+    my $text = wide_query();
+    print header('statement', 'clients differ in', 'plans reused', 'backend and router CPU µs per execution',
+        'ratio (95 % interval)');
+    for my $kind (qw(unnamed named)) {
+        my @loads = map { tenant_load($text, $kind, $_) } '', qw(app.tenant statement_timeout application_name);
+        measure_loads(@loads);
+        for my $load (@loads) {
+            my $hits = $load->{path}{router}->metric('pg_ha_router_plans_reused_total');
+            print row($kind, $load->{name}, $kind eq 'named' ? '' : percent($hits, $load->{path}{turns}),
+                cost($load, $loads[0], 'both'));
+        }
+        stop_loads(@loads);
+    }
+    return;
 }
 
 my %part = (few => sub { throughput(8) }, many => sub { throughput(1000) }, connections => \&connections,
     drivers => \&drivers, unreused => \&without_reuse, memberships => \&memberships, trips => \&round_trips,
-    scale => \&scale, statements => \&statements);
+    scale => \&scale, statements => \&statements, orm => \&orm, tenants => \&tenants);
 print "\n", $cluster->must_run(qw(pgbouncer --version)) =~ /^(.*)/, ", $pool_size backends, $option{rounds} rounds\n";
 $part{$_}->() for @ARGV;
 done_testing();
