@@ -145,6 +145,17 @@ sub answer {
     return join '; ', @parts;
 }
 
+# Like answer(), but returns nothing if the answer is not complete yet. The next call then continues it.
+sub poll_answer {
+    my ($self) = @_;
+    while ($self->has_input(0)) {
+        my ($type, $body) = $self->next_message;
+        push @{ $self->{parts} }, $self->describe($type, $body);
+        return join '; ', splice @{ $self->{parts} } if $type eq 'Z' || !defined $body;
+    }
+    return;
+}
+
 # Of the last answer: the types of its messages but ParameterStatus, and a field of its error (M, D or H).
 sub types { return $_[0]{types}; }
 sub error { return $_[0]{error}{ $_[1] } // ''; }
