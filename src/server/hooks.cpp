@@ -181,6 +181,7 @@ template <class... Parameters> [[gnu::hot]] void on_executor_run(QueryDesc *quer
     DestReceiver *client = query->dest;
     filter_file_list(query);
     report_possible_lock_wait();
+    check_request_of_holder();
     (previous.executor_run != nullptr ? previous.executor_run : standard_ExecutorRun)(query, parameters...);
     query->dest = client;
 }

@@ -151,11 +151,12 @@ for my $setting (qw(app.tenant statement_timeout application_name)) {
 }
 $admin->must(<<'END');
 CREATE FUNCTION greet() RETURNS text LANGUAGE plpgsql
-    AS $$BEGIN RETURN concat('see you now', 'infinity'::date, now() - '1 day'::interval, '{}'::int[]); END$$;
-CREATE FUNCTION inlined() RETURNS text LANGUAGE sql AS $$SELECT 'today: ' || now()$$
+    AS $$BEGIN RETURN concat('see you now', 'infinity'::date, now() - '1 day'::interval, '{}'::int[], time '9:00'); END$$;
+CREATE FUNCTION inlined() RETURNS text LANGUAGE sql AS $$SELECT 'today: ' || now()$$;
+CREATE FUNCTION any_text(anyelement) RETURNS text LANGUAGE sql AS $$SELECT coalesce($1::text, '')$$
 END
 run_often(4, $read, $one, $two);
-for my $sql (q{SELECT 'see you now', 'now'::timestamptz}, 'SELECT greet()', 'SELECT inlined()') {
+for my $sql (q{SELECT 'see you now', 'now'::timestamptz}, 'SELECT greet()', 'SELECT inlined(), any_text(1)') {
     $two->must($sql);
     is(run_often(1, $read, $one), 1, "the plans outlast $sql");
 }

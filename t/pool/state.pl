@@ -219,6 +219,12 @@ CREATE FUNCTION version_of() RETURNS int RETURN 1; CREATE SCHEMA patch;
 CREATE FUNCTION calls_version() RETURNS int LANGUAGE plpgsql SET search_path = patch, public
     AS 'BEGIN RETURN version_of(); END'
 END
+$admin->must(<<'END');
+CREATE FUNCTION setting(text) RETURNS text IMMUTABLE LANGUAGE internal AS 'show_config_by_name';
+CREATE FUNCTION planned_setting() RETURNS text LANGUAGE plpgsql AS $$BEGIN RETURN setting('app.tenant'); END$$
+END
+as_directly('no plan keeps a setting through an alias of a built-in function',
+    (map { ($_, "SET app.tenant = $_") } 0, 1), map { ($_, 'SELECT planned_setting()') } 0, 1, 0, 1);
 my @has_temporary_schema = (2, $temporary);
 my $hide = 'CREATE TEMP TABLE item ON COMMIT DROP AS SELECT 1 AS i';
 as_directly('a prepared DELETE finds the temporary table', @has_temporary_schema,

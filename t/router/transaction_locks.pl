@@ -11,7 +11,7 @@ use PgHaCluster;
 use PgHaCtl;
 use PgHaRouter;
 use PgHaSafety;
-use PgHaWire qw(extended parse run_prepared simple sync);
+use PgHaWire qw(extended message parse run_prepared simple sync);
 use Test::More;
 
 my ($cluster, $ctl, $router, $pool, $primary);
@@ -125,11 +125,18 @@ $_->must('ROLLBACK') for splice @no_holders;
 my ($keycloak, $pinging, $working) = (pooled(with_row(1)), session(with_row(2)), session(with_row(3)));
 my $count_holders = 'SELECT count(*) FROM ha_routed_sessions WHERE NOT can_move';
 $cluster->until_true(60, 'idle row locks make a holder, also with pings',
-    sub { $pinging->must('', 'SELECT 1') && $working->must('TABLE t')->value($count_holders) >= 2 });
+    sub { $pinging->must('', 'SELECT 1', 'TABLE pg_am') && $working->must('TABLE t')->value($count_holders) >= 2 });
 is($working->must('TABLE t')->value($count_holders), 2, 'those of a working transaction and implicit ones do not');
 safety(is(direct()->query('SELECT ha_switchover()'), $refused, 'a switchover is refused for idle row locks'));
 is($keycloak->query('COMMIT'), $committed, 'whose holder continues');
 $_->must('ROLLBACK') for splice(@no_holders), $pinging, $working;
+my $patient = direct(q{SET pg_ha.lock_holder_timeout = '4min'});
+$keycloak->must(with_row(1));
+$patient->put(simple('SELECT ha_switchover()'));
+like(join('', $patient->next_message, $patient->next_message), qr/waits, because/, 'it waits for a young row lock too');
+$patient->cancel;
+$patient->answer;
+$keycloak->must('ROLLBACK');
 
 # -- a refusal
 my $listener = session('LISTEN news', 'SELECT pg_advisory_lock(3)');
@@ -172,7 +179,7 @@ my $without_snapshot = session('BEGIN ISOLATION LEVEL SERIALIZABLE', 'LOCK t IN 
 my $on_split_port = PgHaWire->new($router->split_port)->must(with_lock(10));
 my $slow = slow_session(@slow_locks);
 my $worker = session();
-my $sleeper = session(with_lock(12))->put(simple('SET LOCAL statement_timeout = 0; ' . sleep_here()));
+my $sleeper = session(with_lock(12))->put(extended('SET LOCAL statement_timeout = 0'), extended(sleep_here()), sync);
 wait_event('PgSleep', 1);
 my $second_ecto = session('BEGIN')->put(simple('LOCK TABLE versions IN SHARE UPDATE EXCLUSIVE MODE'));
 my $inserter = direct('BEGIN', 'TABLE t')->put(simple('INSERT INTO counter VALUES (-1); COMMIT'));
@@ -272,11 +279,13 @@ wait_for_standbys();
 my @holders = map { $_->must('INSERT INTO versions VALUES (1)') } session(with_lock(1)), pooled(with_lock(2));
 my @unrepeatable = map { session($_->[0], with_lock(1000 + length "@$_"))->put(simple("$_->[1]; " . sleep_here())) }
     [ '', q{SELECT repeat('x', 99999)} ], [ '', 'SELECT pg_advisory_lock(5)' ],
-    [ '', 'SELECT pg_cancel_backend(n) FROM counter WHERE n < -99' ], [ 'SET pg_ha.repeat_requests = off', '' ];
-wait_event('PgSleep', 4);
-is(direct()->value(q{SELECT count(*) FROM ha_routed_sessions WHERE reason LIKE '%cannot be repeated.'}), 4,
+    [ '', 'SELECT pg_cancel_backend(n) FROM counter WHERE n < -99' ], [ 'SET pg_ha.repeat_requests = off', '' ], [ '', ' ' x 1_200_000 ];
+push @unrepeatable, session(with_lock(999))->put(extended(sleep_here()), message('H'));
+wait_event('PgSleep', 6);
+is(direct()->value(q{SELECT count(*) FROM ha_routed_sessions WHERE reason LIKE '%cannot be repeated.'}), 6,
     'a holder whose request cannot be repeated blocks a switchover');
 direct(q{SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'PgSleep'});
+$unrepeatable[-1]->put(sync);
 $_->answer && $_->must('ROLLBACK', 'DISCARD ALL') for splice @unrepeatable;
 $ctl->says(0, qr/is the primary/, 'the operator overrides the refusal', qw(switchover --end-lock-holders), @all);
 $primary = $cluster->wait_primary(others());
@@ -348,7 +357,8 @@ safety(is($_->answer, $ended, 'so does a failover')) for @holders;
 for my $ping (simple(''), extended('-- ping') . sync, sync) {
     my $session = shift @pingers;
     safety(is($session->request($ping), 'ERROR 40001; ready E', 'a ping fails in a lost transaction'));
-    like($session->request($ping), qr/^ERROR (?:40001|25P02); ready E/, 'each time');
+    like($session->request($ping), $ping eq sync ? qr/^ready E/ : qr/^ERROR (?:40001|25P02); ready E/,
+        'each time, except a Sync, which a driver sends before its ROLLBACK');
     unlike($session->must('ROLLBACK')->request($ping), qr/ERROR/, 'until its end');
 }
 is($bystander->query('COMMIT'), 'ERROR 40001; ready I', 'any other transaction fails at its next use');

@@ -213,7 +213,7 @@ int put_message(char type, const char *data, std::size_t size) {
     if (type == '2')
         after_bind();
     // A driver's ping is an empty query, or only a Sync.
-    if (type == 'I' || (type == 'Z' && !has_begun_answer()))
+    if (type == 'I' || (type == 'Z' && body == "T" && !has_begun_answer()))
         fail_if_transaction_is_lost();
     note_partial_answer(type, size);
     switch (type) {

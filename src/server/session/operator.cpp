@@ -120,12 +120,18 @@ const char *obstacle_of_lock_holders(Holders holders) {
                             "stop that process, or end its session with --end-lock-holders of pg_hactl or SET pg_ha.end_lock_holders = on.")));
 }
 
+// A transaction with row locks could become a holder during the drain.
+bool holder_may_outlast_drain() {
+    const auto has_row_locks = [](const SessionSlot &slot) { return slot.holder.has_row_locks; };
+    return obstacle_of_lock_holders(Holders::all) != nullptr || (!guc_end_lock_holders && std::ranges::any_of(session_slots(), has_row_locks));
+}
+
 // No client is held meanwhile, because a holder may be waiting for any other transaction. The wait ends at a moment
 // without such holders, or when all of them have been short for as long as a drain takes.
 void wait_for_lock_holders() {
     TimestampTz short_since = GetCurrentTimestamp();
     const TimestampTz deadline = TimestampTzPlusMilliseconds(short_since, guc_lock_holder_timeout_ms);
-    for (bool has_announced = false; obstacle_of_lock_holders(Holders::all) != nullptr; pause_briefly()) {
+    for (bool has_announced = false; holder_may_outlast_drain(); pause_briefly()) {
         const TimestampTz now = GetCurrentTimestamp();
         if (const char *obstacle = obstacle_of_lock_holders(holders_to_wait_for())) {
             if (now >= deadline)
@@ -181,7 +187,7 @@ const pg_ha::Snapshot *drain_and_hand_over(const char *target) {
 const pg_ha::Snapshot *switch_over_when_possible(const char *target) {
     wait_for_reservations(InvalidOid, reserved_locks | reserved_notifications | reserved_tables); // they last for one change of primary
     require_successor(target);
-    if (obstacle_of_lock_holders(Holders::all) != nullptr) {
+    if (holder_may_outlast_drain()) {
         wait_for_lock_holders();
         require_successor(target);
     }

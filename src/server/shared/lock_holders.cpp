@@ -82,11 +82,11 @@ CarryObstacle carry_obstacle_of(SessionSlot *slot, bool cluster_carries) {
         return CarryObstacle::cluster;
     if (!can_depart(slot) || !login_is_repeatable_hook(*slot))
         return CarryObstacle::session_state;
-    // The router repeats a running request. But it passes the results on if the client has yet to send the rest.
+    // The router repeats a running request. But it passes the answer on if the client has yet to send the rest.
     const volatile PGPROC *process = BackendPidGetProc(static_cast<pid_t>(pg_atomic_read_u32(&slot->routed_pid)));
     if (process != nullptr && TransactionIdIsValid(process->xid))
         return CarryObstacle::write;
-    if (process != nullptr && slot->holder.has_results && process->wait_event_info == WAIT_EVENT_CLIENT_READ)
+    if (process != nullptr && slot->holder.has_begun_answer && process->wait_event_info == WAIT_EVENT_CLIENT_READ)
         return CarryObstacle::request;
     return CarryObstacle::none;
 }

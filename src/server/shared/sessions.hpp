@@ -18,8 +18,9 @@ struct LockHolder {
     // The routed backend that is a holder, or 0. It is written after the other fields.
     pg_atomic_uint32 pid;
     volatile CarryObstacle obstacle;
-    volatile bool has_results; // of an unfinished request
-    int64 transaction_start;   // TimestampTz
+    volatile bool has_begun_answer;
+    volatile bool has_row_locks; // it may become a holder by idling
+    int64 transaction_start;     // TimestampTz
     char user[NAMEDATALEN];
     char database[NAMEDATALEN];
     char application[NAMEDATALEN];

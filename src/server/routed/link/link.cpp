@@ -57,10 +57,19 @@ std::string_view receive_from_router(std::size_t bytes_max, char type) {
     return body.view();
 }
 
+int peek_at_next_message() {
+    if (pq_buffer_remaining_data() <= 0)
+        return EOF;
+    pq_startmsgread();
+    const int type = pq_peekbyte();
+    pq_endmsgread();
+    return type;
+}
+
 // PostgreSQL calls no hook while a session is idle, so this is its own wait with a timeout. It discards a pending
 // cancel when it reads the next request.
 bool router_is_silent_until(TimestampTz end) {
-    bool has_input = pq_flush() != 0 || pq_buffer_remaining_data() > 0 ||
+    bool has_input = pq_flush() != 0 || peek_at_next_message() != EOF ||
                      (MyProcPort->ssl_in_use && SSL_pending(MyProcPort->ssl) > 0);
     for (long left_ms = 0; (left_ms = TimestampDifferenceMilliseconds(GetCurrentTimestamp(), end)) > 0;) {
         if (has_input)

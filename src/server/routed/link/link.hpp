@@ -73,6 +73,9 @@ template <class Message> void send_to_router(const Message &message) {
 std::string_view receive_from_router(std::size_t bytes_max, char type = routing::message_type);
 [[noreturn]] void reject_router_message();
 
+// Returns its type, or EOF if PostgreSQL has not received it yet.
+int peek_at_next_message();
+
 // Flushes, and returns false if a message arrives before that time.
 bool router_is_silent_until(TimestampTz end);
 

@@ -80,6 +80,7 @@ const char *scram_keys_of_login(const Port *port) {
 void release_slot(int /*code*/, Datum argument) {
     auto *slot = reinterpret_cast<SessionSlot *>(argument); // NOLINT(performance-no-int-to-ptr)
     pg_atomic_write_u64(&slot->brief_state_start, 0);
+    slot->holder.has_row_locks = false;
     pg_atomic_write_u32(&slot->routed_pid, 0);
 }
 

@@ -12,7 +12,7 @@ extern "C" {
 #include "utils/lsyscache.h"
 }
 
-#include <algorithm>
+#include <array>
 
 namespace pg_ha {
 
@@ -44,6 +44,8 @@ bool find_clock_literal(Node *node, void *context) {
         return is_about_today(DatumGetDateADT(constant->constvalue));
     if (constant->consttype == TIMESTAMPOID || constant->consttype == TIMESTAMPTZOID)
         return is_about_today(DatumGetInt64(constant->constvalue) / USECS_PER_DAY);
+    if (constant->consttype == TIMEOID)
+        return (DatumGetTimeADT(constant->constvalue) - GetCurrentTransactionStartTimestamp()) % USECS_PER_SEC == 0;
     return may_contain_time(constant->consttype);
 }
 
@@ -52,6 +54,8 @@ bool has_quotes(const char *text) {
         text++;
     return text != nullptr;
 }
+
+void describe_inlining(void *name) { errcontext("body of SQL function \"%s\"", static_cast<const char *>(name)); }
 
 } // namespace
 
@@ -78,13 +82,18 @@ bool inlines_clock_literal(HeapTuple function) {
     if (parsed == nullptr || !IsA(parsed->stmt, SelectStmt) ||
         reinterpret_cast<SelectStmt *>(parsed->stmt)->fromClause != NIL)
         return false;
-    // Only the call has the types of such arguments.
+    // Only the call has the types of such arguments, so the body cannot be analyzed here.
     const Oid *types = form->proargtypes.values;
     if (std::any_of(types, types + form->pronargs, [](Oid type) { return IsPolymorphicType(type); }))
-        return true;
+        return std::ranges::any_of(std::array{"now", "day", "morrow", "\\"},
+                                   [source](auto word) { return strcasestr(source, word); });
+    ErrorContextCallback context = {error_context_stack, describe_inlining, const_cast<char *>(NameStr(form->proname))};
+    error_context_stack = &context;
     ParseState *state = make_parsestate(nullptr);
     sql_fn_parser_setup(state, prepare_sql_fn_parse_info(function, nullptr, InvalidOid));
-    return has_clock_literal(transformTopLevelStmt(state, parsed));
+    Query *query = transformTopLevelStmt(state, parsed);
+    error_context_stack = context.previous;
+    return has_clock_literal(query);
 }
 
 } // namespace pg_ha

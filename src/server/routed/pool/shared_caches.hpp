@@ -26,7 +26,7 @@ void check_settings_of_plans();
 
 // These have no effect outside a pool.
 void note_new_object(Oid catalog);
-void before_cached_function(HeapTuple row); // in SQL or PL/pgSQL
+void before_cached_function(HeapTuple row); // in SQL or PL/pgSQL, or an alias of a built-in one
 
 // For hooks.cpp.
 void note_analysis(const ParseState *state, Query *query);

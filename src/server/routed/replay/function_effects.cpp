@@ -156,7 +156,7 @@ void before_user_function(Oid function) {
     const bool has_interpreter = is_procedural && language != get_language_oid("plpgsql", true);
     if (language == ClanguageId)
         before_c_function(row);
-    else if (language != INTERNALlanguageId && !has_interpreter)
+    else if (!has_interpreter)
         before_cached_function(row);
     ReleaseSysCache(row);
     // Once the router knows of the pin, it tries nothing again.

@@ -8,11 +8,11 @@ namespace pg_ha {
 
 namespace {
 
-constexpr Size store_bytes_max = Size{160} * 1024 * 1024;
-constexpr Size text_bytes_max = store_bytes_max / 5;
+constexpr Size store_bytes_max = Size{128} * 1024 * 1024;
+constexpr Size text_bytes_max = store_bytes_max / 4;
 
 // A direct connection would not keep an unnamed statement, so each of its bytes counts so many times.
-constexpr Size weight_of_unnamed = 20;
+constexpr Size weight_of_unnamed = 16;
 
 struct StoreEntry {
     StoredStatement stored;

@@ -18,6 +18,7 @@
 #include "shared/sessions.hpp"
 
 extern "C" {
+#include "tcop/pquery.h"
 #include "access/parallel.h"
 #include "storage/lmgr.h"
 #include "storage/procarray.h"
@@ -30,7 +31,7 @@ namespace pg_ha {
 namespace {
 
 constexpr std::size_t description_bytes_max = std::size_t{16} * 1024;
-constexpr std::size_t repeatable_answer_bytes_max = std::size_t{32} * 1024; // a router holds back twice as much
+constexpr std::size_t repeatable_bytes_max = std::size_t{32} * 1024; // a router holds back twice as much
 
 // What the open transaction has run.
 struct TransactionTraits {
@@ -159,7 +160,7 @@ CarryObstacle describe_transaction(std::string_view advisory_locks, const TableL
 void publish_holder(CarryObstacle obstacle) {
     LockHolder &holder = own_session_slot()->holder;
     holder.obstacle = obstacle;
-    holder.has_results = false;
+    holder.has_begun_answer = false;
     session_pins.holds_transaction_locks = true;
     session_pins.can_carry_transaction = obstacle == CarryObstacle::none;
     transaction_traits.answer_bytes = 0;
@@ -205,11 +206,10 @@ void acquire_table_locks(std::string_view list) {
 
 // The queries of a foreign key run in that mode, and lock rows unasked.
 void note_query_of_transaction(const PlannedStmt *planned) {
-    if (!guc_repeat_requests)
-        note_unrepeatable_request();
-    if (planned->relationOids != NIL)
-        transaction_traits.idle_since = 0;
     ListCell *cell = nullptr;
+    foreach (cell, planned->relationOids)
+        if (lfirst_oid(cell) >= FirstNormalObjectId)
+            transaction_traits.idle_since = 0;
     foreach (cell, planned->rowMarks)
         if (static_cast<const PlanRowMark *>(lfirst(cell))->strength != LCS_NONE && !InNoForceRLSOperation() &&
             transaction_traits.locks_rows_in == InvalidSubTransactionId)
@@ -230,6 +230,7 @@ bool idles_with_row_locks() {
     if (traits.locks_rows_in == InvalidSubTransactionId || is_holder ||
         !TransactionIdIsValid(GetTopTransactionIdIfAny()))
         return false;
+    own_session_slot()->holder.has_row_locks = true;
     traits.idle_since = traits.idle_since != 0 ? traits.idle_since : GetCurrentTimestamp();
     return traits.has_idle_row_locks =
                router_is_silent_until(TimestampTzPlusMilliseconds(traits.idle_since, departure_timeout_ms()));
@@ -237,8 +238,7 @@ bool idles_with_row_locks() {
 
 // A lock in ACCESS SHARE mode is that of any SELECT, and excludes no other session's work.
 void note_utility_of_transaction(const Node *statement) {
-    if (!guc_repeat_requests)
-        note_unrepeatable_request();
+    check_request_of_holder();
     switch (nodeTag(statement)) {
     case T_LockStmt:
         if (const LOCKMODE mode = reinterpret_cast<const LockStmt *>(statement)->mode; mode != AccessShareLock)
@@ -283,10 +283,21 @@ void note_partial_answer(char type, std::size_t bytes) {
     if (!is_holder)
         return;
     LockHolder &holder = own_session_slot()->holder;
-    holder.has_results = holder.has_results || type == 'C' || type == 'D';
+    holder.has_begun_answer = holder.has_begun_answer || (type != 'A' && type != 'N');
     transaction_traits.answer_bytes += 1 + sizeof(uint32) + bytes;
-    if (type == 'G' || type == 'H' || (type == 'N' && holder.has_results) ||
-        transaction_traits.answer_bytes > repeatable_answer_bytes_max)
+    if (type == 'G' || type == 'H' || (type == 'N' && holder.has_begun_answer) ||
+        transaction_traits.answer_bytes > repeatable_bytes_max)
+        note_unrepeatable_request();
+}
+
+// A router repeats only a request that it has whole. Only the portal of a simple query is invisible. An Execute must be
+// followed by a Sync or the next statement, and its portal's memory has the parameters.
+[[gnu::hot]] void check_request_of_holder() {
+    if (!is_holder || ActivePortal == nullptr)
+        return;
+    const int next = ActivePortal->visible ? peek_at_next_message() : 'S';
+    const Size bytes = strlen(ActivePortal->sourceText) + MemoryContextMemAllocated(ActivePortal->portalContext, false);
+    if (!guc_repeat_requests || (next != 'S' && next != 'P' && next != 'B') || bytes > repeatable_bytes_max)
         note_unrepeatable_request();
 }
 
@@ -315,6 +326,7 @@ void check_transaction_locks() {
 
 void forget_transaction_locks() {
     transaction_traits = {};
+    own_session_slot()->holder.has_row_locks = false;
     withdraw_holder();
 }
 

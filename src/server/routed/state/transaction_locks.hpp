@@ -18,6 +18,7 @@ void note_function_of_transaction(Oid function);
 
 // A switchover carries a holder in the middle of a request, unless the router could not repeat that request.
 void note_partial_answer(char type, std::size_t bytes);
+void check_request_of_holder(); // before each statement runs
 void note_unrepeatable_request();
 
 // After ReadyForQuery. With explicit row locks, it waits for the next request, and returns true if the transaction has
