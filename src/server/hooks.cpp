@@ -18,7 +18,7 @@
 #include "routed/link/client_facts.hpp"
 #include "routed/link/client_pids.hpp"
 #include "routed/link/database_commands.hpp"
-#include "routed/pool/lock_waits.hpp"
+#include "routed/state/advisory_locks.hpp"
 #include "routed/login/login.hpp"
 #include "routed/link/positions.hpp"
 #include "routed/state/sequence_reservations.hpp"

@@ -25,6 +25,7 @@ use Time::HiRes qw(sleep);
 sub new {
     my ($class, %options) = @_;
     my $settings = "pg_ha.lease_duration = '10s'\nlog_min_error_statement = panic\nlog_checkpoints = off\n";
+    $settings .= "pg_ha.end_lock_holders = on\n";    # a conversation may idle with row locks
     my $cluster = PgHaCluster->new(more_ports => 1, settings => $settings, %options);
     my $self = bless { cluster => $cluster, counts => {} }, $class;
     $cluster->names > 1 ? $cluster->start_all : $cluster->start_first;
@@ -125,6 +126,7 @@ sub documented {
     my ($pair, $step, $messages) = @_;
     my $outcome = outcome($messages);
     return 'pinned session' if $pair->{lost_pin} && $outcome =~ /^(?:57P01 )?closed\z/;
+    return 'lost row lock' if $step->{after_loss} && $pair->{locks_rows} && $outcome eq '57P01 closed';
     return 'lost transaction' if $step->{after_loss} && $outcome eq '40001 E';
     return 'lost value' if $pair->{lost_value} && $step->{reads_value};
     return 'failed replay' if $pair->{port} eq 'split' && $pair->{snapshot} && $pair->{read_only}
@@ -147,7 +149,8 @@ sub finish_step {
     my ($self, $pair, $step) = @_;
     my $conversation = $pair->{conversation};
     @$pair{qw(snapshot read_only)} = (0, scalar $step->{text} =~ /READ ONLY/) if $conversation->status eq 'I';
-    $pair->{has_drawn} = 0 if $conversation->status eq 'I';
+    @$pair{qw(has_drawn locks_rows)} = (0, 0) if $conversation->status eq 'I';
+    $pair->{locks_rows} ||= $step->{bytes} =~ /FOR UPDATE/;
     $pair->{$_} ||= $step->{$_} for qw(snapshot pins);
     my $routed = receive($pair->{routed}, $step);
     push @{ $pair->{log} }, "$step->{text}  -> " . outcome($routed);

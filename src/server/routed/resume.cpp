@@ -33,8 +33,7 @@ constexpr uint64 previous_backend_wait_ns = UINT64CONST(1000000000);
 
 pid_t backend_of(const routing::ConnectionId &connection) {
     for (SessionSlot &slot : session_slots()) {
-        const auto pid = static_cast<pid_t>(pg_atomic_read_u32(&slot.routed_pid));
-        pg_read_barrier();
+        const auto pid = static_cast<pid_t>(routed_pid_of(slot));
         if (pid != 0 && pid != MyProcPid && slot.connection == connection &&
             slot.login_role == GetAuthenticatedUserId())
             return pid;

@@ -49,8 +49,7 @@ Datum rows_of_slots(FunctionCallInfo fcinfo, void (*put)(const ReturnSetInfo *, 
     require_library();
     InitMaterializedSRF(fcinfo, 0);
     for (SessionSlot &slot : session_slots()) {
-        const uint32 pid = pg_atomic_read_u32(&slot.routed_pid);
-        pg_read_barrier();
+        const uint32 pid = routed_pid_of(slot);
         if (pid != 0)
             put(reinterpret_cast<ReturnSetInfo *>(fcinfo->resultinfo), slot, pid);
     }

@@ -4,9 +4,9 @@
 #include "departure.hpp"
 #include "resume.hpp"
 #include "routed/internals/backend_internals.hpp"
+#include "routed/link/client_facts.hpp"
 #include "routed/link/positions.hpp"
 #include "routed/login/login_check.hpp"
-#include "routed/pool/pooled_client.hpp"
 #include "routed/pool/shared_caches.hpp"
 #include "routed/state/advisory_locks.hpp"
 #include "routed/state/custom_settings.hpp"
@@ -14,7 +14,6 @@
 #include "routed/state/sequence_values.hpp"
 #include "routed/state/session_objects.hpp"
 #include "routed/state/session_settings.hpp"
-#include "routed/state/settings_report.hpp"
 #include "routed/state/stored_statements.hpp"
 #include "routed/state/transaction_locks.hpp"
 

@@ -65,9 +65,8 @@ void before_marked_commit() {
 }
 
 bool is_plpgsql(const DoStmt *block) {
-    ListCell *cell = nullptr;
-    foreach (cell, block->args)
-        if (auto *option = static_cast<DefElem *>(lfirst(cell)); strcmp(option->defname, "language") == 0)
+    for (auto *option : items_of<DefElem>(block->args))
+        if (strcmp(option->defname, "language") == 0)
             return strcmp(defGetString(option), "plpgsql") == 0;
     return true;
 }

@@ -17,6 +17,14 @@ extern "C" {
 #endif
 }
 
+#if PG_VERSION_NUM < 160000
+#define member_can_set_role is_member_of_role
+#endif
+#if PG_VERSION_NUM < 170000
+#define pq_buffer_remaining_data()                                                                                     \
+    int { pq_buffer_has_data() }
+#endif
+
 namespace pg_ha {
 
 #if PG_VERSION_NUM >= 190000
@@ -34,6 +42,12 @@ constexpr bool has_only_standard_strings = PG_VERSION_NUM >= 190000;
 
 // From 19 on, the check of a foreign key looks its row up without the executor, and so without any hook.
 constexpr bool checks_keys_without_executor = PG_VERSION_NUM >= 190000;
+
+// For a list of pointers, which must not change meanwhile.
+template <class Item> std::span<Item *const> items_of(const List *list) {
+    static_assert(sizeof(ListCell) == sizeof(void *));
+    return {reinterpret_cast<Item *const *>(list_head(list)), static_cast<std::size_t>(list_length(list))};
+}
 
 // Before 16, the walkers of trees take a function without a prototype.
 template <class Function> auto as_walker(Function *visit) {

@@ -75,7 +75,7 @@ struct alignas(PG_CACHE_LINE_SIZE) SessionSlot {
     bool is_pooled;
     volatile bool is_kept;
 
-    // The signals for the client with that key (routed/pool/pooled_client.hpp). Writer: their senders.
+    // The signals for the client with that key (routed/link/client_pids.hpp). Writer: their senders.
     pg_atomic_uint32 signals_begun;
     pg_atomic_uint32 signals_ended;
 
@@ -142,6 +142,13 @@ SessionSlot *own_session_slot(); // of a client backend or walsender, after its 
 void announce_snapshot();
 void announce_role(uint32 digest);
 void wait_for_change(pg_atomic_uint32 *futex, uint32 seen, int timeout_ms); // returns early if it differs from `seen`
+
+// Returns 0 unless the slot has a routed session. The caller may then read its other fields.
+inline uint32 routed_pid_of(SessionSlot &slot) {
+    const uint32 pid = pg_atomic_read_u32(&slot.routed_pid);
+    pg_read_barrier();
+    return pid;
+}
 
 inline bool is_untracked(SessionSlot *slot) {
     return pg_atomic_read_u32(&slot->untracked_pid) == pg_atomic_read_u32(&slot->routed_pid);

@@ -37,9 +37,8 @@ void visit_values(ValuesScanState *scan, const StepVisit *visit) {
         List *&prepared = scan->exprstatelists[row];
         if (prepared == NIL && contain_volatile_functions(reinterpret_cast<Node *>(scan->exprlists[row])))
             prepared = ExecInitExprList(scan->exprlists[row], nullptr);
-        ListCell *cell = nullptr;
-        foreach (cell, prepared)
-            visit_expression(static_cast<ExprState *>(lfirst(cell)), visit);
+        for (ExprState *value : items_of<ExprState>(prepared))
+            visit_expression(value, visit);
     }
 }
 

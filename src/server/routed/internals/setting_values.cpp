@@ -28,25 +28,19 @@ config_var_val reset_value(config_generic *setting) {
 } // namespace
 
 config_var_val current_value(config_generic *setting) {
-    config_var_val value = {};
     switch (setting->vartype) {
     case PGC_BOOL:
-        value.boolval = *as_bool(setting)->variable;
-        break;
+        return {.boolval = *as_bool(setting)->variable};
     case PGC_INT:
-        value.intval = *as_int(setting)->variable;
-        break;
+        return {.intval = *as_int(setting)->variable};
     case PGC_REAL:
-        value.realval = *as_real(setting)->variable;
-        break;
+        return {.realval = *as_real(setting)->variable};
     case PGC_STRING:
-        value.stringval = *as_text(setting)->variable;
-        break;
+        return {.stringval = *as_text(setting)->variable};
     case PGC_ENUM:
-        value.enumval = *as_enum(setting)->variable;
-        break;
+        return {.enumval = *as_enum(setting)->variable};
     }
-    return value;
+    return {};
 }
 
 const char *text_of_value(config_generic *setting, config_var_val value, char (&number)[32]) {

@@ -4,6 +4,7 @@
 // client uses TLS.
 #include "client_facts.hpp"
 
+#include "client_pids.hpp"
 #include "link.hpp"
 
 extern "C" {
@@ -92,6 +93,21 @@ bool parse_remote_address(const char *host, uint16 port, SockAddr *address) {
     return !IN6_IS_ADDR_LOOPBACK(&six.sin6_addr);
 }
 
+// As a startup parameter, it is also the value to which RESET returns.
+void change_application_name(std::string_view name) {
+    static const config_string *setting = as_text(find_setting("application_name"));
+    if (name != setting->reset_val)
+        SetConfigOption("application_name", c_string(name), PGC_BACKEND, PGC_S_CLIENT);
+}
+
+// The setting is a Boolean, or from PostgreSQL 18 on a list.
+void log_repeated_login() {
+    const char *setting = GetConfigOption("log_connections", false, false);
+    if (bool is_on = false; parse_bool(setting, &is_on) ? is_on : setting[0] != '\0')
+        ereport(LOG_SERVER_ONLY, (errmsg("connection authorized in a pool: user=%s database=%s host=%s",
+                                         MyProcPort->user_name, MyProcPort->database_name, MyProcPort->remote_host)));
+}
+
 } // namespace
 
 // A client on the router's own host keeps the router's address. Its loopback address would mean this server's host.
@@ -163,6 +179,16 @@ void publish_client_facts(SessionSlot *slot) {
 
 bool has_cancel_tail_of(const SessionSlot &slot) {
     return CRYPTO_memcmp(slot.cancel_tail, client_cancel_tail, sizeof(client_cancel_tail)) == 0;
+}
+
+void change_client(const routing::PooledClient &client) {
+    change_cancel_key(client);
+    if (routed.proven)
+        take_client_address(client.address, client.port);
+    if (client.has_application_name)
+        change_application_name(client.application_name);
+    if (client.is_new)
+        log_repeated_login();
 }
 
 } // namespace pg_ha

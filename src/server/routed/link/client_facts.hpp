@@ -20,6 +20,9 @@ void take_client_address(std::string_view address, uint16 port);
 // After the login: writes the end of the cancel key to the slot, and the client's TLS to pg_stat_ssl.
 void publish_client_facts(SessionSlot *slot);
 
+// A pooled backend shows its current client in logs and views.
+void change_client(const routing::PooledClient &client);
+
 // True if this cancel request has the end of that session's key.
 bool has_cancel_tail_of(const SessionSlot &slot);
 

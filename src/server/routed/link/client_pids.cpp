@@ -3,7 +3,6 @@
 
 #include "link.hpp"
 #include "routed/internals/expression_steps.hpp"
-#include "shared/sessions.hpp"
 
 extern "C" {
 #include "catalog/objectaccess.h"
@@ -22,12 +21,6 @@ namespace {
 bool query_signals_backends = false;
 
 bool signals_backend(Oid function) { return function == F_PG_CANCEL_BACKEND || function == F_PG_TERMINATE_BACKEND; }
-
-pid_t backend_in(SessionSlot *slot) {
-    const auto pid = static_cast<pid_t>(pg_atomic_read_u32(&slot->routed_pid));
-    pg_read_barrier();
-    return pid;
-}
 
 // An idle backend of a pool still has the key of its last client.
 bool serves_its_client(const SessionSlot &slot, pid_t pid) {
@@ -49,7 +42,7 @@ SignalTarget backend_meant_by(pid_t given) {
     const bool is_local = BackendPidGetProc(given) != nullptr;
     SignalTarget found = {is_local ? given : 0};
     for (SessionSlot &slot : session_slots()) {
-        const pid_t pid = backend_in(&slot);
+        const auto pid = static_cast<pid_t>(routed_pid_of(slot));
         const uint64 key = slot.cancel_key;
         if (pid == 0 || pid == given || static_cast<pid_t>(key >> 32) != given ||
             slot.splitting == routing::Splitting::standby || !serves_its_client(slot, pid))
@@ -71,7 +64,8 @@ SignalTarget backend_meant_by(pid_t given) {
 void pass_cancel_to_router(pid_t pid) {
     constexpr int any_backend = -1;
     for (SessionSlot &slot : session_slots()) {
-        if (backend_in(&slot) != pid || slot.splitting != routing::Splitting::primary || slot.is_pooled)
+        if (static_cast<pid_t>(routed_pid_of(slot)) != pid || slot.splitting != routing::Splitting::primary ||
+            slot.is_pooled)
             continue;
         pg_atomic_write_u32(&slot.cancel_is_pending, 1);
         (void)SendProcSignal(pid, PROCSIG_CATCHUP_INTERRUPT, any_backend);

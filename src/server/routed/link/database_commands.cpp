@@ -19,9 +19,8 @@ namespace {
 bool awaits_database = false;
 
 const DefElem *find_database_option(const List *options, std::string_view name) {
-    ListCell *cell = nullptr;
-    foreach (cell, options)
-        if (const auto *option = static_cast<const DefElem *>(lfirst(cell)); option->defname == name)
+    for (const auto *option : items_of<DefElem>(options))
+        if (option->defname == name)
             return option;
     return nullptr;
 }
@@ -61,9 +60,7 @@ void stop_awaiting_database() {
 
 bool has_pooled_backend(Oid database) {
     return std::ranges::any_of(session_slots(), [database](SessionSlot &slot) {
-        const bool is_used = pg_atomic_read_u32(&slot.routed_pid) != 0;
-        pg_read_barrier();
-        return is_used && slot.is_pooled && slot.database == database;
+        return routed_pid_of(slot) != 0 && slot.is_pooled && slot.database == database;
     });
 }
 

@@ -83,8 +83,7 @@ void hide_tls_of_router() {
 
 void cancel_session(uint64 key) {
     for (SessionSlot &slot : session_slots()) {
-        const auto pid = static_cast<pid_t>(pg_atomic_read_u32(&slot.routed_pid));
-        pg_read_barrier();
+        const auto pid = static_cast<pid_t>(routed_pid_of(slot));
         if (pid == 0 || slot.cancel_key != key || !has_cancel_tail_of(slot) || !begin_signal_to_client(&slot, key))
             continue;
         kill(pid, SIGINT);

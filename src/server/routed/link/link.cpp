@@ -5,14 +5,10 @@
 #include "shared/guc.hpp"
 
 extern "C" {
+#include "common/hashfn.h"
 #include "replication/walsender.h"
 #include "storage/ipc.h"
 }
-
-#if PG_VERSION_NUM < 170000
-#define pq_buffer_remaining_data()                                                                                     \
-    int { pq_buffer_has_data() }
-#endif
 
 namespace pg_ha {
 
@@ -90,6 +86,10 @@ void reject_router_message() {
 }
 
 char *c_string(std::string_view text) { return text.empty() ? pstrdup("") : pnstrdup(text.data(), text.size()); }
+
+uint64 hash_of_text(std::string_view text, uint64 seed) {
+    return hash_bytes_extended(reinterpret_cast<const uint8 *>(text.data()), static_cast<int>(text.size()), seed);
+}
 
 void ensure_transaction() {
     if (IsTransactionState())

@@ -89,6 +89,7 @@ template <class Change> void without_errors(Change change) {
 }
 
 char *c_string(std::string_view text);
+uint64 hash_of_text(std::string_view text, uint64 seed);
 
 // Outside the client's transactions. Its request may have been answered, so a cancel must not raise an error here.
 template <class Check> void in_own_transaction(Check check) {

@@ -32,6 +32,25 @@ void begin_commit() {
         pg_atomic_fetch_add_u32(&session_table->unpublished_commits, 1);
 }
 
+// On a primary: a position at or after each commit that a client can know of, even with synchronous_commit = off.
+// The flushed WAL can end with a page, inside a record of an open transaction. No standby can replay up to there.
+routing::Position visible_position() {
+    routing::Position position = current_position();
+    const bool has_all_commits = pg_atomic_read_u32(&session_table->unpublished_commits) == 0;
+    pg_read_barrier();
+    const uint64 newest = pg_atomic_read_u64(&session_table->newest_commit);
+    if (position.lsn % XLOG_BLCKSZ == 0 && has_all_commits)
+        position.lsn = newest != 0 ? newest : std::max(GetXLogReplayRecPtr(nullptr), GetRedoRecPtr());
+    position.lsn = std::max<uint64>(position.lsn, newest);
+    return position;
+}
+
+routing::Position commit_position(XLogRecPtr end, bool flushed) {
+    routing::Position position = position_on(GetWALInsertionTimeLine(), end);
+    position.server_start = flushed ? 0 : session_table->server_start;
+    return position;
+}
+
 } // namespace
 
 // A commit without WAL of its own, as on an unlogged table, changes nothing on a standby and is flushed late.
@@ -57,28 +76,10 @@ void begin_commit() {
     call.proceed();
 }
 
-// The flushed WAL can end with a page, inside a record of an open transaction. No standby can replay up to there.
-routing::Position visible_position() {
-    routing::Position position = current_position();
-    const bool has_all_commits = pg_atomic_read_u32(&session_table->unpublished_commits) == 0;
-    pg_read_barrier();
-    const uint64 newest = pg_atomic_read_u64(&session_table->newest_commit);
-    if (position.lsn % XLOG_BLCKSZ == 0 && has_all_commits)
-        position.lsn = newest != 0 ? newest : std::max(GetXLogReplayRecPtr(nullptr), GetRedoRecPtr());
-    position.lsn = std::max<uint64>(position.lsn, newest);
-    return position;
-}
-
 routing::Position current_position() {
     TimeLineID timeline = 0;
     const XLogRecPtr lsn = RecoveryInProgress() ? GetXLogReplayRecPtr(&timeline) : GetFlushRecPtr(&timeline);
     return position_on(timeline, lsn);
-}
-
-routing::Position commit_position(XLogRecPtr end, bool flushed) {
-    routing::Position position = position_on(GetWALInsertionTimeLine(), end);
-    position.server_start = flushed ? 0 : session_table->server_start;
-    return position;
 }
 
 Place place_of(const routing::Position &position) {

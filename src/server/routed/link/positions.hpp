@@ -13,11 +13,7 @@ namespace pg_ha {
 void publish_commit(XactEvent event);
 void publish_prepared_commit(UtilityCall &call);
 
-// On a primary: a position at or after each commit that a client can know of, even with synchronous_commit = off.
-routing::Position visible_position();
-
 routing::Position current_position(); // flushed on a primary, replayed on a standby
-routing::Position commit_position(XLogRecPtr end, bool flushed);
 
 // Whether this server's history has the WAL up to there.
 Place place_of(const routing::Position &position);

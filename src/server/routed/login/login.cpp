@@ -18,7 +18,6 @@ extern "C" {
 #include "storage/ipc.h"
 #include "catalog/pg_authid.h"
 #include "access/htup_details.h"
-#include "common/hashfn.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/syscache.h"
@@ -37,7 +36,7 @@ uint64 login_hash = 0;
 uint64 hash_of_login(const char *role, bool has_password) {
     const char *secret = has_password ? password_of_role(role) : nullptr;
     const char *text = psprintf("%s %s", role, secret != nullptr ? secret : "");
-    return hash_bytes_extended(reinterpret_cast<const unsigned char *>(text), static_cast<int>(strlen(text)), 0);
+    return hash_of_text(text, 0);
 }
 
 bool credentials_are_accepted(Oid user, Oid database, bool has_password, uint64 hash) {

@@ -4,7 +4,7 @@
 // concurrent change therefore either shows as an invalidation, or makes every later fingerprint differ.
 #include "login_check.hpp"
 
-#include "relogin.hpp"
+#include "login.hpp"
 #include "routed/internals/setting_values.hpp"
 #include "routed/link/database_commands.hpp"
 #include "routed/link/link.hpp"
@@ -17,10 +17,12 @@ extern "C" {
 #include "access/table.h"
 #include "catalog/pg_auth_members.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_database.h"
 #include "catalog/pg_db_role_setting.h"
 #include "catalog/pg_parameter_acl.h"
 #include "common/hashfn.h"
 #include "postmaster/interrupt.h"
+#include "storage/procarray.h"
 #include "storage/sinval.h"
 #include "utils/acl.h"
 #include "utils/guc.h"
@@ -44,6 +46,55 @@ volatile sig_atomic_t has_been_reloaded = 0;
 template <class... Arguments> void note_reload(Arguments... arguments) {
     has_been_reloaded = 1;
     SignalHandlerForConfigReload(arguments...);
+}
+
+// What the catalogs say about a further login. It changes only with an invalidation.
+struct ReloginRules {
+    bool is_refused = false;
+
+    // The values of CONNECTION LIMIT that apply to the role; -1 means none.
+    int role_limit = -1;
+    int database_limit = -1;
+};
+
+// The conditions are those of InitializeSessionUserId() and CheckMyDatabase().
+ReloginRules read_relogin_rules() {
+    HeapTuple role_row = SearchSysCache1(AUTHOID, ObjectIdGetDatum(GetAuthenticatedUserId()));
+    HeapTuple database_row = SearchSysCache1(DATABASEOID, ObjectIdGetDatum(MyDatabaseId));
+    ReloginRules rules = {.is_refused = true};
+    if (HeapTupleIsValid(role_row) && HeapTupleIsValid(database_row)) {
+        const auto *role = reinterpret_cast<Form_pg_authid>(GETSTRUCT(role_row));
+        const auto *database = reinterpret_cast<Form_pg_database>(GETSTRUCT(database_row));
+        rules.is_refused = !database->datallowconn || !own_credentials_are_accepted();
+        if (!role->rolsuper) {
+            rules.role_limit = role->rolconnlimit;
+            rules.database_limit = database->datconnlimit;
+        }
+    }
+    for (HeapTuple row : {role_row, database_row})
+        if (HeapTupleIsValid(row))
+            ReleaseSysCache(row);
+    return rules;
+}
+
+// Predicts PostgreSQL's answer if a pool closed this backend, and logged in again with the same credentials. Direct
+// sessions outlive a change that refuses new logins, so a pool must not close the backends of its open sessions then.
+// The prediction admits no client. It leaves out pg_hba.conf, which only the postmaster reloads.
+routing::Relogin predict_relogin(const ReloginRules &rules, bool has_expired, bool database_is_locked) {
+    if (rules.is_refused || rules.role_limit == 0 || rules.database_limit == 0)
+        return routing::Relogin::refused;
+    // VALID UNTIL applies only to the password.
+    if (has_expired && own_login_has_password())
+        return routing::Relogin::refused;
+    // The command may come from the group's only session, and then needs only the other backends to exit.
+    if (database_is_locked)
+        return routing::Relogin::over_limit;
+    // Each count includes this backend, as it would include its successor.
+    if (rules.role_limit > 0 && CountUserBackends(GetAuthenticatedUserId()) > rules.role_limit)
+        return routing::Relogin::over_limit;
+    if (rules.database_limit > 0 && CountDBConnections(MyDatabaseId) > rules.database_limit)
+        return routing::Relogin::over_limit;
+    return routing::Relogin::accepted;
 }
 
 // What the catalogs had when this backend had received so many invalidations.
@@ -174,11 +225,8 @@ uint64 hash_of_preloaded_libraries() {
     if (std::exchange(hashed_at, PgReloadTime) == PgReloadTime)
         return hash;
     hash = 0;
-    for (const char *name : {"session_preload_libraries", "local_preload_libraries"}) {
-        const char *value = reset_text_of(find_setting(name));
-        hash =
-            hash_bytes_extended(reinterpret_cast<const unsigned char *>(value), static_cast<int>(strlen(value)), hash);
-    }
+    for (const char *name : {"session_preload_libraries", "local_preload_libraries"})
+        hash = hash_of_text(reset_text_of(find_setting(name)), hash);
     return hash;
 }
 

@@ -5,7 +5,6 @@
 #include "routed/internals/setting_values.hpp"
 
 extern "C" {
-#include "common/hashfn.h"
 #include "mb/pg_wchar.h"
 }
 
@@ -130,11 +129,6 @@ uint64 hash_of_configuration() {
         return configuration_hash;
     configuration_hashed_at = PgReloadTime;
     configuration_hash = 1;
-    const auto add = [](config_generic *setting) {
-        const char *value = reset_text_of(setting);
-        configuration_hash = hash_bytes_extended(reinterpret_cast<const unsigned char *>(value),
-                                                 static_cast<int>(strlen(value)), configuration_hash);
-    };
     for (const char *name : {"array_nulls",
                              "bytea_output",
                              "client_encoding",
@@ -155,7 +149,7 @@ uint64 hash_of_configuration() {
                              "transform_null_equals",
                              "xmlbinary",
                              "xmloption"})
-        add(find_setting(name));
+        configuration_hash = hash_of_text(reset_text_of(find_setting(name)), configuration_hash);
     return configuration_hash;
 }
 

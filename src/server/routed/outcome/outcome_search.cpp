@@ -10,7 +10,6 @@
 extern "C" {
 #include "access/timeline.h"
 #include "access/xlog_internal.h"
-#include "access/xlogreader.h"
 #include "access/xlogutils.h"
 #include "catalog/pg_control.h"
 }
@@ -62,9 +61,7 @@ void search_record(XLogReaderState *reader, void *context) {
 XLogRecPtr end_in_history(const routing::Position &start, const routing::Position &now) {
     XLogRecPtr end = now.lsn;
     bool is_ancestor = false;
-    ListCell *cell = nullptr;
-    foreach (cell, readTimeLineHistory(now.timeline)) {
-        const auto *entry = static_cast<const TimeLineHistoryEntry *>(lfirst(cell));
+    for (const auto *entry : items_of<TimeLineHistoryEntry>(readTimeLineHistory(now.timeline))) {
         if (entry->tli >= start.timeline && entry->tli != now.timeline)
             end = Min(end, entry->end);
         is_ancestor = is_ancestor || (entry->tli == start.timeline && entry->begin == start.timeline_start);

@@ -42,9 +42,8 @@ Traits traits_of(const void *expression);
 // One argument's value can make the planner drop the others.
 Traits traits_of_arguments(const List *arguments) { // NOLINT(misc-no-recursion)
     Traits all;
-    ListCell *cell = nullptr;
-    foreach (cell, arguments) {
-        const Traits one = traits_of(lfirst(cell));
+    for (const Node *argument : items_of<Node>(arguments)) {
+        const Traits one = traits_of(argument);
         const bool may_drop_error = (one.has_parameter && all.can_fail) || (all.has_parameter && one.can_fail);
         all = {all.is_reusable && one.is_reusable && !may_drop_error, all.has_parameter || one.has_parameter,
                all.needs_row || one.needs_row, all.can_fail || one.can_fail};
@@ -122,9 +121,8 @@ Traits traits_of(const void *expression) { // NOLINT(misc-no-recursion)
 }
 
 bool are_reusable_targets(const List *targets) {
-    ListCell *cell = nullptr;
-    foreach (cell, targets)
-        if (!traits_of(node_as<TargetEntry>(lfirst(cell))->expr).is_reusable)
+    for (const TargetEntry *target : items_of<TargetEntry>(targets))
+        if (!traits_of(target->expr).is_reusable)
             return false;
     return true;
 }
@@ -155,11 +153,9 @@ bool is_reusable_table(const RangeTblEntry *entry) {
 // ---- the plan ----
 
 bool has_equality(const List *conditions, int column, Oid family) {
-    ListCell *cell = nullptr;
-    foreach (cell, conditions) {
-        if (!IsA(lfirst(cell), OpExpr))
+    for (const OpExpr *condition : items_of<OpExpr>(conditions)) {
+        if (!IsA(condition, OpExpr))
             continue;
-        const auto *condition = node_as<OpExpr>(lfirst(cell));
         const void *key = linitial(condition->args);
         if (IsA(key, Var) && node_as<Var>(key)->varattno == column &&
             get_op_opfamily_strategy(condition->opno, family) == BTEqualStrategyNumber)

@@ -7,7 +7,6 @@
 #include "routed/internals/changed_settings.hpp"
 #include "routed/link/link.hpp"
 #include "routed/state/session_settings.hpp"
-#include "routed/state/settings_report.hpp"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -15,7 +14,6 @@ extern "C" {
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
-#include "common/hashfn.h"
 #include "parser/analyze.h"
 #include "storage/bufmgr.h"
 #include "storage/sinval.h"
@@ -71,9 +69,7 @@ void count_schema_change(Datum /*argument*/, CacheId /*cache*/, uint32 /*hash*/)
 // Any new object may hide the one that a name has meant.
 uint64 hash_of_compiler_settings() {
     const uint64 changes = own_schema_changes + SharedInvalidMessageCounter;
-    return hash_bytes_extended(reinterpret_cast<const unsigned char *>(namespace_search_path),
-                               static_cast<int>(strlen(namespace_search_path)), (changes << 32) + GetUserId()) +
-           hash_of_plan_settings();
+    return hash_of_text(namespace_search_path, (changes << 32) + GetUserId()) + hash_of_plan_settings();
 }
 
 // As on a direct connection, a client keeps a function that it has compiled itself.

@@ -70,9 +70,8 @@ bool is_same_on_all_servers(const RangeTblEntry *entry) {
 bool only_reads(const PlannedStmt *planned) {
     if (planned->commandType != CMD_SELECT || planned->hasModifyingCTE || planned->rowMarks != NIL)
         return false;
-    ListCell *cell = nullptr;
-    foreach (cell, planned->rtable)
-        if (!is_same_on_all_servers(static_cast<const RangeTblEntry *>(lfirst(cell))))
+    for (const RangeTblEntry *entry : items_of<RangeTblEntry>(planned->rtable))
+        if (!is_same_on_all_servers(entry))
             return false;
     return true;
 }
@@ -116,10 +115,8 @@ bool function_only_reads(Oid function) {
 
 bool begins_read_only(const TransactionStmt *begin) {
     bool read_only = DefaultXactReadOnly;
-    ListCell *cell = nullptr;
-    foreach (cell, begin->options)
-        if (const auto *option = static_cast<DefElem *>(lfirst(cell));
-            strcmp(option->defname, "transaction_read_only") == 0)
+    for (const auto *option : items_of<DefElem>(begin->options))
+        if (strcmp(option->defname, "transaction_read_only") == 0)
             read_only = reinterpret_cast<const A_Const *>(option->arg)->val.ival.ival != 0;
     return read_only;
 }
@@ -173,9 +170,7 @@ void replace_settings(const char *hex) {
     const std::size_t digits = strlen(hex);
     auto *body = static_cast<char *>(palloc(digits / 2 + 1));
     const uint64 size = hex_decode(hex, digits, body);
-    const bool exits_on_error = std::exchange(ExitOnAnyError, true);
-    restore_settings({body, size});
-    ExitOnAnyError = exits_on_error;
+    without_errors([=] { restore_settings({body, size}); });
 }
 
 // ---- transactions ----

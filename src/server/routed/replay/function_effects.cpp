@@ -4,7 +4,6 @@
 #include "replay_guard.hpp"
 #include "routed/link/link.hpp"
 #include "routed/link/lost_transaction.hpp"
-#include "routed/pool/lock_waits.hpp"
 #include "routed/pool/shared_caches.hpp"
 #include "routed/state/advisory_locks.hpp"
 #include "routed/state/pins.hpp"
@@ -48,10 +47,8 @@ bool is_repeatable_library(std::string_view library) {
     if (!SplitGUCList(psprintf("%s%s%s", known, guc_repeatable_libraries[0] != 0 ? "," : "", guc_repeatable_libraries),
                       ',', &entries))
         return false;
-    ListCell *cell = nullptr;
-    foreach (cell, entries)
-        if (const std::string_view entry = static_cast<const char *>(lfirst(cell));
-            library.starts_with(entry) && (library.size() == entry.size() || library[entry.size()] == '-'))
+    for (const std::string_view entry : items_of<char>(entries))
+        if (library.starts_with(entry) && (library.size() == entry.size() || library[entry.size()] == '-'))
             return true;
     return false;
 }

@@ -97,9 +97,7 @@ int64 draw_from_sequence(Oid sequence, bool checks_privileges) {
 TransactionDigest digest_of_transaction() {
     TransactionDigest digest = {digest_of_reads(), 0};
     List *sequences = sequences_of_transaction();
-    ListCell *cell = nullptr;
-    foreach (cell, sequences) {
-        const auto *entry = static_cast<const SequenceEntry *>(lfirst(cell));
+    for (const auto *entry : items_of<SequenceEntry>(sequences)) {
         digest.sequence_values += hash_bytes_extended(reinterpret_cast<const unsigned char *>(&entry->value),
                                                       sizeof(entry->value), entry->sequence);
     }

@@ -124,9 +124,7 @@ KeyOffer key_offer;
 
 bool is_still_connected(const routing::ConnectionId &connection) {
     return std::ranges::any_of(session_slots(), [&connection](SessionSlot &slot) {
-        const bool is_used = pg_atomic_read_u32(&slot.routed_pid) != 0;
-        pg_read_barrier();
-        return is_used && slot.connection == connection;
+        return routed_pid_of(slot) != 0 && slot.connection == connection;
     });
 }
 

@@ -157,9 +157,8 @@ void watch_reads(QueryDesc *query) {
     if (query->planstate == nullptr)
         return;
     (void)watch_node(query->planstate, nullptr);
-    ListCell *cell = nullptr;
-    foreach (cell, query->estate->es_subplanstates)
-        if (auto *subplan = static_cast<PlanState *>(lfirst(cell)))
+    for (PlanState *subplan : items_of<PlanState>(query->estate->es_subplanstates))
+        if (subplan != nullptr)
             (void)watch_node(subplan, nullptr);
 }
 

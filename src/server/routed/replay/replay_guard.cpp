@@ -62,9 +62,8 @@ void before_external_effects() {
 
 // Such locks often guard work outside the database, which another client may have done meanwhile.
 void check_query_for_replay(const PlannedStmt *planned) {
-    ListCell *cell = nullptr;
-    foreach (cell, planned->rowMarks)
-        if (static_cast<const PlanRowMark *>(lfirst(cell))->waitPolicy != LockWaitBlock)
+    for (const PlanRowMark *mark : items_of<PlanRowMark>(planned->rowMarks))
+        if (mark->waitPolicy != LockWaitBlock)
             prevent_replay(ReplayObstacle::skip_locked);
 }
 

@@ -71,9 +71,8 @@ void before_table(Oid table) {
 }
 
 bool sets_unlogged(const AlterTableStmt *statement) {
-    ListCell *cell = nullptr;
-    foreach (cell, statement->cmds)
-        if (static_cast<const AlterTableCmd *>(lfirst(cell))->subtype == AT_SetUnLogged)
+    for (const AlterTableCmd *command : items_of<AlterTableCmd>(statement->cmds))
+        if (command->subtype == AT_SetUnLogged)
             return true;
     return false;
 }
@@ -82,9 +81,7 @@ bool sets_unlogged(const AlterTableStmt *statement) {
 
 // A plan lists the partitions that it reads, but not those that get new rows.
 void before_tables_of_query(const List *tables) {
-    ListCell *cell = nullptr;
-    foreach (cell, tables) {
-        const auto *entry = static_cast<const RangeTblEntry *>(lfirst(cell));
+    for (const auto *entry : items_of<RangeTblEntry>(tables)) {
         if (entry->rtekind == RTE_RELATION &&
             (entry->relkind != RELKIND_PARTITIONED_TABLE || entry->rellockmode == RowExclusiveLock))
             before_table(entry->relid);

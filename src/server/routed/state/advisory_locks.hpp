@@ -22,4 +22,12 @@ void note_lock_change();
 void note_answered_locks(bool idle);
 std::string_view answered_locks();
 
+// Sends routing::WaitsForSessionLock. PostgreSQL has no hook for a lock wait, so the report precedes each call that can
+// wait, also if the lock turns out to be free. It must never be missing when such a call waits.
+void report_possible_lock_wait();
+void forget_lock_calls(XactEvent event);
+
+// PostgreSQL is preparing a call of this built-in function.
+void note_function_that_may_wait(Oid function);
+
 } // namespace pg_ha

@@ -23,9 +23,8 @@ bool is_custom(const config_generic *setting) {
 
 // The hook is not told its setting. But PostgreSQL has just saved the old value of that one.
 void note_foreign_name_set(const char * /*value*/, void * /*extra*/) {
-    ListCell *cell = nullptr;
-    foreach (cell, foreign_names) {
-        config_generic *setting = find_setting(static_cast<const char *>(lfirst(cell)));
+    for (const char *name : items_of<char>(foreign_names)) {
+        config_generic *setting = find_setting(name);
         if (setting == nullptr || setting->stack == nullptr || !is_custom(setting))
             continue;
         setting->status &= ~name_is_foreign;
@@ -76,9 +75,7 @@ void replace_custom_settings(std::string_view names) {
     }
     list_free_deep(std::exchange(foreign_names, NIL));
     MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
-    ListCell *cell = nullptr;
-    foreach (cell, earlier) {
-        auto *setting = static_cast<config_generic *>(lfirst(cell));
+    for (auto *setting : items_of<config_generic>(earlier)) {
         const bool is_foreign = (setting->status & name_is_foreign) != 0;
         as_text(setting)->assign_hook = is_foreign ? note_foreign_name_set : nullptr;
         if (is_foreign)
@@ -88,9 +85,7 @@ void replace_custom_settings(std::string_view names) {
 }
 
 bool names_foreign_setting(std::string_view message) {
-    ListCell *cell = nullptr;
-    foreach (cell, foreign_names) {
-        const auto *name = static_cast<const char *>(lfirst(cell));
+    for (const auto *name : items_of<char>(foreign_names)) {
         const std::size_t start = message.find(name);
         if (start == std::string_view::npos || is_name_character(message, start - 1) ||
             is_name_character(message, start + strlen(name)))

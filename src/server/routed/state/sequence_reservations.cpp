@@ -26,9 +26,8 @@ namespace {
     if (XactLastRecEnd != InvalidXLogRecPtr && TransactionIdIsValid(GetTopTransactionIdIfAny()))
         return;
     XLogRecPtr reserved_at = InvalidXLogRecPtr;
-    ListCell *cell = nullptr;
-    foreach (cell, sequences_of_transaction())
-        reserved_at = std::max(reserved_at, end_of_reservation(static_cast<SequenceEntry *>(lfirst(cell))->sequence));
+    for (const SequenceEntry *entry : items_of<SequenceEntry>(sequences_of_transaction()))
+        reserved_at = std::max(reserved_at, end_of_reservation(entry->sequence));
     if (is_safe_from_failover(reserved_at))
         return;
     (void)GetTopTransactionId();

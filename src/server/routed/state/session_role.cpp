@@ -34,13 +34,7 @@ void set_role(const char *name) {
 } // namespace
 
 bool may_become(Oid user, Oid role) {
-    if (!SearchSysCacheExists1(AUTHOID, ObjectIdGetDatum(role)))
-        return false;
-#if PG_VERSION_NUM >= 160000
-    return member_can_set_role(user, role);
-#else
-    return is_member_of_role(user, role);
-#endif
+    return SearchSysCacheExists1(AUTHOID, ObjectIdGetDatum(role)) && member_can_set_role(user, role);
 }
 
 // Functions learn their caller from this setting, so a role in use has its present name there, and not the router's.

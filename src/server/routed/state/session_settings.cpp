@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "session_settings.hpp"
 
+#include "core/planted.hpp"
 #include "routed/internals/changed_settings.hpp"
 #include "routed/login/login_check.hpp"
 #include "routed/login/login_defaults.hpp"
 #include "session_role.hpp"
+#include "shared/sessions.hpp"
 
 extern "C" {
-#include "common/hashfn.h"
 #include "utils/acl.h"
 }
 
@@ -96,7 +97,22 @@ std::string_view set_before(std::string_view identity, Oid user, std::string_vie
 
 void describe_restore(void * /*argument*/) { errcontext("restoring the settings of a session that has moved here"); }
 
-} // namespace
+// ---- the report ----
+
+constexpr std::size_t settings_bytes_max = std::size_t{64} * 1024;
+
+// The lists of a routing::Settings.
+struct SettingLists {
+    Buffer values;
+    Buffer roles;
+};
+
+SettingLists current_lists;
+SettingLists reported_lists;
+routing::Settings reported_settings;
+uint64 settings_reports = 0;
+bool reported_values_can_be_set = true;
+bool commit_keeps_settings = false; // for an injected bug
 
 bool has_privileged_settings() {
     bool found = false;
@@ -118,6 +134,9 @@ bool may_restore_settings() {
     return allowed;
 }
 
+// Appends the settings as they will be after that end of the transaction, as lists of routing::NamedValue and
+// routing::SettingRole in the order of their names. Returns false if one was left out because the session's user may
+// not read it.
 bool encode_session_settings(Ending ending, Buffer *values, Buffer *roles) {
     List *settings = NIL;
     const auto add = [&settings](config_generic *setting) {
@@ -131,9 +150,7 @@ bool encode_session_settings(Ending ending, Buffer *values, Buffer *roles) {
         return true;
     list_sort(settings, compare_setting_names);
     bool complete = true;
-    ListCell *cell = nullptr;
-    foreach (cell, settings) {
-        auto *setting = static_cast<config_generic *>(lfirst(cell));
+    for (auto *setting : items_of<config_generic>(settings)) {
         const SessionValue found = session_value(setting, ending);
         if (!found.is_set)
             continue;
@@ -150,6 +167,21 @@ bool encode_session_settings(Ending ending, Buffer *values, Buffer *roles) {
     list_free(settings);
     return complete;
 }
+
+// Fills current_lists. Returns false if the settings cannot move.
+bool read_settings(Ending ending) {
+    Buffer &values = *emptied(&current_lists.values);
+    Buffer &roles = *emptied(&current_lists.roles);
+    return encode_session_settings(ending, &values, &roles) &&
+           values.view().size() + roles.view().size() + login_defaults().size() <= settings_bytes_max;
+}
+
+bool matches_current(const routing::Settings &settings) {
+    return settings.session_user == GetSessionUserId() && settings.current_user == role_of_session() &&
+           settings.values == current_lists.values.view() && settings.login_rules == login_rules_of_session();
+}
+
+} // namespace
 
 // PostgreSQL tracks search_path and row_security itself. A plan can depend on a custom setting only through a function
 // that is wrongly marked IMMUTABLE, but those of PL/pgSQL are custom settings until its first use.
@@ -169,8 +201,7 @@ uint64 hash_of_plan_settings() {
             return;
         char number[32];
         const char *value = text_of_value(setting, current_value(setting), number);
-        sum += hash_bytes_extended(reinterpret_cast<const unsigned char *>(value), static_cast<int>(strlen(value)),
-                                   reinterpret_cast<std::uintptr_t>(setting));
+        sum += hash_of_text(value, reinterpret_cast<std::uintptr_t>(setting));
     });
     return sum;
 }
@@ -199,6 +230,53 @@ void restore_settings(std::string_view body) {
         ereport(ERROR, (errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
                         errmsg("the session would continue as another user, or in another database")));
     error_context_stack = context.previous;
+}
+
+bool report_settings() {
+    if (planted(Bug::settings_sampled_before_commit) && std::exchange(commit_keeps_settings, false))
+        return reported_values_can_be_set;
+    if (!read_settings(Ending::none))
+        return false;
+    if (matches_current(reported_settings) && reported_settings.roles == current_lists.roles.view())
+        return reported_values_can_be_set;
+    std::swap(reported_lists, current_lists);
+    reported_settings = {.database = MyDatabaseId,
+                         .session_user = GetSessionUserId(),
+                         .current_user = role_of_session(),
+                         .values = reported_lists.values.view(),
+                         .has_defaults = true,
+                         .defaults = login_defaults(),
+                         .roles = reported_lists.roles.view(),
+                         .login_rules = login_rules_of_session()};
+    send_to_router(reported_settings);
+    settings_reports++;
+    own_session_slot()->current_role = role_of_session();
+    reported_values_can_be_set = !has_privileged_settings();
+    if (!reported_values_can_be_set)
+        in_own_transaction([] { reported_values_can_be_set = may_restore_settings(); });
+    return reported_values_can_be_set;
+}
+
+uint64 count_settings_reports() { return settings_reports; }
+
+bool settings_differ_after(Ending ending) {
+    if (planted(Bug::settings_sampled_before_commit) && ending == Ending::commit)
+        commit_keeps_settings = read_settings(Ending::none) && matches_current(reported_settings);
+    return !read_settings(ending) || current_lists.values.view() != reported_settings.values;
+}
+
+// The roles do not count. The backend cannot take on the owner of a SECURITY DEFINER function that has set a value.
+std::string_view settings_to_restore(std::string_view body) {
+    routing::Settings expected = reported_settings;
+    if (!body.empty() && !routing::decode_message(body, expected))
+        reject_router_message();
+    // A lost role may have been granted again.
+    if (planted(Bug::settings_not_reset) ||
+        (!has_lost_role() && read_settings(Ending::none) && matches_current(expected)))
+        return {};
+    Buffer encoded = new_buffer();
+    routing::encode_message(encoded, expected);
+    return encoded.view();
 }
 
 } // namespace pg_ha

@@ -58,13 +58,7 @@ LoadedNames loaded;
 
 // ---- names ----
 
-StoredName *name_in(const ListCell &cell) { return static_cast<StoredName *>(cell.ptr_value); }
-
-std::span<ListCell> names_of(const StoredClient *client) {
-    if (client == nullptr || client->names == NIL)
-        return {};
-    return {client->names->elements, static_cast<std::size_t>(client->names->length)};
-}
+auto names_of(const StoredClient *client) { return items_of<StoredName>(client != nullptr ? client->names : NIL); }
 
 struct NamePlace {
     int index;
@@ -73,11 +67,10 @@ struct NamePlace {
 
 // As in PostgreSQL's table, the end of a long name does not count.
 NamePlace find_name(const StoredClient *client, const char *name) {
-    const auto order = [name](const ListCell &cell) { return strncmp(name_in(cell)->text(), name, NAMEDATALEN - 1); };
-    const std::span<ListCell> names = names_of(client);
-    const auto next = std::ranges::partition_point(names, [&](const ListCell &cell) { return order(cell) < 0; });
-    return {static_cast<int>(next - names.begin()),
-            next != names.end() && order(*next) == 0 ? name_in(*next) : nullptr};
+    const auto order = [name](StoredName *each) { return strncmp(each->text(), name, NAMEDATALEN - 1); };
+    const auto names = names_of(client);
+    const auto next = std::ranges::partition_point(names, [&](StoredName *each) { return order(each) < 0; });
+    return {static_cast<int>(next - names.begin()), next != names.end() && order(*next) == 0 ? *next : nullptr};
 }
 
 // ---- PostgreSQL's table ----
@@ -126,9 +119,7 @@ bool can_be_shared(const CachedPlanSource *statement) {
 void empty_table_of_postgres() {
     withdraw_stand_ins();
     List *entered = std::exchange(loaded, {}).entered;
-    ListCell *cell = nullptr;
-    foreach (cell, entered) {
-        StoredName *name = name_in(*cell);
+    for (StoredName *name : items_of<StoredName>(entered)) {
         name->is_entered = false;
         if (CachedPlanSource *statement = withdraw_statement(name); statement != nullptr && can_be_shared(statement))
             store_statement({name->definition->key, statement, name->definition->newest_parse});
@@ -159,34 +150,20 @@ Definition *definition_of(const routing::AttachedStatement &given) {
     return &(*definition = {key, source, GetCurrentTimestamp(), 0, 0});
 }
 
+// ---- clients ----
+
 // Frees the list too.
-void drop_definitions_without_names(List *candidates) {
-    ListCell *cell = nullptr;
-    foreach (cell, candidates) {
-        auto *definition = static_cast<Definition *>(lfirst(cell));
-        if (definition->names > 0)
+void free_names(List *names) {
+    for (StoredName *name : items_of<StoredName>(names)) {
+        Definition *definition = name->definition;
+        free_stored_text(name);
+        if (--definition->names > 0)
             continue;
         drop_statement(definition->key);
         free_stored_text(const_cast<char *>(definition->source.text));
         (void)hash_search(definitions, &definition->key, HASH_REMOVE, nullptr);
     }
-    list_free(candidates);
-}
-
-// ---- clients ----
-
-// A definition that has lost its last name is appended to `unnamed`.
-void remove_name(StoredClient *client, int index, List **unnamed) {
-    StoredName *name = name_in(names_of(client)[index]);
-    client->names = list_delete_nth_cell(client->names, index);
-    if (--name->definition->names == 0)
-        *unnamed = lappend(*unnamed, name->definition);
-    free_stored_text(name);
-}
-
-void remove_all_names(StoredClient *client, List **unnamed) {
-    while (client->names != NIL)
-        remove_name(client, list_length(client->names) - 1, unnamed);
+    list_free(names);
 }
 
 void add_name(StoredClient *client, const routing::AttachedStatement &given) {
@@ -208,23 +185,21 @@ void add_name(StoredClient *client, const routing::AttachedStatement &given) {
 
 // A definition outlasts its old name, so that a new name finds its plan.
 void change_names(StoredClient *client, const routing::Attach &attach) {
-    List *unnamed = NIL;
-    if (attach.drops_statements)
-        remove_all_names(client, &unnamed);
+    List *former = attach.drops_statements ? std::exchange(client->names, NIL) : NIL;
     routing::AttachedStatement given;
     for (std::string_view rest = attach.statements; client->names != NIL && routing::decode(rest, given);)
-        if (const NamePlace place = find_name(client, name_of_statement(given)); place.found != nullptr)
-            remove_name(client, place.index, &unnamed);
+        if (const NamePlace place = find_name(client, name_of_statement(given)); place.found != nullptr) {
+            former = lappend(former, place.found);
+            client->names = list_delete_nth_cell(client->names, place.index);
+        }
     for (std::string_view rest = attach.statements; routing::decode(rest, given);)
         if (given.action == StatementAction::define)
             add_name(client, given);
-    drop_definitions_without_names(unnamed);
+    free_names(former);
 }
 
 void remove_client(StoredClient *client) {
-    List *unnamed = NIL;
-    remove_all_names(client, &unnamed);
-    drop_definitions_without_names(unnamed);
+    free_names(client->names);
     dlist_delete(&client->node);
     (void)hash_search(stored_clients, &client->key, HASH_REMOVE, nullptr);
 }
@@ -306,8 +281,8 @@ void enter_stored_statement(const char *name) {
 }
 
 void enter_all_stored_statements() {
-    for (const ListCell &cell : names_of(loaded.client))
-        without_errors([&cell] { enter_name(name_in(cell)); });
+    for (StoredName *each : names_of(loaded.client))
+        without_errors([each] { enter_name(each); });
 }
 
 void withdraw_stand_ins() {

@@ -210,8 +210,8 @@ void note_query_of_transaction(const PlannedStmt *planned) {
     foreach (cell, planned->relationOids)
         if (lfirst_oid(cell) >= FirstNormalObjectId)
             transaction_traits.idle_since = 0;
-    foreach (cell, planned->rowMarks)
-        if (static_cast<const PlanRowMark *>(lfirst(cell))->strength != LCS_NONE && !InNoForceRLSOperation() &&
+    for (const PlanRowMark *mark : items_of<PlanRowMark>(planned->rowMarks))
+        if (mark->strength != LCS_NONE && !InNoForceRLSOperation() &&
             transaction_traits.locks_rows_in == InvalidSubTransactionId)
             transaction_traits.locks_rows_in = GetCurrentSubTransactionId();
 }
