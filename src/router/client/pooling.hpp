@@ -5,8 +5,7 @@
 
 #include "router/cluster/cluster.hpp"
 #include "router/pool/pool.hpp"
-#include "router/session/identity.hpp"
-#include "router/session/repeated_login.hpp"
+#include "router/session/client_login.hpp"
 
 namespace pg_ha::router {
 

@@ -6,8 +6,7 @@ namespace pg_ha::router {
 void ClientLogin::take_from_client(const Piece &piece) {
     Output output;
     if (const std::optional<Error> error = core_.identity().authentication().from_client(piece, output)) {
-        if (repeated_)
-            std::exchange(repeated_, nullptr)->withdraw();
+        withdraw_admission();
         return core_.end(error);
     }
     core_.conversation().to_client() += output.to_client;
@@ -75,8 +74,7 @@ void ClientLogin::backend_refused(const Piece &piece) {
 }
 
 void ClientLogin::backend_lost() {
-    if (repeated_)
-        std::exchange(repeated_, nullptr)->withdraw();
+    withdraw_admission();
     if (!core_.identity().authentication().can_repeat())
         core_.end(Error{"57P03", "the server became unavailable during the login", "", "Connect again."});
 }
@@ -88,35 +86,46 @@ bool ClientLogin::may_repeat() const {
 }
 
 void ClientLogin::repeat(std::shared_ptr<Admission> admission, Channel client_channel) {
-    repeated_ = std::make_unique<RepeatedLogin>(std::move(admission), std::move(client_channel),
-                                                core_.identity().authentication());
+    repeated_ = std::make_unique<Repetition>(Repetition{std::move(admission), std::move(client_channel)});
 }
 
-bool ClientLogin::waits_for_proof() const {
-    return repeated_ && repeated_->progress() == RepeatedLogin::Progress::needs_proof;
-}
-
-void ClientLogin::backend_confirmed() {
+void ClientLogin::withdraw_admission() {
     if (repeated_)
-        repeated_->take_confirmation(core_.main().reports().admitted, core_.conversation().to_client());
+        repeated_->admission->is_withdrawn = true;
+    repeated_.reset();
+}
+
+// The first confirmation asks the client for its proof.
+void ClientLogin::backend_confirmed(const routing::Admitted &now) {
+    if (!repeated_ || !now.is_repeatable || now.fingerprint != repeated_->admission->fingerprint)
+        return withdraw_admission();
+    Output output;
+    if (!repeated_->has_begun)
+        core_.identity().authentication().begin_check(repeated_->admission->verifier, repeated_->client_channel,
+                                                      output);
+    core_.conversation().to_client() += output.to_client;
+    repeated_->has_begun = repeated_->is_confirmed = true;
     continue_repetition();
 }
 
 void ClientLogin::time_out_repetition() {
     has_timed_out_ = true;
     if (waits_for_proof())
-        repeated_->expire_confirmation();
+        repeated_->is_confirmed = false;
     else if (!core_.main().is_open())
         repeated_.reset();
 }
 
 void ClientLogin::continue_repetition() {
-    if (repeated_ && repeated_->progress() == RepeatedLogin::Progress::needs_server)
-        repeated_.reset();
-    if (!repeated_ || repeated_->progress() != RepeatedLogin::Progress::accepted)
+    if (!repeated_ || !repeated_->has_begun || waits_for_proof())
         return;
-    const std::unique_ptr<RepeatedLogin> login = std::move(repeated_);
-    const Admission &admission = login->admission();
+    // Only a server can judge another password.
+    if (!core_.identity().authentication().succeeded() && !is_injected(InjectedBug::password_not_checked))
+        return repeated_.reset();
+    if (!repeated_->is_confirmed)
+        return;
+    const std::unique_ptr<Repetition> login = std::move(repeated_);
+    const Admission &admission = *login->admission;
     core_.conversation().begin_with(admission.state, admission.mobility);
     std::string messages = admission.messages;
     if (const std::optional<std::string_view> name = core_.identity().plain_application_name()) {

@@ -252,7 +252,7 @@ void Session::main_event(Backend::Event event, const Piece &piece) {
     case Backend::Event::ready:
         if (!core_.has_logged_in()) {
             pool_client_.note_server();
-            return login_.backend_confirmed();
+            return login_.backend_confirmed(core_.main().reports().admitted);
         }
         core_.take_announcements();
         // A new login succeeds only on a primary that has the lease.
