@@ -6,6 +6,7 @@ namespace pg_ha::router {
 namespace {
 
 constexpr std::size_t admissions_max = 10000;
+constexpr std::size_t login_key_bytes_max = std::size_t{4} * 1024 * 1024; // of all admissions
 
 // It bounds what no fingerprint shows, such as a changed interface under "samenet" in pg_hba.conf.
 constexpr std::chrono::minutes admission_lasts{10};
@@ -66,17 +67,24 @@ std::uint32_t Pooling::pinned_clients(const PoolName &name, std::uint64_t server
 // ---- admissions ----
 
 // The keys are hashes, so the next entry is a random one.
-void Pooling::remember(const Server &server, const Digest &login, std::shared_ptr<Admission> admission) {
-    auto next =
-        admissions_.insert_or_assign({&server, login}, Remembered{std::move(admission), now() + admission_lasts}).first;
-    if (admissions_.size() > admissions_max)
-        admissions_.erase(++next != admissions_.end() ? next : admissions_.begin());
+void Pooling::remember(const Server &server, const std::string &login, std::shared_ptr<Admission> admission) {
+    const std::pair key(&server, std::hash<std::string>()(login));
+    admissions_.erase(key);
+    while (admissions_.size() >= admissions_max || admission_bytes_ > login_key_bytes_max) {
+        const auto next = admissions_.upper_bound(key);
+        admissions_.erase(next != admissions_.end() ? next : admissions_.begin());
+    }
+    Remembered &entry = admissions_[key];
+    entry.login = login;
+    entry.admission = std::move(admission);
+    entry.until = now() + admission_lasts;
+    entry.bytes.add(admission_bytes_, login.size());
 }
 
-std::shared_ptr<Admission> Pooling::admission(const Server &server, const Digest &login) const {
-    const auto found = admissions_.find({&server, login});
-    const bool is_valid =
-        found != admissions_.end() && !found->second.admission->is_withdrawn && now() < found->second.until;
+std::shared_ptr<Admission> Pooling::admission(const Server &server, const std::string &login) const {
+    const auto found = admissions_.find({&server, std::hash<std::string>()(login)});
+    const bool is_valid = found != admissions_.end() && found->second.login == login &&
+                          !found->second.admission->is_withdrawn && now() < found->second.until;
     return is_valid ? found->second.admission : nullptr;
 }
 

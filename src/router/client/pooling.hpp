@@ -49,8 +49,8 @@ public:
     void change_pin(const PoolName &name, std::uint64_t from, std::uint64_t to);
 
     // By Identity::login_key().
-    void remember(const Server &server, const Digest &login, std::shared_ptr<Admission> admission);
-    [[nodiscard]] std::shared_ptr<Admission> admission(const Server &server, const Digest &login) const;
+    void remember(const Server &server, const std::string &login, std::shared_ptr<Admission> admission);
+    [[nodiscard]] std::shared_ptr<Admission> admission(const Server &server, const std::string &login) const;
 
     // The passwords of open sessions that a server has refused. A refusal holds until the next failover, or until a
     // client logs in with that password.
@@ -71,8 +71,10 @@ public:
 
 private:
     struct Remembered {
+        std::string login;
         std::shared_ptr<Admission> admission;
         Instant until;
+        ShareOfTotal bytes;
     };
 
     std::uint32_t random_number();
@@ -84,7 +86,8 @@ private:
     ServerPools::Context context_;
     std::map<ServerPointer, ServerPools, ServerOrder> servers_;
     bool serving_is_scheduled_ = false;
-    std::map<std::pair<const Server *, Digest>, Remembered> admissions_;
+    std::size_t admission_bytes_ = 0;
+    std::map<std::pair<const Server *, std::size_t>, Remembered> admissions_;
 
     // By the credentials, and then by the server's number and term.
     std::map<Digest, std::map<std::pair<std::uint64_t, std::uint32_t>, Error>> refusals_;

@@ -31,6 +31,7 @@ StartupPacket parse_login(std::uint32_t version, std::string_view rest) {
         return invalid_packet("invalid startup packet layout");
     rest.remove_suffix(1);
     StartupPacket packet{.kind = StartupPacket::Kind::login};
+    packet.parameters.reserve(rest.size());
     std::string unknown_options;
     std::uint32_t unknown_count = 0;
     while (!rest.empty()) {
@@ -43,7 +44,7 @@ StartupPacket parse_login(std::uint32_t version, std::string_view rest) {
             unknown_count++;
             continue;
         }
-        packet.parameters += zero_terminated(name) + zero_terminated(value);
+        packet.parameters.append(name.data(), name.size() + value.size() + 2);
         if (name == "user")
             packet.user = value.substr(0, name_bytes_max);
         else if (name == "replication")

@@ -47,10 +47,11 @@ std::optional<std::string_view> Identity::plain_application_name() const {
     return is_plain ? std::optional<std::string_view>(application_name_) : std::nullopt;
 }
 
-Digest Identity::login_key() const {
-    return digest_of({without_application_name(parameters_),
-                      plain_application_name() ? "" : application_name_.value_or(""), kind_of_connection(options_),
-                      options_.client_address});
+std::string Identity::login_key() const {
+    std::string key = kind_of_connection(options_);
+    routing::encode(key, std::string_view(options_.client_address));
+    key += plain_application_name() ? without_application_name(parameters_) : parameters_;
+    return key;
 }
 
 Digest Identity::compute_sharing_key(const std::string &cluster, const SessionState &state) const {

@@ -60,7 +60,7 @@ public:
     [[nodiscard]] std::optional<std::string_view> plain_application_name() const;
 
     // Logins with the same key are the same to PostgreSQL, apart from the password.
-    [[nodiscard]] Digest login_key() const;
+    [[nodiscard]] std::string login_key() const;
 
     // It covers all that a backend fixes at its login. A changed password thus separates old sessions from new ones.
     [[nodiscard]] Digest compute_sharing_key(const std::string &cluster, const SessionState &state) const;
