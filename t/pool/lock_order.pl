@@ -10,7 +10,7 @@ use List::Util qw(any);
 use PgHaLockOrderJudge;
 use Test::More;
 
-my @seeds = 30 .. 40;
+my @seeds = (5 .. 7, 30 .. 40);
 my $judge = PgHaLockOrderJudge->new;
 is(join('', map { $judge->judge($_) } @seeds), '', 'no wait and no answer differs');
 ok($judge->counts->{$_}, "some statements were $_") for 'reused', 'reused and waited', 'planned again';
