@@ -9,7 +9,7 @@ use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/../bench", $FindBin::Bin;
 use Alternation;
 use Bench qw(conninfo cpu_us header in_turn median_interval options percent pgbench resident_bytes);
 use Figures qw(median row thousands);
-use List::Util qw(shuffle);
+use List::Util qw(min shuffle);
 use PgHaCluster;
 use PgHaPool qw(backends_of enable_tls key_options segments_to);
 use PgHaWire qw(extended parse run_prepared simple sync);
@@ -313,14 +313,23 @@ sub measure_executions {
     return;
 }
 
-# PostgreSQL plans the first five executions of a statement for their values, so a warm-up comes first.
+# PostgreSQL plans the first five executions of a statement for their values. The limit is CPU time, so that a busy
+# machine does not shorten the warm-up.
+sub warm_up {
+    my ($load) = @_;
+    my $path = $load->{path};
+    $path->{backend} //= $path->{clients}[0]->value('SELECT pg_backend_pid()');
+    my $end_us = cpu_us($path->{backend}) + 6e6;
+    for my $count (1 .. min(12_000, 12 * $load->{used} * @{ $path->{clients} })) {
+        execute_next($load);
+        last if $count % 100 == 0 && cpu_us($path->{backend}) > $end_us;
+    }
+    return;
+}
+
 sub measure_loads {
     my (@loads) = @_;
-    for my $load (@loads) {
-        $load->{path}{backend} //= $load->{path}{clients}[0]->value('SELECT pg_backend_pid()');
-        my ($left, $end) = (10 * $load->{used} * @{ $load->{path}{clients} }, time + 5 * $option{seconds});
-        execute_next($load) while $left-- && time < $end;
-    }
+    warm_up($_) for @loads;
     measure_executions($_) for map { in_turn($_, @loads) } 1 .. $option{rounds};
     return;
 }
