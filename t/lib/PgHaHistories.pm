@@ -18,7 +18,7 @@ sub new {
     my $cluster = PgHaCluster->new(%options, settings => <<'END');
 pg_ha.lease_duration = '2s'
 pg_ha.min_sync_standbys = 1
-pg_ha.drain_timeout = 100
+pg_ha.end_lock_holders = on
 max_connections = 300
 max_locks_per_transaction = 128
 max_wal_size = 128MB
@@ -63,9 +63,17 @@ sub run_directly {
     return map { $_->finish } @scripts;
 }
 
+# A long one keeps the paused scripts from becoming lock holders, and a short one spares the switchover its wait.
+sub set_drain_timeout {
+    my ($self, $value) = @_;
+    $self->admin('postgres')->must("ALTER SYSTEM SET pg_ha.drain_timeout = '$value'", 'SELECT pg_reload_conf()');
+    return $self->{cluster}->poll($self->{primary}, 'SHOW pg_ha.drain_timeout', $value, "a drain takes $value");
+}
+
 sub change_primary {
     my ($self, $fault) = @_;
     my ($cluster, $old) = @$self{qw(cluster primary)};
+    $self->set_drain_timeout('100ms');
     delete $self->{admins};
     $fault eq 'failover' ? $cluster->kill_everything($old) : $cluster->switch_over($old);
     $self->{primary} = $cluster->wait_primary(grep { $_ ne $old } $cluster->names);
@@ -81,6 +89,7 @@ sub run {
     my $primary = $self->{cluster}->wait_whole(120);
     delete $self->{admins} if $primary ne $self->{primary};
     $self->{primary} = $primary;
+    $self->set_drain_timeout('5s');
     my @scripts;
     for my $case (@cases) {
         push @scripts, $self->start($case,

@@ -50,13 +50,27 @@ sub new {
     $self->admin->must("CREATE SCHEMA $self->{schema}", @{ $case->{setup} });
     my @names = sessions_of(@{ $case->{steps} });
     $self->{unsent} = [ @{ $case->{steps} }, map { { session => $_, sql => 'ROLLBACK', is_cleanup => 1 } } @names ];
-    for my $name (@names) {
-        my $wire = PgHaWire->new($address_of->($name), database => $case->{database} // 'postgres',
-            application_name => "$self->{schema} $name", search_path => $self->{schema}, deadlock_timeout => 200);
-        die "$case->{name}: the login of $name has failed: " . $wire->error('M') . "\n" if $wire->login ne 'ready I';
-        $self->{sessions}{$name} = { wire => $wire };
-    }
+    $self->{address_of} = $address_of;
+    $self->{sessions}{$_} = { wire => $self->log_in($_) } for @names;
     return $self;
+}
+
+sub log_in {
+    my ($self, $name) = @_;
+    my $case = $self->{case};
+    my $wire = PgHaWire->new($self->{address_of}->($name), database => $case->{database} // 'postgres',
+        application_name => "$self->{schema} $name", search_path => $self->{schema}, deadlock_timeout => 200);
+    die "$case->{name}: the login of $name has failed: " . $wire->error('M') . "\n" if $wire->login ne 'ready I';
+    return $wire;
+}
+
+# A session that has idled with row locks ends with its primary. Its client reconnects, and has lost the transaction.
+sub continue_after_lost_locks {
+    my ($self, $session, $step) = @_;
+    my $wire = $session->{wire} = $self->log_in($step->{session});
+    return $wire->query('BEGIN') && $wire->query('ROLLBACK') if $step->{sql} =~ /^\s*(?:ROLLBACK|ABORT)[\s;]*\z/i;
+    $wire->must('BEGIN') if $step->{sql} !~ /^\s*(?:COMMIT|END)\b/i;
+    return $wire->query(q{DO 'BEGIN RAISE serialization_failure; END'});
 }
 
 sub case { return $_[0]{case}; }
@@ -85,6 +99,10 @@ sub receive {
             $sent->{detail} = $wire->error('D') if $type eq 'E';
             next if $type ne 'Z' && defined $body;
             $sent->{answer} = join '; ', sort(@{ $sent->{rows} // [] }), @{ $sent->{parts} };
+            $sent->{answer} = $self->continue_after_lost_locks($session, $sent->{step})
+                if $session->{locks_rows} && $sent->{answer} eq 'FATAL 57P01; closed';
+            $session->{locks_rows} = $sent->{answer} !~ /ready I\z/
+                && ($session->{locks_rows} || $sent->{step}{sql} =~ /\bFOR\s+(?:UPDATE|NO|SHARE|KEY)\b/i);
             delete $session->{pending};
             $answers++;
         }

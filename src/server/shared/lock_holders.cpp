@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "lock_holders.hpp"
 
+#include "core/planted.hpp"
 #include "drain.hpp"
 #include "guc.hpp"
 #include "sessions.hpp"
@@ -84,7 +85,7 @@ CarryObstacle carry_obstacle_of(SessionSlot *slot, bool cluster_carries) {
         return CarryObstacle::session_state;
     // The router repeats a running request. But it passes the answer on if the client has yet to send the rest.
     const volatile PGPROC *process = BackendPidGetProc(static_cast<pid_t>(pg_atomic_read_u32(&slot->routed_pid)));
-    if (process != nullptr && TransactionIdIsValid(process->xid))
+    if (process != nullptr && TransactionIdIsValid(process->xid) && !planted(Bug::any_transaction_carried))
         return CarryObstacle::write;
     if (process != nullptr && slot->holder.has_begun_answer && process->wait_event_info == WAIT_EVENT_CLIENT_READ)
         return CarryObstacle::request;
