@@ -89,7 +89,7 @@ sub prefer {
 # Kills the primary so that $winner is elected, however busy the machine is. Both standbys must have all WAL.
 # $follower keeps priority 0 until its settings are written again.
 sub kill_primary_for {
-    my ($cluster, $primary, $winner, $follower) = @_;
+    my ($cluster, $primary, $winner, $follower, $just_before) = @_;
     $cluster->write_node_settings($follower, 'pg_ha.failover_priority' => 0);
     kill 'HUP', $cluster->postmaster($follower);
     $cluster->poll($_, "SELECT priority FROM ha_members WHERE name = '$follower'", 0, "$_ knows that $follower follows")
@@ -97,6 +97,7 @@ sub kill_primary_for {
     # A member with priority 0 does start an election if the last heartbeat of the other standby reported less WAL.
     $cluster->poll($follower, "SELECT count(DISTINCT lsn) FROM ha_members WHERE name <> '$primary'", 1,
         "$follower knows that $winner has the same WAL");
+    $just_before->() if $just_before;
     $cluster->kill_everything($primary);
     return;
 }

@@ -36,8 +36,8 @@ for my $step (
     commit_rows($cluster, $old, 5);
     $rows += 5;
     wait_flushed($cluster, $old, $winner, $follower);
-    $cluster->arm_crash($follower, process => 'walreceiver', @point);
-    kill_primary_for($cluster, $old, $winner, $follower);
+    kill_primary_for($cluster, $old, $winner, $follower,
+        sub { $cluster->arm_crash($follower, process => 'walreceiver', @point) });
     $cluster->crash($follower);
     $cluster->start($_) for $follower, $old;
     my $primary = $cluster->wait_whole(120);
