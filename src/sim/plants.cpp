@@ -120,7 +120,7 @@ std::vector<Plant> every_plant() {
         in_fakes("never_heals", Sabotage::never_heals),
         in_fakes("saves_in_a_row", Sabotage::saves_in_a_row),
         in_fakes("blocked_replay_promotes", Sabotage::blocked_replay_promotes),
-        in_fakes("rejoining_voter_vouches", Sabotage::rejoining_voter_vouches, 7558),
+        in_fakes("rejoining_voter_vouches", Sabotage::rejoining_voter_vouches, 11121),
     };
 }
 
