@@ -151,7 +151,8 @@ for my $setting (qw(app.tenant statement_timeout application_name)) {
 }
 $admin->must(<<'END');
 CREATE FUNCTION greet() RETURNS text LANGUAGE plpgsql
-    AS $$BEGIN RETURN concat('see you now', 'infinity'::date, now() - '1 day'::interval, '{}'::int[], time '9:00'); END$$;
+    AS $$BEGIN RETURN concat('see you now', 'infinity'::date, now() - '1 day'::interval,
+        '{}'::int[], time '9:00'); END$$;
 CREATE FUNCTION inlined() RETURNS text LANGUAGE sql AS $$SELECT 'today: ' || now()$$;
 CREATE FUNCTION any_text(anyelement) RETURNS text LANGUAGE sql AS $$SELECT coalesce($1::text, '')$$
 END

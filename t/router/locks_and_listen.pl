@@ -97,6 +97,23 @@ sub recognizes_own_notification {
 }
 ok(recognizes_own_notification($holder), 'in a pool, a listener recognizes its own notification by its process ID');
 
+# -- a job that works under a new lock must not prolong the drain
+{
+    my $job = session('SELECT pg_advisory_lock(20)');
+    my $observer = direct();
+    my $operator = direct()->put(simple('SELECT ha_switchover()'));
+    my $old = $primary;
+    $cluster->until_true(60, 'the drain is in its second half, or over', sub {
+        $observer->value(q{SELECT count(*) FROM pg_stat_get_activity(NULL)
+            WHERE query = 'SELECT ha_switchover()' AND clock_timestamp() > query_start + '1.9 s'}) ne '0';
+    });
+    isnt($job->must('BEGIN')->member, $old, 'its next transaction begins on the new primary');
+    is($job->must('COMMIT')->value('SELECT pg_advisory_unlock(20)'), 't', 'with its lock');
+    $operator->answer;
+    $primary = $cluster->wait_primary(others());
+    wait_for_standbys();
+}
+
 # -- a switchover
 my $slow = slow_session($pool);
 my %squatters = map { $_ => PgHaWire->new($cluster->node($_)->{port})->must('SELECT pg_advisory_lock(9)') } others();

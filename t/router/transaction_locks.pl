@@ -279,7 +279,8 @@ wait_for_standbys();
 my @holders = map { $_->must('INSERT INTO versions VALUES (1)') } session(with_lock(1)), pooled(with_lock(2));
 my @unrepeatable = map { session($_->[0], with_lock(1000 + length "@$_"))->put(simple("$_->[1]; " . sleep_here())) }
     [ '', q{SELECT repeat('x', 99999)} ], [ '', 'SELECT pg_advisory_lock(5)' ],
-    [ '', 'SELECT pg_cancel_backend(n) FROM counter WHERE n < -99' ], [ 'SET pg_ha.repeat_requests = off', '' ], [ '', ' ' x 1_200_000 ];
+    [ '', 'SELECT pg_cancel_backend(n) FROM counter WHERE n < -99' ], [ 'SET pg_ha.repeat_requests = off', '' ],
+    [ '', ' ' x 1_200_000 ];
 push @unrepeatable, session(with_lock(999))->put(extended(sleep_here()), message('H'));
 wait_event('PgSleep', 6);
 is(direct()->value(q{SELECT count(*) FROM ha_routed_sessions WHERE reason LIKE '%cannot be repeated.'}), 6,

@@ -52,6 +52,13 @@ bool may_soon_release_state() {
     return brief_state_is_younger_than(guc_drain_timeout_ms) && !can_depart(own_session_slot());
 }
 
+// The drain may be waiting for this session to release its state. But it must also wait for a session that departs,
+// whose last transaction therefore has to begin in time.
+bool may_work_in_drain() {
+    return brief_state_is_younger_than(int64{2} * guc_drain_timeout_ms) &&
+           (!can_depart(own_session_slot()) || boot_now_ns() < pg_atomic_read_u64(&session_table->drain_middle_ns));
+}
+
 void mark_transaction(TimestampTz start) {
     pg_write_barrier(); // a drain that sees the transaction's end also sees the state that it has left
     pg_atomic_write_u64(&own_session_slot()->transaction_start, static_cast<uint64>(start));
@@ -71,8 +78,10 @@ bool begin_drain() {
     uint64 before = pg_atomic_read_u64(&session_table->drain_until_ns);
     const uint64 now = boot_now_ns();
     const uint64 until = now + (longest_drain_ms() + hold_after_drain_ms) * 1000000;
-    if (guc_drain_timeout_ms == 0 || before > now ||
-        !pg_atomic_compare_exchange_u64(&session_table->drain_until_ns, &before, until))
+    if (guc_drain_timeout_ms == 0 || before > now)
+        return false;
+    pg_atomic_write_u64(&session_table->drain_middle_ns, now + uint64{1000000} * guc_drain_timeout_ms / 2);
+    if (!pg_atomic_compare_exchange_u64(&session_table->drain_until_ns, &before, until))
         return false;
     pg_memory_barrier(); // on ARMv8.0, a later read can pass an exchange
     session_table->draining_pid = MyProcPid;
@@ -146,8 +155,7 @@ void count_in_drain() {
     for (;;) {
         mark_transaction(GetCurrentTransactionStartTimestamp());
         pg_memory_barrier();
-        // The drain may be waiting for this session to release its state.
-        if (!is_draining() || brief_state_is_younger_than(int64{2} * guc_drain_timeout_ms))
+        if (!is_draining() || may_work_in_drain())
             break;
         mark_transaction(0);
         while (is_draining())
@@ -181,7 +189,8 @@ bool defer_termination() {
         return false;
     if (termination_is_deferred) // the postmaster signals both the process and its group
         return boot_now_ns() < deferred_until_ns;
-    const int64 timeout_us = static_cast<int64>(guc_drain_timeout_ms) * 1000;
+    // A transaction from the first half of a drain gets no time beyond that drain.
+    const int64 timeout_us = static_cast<int64>(guc_drain_timeout_ms) * (is_asked_to_leave() ? 500 : 1000);
     if (GetCurrentTimestamp() - GetCurrentTransactionStartTimestamp() >= timeout_us)
         return false;
     sigevent event = {};

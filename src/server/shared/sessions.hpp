@@ -93,6 +93,7 @@ struct SessionTable {
 
     // New transactions wait until then (BOOTTIME). Writer: whoever drains.
     pg_atomic_uint64 drain_until_ns;
+    pg_atomic_uint64 drain_middle_ns;
     volatile pid_t draining_pid;
 
     // The last drain was that of a switchover whose successor can continue transactions. Writer: whoever drains.

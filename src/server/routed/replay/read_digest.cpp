@@ -12,6 +12,7 @@ extern "C" {
 #include "access/xact.h"
 #include "common/hashfn.h"
 #include "executor/executor.h"
+#include "nodes/nodeFuncs.h"
 #include "miscadmin.h"
 #include "utils/datum.h"
 #include "utils/rel.h"
