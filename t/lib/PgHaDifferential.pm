@@ -74,9 +74,10 @@ sub receive {
 }
 
 # Leaves out what differs between any two servers: the OIDs of tables, the number of a temporary schema, and the source
-# file and line of an error.
+# file and line of an error. A function is named by the search path under which a backend has first called it.
 sub comparable {
     my ($type, $body) = @{ $_[0] };
+    $body =~ s/(?<=pgSQL function )public\.//g if $type =~ /^[EN]\z/;
     $body = join ' ', sort grep { !/^[FL]/ } split /\0/, $body =~ s/pg_temp_\d+/pg_temp/gr if $type =~ /^[EN]\z/;
     $body = join ' ', unpack 'n/(Z* x4 n N s> l> n)', $body if $type eq 'T';
     return "$type " . $body =~ s/([^ -~])/sprintf '\\%02x', ord $1/ger;
@@ -166,7 +167,8 @@ sub finish_step {
     my $direct = receive($pair->{direct}->put($step->{bytes}), $step);
     die "the reference server has not answered: $step->{text}\n" if $direct->[-1][0] ne 'Z';
     $conversation->learn($step, $direct);
-    $self->{counts}{'repeated notice'}++ if $step->{is_in_flight} && drop_repeated_notices($direct, $routed);
+    my $may_repeat = $step->{is_in_flight} || ($pair->{port} eq 'split' && $pair->{snapshot} && $pair->{read_only});
+    $self->{counts}{'repeated notice'}++ if $may_repeat && drop_repeated_notices($direct, $routed);
     $self->{counts}{steps}++;
     $self->{counts}{messages} += @$direct;
     return $self->compare($pair, lines($pair->{direct}, $step, $direct), lines($pair->{routed}, $step, $routed));

@@ -66,8 +66,9 @@ is(run_often(6, $_, $one, $two), 0, "planned each time: $_") for
     'SELECT * FROM item WHERE serial_number = $1 AND shop = 1', 'UPDATE item SET name = $1 WHERE id = $2',
     q{SELECT 'now'::timestamptz FROM item WHERE id = $1}, 'INSERT INTO log (what) VALUES ($1), ($2)',
     'SELECT * FROM item a JOIN item b USING (id) WHERE id = $1', 'SELECT current_timestamp(7) FROM item WHERE id = $1',
+    'SELECT coalesce($1, amount) FROM item WHERE id = $2',
     map { "SELECT * FROM $_ WHERE id = \$1" } qw(parted part secured deferred shown);
-is($pool->metric('pg_ha_router_unnamed_statements_total'), 6 * 21, 'the metric counts all of them');
+is($pool->metric('pg_ha_router_unnamed_statements_total'), 6 * 22, 'the metric counts all of them');
 
 my $read = 'SELECT name FROM item WHERE id = $1';
 $one->must('SET pg_ha.reuse_plans = off');

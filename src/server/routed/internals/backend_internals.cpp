@@ -11,6 +11,8 @@ extern "C" {
 #include "plpgsql.h"
 }
 
+#include <utility>
+
 #if PG_VERSION_NUM >= 200000
 #error "compare this file and SequenceEntry with dynahash.c, funccache.c, guc.c, plancache.c, prepare.c and sequence.c"
 #endif

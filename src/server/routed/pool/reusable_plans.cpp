@@ -2,6 +2,7 @@
 #include "reusable_plans.hpp"
 
 #include "core/planted.hpp"
+#include "shared/compat_statements.hpp"
 
 extern "C" {
 #include "access/genam.h"
@@ -127,6 +128,13 @@ bool are_reusable_targets(const List *targets) {
     return true;
 }
 
+// A null parameter drops out of COALESCE, whose column then has the type modifier of the other arguments.
+bool have_fixed_types(const List *columns) {
+    return std::ranges::none_of(items_of<TargetEntry>(columns), [](const TargetEntry *column) {
+        return IsA(column->expr, CoalesceExpr) && traits_of(column->expr).has_parameter;
+    });
+}
+
 // The planner evaluates more of these for its estimates, and its plan decides which rows they see.
 bool is_reusable_filter(const Node *filter) {
     const Traits traits = traits_of(filter);
@@ -193,7 +201,8 @@ bool is_reusable_statement(const CachedPlanSource *statement) {
         return false;
     return is_reusable_table(table_of_statement(statement)) && is_reusable_filter(query->jointree->quals) &&
            is_reusable_filter(query->limitCount) && is_reusable_filter(query->limitOffset) &&
-           are_reusable_targets(query->targetList) && are_reusable_targets(query->returningList);
+           are_reusable_targets(query->targetList) && are_reusable_targets(query->returningList) &&
+           have_fixed_types(query->commandType == CMD_SELECT ? query->targetList : query->returningList);
 }
 
 // A sequential scan is refused, because it is right only while the table is small.

@@ -4,6 +4,8 @@
 // read or change one row by a whole unique key, or insert one row. Anything that this file does not know is refused.
 #pragma once
 
+#include "routed/internals/backend_internals.hpp"
+
 namespace pg_ha {
 
 // Both need the lock of the statement's table. The second is for the generic plan of a statement that passes the first.

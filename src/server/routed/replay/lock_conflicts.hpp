@@ -7,6 +7,7 @@
 
 extern "C" {
 #include "postgres.h"
+#include "access/transam.h"
 #include "access/xlogdefs.h"
 }
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "prepared_statements.hpp"
 
-#include "routed/internals/backend_internals.hpp"
 #include "routed/link/answer.hpp"
 #include "stored_statements.hpp"
 #include "transaction_locks.hpp"

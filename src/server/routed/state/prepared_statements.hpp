@@ -6,6 +6,7 @@
 // of that moment, and raises its own error if the columns differ. So restoring takes no lock and needs no privilege.
 #pragma once
 
+#include "routed/internals/backend_internals.hpp"
 #include "routed/link/link.hpp"
 
 namespace pg_ha {

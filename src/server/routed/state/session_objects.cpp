@@ -59,7 +59,7 @@ bool has_new_temporary_objects() {
 }
 
 void note_held_cursor(const char *name) {
-    note_session_state(Pin::held_cursors);
+    note_session_state(routing::Pin::held_cursors);
     MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
     held_cursor_names = lappend(held_cursor_names, pstrdup(name));
     MemoryContextSwitchTo(caller);

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "statement_store.hpp"
 
-#include "routed/internals/backend_internals.hpp"
 #include "shared/sessions.hpp"
 
 namespace pg_ha {

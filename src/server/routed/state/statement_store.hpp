@@ -5,6 +5,7 @@
 // for.
 #pragma once
 
+#include "routed/internals/backend_internals.hpp"
 #include "routed/link/link.hpp"
 
 namespace pg_ha {
