@@ -190,7 +190,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.name }} expires in {{ $value | humanizeDuration }}"
-          description: "After that, lost links to other members cannot reconnect. Renew it, then SELECT pg_reload_conf()."
+          description: "After that, clients or other members refuse it. Renew ssl_cert_file or pg_ha.ssl_cert_file."
 
       # These need "pg_hactl backup setup". The limits follow the schedule's settings, so the primary applies them.
       - alert: PgHaBackupMissing

@@ -141,10 +141,23 @@ void Certificate::use_in(SSL_CTX *context) const {
     SSL_CTX_set1_cert_store(context, SSL_CTX_get_cert_store(loaded_.get()));
 }
 
+CertificateTimes Certificate::times() const { return times_of(SSL_CTX_get0_certificate(loaded_.get())); }
+
+CertificateTimes times_of_files(const std::string &certificate_file, const std::string &key_file) {
+    const std::unique_ptr<SSL_CTX, decltype(&SSL_CTX_free)> context(SSL_CTX_new(TLS_method()), &SSL_CTX_free);
+    if (!context)
+        return {};
+    SSL_CTX_set_default_passwd_cb(context.get(), no_passphrase);
+    bool is_usable = SSL_CTX_use_certificate_chain_file(context.get(), certificate_file.c_str()) == 1;
+    if (is_usable && !key_file.empty())
+        is_usable = SSL_CTX_use_PrivateKey_file(context.get(), key_file.c_str(), SSL_FILETYPE_PEM) == 1 && SSL_CTX_check_private_key(context.get()) == 1;
+    ERR_clear_error();
+    return is_usable ? times_of(SSL_CTX_get0_certificate(context.get())) : CertificateTimes{};
+}
+
 // Two weeks before its end, or in the last fifth of a short life.
-CertificateTimes Certificate::times() const {
-    const X509 *own = SSL_CTX_get0_certificate(loaded_.get());
-    const std::int64_t begin = seconds_of(X509_get0_notBefore(own)), end = seconds_of(X509_get0_notAfter(own));
+CertificateTimes times_of(const X509 *certificate) {
+    const std::int64_t begin = seconds_of(X509_get0_notBefore(certificate)), end = seconds_of(X509_get0_notAfter(certificate));
     return {end - std::min(renew_before_end_s, (end - begin) / 5), end};
 }
 

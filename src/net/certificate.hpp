@@ -36,6 +36,10 @@ private:
     std::string text_;                               // of its own file and that of the authorities
 };
 
+CertificateTimes times_of(const X509 *certificate);
+// Returns zeros if the files cannot be loaded or do not belong together. An empty `key_file` is not checked.
+CertificateTimes times_of_files(const std::string &certificate_file, const std::string &key_file);
+
 bool names_host(const X509 *certificate, const std::string &host);
 std::string hosts_of(const X509 *certificate); // for people
 

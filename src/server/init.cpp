@@ -8,6 +8,7 @@
 // With pg_ha.mode = observe there are settings and one worker, and nothing of all the rest.
 #include "backup/backup.hpp"
 #include "config/config.hpp"
+#include "events/tls_files.hpp"
 #include "hooks.hpp"
 #include "readiness/readiness.hpp"
 #include "repository/repository.hpp"
@@ -162,5 +163,6 @@ void _PG_init(void) {
     config::install();
     backup::install();
     readiness::install();
+    note_tls_files_of_start();
     register_workers();
 }

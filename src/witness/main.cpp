@@ -9,6 +9,7 @@
 //
 // Exit status: 0 stopped, 1 failed, 2 wrong command line or configuration.
 #include "core/version.hpp"
+#include "os/file_watch.hpp"
 #include "os/log.hpp"
 #include "net/notify.hpp"
 #include "witness.hpp"
@@ -98,6 +99,7 @@ public:
     }
 
     int run(const std::vector<WitnessSettings> &all) {
+        watch_certificates(all);
         for (const WitnessSettings &settings : all) {
             try {
                 witnesses_.push_back(std::make_unique<Witness>(settings));
@@ -129,19 +131,28 @@ private:
         }
     }
 
+    // Runs before the files are loaded, so that no later change is missed.
+    void watch_certificates(const std::vector<WitnessSettings> &all) {
+        certificate_files_.clear();
+        for (const WitnessSettings &each : all)
+            certificate_files_.insert(certificate_files_.end(), {each.certificate.certificate, each.certificate.key, each.certificate.authorities});
+        watch_.take_change(certificate_files_);
+    }
+
     void wait() {
-        for (;;) {
-            int number = 0;
-            ::sigwait(&signals_, &number);
-            if (number != SIGHUP)
+        for (const timespec second = {1, 0};;) {
+            const int number = ::sigtimedwait(&signals_, nullptr, &second);
+            if (number == SIGTERM || number == SIGINT)
                 return;
-            reload();
+            if (number == SIGHUP || watch_.take_change(certificate_files_))
+                reload();
         }
     }
 
     void reload() {
         try {
             const std::vector<WitnessSettings> fresh = read_settings(config_);
+            watch_certificates(fresh);
             for (const auto &witness : witnesses_)
                 for (const WitnessSettings &settings : fresh)
                     if (settings.section == witness->settings().section)
@@ -154,6 +165,8 @@ private:
     }
 
     std::string config_;
+    std::vector<std::string> certificate_files_;
+    os::FileWatch watch_;
     sigset_t signals_{};
     std::vector<std::unique_ptr<Witness>> witnesses_;
     std::vector<std::thread> threads_;

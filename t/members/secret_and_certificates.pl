@@ -162,7 +162,8 @@ is(state_now(), $before, 'still the same term, and no lease lost');
 
 # -- a certificate is renewed; others can read its key at first
 sub shown {
-    my $at = "$host{paris}:" . $cluster->node('paris')->{peer_port};
+    my $name = shift // 'paris';
+    my $at = "$host{$name}:" . $cluster->node($name)->{peer_port};
     return $cluster->must_run('sh', '-c', "openssl s_client -connect $at </dev/null 2>/dev/null | openssl x509 -noout -serial");
 }
 my $first = shown();
@@ -173,9 +174,9 @@ $size = configure('paris', files($company, 'paris'));
 $cluster->wait_log('paris', qr/certificate was not reloaded: key file "\S+" can be read by others.*HINT:  chown/s, 'a key that others can read is refused', $size);
 is(shown(), $first, 'and the old certificate goes on');
 $ctl->says(1, qr{MEND +certificate .*can be read by others.*chown}s, 'pg_hactl doctor says so, too', 'doctor', '-D', $cluster->data('paris'));
+$size = $cluster->log_size('paris');
 chmod 0600, "$company/paris.key";
-$size = configure('paris', files($company, 'paris'));
-$cluster->wait_log('paris', qr/authenticates with a certificate/, 'a renewed one is taken', $size);
+$cluster->wait_log('paris', qr/authenticates with a certificate/, 'a renewed one is taken without a reload', $size);
 isnt(shown(), $first, 'and shown');
 like(($ctl->run('doctor', '-D', $cluster->data('paris')))[1], qr{^ok +certificate }m, 'which pg_hactl doctor likes');
 unlike($cluster->log_text('london', $links), qr/(lost link|connected to) peer "paris"/, 'no link was lost for it');
@@ -183,6 +184,9 @@ $cluster->poll('paris', q{SELECT round(value / 86400), problem FROM ha_health WH
     'ha_health counts the days of the new one');
 is($cluster->sql('london', q{SELECT count(*) FROM ha_health WHERE "check" = 'certificate_seconds_left' AND value > 300 * 86400 AND problem IS NULL}),
     1, 'and those of the others');
+$first = shown('athens');
+certificate($company, 'athens', "IP:$host{athens}");
+$cluster->until_true(30, 'the witness loads a renewed certificate, too', sub { shown('athens') ne $first });
 
 # -- a failover without any secret
 $cluster->kill_everything('london');

@@ -114,11 +114,10 @@ void check_overridden(const ServerFacts &server, Report &report) {
 // Reports every problem of ha_health, also of later releases, unless doctor has a check of its own for it.
 void check_health(const ServerFacts &server, bool is_local, Report &report) {
     static const std::set<std::string> covered = {"defects", "clock_offset_seconds"};
-    static const std::set<std::string> covered_locally = {"wal_disk_free_ratio", "certificate_seconds_left"};
     static const std::set<std::string> of_backups = {"backup_age_seconds", "restore_test_age_seconds", "restorable_lag_seconds"};
     for (const CheckProblem &problem : server.health) {
         const bool is_drift = problem.check == "config_drift"; // each member reports the drift of all
-        if (covered.contains(problem.check) || (is_local ? covered_locally.contains(problem.check) : is_drift))
+        if (covered.contains(problem.check) || (is_local ? problem.check == "wal_disk_free_ratio" : is_drift))
             continue;
         if (problem.check == "archive_failure_seconds" && !server.archive_failure.empty())
             continue; // doctor has its own check for recorded failures, but none for a stuck archiver

@@ -72,7 +72,7 @@ void check_certificate(const LocalServer &server, const std::string &secret, Rep
     try {
         const Credentials credentials = read_credentials(files);
         if (has_one && certificate_times(credentials).renew <= std::time(nullptr))
-            report.find("certificate", "", "this member has " + describe_certificate(credentials), "Renew it, then reload.");
+            report.find("certificate", "", "this member has " + describe_certificate(credentials), "Renew it.");
     } catch (const CredentialError &error) {
         report.find(has_one ? "certificate" : "secret", "", error.what(), error.hint());
     } catch (const std::runtime_error &) { // the secret, which was looked at before

@@ -2,6 +2,7 @@
 #include "metrics.hpp"
 
 #include "core/address_text.hpp"
+#include "net/certificate.hpp"
 #include "router/client/pooling.hpp"
 #include "router/protocol/text.hpp"
 
@@ -113,6 +114,15 @@ std::string pool_metrics(const Pooling &pooling) {
     put_metric(out, "pool_longest_wait_seconds", "How long the first of them has waited.", longest);
     put_metric(out, "pool_wait_seconds_total", "The time that clients have spent in the queue.", waited);
     put_metric(out, "pool_transactions_total", "Transactions of the pool's clients.", transactions);
+    return out;
+}
+
+std::string certificate_metrics(const TlsContext &for_clients) {
+    std::map<std::string, std::int64_t> left;
+    if (for_clients)
+        left[""] = times_of(SSL_CTX_get0_certificate(for_clients.get())).end - std::time(nullptr);
+    std::string out;
+    put_metric(out, "certificate_seconds_left", "Time until the certificate that clients get expires.", left);
     return out;
 }
 

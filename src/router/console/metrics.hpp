@@ -5,6 +5,7 @@
 
 #include "router/session/counters.hpp"
 #include "router/cluster/topology.hpp"
+#include "router/io/tls.hpp"
 
 namespace pg_ha::router {
 
@@ -18,6 +19,7 @@ struct ClientCounts {
 };
 
 std::string pool_metrics(const Pooling &pooling);
+std::string certificate_metrics(const TlsContext &for_clients);
 
 std::string http_response(std::string_view request_line, const Topology &topology, const Counters &counters,
                           const ClientCounts &clients, std::string_view more_metrics = {});

@@ -72,6 +72,10 @@ TlsContext context_for_servers(const Options &options) {
     return context;
 }
 
+std::vector<std::string> tls_files(const Options &options) {
+    return {options.certificate_file, options.private_key_file, options.root_certificate_file};
+}
+
 // A server with ssl_sni chooses its certificate by the name, which must not be an IP address (RFC 6066).
 // A failure to set the expected name would turn the check off.
 void expect_host(SSL *connection, const std::string &host, SslMode mode) {

@@ -18,6 +18,9 @@ using TlsContext = std::shared_ptr<SSL_CTX>;
 TlsContext context_for_clients(const Options &options);
 TlsContext context_for_servers(const Options &options);
 
+// The files that the two contexts are made of. Those without an option are empty.
+std::vector<std::string> tls_files(const Options &options);
+
 void expect_host(SSL *connection, const std::string &host, SslMode mode);
 
 // Before the handshake with a client. No rule allows less than TLS 1.2. False if OpenSSL cannot follow the rules.

@@ -7,6 +7,7 @@
 #include "shared/compat.hpp"
 #include "shared/health.hpp"
 #include "shared/shmem.hpp"
+#include "tls_files.hpp"
 
 extern "C" {
 #include "access/twophase.h"
@@ -197,16 +198,24 @@ double clock_offset(HealthRow *row) {
     return value;
 }
 
-// Of the certificate in use: one that was renewed and not read again is an old one.
-double certificate_left(HealthRow *row) {
-    const double end = static_cast<double>(pg_atomic_read_u64(&shared->certificate_end_s)), now = static_cast<double>(time(nullptr));
-    if (end == 0)
+double seconds_left(HealthRow *row, CertificateTimes times, const char *what, const char *harm) {
+    const int64 now = time(nullptr);
+    const auto left = static_cast<double>(times.end - now);
+    if (times.end == 0)
         return NAN;
-    if (now >= end)
-        strlcpy(row->problem, "this member's certificate has expired: lost links to other members cannot reconnect", sizeof(row->problem));
-    else if (now >= static_cast<double>(pg_atomic_read_u64(&shared->certificate_renew_s)))
-        snprintf(row->problem, sizeof(row->problem), "this member's certificate expires in %.1f days", (end - now) / 86400);
-    return end - now;
+    if (now >= times.end)
+        snprintf(row->problem, sizeof(row->problem), "%s has expired: %s", what, harm);
+    else if (now >= times.renew && row->problem[0] == '\0')
+        snprintf(row->problem, sizeof(row->problem), "%s expires in %.1f days", what, left / 86400);
+    return left;
+}
+
+// Of the certificates in use: one that was renewed and not read again is an old one.
+double certificate_left(HealthRow *row) {
+    const CertificateTimes own = {static_cast<int64>(pg_atomic_read_u64(&shared->certificate_renew_s)),
+                                  static_cast<int64>(pg_atomic_read_u64(&shared->certificate_end_s))};
+    const double for_members = seconds_left(row, own, "this member's certificate", "lost links to other members cannot reconnect");
+    return std::fmin(for_members, seconds_left(row, client_certificate_times(), "the certificate for clients", "clients that verify it cannot connect"));
 }
 
 struct Check {
@@ -225,7 +234,8 @@ constexpr Check checks[] = {
      "Find it in pg_stat_activity, pg_prepared_xacts or pg_replication_slots, and end it if it is not needed."},
     {"connections_used_ratio", connections_used, "Pool connections with pg_ha_router, or raise max_connections on all members."},
     {"clock_offset_seconds", clock_offset, "Synchronize the clocks with chrony or systemd-timesyncd. No guarantee of pg_ha depends on them."},
-    {"certificate_seconds_left", certificate_left, "Renew the file that pg_ha.ssl_cert_file names, then SELECT pg_reload_conf()."},
+    {"certificate_seconds_left", certificate_left,
+     "Renew ssl_cert_file (for clients) or pg_ha.ssl_cert_file. The server loads the new files, or logs why not."},
 };
 static_assert(std::size(checks) == ha_checks_max);
 static_assert(std::string_view(checks[ha_wal_stall_row].name) == "wal_stall_seconds");

@@ -9,6 +9,7 @@
 #include "checks.hpp"
 #include "hooks.hpp"
 #include "resource_watch.hpp"
+#include "tls_files.hpp"
 #include "shared/entry.hpp"
 #include "shared/events.hpp"
 
@@ -110,6 +111,7 @@ void pg_ha_events_main(Datum) {
         timeout = std::min(timeout, keep_events());
         timeout = std::min(timeout, watch_health());
         timeout = std::min(timeout, watch_resources());
+        watch_tls_files();
         (void)WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_POSTMASTER_DEATH, timeout, PG_WAIT_EXTENSION);
         ResetLatch(MyLatch);
         if (ConfigReloadPending) {

@@ -2,6 +2,7 @@
 #include "next_start.hpp"
 
 #include "os/descriptor.hpp"
+#include "os/file_watch.hpp"
 
 #include "config/member_files.hpp"
 #include "config/preload.hpp"
@@ -13,7 +14,6 @@ extern "C" {
 #include "miscadmin.h"
 }
 
-#include <sys/stat.h>
 #include <system_error>
 #include <unistd.h>
 
@@ -23,26 +23,18 @@ namespace {
 
 std::uint32_t files_of_start = 0;
 
-// Changes with the file's content, owner and mode, and with a directory's entries.
-std::string stamp_of(const std::string &path) {
-    struct stat status = {};
-    if (stat(path.c_str(), &status) != 0)
-        return "missing";
-    return std::to_string(status.st_ctim.tv_sec) + "." + std::to_string(status.st_ctim.tv_nsec);
-}
-
 std::uint32_t checksum_of_files(const config::Lines &lines) {
     config::Settings settings = {{"ssl_cert_file", "server.crt"}, {"ssl_key_file", "server.key"}};
     for (const config::Line &line : lines)
         settings[line.name] = line.value;
     settings.erase("synchronous_standby_names"); // pg_ha writes that line after the start
-    std::string text = config::settings_text(settings) + stamp_of(pkglib_path);
+    std::string text = config::settings_text(settings) + os::stamp_of(pkglib_path);
     for (const auto &[name, value] : settings)
         if (name.starts_with("ssl_") && name.ends_with("_file"))
-            text += stamp_of(value);
+            text += os::stamp_of(value);
     for (const std::string &library : config::library_entries(settings["shared_preload_libraries"]))
         if (library.starts_with('/'))
-            text += stamp_of(library) + stamp_of(library + ".so");
+            text += os::stamp_of(library) + os::stamp_of(library + ".so");
     return crc32c(0, text.data(), text.size());
 }
 
