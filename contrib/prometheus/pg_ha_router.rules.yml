@@ -21,6 +21,13 @@ groups:
           summary: "The router {{ $labels.instance }} does not reach {{ $labels.member }}"
           description: "It could not follow a failover to that member. The router's log has the reason."
 
+      - alert: PgHaRouterCertificateExpires
+        expr: pg_ha_router_certificate_seconds_left < 14 * 86400  # lower it for certificates that last only weeks
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of the router {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "Renew its files. The router loads them, or logs why not."
+
       - alert: PgHaRouterRefusesClients
         # A single refusal leaves the window before the alert fires.
         expr: increase(pg_ha_router_refused_total[3m]) > 0

@@ -15,10 +15,13 @@ tests:
       - {series: 'pg_ha_router_sessions_ended_total{instance="bad",reason="listen"}', values: '0x17 2x30'}
       - {series: 'pg_ha_router_sessions_ended_total{instance="bad",reason="settings"}', values: '_x17 1x30'}
       - {series: 'pg_ha_router_sessions_ended_total{instance="ok",reason="listen"}', values: '0x40'}
+      - {series: 'pg_ha_router_certificate_seconds_left{instance="bad"}', values: '1e6x40'}
+      - {series: 'pg_ha_router_certificate_seconds_left{instance="ok"}', values: '2e6x40'}
     promql_expr_test:
       - expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})'
         eval_time: 20m
         exp_samples:
+          - {labels: '{alertname="PgHaRouterCertificateExpires",instance="bad"}', value: 1}
           - {labels: '{alertname="PgHaRouterNoPrimary",instance="bad"}', value: 1}
           - {labels: '{alertname="PgHaRouterMemberDown",instance="bad"}', value: 1}
           - {labels: '{alertname="PgHaRouterRefusesClients",instance="bad"}', value: 1}

@@ -4,6 +4,7 @@
 #include "router/client/clients.hpp"
 #include "router/options/memory.hpp"
 #include "net/notify.hpp"
+#include "os/file_watch.hpp"
 #include "os/log.hpp"
 #include "router/io/system_io.hpp"
 #include "succession.hpp"
@@ -51,6 +52,7 @@ class Router {
 public:
     Router(const Options &options, const std::vector<std::string> &arguments)
         : program_(arguments), options_(fitted_to_host(options)) {
+        tls_watch_.take_change(tls_files(options_));
         context_.tls = context_for_clients(options_);
         if (const std::optional<Inheritance> inheritance = take_inheritance())
             succeed(*inheritance);
@@ -97,6 +99,8 @@ private:
         tick_timer_.start(Clients::tick_interval, [this] { tick(); });
         clients_.limit_memory();
         clients_.tick();
+        if (tls_watch_.take_change(tls_files(options_)))
+            renew_certificates();
         if (context_.successor != nullptr)
             clients_.for_each([](Client &client) { client.hand_over(); });
         if (is_stopping_)
@@ -122,6 +126,17 @@ private:
                 io_.without_threads([this] { start_successor(); });
         } catch (const std::runtime_error &error) {
             write_log(LogLevel::warning, "", failure + std::string(error.what()));
+        }
+    }
+
+    // Unlike a reload, this applies no edited option, and starts no new program.
+    void renew_certificates() {
+        try {
+            context_.tls = context_for_clients(options_);
+            cluster_.take_options(context_for_servers(options_));
+            write_log(LogLevel::info, "", "the changed TLS files were loaded");
+        } catch (const std::runtime_error &error) {
+            write_log(LogLevel::warning, "", "a changed TLS file was not loaded: " + std::string(error.what()));
         }
     }
 
@@ -219,8 +234,9 @@ private:
             std::string &request = client->request.append(bytes);
             if (request.find("\r\n\r\n") == std::string::npos && request.find("\n\n") == std::string::npos)
                 return request.size() > http_request_bytes_max ? end() : void();
-            std::string response = http_response(request.substr(0, request.find_first_of("\r\n")), cluster_.topology(),
-                                                 counters_, clients_.counts(), pool_metrics(pooling_));
+            std::string response =
+                http_response(request.substr(0, request.find_first_of("\r\n")), cluster_.topology(), counters_,
+                              clients_.counts(), pool_metrics(pooling_) + certificate_metrics(context_.tls));
             client->stream->set_reading(false);
             client->stream->send(response);
             if (client->stream->drain())
@@ -243,6 +259,7 @@ private:
     std::list<HttpClient> http_clients_;
     Listeners listeners_{io_, [this](std::shared_ptr<Stream> socket, Port port) { accept(std::move(socket), port); }};
     Timer tick_timer_{io_};
+    os::FileWatch tls_watch_;
 
     // A replaced router has no ports, and exits with its last session.
     bool is_replaced_ = false;

@@ -82,7 +82,11 @@ sub on_each_member {
     $site->expect('no_database', "$_ has the database",
         sub { $site->sql($_, q{SELECT count(*) FROM pg_database WHERE datname = 'app'}) }) for @members;
     serves_network($_) for @members;
-    return;
+    make_certificate('db2', 'postgres');
+    my $presented = 'openssl s_client -starttls postgres -connect db2:6432 </dev/null 2>/dev/null | openssl x509';
+    $site->expect('old_certificate', "the member's router presents the renewed certificate",
+        sub { on('db2', $presented) eq on('db2', 'cat /etc/pg_ha/tls.crt') });
+    return serves_network('db2');
 }
 
 sub beside_an_application {
