@@ -116,7 +116,17 @@ bool lives(const Query &, const HttpView &view) {
     return view.paused || (view.lives && !hangs);
 }
 
+// A disruption budget counts pods, and so misses a stopped member whose pod no longer exists.
+bool lacks_spare_vote(const Query &query, const HttpView &view) {
+    if (view.members.size() <= parse_size(parameter(query, "spare_vote_above")).value_or(UINT64_MAX))
+        return false;
+    const auto votes = std::ranges::count_if(view.members, [](const HttpMember &m) { return m.voter && (m.self || m.liveness == "alive"); });
+    return votes - 1 <= view.voters / 2;
+}
+
 bool is_ready(const Query &query, const HttpView &view) {
+    if (lacks_spare_vote(query, view))
+        return false;
     if (view.leads)
         return true;
     const std::uint64_t lag_max = parse_size(parameter(query, "lag")).value_or(view.lag_max);

@@ -89,6 +89,24 @@ TEST(Health, TagsMustMatchButForThePrimary) {
     EXPECT_FALSE(health(*parse_target("/read-only?tag_other=1"), primary_view()).value());
 }
 
+TEST(Health, ReadinessCanRequireASpareVote) {
+    for (HttpView view : {primary_view(), standby_view()}) {
+        const auto is_ready = [&view] { return yes(view, "?spare_vote_above=3").ends_with("/readiness"); };
+        view.members[2].liveness = "unreachable";
+        EXPECT_TRUE(is_ready()); // each of three members has a pod
+        view.members.push_back(member("oslo", 10000));
+        view.members[3].voter = false;
+        EXPECT_FALSE(is_ready());
+        view.members.push_back(member("bern", 10000));
+        view.members[3].voter = true;
+        view.voters = 5;
+        EXPECT_TRUE(is_ready());
+        view.members[4].liveness = "unreachable";
+        EXPECT_FALSE(is_ready());
+        EXPECT_TRUE(yes(view).ends_with("/readiness"));
+    }
+}
+
 TEST(Health, ReplicationState) {
     HttpView view = standby_view();
     EXPECT_EQ(yes(view, "?replication_state=streaming"), of_standby);
