@@ -95,8 +95,13 @@ $cluster->launch('london');
 $cluster->wait_log('london', qr{refuses a setting: .*"work_mme".*HINT}s, 'a mistake in a setting is refused');
 describe('london', 'shared_preload_libraries=auto_explain');
 s{^pg_ha.node_name=london$}{work_mem=7MB} for @{ $cluster->node('london')->{command} };
+splice @{ $cluster->node('london')->{command} }, 1, 0, 'PG_HA_ZONE=EU.West-1';
+# A kubelet does this for fsGroup.
+$cluster->must_run('sh', '-c', 'chmod -R g+rwX "$0" && find "$0" -type d -exec chmod g+s {} +', $cluster->volume('london'));
 $cluster->start('london');
 $cluster->wait_home('london');
+is($cluster->must_run('find', $cluster->volume('london'), qw(-mindepth 1 -perm /027)), '', 'files that were opened to the group are private again');
+is($cluster->sql('london', 'SHOW pg_ha.zone'), 'eu-west-1', 'the zone comes from the environment');
 twin_waits('london', 'a second container leaves a server that runs alone');
 is($cluster->sql('london', 'SHOW shared_preload_libraries'), 'auto_explain, pg_ha', 'no list of libraries leaves pg_ha out');
 is($cluster->sql('london', 'SHOW pg_ha.node_name'), 'london', 'a server keeps its name, however its host is called now');

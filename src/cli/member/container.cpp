@@ -24,6 +24,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <fcntl.h>
+#include <filesystem>
 #include <iostream>
 #include <system_error>
 #include <utility>
@@ -50,6 +51,37 @@ void check_volume(const std::string &directory) {
                       "pg_ha keeps its state directory next to it, on the same volume. Set PGDATA to a directory in the volume, such as \"" +
                           directory + "/data\".",
                       exit_misused);
+}
+
+// A kubelet opens all files of a volume to the pod's group, and PostgreSQL, libpq and pg_ha refuse such files.
+// The top comes last, so the next start continues an interrupted pass.
+void make_private(const std::string &top) {
+    namespace fs = std::filesystem;
+    const auto restrict = [](const fs::path &path) {
+        std::error_code error; // whoever needs a file of another user reports that
+        fs::permissions(path, fs::perms::group_all | fs::perms::others_all, fs::perm_options::remove, error);
+    };
+    std::error_code error;
+    if ((fs::status(top, error).permissions() & (fs::perms::group_write | fs::perms::others_all)) == fs::perms::none)
+        return;
+    for (fs::recursive_directory_iterator entry(top, fs::directory_options::skip_permission_denied, error), end; entry != end; entry.increment(error))
+        if (!entry->is_symlink(error))
+            restrict(entry->path());
+    restrict(top);
+}
+
+void check_data_owner(const std::string &directory) {
+    if (struct stat data; ::stat(directory.c_str(), &data) == 0 && ::geteuid() != 0 && data.st_uid != ::geteuid())
+        throw Failure("\"" + directory + "\" belongs to user ID " + std::to_string(data.st_uid) + ", but the container runs as " + std::to_string(::geteuid()),
+                      "Run the container as that user, or change the owner of the volume's files.", exit_misused);
+}
+
+// The data directory has its state directory, and the copies of a re-clone or restore, beside it as DIRECTORY.SUFFIX.
+void set_own_modes(const std::string &directory) {
+    std::error_code error;
+    for (const auto &entry : std::filesystem::directory_iterator(parent_of(directory), error))
+        if (const std::string path = entry.path(); path == directory || path.starts_with(directory + "."))
+            make_private(path);
 }
 
 // Each of two containers would take the other's server, of which it sees no process, for one that has died.  PostgreSQL, which this
@@ -333,9 +365,11 @@ std::size_t find_host(const CommandLine &line, const std::vector<Endpoint> &host
 } // namespace
 
 int run_container(const ContainerOptions &asked) {
-    const LocalServer server = find_local_server(asked.directory);
-    const Endpoint &self = asked.hosts[asked.self];
     check_volume(asked.directory);
+    check_data_owner(asked.directory);
+    const LocalServer server = find_local_server(asked.directory);
+    set_own_modes(asked.directory);
+    const Endpoint &self = asked.hosts[asked.self];
     const Fd lock(::open((asked.directory + ".lock").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
     lock_volume(lock, asked.directory);
     const bool member = was_member(server);
@@ -394,6 +428,11 @@ ContainerOptions parse_container(CommandLine &line) {
         line.misuse("no data directory was given (-D or PGDATA)");
     container.directory = absolute(container.directory);
     add_settings(line, assignments, container.settings);
+    std::string zone = environment("PG_HA_ZONE");
+    for (char &c : zone) // a label of Kubernetes may have capitals and dots
+        c = c == '.' ? '-' : static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+    if (!zone.empty())
+        container.settings.emplace("pg_ha.zone", zone);
     const auto list = parse_peers(hosts, 5432);
     if (!list || list->empty())
         line.misuse(hosts.empty() ? "no hosts were given (--hosts or PG_HA_HOSTS)" : "\"" + hosts + "\" is not a list of hosts");
