@@ -1,26 +1,40 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The release's name prefixes all objects. With the name "db" and these defaults, the chart gives
-# contrib/container/kubernetes.yaml. See "Helm chart" in docs/deployment.md.
+# See docs/kubernetes.md.
 
-# The image of contrib/container/Dockerfile, for servers and routers.
-image: pg_ha:1.5
+# With false, the chart creates nothing. A parent chart can use it as the dependency's condition.
+enabled: true
+
+# All objects begin with one name: the release's, or RELEASE-nameOverride, or fullnameOverride. A subchart needs one of
+# these values. Never change the name of an installed cluster, because its servers would get new, empty volumes.
+nameOverride: ""
+fullnameOverride: ""
+# A server's host name is db-0.db.NAMESPACE.svc, whatever the cluster's domain is. "svc.cluster.local" spares the
+# resolver its search. Empty gives db-0.db, which is looked up as a public name while the pod is missing.
+serviceDomain: svc
+
+# The image of contrib/container/Dockerfile, for all pods. Its major version of PostgreSQL must never change.
+image: pg_ha:1.5-pg17
 imagePullPolicy: IfNotPresent
 # The names of the Secrets for a private registry.
 imagePullSecrets: []
 
-# The number of servers, at least 3. Reduce it by one at a time, and run "pg_hactl remove" after each step.
+# The number of servers, at least 3, or 2 with a witness.
+# Reduce it by one at a time, and run "pg_hactl remove" after each step.
 replicas: 3
 # A node with two servers can take the majority with it. Set this to false only for a trial on fewer nodes.
 oneServerPerNode: true
 
-# The existing Secret whose key "password" has the superuser's password. The default is the release's name.
+# The existing Secret whose key "password" has the superuser's password. The default is the name above.
 passwordSecret: ""
-# The existing Secret with tls.crt, tls.key and router.key. The default is the release's name with "-keys".
+# The existing Secret with tls.crt, tls.key and router.key. The default is the name above with "-keys".
 keysSecret: ""
+# An existing Secret of type kubernetes.io/tls, such as cert-manager's. keysSecret then needs only router.key.
+tlsSecret: ""
 
 # Each server's volume. Kubernetes refuses to change these two values after the installation.
 storage:
+  # The default is for a trial. Allow twice the data, and 21 GB for WAL.
   size: 10Gi
   # Empty selects the cluster's default class.
   className: ""
@@ -28,6 +42,24 @@ storage:
 # Without requests, a pod gets the least CPU time and is evicted first. A CPU limit would delay heartbeats.
 resources:
   requests: {cpu: "1", memory: 2Gi}
+
+# The labels and annotations of the servers' pods.
+podMetadata: {}
+# Any fields of their spec, such as nodeSelector, tolerations or securityContext. Maps merge with the chart's, and null
+# removes a key. Containers, env, ports, volumes and volumeMounts merge by name. Other lists replace the chart's.
+podSpec: {}
+
+# A third voter without data, for "replicas: 2".
+witness:
+  enabled: false
+  storageSize: 1Gi
+  podMetadata: {}
+  podSpec: {}
+
+# For the Prometheus Operator. The metadata takes the labels by which your Prometheus selects its monitors.
+serviceMonitor:
+  enabled: false
+  metadata: {}
 
 router:
   # With 0, there are no routers, and no Services for writes and reads.
@@ -38,6 +70,11 @@ router:
   options: []
   resources:
     requests: {cpu: 500m, memory: 256Mi}
+  podMetadata: {}
+  podSpec: {}
+  # Changes of the two Services, such as {metadata: {annotations: {...}}, spec: {type: LoadBalancer}}.
+  writeService: {}
+  readService: {}
 
 # The first server's pod passes these to "pg_hactl backup setup" at each start. If all volumes are empty and the
 # repository has data, the servers wait instead of creating an empty cluster.

@@ -14,6 +14,7 @@ source "$root/test/containers/cgroups.sh"
 
 PATH=$dir/containerd/usr/bin:$dir/tools/bin:$PATH
 nodes=(1 2 3 4 5)
+declare -A node_process
 
 # This only reads permissions, and tries no change.
 check_confinement() {
@@ -50,7 +51,7 @@ import_images() {
     say 'version = 2' 'disabled_plugins = ["io.containerd.grpc.v1.cri"]' >import.toml
     daemon import containerd --config import.toml --root "$work/images" --state /run/import --address /run/import.sock
     wait_for 60 "containerd starts" test -S /run/import.sock
-    for archive in image pause; do run_logged ctr "${ctr[@]}" images import "$dir/$archive.tar"; done
+    for archive in "$dir"/archives/*; do run_logged ctr "${ctr[@]}" images import "$archive"; done
     archive=$("${ctr[@]}" images list -q | grep "/$image\$")
     run_logged ctr "${ctr[@]}" images tag "$archive" "$archive-next"
     kill "${daemons[-1]}"
@@ -70,6 +71,7 @@ start_node() {
     say 'link set lo up' 'link set eth0 up' "addr add 10.200.$1.2/24 dev eth0" "route add default via 10.200.$1.1" |
         ip -n "$name" -batch -
     daemon "$name" run_node "$1"
+    node_process[$name]=$!
 }
 
 run_node() {

@@ -21,18 +21,18 @@ daemon() {
     daemons+=($!)
 }
 
-# printed HEADING [NUMBER]: prints that shell block of a section of docs/deployment.md, by default the first.
+# printed HEADING [NUMBER]: prints that shell block of a section of the manual, by default the first.
 printed() {
     awk -v heading="$1" -v wanted="${2:-1}" '
         /^ *```/ { fenced = !fenced; shown = inside && /```sh$/ && ++blocks == wanted; next }
         !fenced && sub(/^#+ /, "") { inside = $0 == heading }
-        shown' "$root/docs/deployment.md" | grep .
+        shown' "$root"/docs/{deployment,kubernetes}.md | grep .
 }
 
 # run_printed HEADING [NUMBER]: runs that block in the current directory, and stops at its first failure.
 run_printed() {
     local commands
-    commands=$(printed "$@") || bad "docs/deployment.md has commands under \"$1\""
+    commands=$(printed "$@") || bad "the manual has commands under \"$1\""
     run_logged printed timeout --foreground 900 bash -exc "$commands" </dev/null ||
         bad "the commands under \"$1\""
 }

@@ -18,7 +18,8 @@ start_control_plane() {
     daemon kube-apiserver kube-apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=certs \
         --advertise-address=10.200.0.1 --token-auth-file=tokens.csv --service-account-key-file=accounts.key \
         --service-account-signing-key-file=accounts.key --service-account-issuer=test \
-        --service-cluster-ip-range=10.96.0.0/24 --kubelet-preferred-address-types=InternalIP
+        --service-cluster-ip-range=10.96.0.0/24 --kubelet-preferred-address-types=InternalIP \
+        --feature-gates=PodTopologyLabelsAdmission=true
     {
         kubectl config set-cluster test --server=https://10.200.0.1:6443 --certificate-authority=certs/apiserver.crt
         kubectl config set-credentials admin --token="$token"

@@ -2,7 +2,7 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154,SC2031  # unprivileged.sh and lib.sh set the variables
 #
-# A release with encrypted backups in S3 (SeaweedFS) loses its pods and volumes. The commands of docs/deployment.md
+# A release with encrypted backups in S3 (SeaweedFS) loses its pods and volumes. The commands of docs/kubernetes.md
 # must bring back every row, and a cluster that archives again. The output is the transcript.
 
 # shellcheck source=test/containers/cluster.sh
@@ -36,7 +36,7 @@ start_s3() {
 }
 
 create_secrets() {
-    run_printed Kubernetes 1
+    run_printed Installing 1
     quietly kubectl create secret generic backup-keys --from-file=backup.secrets --from-file=s3.crt
 }
 

@@ -2,7 +2,7 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2154,SC2031  # unprivileged.sh and lib.sh set the variables
 #
-# Helm installs the chart on five kubelets as docs/deployment.md prints it, and upgrades it under load: with backups,
+# Helm installs the chart on five kubelets as docs/kubernetes.md prints it, and upgrades it under load: with backups,
 # with a wrong option for them, and with more servers.
 
 # shellcheck source=test/containers/cluster.sh
@@ -15,16 +15,6 @@ setup_says() { kubectl logs db-0 | grep "$1"; }
 backups() { in_pod "$(primary_pod)" pg_hactl backup list --json; }
 has_backup() { backups | jq -e '.encrypted and .backups != []'; }
 has_pool() { psql "$service dbname=pgbouncer" -XAtc 'SHOW POOLS' | grep transaction; }
-
-create_backup_objects() {
-    quietly kubectl create secret generic backup-keys --from-literal=backup.secrets=cipher-pass=0123456789abcdef
-    quietly kubectl create -f - <<END
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata: {name: backups}
-spec: {accessModes: [ReadWriteMany], resources: {requests: {storage: 1Gi}}}
-END
-}
 
 set_up_backups() {
     run_printed 'Helm chart' 2
@@ -41,12 +31,12 @@ give_wrong_option() {
     wait_for 400 "the corrected setup succeeds" setup_says 'backups are set up'
 }
 
-for number in 1 2 3 4 5; do make_volume "disk$number" 20 ReadWriteOnce fast; done
+for number in 1 2 3 4 5; do make_volume "disk$number" 50 ReadWriteOnce fast; done
 make_volume shared 1 ReadWriteMany
 start_nodes
 
 PGPASSWORD='a password'
-run_printed Kubernetes 1
+run_printed Installing 1
 run_printed 'Helm chart' 1
 wait_for 120 "the cluster is healthy" is_whole 3
 start_clients

@@ -3,14 +3,13 @@
 # shellcheck disable=SC2154,SC2031  # unprivileged.sh and lib.sh set the variables
 #
 # Five kubelets run the unchanged Kubernetes manifest, while clients write through its Service. The procedures of
-# docs/deployment.md run as they are printed.
+# docs/kubernetes.md run as they are printed.
 
 # shellcheck source=test/containers/cluster.sh
 source "$(dirname "${BASH_SOURCE[0]}")/cluster.sh"
 # shellcheck source=test/containers/load.sh
 source "$root/test/containers/load.sh"
 
-field() { kubectl get "$1" -o "jsonpath={$2}"; }
 has_other_primary() { [ "$(primary_pod)" != "$1" ]; }
 
 make_primary() {
@@ -44,13 +43,6 @@ has_only_new_image() {
         jq -e --arg image "$image-next" '[.items[].spec.containers[0].image] | unique == [$image]'
 }
 
-drain_primary() {
-    local node
-    node=$(field "pod/$(primary_pod)" .spec.nodeName)
-    quietly kubectl drain "$node" --delete-emptydir-data --timeout=300s
-    quietly kubectl uncordon "$node"
-}
-
 # db-0 is the pod that created the cluster, and must not create another one on its new volume.
 lose_volume() {
     local volume
@@ -66,8 +58,8 @@ start_nodes
 
 PGPASSWORD='a password'
 begun=$SECONDS
-run_printed Kubernetes 1
-run_printed Kubernetes 2
+run_printed Installing 1
+run_printed Installing 2
 wait_for 120 "the cluster is healthy" is_whole 3
 start_clients
 [ "$(psql "$service host=db-read" -XAtc 'SELECT pg_is_in_recovery()')" = t ] || bad "db-read leads to a standby"
@@ -87,5 +79,5 @@ step "scaling from 5 to 3" 3 0 run_printed 'Adding and removing pods' 2
 step "switchover to db-0" 3 0 make_primary db-0
 step "lost volume of the primary" 3 0 lose_volume
 # A router may run on that node too.
-step "drained node of the primary" 3 4 drain_primary
+step "drained node of the primary" 3 4 drain "$(primary_pod)"
 stop_clients

@@ -16,7 +16,7 @@ has_pods() { [ "$(kubectl get pods -o name | wc -l)" = "$1" ]; }
 
 apply_manifest() {
     local apply=(kubectl apply --validate=strict --warnings-as-errors -f)
-    run_logged secrets eval "$(printed Kubernetes | sed "s/'a password'/\"\$PGPASSWORD\"/")"
+    run_logged secrets eval "$(printed Installing | sed "s/'a password'/\"\$PGPASSWORD\"/")"
     if sed '/runAsNonRoot/d' "$manifest" | "${apply[@]}" - --dry-run=server >"$dir/step.log" 2>&1 ||
         ! grep -q runAsNonRoot "$dir/step.log"; then
         bad "negative control: the level refuses a pod that may run as root"
@@ -58,11 +58,11 @@ run_pod() {
         (.securityContext | "--cap-drop=\(.capabilities.drop[])",
             (select(.allowPrivilegeEscalation == false) | "--security-opt=no-new-privileges"),
             (select(.readOnlyRootFilesystem) | "--read-only", "--read-only-tmpfs=false")),
-        (.env[]? | "--env=\(.name)=" + (.value //
+        (.env[]? | select(.valueFrom.fieldRef | not) | "--env=\(.name)=" + (.value //
             (.valueFrom.secretKeyRef | values | .key as $key | object("Secret"; .name).data[$key] | @base64d) //
             (.valueFrom.configMapKeyRef | .key as $key | object("ConfigMap"; .name).data[$key]))),
         (.volumeMounts[] | "--volume=\($work)/\($name)/\(.name):\(.mountPath):\(if .readOnly then "ro" else "rw" end)"),
-        (.command | values | "--entrypoint=\(tojson)"), .image, .args[]')
+        (.command | values | "--entrypoint=\(tojson)"), env.image, .args[]')
     podman run -d --pull=never --no-healthcheck --name "$1" --network pods -v "$work/backups:/mnt/backups" \
         "${arguments[@]}" >/dev/null
 }
@@ -90,6 +90,7 @@ service() {
 in_pod() { run_logged in-pod podman exec "$@" || bad "$*"; }
 listens() { (exec 3<>"/dev/tcp/$(address_of "$1")/6433"); }
 
+"$root/scripts/kubernetes-manifest" | diff -u "$manifest" - || bad "the manifest is what the chart gives"
 start_control_plane statefulset,deployment,replicaset,serviceaccount
 apply_manifest
 mapfile -t routers < <(kubectl get pods -l app=db-router -o name | cut -d / -f 2)

@@ -8,19 +8,48 @@
 attempts=$logs/attempts.log
 service='host=db-write user=postgres sslmode=require'
 failed_steps=0
+witnesses=0
 
 quietly() { run_logged command "$@" || bad "$*"; }
 through_service() { psql "$service" -XAtqc "$1"; }
 in_pod() { kubectl exec "$1" -c postgres -- "${@:2}"; }
 primary_pod() { through_service 'SELECT name FROM ha_primary()'; }
 current_term() { through_service 'SELECT term FROM ha_cluster'; }
+field() { kubectl get "$1" -o "jsonpath={$2}"; }
+has_three_zones() { is_true through_service 'SELECT count(DISTINCT zone) = 3 FROM ha_members'; }
+
+create_backup_objects() {
+    quietly kubectl create secret generic backup-keys --from-literal=backup.secrets=cipher-pass=0123456789abcdef
+    quietly kubectl create -f - <<END
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: backups}
+spec: {accessModes: [ReadWriteMany], resources: {requests: {storage: 1Gi}}}
+END
+}
+
+# drain POD: drains its node.
+drain() {
+    local node
+    node=$(field "pod/$1" .spec.nodeName)
+    quietly kubectl drain "$node" --delete-emptydir-data --timeout=300s
+    quietly kubectl uncordon "$node"
+}
+
+try_eviction() {
+    jq -n --arg pod "$1" '{apiVersion: "policy/v1", kind: "Eviction", metadata: {name: $pod}}' |
+        kubectl create --raw "/api/v1/namespaces/default/pods/$1/eviction?dryRun=All" -f -
+}
+refuses_eviction() { [[ $(try_eviction "$1" 2>&1) = *TooManyRequests* ]]; }
 
 # is_whole SERVERS: Kubernetes has that many ready servers of the current template, and pg_ha has no other member.
 is_whole() {
+    local members=$(($1 + witnesses))
     sleep 2 # kubectl is too costly for faster polling
     kubectl get statefulset db -o json | jq -e --argjson count "$1" '.metadata.generation as $generation | .status |
         .observedGeneration == $generation and ([.replicas, .readyReplicas, .updatedReplicas] | unique) == [$count]' &&
-        in_pod db-1 pg_hactl status | tee /dev/stderr | grep "^healthy.* $1 voters, $1 members"
+        [ "$(field pdb/db .status.currentHealthy)" = $members ] &&
+        in_pod db-1 pg_hactl status | tee /dev/stderr | grep "^healthy.* $members voters, $members members"
 }
 
 start_clients() {

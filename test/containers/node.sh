@@ -53,5 +53,6 @@ END
 
 containerd --config containerd.toml &
 until [ -S /run/containerd/containerd.sock ]; do sleep 0.2; done
-kubelet --config kubelet.yaml --kubeconfig "$KUBECONFIG" --node-ip "10.200.$1.2" &
+kubelet --config kubelet.yaml --kubeconfig "$KUBECONFIG" --node-ip "10.200.$1.2" \
+    --node-labels "topology.kubernetes.io/zone=Zone.$(($1 % 3))" &
 wait

@@ -28,8 +28,8 @@ has_user_namespace() { [ "$(readlink "/proc/$1/ns/user")" != "$(readlink /proc/s
 make_home() {
     rm -rf "$1"
     mkdir -p "$1/tree/build/log"
-    (cd "$root" && cp -r --parents scripts/lib.sh test/{containers,packages} contrib docs/deployment.md "$1/tree")
-    ln -s "$dir"/{tools,containerd,image.tar,pause.tar} "$1"
+    (cd "$root" && cp -r --parents scripts/lib.sh test/{containers,packages} contrib docs/*.md "$1/tree")
+    ln -s "$dir"/{tools,containerd,archives,old} "$1"
     chown -hR $first_id:$first_id "$1"
 }
 
@@ -44,7 +44,7 @@ in_namespaces() (
     kill $holder
     enter_cgroup "pg_ha-$$" $first_id:$first_id
     cd "$1"
-    exec env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin dir="$1" major="$major" image="$image" \
+    exec env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin dir="$1" major="$major" image="$default_image" \
         unshare --mount sh -ec 'umount -R /sys/fs/cgroup; exec "$@"' - nsenter --user=/proc/self/fd/3 \
         unshare --net --mount --uts --ipc --cgroup --pid --fork --kill-child --mount-proc \
         bash "$1/tree/test/containers/$2.sh"

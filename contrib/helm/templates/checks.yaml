@@ -3,15 +3,34 @@ SPDX-License-Identifier: PostgreSQL
 
 Refuses the values that values.schema.json cannot judge or explain. It creates no object.
 */ -}}
-{{- if not (regexMatch "^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$" .Release.Name) -}}
-  {{- fail "the release's name must begin with a letter, and have at most 40 lowercase letters, digits and hyphens" -}}
+{{- if include "pg-ha.enabled" . -}}
+{{- $name := include "pg-ha.name" . -}}
+{{- if not (regexMatch "^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$" $name) -}}
+  {{- fail (printf "the name %q must begin with a letter, and have at most 40 lowercase letters, digits and hyphens. %s"
+      $name "Change the release's name, or set fullnameOverride.") -}}
+{{- end -}}
+
+{{- /* No default is safe: the release's name may select the parent's pods, and another one abandons old volumes. */ -}}
+{{- if and (contains "/charts/" .Template.BasePath) (not .Values.nameOverride) (not .Values.fullnameOverride) -}}
+  {{- fail (printf "as a subchart, pg-ha needs a name of its own. For a new cluster, set nameOverride, such as db. %s"
+      (printf "To keep a cluster that the chart of 1.4 has installed, set fullnameOverride to %s." .Release.Name)) -}}
+{{- end -}}
+
+{{- range list .Values .Values.router .Values.witness -}}
+  {{- range $label, $_ := ((. | default dict).podMetadata).labels -}}
+    {{- if has $label (list "app" "app.kubernetes.io/component") -}}
+      {{- fail (printf "podMetadata cannot change the label %s, by which the chart selects its pods" $label) -}}
+    {{- end -}}
+  {{- end -}}
 {{- end -}}
 
 {{- $replicas := int .Values.replicas -}}
-{{- if lt $replicas 3 -}}
-  {{- fail (printf "replicas is %d, but automatic failover needs at least 3 servers" $replicas) -}}
+{{- if lt $replicas (empty (.Values.witness).enabled | ternary 3 2) -}}
+  {{- fail (printf "replicas is %d, but automatic failover needs at least 3 servers, or 2 and witness.enabled"
+      $replicas) -}}
 {{- end -}}
-{{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | dig "spec" "replicas" 0 | int -}}
+{{- /* "helm template" finds nothing here. The servers' readiness probe then blocks evictions. */ -}}
+{{- $present := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int -}}
 {{- if lt $replicas (sub $present 1) -}}
   {{- fail (printf "replicas would fall from %d to %d, but a stopped server still counts as a voter. %s"
       $present $replicas "Reduce replicas by one at a time, and run \"pg_hactl remove\" after each step.") -}}
@@ -35,4 +54,5 @@ Refuses the values that values.schema.json cannot judge or explain. It creates n
   {{- else if and $is_bucket .claim -}}
     {{- fail "backups.repository is a bucket, so backups.claim must be empty" -}}
   {{- end -}}
+{{- end -}}
 {{- end -}}
