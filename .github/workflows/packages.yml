@@ -6,7 +6,6 @@ name: Packages
 on:
   push:
     branches: [main]
-    tags: ['*']
   pull_request:
 
 permissions:

@@ -60,7 +60,7 @@ plan skip_all => 'this test needs git, gpg, apt, dpkg-dev, openssl and python3'
 my @versioned = qw(src/core/version.hpp src/server/shared/compat.hpp Makefile debian/changelog rpm/pg_ha.spec
     META.json contrib/helm/Chart.yaml contrib/helm/values.yaml contrib/container/kubernetes.yaml);
 must("mkdir tree; cd $root; cp --parents pg_ha.control @versioned scripts/lib.sh scripts/release "
-        . "scripts/check-version $dir/tree");
+        . "scripts/check-version scripts/publish test/packages/checks.sh $dir/tree");
 PgHaCluster::write_file("$dir/tree/debian/control", <<'END');
 Source: pg-ha
 Maintainer: t <t@example.invalid>
@@ -160,5 +160,31 @@ for my $name (sort keys %damage) {
     must("rm -rf signed; cp -r original signed; cd signed; $change");
     refused(download('signed'), $reason, "apt refuses $name");
 }
+
+# scripts/publish, with stand-ins for the build and the checks. The one that $FAILING matches fails.
+my %stand_ins = (
+    'build-packages' => <<"END",
+mkdir -p \$2 \$2.tree/DEBIAN
+for name in pg-ha-test postgresql-15-pg-ha postgresql-16-pg-ha; do
+    printf 'Package: %s\\nVersion: $version\\nArchitecture: all\\n' \$name >\$2.tree/DEBIAN/control
+    dpkg-deb -b \$2.tree \$2
+done
+END
+    map { ($_ => 'if echo "$0 $*" | grep -e "${FAILING:-^$}"; then exit 1; fi') } qw(check-packages check-containers));
+PgHaCluster::write_file("$dir/tree/scripts/$_", "#!/bin/sh -e\n$stand_ins{$_}\n") for keys %stand_ins;
+commit('chmod +x scripts/*');
+my ($tag, $publish) = map { $_->{text} } PgHaManual::commands_of('docs/publishing.md', 'Making the files');
+$publish = "KEY=ops\@example.com URL=https://127.0.0.1:$port/site; tree/$publish --dir scratch" =~ s{/srv/}{www/}r;
+refused($publish, qr/git tag v$version/, 'only a tagged commit is published');
+must("cd tree; $tag");
+for my $check ('published 16 .*trixie', 'check-containers --postgres 17') {
+    refused("export FAILING='$check'; $publish", qr/$check.*nothing was published/s, "a failure of $check ends it");
+    is(must('ls -A www'), "pg_ha\n", 'it leaves no file');
+}
+must($publish);
+is((shell(download("www/site/$_")))[0], 0, "apt accepts the repository for $_") for qw(bookworm trixie);
+my $verify = join '; ', map { $_->{text} } PgHaManual::commands_of('docs/publishing.md', 'Verifying a download');
+is(must("cd www/site; ($verify) 2>/dev/null | sed 's/: OK//' | sort"),
+    must(q{find www/site -type f -printf '%P\n' | grep -v ^SHA256SUMS | sort}), 'each file has a signed checksum');
 
 done_testing();

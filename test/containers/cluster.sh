@@ -71,6 +71,7 @@ start_node() {
     say 'link set lo up' 'link set eth0 up' "addr add 10.200.$1.2/24 dev eth0" "route add default via 10.200.$1.1" |
         ip -n "$name" -batch -
     daemon "$name" run_node "$1"
+    # shellcheck disable=SC2034  # for a step that ends a node
     node_process[$name]=$!
 }
 

@@ -16,11 +16,33 @@ wait_for() {
     done
 }
 
-# need_bare_system SUITE: it is kept in /var/chroot.
+# With "-pgdg", PostgreSQL comes from the repository of postgresql.org.
+known_suites=(bookworm trixie noble bookworm-pgdg trixie-pgdg noble-pgdg)
+
+# need_bare_system SUITE: it is kept in /var/chroot, where it gets its name only when it is complete.
 need_bare_system() {
+    local system=/var/chroot/$1.new name=${1%-pgdg} packages=(debootstrap) options=() origin=()
     [ ! -e "/var/chroot/$1/etc/os-release" ] || return 0
     say "making /var/chroot/$1"
-    run_logged debootstrap debootstrap --variant=minbase "$1" "/var/chroot/$1" || die 1 "debootstrap failed"
+    if [ "$name" = noble ]; then
+        run_logged keyring unpack_from_debian trixie "$tools" download ubuntu-keyring || die 1 "no key for Ubuntu"
+        packages+=(zstd)
+        options+=('--components=main,universe' "--keyring=$tools/usr/share/keyrings/ubuntu-archive-keyring.gpg")
+        origin=(http://archive.ubuntu.com/ubuntu gutsy) # that script serves all releases of Ubuntu
+    fi
+    [ "$name" = "$1" ] || packages+=(postgresql-common) options+=(--include=ca-certificates)
+    need_packages
+    rm -rf --one-file-system "$system"
+    run_logged debootstrap debootstrap --variant=minbase "${options[@]}" "$name" "$system" "${origin[@]}" ||
+        die 1 "debootstrap failed"
+    if [ "$name" = noble ]; then
+        say "deb ${origin[0]} noble-updates main universe" >>"$system/etc/apt/sources.list"
+    fi
+    if [ "$name" != "$1" ]; then
+        cp /usr/share/postgresql-common/pgdg/apt.postgresql.org.asc "$system/etc/apt/trusted.gpg.d/"
+        say "deb https://apt.postgresql.org/pub/repos/apt $1 main" >>"$system/etc/apt/sources.list"
+    fi
+    mv -T "$system" "/var/chroot/$1"
 }
 
 # ---- a failover under a writing client ----
