@@ -62,6 +62,10 @@ void require_formed_cluster(const LocalServer &server, std::size_t host_count) {
     const std::string voters = session.value("SELECT voters FROM " + session.required_schema() + "ha_cluster");
     if (host_count >= 3 && number(voters) < 3)
         throw Failure("the cluster does not have three voters yet");
+    const std::string servers =
+        session.value("SELECT count(*) FROM " + session.required_schema() + "ha_members WHERE kind = 'data'");
+    if (host_count == 2 && number(servers) < 2)
+        throw Failure("the second server has not joined yet");
 }
 
 void attempt_backup_setup(const ContainerBackups &backups, const LocalServer &server, std::size_t host_count) {
