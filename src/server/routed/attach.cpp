@@ -10,7 +10,6 @@
 #include "session_state.hpp"
 
 extern "C" {
-#include "utils/guc.h"
 #include "utils/portal.h"
 }
 

@@ -14,10 +14,6 @@
 #include "shared/refusal.hpp"
 #include "shared/sessions.hpp"
 
-extern "C" {
-#include "utils/guc.h"
-}
-
 #include <csignal>
 
 namespace pg_ha {

@@ -28,14 +28,9 @@
 #include "shared/drain.hpp"
 
 extern "C" {
-#include "catalog/objectaccess.h"
 #include "commands/defrem.h"
 #include "executor/executor.h"
-#include "fmgr.h"
 #include "storage/ipc.h"
-#include "tcop/tcopprot.h"
-#include "tcop/utility.h"
-#include "utils/fmgroids.h"
 }
 
 namespace pg_ha {

@@ -9,11 +9,7 @@
 
 extern "C" {
 #include "catalog/pg_proc.h"
-#include "fmgr.h"
-#include "utils/backend_status.h"
 #include "utils/builtins.h"
-#include "utils/guc.h"
-#include "utils/syscache.h"
 }
 
 #include <algorithm>

@@ -5,9 +5,7 @@
 #include "routed/internals/expression_steps.hpp"
 
 extern "C" {
-#include "catalog/objectaccess.h"
 #include "executor/executor.h"
-#include "storage/procarray.h"
 #include "storage/procsignal.h"
 #include "utils/builtins.h"
 }

@@ -4,10 +4,7 @@
 #include "shared/sessions.hpp"
 
 extern "C" {
-#include "catalog/pg_database.h"
-#include "commands/dbcommands.h"
 #include "storage/lock.h"
-#include "tcop/utility.h"
 }
 
 #include <algorithm>

@@ -20,7 +20,6 @@ extern "C" {
 #include "access/htup_details.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
-#include "utils/syscache.h"
 }
 
 namespace pg_ha {

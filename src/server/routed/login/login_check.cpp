@@ -17,18 +17,14 @@ extern "C" {
 #include "access/table.h"
 #include "catalog/pg_auth_members.h"
 #include "catalog/pg_authid.h"
-#include "catalog/pg_database.h"
 #include "catalog/pg_db_role_setting.h"
 #include "catalog/pg_parameter_acl.h"
 #include "common/hashfn.h"
 #include "postmaster/interrupt.h"
-#include "storage/procarray.h"
 #include "storage/sinval.h"
 #include "utils/acl.h"
-#include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/snapmgr.h"
-#include "utils/syscache.h"
 }
 
 #include <algorithm>

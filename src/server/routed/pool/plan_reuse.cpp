@@ -11,10 +11,8 @@
 extern "C" {
 #include "catalog/namespace.h"
 #include "storage/lmgr.h"
-#include "tcop/tcopprot.h"
 #include "utils/inval.h"
 #include "utils/snapmgr.h"
-#include "utils/syscache.h"
 }
 
 namespace pg_ha {
@@ -165,10 +163,10 @@ void look_up_plan(CachedPlanSource *lookup) {
     send_to_router(routing::LookupResult{key.words[0], is_hit});
     awaits_missed_parse = !is_hit;
     if (is_hit) {
-        QueryCancelHoldoffCount = QueryCancelHoldoffCount + 1; // an error would leave half of the message unread
-        if (receive_from_router(routing::looked_up_bytes_max + sizeof(uint32), 'P') != plan->parse)
-            reject_router_message();
-        QueryCancelHoldoffCount = QueryCancelHoldoffCount - 1;
+        without_errors([plan] { // an error would leave half of the message unread
+            if (receive_from_router(routing::looked_up_bytes_max + sizeof(uint32), 'P') != plan->parse)
+                reject_router_message();
+        });
         (lender = plan)->is_pinned = true;
         lend_plan(plan->statement, lookup);
         (void)watch_unnamed_statement(lookup);

@@ -20,7 +20,6 @@ extern "C" {
 #include "catalog/pg_type.h"
 #include "commands/proclang.h"
 #include "utils/builtins.h"
-#include "utils/syscache.h"
 #include "utils/varlena.h"
 }
 

@@ -14,7 +14,6 @@ extern "C" {
 #include "storage/lmgr.h"
 #include "utils/hsearch.h"
 #include "utils/rel.h"
-#include "utils/syscache.h"
 }
 
 namespace pg_ha {

@@ -11,10 +11,6 @@
 #include "session/statements.hpp"
 #include "shared/guc.hpp"
 
-extern "C" {
-#include "tcop/utility.h"
-}
-
 namespace pg_ha {
 
 namespace {

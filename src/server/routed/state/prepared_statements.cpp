@@ -11,11 +11,6 @@ extern "C" {
 #include "commands/prepare.h"
 #include "common/hashfn.h"
 #include "mb/pg_wchar.h"
-#include "parser/analyze.h"
-#include "parser/parser.h"
-#include "tcop/tcopprot.h"
-#include "tcop/utility.h"
-#include "utils/lsyscache.h"
 #include "utils/timeout.h"
 }
 

@@ -2,9 +2,7 @@
 #include "session_role.hpp"
 
 extern "C" {
-#include "access/transam.h"
 #include "utils/acl.h"
-#include "utils/syscache.h"
 }
 
 namespace pg_ha {

@@ -21,7 +21,6 @@ extern "C" {
 #include "tcop/pquery.h"
 #include "access/parallel.h"
 #include "storage/lmgr.h"
-#include "storage/procarray.h"
 #include "utils/portal.h"
 #include "utils/snapmgr.h"
 }
