@@ -87,11 +87,12 @@ void drop_statement(const StatementKey &key) {
         DropCachedPlan(statement);
 }
 
-// With small blocks, a long text is not rounded up to a power of two.
+// With small blocks, a long text is not rounded up to a power of two. With a standard size for the first block,
+// PostgreSQL would recycle a context that has other limits.
 void *allocate_stored_text(Size size) {
     static MemoryContext memory = nullptr;
     if (memory == nullptr)
-        memory = AllocSetContextCreateInternal(TopMemoryContext, "pg_ha stored statements", 0, 8192, 8192);
+        memory = AllocSetContextCreateInternal(TopMemoryContext, "pg_ha stored statements", 0, 4096, 8192);
     void *text = MemoryContextAlloc(memory, size);
     text_bytes += GetMemoryChunkSpace(text);
     return text;
