@@ -25,7 +25,12 @@ routing::AttachedStatement definition_of(std::string_view name, const Statement 
 
 // Leaves the definitions without a contract in `steps`.
 std::string take_encoded(std::vector<HeldStatements::Step> &steps, const Statements &statements) {
+    std::size_t bytes = 0; // growing to megabytes would cost more than the encoding
+    for (const HeldStatements::Step &step : steps)
+        if (const Statement *statement = statements.find(step.name))
+            bytes += statement->message.size() + statement->contract().size() + 128;
     std::string list;
+    list.reserve(bytes);
     std::erase_if(steps, [&](const HeldStatements::Step &step) {
         const Statement *defined = step.action == HeldStatements::Action::define ? statements.find(step.name) : nullptr;
         if (defined != nullptr && defined->contract().empty())
@@ -110,6 +115,8 @@ void Backend::send_attach(const SessionState &state, const AttachOptions &option
     if (attach.replaces_custom_settings)
         attach.custom_settings = state.custom_settings;
     announce_attach();
+    if (!statements.empty())
+        to_server.reserve(to_server.size() + statements.size() + 4096); // the client's request follows
     put_routing(to_server, attach);
     awaits_outcome_ = !options.resume.empty();
     applied_.client = options.client.cancel_key;
