@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "connection_probes.hpp"
 
+#include "core/node_rejoin.hpp"
 #include "os/signals_blocked.hpp"
 
 #include <algorithm>
@@ -62,7 +63,9 @@ std::vector<ProbeTarget> choose_probe_targets(const std::vector<MemberStatus> &m
     const auto first = static_cast<std::size_t>(self - members.begin());
     for (std::size_t i = 0; i < members.size() && targets.size() <= peers_probed; i++) {
         const MemberStatus &row = members[(first + i) % members.size()];
-        if (row.member.kind == MemberKind::data && (row.self || row.liveness == Liveness::alive))
+        // A rejoin closes the member's port, and the failed probe would outlast the rejoin.
+        const bool should_listen = row.liveness == Liveness::alive && !is_rejoining(row.report.local);
+        if (row.member.kind == MemberKind::data && (row.self || should_listen))
             targets.push_back({row.member.id, row.report.incarnation, row.member.postgres});
     }
     return targets;

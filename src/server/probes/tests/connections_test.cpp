@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: PostgreSQL
+#include "core/node_rejoin.hpp"
 #include "probes/connection_probes.hpp"
 #include "probes/listen_overflows.hpp"
 
@@ -86,6 +87,15 @@ TEST(ProbeTargets, EachLiveDataMemberIsProbedByItselfAndTwoPeersAtMost) {
             EXPECT_EQ(count, std::min<std::uint64_t>(size - 2, 3));
     }
     EXPECT_TRUE(targets_of(9, 5).empty()) << "a server that is no member probes nothing";
+}
+
+TEST(ProbeTargets, AMemberThatRejoinsIsNotProbed) {
+    std::vector<MemberStatus> members(2);
+    members[0].self = true;
+    members[1].liveness = Liveness::alive;
+    EXPECT_EQ(choose_probe_targets(members).size(), 2U);
+    members[1].report.local = rejoining_state(Timeline{1}, {Timeline{2}, Lsn{1}});
+    EXPECT_EQ(choose_probe_targets(members).size(), 1U);
 }
 
 } // namespace
