@@ -103,6 +103,8 @@ template <typename Wire> void put_outside(Wire &heartbeat) {
     out.set_reserves_transactions(own.reserves_transactions);
     out.set_failed_role(own.failed_role);
     out.set_failed_database(own.failed_database);
+    out.set_checkpoint_redo(raw(own.checkpoint_redo));
+    out.set_successor(raw(own.successor));
     if (own.switchover) {
         wire::RelayedSwitchover &switchover = *out.mutable_switchover();
         switchover.set_id(own.switchover->id);
@@ -142,6 +144,8 @@ bool get(const wire::Outside &in, Outside &out) {
     out.reserves_transactions = in.reserves_transactions();
     out.failed_role = in.failed_role();
     out.failed_database = in.failed_database();
+    out.checkpoint_redo = static_cast<Lsn>(in.checkpoint_redo());
+    out.successor = static_cast<NodeId>(in.successor());
     if (const wire::RelayedSwitchover &switchover = in.switchover(); in.has_switchover()) {
         out.switchover = {switchover.id(), static_cast<Term>(switchover.term()), static_cast<NodeId>(switchover.target())};
         out.switchover->ends_lock_holders = switchover.ends_lock_holders();

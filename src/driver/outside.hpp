@@ -75,6 +75,12 @@ struct Outside {
     std::string failed_role{};
     std::string failed_database{};
 
+    // Where the recovery of this member would begin. A release before 1.5 sends none.
+    Lsn checkpoint_redo = Lsn::none;
+
+    // Primary only: the standby that shall prepare for a switchover (server/session/switchover_checkpoints.hpp).
+    NodeId successor = NodeId::none;
+
     bool operator==(const Outside &) const = default;
 };
 

@@ -23,8 +23,8 @@ struct ControlData {
     std::map<std::string, std::string> settings{}; // with which its WAL was written, by their names in postgresql.conf
     bool consistent_standby() const { return state.find("recovery") != std::string::npos && state != "in crash recovery" && !in_backup; }
     // Recovery has ended cleanly at that position. Before version 16, pg_rewind knows only the checkpoint's timeline.
-    bool shut_down_in_recovery_at(Position position) const {
-        return state == "shut down in recovery" && !in_backup && end == position.lsn && redo.timeline == position.timeline;
+    bool shut_down_in_recovery_at(Position position, unsigned major) const {
+        return state == "shut down in recovery" && !in_backup && end == position.lsn && (major >= 16 ? recovery_timeline : redo.timeline) == position.timeline;
     }
     bool shut_down() const { return state == "shut down"; }
 };

@@ -26,6 +26,7 @@
 #include "os/file_system.hpp"
 #include "os/files.hpp"
 #include "member/replacement.hpp"
+#include "member/server_data.hpp"
 #include "kept_wal.hpp"
 #include "os/process.hpp"
 #include "os/progress.hpp"
@@ -170,7 +171,7 @@ bool Work::read_own_files(const std::function<bool()> &read, std::string &why) c
 // not undo either, and in this state of the directory nobody else's library shall run: only a clone is safe.
 bool Work::recover(const ControlData &control, std::string &why) {
     // Only before a restart in place does the server record the latter, and only if no other library has written WAL.
-    if (control.shut_down() || (journal_.postmaster != 0 && control.shut_down_in_recovery_at(journal_.own)))
+    if (control.shut_down() || (journal_.postmaster != 0 && control.shut_down_in_recovery_at(journal_.own, major_version_of(data()))))
         return true;
     keep_tail(places(), control, journal_.own);
     std::vector<std::string> command = {

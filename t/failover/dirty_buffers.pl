@@ -8,13 +8,13 @@ use FindBin;
 use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaCrash;
-use PgHaCtl;
 use PgHaSafety;
 use PgHaScenes;
 use Test::More;
 
 my $skipped = qr/skipping the shutdown checkpoint/;
 my $hurried = qr/checkpoint starting: (?:immediate|fast)/;
+my $lacks_checkpoint = 'SELECT c.timeline_id < m.timeline FROM pg_control_checkpoint() c, ha_members m WHERE is_self';
 my $cluster;
 
 sub others {
@@ -47,6 +47,8 @@ sub dirty_buffers {
 }
 
 sub logs_from_now { return { map { $_ => $cluster->log_size($_) } $cluster->names }; }
+
+sub replays_of { return scalar(() = $cluster->log_text(@_) =~ /redo starts at/g); }
 
 sub all_have_the_same_rows {
     $cluster->compare_data($cluster->wait_whole, [ $cluster->names ], qw(filler wide));
@@ -119,7 +121,7 @@ sub rewind_after_crash {
     $cluster->start($old);
     $cluster->wait_home($old);
     my $log = $cluster->log_text($old, $logs->{$old});
-    is(scalar(() = $log =~ /redo starts at/g), 2, 'the old primary replays once before its rewind, and once after');
+    is(replays_of($old, $logs->{$old}), 2, 'the old primary replays once before its rewind, and once after');
     my ($copied) = $log =~ /need to copy (\d+) MB/;
     my $wal = $cluster->sql($new, 'SELECT sum(size)::bigint / 1048576 FROM pg_ls_waldir()');
     my $pages = 1500 * 8 / 1024;
@@ -140,11 +142,44 @@ sub switchover_during_restartpoint {
         $cluster->wait_log($standby, qr/restartpoint starting: force wait/, "$standby begins a spread restartpoint",
             $logs->{$standby});
     }
-    my $ctl = PgHaCtl->new($cluster);
-    $ctl->says(0, qr/is the primary of term/, 'a switchover without a target', 'switchover', '-d', $ctl->conninfo);
+    $cluster->sql($old, $_) for 'UPDATE wide SET round = round + 1', 'SELECT ha_switchover()';
     my $new = $cluster->wait_whole;
     my ($as_standby) = $cluster->log_text($new, $logs->{$new}) =~ /\A(.*?)received promote request/s;
     is(scalar(() = $as_standby =~ /restartpoint complete/g), 2, 'the successor finishes it, and another, beforehand');
+    return;
+}
+
+# A hanging disk is a reason for a switchover.
+sub switchover_without_checkpoint {
+    my $old = dirty_buffers();
+    my $checkpointer = $cluster->outer_pid(
+        $cluster->sql($old, q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'}), $old);
+    kill 'STOP', $checkpointer;
+    my (undef, $answer, $notices) =
+        $cluster->try_sql($old, q{SET statement_timeout = '16s'; SELECT ha_switchover()}, 60);
+    like($notices, qr/waits for a checkpoint/, 'a switchover reports a slow checkpoint');
+    like($answer, qr/handed over/, q{... and stops waiting for it within the caller's statement_timeout});
+    kill 'CONT', $checkpointer;
+    isnt($cluster->wait_whole, $old, '... and another member is the primary');
+    return;
+}
+
+# A standby has WAL that the next primary lacks, and no restartpoint for the last checkpoint before it.
+sub rewind_without_restartpoint {
+    my $old = dirty_buffers();
+    my ($ahead, $behind) = others($old);
+    $cluster->sql($old, $_) for 'CHECKPOINT', q{INSERT INTO filler VALUES (-3, 'common')};
+    $cluster->wait_whole;
+    my $log = $cluster->log_size($ahead);
+    $cluster->hold_stream($old, $behind);
+    $cluster->sql($old, q{SET synchronous_commit = local; INSERT INTO filler VALUES (-4, 'diverged')});
+    $cluster->poll($ahead, 'SELECT count(*) FROM filler WHERE id = -4', 1, "$ahead is ahead");
+    $cluster->kill_everything($_) for $ahead, $old;
+    $cluster->poll($behind, 'SELECT ha_failover(accept_data_loss => true) IS NOT NULL', 't', "$behind takes over");
+    $cluster->start($_) for $ahead, $old;
+    all_have_the_same_rows();
+    like($cluster->log_text($ahead, $log), qr/rewound to/, 'a standby without a restartpoint is rewound');
+    is(replays_of($ahead, $log), 2, '... and does not repeat its recovery for that');
     return;
 }
 
@@ -158,6 +193,7 @@ sub two_crashes {
     $cluster->arm_crash($first, after => 'write', process => 'node', path => '*/global/pg_control');
     $cluster->launch($first);
     $cluster->crash($first);
+    $cluster->poll($new, $lacks_checkpoint, 'f', 'the checkpoint for a rewind does not wait for the rewind to begin');
     $cluster->start($first);
     $cluster->wait_home($first);
     all_have_the_same_rows();
@@ -169,8 +205,7 @@ sub two_crashes {
     $cluster->wait_whole;
     $cluster->sql($new, $_) for 'SELECT count(*) FROM wide', 'UPDATE wide SET round = round + 1 WHERE n % 2 = 0';
     my $rounds = $cluster->sql($new, 'SELECT sum(round) FROM wide');
-    is($cluster->sql($new, 'SELECT c.timeline_id < m.timeline FROM pg_control_checkpoint() c, ha_members m'
-        . ' WHERE is_self'), 't', 'the new primary has no checkpoint on its timeline');
+    is($cluster->sql($new, $lacks_checkpoint), 't', 'the new primary has no checkpoint on its timeline');
     $cluster->diverge($new, 100);
     $cluster->kill_everything($new);
     safety(is($cluster->sql($cluster->wait_primary(others($new)), 'SELECT sum(round) FROM wide'), $rounds,
@@ -179,6 +214,7 @@ sub two_crashes {
     $cluster->start($new);
     $cluster->wait_home($new);
     like($cluster->log_text($new, $log), qr/rewound to/, '... and it is rewound');
+    is(replays_of($new, $log), PgHaCluster::major() >= 16 ? 2 : 3, '... with a further replay only before version 16');
     all_have_the_same_rows();
     return;
 }
@@ -189,6 +225,8 @@ stop_in_maintenance_mode();
 killed_while_stopping();
 rewind_after_crash();
 switchover_during_restartpoint();
+switchover_without_checkpoint();
+rewind_without_restartpoint();
 two_crashes();
 $cluster->end;
 

@@ -10,7 +10,6 @@
 #include "cli/output/json.hpp"
 #include "net/addresses.hpp"
 #include "routed_sessions.hpp"
-#include "switchover_checkpoints.hpp"
 #include "verdicts.hpp"
 
 #include <algorithm>
@@ -309,14 +308,13 @@ void switch_over(Cluster &cluster, const std::string &to, bool ends_lock_holders
     }
     const std::vector<Address> servers = live_servers(*asked);
     warn_of_readiness(*asked, to);
-    const std::string target = no_login ? to : checkpoint_before_switchover(cluster, *asked, to);
     const Successor before{asked->name, term_of(asked->session, asked->schema)};
     if (ends_lock_holders)
         set_end_lock_holders(asked->session, true);
     const auto begun = Clock::now();
     bool answered = false;
     try {
-        answered = ask_to_hand_over(cluster, *asked, no_login ? "request_switchover" : "switchover", target);
+        answered = ask_to_hand_over(cluster, *asked, no_login ? "request_switchover" : "switchover", to);
     } catch (const Failure &) {
         if (no_login && !standby_that_relays(cluster)) // the primary had only just failed
             std::rethrow_exception(no_login);

@@ -450,6 +450,8 @@ TEST(Codec, WhatAMemberTellsOfItsSurroundingsIsKept) {
     EXPECT_EQ(heard(checked).readiness, checked.readiness);
     const Outside failing{.archived = told.archived, .slots = {}, .failed_role = "app", .failed_database = "shop"};
     EXPECT_EQ(heard(failing), failing);
+    const Outside preparing{.archived = told.archived, .slots = {}, .checkpoint_redo = Lsn{40}, .successor = london};
+    EXPECT_EQ(heard(preparing), preparing);
     Outside authorizing;
     authorizing.authorizations = {RequestDigest{1, 0, 2}, RequestDigest{3}};
     EXPECT_EQ(heard(authorizing).authorizations, authorizing.authorizations);

@@ -93,6 +93,7 @@ void NodeWorker::tell_new_primary(const Change &change) {
     strlcpy(row.at_risk, change.at_risk.c_str(), sizeof(row.at_risk));
     strlcpy(row.cause, to_string(change.cause), sizeof(row.cause));
     write_event(&row);
+    failed_primary_ = change.cause == LossCause::switchover || change.cause == LossCause::clean_stop ? "" : change.old_primary;
 }
 
 void NodeWorker::tell_changes(Instant now) {

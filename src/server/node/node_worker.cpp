@@ -329,6 +329,7 @@ void NodeWorker::write_status() {
                 member.reason_codes += member.reason_codes.empty() ? "link_refused" : ",link_refused";
             }
         look_for_rejoins(somebody_is_away(status));
+        hurry_checkpoints(status);
         raise_alarm(status.alarm);
         for (const RemovalPlan::Notice &notice : remove_lost_members(*driver(), status, now))
             membership_->control.note(note_now(notice.code, notice.text));

@@ -71,6 +71,9 @@ private:
     std::string restart_if_limits_are_low(); // limits_restart.cpp
     bool waits_for_drain(Drained sessions);
     void write_status();
+    // checkpoints.cpp
+    void hurry_checkpoints(const Status &status);
+    static bool awaits_restartpoint(const Rejoin &rewind, Duration waited);
     // node_events.cpp
     Note note_now(const char *code, const std::string &text);
     void take_manager_notes();
@@ -109,6 +112,7 @@ private:
     Instant rejoin_due_ = never; // an attempt that has to wait
     Instant rejoin_wanted_since_ = never;
     Instant reinit_due_ = never; // the restart for a re-clone that an operator has requested
+    std::string failed_primary_; // until it is back
     CredentialKeeper keeper_;
     // A standby that its primary cannot send the next WAL: where, since when, and what follows.
     Position stuck_at_;

@@ -208,6 +208,10 @@ void NodeWorker::rejoin_if_asked() {
         rejoin_due_ = now + std::max<Duration>(pause, retry_every);
         if (pause > Duration{0})
             return;
+        if (clone.empty() && restart_after_crash && awaits_restartpoint(wanted, now - rejoin_wanted_since_)) {
+            rejoin_due_ = now + membership_->settings.heartbeat_interval / 2;
+            return;
+        }
         rejoin_request(wanted, driver()->durable().configuration, driver()->durable().self, clone, new_copy_);
     } catch (const std::runtime_error &error) {
         ereport(LOG, (errmsg("pg_ha: cannot be %s: %s", clone.empty() ? "rewound" : "re-cloned", error.what())));

@@ -4,9 +4,11 @@
 #include "authorizations.hpp"
 #include "driver/outside.hpp"
 #include "shared/backend.hpp"
+#include "shared/control_file.hpp"
 #include "shared/damage.hpp"
 #include "shared/guc.hpp"
 #include "shared/health.hpp"
+#include "shared/sessions.hpp"
 #include "shared/shmem.hpp"
 
 extern "C" {
@@ -80,6 +82,9 @@ void publish_outside(const Prober &prober) {
         seen.failed_role = login.role;
         seen.failed_database = login.database;
     }
+    seen.checkpoint_redo = static_cast<Lsn>(checkpoint_redo());
+    if (boot_now_ns() < pg_atomic_read_u64(&session_table->prepare_until_ns))
+        seen.successor = static_cast<NodeId>(pg_atomic_read_u64(&session_table->prepared_successor));
     seen.resources = own_resources();
     seen.readiness = prober.readiness();
     seen.authorizations = own_authorizations();

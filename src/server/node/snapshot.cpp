@@ -76,6 +76,7 @@ void fill_member(const MemberStatus &from, MemberRow *row) {
     const Outside outside = outside_of(from);
     row->archived_timeline = raw(outside.archived.timeline);
     row->archived_lsn = raw(outside.archived.lsn);
+    row->checkpoint_redo = raw(outside.checkpoint_redo);
     row->http_port = outside.http_port;
     row->reserves_transactions = outside.reserves_transactions;
     row->resources = outside.resources.older_by_ms(row->last_heard_ms);

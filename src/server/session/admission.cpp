@@ -26,8 +26,8 @@
 #include "admission.hpp"
 
 #include "driver/rejoin_journal.hpp"
-#include "rewind_source.hpp"
 #include "shared/compat.hpp"
+#include "shared/control_file.hpp"
 #include "shared/guc.hpp"
 #include "shared/refusal.hpp"
 #include "shared/shmem.hpp"

@@ -15,6 +15,7 @@
 #include "shared/refusal.hpp"
 #include "shared/sessions.hpp"
 #include "spi.hpp"
+#include "switchover_checkpoints.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -145,11 +146,12 @@ void wait_for_lock_holders() {
     }
 }
 
-void require_successor(const char *target) {
+const char *require_successor(const char *target) {
     Reply forecast = ask_node_worker(mailbox::Successor{target});
     if (forecast.text[0] != '\0')
         forecast.said = Said::refused;
     refuse_if_told(forecast, "cannot switch over");
+    return forecast.detail;
 }
 
 // Returns why a lock holder stands in the way, or null. No session is asked to leave while one does, but an open
@@ -186,11 +188,13 @@ const pg_ha::Snapshot *drain_and_hand_over(const char *target) {
 // A switchover that would be refused holds no transaction up. It is not tried either: it might succeed without a drain.
 const pg_ha::Snapshot *switch_over_when_possible(const char *target) {
     wait_for_reservations(InvalidOid, reserved_locks | reserved_notifications | reserved_tables); // they last for one change of primary
+    const char *successor = require_successor(target);
+    const bool is_prepared = checkpoint_before_switchover(successor);
+    wait_for_lock_holders();
+    // Among equal standbys, the core would choose the one that happens to be ahead by now.
+    if (is_prepared && ask_node_worker(mailbox::Successor{successor}).text[0] == '\0')
+        target = successor;
     require_successor(target);
-    if (holder_may_outlast_drain()) {
-        wait_for_lock_holders();
-        require_successor(target);
-    }
     return guc_drain_timeout_ms == 0 ? hand_over(target) : drain_and_hand_over(target);
 }
 

@@ -8,7 +8,6 @@
 
 #include "driver/rejoin_journal.hpp"
 #include "shared/compat.hpp"
-#include "shared/control_file.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -16,7 +15,6 @@ extern "C" {
 #include "access/xlogarchive.h"
 #include "catalog/pg_type.h"
 #include "executor/executor.h"
-#include "postmaster/bgwriter.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 }
@@ -103,11 +101,6 @@ void rewind_source_install() {
         static_cast<FileListFilter *>(MemoryContextAlloc(query->estate->es_query_cxt, sizeof(FileListFilter)));
     *filter = {{pass_file, begin_list, end_list, nullptr, DestRemote}, query->dest, own};
     query->dest = &filter->receiver;
-}
-
-void hurry_checkpoint_for_rewind() {
-    if (!RecoveryInProgress() && shared_control_file()->checkPointCopy.ThisTimeLineID != GetWALInsertionTimeLine())
-        RequestCheckpoint(CHECKPOINT_FAST);
 }
 
 } // namespace pg_ha

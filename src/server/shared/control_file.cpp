@@ -4,6 +4,7 @@
 // No object here has a destructor.
 #include "control_file.hpp"
 
+#include "compat.hpp"
 #include "compat_buffers.hpp"
 #include "shmem.hpp"
 
@@ -13,6 +14,7 @@ extern "C" {
 #include "access/xlogrecovery.h"
 #include "common/controldata_utils.h"
 #include "miscadmin.h"
+#include "postmaster/bgwriter.h"
 #include "storage/buf_internals.h"
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
@@ -45,6 +47,15 @@ bool has_custom_resource_manager() {
     return false;
 }
 
+// A process that writes a buffer may hold the lock for one flush. The node worker must not wait for a disk that hangs.
+bool lock_control_file() {
+    constexpr int timeout_ms = 500;
+    for (int waited_ms = 0; !LWLockConditionalAcquire(ControlFileLock, LW_EXCLUSIVE); pg_usleep(1000))
+        if (++waited_ms > timeout_ms)
+            return false;
+    return true;
+}
+
 } // namespace
 
 void find_control_file() {
@@ -59,6 +70,7 @@ void note_checkpoints(XLogReaderState *record) {
     if (kind == XLOG_CHECKPOINT_ONLINE || kind == XLOG_CHECKPOINT_SHUTDOWN) {
         CheckPoint checkpoint;
         memcpy(&checkpoint, XLogRecGetData(record), sizeof(checkpoint));
+        pg_atomic_write_u64(&shared->replayed_checkpoint_end, record->EndRecPtr);
         pg_atomic_write_u64(&shared->replayed_checkpoint_redo, checkpoint.redo);
     }
 }
@@ -67,10 +79,29 @@ ControlFileData *shared_control_file() { return control_file; }
 
 XLogRecPtr replayed_checkpoint_redo() { return pg_atomic_read_u64(&shared->replayed_checkpoint_redo); }
 
+XLogRecPtr replayed_checkpoint_end() { return pg_atomic_read_u64(&shared->replayed_checkpoint_end); }
+
+XLogRecPtr checkpoint_redo() { return control_file->checkPointCopy.redo; }
+
+bool lacks_restartpoint() { return replayed_checkpoint_redo() > checkpoint_redo(); }
+
 // The WAL stands for the pages that were evicted, and still have to be synced.
-bool checkpoint_is_cheap() {
-    return GetXLogInsertRecPtr() - control_file->checkPointCopy.redo <= cheap_checkpoint_wal &&
-           !has_many_dirty_buffers();
+bool checkpoint_is_cheap(XLogRecPtr redo) {
+    return GetXLogInsertRecPtr() - redo <= cheap_checkpoint_wal && !has_many_dirty_buffers();
+}
+
+// The checkpointer can use a record only after its replay has finished.
+void hurry_restartpoint() {
+    static XLogRecPtr requested = InvalidXLogRecPtr;
+    const XLogRecPtr end = replayed_checkpoint_end();
+    if (RecoveryInProgress() && lacks_restartpoint() && GetXLogReplayRecPtr(nullptr) >= end &&
+        std::exchange(requested, end) != end)
+        RequestCheckpoint(CHECKPOINT_FAST);
+}
+
+void hurry_checkpoint_for_rewind() {
+    if (!RecoveryInProgress() && control_file->checkPointCopy.ThisTimeLineID != GetWALInsertionTimeLine())
+        RequestCheckpoint(CHECKPOINT_FAST);
 }
 
 // Without a newer checkpoint record, CreateRestartPoint() flushes no buffer either, and writes these same fields. With
@@ -80,11 +111,11 @@ void mark_shut_down_in_recovery(XLogRecPtr end) {
     if (has_custom_resource_manager() || !XLogHintBitIsNeeded())
         return;
     TimeLineID timeline = 0;
-    if (GetXLogReplayRecPtr(&timeline) != end || !LWLockConditionalAcquire(ControlFileLock, LW_EXCLUSIVE))
+    if (GetXLogReplayRecPtr(&timeline) != end || !lock_control_file())
         return;
     const bool is_consistent = control_file->state == DB_IN_ARCHIVE_RECOVERY && control_file->minRecoveryPoint <= end &&
                                control_file->backupStartPoint == InvalidXLogRecPtr;
-    if (is_consistent && replayed_checkpoint_redo() <= control_file->checkPointCopy.redo) {
+    if (is_consistent && !lacks_restartpoint()) {
         control_file->minRecoveryPoint = end;
         control_file->minRecoveryPointTLI = timeline;
         control_file->state = DB_SHUTDOWNED_IN_RECOVERY;

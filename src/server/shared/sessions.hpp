@@ -102,6 +102,10 @@ struct SessionTable {
     // Until then, a former primary does not restart, so that ha_switchover() can answer (BOOTTIME). Writer: its caller.
     pg_atomic_uint64 no_restart_until_ns;
 
+    // The member that shall prepare for a switchover, and until when (BOOTTIME). Writer: the switchover's caller.
+    pg_atomic_uint64 prepared_successor;
+    pg_atomic_uint64 prepare_until_ns;
+
     // The end of the newest commit record, which may not be flushed. Writer: each backend, before the fence
     // checks its lease.
     pg_atomic_uint64 newest_commit;

@@ -62,6 +62,7 @@ struct MemberRow {
     uint64 lsn, replayed_lsn;
     uint32 archived_timeline; // Outside::archived
     uint64 archived_lsn;
+    uint64 checkpoint_redo;     // Outside::checkpoint_redo
     bool reserves_transactions; // Outside::reserves_transactions
     int64 lag_bytes;            // -1 unknown
     int64 lag_ms;               // replay delay; -1 unknown
@@ -411,7 +412,7 @@ struct Shared {
     Versioned<Text> replay_waits_for;
     Versioned<std::array<uint32, 5>> replay_needs_limits;
 
-    pg_atomic_uint64 replayed_checkpoint_redo; // see control_file.hpp.  Writer: startup process
+    pg_atomic_uint64 replayed_checkpoint_redo, replayed_checkpoint_end; // see control_file.hpp.  Writer: startup process
 
     // -- restores from the WAL archive, which the walreceiver runs.
     // 1: this standby has all that the archive could give it. Writer: node worker.
