@@ -7,6 +7,7 @@ use strict;
 use warnings;
 use mro 'c3';
 use parent qw(BusyCluster PgHa);
+use Harness qw(now);
 
 # pg_basebackup leaves out the old and the recycled segments, which the other tools' standbys get with the template.
 sub clone {
@@ -26,8 +27,29 @@ sub restart {
 
 sub switch_over {
     my ($self, $name) = @_;
-    return $self->order($self->node($name), 300, "$self->{bindir}/pg_hactl", 'switchover', '-d',
+    return $self->order($self->node($name), 300, "$self->{bindir}/psql", '-Xc', 'SELECT ha_switchover()',
         $self->conninfo($name));
+}
+
+# Of a server that has crashed. The copy is flushed, so that no later measure pays for it.
+sub copy_crashed {
+    my ($self, $name) = @_;
+    my $node = $self->node($name);
+    $self->order($node, 900, 'sh', '-c', 'cp -a data crashed && rm -rf crashed/pg_replslot/* && sync -f .');
+    return;
+}
+
+# Returns the seconds until that copy accepts connections, without pg_ha.
+sub recover_copy {
+    my ($self, $name) = @_;
+    my $node = $self->node($name);
+    my @pg_ctl = ("$self->{bindir}/pg_ctl", qw(-D crashed -t 600));
+    my $start = now();
+    $self->order($node, 600, @pg_ctl, 'start', '-o', "-c shared_preload_libraries= -p $self->{port}");
+    my $seconds = now() - $start;
+    $self->order($node, 600, @pg_ctl, qw(stop -m immediate));
+    $self->order($node, 600, qw(rm -r crashed));
+    return $seconds;
 }
 
 1;

@@ -10,7 +10,7 @@ use Exporter 'import';
 use Harness qw(now);
 use PgHaCluster;
 
-our @EXPORT_OK = qw(flush_position caught_up received divergence);
+our @EXPORT_OK = qw(flush_position streams caught_up received divergence);
 
 my $allowed_lag = 1;    # seconds; under load a standby is never at the primary's position
 my $page_bytes = 8192;
@@ -21,6 +21,12 @@ sub lsn_of { return sprintf '%X/%X', $_[0] >> 32, $_[0] & 0xFFFFFFFF; }
 sub flush_position {
     my ($cluster, $primary) = @_;
     return 0 + $cluster->ask($primary, q{SELECT pg_current_wal_flush_lsn() - '0/0'});
+}
+
+sub streams {
+    my ($cluster, $primary, $name) = @_;
+    return $cluster->ask($primary,
+        "SELECT count(*) FROM pg_stat_replication WHERE application_name = '$name' AND flush_lsn IS NOT NULL");
 }
 
 # One poll.  Returns the primary's position if both standbys stream, the named one has replayed what the primary had

@@ -9,7 +9,7 @@ use warnings;
 use Harness;
 use List::Util qw(first max min);
 use PgHaCluster;
-use Rejoin qw(flush_position caught_up received divergence);
+use Rejoin qw(flush_position streams caught_up received divergence);
 use Time::HiRes qw(sleep);
 
 # In seconds.
@@ -25,8 +25,9 @@ my %action = (kill => 'crash', standby => 'crash', stop => 'stop', switchover =>
 
 sub ms { return int(1000 * $_[0] + 0.5); }
 
-# Takes cluster, fault, primary, accounts, warm_up and watch.  For the fault `standby`, down_for is how long it stays
-# down.  `loaded` is how long the previous round has had the primary under load, which counts as warm-up.
+# Takes cluster, fault, primary, accounts, warm_up, watch and crash_recovery.  For the fault `standby`, down_for is how
+# long it stays down.
+# `loaded` is how long the previous round has had the primary under load, which counts as warm-up.
 sub new {
     my ($class, %given) = @_;
     my $self = bless { %given, result => {} }, $class;
@@ -99,6 +100,7 @@ sub full_speed_at {
 
 sub poll_rejoin {
     my ($self) = @_;
+    $self->{streams_at} ||= streams(@$self{qw(cluster primary victim)}) && now() if $self->{crash_recovery};
     $self->{end_position} ||= caught_up(@$self{qw(cluster primary victim)}, $self->{samples} //= []) or return 0;
     return $self->{back_at} //= now();
 }
@@ -140,6 +142,7 @@ sub restart {
         ($self->{fork}, my $bytes) = divergence($cluster, $victim, $self->{before}, $primary, $self->{new_timeline});
         $self->note(changed_page_bytes => $bytes,
             wal_lacked_at_start_bytes => flush_position($cluster, $primary) - $self->{fork});
+        $cluster->copy_crashed($victim) if $self->{crash_recovery};
     }
     my $started_at = now();
     $cluster->restart($victim);
@@ -160,6 +163,8 @@ sub rejoin {
     return if !defined $self->{fork};
     my $lacked = $self->{end_position} - $self->{fork};
     $self->note(wal_lacked_bytes => $lacked, bound_bytes => 2 * $self->{result}{changed_page_bytes} + $lacked);
+    $self->note(streams_ms => ms(($self->{streams_at} || $self->{back_at}) - $started_at),
+        recovery_ms => ms($cluster->recover_copy($victim))) if $self->{crash_recovery};
     return;
 }
 

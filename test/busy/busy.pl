@@ -21,7 +21,7 @@ my %class = (pg_ha => 'BusyPgHa', floor => 'Floor', patroni => 'BusyPatroni');
 my $accounts_per_scale = 100_000;
 my %option;
 GetOptions(\%option, qw(tool=s@ fault=s@ rounds=i scale=i buffers=i warm-up=i watch=i dir=s port=i bindir=s stage=s
-    ledger=s)) or exit 2;
+    ledger=s crash-recovery)) or exit 2;
 my $dir = $option{dir};
 my ($template, $clusters, $failures) = (undef, 0, 0);
 
@@ -73,7 +73,8 @@ sub one_round {
     my $cluster = $state->{cluster} //= new_cluster($tool);
     my $round = Round->new(cluster => $cluster, fault => $fault, primary => $state->{primary} // $cluster->wait_ready,
         accounts => $option{scale} * $accounts_per_scale, warm_up => $option{'warm-up'}, watch => $option{watch},
-        loaded => $state->{loaded} // 0, down_for => $state->{down_for} // $option{watch});
+        loaded => $state->{loaded} // 0, down_for => $state->{down_for} // $option{watch},
+        crash_recovery => $option{'crash-recovery'});
     my $result = $round->run;
     @$state{qw(primary loaded)} = @$round{qw(primary loaded)};
     $state->{down_for} = $result->{down_ms} / 1000 if $fault eq 'kill';

@@ -54,7 +54,7 @@ sub full_speed_cell {
 sub table_row {
     my ($tool, $fault) = @_;
     my $attempts = among($tool, $fault, @attempts) or return '';
-    my @own = of($tool, $fault) or return row($tool, $fault_text{$fault}, "0 of $attempts", ('-') x 12);
+    my @own = of($tool, $fault) or return row($tool, $fault_text{$fault}, "0 of $attempts", ('-') x 13);
     my $to_floor = ratio('downtime_ms', \@own, $tool eq 'floor' ? () : of('floor', $fault));
     $to_floor .= '; ' . ratio('downtime_ms', \@own, of('floor', 'kill')) . ' to its kill'
         if $fault eq 'switchover' && $tool ne 'floor' && of('floor', 'kill');
@@ -70,13 +70,14 @@ sub table_row {
         ratio('rejoin_ms', \@own, $fault eq 'kill' ? of($tool, 'standby') : ()),
         spread(\&from_bytes, values_of('received_bytes', @own)),
         spread(\&factor, map { $_->{received_bytes} / $_->{bound_bytes} } grep { $_->{bound_bytes} } @own),
+        spread(\&factor, map { $_->{streams_ms} / $_->{recovery_ms} } grep { $_->{recovery_ms} } @own),
     );
 }
 
 sub table {
     my @heads = ('tool', 'fault', 'rounds', 'tps before', 'write downtime, s', 'to floor', 'to switchover',
         'until 80 %, s', 'client errors', 'rows lost', 'rewinds', 'rejoin, s', 'to standby', 'received, MB',
-        'to bound');
+        'to bound', 'to crash recovery');
     my $text = row(@heads) . row(('---') x @heads);
     for my $fault (@faults) { $text .= table_row($_, $fault) for @tools; }
     my $acknowledged = thousands(sum0(values_of('acknowledged', @rounds)));
@@ -84,7 +85,7 @@ sub table {
 
 pgbench scale $rounds[0]{scale}, $rounds[0]{buffers} MB of buffers, 8 clients, $acknowledged acknowledged transactions.
 Cells show the median and the range; rows lost and rewinds are sums. Ratios compare medians, except
-"to bound", which is taken in each round. "scripts/bench busy --help" defines the measures.
+the last two, which are taken in each round. "scripts/bench busy --help" defines the measures.
 
 - The floor is PostgreSQL alone. The script that ends its primary promotes a standby at once.
 - kill -9 ends all of PostgreSQL's processes. Patroni's agent survives, so the failover does not wait
