@@ -5,6 +5,7 @@
 
 #include "core/address_text.hpp"
 
+#include "certificate.hpp"
 #include "network.hpp"
 
 #include <algorithm>
@@ -161,6 +162,7 @@ void Link::found(const Greeting &peer) {
     offer_ = 0;
     refusal_.clear();
     peer_ = peer;
+    peer_certificate_ = channel_->certificate() != nullptr ? times_of(channel_->certificate()) : CertificateTimes{};
     home_ = target_;
     lost_ = gone_told_ = false;
 }

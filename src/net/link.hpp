@@ -45,6 +45,9 @@ public:
     const std::shared_ptr<Channel> &channel() const { return channel_; }
     const std::string &refusal() const { return refusal_; } // why the last dial was answered, and gave no link
 
+    // Returns the times of the certificate that the peer showed last. They outlast the link, as an expiry does.
+    CertificateTimes peer_certificate() const { return peer_certificate_; }
+
     void on_secured() override;
     void on_frame(std::string_view payload) override;
     void on_closed(const Closure &closure) override;
@@ -85,6 +88,7 @@ private:
     boost::asio::steady_timer timer_;     // the next dial, or the end of patience while connecting
     std::shared_ptr<Channel> channel_;
     Greeting peer_;
+    CertificateTimes peer_certificate_;
     boost::asio::ip::tcp::endpoint target_; // of the latest dial
     boost::asio::ip::tcp::endpoint home_;   // where the peer was when it last answered
     bool lost_ = false;                     // was established, then closed by the peer's kernel; not back since

@@ -167,6 +167,23 @@ std::string Network::address_of(const Member &member) {
     return "";
 }
 
+// Several addresses may lead to one peer, and only the established link is current.
+CertificateTimes Network::certificate_of(NodeId peer) const {
+    CertificateTimes times;
+    for (const std::shared_ptr<Link> &link : links_) {
+        if (link->peer() == peer && link->established())
+            return link->peer_certificate();
+        if (link->peer() == peer && link->peer_certificate().end > times.end)
+            times = link->peer_certificate();
+    }
+    return times;
+}
+
+void Network::close_inbound_links() {
+    if (listener_)
+        listener_->close_those([](const Channel &) { return true; });
+}
+
 const Link *Network::established_link(NodeId peer) const {
     for (const std::shared_ptr<Link> &link : links_)
         if (link->established() && link->peer() == peer)

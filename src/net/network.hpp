@@ -35,6 +35,8 @@ public:
     std::vector<std::string> without_certificate() const;
     std::string refusal_at(const Endpoint &peer) const;
     std::string address_of(const Member &member);
+    CertificateTimes certificate_of(NodeId peer) const;
+    void close_inbound_links();
     void flush_dirty();
     bool has_unsent() const;
 

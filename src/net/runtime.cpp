@@ -159,6 +159,13 @@ std::string Runtime::refusal_at(const Endpoint &peer) const { return impl_->netw
 
 std::string Runtime::address_of(const Member &member) { return impl_->network ? impl_->network->address_of(member) : ""; }
 
+CertificateTimes Runtime::certificate_of(NodeId peer) const { return impl_->network ? impl_->network->certificate_of(peer) : CertificateTimes{}; }
+
+void Runtime::close_inbound_links() {
+    if (impl_->network)
+        impl_->network->close_inbound_links();
+}
+
 bool Runtime::is_open() const { return impl_->network != nullptr; }
 
 void Runtime::watch(int fd, std::function<void()> ready) { impl_->watch(fd, std::move(ready)); }

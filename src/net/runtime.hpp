@@ -71,6 +71,10 @@ public:
     std::string refusal_at(const Endpoint &peer) const;
     // The numeric address at which this member has passed the handshake.  Empty without a link, or if its host is no name.
     std::string address_of(const Member &member);
+    // Returns the times of the certificate that this peer showed when it was last dialled.
+    CertificateTimes certificate_of(NodeId peer) const;
+    // Makes the peers dial again. Meanwhile, their messages take the links that this member has dialled.
+    void close_inbound_links();
 
     // Call `ready` whenever fd is readable.  The fd stays the caller's, but becomes non-blocking.
     void watch(int fd, std::function<void()> ready);

@@ -247,6 +247,9 @@ void Witness::reload_credentials() {
         });
     if (fresh == credentials_)
         return;
+    // The servers warn of this certificate's expiry, and see it only in a handshake.
+    if (certificate_times(fresh).end != certificate_times(credentials_).end)
+        runtime_.close_inbound_links();
     credentials_ = fresh;
     runtime_.set_credentials(fresh);
 }
