@@ -111,6 +111,18 @@ void note_certificate(const Credentials &credentials) {
     pg_atomic_write_u64(&shared->certificate_end_s, static_cast<uint64>(times.end));
 }
 
+void note_witness_certificate(const Runtime &runtime, const std::vector<Member> &members) {
+    WitnessCertificate first = {};
+    for (const Member &member : members) {
+        const CertificateTimes times = member.kind == MemberKind::witness ? runtime.certificate_of(member.id) : CertificateTimes{};
+        if (times.end != 0 && (first.end_s == 0 || times.end < first.end_s)) {
+            first = {"", times.renew, times.end};
+            strlcpy(first.name, member.name.c_str(), sizeof(first.name));
+        }
+    }
+    shared->witness_certificate.write(first);
+}
+
 NetOptions make_net_options(const Credentials &credentials, const Settings &settings, NodeId self) {
     NetOptions options;
     options.credentials = credentials;

@@ -14,6 +14,7 @@ Settings make_settings(const ClusterSecret &secret);
 Settings make_settings(const ClusterSecret &secret, std::uint64_t system_identifier); // needs no shared memory
 CredentialFiles credential_files();
 void note_certificate(const Credentials &credentials); // for ha_health
+void note_witness_certificate(const Runtime &runtime, const std::vector<Member> &members);
 NetOptions make_net_options(const Credentials &credentials, const Settings &settings, NodeId self);
 
 // The state this server goes on with: what the file says, or a new identity.  Throws

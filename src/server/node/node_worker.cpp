@@ -323,6 +323,7 @@ void NodeWorker::write_status() {
             add_to_reason(status, refusal_of_source(status, status.primary));
         add_to_reason(status, slow_restore());
         add_to_reason(status, links_by_secret(runtime_.without_certificate()));
+        note_witness_certificate(runtime_, driver()->durable().configuration.members);
         for (MemberStatus &member : status.members)
             if (const std::string refusal = runtime_.refusal_at(member.member.peer); !refusal.empty() && member.liveness == Liveness::unreachable) {
                 member.report.reason = "its address answers, but " + refusal;

@@ -195,6 +195,11 @@ struct HealthRow {
     char hint[160];    // with a problem only
 };
 
+struct WitnessCertificate {
+    char name[ha_name_bytes];
+    int64 renew_s, end_s;
+};
+
 struct HealthTable {
     uint64 taken_ns; // BOOTTIME
     HealthRow rows[ha_checks_max];
@@ -473,6 +478,8 @@ struct Shared {
     // When the certificate that this member shows should be renewed, and when it ends, in seconds since 1970; 0: it has
     // none.  Writer: node worker.  Reader: events worker.
     pg_atomic_uint64 certificate_renew_s, certificate_end_s;
+    // The same for the witness whose certificate ends first, because a witness has no metrics of its own.
+    Versioned<WitnessCertificate> witness_certificate;
 
     // -- health.  Writer: events worker.  Readers: read_health().
     Versioned<HealthTable> health;
