@@ -189,7 +189,7 @@ groups:
         expr: pg_ha_certificate_seconds_left < 14 * 86400  # less where certificates live for weeks only
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.name }} expires in {{ $value | humanizeDuration }}"
+          summary: "A certificate of {{ $labels.name }} or of a witness expires in {{ $value | humanizeDuration }}"
           description: "After that, clients or other members refuse it. Renew ssl_cert_file or pg_ha.ssl_cert_file."
 
       # These need "pg_hactl backup setup". The limits follow the schedule's settings, so the primary applies them.

@@ -185,8 +185,17 @@ $cluster->poll('paris', q{SELECT round(value / 86400), problem FROM ha_health WH
 is($cluster->sql('london', q{SELECT count(*) FROM ha_health WHERE "check" = 'certificate_seconds_left' AND value > 300 * 86400 AND problem IS NULL}),
     1, 'and those of the others');
 $first = shown('athens');
-certificate($company, 'athens', "IP:$host{athens}");
+{
+    local $ENV{LD_PRELOAD} = $cluster->{bindir} =~ s{bin$}{lib/wrong_clock.so}r;
+    local $ENV{PG_HA_CLOCK_AHEAD} = -363 * 86_400;
+    certificate($company, 'athens', "IP:$host{athens}");
+}
 $cluster->until_true(30, 'the witness loads a renewed certificate, too', sub { shown('athens') ne $first });
+my $expiry = q{SELECT round(value / 86400), problem FROM ha_health WHERE "check" = 'certificate_seconds_left'};
+$cluster->poll($_, $expiry, '2|the certificate of witness athens expires in 2.0 days', "$_ warns for the witness") for qw(london paris);
+certificate($company, 'athens', "IP:$host{athens}", 100);
+$cluster->poll('london', $expiry, '100|', 'a renewal ends that warning');
+is(state_now(), $before, 'and costs no lease');
 
 # -- a failover without any secret
 $cluster->kill_everything('london');

@@ -210,12 +210,22 @@ double seconds_left(HealthRow *row, CertificateTimes times, const char *what, co
     return left;
 }
 
+double witness_certificate_left(HealthRow *row) {
+    WitnessCertificate witness;
+    if (shared->witness_certificate.read(&witness) == 0)
+        return NAN;
+    char what[sizeof(witness.name) + 32];
+    snprintf(what, sizeof(what), "the certificate of witness %s", witness.name);
+    return seconds_left(row, {witness.renew_s, witness.end_s}, what, "its lost links cannot reconnect");
+}
+
 // Of the certificates in use: one that was renewed and not read again is an old one.
 double certificate_left(HealthRow *row) {
     const CertificateTimes own = {static_cast<int64>(pg_atomic_read_u64(&shared->certificate_renew_s)),
                                   static_cast<int64>(pg_atomic_read_u64(&shared->certificate_end_s))};
     const double for_members = seconds_left(row, own, "this member's certificate", "lost links to other members cannot reconnect");
-    return std::fmin(for_members, seconds_left(row, client_certificate_times(), "the certificate for clients", "clients that verify it cannot connect"));
+    const double for_clients = seconds_left(row, client_certificate_times(), "the certificate for clients", "clients that verify it cannot connect");
+    return std::fmin(std::fmin(for_members, for_clients), witness_certificate_left(row));
 }
 
 struct Check {
@@ -235,7 +245,7 @@ constexpr Check checks[] = {
     {"connections_used_ratio", connections_used, "Pool connections with pg_ha_router, or raise max_connections on all members."},
     {"clock_offset_seconds", clock_offset, "Synchronize the clocks with chrony or systemd-timesyncd. No guarantee of pg_ha depends on them."},
     {"certificate_seconds_left", certificate_left,
-     "Renew ssl_cert_file (for clients) or pg_ha.ssl_cert_file. The server loads the new files, or logs why not."},
+     "Renew ssl_cert_file (for clients, or of a witness) or pg_ha.ssl_cert_file. The member loads the new files, or logs why not."},
 };
 static_assert(std::size(checks) == ha_checks_max);
 static_assert(std::string_view(checks[ha_wal_stall_row].name) == "wal_stall_seconds");
