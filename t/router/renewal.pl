@@ -62,4 +62,8 @@ both_present(90, 'after a change of the link, as in a pod');
 shell('cp 90/tls.crt root.crt');
 $cluster->until_true(30, 'the router trusts the new authority', sub { eval { PgHaWire->new($router->port) } });
 ok($session->must('SELECT 1'), 'a session has outlived the renewals');
+
+$cluster->sql('london', "ALTER SYSTEM SET $_") for 'ssl = off', 'pg_ha.http_ssl = on';
+shell('ln -s 50 next; mv -T next live');
+$cluster->poll('london', "SELECT round(value / 86400) $health", 50, 'a certificate that only serves HTTPS counts too');
 done_testing();

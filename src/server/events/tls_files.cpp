@@ -28,10 +28,12 @@ namespace {
 
 CertificateTimes presented_times;
 
+bool presents_certificate() { return EnableSSL || guc_http_ssl; }
+
 bool take_tls_change() {
     static os::FileWatch watch;
     std::vector<std::string> paths = {guc_ssl_cert_file, guc_ssl_key_file, guc_ssl_ca_file};
-    if (EnableSSL || guc_http_ssl)
+    if (presents_certificate())
         paths.insert(paths.end(), {ssl_cert_file, ssl_key_file, ssl_ca_file, ssl_crl_file, ssl_crl_dir});
     return watch.take_change(paths);
 }
@@ -62,7 +64,7 @@ void follow_tls_reload() {
 void note_tls_files_of_start() {
     (void)run_cpp([] {
         take_tls_change();
-        if (EnableSSL)
+        if (presents_certificate())
             presented_times = times_of_files(ssl_cert_file, "");
     });
 }
@@ -71,7 +73,7 @@ void watch_tls_files() {
     static TimestampTz reloaded_at = 0;
     const bool was_reloaded = reloaded_at != PgReloadTime;
     reloaded_at = PgReloadTime;
-    if (was_reloaded && EnableSSL && check_ssl_key_file_permissions(ssl_key_file, false))
+    if (was_reloaded && presents_certificate() && check_ssl_key_file_permissions(ssl_key_file, false))
         if (const Failure failure = run_cpp(follow_tls_reload); failure.failed)
             ereport(WARNING, (errmsg("pg_ha: could not renew the router's certificate: %s", failure.text),
                               errhint("Fix the cause, and reload the server.")));
@@ -84,6 +86,6 @@ void watch_tls_files() {
     }
 }
 
-CertificateTimes client_certificate_times() { return EnableSSL ? presented_times : CertificateTimes{}; }
+CertificateTimes client_certificate_times() { return presents_certificate() ? presented_times : CertificateTimes{}; }
 
 } // namespace pg_ha
