@@ -54,11 +54,14 @@ install_everywhere() {
 restore_dropped_table() {
     local host target
     do_on db1 "backup setup" <<<"pg_hactl backup setup --repository /srv/shared/backups"
+    good "backups are set up; waiting for the first one and its test"
     wait_for 300 "the schedule makes a backup and tests it" has_run verify
+    good "the schedule has made a backup and tested it"
     primary_sql 'CREATE TABLE ledger AS SELECT 1 AS id'
     target=$(primary_sql 'SELECT now()')
     primary_sql 'DROP TABLE ledger'
-    do_on "$(primary)" "the restore" <<<"pg_hactl restore --cluster --to '$target' --confirm main"
+    on "$(primary)" timeout --foreground 900 pg_hactl restore --cluster --to "$target" --confirm main </dev/null ||
+        bad "the restore"
     for host in "${servers[@]}"; do wait_for 60 "$host has the dropped table again" ledger_is "$host" 1; done
     good "a restore has brought a dropped table back on all members"
 }
