@@ -260,7 +260,9 @@ spec:
           readinessProbe:
             # The disruption budget must allow no eviction if scaling down has left voters without a pod.
             httpGet: {path: "/readiness?spare_vote_above=3", port: http}
-            periodSeconds: 2
+            periodSeconds: 1
+            timeoutSeconds: 5
+            failureThreshold: 1  # readiness leads no client here, so a false alarm only delays an eviction or update
             # Members and routers find a new pod only when its old address has expired from the DNS caches, commonly
             # after 30 s. Until then, no update or drain may stop the next server.
             initialDelaySeconds: 40

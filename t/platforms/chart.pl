@@ -53,6 +53,7 @@ like($plain->{'ConfigMap/db'}{data}{hosts}, qr/^db-0\.db\.prod\.svc,/, 'no host 
 is($plain->{'Service/db-router-metrics'}{spec}{ports}[0]{port}, 6434, "a Service has the routers' metrics");
 like(pod_of($plain->{'StatefulSet/db'})->{containers}[0]{readinessProbe}{httpGet}{path}, qr/spare_vote_above=3/,
     'readiness counts votes');
+is(pod_of($plain->{'StatefulSet/db'})->{containers}[0]{readinessProbe}{failureThreshold}, 1, 'and fails at once');
 
 # -- single values
 

@@ -43,6 +43,16 @@ has_only_new_image() {
         jq -e --arg image "$image-next" '[.items[].spec.containers[0].image] | unique == [$image]'
 }
 
+# The manual's first command must block evictions before any voter stops, because a probe notices that too late.
+shrink() {
+    local commands
+    commands=$(printed 'Adding and removing pods' 2)
+    wait_for 60 "negative control: an eviction is allowed at first" try_eviction db-1
+    quietly bash -ec "${commands%%$'\n'*}"
+    [[ $(try_eviction db-1 2>&1) = *PodDisruptionBudget* ]] || bad "no eviction is allowed while the cluster shrinks"
+    quietly timeout --foreground 900 bash -ec "${commands#*$'\n'}"
+}
+
 # db-0 is the pod that created the cluster, and must not create another one on its new volume.
 lose_volume() {
     local volume
@@ -75,7 +85,8 @@ step "rolling update of the routers" 3 8 update 2 db-router
     bad "both old routers have let open transactions finish"
 step "scaling from 3 to 5" 5 0 run_printed 'Adding and removing pods' 1
 step "switchover to db-4" 5 0 make_primary db-4
-step "scaling from 5 to 3" 3 0 run_printed 'Adding and removing pods' 2
+step "scaling from 5 to 3" 3 0 shrink
+wait_for 60 "an eviction is allowed again" try_eviction db-1
 step "switchover to db-0" 3 0 make_primary db-0
 step "lost volume of the primary" 3 0 lose_volume
 # A router may run on that node too.
