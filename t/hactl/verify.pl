@@ -62,6 +62,15 @@ for my $run (1 .. 5) {
 $cluster->poll('london', "SELECT ($inserted) > $before + 100", 't', 'the client still writes');
 kill 'TERM', $load;
 
+{
+    local $ENV{PGOPTIONS} = '-c log_statement=all';
+    my $offset = $cluster->log_size('london');
+    $ctl->says(0, qr/same data/, 'a run whose queries are logged', @verify);
+    my $queries = () = $cluster->log_text('london', $offset) =~ /ha_page_digests[(]/g;
+    my $files = $cluster->sql('london', 'SELECT count(*) FROM ha_data_files() WHERE blocks > 0');
+    ok($queries > 0 && $queries < $files / 4, 'small files share a query') or diag("$queries for $files files");
+}
+
 # -- three kinds of silent damage
 damage_page($cluster, 'paris', 'london', 'zeroed', 3, "\0");
 cmp_ok($cluster->sql('paris', 'SELECT count(*) FROM zeroed'), '<', 5000, 'paris lacks rows, and reports no error');

@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <future>
+#include <sstream>
 #include <thread>
 
 namespace pg_ha::cli {
@@ -59,20 +60,30 @@ std::map<RelationId, std::uint64_t> DataComparison::list_relations() {
     return relations;
 }
 
-// Empty for an unlogged relation.
-DataComparison::Digests DataComparison::read(Connection &connection, const Range &range) {
-    const RelationId &id = range.relation;
-    return parse_page_digests(
-        connection.session.value("SELECT pg_catalog.encode(" + connection.schema +
-                                     "ha_page_digests($1::oid, $2::oid, $3::oid, $4::int8, $5::int4), 'hex')",
-                                 {std::to_string(id.tablespace), std::to_string(id.database), std::to_string(id.file),
-                                  std::to_string(range.first), std::to_string(range.blocks)}));
+// Returns the digests of each range, which are empty for an unlogged relation.
+std::vector<DataComparison::Digests> DataComparison::read(Connection &connection, const std::vector<Range> &ranges) {
+    std::ostringstream rows;
+    for (const auto &[id, first, blocks] : ranges)
+        rows << ",{" << id.tablespace << "," << id.database << "," << id.file << "," << first << "," << blocks << "}";
+    const Answer answer = connection.session.ask(
+        "SELECT pg_catalog.encode(" + connection.schema +
+            "ha_page_digests(r[i][1]::oid, r[i][2]::oid, r[i][3]::oid, r[i][4], r[i][5]::int4), 'hex') AS digests"
+            " FROM (SELECT $1::int8[] AS r) ranges, pg_catalog.generate_subscripts(r, 1) i ORDER BY i",
+        {"{" + rows.str().substr(1) + "}"});
+    std::vector<Digests> digests(ranges.size());
+    for (std::size_t row = 0; row < ranges.size(); row++)
+        digests[row] = parse_page_digests(answer.text(row, "digests"));
+    return digests;
 }
 
-// Empty for a standby that is left out.
-std::vector<DataComparison::Digests> DataComparison::read_standbys(const Range &range) {
-    std::vector<Digests> digests(standbys_.size());
-    standbys_.run("read its pages", [&](std::size_t i, Connection &standby) { digests[i] = read(standby, range); });
+// Returns the digests by range and then by standby. They are empty for a standby that is left out.
+std::vector<std::vector<DataComparison::Digests>> DataComparison::read_standbys(const std::vector<Range> &ranges) {
+    std::vector<std::vector<Digests>> digests(ranges.size(), std::vector<Digests>(standbys_.size()));
+    standbys_.run("read its pages", [&](std::size_t i, Connection &standby) {
+        std::vector<Digests> own = read(standby, ranges);
+        for (std::size_t range = 0; range < ranges.size(); range++)
+            digests[range][i] = std::move(own[range]);
+    });
     return digests;
 }
 
@@ -83,23 +94,40 @@ void DataComparison::await_replay() {
                   [&lsn](std::size_t, Connection &standby) { await_replay_of(standby.session, lsn); });
 }
 
-void DataComparison::compare(const RelationId &relation, std::uint64_t first_block, std::uint32_t blocks) {
-    const Range range{relation, first_block, blocks};
-    std::future<Digests> reader = std::async(std::launch::async, [&] { return read(*primary_.connection, range); });
-    const std::vector<Digests> standbys = read_standbys(range);
-    const Digests primary = reader.get();
+void DataComparison::compare(const std::vector<Range> &ranges) {
+    auto reader = std::async(std::launch::async, [&] { return read(*primary_.connection, ranges); });
+    const std::vector<std::vector<Digests>> standbys = read_standbys(ranges);
+    const std::vector<Digests> primary = reader.get();
+    std::vector<Suspicion> suspicions;
+    for (std::size_t i = 0; i < ranges.size(); i++) {
+        Suspicion suspicion = find_suspects(ranges[i], primary[i], standbys[i]);
+        // This reading comes before the catalog, because it clears nearly every suspect.
+        if (!suspicion.suspects.empty())
+            read_again(suspicion);
+        if (suspicion.suspects.empty())
+            continue;
+        suspicion.status = catalog_.look_up(ranges[i].relation);
+        if (suspicion.status.kind == FileStatus::Kind::does_not_count)
+            excused_.insert(ranges[i].relation);
+        else
+            suspicions.push_back(std::move(suspicion));
+    }
+    confirm(std::move(suspicions));
+}
+
+DataComparison::Suspicion DataComparison::find_suspects(const Range &range, const Digests &primary,
+                                                        const std::vector<Digests> &standbys) {
     Suspicion suspicion{{}, range, primary, standbys, primary};
     for (std::size_t page = 0; page < primary.size(); page++) {
         const std::size_t earlier = suspicion.suspects.size();
         for (std::size_t i = 0; i < standbys.size(); i++)
             if (page < standbys[i].size() && !have_same_content(primary[page], standbys[i][page]) &&
-                !uncompared_.contains({relation, i}))
-                suspicion.suspects.emplace_back(first_block + page, i);
-        if (suspicion.suspects.size() > earlier && new_findings(suspicion, first_block + page).empty())
+                !uncompared_.contains({range.relation, i}))
+                suspicion.suspects.emplace_back(range.first + page, i);
+        if (suspicion.suspects.size() > earlier && new_findings(suspicion, range.first + page).empty())
             suspicion.suspects.resize(earlier);
     }
-    if (!suspicion.suspects.empty())
-        confirm(std::move(suspicion));
+    return suspicion;
 }
 
 // Removes the suspects whose page is consistent now.
@@ -107,11 +135,11 @@ void DataComparison::read_again(Suspicion &suspicion) {
     Range &range = suspicion.range;
     range.first = suspicion.suspects.front().first;
     range.blocks = static_cast<std::uint32_t>(suspicion.suspects.back().first - range.first + 1);
-    suspicion.primary_before = read(*primary_.connection, range);
+    suspicion.primary_before = read(*primary_.connection, {range}).front();
     const Digests &before = suspicion.primary_before;
     await_replay();
-    suspicion.standbys = read_standbys(range);
-    suspicion.primary = read(*primary_.connection, range);
+    suspicion.standbys = read_standbys({range}).front();
+    suspicion.primary = read(*primary_.connection, {range}).front();
     std::erase_if(suspicion.suspects, [&](const Suspect &suspect) {
         const std::size_t page = suspect.first - range.first;
         const Digests &standby = suspicion.standbys[suspect.second];
@@ -120,26 +148,27 @@ void DataComparison::read_again(Suspicion &suspicion) {
     });
 }
 
-// A file that counts only after the readings may have been under construction, and one that counts only before them
-// may have been dropped. The first reading comes before the catalog, because it clears nearly every suspect.
-void DataComparison::confirm(Suspicion suspicion) {
-    const RelationId relation = suspicion.range.relation;
-    read_again(suspicion);
-    if (suspicion.suspects.empty())
-        return;
-    const FileStatus before = catalog_.look_up(relation);
-    if (before.kind == FileStatus::Kind::does_not_count) {
-        excused_.insert(relation);
-        return;
-    }
+void DataComparison::confirm(std::vector<Suspicion> suspicions) {
     for (const milliseconds pause : confirmation_pauses) {
-        if (pause == confirmation_pauses.back())
-            await_drops(suspicion);
-        std::this_thread::sleep_for(pause);
-        read_again(suspicion);
-        if (suspicion.suspects.empty())
+        if (suspicions.empty())
             return;
+        if (pause == confirmation_pauses.back())
+            for (const Suspicion &suspicion : suspicions)
+                await_drops(suspicion);
+        std::this_thread::sleep_for(pause);
+        for (Suspicion &suspicion : suspicions)
+            read_again(suspicion);
+        std::erase_if(suspicions, [](const Suspicion &suspicion) { return suspicion.suspects.empty(); });
     }
+    for (const Suspicion &suspicion : suspicions)
+        conclude(suspicion);
+}
+
+// A file that counts only after the readings may have been under construction, and one that counts only before them
+// may have been dropped.
+void DataComparison::conclude(const Suspicion &suspicion) {
+    const RelationId &relation = suspicion.range.relation;
+    const FileStatus &before = suspicion.status;
     const FileStatus after = catalog_.look_up(relation);
     if (after.kind == FileStatus::Kind::does_not_count)
         excused_.insert(relation);
@@ -198,8 +227,9 @@ void DataComparison::leave_uncompared(const Suspicion &suspicion, const std::str
 // A standby drops a file when it replays the commit, and the primary only when its wait for the quorum has ended. So
 // this waits for the transactions that hold an exclusive lock now. If they stay, the standby counts as not compared.
 void DataComparison::await_drops(const Suspicion &suspicion) {
-    const auto is_missing = [&suspicion](const Suspect &suspect) {
-        return suspicion.standbys[suspect.second][suspect.first - suspicion.range.first].kind == PageKind::missing;
+    const auto is_missing = [&](const Suspect &suspect) {
+        return standbys_[suspect.second].connection &&
+               suspicion.standbys[suspect.second][suspect.first - suspicion.range.first].kind == PageKind::missing;
     };
     if (std::ranges::none_of(suspicion.suspects, is_missing))
         return;

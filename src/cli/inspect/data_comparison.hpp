@@ -17,25 +17,26 @@ namespace pg_ha::cli {
 // The methods throw Failure if the primary fails.
 class DataComparison {
 public:
+    struct Range {
+        RelationId relation;
+        std::uint64_t first = 0;
+        std::uint32_t blocks = 0;
+    };
+
     DataComparison(Cluster &cluster, ComparedMember &primary, std::vector<ComparedMember *> standbys,
                    const WaitReport &report_wait);
 
     // The relation files of all members, each with the greatest number of blocks that a member has.
     std::map<RelationId, std::uint64_t> list_relations();
 
-    void compare(const RelationId &relation, std::uint64_t first_block, std::uint32_t blocks);
+    // The ranges share one query on each member, and the pauses of a confirmation.
+    void compare(const std::vector<Range> &ranges);
 
     // False once the file has turned out not to count, or no standby is left.
     [[nodiscard]] bool needs(const RelationId &relation) const;
 
 private:
     using Digests = std::vector<PageDigest>;
-
-    struct Range {
-        RelationId relation;
-        std::uint64_t first = 0;
-        std::uint32_t blocks = 0;
-    };
 
     // A block, and the index of a standby.
     using Suspect = std::pair<std::uint64_t, std::size_t>;
@@ -49,16 +50,20 @@ private:
 
         // The primary's pages before the standbys were read.
         Digests primary_before;
+        // The status of the file before the confirmation.
+        FileStatus status{};
     };
 
     // A page, and the member's list in which it belongs.
     using PageFinding = std::pair<WrongPage, std::map<RelationId, WrongPage> *>;
 
-    static Digests read(Connection &connection, const Range &range);
-    std::vector<Digests> read_standbys(const Range &range);
+    static std::vector<Digests> read(Connection &connection, const std::vector<Range> &ranges);
+    std::vector<std::vector<Digests>> read_standbys(const std::vector<Range> &ranges);
     void await_replay();
+    Suspicion find_suspects(const Range &range, const Digests &primary, const std::vector<Digests> &standbys);
     void read_again(Suspicion &suspicion);
-    void confirm(Suspicion suspicion);
+    void confirm(std::vector<Suspicion> suspicions);
+    void conclude(const Suspicion &suspicion);
     void await_drops(const Suspicion &suspicion);
     std::vector<PageFinding> new_findings(const Suspicion &suspicion, std::uint64_t block);
     void blame(const Suspicion &suspicion);

@@ -20,6 +20,8 @@ namespace pg_ha::cli {
 namespace {
 
 constexpr std::uint32_t blocks_per_request = 1024;
+// Each file can cost a disk a seek, and a request should take well under a second.
+constexpr std::size_t files_per_request = 64;
 
 struct VerifyOptions {
     Conninfo conninfo;
@@ -94,23 +96,34 @@ std::uint64_t compare_members(Cluster &cluster, std::list<ComparedMember> &membe
 
     progress.emplace("comparing " + format_bytes(total * block_bytes));
     std::uint64_t done = 0;
+    std::vector<DataComparison::Range> request;
+    std::uint64_t requested = 0;
+    const auto send_request = [&] {
+        os::leave_if_stopped();
+        const auto began = std::chrono::steady_clock::now();
+        comparison.compare(request);
+        done += requested;
+        progress->show(100 * done / std::max<std::uint64_t>(total, 1));
+        if (options.rate_mb != 0)
+            std::this_thread::sleep_until(began + std::chrono::microseconds(requested * block_bytes * 1000000 /
+                                                                            (std::uint64_t{options.rate_mb} << 20)));
+        request.clear();
+        requested = 0;
+    };
     for (const auto &[id, blocks] : relations)
         for (std::uint64_t first = 0; first < blocks; first += blocks_per_request) {
+            const auto count = static_cast<std::uint32_t>(std::min<std::uint64_t>(blocks_per_request, blocks - first));
+            if (requested + count > blocks_per_request || request.size() == files_per_request)
+                send_request();
             if (!comparison.needs(id)) {
                 total -= blocks - first;
                 break;
             }
-            os::leave_if_stopped();
-            const auto count = static_cast<std::uint32_t>(std::min<std::uint64_t>(blocks_per_request, blocks - first));
-            const auto began = std::chrono::steady_clock::now();
-            comparison.compare(id, first, count);
-            done += count;
-            progress->show(100 * done / std::max<std::uint64_t>(total, 1));
-            if (options.rate_mb != 0)
-                std::this_thread::sleep_until(
-                    began +
-                    std::chrono::microseconds(count * block_bytes * 1000000 / (std::uint64_t{options.rate_mb} << 20)));
+            request.push_back({id, first, count});
+            requested += count;
         }
+    if (!request.empty())
+        send_request();
     return done * block_bytes;
 }
 
