@@ -4,6 +4,8 @@
 #include "cli/backup/info.hpp"
 #include "cli/backup/pgbackrest.hpp"
 #include "cli/backup/wal_archive.hpp"
+#include "cli/backup/wal_batch.hpp"
+#include "cli/output/progress_line.hpp"
 #include "cli/output/table.hpp"
 #include "client/failure.hpp"
 #include "member/server_data.hpp"
@@ -79,14 +81,19 @@ std::vector<std::string> segments_from_archive(const WalArchive &archive, const 
 }
 
 // The same holds for a damaged segment. pgBackRest needs the control file in `copy` to read one.
-void test_segments(const Repository &repository, const std::vector<std::string> &segments, const std::string &copy) {
-    if (!segments.empty())
-        std::cerr << "testing " << segments.size() << " WAL segments of the archive\n";
+void test_segments(const Repository &repository, const std::vector<std::string> &segments, std::uint64_t segment_bytes,
+                   const std::string &copy) {
+    ProgressLine progress("testing " + std::to_string(segments.size()) + " WAL segments of the archive");
     const std::string scratch = copy + "/pg_wal/RECOVERYXLOG";
-    for (const std::string &name : segments) {
-        run_pgbackrest(repository, {.command = "archive-get", .arguments = {"--pg1-path=" + copy, name, scratch}});
+    WalPrefetch prefetch(repository, {copy + "/pg_wal/prefetch", copy, segment_bytes});
+    const auto name_of = [&segments](std::uint64_t i) { return i < segments.size() ? segments[i] : ""; };
+    for (std::size_t i = 0; i < segments.size(); i++) {
+        if (!prefetch.take(i, scratch, name_of))
+            run_pgbackrest(repository, {"archive-get", {"--pg1-path=" + copy, segments[i], scratch}});
         os::remove_tree(scratch);
+        progress.show((i + 1) * 100 / segments.size());
     }
+    prefetch.clear();
 }
 
 // The backup's files may be older than a network in pg_hba.conf, and pgBackRest adds recovery settings of its own.
@@ -129,7 +136,8 @@ bool restore_backup(NewServer &server, const std::string &copy) {
     if (to_replay > std::max(server.source.bytes, little_wal_bytes))
         throw Failure("backup " + backup.label + " needs " + format_bytes(to_replay) +
                       " of WAL, which is more than the size of the databases");
-    const std::vector<std::string> segments = segments_from_archive(read_archive(repository, info), backup, wal);
+    const WalArchive archive = read_archive(repository, info);
+    const std::vector<std::string> segments = segments_from_archive(archive, backup, wal);
 
     std::cerr << "restoring backup " << backup.label << ", " << format_bytes(backup.database_bytes) << "\n";
     os::make_directory(copy, 0700);
@@ -139,7 +147,7 @@ bool restore_backup(NewServer &server, const std::string &copy) {
                     .arguments = {"--pg1-path=" + copy, "--set=" + backup.label, "--type=standby",
                                   "--target-timeline=current", "--reset-link-map", "--reset-tablespace-map"},
                     .progress = "restoring"});
-    test_segments(repository, segments, copy);
+    test_segments(repository, segments, archive.segment_bytes, copy);
     copy_configuration_files(source, copy);
     make_tablespace_directories(server.source);
     if (!server.options.wal_directory.empty()) // pgBackRest restores pg_wal as a directory
