@@ -90,16 +90,22 @@ std::uint64_t size_of(const std::string &path) {
     return static_cast<std::uint64_t>(info.st_size);
 }
 
+// A running server removes files and directories during the walk.
 std::uint64_t tree_bytes(const std::string &directory) {
     std::uint64_t sum = 0;
     if (::access(directory.c_str(), R_OK | X_OK) != 0 && errno == EACCES) // lost+found of a disk
         return 0;
     for (const std::string &name : entries(directory)) {
         const std::string path = directory + "/" + name;
-        struct stat info;
-        if (::lstat(path.c_str(), &info) != 0)
-            fail("stat", path);
-        sum += S_ISDIR(info.st_mode) ? tree_bytes(path) : static_cast<std::uint64_t>(info.st_size);
+        try {
+            struct stat info;
+            if (::lstat(path.c_str(), &info) != 0)
+                fail("stat", path);
+            sum += S_ISDIR(info.st_mode) ? tree_bytes(path) : static_cast<std::uint64_t>(info.st_size);
+        } catch (const std::system_error &error) {
+            if (error.code() != std::errc::no_such_file_or_directory)
+                throw;
+        }
     }
     return sum;
 }

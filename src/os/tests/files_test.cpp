@@ -20,6 +20,12 @@ TEST_F(Files, OnlyAMissingFileIsEditedAsAnEmptyOne) {
     EXPECT_EQ(read_for_edit(file), "local all all peer\n");
 }
 
+// The listing has the descriptor that reads it, which is closed before the sizes are read.
+TEST_F(Files, ATreeHasASizeAlthoughAFileVanishes) {
+    EXPECT_NO_THROW(tree_bytes("/proc/self/fd"));
+    EXPECT_THROW(tree_bytes(root_ + "/missing"), std::runtime_error);
+}
+
 } // namespace
 
 } // namespace pg_ha::os
