@@ -5,6 +5,7 @@
 #include "subcommands.hpp"
 
 #include "cli/doctor/unfinished.hpp"
+#include "cli/output/sign_of_life.hpp"
 
 namespace pg_ha::cli {
 
@@ -15,12 +16,19 @@ namespace pg_ha::cli {
         return (function)(line);                                                                                       \
     }
 
+// For a subcommand whose time grows with the site. The server records the output of a scheduled run as its error.
+#define LONG_COMMAND(function)                                                                                         \
+    [](CommandLine &line) {                                                                                            \
+        const Action action = COMMAND(function)(line);                                                                 \
+        return line.given("scheduled") ? action : Action([action] { return run_with_signs_of_life(action); });         \
+    }
+
 std::span<const Subcommand> subcommands() {
     static const std::vector<Subcommand> table = {
-        {"create", COMMAND(create_command), "Create a cluster from the server on this host"},
-        {"join", COMMAND(join_command), "Add the server on this host to a cluster"},
-        {"reinit", COMMAND(reinit_command), "Re-clone the standby on this host"},
-        {"leave", COMMAND(leave_command), "Take the server on this host out of its cluster"},
+        {"create", LONG_COMMAND(create_command), "Create a cluster from the server on this host"},
+        {"join", LONG_COMMAND(join_command), "Add the server on this host to a cluster"},
+        {"reinit", LONG_COMMAND(reinit_command), "Re-clone the standby on this host"},
+        {"leave", LONG_COMMAND(leave_command), "Take the server on this host out of its cluster"},
         {"rotate", COMMAND(rotate_command), "Change the cluster secret and the replication password"},
         {"run", COMMAND(container_command), "Run a member as the entry point of a container"},
         {"status", [](CommandLine &line) { return status_command(line, unfinished_commands); },
@@ -28,13 +36,13 @@ std::span<const Subcommand> subcommands() {
         {"watch", [](CommandLine &line) { return watch_command(line, unfinished_commands); },
          "Show the status repeatedly"},
         {"doctor", COMMAND(doctor_command), "Check this host and the cluster for problems"},
-        {"verify", COMMAND(verify_command), "Compare the data of each standby with the primary's"},
+        {"verify", LONG_COMMAND(verify_command), "Compare the data of each standby with the primary's"},
         {"events", COMMAND(events_command), "Show the event history of the members"},
-        {"switchover", COMMAND(switchover_command), "Make a standby the primary, without data loss"},
+        {"switchover", LONG_COMMAND(switchover_command), "Make a standby the primary, without data loss"},
         {"failover", COMMAND(failover_command), "Force a failover, which can lose data"},
-        {"restart", COMMAND(restart_command), "Restart the servers one at a time"},
-        {"drill", COMMAND(drill_command), "Test a failover and measure the write downtime"},
-        {"site", COMMAND(site_command), "Switch over or fail over to another site"},
+        {"restart", LONG_COMMAND(restart_command), "Restart the servers one at a time"},
+        {"drill", LONG_COMMAND(drill_command), "Test a failover and measure the write downtime"},
+        {"site", LONG_COMMAND(site_command), "Switch over or fail over to another site"},
         {"pause", COMMAND(pause_command), "Disable automatic failover"},
         {"resume", COMMAND(resume_command), "Enable automatic failover again"},
         {"fence", COMMAND(fence_command), "Take a standby out of service"},
@@ -46,28 +54,30 @@ std::span<const Subcommand> subcommands() {
         {"config edit", COMMAND(config_edit_command), "Edit them in an editor, or replace them by a file"},
         {"config history", COMMAND(config_history_command), "List the changes of the configuration"},
         {"config undo", COMMAND(config_undo_command), "Revert the last change"},
-        {"backup setup", COMMAND(backup_setup_command), "Set up WAL archiving and backups on all members"},
-        {"backup now", COMMAND(backup_now_command), "Take a backup"},
+        {"backup setup", LONG_COMMAND(backup_setup_command), "Set up WAL archiving and backups on all members"},
+        {"backup now", LONG_COMMAND(backup_now_command), "Take a backup"},
         {"backup list", COMMAND(backup_list_command), "List the backups"},
-        {"backup check", COMMAND(backup_check_command), "Check that the repository has the last backup and its WAL"},
-        {"backup verify", COMMAND(backup_verify_command), "Test a restore of the newest backup on this host"},
-        {"backup rehearse", COMMAND(backup_rehearse_command),
+        {"backup check", LONG_COMMAND(backup_check_command),
+         "Check that the repository has the last backup and its WAL"},
+        {"backup verify", LONG_COMMAND(backup_verify_command), "Test a restore of the newest backup on this host"},
+        {"backup rehearse", LONG_COMMAND(backup_rehearse_command),
          "Practice a restore on a spare host, with read access only"},
-        {"backup expire", COMMAND(backup_expire_command), "Delete expired backups, to free space in the repository"},
+        {"backup expire", LONG_COMMAND(backup_expire_command),
+         "Delete expired backups, to free space in the repository"},
         {"backup copy", COMMAND(backup_copy_command), "Used by the server to copy WAL to the second repository"},
         {"backup record", COMMAND(backup_record_command), "Used by the server for a run that has hung"},
-        {"restore", COMMAND(restore_command), "Open a scratch server, or restore the cluster, at an earlier time"},
-        {"restore cleanup", COMMAND(restore_cleanup_command), "Remove the old data that a restore has kept"},
+        {"restore", LONG_COMMAND(restore_command), "Open a scratch server, or restore the cluster, at an earlier time"},
+        {"restore cleanup", LONG_COMMAND(restore_cleanup_command), "Remove the old data that a restore has kept"},
         {"restore step", COMMAND(restore_step_command), "Used by restore --cluster on the other hosts"},
-        {"upgrade", COMMAND(upgrade_command), "Upgrade all members to another major version of PostgreSQL"},
-        {"upgrade cleanup", COMMAND(upgrade_cleanup_command), "Remove the old data that an upgrade has kept"},
+        {"upgrade", LONG_COMMAND(upgrade_command), "Upgrade all members to another major version of PostgreSQL"},
+        {"upgrade cleanup", LONG_COMMAND(upgrade_cleanup_command), "Remove the old data that an upgrade has kept"},
         {"upgrade step", COMMAND(upgrade_step_command), "Used by upgrade on the other hosts"},
         {"set", COMMAND(set_command), "Show or change pg_ha's protocol settings"},
         {"invite", COMMAND(invite_command), "Print the invitation that join needs"},
-        {"clone", COMMAND(clone_command), "Create the data directory of a new standby"},
+        {"clone", LONG_COMMAND(clone_command), "Create the data directory of a new standby"},
         {"haproxy", COMMAND(haproxy_command), "Print a configuration for HAProxy"},
         {"uri", COMMAND(uri_command), "Print connection strings for applications"},
-        {"diverged", COMMAND(diverged_command), "Inspect the WAL saved before a rewind or re-clone"},
+        {"diverged", LONG_COMMAND(diverged_command), "Inspect the WAL saved before a rewind or re-clone"},
         {"observed", COMMAND(observed_command), "Show what pg_ha would have done in observe mode"},
     };
     return table;

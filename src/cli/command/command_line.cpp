@@ -83,7 +83,9 @@ void CommandLine::parse(const Help &help) {
     throw HelpText{text.str()};
 }
 
-bool CommandLine::given(const std::string &name) const { return parser_->given.contains(name); }
+bool CommandLine::given(const std::string &name) const {
+    return parser_->given.contains(name) && !parser_->given[name].defaulted();
+}
 
 void CommandLine::misuse(const std::string &text) const { cli::misuse(text, name_); }
 

@@ -1,17 +1,12 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "progress.hpp"
 
+#include "sign_of_life.hpp"
 #include "table.hpp"
 
 #include <iostream>
 
 namespace pg_ha::cli {
-
-namespace {
-
-constexpr std::chrono::seconds between_lines{5}; // where nobody watches
-
-} // namespace
 
 std::string format_progress(const os::Amount &amount, double seconds) {
     const double rate = seconds > 0.5 ? static_cast<double>(amount.done_kb) * 1024 / seconds : 0;
@@ -33,7 +28,7 @@ os::Heard ProgressDisplay::hear(const std::string &line) {
 
 void ProgressDisplay::show() {
     const auto now = Clock::now();
-    if (!terminal_ && now - shown_ < between_lines)
+    if (!terminal_ && now - shown_ < progress_log_interval)
         return;
     shown_ = now;
     const std::string text = format_progress(last_, seconds());

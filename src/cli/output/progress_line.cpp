@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "progress_line.hpp"
 
+#include "sign_of_life.hpp"
+
 #include <iostream>
 #include <unistd.h>
 #include <utility>
@@ -11,9 +13,9 @@ ProgressLine::ProgressLine(std::string text, bool is_shown)
     : text_(std::move(text)), is_shown_(is_shown), is_terminal_(::isatty(STDERR_FILENO) != 0) {}
 
 void ProgressLine::show(std::uint64_t percent) {
-    constexpr std::chrono::seconds log_interval{5};
     const auto now = std::chrono::steady_clock::now();
-    if (!is_shown_ || percent == shown_percent_ || (!is_terminal_ && percent < 100 && now - shown_at_ < log_interval))
+    if (!is_shown_ || percent == shown_percent_ ||
+        (!is_terminal_ && percent < 100 && now - shown_at_ < progress_log_interval))
         return;
     shown_percent_ = percent;
     shown_at_ = now;

@@ -2,6 +2,7 @@
 #include "prompt.hpp"
 
 #include "os/process.hpp"
+#include "sign_of_life.hpp"
 
 #include <unistd.h>
 
@@ -11,6 +12,7 @@ std::string answer_of_user() {
     std::string line;
     for (char c = 0; ::read(STDIN_FILENO, &c, 1) == 1 && c != '\n' && c != '\r';)
         line += c;
+    note_end_of_prompt();
     os::leave_if_stopped();
     return line;
 }
