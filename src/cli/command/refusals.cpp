@@ -17,16 +17,20 @@ struct SeveralReasons : Failure {
 
 } // namespace
 
-void Refusals::check(const std::function<void()> &test) {
+bool Refusals::check(const std::function<void()> &test) {
     try {
         test();
+        return true;
     } catch (const SeveralReasons &several) {
         for (const Failure &reason : several.reasons)
             add(reason);
     } catch (const Failure &failure) {
-        os::leave_if_stopped();
         add(failure);
+    } catch (const std::runtime_error &error) {
+        add(error.what(), "");
     }
+    os::leave_if_stopped();
+    return false;
 }
 
 // One cause, such as an unreadable configuration, can fail several checks.

@@ -12,9 +12,12 @@ namespace pg_ha::cli {
 
 class Refusals {
 public:
-    // Records the Failure that `test` throws, or all reasons of a nested raise().
-    void check(const std::function<void()> &test);
+    // Records the error that `test` throws, or all reasons of a nested raise(). Returns true if there is none.
+    bool check(const std::function<void()> &test);
     void add(const Failure &failure);
+    void add(const std::string &text, const std::string &hint) { add(Failure(text, hint)); }
+
+    [[nodiscard]] const std::vector<Failure> &all() const { return reasons_; }
 
     // Throws a single reason as it is, and several as one Failure with the exit status of the first.
     void raise() const;

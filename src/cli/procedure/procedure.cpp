@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <chrono>
-#include <future>
 #include <iostream>
 
 namespace pg_ha::cli {
@@ -31,24 +30,33 @@ private:
     std::streambuf *original_;
 };
 
-std::string host_list(const ProcedureStep &step) {
-    std::string hosts;
-    for (const std::string &host : step.hosts)
-        hosts += (hosts.empty() ? "" : ", ") + host;
-    return hosts.empty() ? "no host" : hosts;
-}
-
-// The destructor of each future waits for its thread.
-void on_all_hosts(const std::vector<std::string> &hosts, const ProcedureStep::Work &work) {
-    std::vector<std::future<void>> results;
-    results.reserve(hosts.size());
-    for (const std::string &host : hosts)
-        results.push_back(std::async(std::launch::async, work, host));
-    for (std::future<void> &result : results)
-        result.get();
-}
-
 } // namespace
+
+std::string host_list(const std::vector<std::string> &hosts) {
+    std::string text;
+    for (const std::string &host : hosts)
+        text += (text.empty() ? "" : ", ") + host;
+    return text.empty() ? "no host" : text;
+}
+
+std::map<std::string, std::future<void>> on_all_hosts(const std::vector<std::string> &hosts,
+                                                      const ProcedureStep::Work &work) {
+    using namespace std::chrono_literals;
+    const auto start = std::chrono::steady_clock::now();
+    std::map<std::string, std::future<void>> results;
+    for (const std::string &host : hosts)
+        results[host] = std::async(std::launch::async, work, host);
+    std::vector<std::string> working = hosts;
+    for (std::chrono::seconds elapsed = 5s;; elapsed += std::min(elapsed, 30s)) {
+        std::erase_if(working, [&](const std::string &host) {
+            return results.at(host).wait_until(start + elapsed) == std::future_status::ready;
+        });
+        if (working.empty())
+            return results;
+        std::cout << "  " + host_list(working) + ": still working after " + std::to_string(elapsed.count()) + " s\n"
+                  << std::flush;
+    }
+}
 
 void Procedure::warn(const std::string &text) {
     if (std::ranges::count(warnings_, text) > 0)
@@ -98,7 +106,7 @@ void Procedure::show_plan() const {
         const Step &step = steps_[index];
         if (index > 0 && index == point_of_no_return())
             std::cout << "  From here on, the " << noun_ << " has to be finished:\n";
-        std::cout << "  " << index + 1 << ". " << host_list(step) << ": " << step.text
+        std::cout << "  " << index + 1 << ". " << host_list(step.hosts) << ": " << step.text
                   << (is_done(step) ? " (done)\n" : "\n");
     }
     std::cout << std::flush;
@@ -120,8 +128,10 @@ void Procedure::act(std::size_t index) const {
         std::cout << "[" << index + 1 << "/" << steps_.size() << "] " << hosts << ": " << step.text << std::endl;
     };
     if (step.is_parallel) {
-        show(host_list(step));
-        return on_all_hosts(step.hosts, step.action);
+        show(host_list(step.hosts));
+        for (auto &[host, result] : on_all_hosts(step.hosts, step.action))
+            result.get();
+        return;
     }
     for (const std::string &host : step.hosts) {
         show(host);

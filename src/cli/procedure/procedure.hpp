@@ -9,6 +9,8 @@
 #include "cli/output/json.hpp"
 
 #include <functional>
+#include <future>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -45,6 +47,14 @@ struct ProcedureStep {
     // The action runs for all hosts at once, each in a thread. A failure is reported when all of them have ended.
     bool is_parallel = false;
 };
+
+// For messages: "db1, db2".
+std::string host_list(const std::vector<std::string> &hosts);
+
+// Runs `work` for all hosts at once, and prints from time to time which of them still work. Returns when all have
+// ended. Each host's future has its exception.
+[[nodiscard]] std::map<std::string, std::future<void>> on_all_hosts(const std::vector<std::string> &hosts,
+                                                                    const ProcedureStep::Work &work);
 
 struct ProcedureOptions {
     bool dry_run = false;

@@ -4,10 +4,12 @@
 #include "cli/backup/primary_host.hpp"
 #include "cli/member/host_member.hpp"
 #include "cli/member/setup.hpp"
+#include "cli/procedure/procedure.hpp"
 #include "client/wait.hpp"
 #include "os/files.hpp"
 
 #include <algorithm>
+#include <iostream>
 
 namespace pg_ha::cli {
 
@@ -16,7 +18,7 @@ namespace {
 constexpr std::chrono::seconds settle_timeout{15};
 
 // pg_upgrade demands that a slot has consumed all WAL, but can check that only after the shutdown.
-void check_logical_slots(Session &session, const UpgradePlan &plan, UpgradeObstacles &obstacles) {
+void check_logical_slots(Session &session, const UpgradePlan &plan, Refusals &obstacles) {
     if (plan.from < first_major_that_keeps_slots)
         return;
     for (const std::string &slot :
@@ -25,9 +27,9 @@ void check_logical_slots(Session &session, const UpgradePlan &plan, UpgradeObsta
                       "Start its consumer, or drop the slot.");
 }
 
-void check_members(Session &session, const UpgradePlan &plan, UpgradeObstacles &obstacles) {
+void check_members(Session &session, const UpgradePlan &plan, Refusals &obstacles) {
     const std::string schema = session.required_schema();
-    obstacles.attempt([&] {
+    obstacles.check([&] {
         wait_for_none([&] { return streaming_obstacle(session, plan); },
                       {settle_timeout, "Repair that member, or stop it and leave it out with --without."});
     });
@@ -40,7 +42,7 @@ void check_members(Session &session, const UpgradePlan &plan, UpgradeObstacles &
 }
 
 // A late rollback restores the last backup, and replays all WAL after it.
-bool has_backup_for_rollback(const LocalServer &server, const UpgradePlan &plan, UpgradeObstacles &obstacles) {
+bool has_backup_for_rollback(const LocalServer &server, const UpgradePlan &plan, Refusals &obstacles) {
     PrimaryHost primary(server.directory);
     const Retention retention = primary.retention(); // it refuses the stanza of another cluster
     if (plan.copies || read_stanza(primary.repository()).backups.empty())
@@ -109,7 +111,7 @@ void check_left_out(const Configuration &cluster, const std::vector<std::string>
                       R"(They could elect a primary of the other version. Repair them, or run "pg_hactl remove".)");
 }
 
-ClusterFindings check_cluster(const LocalServer &server, const UpgradePlan &plan, UpgradeObstacles &obstacles) {
+ClusterFindings check_cluster(const LocalServer &server, const UpgradePlan &plan, Refusals &obstacles) {
     ClusterFindings findings;
     Session session = upgrade_session(server);
     if (const auto prepared = first_column(session, "SELECT gid FROM pg_prepared_xacts"); !prepared.empty())
@@ -119,7 +121,7 @@ ClusterFindings check_cluster(const LocalServer &server, const UpgradePlan &plan
     check_members(session, plan, obstacles);
     if (archives_wal(session)) {
         const std::string file = unarchived_file(server);
-        obstacles.attempt([&] {
+        obstacles.check([&] {
             wait_for_none(
                 [&] {
                     return file.empty() || unarchived_file(server) != file ? ""
@@ -132,8 +134,29 @@ ClusterFindings check_cluster(const LocalServer &server, const UpgradePlan &plan
                                            "take a base backup afterwards");
     }
     if (plan.has_repository)
-        obstacles.attempt([&] { findings.has_backup = has_backup_for_rollback(server, plan, obstacles); });
+        obstacles.check([&] { findings.has_backup = has_backup_for_rollback(server, plan, obstacles); });
     return findings;
+}
+
+std::map<std::string, UpgradeReply> check_hosts(const UpgradeHosts &hosts, Refusals &obstacles) {
+    std::cout << "checking " << host_list(hosts.names()) << ", with a trial restore of the schema" << std::endl;
+    std::map<std::string, UpgradeReply> replies;
+    for (const std::string &name : hosts.names())
+        replies[name] = {};
+    auto results = on_all_hosts(
+        hosts.names(), [&](const std::string &name) { replies.at(name) = hosts.take(name, UpgradeStep::check); });
+    for (const std::string &name : hosts.names()) {
+        for (const UpgradeObstacle &obstacle : replies.at(name).obstacles) {
+            std::vector<std::string> members;
+            for (const auto &[member, reply] : replies)
+                if (std::ranges::count(reply.obstacles, obstacle) > 0)
+                    members.push_back(member);
+            obstacles.add(host_list(members) + ": " + obstacle.text, obstacle.hint);
+        }
+        if (!obstacles.check([&] { results.at(name).get(); }))
+            replies.erase(name);
+    }
+    return replies;
 }
 
 std::string streaming_obstacle(Session &primary, const UpgradePlan &plan) {

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "core/configuration.hpp"
-#include "obstacles.hpp"
+#include "cli/command/refusals.hpp"
 #include "upgrade_steps.hpp"
 
 namespace pg_ha::cli {
@@ -15,7 +15,10 @@ struct ClusterFindings {
     std::vector<std::string> warnings;
     bool has_backup = false; // from which a late rollback can restore the tables
 };
-ClusterFindings check_cluster(const LocalServer &server, const UpgradePlan &plan, UpgradeObstacles &obstacles);
+ClusterFindings check_cluster(const LocalServer &server, const UpgradePlan &plan, Refusals &obstacles);
+
+// Checks all members at the same time, and returns the replies by name. An obstacle of several members is added once.
+std::map<std::string, UpgradeReply> check_hosts(const UpgradeHosts &hosts, Refusals &obstacles);
 
 // The data members outside `included` keep the other version, and must be unable to elect a primary.
 void check_left_out(const Configuration &cluster, const std::vector<std::string> &included);

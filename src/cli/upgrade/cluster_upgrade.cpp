@@ -64,7 +64,6 @@ private:
     std::vector<Step> steps();
     void take_up_earlier_run();
     void roll_back();
-    void check_host(const std::string &name);
     void accept_schema_changes(const std::vector<std::string> &changes);
     void record_losses(const UpgradeReply &reply);
     void accept_losses();
@@ -89,7 +88,7 @@ private:
     std::unique_ptr<NewCluster> new_cluster_;
     std::map<std::string, PlannerStatistics> statistics_; // by database
     std::string role_defaults_;
-    UpgradeObstacles obstacles_;
+    Refusals obstacles_;
     std::mutex losses_mutex_;
     std::map<std::string, UpgradeLoss> losses_; // of all members, by what is lost
     std::vector<std::string> database_tasks_;
@@ -211,23 +210,16 @@ void ClusterUpgrade::prepare() {
     plan_.has_backup = findings.has_backup;
     for (const std::string &warning : findings.warnings)
         warn(warning);
-    for (const std::string &name : hosts_->names())
-        obstacles_.attempt([&] { check_host(name); });
+    for (const auto &[name, reply] : check_hosts(*hosts_, obstacles_)) {
+        rehearsal_seconds_ += reply.rehearsal_seconds;
+        for (const std::string &note : reply.notes)
+            warn(std::string(name).append(": ").append(note));
+        if (name == plan_.primary)
+            accept_schema_changes(reply.schema_changes);
+        record_losses(reply);
+    }
     accept_losses();
-    obstacles_.refuse_if_any();
-}
-
-void ClusterUpgrade::check_host(const std::string &name) {
-    std::cout << "checking " << name << ", with a trial restore of the schema" << std::endl;
-    const UpgradeReply reply = hosts_->take(name, UpgradeStep::check);
-    rehearsal_seconds_ += reply.rehearsal_seconds;
-    for (const std::string &note : reply.notes)
-        warn(std::string(name).append(": ").append(note));
-    for (const UpgradeObstacle &obstacle : reply.obstacles)
-        obstacles_.add(obstacle.text, obstacle.hint, name);
-    if (name == plan_.primary)
-        accept_schema_changes(reply.schema_changes);
-    record_losses(reply);
+    obstacles_.raise();
 }
 
 void ClusterUpgrade::accept_schema_changes(const std::vector<std::string> &changes) {
@@ -330,14 +322,14 @@ void ClusterUpgrade::pause() {
     for (const std::string &name : hosts_->names())
         record_losses(hosts_->take(name, UpgradeStep::flush));
     accept_losses();
-    obstacles_.refuse_if_any();
+    obstacles_.raise();
     session.ask("SELECT " + schema + "ha_pause()");
     const UpgradePlan now = plan_upgrade(server_, options_);
     if (now.timeline != plan_.timeline ||
         !std::ranges::equal(now.members, plan_.members, {}, &UpgradeMember::name, &UpgradeMember::name))
         throw Failure("the primary or the members have changed since the checks");
     const ClusterFindings findings = check_cluster(server_, plan_, obstacles_);
-    obstacles_.refuse_if_any();
+    obstacles_.raise();
     if (plan_.has_backup && !findings.has_backup)
         throw Failure("the backup for a rollback has been deleted since the checks");
     role_defaults_ = export_role_defaults(server_);
@@ -460,8 +452,8 @@ std::vector<std::string> ClusterUpgrade::tasks() const {
 
 Json ClusterUpgrade::details() const {
     Json refusals = Json::array();
-    for (const UpgradeObstacle &obstacle : obstacles_.all())
-        refusals.push_back({{"error", obstacle.message()}, {"hint", text_or_null(obstacle.hint)}});
+    for (const Failure &obstacle : obstacles_.all())
+        refusals.push_back({{"error", obstacle.what()}, {"hint", text_or_null(obstacle.hint())}});
     return {{"from", plan_.from == 0 ? Json() : Json(plan_.from)},
             {"to", options_.to},
             {"primary", text_or_null(plan_.primary)},

@@ -114,13 +114,13 @@ void check_installation(const Installation &installation, unsigned major) {
         throw Failure("\"" + installation.directory + "\" has another release of pg_ha", hint + ".");
 }
 
-void check_running_server(const LocalServer &server, bool is_primary, UpgradeObstacles &obstacles) {
-    obstacles.attempt([&] { refuse_to_stop_container(server, manual_upgrade_hint); });
-    obstacles.attempt([&] { check_may_control(server); });
-    obstacles.attempt([&] { check_log_file(server); });
-    obstacles.attempt([&] { check_would_start(server); });
-    obstacles.attempt([&] { check_command_line(server, {}); });
-    obstacles.attempt([&] { check_needed_files(settings_of(server), server.directory); });
+void check_running_server(const LocalServer &server, bool is_primary, Refusals &obstacles) {
+    obstacles.check([&] { refuse_to_stop_container(server, manual_upgrade_hint); });
+    obstacles.check([&] { check_may_control(server); });
+    obstacles.check([&] { check_log_file(server); });
+    obstacles.check([&] { check_would_start(server); });
+    obstacles.check([&] { check_command_line(server, {}); });
+    obstacles.check([&] { check_needed_files(settings_of(server), server.directory); });
     Session session = upgrade_session(server);
     if (session.value("SELECT current_setting('pg_ha.replaced_files', true) = '' AND NOT bool_or(pending_restart) FROM "
                       "pg_settings") != "t")
@@ -136,7 +136,7 @@ void check_running_server(const LocalServer &server, bool is_primary, UpgradeObs
 }
 
 // It throws for a lack of space, which the trial would make worse.
-void check_directories(const UpgradeHost &host, std::uint64_t catalog_bytes, UpgradeObstacles &obstacles) {
+void check_directories(const UpgradeHost &host, std::uint64_t catalog_bytes, Refusals &obstacles) {
     const std::string data = os::real_path(host.journal.old_directory);
     if (const std::string path = find_inner_mount_point(data); !path.empty())
         obstacles.add("\"" + path + "\" is a mount point, so its old data cannot be set aside", manual_upgrade_hint);
@@ -174,7 +174,7 @@ void check_new_settings(const LocalServer &server, const Installation &installat
 }
 
 // Returns the libraries that are missing.
-std::set<std::string> check_software(const NewCluster &trial, const DatabaseNeeds &needs, UpgradeObstacles &obstacles) {
+std::set<std::string> check_software(const NewCluster &trial, const DatabaseNeeds &needs, Refusals &obstacles) {
     const char *hint = "Install its package for the new version on this host, or drop what uses it.";
     Session session(trial.conninfo("postgres"));
     const std::vector<std::string> available = first_column(session, "SELECT name FROM pg_available_extensions");
@@ -199,7 +199,7 @@ std::set<std::string> check_software(const NewCluster &trial, const DatabaseNeed
 // In another sort order, an index or a partitioned table gives wrong results without any error. The upgrade would
 // also overwrite the recorded version, from which PostgreSQL warns of an earlier change.
 void check_collations(const LocalServer &server, const NewCluster &trial, const std::string &database,
-                      UpgradeObstacles &obstacles) {
+                      Refusals &obstacles) {
     const Answer used = upgrade_session(server, database).ask(collation_versions);
     const Answer restored = Session(trial.conninfo(database)).ask(collation_versions);
     std::map<std::string, std::string> new_versions;
@@ -274,7 +274,7 @@ void note_ending_sessions(const LocalServer &server, std::vector<std::string> &n
 
 // The standbys will get the primary's new catalogs, so only those are compared.
 void rehearse(const UpgradeHost &host, const std::string &directory, const DatabaseNeeds &needs, bool is_primary,
-              UpgradeReply &reply, UpgradeObstacles &obstacles) {
+              UpgradeReply &reply, Refusals &obstacles) {
     const LocalServer server = host.old_server();
     const NewCluster trial(host, directory);
     std::filesystem::create_hard_link(server.directory + "/base/" + os::entries(server.directory + "/base").at(0) +
@@ -287,11 +287,11 @@ void rehearse(const UpgradeHost &host, const std::string &directory, const Datab
     if (is_primary)
         comparison.emplace(server, trial);
     trial.stop();
-    obstacles.attempt([&] { trial.start("-c hba_file=" + shell_word(server.setting("hba_file").value_or(""))); });
+    obstacles.check([&] { trial.start("-c hba_file=" + shell_word(server.setting("hba_file").value_or(""))); });
     trial.stop();
     const auto start = std::chrono::steady_clock::now();
     if (is_primary)
-        obstacles.attempt([&] { trial.check(); });
+        obstacles.check([&] { trial.check(); });
     trial.start();
     const RestoredSchema restored = restore_trial_schema(server, trial, missing_libraries, obstacles);
     if (comparison) {
@@ -302,14 +302,14 @@ void rehearse(const UpgradeHost &host, const std::string &directory, const Datab
         check_collations(server, trial, database, obstacles);
 }
 
-void check_new_version(const UpgradeHost &host, bool is_primary, UpgradeReply &reply, UpgradeObstacles &obstacles) {
+void check_new_version(const UpgradeHost &host, bool is_primary, UpgradeReply &reply, Refusals &obstacles) {
     const LocalServer server = host.old_server();
     const Installation installation = host.new_server().installation;
     const DatabaseNeeds needs = database_needs(server);
-    const bool has_space = obstacles.attempt([&] { check_directories(host, needs.catalog_bytes, obstacles); });
+    const bool has_space = obstacles.check([&] { check_directories(host, needs.catalog_bytes, obstacles); });
     check_installation(installation, host.journal.plan.to);
-    obstacles.attempt([&] { check_new_settings(server, installation); });
-    obstacles.attempt([&] {
+    obstacles.check([&] { check_new_settings(server, installation); });
+    obstacles.check([&] {
         if (check_can_rename(server, host.new_server()))
             reply.notes.push_back(host.new_server().name() + " has no tables, and will be dropped");
     });
@@ -337,7 +337,7 @@ void check_new_version(const UpgradeHost &host, bool is_primary, UpgradeReply &r
     }
 }
 
-void check_backup_program(const LocalServer &server, const UpgradePlan &plan, UpgradeObstacles &obstacles) {
+void check_backup_program(const LocalServer &server, const UpgradePlan &plan, Refusals &obstacles) {
     if (const std::string problem = version_problem(pgbackrest_version(), static_cast<int>(plan.to)); !problem.empty())
         obstacles.add(problem, "Update pgBackRest on all hosts.");
     read_stanza(host_repository(server)); // in a late rollback, each host restores its own tables
@@ -345,7 +345,7 @@ void check_backup_program(const LocalServer &server, const UpgradePlan &plan, Up
 
 } // namespace
 
-UpgradeReply check_upgrade_host(const UpgradeHost &host, bool is_primary, UpgradeObstacles &obstacles) {
+UpgradeReply check_upgrade_host(const UpgradeHost &host, bool is_primary, Refusals &obstacles) {
     const UpgradePlan &plan = host.journal.plan;
     const LocalServer server = host.old_server();
     UpgradeReply reply;
@@ -353,12 +353,12 @@ UpgradeReply check_upgrade_host(const UpgradeHost &host, bool is_primary, Upgrad
         obstacles.add("the upgrade cannot replace the unit " + server.unit(), manual_upgrade_hint);
         return reply;
     }
-    obstacles.attempt([&] { check_installation(server.installation, plan.from); });
-    obstacles.attempt([&] { check_running_server(server, is_primary, obstacles); });
-    obstacles.attempt([&] { check_origin_limit(server, plan); });
+    obstacles.check([&] { check_installation(server.installation, plan.from); });
+    obstacles.check([&] { check_running_server(server, is_primary, obstacles); });
+    obstacles.check([&] { check_origin_limit(server, plan); });
     if (plan.has_repository)
-        obstacles.attempt([&] { check_backup_program(server, plan, obstacles); });
-    obstacles.attempt([&] {
+        obstacles.check([&] { check_backup_program(server, plan, obstacles); });
+    obstacles.check([&] {
         reply.losses = find_losses(host, is_primary);
         note_ending_sessions(server, reply.notes);
         note_smaller_lock_table(server, plan, reply.notes);
@@ -367,7 +367,7 @@ UpgradeReply check_upgrade_host(const UpgradeHost &host, bool is_primary, Upgrad
         for (const std::string &suffix : kept_suffixes(server.directory, ".before_"))
             reply.notes.push_back("\"" + kept_directory(server.directory, suffix) +
                                   "\" has old data, which you must remove yourself after the upgrade");
-    obstacles.attempt([&] { check_new_version(host, is_primary, reply, obstacles); });
+    obstacles.check([&] { check_new_version(host, is_primary, reply, obstacles); });
     return reply;
 }
 

@@ -210,9 +210,8 @@ struct UpgradeRequest {
 // A reason to refuse the upgrade.
 struct UpgradeObstacle {
     std::string text, hint;
-    std::string members; // that have reported it; only the coordinating host knows them
 
-    [[nodiscard]] std::string message() const { return members.empty() ? text : members + ": " + text; }
+    bool operator==(const UpgradeObstacle &) const = default;
 
     static void keys(auto &self, auto &key) {
         key.required("text", self.text);

@@ -92,7 +92,7 @@ struct TrialRestore {
     const LocalServer &old;
     const NewCluster &trial;
     const std::set<std::string> &missing_libraries;
-    UpgradeObstacles &obstacles;
+    Refusals &obstacles;
     std::string file = trial.directory() + "/schema";
 
     void dump(const char *program, const std::string &database, std::vector<std::string> command) const;
@@ -203,13 +203,13 @@ ObjectAddresses TrialRestore::restore_rest(const std::string &database, os::Ran 
 } // namespace
 
 RestoredSchema restore_trial_schema(const LocalServer &old, const NewCluster &trial,
-                                    const std::set<std::string> &missing_libraries, UpgradeObstacles &obstacles) {
+                                    const std::set<std::string> &missing_libraries, Refusals &obstacles) {
     const TrialRestore restore = {old, trial, missing_libraries, obstacles};
     const std::size_t earlier = obstacles.all().size();
     RestoredSchema restored;
     restore.restore_roles();
     for (const std::string &database : database_names(old))
-        obstacles.attempt([&] { restored.databases.emplace(database, restore.restore_database(database)); });
+        obstacles.check([&] { restored.databases.emplace(database, restore.restore_database(database)); });
     Session target(trial.conninfo("postgres"));
     try {
         import_role_defaults(target, export_role_defaults(old));

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "new_cluster.hpp"
-#include "obstacles.hpp"
+#include "cli/command/refusals.hpp"
 
 #include <set>
 
@@ -23,6 +23,6 @@ struct RestoredSchema {
 
 // The caller has reported `missing_libraries`, so their functions are no further obstacles.
 RestoredSchema restore_trial_schema(const LocalServer &old, const NewCluster &trial,
-                                    const std::set<std::string> &missing_libraries, UpgradeObstacles &obstacles);
+                                    const std::set<std::string> &missing_libraries, Refusals &obstacles);
 
 } // namespace pg_ha::cli

@@ -181,11 +181,12 @@ UpgradeReply take_upgrade_step(const LocalServer &server, const UpgradeRequest &
     UpgradeHost host(server);
     if (request.kind == check) {
         begin_on_member(host, request);
-        UpgradeObstacles obstacles;
+        Refusals obstacles;
         UpgradeReply reply = check_upgrade_host(host, request.member == request.plan.primary, obstacles);
         if (!request.reads_obstacles)
-            obstacles.refuse_if_any();
-        reply.obstacles = obstacles.all();
+            obstacles.raise();
+        for (const Failure &obstacle : obstacles.all())
+            reply.obstacles.push_back({obstacle.what(), obstacle.hint()});
         return reply;
     }
     if (request.kind == prepare) {
