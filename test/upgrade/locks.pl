@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# An upgrade of more tables than the lock table holds.
+# An upgrade of more tables than the lock table holds, under the limits that a site has set for its applications.
 use strict;
 use warnings;
 use FindBin;
@@ -16,6 +16,7 @@ $cluster->psql('london', 'postgres', join '', map {"CREATE TABLE t$_ ();\n"} 1 .
 my (undef, undef, $error) = $cluster->hactl('london', $cluster->upgrade_arguments('--dry-run'));
 note($error);
 like($error, qr/could not dump.*out of shared memory/s, "the refusal has PostgreSQL's cause");
+unlike($error, qr/try again/, 'no advice to wait');
 my ($limit) = $error =~ /config set max_locks_per_transaction=(\d+)/;
 cmp_ok(($limit // 0) * $connections, '>', $tables, 'and a limit that suffices');
 
@@ -24,6 +25,8 @@ $cluster->sql('london', 'ALTER SYSTEM SET max_worker_processes = 250');
 $cluster->stop('london');
 $cluster->start('london');
 $cluster->wait_primary('london');
-$cluster->must_upgrade('london', 'the servers of the upgrade get the locks that they need');
+$cluster->sql('london', "ALTER DATABASE template1 SET $_")
+    for 'statement_timeout = 1', 'work_mem = 64', 'temp_file_limit = 0';
+$cluster->must_upgrade('london', 'the servers of the upgrade get the locks, the time and the files that they need');
 is($cluster->sql($cluster->runs('new'), 'SHOW max_locks_per_transaction'), 10, 'and the setting stays');
 done_testing();

@@ -52,7 +52,7 @@ std::string with_named_reports(const std::string &output, const std::string &dir
         if (const std::string name = entry.path().filename();
             entry.is_regular_file() && output.find(name) != std::string::npos) {
             const std::string report = os::read_whole_file(entry.path());
-            text.append("\n" + name + ":\n").append(name.ends_with(".txt") ? report : os::last_lines(report));
+            text.append("\n" + name + ":\n").append(name.ends_with(".txt") ? report : cause_in(report));
         }
     return text;
 }

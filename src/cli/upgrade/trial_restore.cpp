@@ -19,11 +19,10 @@ constexpr int failed_objects_max = 100;
 constexpr const char *unrestorable_hint =
     "Install the latest minor release of the new version. If it is installed, change or drop that object.";
 
-// pg_dump locks all tables at once. This is the limit that leaves half of the lock table to the clients, if it is
-// above the present one.
+// pg_dump locks all tables at once. This limit adds them to the lock table that the clients have now.
 constexpr const char *lock_limit_for_dump = R"(
-    SELECT needed FROM (SELECT 2 * count(*) / current_setting('max_connections')::int + 1 AS needed FROM pg_class
-        WHERE relkind IN ('r', 'p')) n WHERE needed > current_setting('max_locks_per_transaction')::int)";
+    SELECT current_setting('max_locks_per_transaction')::int + count(*) / current_setting('max_connections')::int + 1
+    FROM pg_class WHERE relkind IN ('r', 'p'))";
 
 std::vector<std::string> lines_in(const std::string &text) {
     std::vector<std::string> lines;
@@ -113,11 +112,13 @@ void TrialRestore::dump(const char *program, const std::string &database, std::v
     const os::Ran ran = os::run(command, os::Echo::off);
     if (ran.status == 0)
         return;
-    std::string hint = "If a table was locked, try again. After a conflict with recovery, set hot_standby_feedback.";
-    if (const std::string limit = upgrade_session(old, database).value(lock_limit_for_dump); !limit.empty())
-        hint = "The dump needs a lock for each table: run \"pg_hactl config set max_locks_per_transaction=" + limit +
-               R"(" and "pg_hactl restart --rolling". )" + hint;
-    throw Failure("could not dump the schema of database \"" + database + "\":\n" + os::last_lines(ran.output), hint);
+    std::string hint = "Remove that cause, and try again. A statement timeout means that a table stayed locked, and "
+                       "hot_standby_feedback prevents a conflict with recovery.";
+    // pg_dump prints no SQLSTATE, but the server's hint has the setting's name in every language.
+    if (ran.output.find("max_locks_per_transaction") != std::string::npos)
+        hint = "The dump needs a lock for each table: run \"pg_hactl config set max_locks_per_transaction=" +
+               upgrade_session(old, database).value(lock_limit_for_dump) + R"(" and "pg_hactl restart --rolling".)";
+    throw Failure("could not dump the schema of database \"" + database + "\":\n" + cause_in(ran.output), hint);
 }
 
 // psql puts the file and the line before each error. The statement is shown up to its first string, which may be a
@@ -181,7 +182,7 @@ ObjectAddresses TrialRestore::restore_rest(const std::string &database, os::Ran 
     for (int count = 0; ran.status != 0; count++) {
         const auto failed = take_failed_entry(entries, ran.output);
         if (!failed)
-            throw Failure(what + ":\n" + os::last_lines(ran.output), unrestorable_hint);
+            throw Failure(what + ":\n" + cause_in(ran.output), unrestorable_hint);
         if (count == failed_objects_max)
             throw Failure(what + ": further objects fail", "Fix the listed objects first.");
         if (!reported.contains(failed->first.address))

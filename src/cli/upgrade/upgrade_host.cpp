@@ -100,6 +100,18 @@ std::vector<std::string> database_names(const LocalServer &server) {
                         "SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY oid");
 }
 
+// The programs print the failed statement after the error, and it can have any length.
+std::string cause_in(const std::string &output) {
+    constexpr std::size_t cause_bytes_max = 600;
+    if (output.empty())
+        return "the program has ended without a message, so it may have been killed";
+    const std::size_t error = output.rfind(": error: ");
+    if (error == std::string::npos || output.size() < cause_bytes_max)
+        return os::last_lines(output);
+    const std::string rest = output.substr(output.rfind('\n', error) + 1);
+    return rest.substr(0, std::min(rest.rfind('\n', cause_bytes_max), cause_bytes_max));
+}
+
 std::string run_or_fail(const std::vector<std::string> &command, const std::string &what, const std::string &hint) {
     const os::Ran ran = os::run(command, os::Echo::off);
     if (ran.status != 0)

@@ -16,10 +16,12 @@ JournalFiles upgrade_files_of(const LocalServer &server);
 inline constexpr unsigned first_major_that_keeps_slots = 17;
 
 // These settings decide how the constants of a dump are written and read. As options of each connection, they
-// override the different values that the two servers, a role or a database may have.
+// override the different values that the two servers, a role or a database may have. They also lift the limits that a
+// site has set for its applications, and that a large schema would exceed.
 inline constexpr const char *dump_options =
     "-c lc_monetary=C -c array_nulls=on -c transform_null_equals=off -c DateStyle=ISO -c IntervalStyle=postgres"
-    " -c TimeZone=UTC -c default_transaction_read_only=off";
+    " -c TimeZone=UTC -c default_transaction_read_only=off"
+    " -c statement_timeout=0 -c idle_session_timeout=0 -c temp_file_limit=-1";
 
 class UpgradeHost {
 public:
@@ -68,6 +70,9 @@ std::string server_message(const Session &session, const std::exception &error);
 
 // Those that accept connections.
 std::vector<std::string> database_names(const LocalServer &server);
+
+// For a message, the last error of PostgreSQL's programs with the lines that follow it, or else the output's end.
+std::string cause_in(const std::string &output);
 
 // Returns the output, or throws Failure with `what` and the output's end.
 std::string run_or_fail(const std::vector<std::string> &command, const std::string &what, const std::string &hint = "");
