@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # A cluster of three goes to another major version by logical replication, as docs/major-upgrade.md says: people write until
-# the last step, and nothing is lost.  Started by scripts/soak major-upgrade, which has pg_ha built for both versions.
+# the last step, and nothing is lost, also on the way back.  Started by scripts/soak major-upgrade, which has pg_ha built for both versions.
 use strict;
 use warnings;
 use FindBin;
@@ -26,7 +26,7 @@ $cluster->sql('london', 'CREATE DATABASE app');
 my %port = map { $_ => $cluster->node($_)->{port} } qw(london berlin);
 my @section = ('docs/major-upgrade.md', 'With logical replication');
 my @commands = PgHaManual::commands_of(@section);
-my ($publish, $unsubscribe) = PgHaManual::code_of(@section, qr/^(?:CREATE|DROP) /);
+my ($publish, $unsubscribe, undef, $unpublish) = PgHaManual::code_of(@section, qr/^(?:CREATE|DROP) /);
 
 # Runs a command of the shell, or a statement in the database "app", on that server's host.
 sub on {
@@ -34,6 +34,7 @@ sub on {
     local @ENV{qw(PATH PGHOST PGPORT PGUSER)} = ("$cluster->{bindir}:$ENV{PATH}", '127.0.0.1', $port{$name}, 'postgres');
     $command = { language => 'sql', text => $command } if !ref $command;
     my $text = $command->{text} =~ s/-h db1/-p $port{london}/r =~ s/host=db1/host=127.0.0.1 port=$port{london}/r;
+    $text = $text =~ s/-h new1/-p $port{berlin}/r =~ s/host=new1/host=127.0.0.1 port=$port{berlin}/r;
     return $cluster->must_run($command->{language} eq 'sh' ? qw(bash -o pipefail -c) : qw(psql -XAtq app -c), $text)
         =~ s/\n\z//r;
 }
@@ -73,9 +74,28 @@ $ledger->stop;
 my $begin = time;
 $cluster->until_true(60, 'the new version has everything', sub { on('london', $is_confirmed) eq 't' });
 on('berlin', $_) for $unsubscribe, $copy_sequences;
+on('london', shift @commands) for 1 .. 2;
 is(on('berlin', "INSERT INTO orders (what) VALUES ('the first') RETURNING id"), 30001, 'sequences go on where they were');
 diag(sprintf 'nobody could write for %.1f s', time - $begin);
 $ledger->verify('berlin');
 is(on('berlin', 'SELECT count(*) FROM orders'), 30001, 'the new version has each row');
 is(scalar @commands, 0, 'the procedure has no further command');
+
+# ---- the way back -----------------------------------------------------------------------------------------------------------
+
+on('berlin', $_) for "UPDATE orders SET what = 'changed' WHERE id % 7 = 0", 'DELETE FROM orders WHERE id % 11 = 0';
+$ledger->start('berlin');
+$ledger->wait(200, 'on the new version while the old one follows');
+$ledger->stop;
+my ($has_returned, @return) = PgHaManual::commands_of($section[0], 'Going back with logical replication');
+$cluster->until_true(60, 'the old version has everything', sub { on('berlin', $has_returned) eq 't' });
+on('london', $_) for @return;
+$ledger->verify('london');
+my $digest = "SELECT md5(string_agg(orders::text, '' ORDER BY id)) FROM orders";
+is(on('london', $digest), on('berlin', $digest), 'the old version has the inserts, updates and deletes of the new one');
+is(on('london', "INSERT INTO orders (what) VALUES ('back') RETURNING id"), 30002, 'and its sequence values');
+is($cluster->sql('london', 'SELECT paused FROM ha_cluster'), 'f', 'its failover is enabled');
+on('berlin', $unpublish);
+is(on($_, "SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical' UNION SELECT pubname FROM pg_publication"), '',
+    "$_ keeps no slot or publication") for qw(london berlin);
 done_testing();
