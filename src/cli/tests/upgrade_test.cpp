@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Which paths a major upgrade renames, and which members it may leave out.
+// Which paths a major upgrade renames, which members it may leave out, and which downtime it expects.
 #include "cli/upgrade/cluster_check.hpp"
 #include "cli/upgrade/debian_move.hpp"
+#include "cli/upgrade/downtime.hpp"
 
 #include <gtest/gtest.h>
 
@@ -19,6 +20,13 @@ TEST(Upgrade, RenamesOnlyThePathsThatMove) {
     for (const char *text : {"/var/lib/postgresql/15/main2", "/var/lib/postgresql/15/main.archive/%f", "/srv/15/main",
                              "/etc/default/pg_ha_router@15-main"})
         EXPECT_EQ(with_paths_of(text, from, to), text);
+}
+
+TEST(Upgrade, JobsShortenTheDowntimeDownToTheLargestDatabase) {
+    const TrialTimes times = {.dumps = {1, 1, 1, 1}, .restores = {2, 10, 2, 2}};
+    EXPECT_EQ(times.expected_downtime(1), 4 + 16);
+    EXPECT_EQ(times.expected_downtime(2), 2 + 10);
+    EXPECT_EQ(times.expected_downtime(8), 1 + 10);
 }
 
 TEST(Upgrade, LeavesOutNoMajority) {

@@ -35,9 +35,6 @@ constexpr std::chrono::milliseconds notice_lead{1200};
 // Routers hold their clients this long beyond the expected downtime, which leaves time for a rollback.
 constexpr long hold_margin_seconds = 600;
 
-// What the rehearsal leaves out: the stops and starts, and the freezing of the new catalogs.
-constexpr double fixed_downtime_seconds = 2;
-
 class ClusterUpgrade : public Procedure {
 public:
     ClusterUpgrade(LocalServer server, const UpgradeOptions &options)
@@ -60,7 +57,7 @@ private:
 
     [[nodiscard]] UpgradeHost host() const { return UpgradeHost(server_); }
     [[nodiscard]] bool is_past_admission() const { return journal_.stage >= UpgradeStage::admitting; }
-    [[nodiscard]] long expected_seconds() const { return std::lround(rehearsal_seconds_ + fixed_downtime_seconds); }
+    [[nodiscard]] long expected_seconds() const { return std::lround(std::ceil(rehearsal_seconds_)); }
     std::vector<Step> steps();
     void take_up_earlier_run();
     void roll_back();
@@ -86,7 +83,7 @@ private:
     UpgradePlan plan_;
     std::unique_ptr<UpgradeHosts> hosts_;
     std::unique_ptr<NewCluster> new_cluster_;
-    std::map<std::string, PlannerStatistics> statistics_; // by database
+    std::vector<PlannerStatistics> statistics_;
     std::string role_defaults_;
     Refusals obstacles_;
     std::mutex losses_mutex_;
@@ -295,13 +292,7 @@ void ClusterUpgrade::prepare_members() {
     if (plan_.to >= first_major_that_keeps_statistics)
         return;
     for (const std::string &database : database_names(server_))
-        try {
-            Session session = upgrade_session(server_, database);
-            if (PlannerStatistics statistics = export_statistics(session); !statistics.relations.empty())
-                statistics_[database] = std::move(statistics);
-        } catch (const Failure &failure) {
-            warn("database \"" + database + "\" has no statistics until it is analyzed: " + failure.what());
-        }
+        statistics_.push_back(export_statistics(server_, database));
 }
 
 // All that can be written or replayed beforehand is no part of the downtime.
@@ -390,13 +381,11 @@ void ClusterUpgrade::await_standbys() {
     };
     const char *hint = "The servers' logs have the reason.";
     wait_for_none(obstacle, {standby_timeout, hint});
-    for (const auto &[database, statistics] : statistics_)
-        try {
-            Session target = upgrade_session(server, database);
-            import_statistics(target, statistics);
-        } catch (const Failure &failure) {
-            warn("database \"" + database + "\" has no statistics until it is analyzed: " + failure.what());
-        }
+    import_statistics(server, statistics_);
+    for (const PlannerStatistics &statistics : statistics_)
+        if (!statistics.error.empty())
+            warn("database \"" + statistics.database +
+                 "\" has no statistics until it is analyzed: " + statistics.error);
     Session writer = upgrade_session(server);
     writer.set_answer_timeout(standby_timeout);
     writer.ask("SET synchronous_commit = remote_apply");

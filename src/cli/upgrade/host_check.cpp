@@ -18,6 +18,7 @@
 #include "os/files.hpp"
 #include "os/room.hpp"
 #include "schema_comparison.hpp"
+#include "statistics.hpp"
 
 #include <filesystem>
 
@@ -273,8 +274,8 @@ void note_ending_sessions(const LocalServer &server, std::vector<std::string> &n
 }
 
 // The standbys will get the primary's new catalogs, so only those are compared.
-void rehearse(const UpgradeHost &host, const std::string &directory, const DatabaseNeeds &needs, bool is_primary,
-              UpgradeReply &reply, Refusals &obstacles) {
+TrialTimes rehearse(const UpgradeHost &host, const std::string &directory, const DatabaseNeeds &needs, bool is_primary,
+                    UpgradeReply &reply, Refusals &obstacles) {
     const LocalServer server = host.old_server();
     const NewCluster trial(host, directory);
     std::filesystem::create_hard_link(server.directory + "/base/" + os::entries(server.directory + "/base").at(0) +
@@ -287,19 +288,25 @@ void rehearse(const UpgradeHost &host, const std::string &directory, const Datab
     if (is_primary)
         comparison.emplace(server, trial);
     trial.stop();
-    obstacles.check([&] { trial.start("-c hba_file=" + shell_word(server.setting("hba_file").value_or(""))); });
-    trial.stop();
-    const auto start = std::chrono::steady_clock::now();
+    TrialTimes times;
+    const std::string hba_option = "-c hba_file=" + shell_word(server.setting("hba_file").value_or(""));
+    times.restart = seconds_of([&] {
+        obstacles.check([&] { trial.start(hba_option); });
+        trial.stop();
+    });
     if (is_primary)
-        obstacles.check([&] { trial.check(); });
+        obstacles.check([&] { times.check = seconds_of([&] { trial.check(); }); });
     trial.start();
-    const RestoredSchema restored = restore_trial_schema(server, trial, missing_libraries, obstacles);
-    if (comparison) {
-        reply.rehearsal_seconds = std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count();
+    const RestoredSchema restored = restore_trial_schema(server, trial, missing_libraries, obstacles, times);
+    if (comparison)
         reply.schema_changes = comparison->differences(restored);
-    }
     for (const auto &[database, omitted] : restored.databases)
         check_collations(server, trial, database, obstacles);
+    // Their import takes about as long as their export.
+    if (is_primary)
+        for (const std::string &database : database_names(server))
+            times.statistics.push_back(seconds_of([&] { export_statistics(server, database); }));
+    return times;
 }
 
 void check_new_version(const UpgradeHost &host, bool is_primary, UpgradeReply &reply, Refusals &obstacles) {
@@ -326,7 +333,11 @@ void check_new_version(const UpgradeHost &host, bool is_primary, UpgradeReply &r
         os::sync_directory(os::existing_part_of(scratch.directory()));
     };
     try {
-        rehearse(host, directory, needs, is_primary, reply, obstacles);
+        TrialTimes times = rehearse(host, directory, needs, is_primary, reply, obstacles);
+        stop_in_directory(installation, directory, "immediate");
+        times.removal = seconds_of([&] { os::remove_tree(directory + "/base"); });
+        if (is_primary)
+            reply.rehearsal_seconds = times.expected_downtime(upgrade_jobs());
         clear();
     } catch (const std::exception &) {
         clear();

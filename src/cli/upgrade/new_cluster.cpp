@@ -3,6 +3,7 @@
 
 #include "cli/member/server_settings.hpp"
 #include "client/failure.hpp"
+#include "downtime.hpp"
 #include "member/control_data.hpp"
 #include "member/wal_files.hpp"
 #include "os/files.hpp"
@@ -10,7 +11,6 @@
 
 #include <algorithm>
 #include <filesystem>
-#include <thread>
 
 namespace pg_ha::cli {
 
@@ -19,7 +19,6 @@ namespace {
 constexpr const char *private_port = "50432";
 constexpr unsigned first_major_with_default_checksums = 18;
 constexpr unsigned first_major_with_worker_slots = 18;
-constexpr unsigned pg_upgrade_jobs_max = 8;
 
 // What the schema needs, and what the control file records for the standbys.
 constexpr const char *inherited_settings =
@@ -41,7 +40,7 @@ std::uint64_t slots_for_locks(const LocalServer &server) {
         sum += slots;
         largest = std::max(largest, slots);
     }
-    return std::min({sum, largest * pg_upgrade_jobs_max, slots_max});
+    return std::min({sum, largest * upgrade_jobs(), slots_max});
 }
 
 // pg_upgrade names the file with the details, which is about to be removed. A .txt file lists objects.
@@ -132,10 +131,7 @@ void NewCluster::run_pg_upgrade(const std::vector<std::string> &options) const {
 
 void NewCluster::check() const { run_pg_upgrade({"--check", "--old-port=" + old_.conninfo().get("port")}); }
 
-void NewCluster::upgrade() const {
-    run_pg_upgrade(
-        {"--jobs=" + std::to_string(std::clamp(std::thread::hardware_concurrency(), 1U, pg_upgrade_jobs_max))});
-}
+void NewCluster::upgrade() const { run_pg_upgrade({"--jobs=" + std::to_string(upgrade_jobs())}); }
 
 void NewCluster::start(const std::string &options) const {
     const std::string log = directory_ + "/server.log";

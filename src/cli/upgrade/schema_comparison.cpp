@@ -7,6 +7,7 @@
 #include "os/descriptor.hpp"
 
 #include <algorithm>
+#include <future>
 #include <iomanip>
 #include <numeric>
 #include <set>
@@ -352,8 +353,9 @@ void SchemaComparison::compare(const std::string &database, const RestoredSchema
         const auto line = [&](const std::string &name, const ObjectRows &before, const ObjectRows &after) {
             return name + place + describe_change(queries.catalog, queries.columns, before, after);
         };
+        auto old_objects = std::async(std::launch::async, [&] { return read_objects(old_session, queries.of_old); });
         auto new_objects = read_objects(new_session, queries.of_new);
-        for (const auto &[name, object] : read_objects(old_session, queries.of_old)) {
+        for (const auto &[name, object] : old_objects.get()) {
             const ObjectRows rows = std::move(new_objects[name].rows);
             new_objects.erase(name);
             if (omitted.contains(object.address) || (rows.empty() && queries.only_common_objects))

@@ -5,9 +5,11 @@
 #include "statistics.hpp"
 
 #include "client/failure.hpp"
-#include "upgrade_host.hpp"
+#include "downtime.hpp"
 
 #include <algorithm>
+#include <atomic>
+#include <future>
 
 namespace pg_ha::cli {
 
@@ -43,26 +45,11 @@ std::vector<std::string> in_batches(Session &session, const std::string &query) 
                                      query + ") q) r GROUP BY batch");
 }
 
-} // namespace
-
-// The input function of another type might read a table. Only the binary form of an anyarray shows its element type.
-PlannerStatistics export_statistics(Session &session) {
-    const std::string columns =
-        "SELECT starelid, staattnum, atttypid, stainherit, stanullfrac, stawidth, stadistinct" +
-        for_slots("CASE WHEN is_plain OR stavalues# IS NULL THEN stakind# ELSE 0 END AS kind#,"
-                  " staop#::regoperator AS op#, stacoll#::regcollation AS coll#, stanumbers#::text AS numbers#,"
-                  " CASE WHEN is_plain THEN stavalues#::text END AS values#, CASE WHEN is_plain THEN"
-                  " ('x' || encode(substr(anyarray_send(stavalues#), 9, 4), 'hex'))::bit(32)::bigint END AS type#") +
-        " FROM pg_statistic JOIN pg_attribute ON (attrelid, attnum) = (starelid, staattnum)"
-        " JOIN (SELECT oid, typtype = 'e' OR oid < 10000 AND typname !~ 'aclitem|gtsvector' AS is_plain FROM pg_type) t"
-        " ON t.oid = atttypid WHERE starelid >= 16384";
-    return {in_batches(session, "SELECT oid, relpages, reltuples, relallvisible FROM pg_class"
-                                " WHERE oid >= 16384 AND reltuples >= 0 AND relkind IN ('r', 'm', 'i', 'p', 'f')"),
-            in_batches(session, columns)};
-}
-
 // The join skips a column that was dropped or changed after the export.
-void import_statistics(Session &session, const PlannerStatistics &statistics) {
+void import_database_statistics(const LocalServer &server, PlannerStatistics &statistics) try {
+    if (statistics.relations.empty())
+        return;
+    Session session = upgrade_session(server, statistics.database);
     session.ask("SET synchronous_commit = off");
     for (const std::string &batch : statistics.relations)
         session.ask(
@@ -80,6 +67,42 @@ void import_statistics(Session &session, const PlannerStatistics &statistics) {
         ") JOIN pg_attribute a ON (attrelid, attnum, a.atttypid) = (starelid, staattnum, r.atttypid)";
     for (const std::string &batch : statistics.columns)
         session.ask(insert, {batch});
+} catch (const Failure &failure) {
+    statistics.error = failure.what();
+}
+
+} // namespace
+
+// The input function of another type might read a table. Only the binary form of an anyarray shows its element type.
+PlannerStatistics export_statistics(const LocalServer &server, const std::string &database) try {
+    Session session = upgrade_session(server, database);
+    const std::string columns =
+        "SELECT starelid, staattnum, atttypid, stainherit, stanullfrac, stawidth, stadistinct" +
+        for_slots("CASE WHEN is_plain OR stavalues# IS NULL THEN stakind# ELSE 0 END AS kind#,"
+                  " staop#::regoperator AS op#, stacoll#::regcollation AS coll#, stanumbers#::text AS numbers#,"
+                  " CASE WHEN is_plain THEN stavalues#::text END AS values#, CASE WHEN is_plain THEN"
+                  " ('x' || encode(substr(anyarray_send(stavalues#), 9, 4), 'hex'))::bit(32)::bigint END AS type#") +
+        " FROM pg_statistic JOIN pg_attribute ON (attrelid, attnum) = (starelid, staattnum)"
+        " JOIN (SELECT oid, typtype = 'e' OR oid < 10000 AND typname !~ 'aclitem|gtsvector' AS is_plain FROM pg_type) t"
+        " ON t.oid = atttypid WHERE starelid >= 16384";
+    return {database,
+            in_batches(session, "SELECT oid, relpages, reltuples, relallvisible FROM pg_class"
+                                " WHERE oid >= 16384 AND reltuples >= 0 AND relkind IN ('r', 'm', 'i', 'p', 'f')"),
+            in_batches(session, columns)};
+} catch (const Failure &failure) {
+    return {.database = database, .error = failure.what()};
+}
+
+void import_statistics(const LocalServer &server, std::vector<PlannerStatistics> &databases) {
+    std::atomic<std::size_t> next = 0;
+    std::vector<std::future<void>> jobs(upgrade_jobs());
+    for (std::future<void> &job : jobs)
+        job = std::async(std::launch::async, [&] {
+            for (std::size_t index = next++; index < databases.size(); index = next++)
+                import_database_statistics(server, databases[index]);
+        });
+    for (std::future<void> &job : jobs)
+        job.get();
 }
 
 // ANALYZE of a whole database ends at the first error.

@@ -4,7 +4,7 @@
 // table, so its time does not depend on the data, and the shared files stay unchanged. ANALYZE follows later.
 #pragma once
 
-#include "client/session.hpp"
+#include "upgrade_host.hpp"
 
 namespace pg_ha::cli {
 
@@ -12,12 +12,16 @@ inline constexpr unsigned first_major_that_keeps_statistics = 18;
 
 // Of one database, as JSON arrays.
 struct PlannerStatistics {
-    std::vector<std::string> relations, columns;
+    std::string database;
+    std::vector<std::string> relations{}, columns{};
+    std::string error{}; // of the export or the import, which the upgrade survives
 };
 
-// Both throw Failure. Sample values are carried only for built-in types and enums.
-PlannerStatistics export_statistics(Session &session);
-void import_statistics(Session &session, const PlannerStatistics &statistics);
+// Sample values are carried only for built-in types and enums.
+PlannerStatistics export_statistics(const LocalServer &server, const std::string &database);
+
+// This is part of the downtime, so it works on several databases at once.
+void import_statistics(const LocalServer &server, std::vector<PlannerStatistics> &databases);
 
 // Runs ANALYZE, and returns a task for the operator for each table on which it fails.
 std::vector<std::string> analyze_database(Session &session);

@@ -159,7 +159,6 @@ ObjectAddresses TrialRestore::functions_without_library(const std::string &datab
 }
 
 ObjectAddresses TrialRestore::restore_database(const std::string &database) const {
-    dump("pg_dump", database, {"--schema-only", "--format=custom"});
     std::vector<std::string> options = {"--create"};
     if (database == "postgres" || database == "template1")
         options.emplace_back("--clean");
@@ -204,13 +203,20 @@ ObjectAddresses TrialRestore::restore_rest(const std::string &database, os::Ran 
 } // namespace
 
 RestoredSchema restore_trial_schema(const LocalServer &old, const NewCluster &trial,
-                                    const std::set<std::string> &missing_libraries, Refusals &obstacles) {
+                                    const std::set<std::string> &missing_libraries, Refusals &obstacles,
+                                    TrialTimes &times) {
     const TrialRestore restore = {old, trial, missing_libraries, obstacles};
     const std::size_t earlier = obstacles.all().size();
     RestoredSchema restored;
-    restore.restore_roles();
+    times.roles = seconds_of([&] { restore.restore_roles(); });
     for (const std::string &database : database_names(old))
-        obstacles.check([&] { restored.databases.emplace(database, restore.restore_database(database)); });
+        obstacles.check([&] {
+            times.dumps.push_back(seconds_of([&] {
+                restore.dump("pg_dump", database, {"--schema-only", "--format=custom"});
+            }));
+            times.restores.push_back(
+                seconds_of([&] { restored.databases.emplace(database, restore.restore_database(database)); }));
+        });
     Session target(trial.conninfo("postgres"));
     try {
         import_role_defaults(target, export_role_defaults(old));

@@ -4,6 +4,7 @@
 // leaves out must follow from a reported obstacle.
 #pragma once
 
+#include "downtime.hpp"
 #include "new_cluster.hpp"
 #include "cli/command/refusals.hpp"
 
@@ -23,6 +24,7 @@ struct RestoredSchema {
 
 // The caller has reported `missing_libraries`, so their functions are no further obstacles.
 RestoredSchema restore_trial_schema(const LocalServer &old, const NewCluster &trial,
-                                    const std::set<std::string> &missing_libraries, Refusals &obstacles);
+                                    const std::set<std::string> &missing_libraries, Refusals &obstacles,
+                                    TrialTimes &times);
 
 } // namespace pg_ha::cli
