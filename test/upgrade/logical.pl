@@ -84,13 +84,15 @@ is(scalar @commands, 0, 'the procedure has no further command');
 # ---- the way back -----------------------------------------------------------------------------------------------------------
 
 on('berlin', $_) for "UPDATE orders SET what = 'changed' WHERE id % 7 = 0", 'DELETE FROM orders WHERE id % 11 = 0';
-$ledger->start('berlin');
-$ledger->wait(200, 'on the new version while the old one follows');
-$ledger->stop;
+delete $cluster->{ledger};    # a ledger expects one primary for each timeline, and both clusters have the first
+my $later = $cluster->ledger(dbname => 'app');
+$later->start('berlin');
+$later->wait(200, 'on the new version while the old one follows');
+$later->stop;
 my ($has_returned, @return) = PgHaManual::commands_of($section[0], 'Going back with logical replication');
 $cluster->until_true(60, 'the old version has everything', sub { on('berlin', $has_returned) eq 't' });
 on('london', $_) for @return;
-$ledger->verify('london');
+$_->verify('london') for $ledger, $later;
 my $digest = "SELECT md5(string_agg(orders::text, '' ORDER BY id)) FROM orders";
 is(on('london', $digest), on('berlin', $digest), 'the old version has the inserts, updates and deletes of the new one');
 is(on('london', "INSERT INTO orders (what) VALUES ('back') RETURNING id"), 30002, 'and its sequence values');
