@@ -75,7 +75,7 @@ sub make_locale {
 # An upgrade restores the schema on each member, and once more in pg_upgrade.
 sub hactl {
     my ($self, $name, @arguments) = @_;
-    return PgHaCluster::run_command(1200, $self->hactl_command($name, @arguments));
+    return PgHaCluster::run_command(3600, $self->hactl_command($name, @arguments));
 }
 
 # The table "news" gets its rows from a server outside the cluster, and has no key that would hide a doubled row.

@@ -10,7 +10,7 @@ use Getopt::Long qw(GetOptions);
 use List::Util qw(max min);
 use PgHaRouter;
 use PgHaUpgrade;
-use PgHaWire;
+use PgHaWire qw(simple);
 use POSIX ();
 use Test::More;
 use Time::HiRes qw(sleep time);
@@ -21,8 +21,8 @@ STDOUT->autoflush(1);
 my ($old, $new) = map { PgHaUpgrade::bindir($_) } qw(old new);
 my $jobs = min(8, (PgHaCluster::run_command(60, 'nproc'))[1] + 0);
 
-# pg_dump locks all tables of a database.
-my $locks = max(64, int($options{tables} / 100));
+# Each job of pg_upgrade locks all tables of a database.
+my $locks = max(64, int($options{tables} * min(1, $jobs / $options{databases}) / 100));
 my $settings = "fsync = on\nshared_buffers = 128MB\nmax_connections = 200\nmax_locks_per_transaction = $locks\n";
 
 # As must_run, for a command whose time grows with the schema.
@@ -60,7 +60,7 @@ sub bare_seconds {
     my ($cluster) = @_;
     my ($dir, $port) = ($cluster->dir, $cluster->{more_ports}[0]);
     my @psql = ("$old/psql", '-X', '-h', $dir, '-p', $port, '-c');
-    my @start = ('-l', "$dir/bare.log", '-o', "-p $port -k $dir -h ''", 'start');
+    my @start = ('-l', "$dir/bare.log", '-o', "-p $port -k $dir -h '' -c recovery_init_sync_method=syncfs", 'start');
     $cluster->must_run("$old/pg_basebackup", '-D', "$dir/bare", '-h', $dir, '-p', $cluster->node('london')->{port},
         qw(-c fast -N -T), $cluster->space('london') . "=$dir/bare_space");
     PgHaCluster::write_file("$dir/bare/$_", $settings) for qw(postgresql.conf postgresql.auto.conf);
@@ -96,9 +96,10 @@ sub cluster_seconds {
     my $router = PgHaRouter->new($cluster);
     $cluster->start_program('commits', sub {
         my $session = PgHaWire->new($router->port);
-        for (my $id = 1; $session->query("INSERT INTO ledger VALUES ($id)") =~ /^INSERT/; $id++) {
+        for (my $id = 1; $session->put(simple("INSERT INTO ledger VALUES ($id)"))->has_input(3600); $id++) {
+            last if $session->answer !~ /^INSERT/;
             print time, "\n";
-            sleep 0.01;
+            sleep 0.05;
         }
         POSIX::_exit(1);
     });
@@ -113,7 +114,7 @@ sub cluster_seconds {
 print "$options{tables} tables in $options{databases} databases, $jobs jobs\n";
 print "data     bare s  pg_ha s  ratio  expected s  stop, convert, start, confirm\n";
 for my $round (1 .. $options{rounds}) {
-    my $cluster = PgHaUpgrade->new(more_ports => 1, segment_mb => 16, settings => $settings);
+    my $cluster = PgHaUpgrade->new(limit => 7200, more_ports => 1, segment_mb => 16, settings => $settings);
     $cluster->start_all(\&fill);
     my $size = $cluster->sql('london', 'SELECT pg_size_pretty(sum(pg_database_size(oid))) FROM pg_database');
     my @dry_run = $round == $options{rounds} && !$options{'no-dry-run'} ? dry_run($cluster) : ();
