@@ -33,9 +33,9 @@ double seconds_of(const std::function<void()> &work) {
 double TrialTimes::expected_downtime(unsigned jobs) const {
     // Beyond its check, pg_upgrade starts the old server once and the new one twice. The member restarts too.
     constexpr int restarts = 4;
-    // pg_upgrade removes each file and links it, and then the standbys link theirs.
+    // pg_upgrade links the files, the primary packs them, and the standbys unpack and link theirs.
     constexpr int passes_over_files = 3;
-    return restarts * restart + check + roles + passes_over_files * removal + seconds_with_jobs(dumps, jobs) +
+    return initdb + restarts * restart + check + roles + passes_over_files * packing + seconds_with_jobs(dumps, jobs) +
            seconds_with_jobs(restores, jobs) + seconds_with_jobs(statistics, jobs);
 }
 

@@ -15,10 +15,11 @@ double seconds_of(const std::function<void()> &work);
 
 // In seconds.
 struct TrialTimes {
+    double initdb = 0;  // it stands for the analysis and the freezing of the new catalogs
     double restart = 0; // a start and a stop of the new server
     double check = 0;   // pg_upgrade --check
     double roles = 0;   // their dump and restore
-    double removal = 0; // of the trial's files, of which each table and index has one
+    double packing = 0; // of the trial's catalogs, and its empty file for each table and index
 
     // For each database. The trial takes one at a time, so that it leaves locks and processors to the clients.
     std::vector<double> dumps{}, restores{}, statistics{};

@@ -17,6 +17,7 @@
 #include "new_cluster.hpp"
 #include "os/files.hpp"
 #include "os/room.hpp"
+#include "package.hpp"
 #include "schema_comparison.hpp"
 #include "statistics.hpp"
 
@@ -273,11 +274,25 @@ void note_ending_sessions(const LocalServer &server, std::vector<std::string> &n
         notes.push_back("sessions that no router can move will end (now: " + ending->text(0, "count") + ")");
 }
 
+// The export of the statistics stands for their import.
+void time_remaining_work(const LocalServer &server, const std::string &trial_directory, TrialTimes &times) {
+    for (const std::string &database : database_names(server))
+        times.statistics.push_back(seconds_of([&] { export_statistics(server, database); }));
+    times.packing = seconds_of([&] {
+        std::vector<std::string> paths;
+        for (const auto &entry : std::filesystem::recursive_directory_iterator(trial_directory + "/base"))
+            paths.push_back(entry.path().string().substr(trial_directory.size() + 1));
+        write_package(trial_directory, paths, trial_directory + "/package");
+    });
+}
+
 // The standbys will get the primary's new catalogs, so only those are compared.
-TrialTimes rehearse(const UpgradeHost &host, const std::string &directory, const DatabaseNeeds &needs, bool is_primary,
-                    UpgradeReply &reply, Refusals &obstacles) {
+void rehearse(const UpgradeHost &host, const std::string &directory, const DatabaseNeeds &needs, bool is_primary,
+              UpgradeReply &reply, Refusals &obstacles) {
     const LocalServer server = host.old_server();
+    const auto start = std::chrono::steady_clock::now();
     const NewCluster trial(host, directory);
+    TrialTimes times = {.initdb = std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count()};
     std::filesystem::create_hard_link(server.directory + "/base/" + os::entries(server.directory + "/base").at(0) +
                                           "/PG_VERSION",
                                       directory + "/link");
@@ -288,7 +303,6 @@ TrialTimes rehearse(const UpgradeHost &host, const std::string &directory, const
     if (is_primary)
         comparison.emplace(server, trial);
     trial.stop();
-    TrialTimes times;
     const std::string hba_option = "-c hba_file=" + shell_word(server.setting("hba_file").value_or(""));
     times.restart = seconds_of([&] {
         obstacles.check([&] { trial.start(hba_option); });
@@ -302,11 +316,11 @@ TrialTimes rehearse(const UpgradeHost &host, const std::string &directory, const
         reply.schema_changes = comparison->differences(restored);
     for (const auto &[database, omitted] : restored.databases)
         check_collations(server, trial, database, obstacles);
-    // Their import takes about as long as their export.
-    if (is_primary)
-        for (const std::string &database : database_names(server))
-            times.statistics.push_back(seconds_of([&] { export_statistics(server, database); }));
-    return times;
+    if (is_primary) {
+        trial.stop();
+        time_remaining_work(server, directory, times);
+        reply.rehearsal_seconds = times.expected_downtime(upgrade_jobs());
+    }
 }
 
 void check_new_version(const UpgradeHost &host, bool is_primary, UpgradeReply &reply, Refusals &obstacles) {
@@ -333,11 +347,7 @@ void check_new_version(const UpgradeHost &host, bool is_primary, UpgradeReply &r
         os::sync_directory(os::existing_part_of(scratch.directory()));
     };
     try {
-        TrialTimes times = rehearse(host, directory, needs, is_primary, reply, obstacles);
-        stop_in_directory(installation, directory, "immediate");
-        times.removal = seconds_of([&] { os::remove_tree(directory + "/base"); });
-        if (is_primary)
-            reply.rehearsal_seconds = times.expected_downtime(upgrade_jobs());
+        rehearse(host, directory, needs, is_primary, reply, obstacles);
         clear();
     } catch (const std::exception &) {
         clear();
