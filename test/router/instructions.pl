@@ -1,15 +1,16 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# Counts the instructions that a pooler and its one backend run for a request, with Valgrind. Unlike a time, the count
-# does not depend on the machine's load. It leaves out the kernel. Started by scripts/bench pool. Prints a Markdown
-# table, and leaves each profile for callgrind_annotate in the directory of its argument.
+# Counts the instructions and system calls of a pooler and its one backend for a request, with Valgrind. It leaves out
+# the kernel's instructions, and depends little on the machine's load. Started by scripts/bench pool. Prints Markdown
+# tables. The directory of its argument gets each profile for callgrind_annotate, and its system calls by name.
 use strict;
 use warnings;
+use feature qw(state);
 use FindBin;
 use lib "$FindBin::Bin/../../t/lib", "$FindBin::Bin/../bench", $FindBin::Bin;
 use Bench qw(header options pgbench);
 use Figures qw(row thousands);
-use List::Util qw(pairs);
+use List::Util qw(pairs sum0);
 use PgHaCluster;
 use PgHaPool;
 use PgHaWire qw(extended message parse run_prepared simple sync);
@@ -24,7 +25,8 @@ my $cluster = PgHaCluster->new(limit => 1800, nodes => ['london'], more_ports =>
     settings => "autovacuum = off\nfsync = off\npg_ha.lease_duration = '30s'\n");
 my $dir = $cluster->dir;
 local $ENV{TMPDIR} = $dir;
-my @valgrind = (qw(valgrind -q --tool=callgrind), "--callgrind-out-file=$dir/counts.%p");
+my @valgrind = (qw(valgrind -q --tool=callgrind --separate-threads=yes --trace-syscalls=yes),
+    "--log-file=$dir/calls.%p", "--callgrind-out-file=$dir/counts.%p");
 $cluster->start_first;
 pgbench($cluster, $cluster->node('london')->{port}, qw(-i -q -s 1));
 $cluster->sql('london', 'CREATE ROLE trusted LOGIN IN ROLE pg_read_all_data, pg_write_all_data');
@@ -60,18 +62,41 @@ my @loads = (
     'a login and a read' => sub { read_row(log_in($_[0]))->request(message('X')) },
 );
 
-# Returns the profiles of the pooler and the backend since the last call. vgdb cannot reach a forked process.
+sub total_of { return ($_[0] =~ /^totals: (\d+)/m)[0]; }
+
+# Returns what the busiest thread of a process has done since the last call. The router's other thread runs timers.
+sub take_profile {
+    my ($pid) = @_;
+    state %log_bytes;
+    my @files = glob "$dir/counts.$pid.*";
+    my ($busiest) = sort { total_of($b) <=> total_of($a) } map { PgHaCluster::read_file($_) } @files;
+    my ($thread) = $busiest =~ /^thread: (\d+)/m;
+    my %profile = (instructions => $busiest);
+    unlink @files;
+    my $log = substr PgHaCluster::read_file("$dir/calls.$pid"), $log_bytes{$pid} // 0;
+    $log_bytes{$pid} += length $log;
+    $profile{calls}{$_}++ for $log =~ /SYSCALL\[\d+,$thread\]\(\d+\) (?:sys_)?(\w+)/g;
+    delete @{ $profile{calls} }{qw(clock_gettime gettimeofday time)};    # system calls only under Valgrind
+    return \%profile;
+}
+
+# vgdb cannot reach a forked process.
 sub take_profiles {
     my ($path) = @_;
     $cluster->must_run('vgdb', "--pid=$path->{pid}", 'dump');
     my $backend = $path->{clients}[0]->value('SELECT pg_backend_pid()');
-    my %profiles = (pooler => $path->{pid}, backend => $backend);
-    for my $value (values %profiles) {
-        my ($file) = glob "$dir/counts.$value.*";
-        $value = PgHaCluster::read_file($file);
-        unlink $file;
-    }
-    return %profiles;
+    return (pooler => take_profile($path->{pid}), backend => take_profile($backend));
+}
+
+# Returns the profile's figures for one request.
+sub save_profile {
+    my ($name, $profile) = @_;
+    my ($file, $calls) = ("$profile_directory/" . $name =~ s/[ ,]+/-/gr, $profile->{calls});
+    PgHaCluster::write_file($file, $profile->{instructions});
+    PgHaCluster::write_file("$file.calls",
+        join '', map { sprintf "%.2f %s\n", $calls->{$_} / $requests, $_ } sort keys %$calls);
+    return { instructions => thousands(sprintf '%.0f', total_of($profile->{instructions}) / $requests),
+        'system calls' => sprintf '%.1f', sum0(values %$calls) / $requests };
 }
 
 sub count {
@@ -81,9 +106,7 @@ sub count {
         $load->($path, $path->{clients}[ $_ % 2 ]) for 1 .. $count;
         %profiles = take_profiles($path);
     }
-    PgHaCluster::write_file("$profile_directory/" . "$path->{name} $_ $name" =~ s/[ ,]+/-/gr, $profiles{$_})
-        for keys %profiles;
-    return map { thousands(sprintf '%.0f', ($profiles{$_} =~ /^totals: (\d+)/m)[0] / $requests) } qw(pooler backend);
+    return map { save_profile("$path->{name} $_ $name", $profiles{$_}) } qw(pooler backend);
 }
 
 sub start_router {
@@ -106,6 +129,8 @@ for my $start (\&start_router, \&start_pgbouncer) {
     delete $path->{clients};
     Proxies::stop($cluster, $path);
 }
-print header('instructions for', 'router', 'its backend', 'PgBouncer', 'its backend');
-print row($_->[0], @{ $counts{ $_->[0] } }) for pairs @loads;
+for my $unit ('instructions', 'system calls') {
+    print header("$unit for", map { ($_, 'its backend') } 'router', 'PgBouncer');
+    print row($_->[0], map { $_->{$unit} } @{ $counts{ $_->[0] } }) for pairs @loads;
+}
 done_testing();
