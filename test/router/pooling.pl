@@ -35,7 +35,7 @@ sub fill_tables {
 }
 
 sub start_cluster {
-    my $cluster = PgHaCluster->new(limit => 7200, more_ports => 2, segment_mb => 16, settings => <<'END');
+    my $cluster = PgHaCluster->new(limit => 7200, more_ports => 3, segment_mb => 16, settings => <<'END');
 shared_buffers = 256MB
 max_connections = 150
 max_wal_size = 8GB
@@ -67,13 +67,13 @@ sub router { my (@arguments) = @_; return router_of($cluster, @arguments); }
 
 sub earlier_router {
     local $ENV{PG_HA_BINDIR} = $ENV{PG_HA_EARLIER_BINDIR} // return;
-    return { %{ router_of($earlier_cluster, $pool_size) }, name => 'earlier release' };
+    return { %{ router_of($earlier_cluster, $pool_size) }, name => 'earlier release', base_of => 'router' };
 }
 
 sub pgbouncer {
-    my ($size, $index) = @_;
+    my ($size, $index, @settings) = @_;
     return Proxies::start_pooling_pgbouncer($cluster, $primary, $cluster->{more_ports}[ $index // 0 ],
-        "default_pool_size = $size\nmax_client_conn = " . ($option{idle} + 100));
+        join "\n", "default_pool_size = $size", 'max_client_conn = ' . ($option{idle} + 100), @settings);
 }
 
 sub medians { my ($format, @series) = @_; return map { thousands(sprintf $format, median(@$_)) } @series; }
@@ -100,7 +100,7 @@ sub command_of {
         $path->{port}, $user, $load->{clients}, $log, $load->{mode} // ());
 }
 
-# The first path is the base of the ratios.
+# The first path is the base of the ratios. A path with `base_of` is a further base for the path with that name.
 sub compare {
     my ($unit, $paths, @loads) = @_;
     my @paths = @$paths;
@@ -118,18 +118,21 @@ sub compare {
                     qw(tps all_us)),
                 medians('%.1f', $own->{pooler_us}, [ $own->{p99_ms} ]));
         }
-        print row('', '', 'router to earlier release', (map { ('', ratio($figures[2]{$_}, $figures[-1]{$_})) }
-            qw(tps all_us)), '', '') if $paths[-1]{name} eq 'earlier release';
+        my %figures_of = map { $paths[$_]{name} => $figures[$_] } 0 .. $#paths;
+        for my $path (grep { $_->{base_of} } @paths) {
+            my ($own, $base) = @figures_of{ @$path{qw(base_of name)} };
+            print row('', '', "$path->{base_of} to $path->{name}",
+                (map { ('', ratio($own->{$_}, $base->{$_})) } qw(tps all_us)), '', '');
+        }
         fill_tables($_) for ($load->{arguments} // '') =~ /-N/ ? ($cluster, $earlier_cluster // ()) : ();
     }
     return Proxies::stop($cluster, @paths);
 }
 
 sub throughput {
-    my ($clients) = @_;
+    my ($clients, @arguments) = @_;
     return compare('transactions', [ two_pgbouncers(), router($pool_size), earlier_router() ],
-        map { { name => "`$_`", arguments => $_, clients => $clients, user => 'trusted' } }
-            '-S', '-S -M extended', '-S -M prepared', '-N', '-N -M extended');
+        map { { name => "`$_`", arguments => $_, clients => $clients, user => 'trusted' } } @arguments);
 }
 
 sub drivers {
@@ -152,11 +155,21 @@ sub without_reuse {
         map { ({ %$_, clients => 8 }, { %$_, clients => 1000 }) } @loads);
 }
 
+# A router with a key must use TLS to the servers.
 sub connections {
+    my (@methods) = @_;
     my %user = (trust => 'trusted', SCRAM => 'app');
+    my $with_tls = { %{ pgbouncer($pool_size, 2, 'server_tls_sslmode = require') },
+        name => 'PgBouncer with TLS to the server', base_of => 'router with a key' };
     return compare('connections',
-        [ two_pgbouncers(), router($pool_size), router($pool_size, key_options($cluster)), earlier_router() ],
-        map { { name => "`-S -C`, $_", arguments => '-S -C', clients => 8, user => $user{$_} } } qw(trust SCRAM));
+        [ two_pgbouncers(), router($pool_size), router($pool_size, key_options($cluster)), $with_tls,
+            earlier_router() ],
+        map { { name => "`-S -C`, $_", arguments => '-S -C', clients => 8, user => $user{$_} } } @methods);
+}
+
+sub summary {
+    throughput($_, '-S', '-S -M extended', '-N') for 8, 500;
+    return connections('trust');
 }
 
 # Any change of a catalog makes a backend read the memberships again.
@@ -416,7 +429,9 @@ sub tenants {
     return;
 }
 
-my %part = (few => sub { throughput(8) }, many => sub { throughput(1000) }, connections => \&connections,
+my @workloads = ('-S', '-S -M extended', '-S -M prepared', '-N', '-N -M extended');
+my %part = (summary => \&summary, few => sub { throughput(8, @workloads) },
+    many => sub { throughput(1000, @workloads) }, connections => sub { connections(qw(trust SCRAM)) },
     drivers => \&drivers, unreused => \&without_reuse, memberships => \&memberships, trips => \&round_trips,
     scale => \&scale, statements => \&statements, orm => \&orm, tenants => \&tenants);
 print "\n", $cluster->must_run(qw(pgbouncer --version)) =~ /^(.*)/, ", $pool_size backends, $option{rounds} rounds\n";
