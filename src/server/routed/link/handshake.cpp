@@ -139,6 +139,9 @@ bool accept_router(std::string_view negotiation) {
     if (request.purpose == routing::Purpose::status)
         stream_status();
     routed.active = true;
+    // Otherwise each record takes two reads. A client's backend always tries to read before it waits for its socket.
+    if (MyProcPort->ssl_in_use && routed.reports())
+        SSL_set_read_ahead(MyProcPort->ssl, 1);
     routed.answer_key = hello.answer_key;
     routed.router_address = MyProcPort->remote_host;
     if (routed.proven) {

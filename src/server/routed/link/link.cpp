@@ -66,7 +66,7 @@ int peek_at_next_message() {
 // cancel when it reads the next request.
 bool router_is_silent_until(TimestampTz end) {
     bool has_input = pq_flush() != 0 || peek_at_next_message() != EOF ||
-                     (MyProcPort->ssl_in_use && SSL_pending(MyProcPort->ssl) > 0);
+                     (MyProcPort->ssl_in_use && SSL_has_pending(MyProcPort->ssl) == 1);
     for (long left_ms = 0; (left_ms = TimestampDifferenceMilliseconds(GetCurrentTimestamp(), end)) > 0;) {
         if (has_input)
             return false;
