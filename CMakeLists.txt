@@ -126,7 +126,7 @@ if(libidn_library)
   target_link_libraries(pg_ha_router PUBLIC pg_ha_routing pg_ha_net ${libidn_library} ${program_options_library})
   target_compile_options(pg_ha_router PRIVATE -Wno-subobject-linkage)
   set_target_properties(pg_ha_router PROPERTIES POSITION_INDEPENDENT_CODE OFF) # GCC inlines less in code for a library
-  target_compile_options(pg_ha_router PRIVATE -fPIE)
+  target_compile_options(pg_ha_router PRIVATE -fPIE -fno-plt)
   add_executable(router src/router/main.cpp)
   set_target_properties(router PROPERTIES OUTPUT_NAME pg_ha_router)
   target_link_libraries(router pg_ha_router)

@@ -667,7 +667,7 @@ struct Attach {
 
 template <class... Messages> bool is_message_of(std::string_view body) {
     const auto reads = [body](auto message) { return decode_message(body, message); };
-    return (reads(Messages{}) || ...);
+    return ((body.starts_with(Messages::kind) && reads(Messages{})) || ...);
 }
 
 // True if the body is a message that a server sends after Welcome, and that this release can read.

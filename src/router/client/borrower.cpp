@@ -157,7 +157,7 @@ bool Borrower::get_main() {
     if (group == nullptr) {
         // Each attempt costs the server a process, so they become rarer. Without any, only a new topology helps.
         if (!refused_.empty())
-            events_.start(pause_, std::chrono::milliseconds(25 << std::min(pauses_++, 4)));
+            events_.start(pause_, std::chrono::milliseconds(25 << std::min(pauses_++, 4)), [] {});
         refused_.clear();
         return false;
     }
@@ -299,7 +299,7 @@ void Borrower::end_search() {
 
 // From 50 ms to 26 s, for a server that refuses the login or the session's settings.
 void Borrower::back_off() {
-    events_.start(second_pause_, std::chrono::milliseconds(50 << std::min(second_failures_++, 9)));
+    events_.start(second_pause_, std::chrono::milliseconds(50 << std::min(second_failures_++, 9)), [] {});
 }
 
 // ---- releasing a backend ----

@@ -15,9 +15,8 @@ class SessionEvents : public Link::Holder {
 public:
     virtual void handle(const std::function<void()> &event) = 0;
 
-    void start(
-        Timer &timer, Io::Clock::duration delay, std::function<void()> event = [] {}) {
-        timer.start(delay, [this, event = std::move(event)] { handle(event); });
+    template <class Event> void start(Timer &timer, Io::Clock::duration delay, Event event) {
+        timer.start(delay, [this, event] { handle(event); });
     }
 
 protected:

@@ -20,6 +20,17 @@ struct HandedSession {
     static auto fields(auto &self) { return std::tie(self.session, self.unread); }
 };
 
+// Returns the address without its zone. For IPv4, inet_ntop() would spend 1,700 instructions in sprintf().
+std::string host_text(const boost::asio::ip::address &address) {
+    if (address.is_v6())
+        return boost::asio::ip::address_v6(address.to_v6().to_bytes()).to_string();
+    std::string text;
+    for (const unsigned part : address.to_v4().to_bytes())
+        (text += std::to_string(part)) += '.';
+    text.pop_back();
+    return text;
+}
+
 } // namespace
 
 Relay *ClientContext::session_to_cancel(std::string_view request) {
@@ -35,7 +46,6 @@ Relay *ClientContext::session_to_cancel(std::string_view request) {
 
 Client::Client(ClientContext &context, std::shared_ptr<Stream> socket, std::function<void()> ended)
     : context_(context), ended_(std::move(ended)), login_timer_(context.cluster.io()) {
-    peer_ = socket->peer();
     stream_.reset(std::move(socket));
 }
 
@@ -92,7 +102,7 @@ void Client::expect_startup(Port port, std::optional<Refusal> refusal) {
 
 void Client::read_startup(std::string_view bytes) {
     startup_ += bytes;
-    const StartupPacket packet = parse_startup(startup_);
+    StartupPacket packet = parse_startup(startup_);
     switch (packet.kind) {
     case StartupPacket::Kind::incomplete:
         return;
@@ -132,16 +142,15 @@ void Client::start_tls() {
     end();
 }
 
-void Client::begin_session(StartupPacket packet) {
+void Client::begin_session(StartupPacket &packet) {
     if (refusal_)
         return refuse(refusal_->reason, refusal_->error, packet.parameters);
-    const std::string address = peer_.address().to_string();
     SessionOptions options{.has_key = !context_.options.key_file.empty(),
                            .keep_passwords = context_.options.keep_passwords,
                            .read_only = port_ == Port::read,
                            .splits = port_ == Port::split && !packet.replication,
-                           .client_address = address.substr(0, address.find('%')),
-                           .client_port = peer_.port()};
+                           .client_address = host_text(stream_->peer().address()),
+                           .client_port = stream_->peer().port()};
     options.reports_seen =
         context_.options.read_your_writes || (context_.options.split_port != 0 && !context_.options.split_asks_primary);
     if (options.read_only)
@@ -261,7 +270,7 @@ void Client::end_now(const Error &error) {
 
 void Client::refuse(const char *reason, const std::optional<Error> &error, std::string_view parameters) {
     context_.counters.refused[reason]++;
-    note_refused_login(context_.counters, peer_, parameters,
+    note_refused_login(context_.counters, stream_->peer(), parameters,
                        error.value_or(Error{"08P01", "the client has sent no valid startup packet"}));
     std::string message;
     if (error)
@@ -277,7 +286,8 @@ void Client::end() {
         return;
     if (const SessionCore *session = relay_ ? &relay_->core() : nullptr;
         session != nullptr && session->has_ended() && !session->has_logged_in() && session->last_refusal())
-        note_refused_login(context_.counters, peer_, session->identity().parameters(), *session->last_refusal());
+        note_refused_login(context_.counters, stream_->peer(), session->identity().parameters(),
+                           *session->last_refusal());
     std::exchange(ended_, nullptr)();
 }
 

@@ -71,14 +71,13 @@ private:
     void read_startup(std::string_view bytes);
     void negotiate(const StartupPacket &packet);
     void start_tls();
-    void begin_session(StartupPacket packet);
+    void begin_session(StartupPacket &packet);
     void end_session();
     void cancel(const StartupPacket &packet);
     void refuse(const char *reason, const std::optional<Error> &error, std::string_view parameters = {});
     void end();
 
     ClientContext &context_;
-    Address peer_;
     Instant connected_at_ = context_.pooling.now();
     Port port_ = Port::write;
     std::unique_ptr<Refusal> refusal_;

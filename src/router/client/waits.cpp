@@ -82,7 +82,7 @@ void Waits::wait_for_wal() {
     if (++probes_of_request_ % probes_allowed_for(core_, session_.split()) == 0)
         session_.stop_waiting_for_wal();
     session_.probe_wal();
-    events_.start(probe_timer_, std::chrono::milliseconds(1));
+    events_.start(probe_timer_, std::chrono::milliseconds(1), [] {});
 }
 
 // ---- timeouts ----

@@ -7,6 +7,7 @@
 #include <boost/asio/ip/v6_only.hpp>
 
 #include <fcntl.h>
+#include <netinet/tcp.h>
 #include <sys/epoll.h>
 
 namespace pg_ha::router {
@@ -74,6 +75,10 @@ void Listeners::open(const Address &address, Port port) {
 
 void Listeners::adopt(int descriptor, Port port) {
     fcntl(descriptor, F_SETFL, O_NONBLOCK);
+    // A client speaks first. So only its first bytes wake the router, or a second of silence, and the router's answer
+    // acknowledges them.
+    for (const auto &[name, value] : {std::pair(TCP_DEFER_ACCEPT, 1), {TCP_QUICKACK, 0}})
+        setsockopt(descriptor, IPPROTO_TCP, name, &value, sizeof(value));
     const auto listener = std::make_shared<Listener>(*this, descriptor, port);
     open_[address_of_socket(descriptor, getsockname)] = listener;
     io_.add(*listener);
@@ -90,8 +95,10 @@ std::map<int, Port> Listeners::descriptors() {
 // A lack of descriptors or memory may pass, and must not cost a processor meanwhile.
 void Listeners::Listener::deliver(std::string_view /*bytes*/) {
     Loop &io = owner.io_;
-    if (const int client = accept4(socket.get(), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC); client >= 0)
-        return owner.accepted_(std::make_shared<Socket>(io, client), port);
+    Address peer;
+    auto size = static_cast<socklen_t>(peer.capacity());
+    if (const int client = accept4(socket.get(), peer.data(), &size, SOCK_NONBLOCK | SOCK_CLOEXEC); client >= 0)
+        return owner.accepted_(std::make_shared<Socket>(io, client, peer), port);
     if (errno == EAGAIN || errno == ECONNABORTED || errno == EPROTO || socket.get() < 0)
         return;
     write_log(LogLevel::warning, "", "could not accept a connection: " + std::generic_category().message(errno));

@@ -33,7 +33,9 @@ Address address_of_socket(int descriptor, int (*get_name)(int, sockaddr *, sockl
     return address;
 }
 
-Socket::Socket(Loop &loop, int descriptor) : loop_(loop), socket_(descriptor) { loop.add(*this); }
+Socket::Socket(Loop &loop, int descriptor, Address peer) : loop_(loop), peer_(std::move(peer)), socket_(descriptor) {
+    loop.add(*this);
+}
 
 void Socket::start(Handlers handlers) {
     handlers_ = std::make_shared<Handlers>(std::move(handlers));
@@ -214,7 +216,11 @@ void Socket::deliver(std::string_view bytes) {
 void Socket::send(std::string &bytes) {
     if (handlers_) {
         const std::scoped_lock held(mutex_);
-        backlog_ = unsent_.append(bytes).size();
+        if (unsent_.empty())
+            unsent_.swap(bytes);
+        else
+            unsent_ += bytes;
+        backlog_ = unsent_.size();
         unsent_.size() > delayed_bytes_max ? write() : loop_.flush_later(*this);
     }
     release(bytes);

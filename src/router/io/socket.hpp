@@ -20,7 +20,8 @@ Address address_of_socket(int descriptor, int (*get_name)(int, sockaddr *, sockl
 class Socket final : public Stream, public Polled {
 public:
     // Takes a non-blocking socket.
-    Socket(Loop &loop, int descriptor);
+    Socket(Loop &loop, int descriptor, Address peer);
+    Socket(Loop &loop, int descriptor) : Socket(loop, descriptor, address_of_socket(descriptor, getpeername)) {}
 
     void start(Handlers handlers) override;
     SSL *start_tls(const TlsContext &context) override;
@@ -33,7 +34,7 @@ public:
     void set_reading(bool reading) override;
     void close() override;
     bool give_away(const std::function<bool(int descriptor)> &give) override;
-    Address peer() const override { return address_of_socket(socket_.get(), getpeername); }
+    Address peer() const override { return peer_; }
     Address local() const override { return address_of_socket(socket_.get(), getsockname); }
 
 private:
@@ -56,6 +57,7 @@ private:
     void close_socket();
 
     Loop &loop_;
+    const Address peer_;
     std::shared_ptr<Handlers> handlers_;
     std::atomic<std::size_t> backlog_ = 0;
 

@@ -29,9 +29,10 @@ struct PoolLimits {
 
     // Returns 0 for session mode. As in PgBouncer, a role's entry wins over a database's.
     [[nodiscard]] std::size_t size_for(const PoolName &name) const {
-        for (const PoolName &pattern : {name, {"*", name.role}, {name.database, "*"}, {"*", "*"}})
-            if (const auto found = sizes.find(pattern); found != sizes.end())
-                return found->second;
+        if (!sizes.empty())
+            for (const PoolName &pattern : {name, {"*", name.role}, {name.database, "*"}, {"*", "*"}})
+                if (const auto found = sizes.find(pattern); found != sizes.end())
+                    return found->second;
         return pools_by_default ? size : 0;
     }
 };

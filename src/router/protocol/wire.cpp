@@ -5,18 +5,9 @@ namespace pg_ha::router {
 
 namespace {
 
-constexpr std::uint32_t length_max = 0x7fffffff;
 constexpr std::size_t first_piece_bytes = 128; // enough for the name of a statement
 constexpr std::size_t idle_buffer_bytes_max = 512;
 constexpr std::size_t parameters_bytes_max = 65536;
-
-// 0 if the length is invalid.
-std::size_t message_size(std::string_view header) {
-    header.remove_prefix(1);
-    std::uint32_t length = 0;
-    routing::decode(header, length);
-    return length < sizeof(length) || length > length_max ? 0 : std::size_t{length} + 1;
-}
 
 } // namespace
 

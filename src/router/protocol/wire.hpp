@@ -12,6 +12,14 @@ namespace pg_ha::router {
 
 inline constexpr std::size_t header_bytes = 5; // type and length
 
+// Returns 0 if the length is invalid.
+inline std::size_t message_size(std::string_view header) {
+    header.remove_prefix(1);
+    std::uint32_t length = 0;
+    routing::decode(header, length);
+    return length < sizeof(length) || length > INT32_MAX ? 0 : std::size_t{length} + 1;
+}
+
 void put_message(std::string &out, char type, std::string_view body);
 
 // For a body that is appended in parts. The second takes the result of the first.
@@ -89,11 +97,15 @@ private:
     bool broken_ = false;
 };
 
-// Takes whole messages.
+// Takes whole messages, and stops at anything else.
 template <class Visit> void for_each_message(std::string_view messages, Visit visit) {
-    Framer framer;
-    while (const std::optional<Piece> piece = framer.next(messages))
-        visit(*piece);
+    while (!messages.empty()) {
+        const std::size_t size = message_size(messages);
+        if (size == 0 || size > messages.size())
+            return;
+        visit(Piece{messages[0], true, true, {messages.data(), size}});
+        messages.remove_prefix(size);
+    }
 }
 
 // Puts a ParameterStatus in the place of the one with the same name. Returns false if they are equal.

@@ -289,17 +289,20 @@ bool Conversation::complete(const routing::AnswerEnd &end) {
         rest += piece.bytes;
         count++;
         replies += ends_reply(piece.type) ? 1 : 0;
-        has_error = has_error || !piece.whole() || is_one_of<'E', 'Z'>(piece.type);
+        has_error = has_error || is_one_of<'E', 'Z'>(piece.type);
     };
     for_each_message(answer_.held, [&](const Piece &piece) {
         if (count < end.after_messages)
             take(piece);
     });
     std::uint32_t number = end.after_messages;
+    std::size_t unread = end.messages.size();
     for_each_message(end.messages, [&](const Piece &piece) {
+        unread -= piece.bytes.size();
         if (number++ == count)
             take(piece);
     });
+    has_error = has_error || unread != 0;
     const Request &request = requests_.queue().front();
     if (count != number || has_error || !(request.simple ? end.ends_query : replies == request.replies_due))
         return false;

@@ -26,6 +26,7 @@ std::string kind_of_connection(const SessionOptions &options) {
     routing::decode_fields(options.client_facts, facts);
     facts.cancel_tail = {};
     std::string kind;
+    kind.reserve(256); // for the rest of a login key
     put_fields(kind, facts);
     for (const bool flag :
          {options.read_only, options.splits, options.client_uses_tls, options.reports_seen, options.keep_passwords})
@@ -35,7 +36,7 @@ std::string kind_of_connection(const SessionOptions &options) {
 
 } // namespace
 
-Identity::Identity(std::string parameters, const std::string &user, SessionOptions options)
+Identity::Identity(std::string parameters, const std::string &user, SessionOptions &&options)
     : options_(std::move(options)), parameters_(std::move(parameters)),
       application_name_(find_parameter(parameters_, "application_name")),
       authentication_(std::make_shared<Authentication>(user, options_.has_key)), result_{.cancel_key =

@@ -46,7 +46,7 @@ struct LoginResult {
 class Identity {
 public:
     // `parameters` are those that each backend gets.
-    Identity(std::string parameters, const std::string &user, SessionOptions options);
+    Identity(std::string parameters, const std::string &user, SessionOptions &&options);
 
     [[nodiscard]] const SessionOptions &options() const { return options_; }
     [[nodiscard]] std::string_view parameters() const { return parameters_; }

@@ -5,7 +5,7 @@
 
 namespace pg_ha::router {
 
-SessionCore::SessionCore(const StartupPacket &startup, SessionOptions options, Counters &counters)
+SessionCore::SessionCore(const StartupPacket &startup, SessionOptions &&options, Counters &counters)
     : identity_(startup.parameters, startup.user, std::move(options)), counters_(counters),
       conversation_(startup, counters_.replay_totals), is_replication_(startup.replication) {}
 

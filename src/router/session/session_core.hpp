@@ -54,7 +54,7 @@ enum class ClientEnd : std::uint8_t { none, terminated, left, gave_up };
 
 class SessionCore {
 public:
-    SessionCore(const StartupPacket &startup, SessionOptions options, Counters &counters);
+    SessionCore(const StartupPacket &startup, SessionOptions &&options, Counters &counters);
     SessionCore(const SessionCore &) = delete;
     SessionCore &operator=(const SessionCore &) = delete;
 

@@ -85,7 +85,7 @@ void Network::trace_messages(std::string_view sender, std::string_view bytes) {
     if (bytes.starts_with('\0')) // a startup packet
         bytes.remove_prefix(std::min(bytes.size(), parse_startup(bytes).size));
     for_each_message(bytes, [&text](const Piece &piece) {
-        const std::string_view body = piece.first ? piece.body() : "";
+        const std::string_view body = piece.body();
         text += {piece.type, '('};
         for (const char c : body.substr(0, piece.type == routing::message_type ? 1 : 48))
             text += c >= ' ' && c <= '~' ? c : '.';
