@@ -98,7 +98,7 @@ bool Socket::give_away(const std::function<bool(int)> &give) {
     return true;
 }
 
-void Socket::set_reading(bool reading) {
+[[gnu::hot]] void Socket::set_reading(bool reading) {
     if (reading == reading_ || !handlers_)
         return;
     const std::scoped_lock held(mutex_);
@@ -124,7 +124,7 @@ Socket::Outcome Socket::tls_outcome(int result) {
     return Outcome::failed;
 }
 
-Socket::Outcome Socket::read_some(char *buffer, std::size_t &count) {
+[[gnu::hot]] Socket::Outcome Socket::read_some(char *buffer, std::size_t &count) {
     if (tls_)
         return tls_outcome(SSL_read_ex(tls_.get(), buffer, read_bytes_max, &count));
     const ssize_t result = recv(socket_.get(), buffer, read_bytes_max, 0);
@@ -135,7 +135,7 @@ Socket::Outcome Socket::read_some(char *buffer, std::size_t &count) {
     return Outcome::failed;
 }
 
-Socket::Outcome Socket::write_some(std::string_view &bytes) {
+[[gnu::hot]] Socket::Outcome Socket::write_some(std::string_view &bytes) {
     std::size_t count = 0;
     Outcome outcome = Outcome::progress;
     if (tls_) {
@@ -160,7 +160,7 @@ bool Socket::has_plain_start() {
     return first != SSL3_RT_HANDSHAKE;
 }
 
-std::size_t Socket::transfer(char *buffer) {
+[[gnu::hot]] std::size_t Socket::transfer(char *buffer) {
     const std::scoped_lock held(mutex_);
     if (socket_.get() < 0)
         return 0;
@@ -187,7 +187,7 @@ std::size_t Socket::transfer(char *buffer) {
     return count;
 }
 
-void Socket::deliver(std::string_view bytes) {
+[[gnu::hot]] void Socket::deliver(std::string_view bytes) {
     const std::shared_ptr<Handlers> handlers = handlers_; // a handler may replace them
     if (!handlers)
         return;
@@ -213,7 +213,7 @@ void Socket::deliver(std::string_view bytes) {
         handlers->drained();
 }
 
-void Socket::send(std::string &bytes) {
+[[gnu::hot]] void Socket::send(std::string &bytes) {
     if (handlers_) {
         const std::scoped_lock held(mutex_);
         if (unsent_.empty())
@@ -228,14 +228,14 @@ void Socket::send(std::string &bytes) {
 
 void Socket::flush() { drain(); }
 
-bool Socket::drain() {
+[[gnu::hot]] bool Socket::drain() {
     const std::scoped_lock held(mutex_);
     write();
     return unsent_.empty();
 }
 
 // A failed write is not reported. The peer's last messages may still be unread, and reading finds the end.
-void Socket::write() {
+[[gnu::hot]] void Socket::write() {
     if (!unsent_.empty() && !waits_for_room_)
         write_backlog();
     if (!shuts_down_ || !unsent_.empty() || socket_.get() < 0)
@@ -246,7 +246,7 @@ void Socket::write() {
     shutdown(socket_.get(), SHUT_WR);
 }
 
-void Socket::write_backlog() {
+[[gnu::hot]] void Socket::write_backlog() {
     std::string_view rest = unsent_;
     Outcome outcome = write_has_failed_ ? Outcome::failed : Outcome::progress;
     while (!rest.empty() && outcome == Outcome::progress)
