@@ -61,8 +61,9 @@ $cluster->sql('london', q{SELECT pg_create_physical_replication_slot('pg_ha_conf
 $cluster->poll('london', q{SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'pg_ha_confirmed'}, '0',
     'what is left of a time with wal_level = logical keeps no WAL');
 $cluster->clone($_, 'london') for @others;    # pg_basebackup needs a slot as well
-$cluster->start($_) for @others;
+$cluster->start($_) for qw(paris rome);
 $cluster->poll('london', 'SELECT failover_possible, voters FROM ha_cluster', 't|3', 'three nodes vote');
+$cluster->start('oslo');    # earlier, it could get a vote
 my $states = q{SELECT string_agg(state, ' ' ORDER BY state) FROM ha_slots WHERE member IS NOT NULL};
 $cluster->poll('london', $states, 'following following none', 'one of three members has no slot');
 for my $view ('ha_members WHERE is_self', 'ha_cluster', 'ha_events') {
@@ -204,5 +205,6 @@ $left_at = segment_received('oslo');
 $cluster->kill_everything('oslo');
 write_wal($primary, 3);
 wal_goes('without a slot the WAL is gone', $primary);
-unlike($cluster->log_text($_, $log{$_}), qr{replication slot}, "no chatter in the log of $_") for @voters;
+# The drop of the first slot is logged a moment after the slot is gone.
+unlike($cluster->log_text($_, $log{$_}) =~ s/drops replication slot mine,//r, qr{replication slot}, "no chatter in the log of $_") for @voters;
 done_testing();
