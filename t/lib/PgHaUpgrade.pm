@@ -273,7 +273,7 @@ sub is_as_documented {
         my $letter = chr(ord('A') + $number++);
         s/\b(?:$name|db$number)\b/$letter/g for $output, $sample;
     }
-    $output =~ s/ -D .*|^(?:WARNING|  .*: still working|- On each host|- In database).*\n//mg;
+    $output =~ s/ -D .*|^(?:WARNING|- On each host|- In database).*\n//mg;
     s/\d+(?:[.]\d)?(?= s\b)|\b1[5-9]\b/N/g for $output, $sample;
     return like($output, qr/\Q$sample\E\z/, 'the manual shows this output');
 }

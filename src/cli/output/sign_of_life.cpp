@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "sign_of_life.hpp"
 
+#include "os/signals_blocked.hpp"
+
 #include <algorithm>
 #include <future>
 #include <iostream>
@@ -89,6 +91,7 @@ int run_with_signs_of_life(const std::function<int()> &command) {
     std::future<void> thread;
     std::promise<void> running;
     thread = std::async(std::launch::async, [&shared, end = running.get_future()] {
+        const os::SignalsBlocked blocked; // Ctrl-C must interrupt the command's own thread
         while (end.wait_for(std::chrono::milliseconds(250)) == std::future_status::timeout) {
             const std::lock_guard lock(shared.mutex);
             if (const std::string text = shared.silence.sign_of_life(shared.now()); !text.empty())

@@ -41,21 +41,12 @@ std::string host_list(const std::vector<std::string> &hosts) {
 
 std::map<std::string, std::future<void>> on_all_hosts(const std::vector<std::string> &hosts,
                                                       const ProcedureStep::Work &work) {
-    using namespace std::chrono_literals;
-    const auto start = std::chrono::steady_clock::now();
     std::map<std::string, std::future<void>> results;
     for (const std::string &host : hosts)
         results[host] = std::async(std::launch::async, work, host);
-    std::vector<std::string> working = hosts;
-    for (std::chrono::seconds elapsed = 5s;; elapsed += std::min(elapsed, 30s)) {
-        std::erase_if(working, [&](const std::string &host) {
-            return results.at(host).wait_until(start + elapsed) == std::future_status::ready;
-        });
-        if (working.empty())
-            return results;
-        std::cout << "  " + host_list(working) + ": still working after " + std::to_string(elapsed.count()) + " s\n"
-                  << std::flush;
-    }
+    for (const auto &[host, result] : results)
+        result.wait();
+    return results;
 }
 
 void Procedure::warn(const std::string &text) {

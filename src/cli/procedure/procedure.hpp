@@ -51,8 +51,7 @@ struct ProcedureStep {
 // For messages: "db1, db2".
 std::string host_list(const std::vector<std::string> &hosts);
 
-// Runs `work` for all hosts at once, and prints from time to time which of them still work. Returns when all have
-// ended. Each host's future has its exception.
+// Runs `work` for all hosts at once, and returns when all have ended. Each host's future has its exception.
 [[nodiscard]] std::map<std::string, std::future<void>> on_all_hosts(const std::vector<std::string> &hosts,
                                                                     const ProcedureStep::Work &work);
 
