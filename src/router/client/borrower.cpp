@@ -32,7 +32,7 @@ void Borrower::note_pin(std::uint64_t server_start) {
     pinned_to_ = server_start;
 }
 
-[[gnu::hot]] bool Borrower::exchange() {
+bool Borrower::exchange() {
     const Split *split = session_.split();
     if (session_.wants_backend(core_.second_place()) && link(core_.second_place()) == nullptr)
         get_second();
@@ -60,7 +60,7 @@ void Borrower::note_pin(std::uint64_t server_start) {
 // ---- choosing the server and the group ----
 
 // A session stays with its standby, because another one may have replayed less than it has seen.
-[[gnu::hot]] ServerPointer Borrower::server_for(Place place) const {
+ServerPointer Borrower::server_for(Place place) const {
     const Topology &topology = cluster_.topology();
     const ServerPointer &home = places_[place].home;
     const bool stays =
@@ -88,7 +88,7 @@ ServerPointer Borrower::choose_successor() {
     return nullptr;
 }
 
-[[gnu::hot]] void Borrower::set_home(Place place, const ServerPointer &server) {
+void Borrower::set_home(Place place, const ServerPointer &server) {
     Source &source = places_[place];
     if (source.home == server)
         return;
@@ -103,7 +103,7 @@ ServerPointer Borrower::choose_successor() {
 }
 
 // Returns null if there is no server.
-[[gnu::hot]] Group *Borrower::group_for(Place place, const ServerPointer &server) {
+Group *Borrower::group_for(Place place, const ServerPointer &server) {
     set_home(place, server);
     std::shared_ptr<Group> &group = places_[place].group;
     if (!server || (group && core_.has_logged_in()))
@@ -137,7 +137,7 @@ bool Borrower::begin_repeated_login() {
     return true;
 }
 
-[[gnu::hot]] void Borrower::watch_repeated_login() {
+void Borrower::watch_repeated_login() {
     if (session_.login().repeated_admission() == nullptr) {
         login_timer_.stop();
     } else if (!login_timer_.is_running()) {
@@ -151,7 +151,7 @@ bool Borrower::begin_repeated_login() {
 // ---- getting a backend ----
 
 // Returns false if the session has to wait.
-[[gnu::hot]] bool Borrower::get_main() {
+bool Borrower::get_main() {
     const Place place = core_.main_place();
     Group *group = group_for(place, server_for(place));
     if (group == nullptr) {
@@ -226,7 +226,7 @@ void Borrower::take_grant(PooledBackend &backend) {
         use(core_.main_place(), backend);
 }
 
-[[gnu::hot]] void Borrower::use(Place place, PooledBackend &backend) {
+void Borrower::use(Place place, PooledBackend &backend) {
     assignments_ += core_.has_logged_in() ? 1 : 0;
     if (!backend.connection)
         return log_in(place, backend);
@@ -304,7 +304,7 @@ void Borrower::back_off() {
 
 // ---- releasing a backend ----
 
-[[gnu::hot]] void Borrower::settle(Place place) {
+void Borrower::settle(Place place) {
     Link &own = *link(place);
     if (own.is_dialing() && !session_.wants_backend(place))
         return close(place);

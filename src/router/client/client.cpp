@@ -215,7 +215,7 @@ void Client::cancel(const StartupPacket &packet) {
 
 // ---- updates ----
 
-[[gnu::hot]] bool Client::hand_over(std::string_view unread) {
+bool Client::hand_over(std::string_view unread) {
     if (context_.successor != nullptr && console_) // it would go on showing the old program
         end();
     if (context_.successor == nullptr || !relay_ || !ended_ || stream_->tls() != nullptr)

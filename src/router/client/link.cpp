@@ -28,7 +28,7 @@ void Link::lend(Holder *holder) {
         stream_->set_reading(true);
 }
 
-[[gnu::hot]] void Link::flush() {
+void Link::flush() {
     if (stream_ && !backend.to_server.empty())
         stream_->send(backend.to_server);
     if (const std::shared_ptr<Derivation> keys = backend.derivation(); keys && !derivation_)
@@ -53,7 +53,7 @@ void Link::dialed(Dialer::Result result) {
     holder_->link_dialed(*this, result);
 }
 
-[[gnu::hot]] void Link::received(std::string_view bytes) {
+void Link::received(std::string_view bytes) {
     if (holder_ != nullptr)
         return holder_->link_received(*this, bytes);
     ServerPools &pools = entry_.group->server;

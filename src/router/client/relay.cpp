@@ -21,7 +21,7 @@ std::size_t backlog_of(const Link *link) {
 
 // ---- the client's events ----
 
-[[gnu::hot]] void Relay::from_client(std::string_view bytes) {
+void Relay::from_client(std::string_view bytes) {
     last_request_at_ = pooling_.now();
     waits_.note_client_data();
     if (counted_.work != nullptr)
@@ -65,7 +65,7 @@ void Relay::link_dialed(Link &link, const Dialer::Result &result) {
     run([&] { borrower_.take_dialed(place_of(link), result); });
 }
 
-[[gnu::hot]] void Relay::link_received(Link &link, std::string_view bytes) {
+void Relay::link_received(Link &link, std::string_view bytes) {
     run([&] { session_->from_server(place_of(link), bytes); });
 }
 
@@ -75,7 +75,7 @@ void Relay::link_closed(Link &link, bool in_order) {
 
 // ---- carrying out what the session wants ----
 
-[[gnu::hot]] void Relay::advance() {
+void Relay::advance() {
     const SessionOptions &options = core_.options();
     // The other sessions must know of a commit before its client does.
     if (!options.read_only && !session_->to_client().empty())
@@ -118,7 +118,7 @@ void Relay::abort(const BrokenInvariant &broken) {
 
 // ---- figures ----
 
-[[gnu::hot]] void Relay::count_work() {
+void Relay::count_work() {
     if (counted_.work == nullptr)
         counted_ = {&pooling_.work_of(borrower_.pool_name()), pooling_.now(), borrower_.time_in_queue()};
     Work &work = *counted_.work;

@@ -87,7 +87,7 @@ void Waits::wait_for_wal() {
 
 // ---- timeouts ----
 
-[[gnu::hot]] void Waits::update_timers() {
+void Waits::update_timers() {
     wait_for_replays();
     update_deadline();
     update_idle_timer();
@@ -98,7 +98,7 @@ void Waits::wait_for_wal() {
         events_.start(sync_timer_, sync_timeout, [this] { session_.end_unfinished_request(); });
 }
 
-[[gnu::hot]] void Waits::wait_for_replays() {
+void Waits::wait_for_replays() {
     constexpr int polls_max = 50;
     if (!session_.waits_for_own_replay())
         replay_deadline_.stop();
@@ -112,7 +112,7 @@ void Waits::wait_for_wal() {
     });
 }
 
-[[gnu::hot]] void Waits::update_deadline() {
+void Waits::update_deadline() {
     const bool seeks_backend_for_replay = core_.is(State::replaying) && !session_.replayer().is_running();
     if (session_.is_waiting()) {
         if (deadline_.is_running())
@@ -166,7 +166,7 @@ void Waits::time_out() {
 }
 
 // The timer is not restarted for each request, which would cost a system call.
-[[gnu::hot]] void Waits::update_idle_timer() {
+void Waits::update_idle_timer() {
     const std::chrono::milliseconds limit(session_.idle_timeout_ms());
     if (limit.count() == 0)
         return idle_since_.reset();

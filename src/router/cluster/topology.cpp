@@ -188,7 +188,7 @@ bool Topology::has_planned_outage(std::chrono::steady_clock::time_point now) con
     });
 }
 
-[[gnu::hot]] ServerPointer Topology::choose(bool read_only, const std::set<const Server *> &refused) const {
+ServerPointer Topology::choose(bool read_only, const std::set<const Server *> &refused) const {
     ServerPointer best;
     if (read_only)
         for (const ServerPointer &server : read_servers_)

@@ -105,7 +105,7 @@ void Loop::without_threads(const std::function<void()> &action) {
     start_threads();
 }
 
-[[gnu::hot]] void Loop::serve(Thread &thread) {
+void Loop::serve(Thread &thread) {
     std::array<epoll_event, events_of_turn_max> events{};
     Inbox inbox;
     Sockets resumed;
@@ -130,7 +130,7 @@ void Loop::without_threads(const std::function<void()> &action) {
     }
 }
 
-[[gnu::hot]] void Loop::in_turn(const std::function<void()> &handlers) {
+void Loop::in_turn(const std::function<void()> &handlers) {
     thread_local Sockets written;
     {
         const std::scoped_lock held(lock_);
@@ -164,7 +164,7 @@ void Loop::remove(Polled &socket, int descriptor) {
     threads_[socket.thread_].removed.push_back(socket.shared_from_this());
 }
 
-[[gnu::hot]] void Loop::flush_later(Polled &socket) {
+void Loop::flush_later(Polled &socket) {
     if (!std::exchange(socket.awaits_flush_, true))
         unflushed_.push_back(socket.shared_from_this());
 }

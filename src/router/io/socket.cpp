@@ -98,7 +98,7 @@ bool Socket::give_away(const std::function<bool(int)> &give) {
     return true;
 }
 
-[[gnu::hot]] void Socket::set_reading(bool reading) {
+void Socket::set_reading(bool reading) {
     if (reading == reading_ || !handlers_)
         return;
     const std::scoped_lock held(mutex_);
@@ -124,7 +124,7 @@ Socket::Outcome Socket::tls_outcome(int result) {
     return Outcome::failed;
 }
 
-[[gnu::hot]] Socket::Outcome Socket::read_some(char *buffer, std::size_t &count) {
+Socket::Outcome Socket::read_some(char *buffer, std::size_t &count) {
     if (tls_)
         return tls_outcome(SSL_read_ex(tls_.get(), buffer, read_bytes_max, &count));
     const ssize_t result = recv(socket_.get(), buffer, read_bytes_max, 0);
@@ -135,7 +135,7 @@ Socket::Outcome Socket::tls_outcome(int result) {
     return Outcome::failed;
 }
 
-[[gnu::hot]] Socket::Outcome Socket::write_some(std::string_view &bytes) {
+Socket::Outcome Socket::write_some(std::string_view &bytes) {
     std::size_t count = 0;
     Outcome outcome = Outcome::progress;
     if (tls_) {
@@ -160,7 +160,7 @@ bool Socket::has_plain_start() {
     return first != SSL3_RT_HANDSHAKE;
 }
 
-[[gnu::hot]] std::size_t Socket::transfer(char *buffer) {
+std::size_t Socket::transfer(char *buffer) {
     const std::scoped_lock held(mutex_);
     if (socket_.get() < 0)
         return 0;
@@ -187,7 +187,7 @@ bool Socket::has_plain_start() {
     return count;
 }
 
-[[gnu::hot]] void Socket::deliver(std::string_view bytes) {
+void Socket::deliver(std::string_view bytes) {
     const std::shared_ptr<Handlers> handlers = handlers_; // a handler may replace them
     if (!handlers)
         return;
@@ -213,7 +213,7 @@ bool Socket::has_plain_start() {
         handlers->drained();
 }
 
-[[gnu::hot]] void Socket::send(std::string &bytes) {
+void Socket::send(std::string &bytes) {
     if (handlers_) {
         const std::scoped_lock held(mutex_);
         if (unsent_.empty())
@@ -228,14 +228,14 @@ bool Socket::has_plain_start() {
 
 void Socket::flush() { drain(); }
 
-[[gnu::hot]] bool Socket::drain() {
+bool Socket::drain() {
     const std::scoped_lock held(mutex_);
     write();
     return unsent_.empty();
 }
 
 // A failed write is not reported. The peer's last messages may still be unread, and reading finds the end.
-[[gnu::hot]] void Socket::write() {
+void Socket::write() {
     if (!unsent_.empty() && !waits_for_room_)
         write_backlog();
     if (!shuts_down_ || !unsent_.empty() || socket_.get() < 0)
@@ -246,7 +246,7 @@ void Socket::flush() { drain(); }
     shutdown(socket_.get(), SHUT_WR);
 }
 
-[[gnu::hot]] void Socket::write_backlog() {
+void Socket::write_backlog() {
     std::string_view rest = unsent_;
     Outcome outcome = write_has_failed_ ? Outcome::failed : Outcome::progress;
     while (!rest.empty() && outcome == Outcome::progress)

@@ -27,7 +27,7 @@ Backend::Backend(std::string_view parameters, const routing::Request &request, L
     login_->authentication->begin_attempt(login_->channel);
 }
 
-[[gnu::hot]] Backend::Event Backend::receive(const Piece &piece, std::string &to_client) {
+Backend::Event Backend::receive(const Piece &piece, std::string &to_client) {
     if (piece.type == 'N' && announces_end(piece)) {
         reports_.announced_end = true;
         return Event::none;
@@ -94,7 +94,7 @@ Backend::Event Backend::take_report(const Piece &piece) {
     return steps_.empty() && !(takes_attach() && routing::is_asynchronous_report(body)) ? Event::answer : Event::none;
 }
 
-[[gnu::hot]] void Backend::note_ready(const Piece &piece) {
+void Backend::note_ready(const Piece &piece) {
     ready_count_++;
     reports_.waits_for_session_lock = false;
     in_transaction_ = !piece.whole() || piece.body() != "I";
@@ -169,7 +169,7 @@ void Backend::send(std::string_view messages) {
 
 // ---- the router's own exchanges ----
 
-[[gnu::hot]] Backend::Event Backend::step_piece(const Piece &piece) {
+Backend::Event Backend::step_piece(const Piece &piece) {
     if (!piece.first)
         return Event::none;
     const Step &step = steps_.front();
@@ -214,7 +214,7 @@ std::uint64_t Backend::request_number() const {
            static_cast<std::size_t>(std::ranges::count(steps_, Step::Kind::closing, &Step::kind));
 }
 
-[[gnu::hot]] bool Backend::can_be_shared() const {
+bool Backend::can_be_shared() const {
     return is_pooled() && is_ready() && !in_transaction_ && to_server.empty() && frames.is_between_messages() &&
            !reports_.mobility.keeps_backend && !reports_.has_unreadable && !is_terminating_;
 }

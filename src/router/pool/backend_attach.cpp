@@ -44,7 +44,7 @@ std::string take_encoded(std::vector<HeldStatements::Step> &steps, const Stateme
 
 } // namespace
 
-[[gnu::hot]] bool Backend::attach(const SessionState &state, const AttachOptions &options) {
+bool Backend::attach(const SessionState &state, const AttachOptions &options) {
     if (in_transaction_)
         return false;
     const Statements &statements = state.statements;
@@ -75,8 +75,8 @@ std::string take_encoded(std::vector<HeldStatements::Step> &steps, const Stateme
     return !steps_.empty();
 }
 
-[[gnu::hot]] void Backend::send_attach(const SessionState &state, const AttachOptions &options,
-                                       HeldStatements::Difference &difference) {
+void Backend::send_attach(const SessionState &state, const AttachOptions &options,
+                          HeldStatements::Difference &difference) {
     const routing::Mobility &mobility = reports_.mobility;
     const bool changes_client =
         !was_attached_to(options.client.cancel_key) ||
@@ -126,7 +126,7 @@ std::string take_encoded(std::vector<HeldStatements::Step> &steps, const Stateme
     applied_.pin = options.pin;
 }
 
-[[gnu::hot]] void Backend::send_close(char kind, std::string_view name) {
+void Backend::send_close(char kind, std::string_view name) {
     const std::size_t start = begin_message(to_server, 'C');
     ((to_server += kind) += name) += '\0';
     end_message(to_server, start);
@@ -185,6 +185,6 @@ void Backend::note_answered(const SessionState &state) {
     applied_.sequences = state.sequences_version;
 }
 
-[[gnu::hot]] StatementNames Backend::take_refused_statements() { return std::exchange(refused_statements_, {}); }
+StatementNames Backend::take_refused_statements() { return std::exchange(refused_statements_, {}); }
 
 } // namespace pg_ha::router

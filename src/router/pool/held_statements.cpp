@@ -35,8 +35,7 @@ HeldStatements::Difference HeldStatements::change_to(const Statements &wanted) {
     return difference;
 }
 
-[[gnu::hot]] HeldStatements::Difference HeldStatements::load(const Statements &wanted, std::uint64_t client,
-                                                             bool is_same_client) {
+HeldStatements::Difference HeldStatements::load(const Statements &wanted, std::uint64_t client, bool is_same_client) {
     if (is_same_client && version_ == wanted.version())
         return {};
     const std::optional<StatementNames> changed = wanted.changed_since(stored_[client]);
@@ -71,7 +70,7 @@ std::vector<std::string> HeldStatements::unwanted_names(const Statements &wanted
     return names;
 }
 
-[[gnu::hot]] void HeldStatements::note_equal(const Statements &statements) {
+void HeldStatements::note_equal(const Statements &statements) {
     count_ = static_cast<std::uint32_t>(statements.named().size());
     if (std::exchange(version_, statements.version()) == statements.version() || stores)
         return;

@@ -17,7 +17,7 @@ std::string_view first_message(std::string_view messages) {
 
 } // namespace
 
-[[gnu::hot]] void PlanLookups::append(std::string_view messages, std::string &to_server) {
+void PlanLookups::append(std::string_view messages, std::string &to_server) {
     std::size_t copied = 0;
     for (std::size_t at = 0; at < messages.size();) {
         const std::string_view message = first_message(messages.substr(at));

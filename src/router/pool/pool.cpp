@@ -116,7 +116,7 @@ PooledBackend &ServerPools::add(Group &group, std::uint64_t client) {
 }
 
 // Each change of a backend's group, state or exemption stands between a step of -1 and a step of 1.
-[[gnu::hot]] void ServerPools::count(const PooledBackend &backend, int step) {
+void ServerPools::count(const PooledBackend &backend, int step) {
     Group &group = *backend.group;
     if (&group.pool == &no_pool_)
         return;
@@ -128,7 +128,7 @@ PooledBackend &ServerPools::add(Group &group, std::uint64_t client) {
     group.shared += backend.is_leaving() ? 0 : change;
 }
 
-[[gnu::hot]] void ServerPools::set_state(PooledBackend &backend, BackendState state) {
+void ServerPools::set_state(PooledBackend &backend, BackendState state) {
     count(backend, -1);
     if (backend.state == BackendState::idle)
         std::erase(backend.group->idle, &backend);
@@ -144,7 +144,7 @@ PooledBackend &ServerPools::add(Group &group, std::uint64_t client) {
 }
 
 // The client's previous backend still has its state. Otherwise the warmest one serves, so that the others can expire.
-[[gnu::hot]] PooledBackend &ServerPools::lend(Group &group, std::uint64_t client) {
+PooledBackend &ServerPools::lend(Group &group, std::uint64_t client) {
     const auto own = std::find_if(group.idle.rbegin(), group.idle.rend(),
                                   [client](const PooledBackend *each) { return each->client == client; });
     PooledBackend &backend = own != group.idle.rend() ? **own : *group.idle.back();
@@ -169,7 +169,7 @@ void ServerPools::finish_login(PooledBackend &backend, Group &group) {
     ask_for_growth();
 }
 
-[[gnu::hot]] void ServerPools::give_back(PooledBackend &backend) {
+void ServerPools::give_back(PooledBackend &backend) {
     invariant(backend.state == BackendState::active, "a session gives back only a backend that it holds");
     Group &group = *backend.group;
     const bool yields = group.yields && !backend.irreplaceable_since;
@@ -267,7 +267,7 @@ void ServerPools::wait(Group &group, Waiter &waiter) {
         ask_for_growth();
 }
 
-[[gnu::hot]] void ServerPools::offer(Group &group) {
+void ServerPools::offer(Group &group) {
     if (group.idle.empty() || !group.has_waiters() || group.needs_serving)
         return;
     group.needs_serving = true;

@@ -56,7 +56,7 @@ auto value_of(const PooledBackend &idle) {
 } // namespace
 
 // A tenth stays free for first logins and for direct connections.
-[[gnu::hot]] std::size_t ServerPools::backends_max() const {
+std::size_t ServerPools::backends_max() const {
     const std::size_t of_server = connections_max_ != 0 ? connections_max_ : SIZE_MAX;
     const std::size_t wanted = context_.limits.backends_max;
     return wanted != 0 ? std::min(wanted, of_server) : std::max<std::size_t>(of_server - of_server / 10 - 1, 1);

@@ -44,7 +44,7 @@ void SessionState::take_sequence(const routing::SequenceValue &reported) {
         sequences.erase(reported.sequence);
 }
 
-[[gnu::hot]] std::string SessionState::encoded_sequences() const {
+std::string SessionState::encoded_sequences() const {
     std::string list;
     for (const auto &[sequence, value] : sequences)
         routing::encode(list, routing::SequenceValue{sequence, true, value, last_sequence});

@@ -69,7 +69,7 @@ void Statements::add(std::string_view name, Statement statement) {
     lost_ += kept.can_be_restored() ? 0 : 1;
 }
 
-[[gnu::hot]] void Statements::remove(std::string_view name) {
+void Statements::remove(std::string_view name) {
     if (name.empty())
         return unnamed_.version == 0 ? void() : add(name, {});
     const auto found = named_.find(name.substr(0, name_bytes_max));
@@ -88,7 +88,7 @@ Version Statements::record_change(const std::string &name) {
     return recent_changes_.emplace(next_version(), name).first->first;
 }
 
-[[gnu::hot]] std::optional<StatementNames> Statements::changed_since(Version version) const {
+std::optional<StatementNames> Statements::changed_since(Version version) const {
     auto change = recent_changes_.find(version);
     if (change == recent_changes_.end())
         return std::nullopt;

@@ -80,7 +80,7 @@ bool is_unreadable_report(const Piece &piece) {
 }
 
 // These are PQ_SMALL_MESSAGE_LIMIT and PQ_LARGE_MESSAGE_LIMIT, which count the length field but not the type.
-[[gnu::hot]] bool is_too_long_for_server(const Piece &piece) {
+bool is_too_long_for_server(const Piece &piece) {
     constexpr std::size_t small_length_max = 10000;
     constexpr std::size_t large_length_max = 0x3ffffffe;
     const std::size_t length = piece.first ? message_size(piece.bytes) - 1 : 0;
@@ -89,7 +89,7 @@ bool is_unreadable_report(const Piece &piece) {
     return length > large_length_max || std::string_view("CDEHScf").find(piece.type) != std::string_view::npos;
 }
 
-[[gnu::hot]] std::optional<Piece> Framer::next(std::string_view &input, std::size_t whole_bytes_max) {
+std::optional<Piece> Framer::next(std::string_view &input, std::size_t whole_bytes_max) {
     if (buffer_was_returned_)
         release(buffer_);
     buffer_was_returned_ = false;
@@ -131,7 +131,7 @@ bool replace_parameter(std::string &parameters, const Piece &status) {
     return differs;
 }
 
-[[gnu::hot]] void release(std::string &buffer) {
+void release(std::string &buffer) {
     if (buffer.capacity() > idle_buffer_bytes_max)
         std::string().swap(buffer);
     buffer.clear();

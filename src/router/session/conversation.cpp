@@ -29,7 +29,7 @@ void Conversation::begin_with(SessionState state, const routing::Mobility &mobil
     mobility_ = mobility;
 }
 
-[[gnu::hot]] void Conversation::from_client(const Piece &piece, bool was_sent) {
+void Conversation::from_client(const Piece &piece, bool was_sent) {
     requests_.add(piece, was_sent || skipping_);
     if (transcript_.is_recording() && requests_.queue().size() == 1)
         transcript_.take_from_client(piece);
@@ -38,7 +38,7 @@ void Conversation::begin_with(SessionState state, const routing::Mobility &mobil
 }
 
 // A client that has not closed its request may be waiting for the replies so far.
-[[gnu::hot]] bool Conversation::holds_back(const Piece &piece) const {
+bool Conversation::holds_back(const Piece &piece) const {
     if (!is_busy())
         return false;
     const Request &request = requests_.queue().front();
@@ -58,7 +58,7 @@ void Conversation::record(const Piece &piece) {
     transcript_.take_answer(piece, request);
 }
 
-[[gnu::hot]] void Conversation::from_server(const Piece &piece) {
+void Conversation::from_server(const Piece &piece) {
     if (mobility_.may_replay || transcript_.is_recording())
         record(piece);
     answer_.has_arrived = is_busy();
@@ -79,7 +79,7 @@ void Conversation::record(const Piece &piece) {
     }
 }
 
-[[gnu::hot]] void Conversation::note_attached(Backend &backend) {
+void Conversation::note_attached(Backend &backend) {
     mobility_ = backend.reports().mobility;
     for (const std::string &name : backend.take_refused_statements())
         state_.statements.remove(name);
@@ -100,14 +100,14 @@ void Conversation::record(const Piece &piece) {
     });
 }
 
-[[gnu::hot]] void Conversation::flush() {
+void Conversation::flush() {
     for_each_message(answer_.held, [&](const Piece &piece) { deliver(piece); });
     release(answer_.held);
     answer_.held_has_result = false;
     flush_notifications();
 }
 
-[[gnu::hot]] void Conversation::flush_notifications() {
+void Conversation::flush_notifications() {
     if (!answer_.notifications.empty())
         to_client_ += std::exchange(answer_.notifications, {});
 }
@@ -127,7 +127,7 @@ void Conversation::discard_answer() {
         in_transaction() ? transcript_.discard_answer() : transcript_.clear();
 }
 
-[[gnu::hot]] void Conversation::deliver(const Piece &piece) {
+void Conversation::deliver(const Piece &piece) {
     if (piece.first && !is_asynchronous(piece.type))
         answer_.delivered++;
     if (piece.type == routing::message_type) {
@@ -147,7 +147,7 @@ void Conversation::discard_answer() {
         note_delivery(piece);
 }
 
-[[gnu::hot]] void Conversation::note_delivery(const Piece &piece) {
+void Conversation::note_delivery(const Piece &piece) {
     std::string_view body = piece.body();
     if (ends_reply(piece.type)) {
         answer_.replies++;
@@ -199,7 +199,7 @@ void Conversation::forget_answered_start() {
     answer_.was_started = answer_.has_arrived = false;
 }
 
-[[gnu::hot]] bool Conversation::is_answered_so_far() const {
+bool Conversation::is_answered_so_far() const {
     if (requests_.queue().size() != 1 || skipping_ || answer_.inside_message || client_sends_message())
         return false;
     const Request &request = requests_.queue().front();
@@ -237,7 +237,7 @@ void Conversation::record_report(std::string_view body) {
 }
 
 // A transaction can turn pg_ha.replay_transactions off for itself.
-[[gnu::hot]] void Conversation::record_step(char status) {
+void Conversation::record_step(char status) {
     if (status == 'I' || !(mobility_.may_replay || transcript_.is_of_standby()))
         transcript_.clear();
     else if (!is_busy() || skipping_ || (client_sends_message() && requests_.queue().size() == 1))
@@ -257,7 +257,7 @@ void Conversation::note_error(const Piece &piece) {
     requests_.failed(answer_.replies);
 }
 
-[[gnu::hot]] void Conversation::end_answer(char status) {
+void Conversation::end_answer(char status) {
     if (answer_.replies > 0 || answer_.has_tag_or_error || skipping_ || !requests_.take_spare_ready()) {
         if (is_busy() && requests_.queue().front().is_query)
             remove_statement("");
@@ -336,7 +336,7 @@ void Conversation::finish_skipped_request() {
     skipping_ = false;
 }
 
-[[gnu::hot]] void Conversation::resend(Backend &backend) {
+void Conversation::resend(Backend &backend) {
     // Such a backend does not report sequences, so their values would become outdated.
     if (!backend.takes_attach())
         state_.sequences.clear();

@@ -16,7 +16,7 @@ void PoolClient::begin_login(bool pool_has_backends) {
     pool_has_backends_ = pool_has_backends;
 }
 
-[[gnu::hot]] void PoolClient::take_borrowed() {
+void PoolClient::take_borrowed() {
     main_is_borrowed_ = true;
     core_.note_acceptance();
     if (!core_.has_logged_in())
@@ -30,7 +30,7 @@ void PoolClient::begin_login(bool pool_has_backends) {
     core_.attach(core_.main(), replayer_.state(), {.needs_unnamed = false, .resume = resume});
 }
 
-[[gnu::hot]] bool PoolClient::note_server() {
+bool PoolClient::note_server() {
     const bool is_elsewhere = server_start_ != core_.main().reports().admitted.server_start;
     server_start_ = core_.main().reports().admitted.server_start;
     needs_new_backend_ = false;
@@ -41,7 +41,7 @@ void PoolClient::begin_login(bool pool_has_backends) {
     return core_.take_lost_backend() || is_elsewhere;
 }
 
-[[gnu::hot]] std::uint64_t PoolClient::pinned_to() const {
+std::uint64_t PoolClient::pinned_to() const {
     if (core_.has_ended() || core_.pin() != routing::Pin::unlogged_tables)
         return 0;
     // The server lists these sessions with the backends that they hold.

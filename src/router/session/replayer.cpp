@@ -144,7 +144,7 @@ bool Replayer::give_up(ReplayObstacle obstacle) {
     return !replay->unfinished.empty();
 }
 
-[[gnu::hot]] void Replayer::count_unprotected() {
+void Replayer::count_unprotected() {
     if (core_.in_transaction() && core_.conversation().mobility().pin != routing::Pin::none)
         transcript_.give_up(ReplayObstacle::pinned);
     if (const ReplayObstacle obstacle = transcript_.take_new_obstacle();

@@ -36,7 +36,7 @@ void Requests::note_change(const Piece &piece) {
         lose_track();
 }
 
-[[gnu::hot]] void Requests::begin_message(const Piece &piece) {
+void Requests::begin_message(const Piece &piece) {
     const char type = piece.type;
     if ((type == 'c' || type == 'f') && !std::exchange(copying_in_, false) && !queue_.empty())
         queue_.back().copy_ended = true;
@@ -63,7 +63,7 @@ void Requests::note_change(const Piece &piece) {
         note_change(piece);
 }
 
-[[gnu::hot]] void Requests::add(const Piece &piece, bool was_sent) {
+void Requests::add(const Piece &piece, bool was_sent) {
     if (tracked_ && piece.first)
         begin_message(piece);
     if (queue_.empty())
@@ -95,14 +95,14 @@ void Requests::release_request(Request &request) {
         change_bytes_ -= size_of(change);
 }
 
-[[gnu::hot]] void Requests::answered() {
+void Requests::answered() {
     if (queue_.empty() || !(queue_.front().closed || (queue_.front().is_skipped && spare_readies_ > 0)))
         return lose_track();
     spare_readies_ -= queue_.front().closed ? 0 : 1;
     drop_first();
 }
 
-[[gnu::hot]] void Requests::drop_first() {
+void Requests::drop_first() {
     release_request(queue_.front());
     queue_.pop_front();
 }

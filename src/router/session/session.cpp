@@ -36,7 +36,7 @@ Session::Session(const StartupPacket &startup, SessionOptions options, Counters 
 
 // ---- from the client ----
 
-[[gnu::hot]] void Session::from_client(std::string_view bytes) {
+void Session::from_client(std::string_view bytes) {
     while (!core_.has_ended() && !core_.client_has_terminated()) {
         const bool is_logged_in = core_.has_logged_in();
         if (!is_logged_in && !core_.identity().authentication().awaits_client()) {
@@ -54,7 +54,7 @@ Session::Session(const StartupPacket &startup, SessionOptions options, Counters 
         reject_input({"08P01", "invalid message length"});
 }
 
-[[gnu::hot]] void Session::client_piece(const Piece &piece) {
+void Session::client_piece(const Piece &piece) {
     if (piece.type == 'X') {
         core_.note_terminate();
         if (core_.is(State::forwarding) && core_.has_request())
@@ -99,7 +99,7 @@ void Session::reject_input(const Error &error) {
     end_now(error);
 }
 
-[[gnu::hot]] bool Session::takes_client_data() const {
+bool Session::takes_client_data() const {
     if (!early_input_.empty())
         return false;
     const Requests &requests = conversation_.requests();
@@ -132,7 +132,7 @@ std::optional<Place> Session::cancel() {
     return std::nullopt;
 }
 
-[[gnu::hot]] bool Session::has_unfinished_request() const {
+bool Session::has_unfinished_request() const {
     return core_.is(State::forwarding) && conversation_.has_unfinished_request() && core_.main().is_ready() &&
            core_.may_interpose() && !core_.client_has_terminated();
 }
@@ -149,7 +149,7 @@ void Session::end_unfinished_request() {
 
 // ---- getting a backend ----
 
-[[gnu::hot]] bool Session::needs_main() const {
+bool Session::needs_main() const {
     if (!core_.has_logged_in())
         return !login_.waits_for_proof();
     if (core_.is_for_reader())
@@ -157,7 +157,7 @@ void Session::end_unfinished_request() {
     return core_.has_request() || core_.is(State::resolving) || recovery_.has_ticket();
 }
 
-[[gnu::hot]] bool Session::wants_backend(Place place) const {
+bool Session::wants_backend(Place place) const {
     if (core_.backend(place).is_open() || core_.has_ended())
         return false;
     if (place == core_.main_place())
@@ -175,7 +175,7 @@ void Session::log_in(Place place, Backend &backend, const Channel &channel) {
         split_->note_new_reader();
 }
 
-[[gnu::hot]] void Session::borrow(Place place, Backend &backend) {
+void Session::borrow(Place place, Backend &backend) {
     invariant(backend.can_be_shared(), "a backend that a pool lends is idle, and has no state of another client");
     core_.hold(place, backend);
     if (place != core_.main_place())
@@ -184,7 +184,7 @@ void Session::log_in(Place place, Backend &backend, const Channel &channel) {
     advance();
 }
 
-[[gnu::hot]] bool Session::can_give_back(Place place) const {
+bool Session::can_give_back(Place place) const {
     const bool awaits_position = place == core_.main_place() && split_ && split_->read_without_position() != 0;
     return core_.is_free(place) && !awaits_position;
 }
@@ -206,7 +206,7 @@ void Session::take_refusal(const Error &error) {
 
 // ---- from the servers ----
 
-[[gnu::hot]] void Session::from_server(Place place, std::string_view bytes) {
+void Session::from_server(Place place, std::string_view bytes) {
     Backend &backend = core_.backend(place);
     while (backend.is_open()) {
         const std::optional<Piece> piece = backend.frames.next(bytes);
@@ -233,7 +233,7 @@ void Session::take_refusal(const Error &error) {
         from_client(std::exchange(early_input_, {}));
 }
 
-[[gnu::hot]] void Session::main_event(Backend::Event event, const Piece &piece) {
+void Session::main_event(Backend::Event event, const Piece &piece) {
     switch (event) {
     case Backend::Event::none:
     case Backend::Event::plan_reused:
@@ -272,7 +272,7 @@ void Session::take_refusal(const Error &error) {
     }
 }
 
-[[gnu::hot]] void Session::main_piece(const Piece &piece) {
+void Session::main_piece(const Piece &piece) {
     // A transaction that idles after its replay may report a lock, which counts toward the next answer.
     if (piece.type == routing::message_type && core_.is(State::detached) && core_.main().in_transaction())
         begin_forwarding();
@@ -380,7 +380,7 @@ void Session::lose_main(Loss loss, std::optional<routing::Unavailable> announced
 // ---- the next step ----
 
 // Runs after each event.
-[[gnu::hot]] void Session::advance() {
+void Session::advance() {
     if (is_leaving_)
         change_to_successor();
     if (core_.is_for_reader())
@@ -410,7 +410,7 @@ void Session::lose_main(Loss loss, std::optional<routing::Unavailable> announced
         core_.enter(State::detached);
 }
 
-[[gnu::hot]] void Session::send_to_main() {
+void Session::send_to_main() {
     Backend &backend = core_.main();
     if (!backend.is_ready() || replayer_.must_yield())
         return;
@@ -425,7 +425,7 @@ void Session::lose_main(Loss loss, std::optional<routing::Unavailable> announced
     begin_forwarding();
 }
 
-[[gnu::hot]] void Session::begin_forwarding() {
+void Session::begin_forwarding() {
     Backend &backend = core_.main();
     core_.enter(State::forwarding);
     skips_message_ = false;
@@ -489,7 +489,7 @@ void Session::give_position(const routing::Position &position) {
     advance();
 }
 
-[[gnu::hot]] bool Session::is_behind() const {
+bool Session::is_behind() const {
     return !split_ && routing::is_before(core_.main().reports().reached, core_.required());
 }
 
@@ -534,7 +534,7 @@ void Session::check_replays(bool has_timed_out) {
 
 // ---- ending ----
 
-[[gnu::hot]] bool Session::is_waiting() const {
+bool Session::is_waiting() const {
     if (core_.is(State::forwarding) || core_.has_ended() || core_.identity().authentication().awaits_client() ||
         replayer_.is_running())
         return false;
@@ -547,7 +547,7 @@ void Session::time_out(const Error &error, const char *reason) {
     advance();
 }
 
-[[gnu::hot]] std::uint32_t Session::idle_timeout_ms() const {
+std::uint32_t Session::idle_timeout_ms() const {
     if (conversation_.is_busy() || !core_.has_logged_in() || core_.has_ended() ||
         !conversation_.requests().is_tracked())
         return 0;

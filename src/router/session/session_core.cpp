@@ -11,7 +11,7 @@ SessionCore::SessionCore(const StartupPacket &startup, SessionOptions &&options,
 
 // ---- the state ----
 
-[[gnu::hot]] bool SessionCore::may_enter(State next) const {
+bool SessionCore::may_enter(State next) const {
     switch (next) {
     case State::logging_in:
         return false;
@@ -34,7 +34,7 @@ SessionCore::SessionCore(const StartupPacket &startup, SessionOptions &&options,
     return !has_ended();
 }
 
-[[gnu::hot]] void SessionCore::enter(State next) {
+void SessionCore::enter(State next) {
     if (!may_enter(next))
         throw BrokenInvariant("a session in state " + std::to_string(static_cast<int>(state_)) +
                               " lacks the preconditions of state " + std::to_string(static_cast<int>(next)));
@@ -81,7 +81,7 @@ void SessionCore::hold(Place place, Backend &backend) {
     backends_[place] = &backend;
 }
 
-[[gnu::hot]] void SessionCore::release(Place place) {
+void SessionCore::release(Place place) {
     if (place == main_ && main().is_open()) {
         if (options().splits)
             require(position());
@@ -106,14 +106,14 @@ void SessionCore::close_main() {
         require(position());
 }
 
-[[gnu::hot]] bool SessionCore::attach(Backend &backend, const SessionState &state, Backend::AttachOptions options) {
+bool SessionCore::attach(Backend &backend, const SessionState &state, Backend::AttachOptions options) {
     invariant(backend.is_open(), "a session attaches only to an open backend");
     if (identity_.is_pooled())
         options.client = identity_.pooled_client(pin() == routing::Pin::unlogged_tables);
     return backend.attach(state, options);
 }
 
-[[gnu::hot]] void SessionCore::take_announcements() {
+void SessionCore::take_announcements() {
     Backend &backend = main();
     // The transaction may have changed a parameter, so the client must not hear of the value from before it.
     if (is(State::replaying))
@@ -130,7 +130,7 @@ void SessionCore::close_main() {
     conversation_.note_attached(backend);
 }
 
-[[gnu::hot]] bool SessionCore::is_free(Place place) const {
+bool SessionCore::is_free(Place place) const {
     if (!identity_.is_pooled() || options().is_for_console || !backend(place).can_be_shared())
         return false;
     if (place != main_)
@@ -147,7 +147,7 @@ void SessionCore::close_main() {
     return reason_to_keep() == nullptr && main().listed_pin() == routing::Pin::none;
 }
 
-[[gnu::hot]] const char *SessionCore::reason_to_keep() const {
+const char *SessionCore::reason_to_keep() const {
     if (!main().is_logged_in())
         return nullptr;
     if (!main().is_pooled())
@@ -165,7 +165,7 @@ void SessionCore::close_main() {
 
 // ---- the conversation ----
 
-[[gnu::hot]] void SessionCore::note_answer(Place place) {
+void SessionCore::note_answer(Place place) {
     answered_.requests++;
     answered_.transactions += in_transaction() ? 0 : 1;
     backend(place).note_answered(conversation_.state());
@@ -178,7 +178,7 @@ void SessionCore::close_main() {
 
 // ---- pins and positions ----
 
-[[gnu::hot]] routing::Pin SessionCore::pin_of_router() const {
+routing::Pin SessionCore::pin_of_router() const {
     if (main().reports().has_unreadable)
         return routing::Pin::unreadable_message;
     if (!conversation_.requests().is_tracked())
@@ -192,7 +192,7 @@ routing::Pin SessionCore::pin() const {
     return conversation_.mobility().pin != routing::Pin::none ? conversation_.mobility().pin : pin_of_router();
 }
 
-[[gnu::hot]] routing::Position SessionCore::position() const {
+routing::Position SessionCore::position() const {
     return std::max({conversation_.position(), main().reports().seen.position, required_}, routing::is_before);
 }
 

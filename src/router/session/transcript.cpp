@@ -21,7 +21,7 @@ void Transcript::begin(const Request &request, const SessionState &state, bool o
     record_->compares = !on_standby;
 }
 
-[[gnu::hot]] void Transcript::clear() {
+void Transcript::clear() {
     record_.reset();
     obstacle_ = Obstacle::none;
     on_standby_ = false;
@@ -112,7 +112,7 @@ void Transcript::end_step(const Request &request, char status) {
     record_->steps.push_back(std::move(step));
 }
 
-[[gnu::hot]] void Transcript::before_change(const Statements &statements, std::string_view name) {
+void Transcript::before_change(const Statements &statements, std::string_view name) {
     name = name.substr(0, Statements::name_bytes_max);
     if (!record_ || (name.empty() && !record_->needs_unnamed) || record_->former_statements.contains(name))
         return;
