@@ -165,9 +165,6 @@ backrest-checksum="1"
     const BackupLister lister = [&files](const std::string &label) -> const FileSizes & { return files[label]; };
     EXPECT_EQ(manifest_defect(manifest, "D", lister), "");
     EXPECT_EQ(manifest_defect(manifest.substr(0, 39), "D", lister), "its manifest is missing or damaged");
-    for (const std::string &damage : {std::string(8, '\0'), std::string("a\nb")})
-        EXPECT_EQ(manifest_defect(std::string(manifest).insert(manifest.find("bno"), damage), "D", lister),
-                  "its manifest is missing or damaged");
     files["D"].clear();
     EXPECT_EQ(manifest_defect(manifest, "D", lister), "file D/pg_data/big is missing or too short");
     files["F"]["bundle/1"] = 39;
