@@ -165,22 +165,25 @@ void clear_marks_of_equal(Cluster &cluster, std::list<ComparedMember> &members) 
     Connection &primary = *members.front().connection;
     const std::uint64_t compared = std::ranges::count(members, "", &ComparedMember::problem);
     const std::string all = "SELECT count(*) FROM " + primary.schema + "ha_members WHERE kind = 'data'";
-    if (is_marked_as_damaged(primary.session, primary.name) && compared < number(primary.session.value(all))) {
+    const bool has_compared_all = compared >= number(primary.session.value(all));
+    if (!has_compared_all && is_marked_as_damaged(primary.session, primary.name)) {
         std::cerr << "NOTICE:  " << primary.name
                   << " stays marked as damaged, because a standby that was not compared may have pages that it lacks\n";
         return;
     }
     for (const ComparedMember &member : members) {
         const std::string &name = member.address.name;
-        if (!member.is_intact() || !is_marked_as_damaged(primary.session, name))
+        if (!member.is_intact() || (name == primary.name && !has_compared_all))
             continue;
+        // Each member is asked, because the primary learns of a new mark only with a later heartbeat.
         try {
             Connection connection = cluster.connect(member.address);
-            cluster.call(connection, "clear_damage");
-            std::cerr << "NOTICE:  " << name << " is no longer marked as damaged\n";
+            if (cluster.call(connection, "clear_damage").is_true(0, "result"))
+                std::cerr << "NOTICE:  " << name << " is no longer marked as damaged\n";
         } catch (const Failure &failure) {
-            std::cerr << "WARNING:  " << name << " is still marked as damaged: " << failure.what()
-                      << "\nHINT:  Call ha_clear_damage() there.\n";
+            if (is_marked_as_damaged(primary.session, name))
+                std::cerr << "WARNING:  " << name << " is still marked as damaged: " << failure.what()
+                          << "\nHINT:  Call ha_clear_damage() there.\n";
         }
     }
 }
