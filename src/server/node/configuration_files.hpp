@@ -27,7 +27,7 @@ private:
 class ConfigurationFiles {
 public:
     ConfigurationFiles();
-    // Called at each tick.  On a primary it may change the cluster's lease.  Returns the text of an event if this
+    // Called before each status.  On a primary it may change the cluster's lease.  Returns the text of an event if this
     // server has become the primary, and the cluster keeps another lease than its setting.  Otherwise it is empty.
     [[nodiscard]] std::string update(Driver &driver, const Settings &settings, Instant now);
 

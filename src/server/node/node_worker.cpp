@@ -240,8 +240,6 @@ void NodeWorker::work() {
         hand_over_if_useless();
         membership_->switchovers.update(node, now);
         look_for_missing_wal();
-        if (const std::string kept = bootstrap_ ? "" : membership_->files.update(node, membership_->settings, now); !kept.empty())
-            membership_->control.note(note_now("setting", kept));
         manager_seen_ = manager_seen_ || shared->manager_latch;
         if (manager_seen_ && !shared->manager_latch)
             remind_postmaster();
@@ -255,8 +253,12 @@ void NodeWorker::work() {
     if (bootstrap_)
         finish_bootstrap();
     // A status goes with the heartbeat; it has a time of its own only where nothing ticks.
-    if (membership_ && (membership_->control.take_changed() || ticks || now >= status_due_))
+    if (membership_ && (membership_->control.take_changed() || ticks || now >= status_due_)) {
+        // The files come first, because an operator who has seen a change may stop the server at once.
+        if (const std::string kept = bootstrap_ ? "" : membership_->files.update(*driver(), membership_->settings, now); !kept.empty())
+            membership_->control.note(note_now("setting", kept));
         write_status();
+    }
     if (driver())
         restart_if_replay_is_stuck(); // first: a demotion or a rejoin may need the limits that it requests
     demote_if_asked();
