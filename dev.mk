@@ -87,7 +87,7 @@ gossip-scale: $(BUILD)/build.ninja ## cost and speed of gossip among 3 to 1,000 
 lease-cost: $(BUILD)/build.ninja ## how long nobody can write in a year, by the rule for silent primaries; STALLS=FILE of scripts/record-stalls
 	cmake --build $(BUILD) --target lease_cost
 	$(if $(STALLS),,$(BUILD)/lease_cost)
-	$(BUILD)/lease_cost $(or $(STALLS),$(wildcard docs/runs/stalls/*.txt))
+	$(BUILD)/lease_cost $(or $(STALLS),$(wildcard src/sim/lease/stalls/*.txt))
 
 .PHONY: coverage
 coverage: ## lines of core and driver that unit tests and SEEDS simulated clusters reach
