@@ -42,7 +42,14 @@ is_deeply([ files(selected(qw(--all --quick))) ], [ grep { ($cost{$_} // 0) <= 2
     '--quick leaves those out');
 
 # -- guarantees and commands
-my $guarantees = join '', PgHaCluster::read_file('docs/guarantees.md') =~ /^[|] guarantee .*\n.*\n((?:[|].*\n)+)/mg;
+sub guarantee_tables {
+    my ($page) = @_;
+    return PgHaCluster::read_file($page) =~ /^[|] guarantee .*\n.*\n((?:[|].*\n)+)/mg;
+}
+my @tables = guarantee_tables('docs/testing.md');
+my $guarantees = join '', @tables;
+my $promised = join '', guarantee_tables('docs/guarantees.md');
+is($tables[0] =~ tr/\n//, $promised =~ tr/\n//, 'docs/testing.md has a row for each guarantee');
 
 sub untested_guarantees {
     my (@files) = @_;
