@@ -44,7 +44,7 @@ sub make_history {
     $pods->empty($repository);
     $pods->start_pod($_, @backups) for @names;
     $pods->wait_log('london', qr{has a database in "\S+volume"\nHINT}, 'a database beside PGDATA is reported');
-    my $commands = join "\n", map { $_->{text} } PgHaManual::commands_of('docs/deployment.md', 'Adopting a database');
+    my $commands = join "\n", map { $_->{text} } PgHaManual::commands_of('docs/containers.md', 'Adopting a database');
     $pods->must_run('env', 'PGDATA=' . $pods->data('london'), 'sh', '-ec', $commands);
     $pods->wait_pods(@names);
     is($pods->sql($_, 'SHOW archive_mode'), 'on', "backups are set up on $_ once all pods are ready") for @names;

@@ -26,7 +26,7 @@ printed() {
     awk -v heading="$1" -v wanted="${2:-1}" '
         /^ *```/ { fenced = !fenced; shown = inside && /```sh$/ && ++blocks == wanted; next }
         !fenced && sub(/^#+ /, "") { inside = $0 == heading }
-        shown' "$root"/docs/{deployment,kubernetes}.md | grep .
+        shown' "$root"/docs/{containers,kubernetes}.md | grep .
 }
 
 # run_printed HEADING [NUMBER]: runs that block in the current directory, and stops at its first failure.
