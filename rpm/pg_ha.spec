@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
 # For the PostgreSQL packages of postgresql.org (PGDG), one major version at a time. docs/install.md has the commands,
-# and says what has been tested. The macro cmake_options passes further options to CMake.
+# and links to what is tested. The macro cmake_options passes further options to CMake.
 # The page /ui has charts only with --define 'dygraphs DIR', where DIR has dygraph.min.js and dygraph.css of dygraphs 2.2.
 %{!?pgmajor: %global pgmajor 17}
 %{!?pginstdir: %global pginstdir /usr/pgsql-%{pgmajor}}

@@ -4,7 +4,7 @@
 #     echo "a password" >contrib/container/password && docker compose -f contrib/container/compose.yaml up --wait
 # Writes:  psql postgresql://postgres@localhost:6432/postgres
 # Reads:   psql postgresql://postgres@localhost:6433/postgres
-# For backups, set BACKUP_OPTIONS and BACKUP_DIRECTORY in the file .env beside this one; see docs/deployment.md.
+# For backups, set BACKUP_OPTIONS and BACKUP_DIRECTORY in the file .env beside this one; see docs/containers.md.
 x-image: &image
   image: pg_ha:1.5-pg${PG_MAJOR:-17}
   build: {context: ../.., dockerfile: contrib/container/Dockerfile, args: {PG_MAJOR: "${PG_MAJOR:-17}"}}

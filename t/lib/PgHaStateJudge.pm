@@ -14,7 +14,7 @@ use PgHaReference;
 use PgHaStateScript;
 use PgHaWire qw(extended message parse run_prepared simple sync);
 
-# A standby of the split port answers this one. docs/pooling.md allows '' for an undefined custom setting.
+# A standby of the split port answers this one. The manual allows '' for an undefined custom setting.
 my $values_query = 'SELECT current_user, session_user, ' . join ', ',
     map { "'$_=' || coalesce(current_setting('$_', true), '')" } 'is_superuser', 'auto_explain.log_min_duration',
     sort keys %PgHaStateScript::values;
@@ -140,7 +140,7 @@ sub run_transaction {
         last if $run->{difference};
         @requests = (ROLLBACK => simple('ROLLBACK')) if !@requests && $answers[-1] =~ /ready [TE]/;
     }
-    # docs/router.md: a read-only block that has had an error on a standby cannot continue on the primary.
+    # A documented limit: a read-only block that has had an error on a standby cannot continue on the primary.
     if ($run->{ports}[ $step->{client} ] eq 'split' && $session->{wires}[1]->error('C') eq '40001'
         && $text =~ /READ ONLY/ && grep { /ERROR/ } @answers[ 0 .. $#answers - 1 ]) {
         delete $run->{difference};
@@ -176,7 +176,7 @@ sub run_as_admin {
     return;
 }
 
-# docs/router.md lists the state that ends a session with its server.
+# docs/reference/router.md lists the state that ends a session with its server.
 sub switch_over {
     my ($self, $run) = @_;
     my ($cluster, $old) = @$self{qw(cluster primary)};

@@ -91,7 +91,7 @@ std::optional<Failure> earlier_data_in_volume(const std::string &data_directory)
     if (!found.databases.empty())
         return Failure("its volume has a database in \"" + found.databases.front() + "\"",
                        "To keep it, give this volume to the first host, and move the database to \"" + data_directory +
-                           "\"; see docs/deployment.md, \"Adopting a database\". To discard it, empty the volume.");
+                           "\"; see docs/containers.md, \"Adopting a database\". To discard it, empty the volume.");
     if (!found.unreadable.empty())
         return Failure("its volume may have a database in \"" + found.unreadable.front() + "\", which is unreadable",
                        "Make user ID " + std::to_string(::geteuid()) + " the owner of that directory, or remove it.");
