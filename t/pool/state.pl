@@ -285,6 +285,13 @@ as_directly('equal texts keep the meaning of their literals', 0, 'SET DateStyle 
 my $date = prepare(s => q{SELECT '1/2/2000'::date});
 as_directly('also if the settings are equal by now', 0, 'SET DateStyle = DMY', 0, $date, 1, $date,
     1, 'SET DateStyle = DMY', 0, execute('s'));
+for my $scope ([ 'BEGIN; SET LOCAL', 'COMMIT' ], [ 'SET', 'RESET ALL' ]) {
+    my ($begin, $end) = @$scope;
+    my $time = prepare(s => q{SELECT extract(epoch FROM '1/2/2000'::timestamptz)});
+    as_directly("and under $begin $_", 0, "$begin $_", 0, $time, 0, $end, 1, $time,
+        (1, execute('s'), 0, "$begin $_", 0, execute('s'), 0, $end) x 3)
+        for 'DateStyle = DMY', q{TimeZone = 'Asia/Tokyo'};
+}
 as_directly('a large unnamed statement outlasts its Sync', 0, prepare('', 'SELECT 1 --' . 'x' x 300_000), 1, 'SELECT 2',
     0, execute(''));
 {

@@ -7,6 +7,7 @@
 #include "routed/internals/changed_settings.hpp"
 #include "routed/link/link.hpp"
 #include "routed/state/session_settings.hpp"
+#include "routed/state/statement_store.hpp"
 
 extern "C" {
 #include "access/htup_details.h"
@@ -112,6 +113,7 @@ void note_assigned_setting() {
         return;
     cache_use.plans_are_private = true;
     discard_saved_plans();
+    discard_stored_analyses(); // their literals were read with an earlier client's settings
     discard_domain_constraints();
 }
 

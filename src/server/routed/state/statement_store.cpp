@@ -36,10 +36,14 @@ StoredStatement &as_of(uint64 version, StoredStatement &stored) {
     return stored;
 }
 
+StoreEntry *store_entry_at(dlist_node *node) {
+    return reinterpret_cast<StoreEntry *>(reinterpret_cast<char *>(node) - offsetof(StoreEntry, node));
+}
+
 void make_room(Size bytes) {
     dlist_node *next = recent_statements.head.next;
     while (statement_bytes + text_bytes + bytes > store_bytes_max && next != &recent_statements.head) {
-        const auto *entry = reinterpret_cast<StoreEntry *>(reinterpret_cast<char *>(next) - offsetof(StoreEntry, node));
+        const StoreEntry *entry = store_entry_at(next);
         next = next->next;
         if (entry->stored.is_pinned)
             continue;
@@ -85,6 +89,11 @@ StoredStatement take_statement(const StatementKey &key, uint64 version) {
 void drop_statement(const StatementKey &key) {
     if (CachedPlanSource *statement = take_statement(key, 0).statement)
         DropCachedPlan(statement);
+}
+
+void discard_stored_analyses() {
+    for (dlist_node *node = recent_statements.head.next; node != &recent_statements.head; node = node->next)
+        discard_analysis(store_entry_at(node)->stored.statement);
 }
 
 // With small blocks, a long text is not rounded up to a power of two. With a standard size for the first block,

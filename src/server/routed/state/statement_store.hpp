@@ -40,6 +40,8 @@ StoredStatement *find_statement(const StatementKey &key, uint64 version);
 StoredStatement take_statement(const StatementKey &key, uint64 version);
 void drop_statement(const StatementKey &key);
 
+void discard_stored_analyses();
+
 // The names and texts of stored_statements.hpp may take a part of the budget.
 void *allocate_stored_text(Size size);
 void free_stored_text(void *text);
