@@ -260,7 +260,15 @@ END$$
 END
 as_directly('nor does the constraint of a domain', 0, 'SET LOCAL ROLE auditor; SELECT 1::checked',
     1, 'SELECT 1::checked');
-as_directly('nor a function after a change of the role in its statement', (map { ($_, 'SET ROLE auditor') } 0, 1),
+$admin->must(<<'END');
+CREATE FUNCTION quota() RETURNS int STABLE RETURN 10; CREATE FUNCTION patch.quota() RETURNS int STABLE RETURN 100;
+CREATE FUNCTION fits(int) RETURNS boolean STABLE LANGUAGE sql AS 'SELECT $1 < quota()';
+CREATE DOMAIN limited AS int CHECK (fits(VALUE));
+CREATE FUNCTION patched() RETURNS int LANGUAGE sql SET search_path = patch, public AS 'SELECT 50::limited'
+END
+as_directly("a constraint has no other client's search path with $_", (0, $_, 1, 'SELECT 50::limited') x 2)
+    for 'SET LOCAL search_path = patch, public; SELECT 50::limited', 'SELECT patched()';
+as_directly('no function keeps a privilege after a change of the role in its statement', (map { ($_, 'SET ROLE auditor') } 0, 1),
     0, 'SELECT calls_audited()', 1, q{SELECT set_config('role', 'none', true), calls_audited()});
 as_directly('a function that sets the time zone gets its own literals', 0, q{SELECT midnight_in('', 1)},
     1, q{SELECT midnight_in('Asia/Tokyo', 1)}, 2, q{SELECT midnight_in('', 1)});

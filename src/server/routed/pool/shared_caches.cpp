@@ -41,6 +41,7 @@ struct CacheUse {
     bool plans_are_private = false;       // some plan is right only for this client
     bool has_seen_other_settings = false; // that can change a plan
     bool has_changed_settings = false;    // of any kind
+    bool has_seen_other_path = false;     // also if it was only local
 };
 CacheUse cache_use;
 
@@ -121,7 +122,11 @@ void note_assigned_setting() {
 void assign_shared_search_path(const char *value, void *extra) {
     static const config_generic *setting = find_setting("search_path");
     assign_of_search_path(value, extra);
-    if (IsTransactionState() && setting->stack != nullptr && setting->stack->state != GUC_SAVE)
+    if (!IsTransactionState())
+        return;
+    if (!std::exchange(cache_use.has_seen_other_path, true))
+        discard_domain_constraints();
+    if (setting->stack != nullptr && setting->stack->state != GUC_SAVE)
         recheck_compiled_functions();
 }
 
@@ -180,7 +185,7 @@ void pass_caches_to_client(bool has_other_settings) {
                           (cache_use.has_changed_settings && has_immutable_code);
     if (discards)
         ResetPlanCache();
-    if (discards || cache_use.has_changed_settings)
+    if (discards || cache_use.has_changed_settings || cache_use.has_seen_other_path)
         discard_domain_constraints();
     has_immutable_code = has_immutable_code && !discards;
     cache_use = {};
