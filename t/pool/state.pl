@@ -124,6 +124,15 @@ for my $state (sort keys %states) {
     }
 }
 
+# -- each setting whose other values the server knows
+for (split /; /, $admin->value(<<'END')) {
+SELECT name, CASE vartype WHEN 'bool' THEN (setting = 'off')::text ELSE (array_remove(enumvals, setting))[1] END
+FROM pg_settings WHERE context = 'user' AND vartype IN ('bool', 'enum') AND name !~ '^transaction_|^plpgsql'
+END
+    my ($name, $value) = split /\|/;
+    as_directly("$name stays with its client", 0, "SET $name = '$value'", map { ($_, "SHOW $name") } 1, 0, 1);
+}
+
 # -- what survives DISCARD ALL
 my ($first, $second) = map { $admin->value("SELECT random()$_") } ' FROM setseed(0.5)', '';
 as_directly('a seed stays with its client, and ends with it', 0, 'SELECT setseed(0.5)', 1, "SELECT random() = $first",

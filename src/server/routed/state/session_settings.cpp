@@ -134,9 +134,15 @@ bool may_restore_settings() {
     return allowed;
 }
 
+// The user must be allowed to read it. A restore runs in without_errors(), which overwrites exit_on_error.
+bool can_report_setting(const config_generic *setting) {
+    if ((setting->flags & GUC_SUPERUSER_ONLY) != 0)
+        return strcmp(GetConfigOption("is_superuser", false, false), "on") == 0;
+    return strcmp(setting->name, "exit_on_error") != 0;
+}
+
 // Appends the settings as they will be after that end of the transaction, as lists of routing::NamedValue and
-// routing::SettingRole in the order of their names. Returns false if one was left out because the session's user may
-// not read it.
+// routing::SettingRole in the order of their names. Returns false if one was left out.
 bool encode_session_settings(Ending ending, Buffer *values, Buffer *roles) {
     List *settings = NIL;
     const auto add = [&settings](config_generic *setting) {
@@ -154,8 +160,7 @@ bool encode_session_settings(Ending ending, Buffer *values, Buffer *roles) {
         const SessionValue found = session_value(setting, ending);
         if (!found.is_set)
             continue;
-        if ((setting->flags & GUC_SUPERUSER_ONLY) != 0 &&
-            strcmp(GetConfigOption("is_superuser", false, false), "on") != 0) {
+        if (!can_report_setting(setting)) {
             complete = false;
             continue;
         }
