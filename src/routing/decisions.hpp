@@ -21,7 +21,8 @@ struct SessionPins {
     PinSet unchecked = 0; // the session may have gained or lost these since
     Pin of_login = Pin::none;
     Pin of_router = Pin::none;
-    bool has_backend_memory = false; // state in a C extension: the session can move, but cannot share its backend
+    bool has_backend_memory = false;  // state in a C extension: the session can move, but cannot share its backend
+    bool awaits_second_phase = false; // all shared backends may come to wait for its prepared transaction
     bool holds_transaction_locks = false;
     bool can_carry_transaction = false;
 
@@ -38,7 +39,7 @@ struct SessionPins {
             pin = Pin::advisory_locks;
         const bool needs_backend = (pins & ~bit_of(Pin::unlogged_tables)) != 0 || of_login != Pin::none;
         return {.pin = pin,
-                .keeps_backend = is_pooled && (needs_backend || has_backend_memory),
+                .keeps_backend = is_pooled && (needs_backend || has_backend_memory || awaits_second_phase),
                 .holds_transaction_locks = holds_transaction_locks};
     }
 

@@ -437,7 +437,7 @@ inline const PinText &text_of(Pin pin) {
 inline PinText text_of_keeping(Pin pin) {
     if (pin != Pin::none && pin != Pin::unlogged_tables)
         return text_of(pin);
-    return {"backend_memory", "It has called a volatile C function, or created a replication slot."};
+    return {"backend_memory", "It has called a volatile C function, created a replication slot, or prepared a commit."};
 }
 
 struct Mobility {

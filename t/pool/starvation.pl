@@ -12,7 +12,8 @@ use PgHaPool;
 use PgHaWire qw(extended message parse run_prepared simple sync);
 use Test::More;
 
-my $cluster = PgHaCluster->new(nodes => ['london'], settings => "pg_ha.lease_duration = '10s'\n");
+my $cluster = PgHaCluster->new(nodes => ['london'],
+    settings => "pg_ha.lease_duration = '10s'\nmax_prepared_transactions = 1\n");
 $cluster->start_first;
 my $direct_port = $cluster->node('london')->{port};
 my $admin = PgHaWire->new($direct_port)->must(<<'END');
@@ -171,6 +172,26 @@ restart(1);
     is($admin->value("SELECT count(*) $of_clients"), 1, 'control: its backend still counts');
     $admin->must('SELECT pg_advisory_unlock(6)');
     is($_->answer, $served, 'and each client is served in turn') for @clients;
+}
+
+# -- clients that wait for a prepared transaction
+restart(1);
+{
+    my ($preparer, $other) = $pool->clients(2);
+    my $kept = 'SELECT count(reason) FROM ha_pooled_backends';
+    for my $end ('COMMIT PREPARED', 'ROLLBACK PREPARED') {
+        wait_for_backends(1);
+        $preparer->must('BEGIN', 'LOCK gate', q{PREPARE TRANSACTION 'p'}, 'ROLLBACK');    # as some drivers do
+        $other->put(simple('SELECT 1 FROM (SELECT count(*) FROM gate) counted'));
+        $cluster->poll('london', 'SELECT count(*) FROM pg_locks WHERE NOT granted', 1, 'the whole pool waits');
+        is($preparer->query("$end 'p'"), "$end; ready I", "$end still has a backend") or last;
+        is($other->answer, $served, 'and ends that wait');
+        is($admin->value($kept), 0, 'its client then shares again');
+    }
+    $preparer->must('BEGIN', q{PREPARE TRANSACTION 'p'});
+    $admin->must(q{COMMIT PREPARED 'p'});
+    $preparer->must('SELECT 1');
+    is($admin->value($kept), 0, 'as it does after a query, if another session has committed');
 }
 
 done_testing();

@@ -92,6 +92,7 @@ void before_utility(const Node *statement) {
         restore_start_time();
         if (const TransactionStmtKind kind = as<TransactionStmt>(statement)->kind;
             (kind == TRANS_STMT_COMMIT_PREPARED || kind == TRANS_STMT_ROLLBACK_PREPARED) && !RecoveryInProgress()) {
+            session_pins.awaits_second_phase = false;
             before_marked_commit();
             mark_two_phase();
         }
@@ -176,6 +177,7 @@ void statement_hooks_install() {
     fail_if_transaction_is_lost();
     if (is_observed()) {
         fail_if_role_is_lost();
+        session_pins.awaits_second_phase = false; // another session may run that phase
         check_query_for_replay(query->plannedstmt);
         note_query_of_transaction(query->plannedstmt);
         before_tables_of_query(query->plannedstmt->rtable);
@@ -253,6 +255,8 @@ void before_routed_function(Oid function) {
     routed.has_committed = routed.has_committed || has_committed;
     if (has_committed || event == XACT_EVENT_ABORT)
         forget_transaction_locks();
+    if (event == XACT_EVENT_PREPARE)
+        session_pins.awaits_second_phase = true;
     if (event == XACT_EVENT_ABORT) {
         note_abort_for_sequences();
         (void)take_notification();
