@@ -51,6 +51,8 @@ std::vector<Change> ClusterWatch::look(const Status &status, Instant now) {
     std::vector<Change> changes;
     for (const MemberStatus &member : status.members)
         look_at_member(member, changes);
+    if (status.role == Role::deposed && status.awaits_successor) // only the standbys get its resignation
+        primary_lost({LossCause::switchover, last_.name + " hands over"}, now);
     look_at_own_election(status);
     look_at_primary(status, now, changes);
     return changes;
@@ -77,6 +79,7 @@ void ClusterWatch::look_at_primary(const Status &status, Instant now, std::vecto
             const PrimaryLoss why = last_.name.empty() ? PrimaryLoss{.text = "the first primary that this server has seen"}
                                     : heard_ == never  ? PrimaryLoss{.text = unseen}
                                     : loss_.known()    ? loss_
+                                    : was_self         ? PrimaryLoss{.text = unseen}
                                                        : heartbeat_timeout_of(last_.name);
             changes.push_back({"new_primary", why.text, last_.name, member.member.name, heard_ == never ? Duration{-1} : now - heard_,
                                member.self ? at_risk_ : "", why.cause});

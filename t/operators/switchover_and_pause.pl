@@ -48,6 +48,7 @@ is($cluster->wait_primary('paris'), 'paris', 'paris is the primary');
 $cluster->ledger->wait(50, 'on paris');
 ok(!$cluster->bring_back('london', 'paris'), 'london is a standby again, without a rewind');
 is($cluster->postmaster('london'), $pid, 'under the same postmaster');
+is($cluster->sql('london', 'SELECT cause_code FROM ha_failovers'), 'switchover', 'london records its own switchover as one');
 $cluster->wait_ready('paris');
 $cluster->ledger->stop;
 

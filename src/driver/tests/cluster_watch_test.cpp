@@ -58,6 +58,19 @@ TEST(ClusterWatch, an_old_reason_is_not_that_of_the_next_failover) {
     EXPECT_EQ(changes[0].cause, LossCause::timeout);
 }
 
+TEST(ClusterWatch, a_former_primary_does_not_call_itself_silent) {
+    for (const bool switches_over : {true, false}) {
+        ClusterWatch watch({"rome", Term{1}});
+        watch.look(led_by(rome, Term{1}), start);
+        Status deposed = led_by(NodeId::none, Term{1});
+        deposed.role = Role::deposed;
+        deposed.awaits_successor = switches_over;
+        watch.look(deposed, start + milliseconds(10));
+        EXPECT_EQ(watch.look(led_by(paris, Term{2}), start + milliseconds(20)).at(0).cause,
+                  switches_over ? LossCause::switchover : LossCause::unknown);
+    }
+}
+
 TEST(ClusterWatch, the_same_primary_in_a_later_term_is_a_failover_too) {
     ClusterWatch watch({"london", Term{1}});
     const std::vector<Change> changes = watch.look(led_by(london, Term{2}), start);
