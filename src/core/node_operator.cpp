@@ -64,6 +64,8 @@ std::string Node::Impl::cannot_succeed(const Member &member, Instant at) const {
         return "does not stream from this server";
     if (raw(theirs.position.lsn) + near_bytes < raw(local.position.lsn))
         return "lags " + std::to_string(raw(local.position.lsn) - raw(theirs.position.lsn)) + " bytes behind";
+    if (fitness_of(member.id).has(Defect::replay_paused))
+        return "has paused replay: run SELECT pg_wal_replay_resume() there";
     if (raw(theirs.replayed) + near_bytes < raw(local.position.lsn))
         return "has " + std::to_string(raw(local.position.lsn) - raw(theirs.replayed)) + " bytes of WAL to replay";
     if (wal_is_damaged(theirs))

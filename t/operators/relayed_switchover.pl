@@ -22,6 +22,13 @@ like(error_of(q{SELECT ha_request_switchover('oslo')}), qr/oslo/, 'an unknown ta
 $cluster->sql('london', q{SELECT ha_fence('rome', 'a test')});
 like(error_of(q{SELECT ha_request_switchover('rome')}), qr/fenced/, "the primary's refusal is passed back");
 $cluster->sql('london', q{SELECT ha_unfence('rome')});
+
+$cluster->wait_whole;
+$cluster->sql('paris', 'SELECT pg_wal_replay_pause()');
+$cluster->poll('london', q{SELECT reasons FROM ha_fitness WHERE name = 'paris'}, qr/replay_paused/, 'paris has paused');
+$ctl->says(1, qr/paris has paused replay/, "a standby with paused replay is no successor: switchover @$_",
+    'switchover', @$_, '-d', $ctl->conninfo) for [qw(--to paris --dry-run)], [qw(--to paris)];
+$cluster->sql('paris', 'SELECT pg_wal_replay_resume()');
 is($cluster->wait_whole, 'london', 'no refused request has changed the primary');
 
 # The WAL writer flushes only the full pages of this record, so no standby can replay up to the flushed position.
