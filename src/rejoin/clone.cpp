@@ -90,7 +90,7 @@ void take_backup(const RejoinJournal &journal, const Plan &plan, const ServerDat
     os::Progress progress(tell_primary(journal, plan.source.conninfo, true));
     const os::Ran ran = take_base_backup(backup, os::Echo::on, [&progress](const std::string &line) { return progress.hear(line); });
     if (ran.status != 0)
-        throw std::runtime_error("pg_basebackup failed: " + os::last_lines(ran.output));
+        throw CopyFailed("pg_basebackup failed: " + os::last_lines(ran.output));
 }
 
 void remove_copies(const RejoinJournal &journal) {

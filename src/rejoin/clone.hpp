@@ -7,7 +7,14 @@
 #include "driver/rejoin_journal.hpp"
 #include "member/server_data.hpp"
 
+#include <stdexcept>
+
 namespace pg_ha::rejoin {
+
+// The attempt may have cost the primary a checkpoint, a WAL segment and a read of all its data.
+struct CopyFailed : std::runtime_error {
+    using std::runtime_error::runtime_error;
+};
 
 // Each tablespace and a separate pg_wal keep the directory that the old server had for them. Throws std::runtime_error
 // if the directory for a new tablespace has another server's files.

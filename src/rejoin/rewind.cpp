@@ -35,6 +35,7 @@
 #include "source.hpp"
 #include "term_watch.hpp"
 
+#include <algorithm>
 #include <ctime>
 #include <functional>
 
@@ -45,6 +46,7 @@ namespace {
 constexpr unsigned failed_rewinds_max = 2;
 constexpr unsigned failed_attempts_max = 2;
 constexpr int patience_with_source = 60; // seconds
+constexpr int copy_pause_max = 300;      // seconds
 
 class Work {
 public:
@@ -338,7 +340,7 @@ void Work::begin_clone(const std::string &why) {
 // As often as it takes, if there is no way back.
 void Work::clone() {
     tell_ = {}; // make_clone() tells what it does
-    for (;;) {
+    for (int pause = 1;;) {
         try {
             const os::Interruption watch = watch_term(state_, journal_.primary);
             make_clone(journal_);
@@ -355,6 +357,12 @@ void Work::clone() {
                 continue;
             }
             wait_for(shortage.what());
+        } catch (const CopyFailed &failure) {
+            if (journal_.rewinds == 0)
+                throw;
+            for (int second = 0; second < pause; second++)
+                wait_for(failure.what());
+            pause = std::min(2 * pause, copy_pause_max);
         } catch (const std::runtime_error &error) {
             if (journal_.rewinds == 0)
                 throw;

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: PostgreSQL
 //
 // pg_rewind copies every file that its source lists in pg_wal, also old and recycled segments. The member has the WAL
-// before the fork, and streams the rest. So its session names what it has, and this file shortens the list.
+// before the fork, and streams the rest. So its session names what it has, and this file shortens the list. It
+// also omits the contents of directories such as log, whose copies the member would only discard.
 //
 // Must never change the result of another session. No object here has a destructor.
 #include "rewind_source.hpp"
 
 #include "driver/rejoin_journal.hpp"
+#include "member/replacement.hpp"
 #include "shared/compat.hpp"
 
 extern "C" {
@@ -19,6 +21,7 @@ extern "C" {
 #include "utils/guc.h"
 }
 
+#include <algorithm>
 #include <array>
 #include <string_view>
 
@@ -43,10 +46,16 @@ bool is_needed(const char *segment_name, OwnSegments own) {
     return number == own.with_fork || (number < own.first && XLogArchiveIsReady(segment_name));
 }
 
+bool is_in_foreign_directory(std::string_view path) {
+    const std::string_view top = path.substr(0, path.find('/'));
+    return top != path && top != "global" &&
+           std::count(data_subdirectories.begin(), data_subdirectories.end(), top) == 0;
+}
+
 // A segment's archive status, and its other files with a suffix, share its fate.
 bool is_omitted(const char *path, OwnSegments own) {
     if (!std::string_view(path).starts_with(XLOGDIR "/"))
-        return false;
+        return is_in_foreign_directory(path);
     std::array<char, MAXFNAMELEN> name = {};
     strlcpy(name.data(), strrchr(path, '/') + 1, name.size());
     name[strcspn(name.data(), ".")] = '\0';
