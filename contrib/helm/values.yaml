@@ -46,7 +46,8 @@ resources:
 # The labels and annotations of the servers' pods.
 podMetadata: {}
 # Any fields of their spec, such as nodeSelector, tolerations or securityContext. Maps merge with the chart's, and null
-# removes a key. Containers, env, ports, volumes and volumeMounts merge by name. Other lists replace the chart's.
+# removes a key. Containers, env, ports and volumes merge by name, and volumeMounts by path. Other lists replace the
+# chart's, but its containers' args cannot change. For PostgreSQL's settings, use "pg_hactl config set".
 podSpec: {}
 
 # A third voter without data, for "replicas: 2".

@@ -78,7 +78,8 @@ podMetadata: {labels: {team: "007"}, annotations: {note: "a: {{ b }} # $(c)\n'd'
 podSpec: {
   nodeSelector: {fast: "true"}, tolerations: [{operator: Exists}], priorityClassName: high, serviceAccountName: db,
   shareProcessNamespace: false, topologySpreadConstraints: [], securityContext: {runAsUser: 1000660000, fsGroup: null},
-  containers: [{name: exporter, image: e}, {name: postgres, env: [{name: TZ, value: UTC}]}]},
+  containers: [{name: exporter, image: e, args: [a]}, {name: postgres, env: [{name: TZ, value: UTC}],
+    volumeMounts: [{name: data, mountPath: /tmp, subPath: tmp}, {name: memory, mountPath: /dev/shm}]}]},
 witness: {enabled: true, podSpec: {nodeSelector: {small: "yes"}}},
 router: {podSpec: {priorityClassName: low}, writeService: {metadata: {annotations: {a: b}}, spec: {type: NodePort}}},
 serviceMonitor: {enabled: true, metadata: {labels: {release: prometheus}}}
@@ -96,6 +97,8 @@ is(join(' ', sort keys %{ $pod->{securityContext} }),
     'fsGroupChangePolicy runAsGroup runAsNonRoot runAsUser seccompProfile', 'maps merge, and null removes a key');
 is(join(' ', map { $_->{name} } @{ $pod->{containers} }, @{ $pod->{containers}[0]{env} }[ 0, -1 ]),
     'postgres exporter PG_HA_HOSTS TZ', 'named lists merge');
+is(join(' ', map {"$_->{name}:$_->{mountPath}"} @{ $pod->{containers}[0]{volumeMounts} }[ 0, 1, -1 ]),
+    'data:/var/lib/postgresql/data memory:/dev/shm data:/tmp', 'a second mount of a volume leaves its first');
 is(join(' ', map { $_->{secret}{name} } @{ pod_of($_)->{volumes}[0]{projected}{sources} }), '123 no-keys',
     'the certificate has a Secret of its own') for $servers, $routers;
 is(pod_of($routers)->{containers}[0]{args}[1], 'no-0.no.prod.svc.example.test,no-1.no.prod.svc.example.test',
@@ -148,6 +151,8 @@ refuses("'/serviceDomain'", 'serviceDomain: cluster.local');
 refuses("'/podMetadata/labels/tier'", 'podMetadata: {labels: {tier: 1}}');
 refuses('cannot change the label app', 'router: {podMetadata: {labels: {app: shop}}}');
 refuses('each item of containers needs a name', 'podSpec: {containers: [{image: e}]}');
+refuses('cannot replace the args', $_) for 'podSpec: {containers: [{name: postgres, args: [-c, work_mem=8MB]}]}',
+    'router: {podSpec: {containers: [{name: router, args: [--threads=2]}]}}';
 refuses('a size with a unit', "storage: {size: $_}") for qw(10 10GB 10m 0Gi);
 refuses("'/router/replicas'", 'router: {replicas: -1}');
 refuses("must be one of 'session', 'transaction'", 'router: {poolMode: statement}');

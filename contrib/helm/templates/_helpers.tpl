@@ -46,21 +46,25 @@ labels:
 
 {{- /*
 Changes the first map of a list by the second. Maps merge, null removes a key, and the lists below merge by the names of
-their items. Any other value replaces the chart's.
+their items. Mounts merge by their paths, because a volume can have several. Any other value replaces the chart's.
 */ -}}
 {{- define "pg-ha.merge" -}}
 {{- $into := first . -}}
 {{- range $key, $value := last . -}}
   {{- $present := get $into $key -}}
-  {{- if kindIs "invalid" $value -}}
+  {{- if and $present (eq $key "args") -}}
+    {{- fail (printf "podSpec cannot replace the args of the container %s, which set up TLS and any backups. %s"
+        $into.name "Use \"pg_hactl config set\", backups.options or router.options.") -}}
+  {{- else if kindIs "invalid" $value -}}
     {{- $_ := unset $into $key -}}
   {{- else if and (kindIs "map" $value) (kindIs "map" $present) -}}
     {{- include "pg-ha.merge" (list $present $value) -}}
   {{- else if and $present (has $key (list "containers" "env" "ports" "volumes" "volumeMounts")) -}}
+    {{- $field := eq $key "volumeMounts" | ternary "mountPath" "name" -}}
     {{- $named := dict -}}
-    {{- range $present }}{{ $_ := set $named .name . }}{{ end -}}
+    {{- range $present }}{{ $_ := set $named (get . $field) . }}{{ end -}}
     {{- range $item := $value -}}
-      {{- with get $named (required (printf "each item of %s needs a name" $key) $item.name) -}}
+      {{- with get $named (required (printf "each item of %s needs a %s" $key $field) (get $item $field)) -}}
         {{- include "pg-ha.merge" (list . $item) -}}
       {{- else -}}
         {{- $_ := set $into $key (append (get $into $key) $item) -}}
