@@ -14,6 +14,7 @@ use Test::More;
 
 if (my $reason = PgHaContainers->unavailable) { plan skip_all => $reason; }
 $ENV{PGPASSWORD} = 'of everybody';
+my $health = PgHaCluster::read_file("$FindBin::Bin/../../contrib/container/health");
 my $cluster = PgHaContainers->new(limit => 400, http => 1);
 our @hosts = $cluster->names;
 $cluster->make_volumes;
@@ -82,6 +83,12 @@ $router->wait_metric('pg_ha_router_primary_known', 1);
 is((PgHaCluster::run_command(30, "$cluster->{bindir}/psql", '-XAt', $router->conninfo . ' channel_binding=require', '-c', 'SHOW pg_ha.node_name'))[1],
     "london\n", 'a router that was started before the cluster existed leads to its primary');
 $router->stop;
+$cluster->sql('london', 'ALTER DATABASE postgres SET search_path = app');
+for my $case ([qw(london primary)], [qw(paris streaming)]) {
+    my ($status, $out) = PgHaCluster::run_command(30, 'env', "PATH=$cluster->{bindir}:$ENV{PATH}", 'PGDATA=' . $cluster->data($case->[0]), 'sh', '-c', $health);
+    is("$status $out", "0 $case->[1]\n", "the image's health check passes on $case->[0] with any search_path");
+}
+$cluster->sql('london', 'ALTER DATABASE postgres RESET search_path');
 
 # -- a container is killed, and started again with other settings
 
