@@ -100,6 +100,14 @@ $cluster->ledger->wait(100, "on $primary");
 describe('london', 'work_mme=7MB');
 $cluster->launch('london');
 $cluster->wait_log('london', qr{refuses a setting: .*"work_mme".*HINT}s, 'a mistake in a setting is refused');
+my $auto_conf = $cluster->data('london') . '/postgresql.auto.conf';
+my $written = PgHaCluster::read_file($auto_conf);
+for my $setting (qw(shared_preload_libraries=absent ssl_ca_file=/absent wal_level=minimal superuser_reserved_connections=500)) {
+    describe('london', $setting);
+    my ($status) = $cluster->{root}->run(60, $cluster->container(@{ $cluster->node('london')->{command} }));
+    ok($status != 0 && PgHaCluster::read_file($auto_conf) eq $written, "$setting is refused before it is written");
+    PgHaCluster::write_file($auto_conf, $written);
+}
 describe('london', 'shared_preload_libraries=auto_explain');
 s{^pg_ha.node_name=london$}{work_mem=7MB} for @{ $cluster->node('london')->{command} };
 splice @{ $cluster->node('london')->{command} }, 1, 0, 'PG_HA_ZONE=EU.West-1';

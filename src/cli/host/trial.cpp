@@ -82,7 +82,9 @@ void run_trial(const Trial &trial, const TrialDirectory &directory, std::vector<
 
 void try_postgres_settings(const Trial &trial) {
     const TrialDirectory directory(trial.data_directory);
-    run_trial(trial, directory, {trial.installation.program("postgres"), "-C", "port"});
+    make_control_file(trial.installation, directory);
+    run_trial(trial, directory,
+              {trial.installation.program("postgres"), "-C", "shared_memory_size", "-c", "shared_preload_libraries="});
 }
 
 // Other libraries are not loaded: they may expect a real data directory.

@@ -22,7 +22,7 @@ struct Trial {
     Installation installation{};
 };
 
-// Throws Failure if PostgreSQL would not start with these files.
+// Throws Failure if PostgreSQL would not start with these files, also if settings contradict each other.
 void try_postgres_settings(const Trial &trial);
 
 // Also throws if pg_ha would ignore one of its settings, or stay passive. `libraries` is shared_preload_libraries.

@@ -9,6 +9,7 @@
 #include "core/address_text.hpp"
 #include "create.hpp"
 #include "client/failure.hpp"
+#include "host_software.hpp"
 #include "join.hpp"
 #include "net/addresses.hpp"
 #include "newcomer.hpp"
@@ -104,14 +105,24 @@ void take_over_lock_file(const std::string &directory) {
         os::write_file(file, std::to_string(::getpid()) + text.substr(std::min(text.find('\n'), text.size())));
 }
 
+// PostgreSQL shows a value in its own unit, so the written text is compared first.
+Settings unwritten_settings(const LocalServer &server, Settings settings) {
+    for (const auto &[name, value] : values_in(os::read_text(server.directory + "/postgresql.auto.conf")))
+        if (const auto found = settings.find(name); found != settings.end() && found->second == value)
+            settings.erase(found);
+    return missing_settings(server, settings);
+}
+
 // PostgreSQL would not start with a mistake among them, nor read the file again in which they are mended.
 // A member has to start also with a value that pg_ha ignores.
 void check_settings(const LocalServer &server, const Settings &settings, bool member) {
     try {
-        if (member)
-            try_postgres_settings({server.directory, server.config_file, edit_settings(os::read_text(server.directory + "/postgresql.auto.conf"), settings)});
-        else
+        if (!member) {
             try_all_settings({server.directory, "", edit_settings("", settings)}, "");
+        } else if (!unwritten_settings(server, settings).empty()) {
+            try_postgres_settings({server.directory, server.config_file, edit_settings(os::read_text(server.directory + "/postgresql.auto.conf"), settings)});
+            check_needed_files(overlay(settings, settings_of(server)), server.directory);
+        }
     } catch (const Failure &failure) {
         throw Failure(failure.what(), failure.hint(), exit_misused);
     }
