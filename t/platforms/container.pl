@@ -128,6 +128,19 @@ $cluster->wait_home('london');
 pass('a killed server comes home, whatever process has its number now');
 describe('london');
 
+# -- a killed container has a full volume
+
+$cluster->kill_everything('london');
+describe('london', 'work_mem=7MB');
+# It is a copy, which must not join. PostgreSQL ends early, because its key is hidden.
+my $fill = 'mkdir /run/full; mount -t tmpfs -o size=$(($(du -sm "$0" | cut -f1) + 8))m none /run/full; cp -aT "$0" /run/full;'
+    . 'cat /dev/zero >/run/full/filler || true; mount --bind /run/full "$0"; mount --bind /dev/null "$1"; shift; exec "$@"';
+my (undef, undef, $said) = $cluster->{root}->run(60, qw(unshare --mount sh -ec), "mount -t tmpfs none /run; $fill", $cluster->volume('london'), "$keys/tls.key",
+    $cluster->container(@{ $cluster->node('london')->{command} }));
+like($said, qr{FATAL: .*private key file}, 'the entry point needs no free space to execute PostgreSQL');
+describe('london');
+$cluster->start('london');
+
 # -- the volume of the first host is lost while nobody else is up
 
 $cluster->wait_whole;

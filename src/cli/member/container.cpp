@@ -26,6 +26,7 @@
 #include <cstring>
 #include <fcntl.h>
 #include <filesystem>
+#include <fstream>
 #include <iostream>
 #include <system_error>
 #include <utility>
@@ -98,11 +99,15 @@ void lock_volume(const Fd &lock, const std::string &directory) {
 }
 
 // The server that has left it is gone, but in this container its number may be another process's: PostgreSQL would not start,
-// and pg_ctl would stop that one.  Both know that this process is no server.
+// and pg_ctl would stop that one.  Both know that this process is no server.  A full volume has no room for a second file.
 void take_over_lock_file(const std::string &directory) {
     const std::string file = directory + "/postmaster.pid", text = os::read_text(file);
-    if (os::exists(file))
-        os::write_file(file, std::to_string(::getpid()) + text.substr(std::min(text.find('\n'), text.size())));
+    if (!os::exists(file))
+        return;
+    const std::string ours = std::to_string(::getpid()) + text.substr(std::min(text.find('\n'), text.size()));
+    if (!(std::ofstream(file, std::ios::in) << ours << std::flush))
+        fail("write", file);
+    std::filesystem::resize_file(file, ours.size());
 }
 
 // PostgreSQL shows a value in its own unit, so the written text is compared first.
@@ -319,7 +324,7 @@ void become_member(const ContainerOptions &options, const LocalServer &server) {
 }
 
 void apply_settings(const ContainerOptions &options, const LocalServer &server) {
-    const Settings missing = missing_settings(server, options.settings);
+    const Settings missing = unwritten_settings(server, options.settings);
     const std::string file = server.directory + "/postgresql.auto.conf";
     if (!missing.empty())
         write_configuration(file, edit_settings(os::read_for_edit(file), missing));
