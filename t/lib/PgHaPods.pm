@@ -44,7 +44,6 @@ sub start_pod {
         "PG_HA_HOST=127.0.0.1:$node->{port}", "POSTGRES_PASSWORD=$ENV{PGPASSWORD}",
         "PG_HA_RESTORE_TO_FILE=$self->{dir}/restore-to", "$self->{bindir}/pg_hactl", 'run',
         (map { ('-c', $_) } @settings), '--', @backups ];
-    unlink "$self->{dir}/.s.PGSQL.$node->{port}.lock";
     return $self->launch($name);
 }
 

@@ -39,7 +39,8 @@ sub describe {
 sub describe_in_company {
     my ($name) = @_;
     describe($name);
-    unshift @{ $cluster->node($name)->{command} }, 'sh', '-c', 'sleep 9999 & sed -i "1s/.*/$!/" "$0"; exec "$@"', $cluster->data($name) . '/postmaster.pid';
+    unshift @{ $cluster->node($name)->{command} }, 'sh', '-c', 'sleep 9999 & sed -i "1s/.*/$!/" "$0" "$1"; shift; exec "$@"',
+        $cluster->data($name) . '/postmaster.pid', "$cluster->{dir}/.s.PGSQL." . $cluster->node($name)->{port} . '.lock';
 }
 # A second container with the same volume.
 sub twin_waits {

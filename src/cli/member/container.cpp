@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "container.hpp"
 
+#include "cli/host/libraries.hpp"
 #include "cli/host/programs.hpp"
 #include "cli/host/trial.hpp"
 #include "client/wait.hpp"
@@ -108,6 +109,15 @@ void take_over_lock_file(const std::string &directory) {
     if (!(std::ofstream(file, std::ios::in) << ours << std::flush))
         fail("write", file);
     std::filesystem::resize_file(file, ours.size());
+}
+
+// The lock file of a socket has that number too, and outlasts a restart of the container.  Its second line names its data directory.
+void remove_socket_locks(const LocalServer &server, const Settings &settings) {
+    for (const std::string &directory : path_entries(overlay(settings, settings_of(server))("unix_socket_directories").value_or(""))) {
+        const std::string file = directory + "/.s.PGSQL." + settings.at("port") + ".lock", text = os::read_text(file);
+        if (text.substr(text.find('\n') + 1).starts_with(server.directory + "\n"))
+            ::unlink(file.c_str()); // PostgreSQL reports a file that stays
+    }
 }
 
 // PostgreSQL shows a value in its own unit, so the written text is compared first.
@@ -401,6 +411,7 @@ int run_container(const ContainerOptions &asked) {
         login->second = login_of_first_member(login->second, password_file(server, options.settings)).text();
     check_settings(server, options.settings, member);
     take_over_lock_file(asked.directory);
+    remove_socket_locks(server, options.settings);
     for (const char *name : {"PGHOSTADDR", "PGPASSWORD", "PGUSER", "PGSERVICE", "PGTARGETSESSIONATTRS"})
         ::unsetenv(name);                                              // meant for psql in this container; the server's own connections would take them, too
     const bool sets_up_backups = options.backups && options.self == 0; // an update replaces the first pod last
