@@ -190,7 +190,8 @@ is($cluster->sql($primary, q{SELECT string_agg(reason_code, ' ' ORDER BY reason_
     join(' ', sort 'replication', keys %pins), 'ha_routed_sessions lists the sessions that cannot move');
 my ($held, $operator, $impatient_operator) = (session(), session(), direct());
 my $open = session('BEGIN', q{INSERT INTO t VALUES ('drained')});
-$operator->put(simple('SELECT ha_switchover()'));
+# The sleep makes the answer later than the promotion.
+$operator->put(simple('SELECT ha_switchover(), pg_sleep(0.3)'));
 $cluster->until_true(60, 'a new transaction is held',
     sub { !($held->put(simple('BEGIN'))->has_input(0.3) && $held->answer && $held->must('ROLLBACK')) });
 is($impatient_operator->query('SELECT ha_switchover()'), 'ERROR HA008; ready I', 'a second switchover is refused');
@@ -200,6 +201,7 @@ is($held->answer, 'BEGIN; ready T', 'a new transaction waits, and gets no error'
 $primary = $cluster->wait_primary(others());
 is($held->member, $primary, 'it runs on the new primary');
 like($operator->answer, qr/handed over.*ready I\z/, 'a routed caller of the switchover gets its answer');
+is($operator->member, $primary, 'and then moves');
 $held->must('COMMIT');
 safety(is(rows('drained'), 2, 'which has the drained rows'));
 state_has_moved('a switchover');

@@ -8,6 +8,9 @@ namespace {
 // A repeated login waits no longer for a backend, and its confirmation is valid no longer.
 constexpr std::chrono::milliseconds repeated_login_timeout{250};
 
+// A former primary has usually restarted by then.
+constexpr std::chrono::seconds last_answer_timeout{2};
+
 } // namespace
 
 Borrower::Borrower(Pooling &pooling, Session &session, Stream &client, SessionEvents &events)
@@ -33,6 +36,10 @@ void Borrower::note_pin(std::uint64_t server_start) {
 }
 
 bool Borrower::exchange() {
+    if (last_answer_timer_.is_running() && !expects_last_answer()) {
+        last_answer_timer_.stop();
+        follow_topology();
+    }
     const Split *split = session_.split();
     if (session_.wants_backend(core_.second_place()) && link(core_.second_place()) == nullptr)
         get_second();
@@ -398,6 +405,21 @@ void Borrower::close(Place place) {
 
 // ---- changes of the topology ----
 
+// No other server can answer a request with outside effects, such as the switchover's own. But a session that loses
+// its locks must end at once.
+bool Borrower::expects_last_answer() const {
+    if (!core_.is(State::forwarding) || !core_.has_request() || !core_.main().reports().external_effects)
+        return false;
+    if (!core_.can_move() || core_.conversation().holds_transaction_locks())
+        return false;
+    return server(core_.main_place())->contact == Contact::answers;
+}
+
+void Borrower::abandon_main() {
+    session_.server_lost(core_.main_place(), Loss::silent);
+    close(core_.main_place());
+}
+
 void Borrower::follow_topology() {
     const Topology &topology = cluster_.topology();
     const bool is_read_only = core_.options().read_only;
@@ -414,9 +436,11 @@ void Borrower::follow_topology() {
     const ServerPointer main = server(core_.main_place());
     const Advice advice = main ? topology.advice(*main, is_read_only) : Advice::stay;
     const bool waits_in_vain = advice == Advice::leave && session_.is_waiting() && main->contact != Contact::answers;
-    if (advice == Advice::abandon || waits_in_vain) {
-        session_.server_lost(core_.main_place(), Loss::silent);
-        close(core_.main_place());
+    if (advice == Advice::abandon && expects_last_answer()) {
+        if (!last_answer_timer_.is_running())
+            events_.start(last_answer_timer_, last_answer_timeout, [this] { abandon_main(); });
+    } else if (advice == Advice::abandon || waits_in_vain) {
+        abandon_main();
     } else if (advice == Advice::leave) {
         session_.leave_server();
     }

@@ -94,6 +94,9 @@ private:
     void back_off();
     void note_pin(std::uint64_t server_start);
 
+    [[nodiscard]] bool expects_last_answer() const;
+    void abandon_main();
+
     Pooling &pooling_;
     Cluster &cluster_ = pooling_.cluster();
     Session &session_;
@@ -104,6 +107,7 @@ private:
     const PoolName name_ = is_pooled_ ? pool_name_of(core_.identity().parameters()) : PoolName();
     std::array<Source, 2> places_;
     Timer login_timer_{cluster_.io()};
+    Timer last_answer_timer_{cluster_.io()};
     std::uint64_t pinned_to_ = 0; // what `pooling_` has counted
 
     Waiter waiter_; // for a main backend

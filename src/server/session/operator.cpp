@@ -83,11 +83,21 @@ bool leads_as(const pg_ha::Snapshot *snapshot, const char *name, const char *rol
     return member != nullptr && member->is_primary && strcmp(member->role, role) == 0 && strcmp(member->liveness, "unreachable") != 0;
 }
 
+bool caller_is_routed() { return pg_atomic_read_u32(&own_session_slot()->routed_pid) != 0; }
+
+// A router closes this connection once it has the answer and knows the new primary. A direct caller gives no such sign.
+void delay_restart_for_answer() {
+    if (!caller_is_routed())
+        return delay_restart(20);
+    delay_restart();
+    on_shmem_exit([](int, Datum) { delay_restart(0); }, 0);
+}
+
 // The winner limits this wait: it resigns if its promotion is refused or makes no progress.
 void require_promotion(const pg_ha::Snapshot *after) {
     const char *winner = pstrdup(after->primary_name);
-    // A router drops its connections to this server when the winner opens, so it would never deliver a later answer.
-    if (pg_atomic_read_u32(&own_session_slot()->routed_pid) != 0) {
+    // A router before release 1.5 drops this connection when the winner opens, and would deliver no later answer.
+    if (caller_is_routed()) {
         ereport(NOTICE, (errmsg("%s was elected, but a routed session cannot wait for its promotion", winner),
                          errhint("SELECT * FROM ha_primary() shows the outcome.")));
         return;
@@ -243,7 +253,7 @@ Datum ha_switchover(PG_FUNCTION_ARGS) {
                         errhint("Nothing has been changed. SELECT * FROM ha_members shows the lag of each standby.")));
     require_election_of(target, after);
     require_promotion(after);
-    delay_restart(20); // the answer still has to leave
+    delay_restart_for_answer();
     PG_RETURN_DATUM(said(psprintf("handed over in term %u: this server becomes a standby", before->term)));
 }
 
