@@ -36,6 +36,22 @@ sub blocked_insert {
     return $session;
 }
 
+# -- a suspended router. Its status process stops too, so that the timeout is the first thing that the router sees.
+{
+    my $router = PgHaRouter->new($cluster, options => [qw(--wait-timeout 4)]);
+    my $open = PgHaWire->new($router->port)->must('BEGIN');
+    my @status = grep { PgHaCluster::read_file("/proc/$_/cmdline") =~ /status for router/ } PgHaCluster::family($$);
+    kill 'STOP', @status;
+    $open->has_input(0.2);
+    kill 'STOP', $router->pid;
+    $open->has_input(4);
+    kill 'CONT', $router->pid;
+    $open->has_input(0.5);
+    kill 'CONT', @status;
+    is($open->query('COMMIT'), 'COMMIT; ready I', 'a transaction outlasts a suspension of its router');
+    $router->stop;
+}
+
 # -- SIGTERM
 {
     my $router = PgHaRouter->new($cluster);

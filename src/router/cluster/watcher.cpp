@@ -111,10 +111,10 @@ void Watcher::receive(std::string_view bytes) {
                     write_log(LogLevel::info, address_text(server_->address),
                               "member \"" + server_->name + "\" answers");
             }
-            answered_at_ = settings_.io.now();
+            const auto now = settings_.io.now();
             server_->outage_until = status.outage_seconds > 0
-                                        ? answered_at_ + std::chrono::seconds(status.outage_seconds)
-                                        : std::min(server_->outage_until, answered_at_ + logins_after_outage);
+                                        ? now + std::chrono::seconds(status.outage_seconds)
+                                        : std::min(server_->outage_until, now + logins_after_outage);
             expect_answer();
             changed_();
         }
@@ -129,9 +129,12 @@ void Watcher::fail(const std::string &reason, Contact contact) {
     lookup_.reset();
     server_->has_failed = true;
     // A host that was silent stays so until it answers, even if its network now reports it as unreachable.
-    if (server_->contact < Contact::silent)
+    if (server_->contact < Contact::silent) {
         server_->contact = contact;
-    if (server_->contact == Contact::silent && settings_.io.now() - answered_at_ >= settings_.options.wait_timeout)
+        // The last answer is older if the router itself was suspended, which says nothing about the server.
+        silent_since_ = settings_.io.now() - silence_timeout;
+    }
+    if (server_->contact == Contact::silent && settings_.io.now() - silent_since_ >= settings_.options.wait_timeout)
         server_->contact = Contact::long_silent;
     if (!untried_.empty()) {
         const Address next = untried_.front();

@@ -42,7 +42,7 @@ private:
     Channel channel_;
     Framer frames_;
     std::string cluster_; // empty: the server has not welcomed this connection yet
-    std::chrono::steady_clock::time_point answered_at_;
+    std::chrono::steady_clock::time_point silent_since_;
     std::chrono::milliseconds &extra_delay_; // between attempts
     int statuses_ = 0;                       // on this connection
     int failures_ = 0;                       // since a connection last lasted
