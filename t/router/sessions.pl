@@ -98,6 +98,16 @@ is(session()->value('SELECT 1'), 1, 'a client that does not read delays no other
 is($plain->answer, '30000000 bytes; ' . '100000 bytes; ' x 300 . 'SELECT 301; ready I', 'it gets its 60 MB later');
 cmp_ok(peak_kb() - $peak, '<', 8192, 'the router has buffered only a small part');
 
+# -- slow logins. The reload also makes each router renew its status connection.
+{
+    my $working = PgHaWire->new($second->port)->must('BEGIN');
+    my $admin = direct()->must('ALTER SYSTEM SET pre_auth_delay = 4', 'SELECT pg_reload_conf()');
+    $working->has_input(4);
+    is($second->metric('pg_ha_router_primary_known'), 1, 'a primary whose logins are slow stays the primary');
+    is($working->query('COMMIT'), 'COMMIT; ready I', 'and keeps its sessions');
+    $admin->must('ALTER SYSTEM RESET pre_auth_delay', 'SELECT pg_reload_conf()');
+}
+
 # -- state that moves
 my $stateful = PgHaWire->new($router->port, options => '-c lock_timeout=7s')->must(
     q{SET work_mem = '12MB'}, q{SET search_path = "a b", public}, q{DO $$BEGIN SET app.tenant = 'it''s 7'; END$$},

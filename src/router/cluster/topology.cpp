@@ -153,6 +153,14 @@ bool Topology::is_dead(const Server &server) const {
            });
 }
 
+bool Topology::is_confirmed_primary(const Server &server) const {
+    const auto confirms = [&](const ServerPointer &other) {
+        return counts(*other) && other->name != server.name && other->term == server.term &&
+               is_alive_for(*other, server);
+    };
+    return &server == primary_.get() && std::ranges::any_of(servers_, confirms);
+}
+
 bool Topology::update() {
     choose_cluster();
     discover();

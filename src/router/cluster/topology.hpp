@@ -80,6 +80,9 @@ public:
     const ServerPointer &primary() const { return primary_; } // null: none is known
     const std::vector<ServerPointer> &read_servers() const { return read_servers_; }
 
+    // True if this is the primary, and another member in the same term reports it as alive.
+    bool is_confirmed_primary(const Server &server) const;
+
     // Returns "--tag" or "--zone" if all members answer, and none of them matches that option. Otherwise it returns "".
     std::string_view unmatched_option() const;
 

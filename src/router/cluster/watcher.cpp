@@ -11,6 +11,9 @@ namespace {
 constexpr std::chrono::milliseconds silence_timeout{3000};
 constexpr std::chrono::milliseconds extra_delay_max{3000};
 
+// As PostgreSQL's default authentication_timeout.
+constexpr std::chrono::seconds renewal_timeout{60};
+
 // When a planned outage ends, the waiting sessions still have to log in.
 constexpr std::chrono::seconds logins_after_outage{10};
 
@@ -30,7 +33,18 @@ Watcher::Watcher(const DialSettings &settings, const Topology &topology, ServerP
 }
 
 void Watcher::expect_answer() {
-    timer_.start(silence_timeout, [this] { fail("it has not answered for 3 s", Contact::silent); });
+    timer_.start(silence_timeout, [this] {
+        if (settings_.io.now() < renews_until_ && topology_.is_confirmed_primary(*server_))
+            return expect_answer();
+        fail("it has not answered for 3 s", Contact::silent);
+    });
+}
+
+// The new connection queues behind all logins, so its delay is no sign of a failure. Another attempt would only return
+// to the end of that queue.
+void Watcher::renew() {
+    renews_until_ = settings_.io.now() + renewal_timeout;
+    dial(address_);
 }
 
 // The last good address is tried too, so that a failure of DNS loses no member.
@@ -71,7 +85,7 @@ void Watcher::begin(const Address &address, Dialer::Result result) {
                         [this](const std::string &reason) {
                             // The server ends it at authentication_timeout and at a reload, which changes nothing.
                             if (statuses_ > 1)
-                                return dial(address_);
+                                return renew();
                             fail(statuses_ == 0 ? reason : "it is starting or stopping", Contact::none);
                         }});
     std::string hello = greeting("", {.purpose = routing::Purpose::status}, channel_);
@@ -106,6 +120,7 @@ void Watcher::receive(std::string_view bytes) {
             extra_delay_ = std::chrono::milliseconds(status.retry_delay_ms) % extra_delay_max;
             if (statuses_ = std::min(statuses_ + 1, 2); statuses_ > 1) {
                 failures_ = 0;
+                renews_until_ = {};
                 untried_.clear();
                 if (!std::exchange(problem_, "").empty())
                     write_log(LogLevel::info, address_text(server_->address),
@@ -127,6 +142,7 @@ void Watcher::fail(const std::string &reason, Contact contact) {
     stream_.reset();
     dialer_.reset();
     lookup_.reset();
+    renews_until_ = {};
     server_->has_failed = true;
     // A host that was silent stays so until it answers, even if its network now reports it as unreachable.
     if (server_->contact < Contact::silent) {

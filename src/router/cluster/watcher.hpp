@@ -28,6 +28,7 @@ private:
     void receive(std::string_view bytes);
     void fail(const std::string &reason, Contact contact);
     void expect_answer();
+    void renew();
 
     const DialSettings &settings_;
     const Topology &topology_;
@@ -43,6 +44,7 @@ private:
     Framer frames_;
     std::string cluster_; // empty: the server has not welcomed this connection yet
     std::chrono::steady_clock::time_point silent_since_;
+    std::chrono::steady_clock::time_point renews_until_;
     std::chrono::milliseconds &extra_delay_; // between attempts
     int statuses_ = 0;                       // on this connection
     int failures_ = 0;                       // since a connection last lasted

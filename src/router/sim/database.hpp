@@ -45,6 +45,9 @@ struct Member {
     std::uint64_t server_start = 0;
     std::size_t reloads = 0;
 
+    // A new status connection waits until then, as it would behind many logins.
+    Time delays_status_until;
+
     // Of a standby.
     std::size_t replayed = 0;
     Timer replay_timer;

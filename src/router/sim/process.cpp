@@ -89,12 +89,23 @@ void Process::flush() {
 void Process::send_status() {
     if (stage_ != Stage::status || wait_ == Wait::exit)
         return;
+    if (statuses_ == 0 && network_.now() < member_.delays_status_until)
+        return timer_.start(member_.delays_status_until - network_.now(), [this] { send_status(); });
+    statuses_++;
     output_ += database_.status_of(member_);
     timer_.start(1s, [this] { send_status(); });
     flush();
 }
 
 // ---- the end ----
+
+void Process::reload() {
+    if (statuses_ < 2)
+        return;
+    if (&member_ == database_.primary)
+        member_.delays_status_until = network_.now() + network_.up_to(5s);
+    exit();
+}
 
 void Process::fatal(const Error &error) {
     put_error(output_, "FATAL", error);

@@ -39,6 +39,9 @@ public:
     void retry_lock();
     void send_status();
 
+    // A reload ends a status process.
+    void reload();
+
     [[nodiscard]] bool is_backend() const { return stage_ >= Stage::resume; }
     [[nodiscard]] bool is_pooled() const { return is_backend() && request_.pooled && !is_orphan_; }
     [[nodiscard]] const std::string &role_name() const { return role_name_; }
@@ -109,6 +112,7 @@ private:
     std::string output_;
     bool input_has_ended_ = false;
     bool is_terminated_ = false;
+    std::size_t statuses_ = 0;
 
     // A fault has broken its connection, so the router cannot know when it exits.
     bool is_orphan_ = false;

@@ -172,8 +172,10 @@ private:
             role.connection_limit = network_.one_of<std::size_t>({0, 2, SIZE_MAX});
             role.version++;
         } else if (kind == 2) {
-            for (Member &member : database_.members)
+            for (Member &member : database_.members) {
                 member.reloads++;
+                std::ranges::for_each(member.processes, &Process::reload);
+            }
         } else if (kind == 3) {
             options_.pools.size = (options_.pools.size > 1 ? 2 : 1) + network_.below(2);
             largest_pool_size_ = std::max(largest_pool_size_, options_.pools.size);
@@ -229,6 +231,9 @@ private:
     }
 
     void check_turn() {
+        const bool knows_primary = cluster_.topology().primary() != nullptr;
+        network_.require(knows_primary || !knew_primary_ || !is_gentle_, "the router keeps a healthy primary");
+        knew_primary_ = knows_primary;
         for (; checked_commits_ < database_.confirmed; checked_commits_++)
             for (const std::string &row : database_.wal[checked_commits_].rows)
                 network_.require(rows_.insert(row).second, "no row is written twice");
@@ -290,6 +295,7 @@ private:
     Timer survival_timer_{network_};
     std::set<std::string> rows_;
     std::size_t checked_commits_ = 0;
+    bool knew_primary_ = false;
 };
 
 } // namespace
