@@ -19,14 +19,14 @@ std::uint64_t stored_size(const FileSizes &files, const std::string &name) {
     return 0;
 }
 
-// The line is NAME={"size":...}. An empty file is not stored.
+// The line is NAME={"size":...}. An empty file is not stored, and "repo-size" is omitted if it equals "size".
 std::string entry_defect(const std::string &line, const std::string &label, const BackupLister &files_of) {
     const std::size_t equals = line.rfind("={");
     const nlohmann::json entry = nlohmann::json::parse(line.substr(equals + 1));
     const auto size = entry.at("size").get<std::uint64_t>();
     const std::string holder = entry.value("reference", label);
     const std::string name = entry.contains("bni") ? "bundle/" + entry.at("bni").dump() : line.substr(0, equals);
-    const std::uint64_t end = entry.value("bno", std::uint64_t{0}) + entry.value("repo-size", std::uint64_t{1});
+    const std::uint64_t end = entry.value("bno", std::uint64_t{0}) + entry.value("repo-size", size);
     if (size == 0 || stored_size(files_of(holder), name) >= end)
         return "";
     return "file " + holder + "/" + name + " is missing or too short";

@@ -171,6 +171,21 @@ backrest-checksum="1"
     EXPECT_EQ(manifest_defect(manifest, "D", lister), "file F/bundle/1 is missing or too short");
 }
 
+TEST(BackupManifest, NeedsAllBytesOfAnUncompressedFile) {
+    const std::string manifest = R"([target:file]
+pg_data/small={"bni":1,"bno":30,"size":10}
+pg_data/big={"size":8192}
+[backrest]
+backrest-checksum="1"
+)";
+    const auto defect_with = [&manifest](const FileSizes &files) {
+        return manifest_defect(manifest, "F", [&files](const std::string &) -> const FileSizes & { return files; });
+    };
+    EXPECT_EQ(defect_with({{"bundle/1", 40}, {"pg_data/big", 8192}}), "");
+    EXPECT_EQ(defect_with({{"bundle/1", 39}, {"pg_data/big", 8192}}), "file F/bundle/1 is missing or too short");
+    EXPECT_EQ(defect_with({{"bundle/1", 40}, {"pg_data/big", 8191}}), "file F/pg_data/big is missing or too short");
+}
+
 TEST(BackupInfo, AnUnreadableRepositoryIsNotAnEmptyOne) {
     EXPECT_FALSE(parse_info(R"([{"status": {"code": 1}}])").has_stanza);
     const std::string garbled =
