@@ -28,6 +28,14 @@ $cluster->poll('london', 'SHOW pg_ha.backup_retention', 0, 'from here on, backup
 says(0, qr/^delete full backup $extra[0]/, 'a dry run names the oldest one', qw(backup expire --dry-run));
 says(1, qr/needs confirmation/, 'the real run asks', qw(backup expire));
 kept('neither deletes it', @extra);
+my @manifests = map {"$repository/backup/main/$_/backup.manifest"} @extra[ 1, 2 ];
+unlink @manifests;
+says(0, qr/^No backup has expired/, 'a backup with only the copy of its manifest replaces none',
+    qw(backup expire --dry-run));
+says(1, qr/no other backup/, 'nor a named one', qw(backup expire --dry-run --backup), $extra[0]);
+$cluster->restores_rows('london', '1', 'a restore works', 'latest');
+like($cluster->last_restore, qr/"backup": "$extra[2]"/, 'and still uses such a backup');
+$cluster->shell("cp $_.copy $_") for @manifests;
 says(0, qr/next full backup deletes full backup $extra[2]/, 'a lower count names its effect',
     qw(backup setup --keep-full 1));
 says(0, qr/^delete full backup $extra[2]/, 'expired backups count as long as they exist',

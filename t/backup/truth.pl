@@ -106,6 +106,9 @@ shows('problem', qr/succeeded.*but .*expire failed: read-only/, 'a failed expiry
 before_pgbackrest();
 $cluster->must_run('rm', '-r', "$repository/backup/main/$label");
 says(1, qr/backup $diff or WAL after it is missing/, 'a backup is lost with its full backup', qw(backup check));
+($label, $diff) = map { $cluster->backup_now($primary, '--type', $_) } qw(full diff);
+unlink "$repository/backup/main/$label/backup.manifest";
+says(1, qr/backup $diff or WAL after it is missing/, "and with that backup's manifest", qw(backup check));
 
 # -- the same setup again, after a pause or on empty storage
 $cluster->start('london');

@@ -27,6 +27,18 @@ std::optional<WalTimes> times_from(const Catalog &catalog, const SegmentFiles::v
     return catalog.times_in(segment.second, std::max(lsn, segment.first * catalog.archive.segment_bytes));
 }
 
+// Names the missing manifest of that backup, or of one that it is based on. Empty if none is missing.
+std::string lost_manifest(const std::vector<Backup> &backups, std::string label, const BackupLister &files_of) {
+    for (auto backup = backups.rbegin(); backup != backups.rend(); ++backup) {
+        if (backup->label != label)
+            continue;
+        if (!files_of(label).contains("backup.manifest"))
+            return "file " + label + "/backup.manifest is missing";
+        label = backup->prior;
+    }
+    return "";
+}
+
 } // namespace
 
 std::uint64_t Catalog::start_segment(const Backup &backup) const {
@@ -37,7 +49,7 @@ std::uint64_t Catalog::stop_segment(const Backup &backup) const {
     return (lsn_value(backup.stop_lsn) - 1) / archive.segment_bytes;
 }
 
-Catalog read_catalog(const Repository &repository, const RepositoryInfo &info) {
+Catalog read_catalog(const Repository &repository, const RepositoryInfo &info, BackupUse use) {
     const auto wal = std::make_shared<const WalArchive>(read_archive(repository, info));
     const BackupLister files_of = cached<std::string>([repository](const std::string &label) {
         return list_files(repository, "backup/" + repository.stanza() + "/" + label);
@@ -45,8 +57,9 @@ Catalog read_catalog(const Repository &repository, const RepositoryInfo &info) {
     const auto lineage_of = [repository, wal](std::uint32_t timeline) {
         return read_lineage(repository, *wal, timeline);
     };
-    const auto defect_of = [repository, files_of](const std::string &label) {
-        return backup_defect(repository, label, files_of);
+    const auto defect_of = [repository, files_of, use, backups = info.backups](const std::string &label) {
+        const std::string defect = use == BackupUse::keep ? lost_manifest(backups, label, files_of) : "";
+        return defect.empty() ? backup_defect(repository, label, files_of) : defect;
     };
     const auto times_in = [repository, wal](const std::string &file, std::uint64_t lsn) {
         std::vector<unsigned char> bytes = read_stored_segment(repository, wal->path + "/" + file, wal->segment_bytes);

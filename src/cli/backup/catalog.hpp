@@ -27,7 +27,11 @@ struct Catalog {
     [[nodiscard]] std::uint64_t stop_segment(const Backup &backup) const;
 };
 
-Catalog read_catalog(const Repository &repository, const RepositoryInfo &info);
+// pgBackRest restores a backup that has only the copy of its manifest. But its next backup or expiry deletes that
+// backup and those that are based on it, so neither the status nor a deletion may count on them.
+enum class BackupUse : std::uint8_t { restore_now, keep };
+
+Catalog read_catalog(const Repository &repository, const RepositoryInfo &info, BackupUse use);
 
 struct FirstCommit {
     WallTime time = end_of_time;

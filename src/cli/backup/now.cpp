@@ -95,7 +95,7 @@ private:
             return backup.type == "full" || options_.type == "incr";
         });
         if (options_.type == "full" || base == info.backups.rend() ||
-            read_catalog(repository_, info).defect_of(base->label).empty())
+            read_catalog(repository_, info, BackupUse::keep).defect_of(base->label).empty())
             return options_.type;
         std::cerr << "taking a full backup, because backup " << base->label << " is incomplete\n";
         return "full";

@@ -270,7 +270,8 @@ ArchiveView PrimaryHost::read_archive_view() {
                  parse_segment(first_uncopied_segment(repository_, cluster_id_of(server_)), segment_bytes());
              uncopied && raw(uncopied->timeline) == lineage.timeline_of(uncopied->number, segment_bytes()))
         first_unarchived = uncopied->number;
-    ArchiveView view = {lineage, first_unarchived, read_catalog(repository_, read_stanza(repository_))};
+    ArchiveView view = {lineage, first_unarchived,
+                        read_catalog(repository_, read_stanza(repository_), BackupUse::keep)};
     const bool has_no_wal = view.catalog.archive.timelines[lineage.timeline].segments.empty();
     if (is_second() ? has_no_wal : awaits_archiver) // the history file is still on its way
         view.catalog.lineage_of = [lineage, archived = view.catalog.lineage_of](std::uint32_t timeline) {

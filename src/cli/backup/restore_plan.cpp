@@ -264,7 +264,7 @@ void RestoreOverrides::finish(const CommandLine &line) {
 RestorePlan choose_plan(const RestoreGoal &goal, const Catalog &catalog) { return Planning(goal, catalog).plan(); }
 
 RestorePlan plan_restore(const Repository &repository, const RestoreGoal &goal) {
-    return choose_plan(goal, read_catalog(repository, read_restorable_info(repository)));
+    return choose_plan(goal, read_catalog(repository, read_restorable_info(repository), BackupUse::restore_now));
 }
 
 void print_warnings(const RestorePlan &plan) {

@@ -63,7 +63,7 @@ bool Takeover::print_expiry(const Repository &repository) const {
                   << interval_setting(next_.seconds) << " (" << retention_setting_of(repository.which()) << ")\n";
     if (all_backups(info_).empty())
         return false;
-    Catalog catalog = read_catalog(repository, info_);
+    Catalog catalog = read_catalog(repository, info_, BackupUse::keep);
     // The next backup has the highest label, and needs no WAL but that of the last possible segment.
     Backup next;
     next.label = "next";

@@ -60,7 +60,7 @@ void warn_of_later_commits(const Repository &repository, const TargetTime &targe
     const RepositoryInfo info = read_info(repository);
     if (target.is_latest || info.backups.empty() || info.newest_wal.empty())
         return;
-    const Catalog catalog = read_catalog(repository, info);
+    const Catalog catalog = read_catalog(repository, info, BackupUse::restore_now);
     std::optional<WallTime> last;
     for (const auto &[id, timeline] : catalog.archive.timelines)
         last = std::max(last, last_time_in(catalog, timeline.segments, 0, &WalTimes::last_commit));
