@@ -17,7 +17,8 @@ sub must { my (@arguments) = @_; return $cluster->must_run($cluster->hactl_comma
 
 $cluster->create_member('london');
 $cluster->sql('london', 'CREATE TABLE ledger (id bigint, port int)');
-must(@setup, qw(--stanza former));
+$cluster->sql('london', "CREATE DATABASE $_") for qw(shop logs);
+must(@setup, qw(--stanza former -o db-include=shop -o db-exclude=logs));
 my ($older, $newer) = map { $cluster->backup_now('london', '--type', $_) } qw(full diff);
 $cluster->write_rows('london', 1);
 my $time = $cluster->now('london');
@@ -40,6 +41,8 @@ is(decode_json(must($cluster->restore_arguments($time, qw(--dry-run --json))))->
 my $result = decode_json($cluster->hactl_says('london', 0, qr{"backup": "$older"}, '--backup chooses another',
         $cluster->restore_arguments($time, '--json', '--backup', $older)));
 $cluster->all_have_rows('1', 'has the rows of that time');
+my @psql = ("$cluster->{bindir}/psql", '-XAt', '-h', $cluster->dir, '-p', $cluster->node('london')->{port});
+is((PgHaCluster::run_command(60, @psql, '-c', 'SELECT 1', 'logs'))[1], "1\n", 'no option leaves a database out');
 must(qw(backup setup --detach));
 $cluster->backup_now('london');
 $cluster->hactl_says('london', 0, qr{"outcome": "ok"}, 'the restored cluster has a sound backup in its own stanza',

@@ -139,6 +139,9 @@ std::vector<std::string> command_for(const Repository &repository, const PgBackR
         words.insert(words.end(), {"--log-level-console=off",
                                    call.returns_warnings ? "--log-level-stderr=warn" : "--log-level-stderr=error"});
     words.insert(words.end(), {"--no-log-timestamp", call.command});
+    // With these among the repository's options, a restore would succeed with zeros in place of some databases.
+    if (call.command == "restore")
+        words.insert(words.end(), {"--reset-db-include", "--reset-db-exclude"});
     words.insert(words.end(), call.arguments.begin(), call.arguments.end());
     words.insert(words.begin(), {"/usr/bin/env", "TZ=" + call.time_zone});
     return is_remote ? on_repository_host(repository, words) : words;
