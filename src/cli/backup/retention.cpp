@@ -185,15 +185,31 @@ private:
     Expiry expiry_;
 };
 
-} // namespace
-
 // One damaged page can be in all later backups. They must count toward the limit, or none would ever expire.
-Expiry choose_expiry(const Catalog &catalog, const Lineage &lineage, const Retention &retention) {
+Expiry apply_rules(const Catalog &catalog, const Lineage &lineage, const Retention &retention) {
     Catalog as_if_sound = catalog;
     for (Backup &backup : as_if_sound.info.backups)
         backup.has_page_errors = false;
     const std::string limit = RetentionRules(as_if_sound, lineage, retention).limit_of_holds();
     return RetentionRules(catalog, lineage, retention).decide(limit);
+}
+
+// Whether the retention needs the oldest backup even if all backups are complete. It reads no manifest.
+bool needs_oldest_backup(Catalog catalog, const Lineage &lineage, const Retention &retention) {
+    catalog.defect_of = [](const std::string &) { return std::string(); };
+    const Expiry expiry = apply_rules(catalog, lineage, retention);
+    const auto is_older = [&expiry](const Backup &backup) { return backup.label < expiry.first_with_wal; };
+    return expiry.overdue_full_backups == 0 && std::ranges::none_of(all_backups(catalog.info), is_older);
+}
+
+} // namespace
+
+// Counting the complete full backups reads the manifest of each. Only a deletion needs that evidence.
+Expiry choose_expiry(const Catalog &catalog, const Lineage &lineage, const Retention &retention) {
+    Retention rules = retention;
+    if (needs_oldest_backup(catalog, lineage, retention))
+        rules.full_backups = keep_all;
+    return apply_rules(catalog, lineage, rules);
 }
 
 std::vector<Backup> with_dependents(const std::vector<Backup> &backups, const std::string &label) {

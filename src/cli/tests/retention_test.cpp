@@ -3,6 +3,8 @@
 
 #include "catalog_fixture.hpp"
 
+#include <set>
+
 using namespace pg_ha;
 using namespace pg_ha::cli;
 
@@ -43,6 +45,21 @@ TEST_F(RetentionTest, ADamagedOrAbandonedBackupReplacesNone) {
     EXPECT_EQ(expired({0, 2}, 2), "");
     add_backup("y", 2, 8, 1250);
     EXPECT_EQ(expired({0, 2}, 2), "first second third");
+}
+
+TEST_F(RetentionTest, ReadsTheCountedBackupsOnlyForADeletion) {
+    add_backup("third", 1, 8, 750);
+    add_backup("x", 1, 9, 850);
+    std::set<std::string> examined;
+    catalog.defect_of = [&examined](const std::string &label) {
+        examined.insert(label);
+        return std::string();
+    };
+    EXPECT_EQ(expired({1000, 3}), "");
+    EXPECT_EQ(expired({0, 4}), "");
+    EXPECT_EQ(examined, (std::set<std::string>{"x"}));
+    EXPECT_EQ(expired({0, 3}), "first");
+    EXPECT_EQ(examined, (std::set<std::string>{"second", "third", "x"}));
 }
 
 TEST_F(RetentionTest, KeepsTheTestedBackupWithItsFullBackup) {
