@@ -89,6 +89,9 @@ for my $options ('', '-m link --rename other') {
 }
 all_run($old, 1);
 
+$cluster->sql('london', $_) for 'CREATE ROLE shop', 'CREATE DATABASE shop OWNER shop',
+    map {"ALTER DATABASE shop SET $_"} 'role = shop', 'default_transaction_isolation = serializable';
+
 my $drop_in = "/etc/systemd/system/pg_ha_router\@$old-paris.service.d/pg_hactl.conf";
 says(0, qr/\A/, 'a package has made an empty cluster, and paris has the unit of a router', <<"END");
 pg_createcluster $new paris -- --no-sync

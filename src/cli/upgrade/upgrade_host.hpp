@@ -17,10 +17,12 @@ inline constexpr unsigned first_major_that_keeps_slots = 17;
 
 // These settings decide how the constants of a dump are written and read. As options of each connection, they
 // override the different values that the two servers, a role or a database may have. They also lift the limits that a
-// site has set for its applications, and that a large schema would exceed.
+// site has set for its applications, and that a large schema would exceed. A database's default role could not
+// restore its schema, and a standby refuses serializable transactions.
 inline constexpr const char *dump_options =
     "-c lc_monetary=C -c array_nulls=on -c transform_null_equals=off -c DateStyle=ISO -c IntervalStyle=postgres"
-    " -c TimeZone=UTC -c default_transaction_read_only=off"
+    " -c TimeZone=UTC -c default_transaction_read_only=off -c role=none"
+    " -c default_transaction_isolation=read\\ committed"
     " -c statement_timeout=0 -c idle_session_timeout=0 -c temp_file_limit=-1";
 
 class UpgradeHost {
