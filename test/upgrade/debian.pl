@@ -55,6 +55,7 @@ for my $name ($cluster->names) {
     my $verb = $name eq 'london' ? 'create' : 'join --invitation /run/invitation ' . $cluster->addresses('london');
     says(0, qr/primary london/, "$name is set up", <<"END");
 pg_createcluster -p $port $old $name -- --no-sync
+sed -i "/^data_directory/s,/$name',/$name/'," /etc/postgresql/$old/$name/postgresql.conf
 sed -i '1i host all postgres 127.0.0.1/32 trust' /etc/postgresql/$old/$name/pg_hba.conf
 export PGCLUSTER=$old/$name
 pg_hactl $verb --node-name $name --advertise-address 127.0.0.1 --peer-port $peer_port -c fsync=off \\
@@ -69,7 +70,7 @@ PgHaUpgrade::drop_column_versions($cluster, 'london');
 
 sub all_run {
     my ($major, $rows) = @_;
-    my $listed = join '', map { "$major $_ " . $cluster->node($_)->{port} . " /var/lib/postgresql/$major/$_\n" }
+    my $listed = join '', map { "$major $_ " . $cluster->node($_)->{port} . " /var/lib/postgresql/$major/$_/\n" }
         $cluster->names;
     says(0, qr/\A$listed\z/, "Debian has only clusters of $major, at their ports",
         q{pg_lsclusters -h | awk '{ print $1, $2, $3, $6 }'});
@@ -100,6 +101,11 @@ END
 
 says(0, qr/\A/, 'rome has a private key that belongs to root',
     "install -g postgres -m 640 /dev/null /etc/postgresql/$old/rome/server.key");
+
+says(0, qr/^MEND +restart/m, 'doctor reports a setting that needs a restart',
+    "export PGCLUSTER=$old/london; pg_hactl config set max_files_per_process=900; pg_hactl doctor || true");
+says(0, qr/^ok +restart/m, 'but not after its reset, although PostgreSQL keeps its flag',
+    "export PGCLUSTER=$old/london; pg_hactl config reset max_files_per_process; pg_hactl doctor || true");
 
 # On one host, the clusters differ by their names.
 my $options = "--yes --command 'PGCLUSTER=$old/{name} /usr/lib/postgresql/$old/bin/pg_hactl {arguments}'";

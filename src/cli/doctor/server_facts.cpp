@@ -77,8 +77,8 @@ public:
         attempt("slots", [this] { read_slots(); });
         read_value("restart", facts_.replaced, "SELECT current_setting('pg_ha.replaced_files', true)");
         read_value("restart", facts_.pending,
-                   "SELECT string_agg(name, ', ' ORDER BY name) FROM pg_settings"
-                   " WHERE pending_restart AND source <> 'override'");
+                   "SELECT string_agg(name, ', ' ORDER BY name) FROM pg_settings WHERE source <> 'override' AND " +
+                       awaits_restart(session_));
         read_value("archive", facts_.archive_failure,
                    "SELECT last_failed_wal FROM pg_stat_archiver"
                    " WHERE last_failed_time > coalesce(last_archived_time, '-infinity')");

@@ -56,6 +56,13 @@ std::string errors_in_settings(Session &server) {
                              " pg_catalog.strpos(name, '.') = 0 AND pg_catalog.current_setting(name, true) IS NULL)");
 }
 
+std::string awaits_restart(Session &server) try {
+    return server.value("SELECT pg_catalog.format('pending_restart AND name::text = ANY (%L)', pending) FROM " +
+                        server.required_schema() + "ha_restart_status()");
+} catch (const Failure &) { // the extension may be missing or too old
+    return "pending_restart";
+}
+
 std::string errors_in_hba(Session &server) { return errors_in(server, hba_errors); }
 
 void check_would_start(const LocalServer &server) {

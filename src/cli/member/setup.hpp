@@ -45,6 +45,8 @@ std::string errors_in_settings(Session &server);
 std::string errors_in_hba(Session &server);
 // Throws Failure for such an error.  Only a running server with a local login can be checked.
 void check_would_start(const LocalServer &server);
+// A condition on pg_settings. Its column pending_restart alone can be true although a restart would change nothing.
+std::string awaits_restart(Session &server);
 // Of a server that somebody may be working with, since it `holds data` or `is a standby`.  Throws Failure if not allowed.
 // It raises the `refusals` before it prompts.
 void ask_for_restart(const LocalServer &server, const std::string &why, bool allowed, Refusals &refusals);

@@ -124,8 +124,8 @@ void check_running_server(const LocalServer &server, bool is_primary, Refusals &
     obstacles.check([&] { check_command_line(server, {}); });
     obstacles.check([&] { check_needed_files(settings_of(server), server.directory); });
     Session session = upgrade_session(server);
-    if (session.value("SELECT current_setting('pg_ha.replaced_files', true) = '' AND NOT bool_or(pending_restart) FROM "
-                      "pg_settings") != "t")
+    if (session.value("SELECT current_setting('pg_ha.replaced_files', true) = '' AND NOT bool_or(" +
+                      awaits_restart(session) + ") FROM pg_settings") != "t")
         obstacles.add("the server needs a restart, for updated programs or a changed setting",
                       R"(Run "pg_hactl restart --rolling" first. For updated programs, add )"
                       "--command 'ssh {host} systemctl restart UNIT'.");
