@@ -113,8 +113,26 @@ says(0, qr/The cluster runs PostgreSQL $new.*will be dropped/s, 'the upgrade wor
     "pg_hactl --cluster $old/london upgrade --to $new --copy $options");
 $cluster->sql(all_run($new, 1), 'INSERT INTO ledger VALUES (2)');
 says(0, qr/^postgres 600$/, 'PostgreSQL would accept its copy', "stat -c '%U %a' /etc/postgresql/$new/rome/server.key");
-says(0, qr/runs PostgreSQL $old again/, 'so does a late rollback',
-    "pg_hactl --cluster $new/paris upgrade --rollback --accept-data-loss $options");
+
+my $rollback = "pg_hactl --cluster $new/paris upgrade --rollback --accept-data-loss $options";
+my %rejected_line = ('postgresql.auto.conf' => 'shared_preload_libraries = absent', 'pg_hba.conf' => 'absent rule');
+for my $file ("/var/lib/postgresql/$new/london/postgresql.auto.conf", "/etc/postgresql/$new/london/pg_hba.conf") {
+    says(1, qr/london: the old version would not start.*absent/s, "a rollback first tries $file",
+        "echo $rejected_line{ $file =~ s,.*/,,r } >>$file; trap 'sed -i /absent/d $file' EXIT; $rollback");
+}
+
+# The copy waits for the primary's checkpoint.
+my $checkpointer = $cluster->sql('london', q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'});
+says(1, qr/paris: it is in the middle of a rewind or re-clone/, 'and is refused during a re-clone', <<"END");
+kill -STOP $checkpointer
+trap 'kill -CONT $checkpointer; wait' EXIT
+pg_hactl --cluster $new/paris reinit --yes &
+until grep -qs 'phase cloning' /var/lib/postgresql/$new/paris.pg_ha/rejoin; do sleep 0.1; done
+$rollback --dry-run
+END
+all_run($new, 2);
+
+says(0, qr/runs PostgreSQL $old again/, 'a late rollback works', $rollback);
 my $primary = all_run($old, 1);
 says(0, qr/^removed/m, 'and its cleanup', "pg_hactl --cluster $old/rome upgrade cleanup $options");
 

@@ -5,6 +5,7 @@
 #include "client/failure.hpp"
 #include "client/wait.hpp"
 #include "debian_move.hpp"
+#include "driver/rejoin_journal.hpp"
 #include "driver/state_file.hpp"
 #include "member/control_data.hpp"
 #include "member/flush.hpp"
@@ -100,6 +101,34 @@ bool needs_old_tables(const UpgradeMemberJournal &journal) {
 void enable_old_control_file(const LocalServer &server) {
     if (const std::string file = server.directory + "/global/pg_control"; !os::exists(file))
         os::move(file + ".old", file);
+}
+
+// The rejoin would continue at the old version's start.
+void check_no_rejoin(const UpgradeHost &host) {
+    if (rejoin_unfinished(read_rejoin_journal(host.new_server().state_directory()).phase))
+        throw Failure("it is in the middle of a rewind or re-clone",
+                      "Let that finish. Or stop this member, and leave it out with --without.");
+}
+
+// Only a start reads the login rules and loads the libraries, which may have changed since the upgrade.
+void check_old_version_starts(const UpgradeHost &host) {
+    const Installation old = host.old_server().installation;
+    const std::string data = host.path("trial");
+    std::string options = "-b -k . -c listen_addresses= -c max_worker_processes=0 -c fsync=off";
+    for (const std::string name : {"hba_file", "shared_preload_libraries", "dynamic_library_path"})
+        options += " -c " + name + "=" + shell_word(host.new_server().setting(name).value_or(""));
+    stop_in_directory(old, data, "immediate"); // of a command that was killed
+    os::remove_tree(data);
+    run_or_fail(without_client_variables({old.program("initdb"), "--no-sync", "--no-locale", "--wal-segsize=1", data}),
+                "initdb has failed");
+    const auto start = {old.program("pg_ctl"), "-D" + data, "-l" + data + "/log", "-o" + options, std::string("start")};
+    const bool starts = os::run(without_client_variables(start), os::Echo::off).status == 0;
+    const std::string log = os::read_text(data + "/log");
+    stop_in_directory(old, data, "immediate");
+    os::remove_tree(data);
+    if (!starts)
+        throw Failure("the old version would not start:\n" + os::last_lines(log),
+                      "Remove the login rule or the library that the log names, or install that library.");
 }
 
 } // namespace
@@ -220,6 +249,10 @@ void check_old_version(const UpgradeHost &host) {
     read_setting(host.new_server().config_file, "port", old.installation); // throws for a setting that it lacks
     if (!old.debian.empty() && old.exists())
         throw Failure(old.name() + " has been created again", "Rename it with pg_renamecluster, or drop it.");
+    if (host.journal.has_admitted) {
+        check_no_rejoin(host);
+        check_old_version_starts(host);
+    }
 }
 
 // The old catalogs and WAL are unchanged. A scratch server at the end of the old archive has the tables that fit them.
@@ -250,6 +283,7 @@ void restore_old_tables(UpgradeHost &host) {
     run_hactl(old, host.new_server(), {"restore", "--remove", place});
     host.journal.has_restored = true;
     host.store();
+    check_no_rejoin(host); // the restore can take hours
 }
 
 // A killed pg_upgrade may have left either of its servers running.
