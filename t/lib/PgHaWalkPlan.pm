@@ -84,7 +84,7 @@ my %steps = (
     'witness-remove' => { when => sub { $_[0]{witness} }, then => sets(witness => 0) },
     'reinit-running' => { when => \&has_standby, lines => 3 },
     'reinit-stopped' => { when => \&has_standby, lines => 4 },
-    'rotate' => { weight => 3, then => sets(way_back => 0), ms => 800 },
+    'rotate' => { weight => 3, ms => 800 },
     'config-set' => { weight => 1, ms => 600 },
     'config-set-hba' => { weight => 1 },
     'config-set-memory' => { weight => 1 },

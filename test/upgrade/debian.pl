@@ -132,6 +132,8 @@ $rollback --dry-run
 END
 all_run($new, 2);
 
+says(0, qr/change the replication password/, 'the members get a new password, and commits need a standby',
+    "export PGCLUSTER=$new/london; pg_hactl rotate; pg_hactl set min_sync_standbys=1");
 says(0, qr/runs PostgreSQL $old again/, 'a late rollback works', $rollback);
 my $primary = all_run($old, 1);
 says(0, qr/^removed/m, 'and its cleanup', "pg_hactl --cluster $old/rome upgrade cleanup $options");

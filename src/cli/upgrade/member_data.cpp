@@ -5,6 +5,7 @@
 #include "client/failure.hpp"
 #include "client/wait.hpp"
 #include "debian_move.hpp"
+#include "driver/password_file.hpp"
 #include "driver/rejoin_journal.hpp"
 #include "driver/state_file.hpp"
 #include "member/control_data.hpp"
@@ -101,6 +102,13 @@ bool needs_old_tables(const UpgradeMemberJournal &journal) {
 void enable_old_control_file(const LocalServer &server) {
     if (const std::string file = server.directory + "/global/pg_control"; !os::exists(file))
         os::move(file + ".old", file);
+}
+
+// The old data accepts only the password of its time. A new primary could not change it before a standby streams.
+void restore_old_password(const UpgradeHost &host) {
+    const std::string state = host.old_server().state_directory();
+    if (const auto old = read_password_file(host.files.directory()); old && read_password_file(state))
+        change_password_file(state, [kept = *old](PasswordFile &file) { file = kept; });
 }
 
 // The rejoin would continue at the old version's start.
@@ -326,8 +334,10 @@ void return_to_old_version(UpgradeHost &host) {
         host.old_data().install(server.directory);
     if (phase == old_returns || phase == stopping) {
         enable_old_control_file(server);
-        if (phase == old_returns)
+        if (phase == old_returns) {
             bind_state_to_data(server, host.journal.plan.timeline);
+            restore_old_password(host);
+        }
         // Even a sole voter needs a new timeline, because the new version may have archived WAL of this one.
         set_mark(server, "standby.signal");
         clear_marks(server, {upgrade_hold_file, upgrade_resume_file, upgrade_sessions_file});

@@ -141,7 +141,8 @@ void Rollback::report() const {
                       << (loses_commits_ ? " returns, move its data and state directories away, and join it again.\n"
                                          : " returns, run \"pg_hactl upgrade --rollback\" there.\n");
     if (loses_commits_)
-        std::cout << "- To remove the data of PostgreSQL " << plan().to << ": pg_hactl upgrade cleanup"
+        std::cout << "- Passwords and the cluster-wide configuration are as before the upgrade. Repeat any rotation.\n"
+                  << "- To remove the data of PostgreSQL " << plan().to << ": pg_hactl upgrade cleanup"
                   << options_.repeated() << "\n";
 }
 

@@ -5,6 +5,7 @@
 #include "cli/member/host_member.hpp"
 #include "client/wait.hpp"
 #include "debian_move.hpp"
+#include "driver/password_file.hpp"
 #include "host_check.hpp"
 #include "losses.hpp"
 #include "member/flush.hpp"
@@ -42,6 +43,8 @@ void prepare_member(UpgradeHost &host, const UpgradeRequest &request) {
     begin_on_member(host, request);
     drop_empty_cluster(host.old_server(), host.new_server());
     host.enter(UpgradePhase::prepared);
+    if (const std::string state = host.old_server().state_directory(); read_password_file(state))
+        os::write_file(password_path(host.files.directory()), os::read_whole_file(password_path(state)));
 }
 
 void flush_member(const LocalServer &server) {
