@@ -8,6 +8,7 @@ use FindBin;
 use lib "$FindBin::Bin/../../t/lib";
 use PgHaMachine;
 use PgHaUpgrade;
+use PgHaWire;
 use Test::More;
 
 my ($old, $new) = map { PgHaUpgrade::version($_) } qw(old new);
@@ -120,6 +121,11 @@ for my $file ("/var/lib/postgresql/$new/london/postgresql.auto.conf", "/etc/post
     says(1, qr/london: the old version would not start.*absent/s, "a rollback first tries $file",
         "echo $rejected_line{ $file =~ s,.*/,,r } >>$file; trap 'sed -i /absent/d $file' EXIT; $rollback");
 }
+
+my $holder = PgHaWire->new($cluster->node('london')->{port});
+$holder->must('SELECT pg_advisory_lock(8099547302466711412)');
+says(1, qr/another command is changing the cluster/, "it needs the cluster's lock", $rollback);
+$holder->must('SELECT pg_advisory_unlock_all()');
 
 # The copy waits for the primary's checkpoint.
 my $checkpointer = $cluster->sql('london', q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'});

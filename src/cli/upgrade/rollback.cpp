@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "rollback.hpp"
 
+#include "cli/cluster/command_lock.hpp"
 #include "cli/member/host_member.hpp"
 #include "cli/procedure/procedure.hpp"
 #include "client/conninfo.hpp"
@@ -46,6 +47,7 @@ private:
     bool is_automatic_;
     UpgradeHost host_;
     std::unique_ptr<UpgradeHosts> hosts_;
+    mutable std::optional<CommandLock> cluster_lock_;
     Stage stage_ = 0;
     bool loses_commits_ = false;
 };
@@ -131,6 +133,15 @@ void Rollback::announce() const {
 void Rollback::confirm() const {
     if (!is_automatic_)
         options_.consent.require("Roll the upgrade back?");
+    if (!loses_commits_ || host_.journal.phase != UpgradePhase::installed)
+        return;
+    try {
+        if (const auto own = find_host_member(host_.server()))
+            cluster_lock_.emplace("upgrade --rollback", [self = *own] { return reach_primary(self).session; }).hold({});
+    } catch (const Failure &failure) { // without a primary, no other command stops a server
+        if (failure.sqlstate() == sqlstate::lock_not_available)
+            throw;
+    }
 }
 
 void Rollback::report() const {
