@@ -53,7 +53,8 @@ function summarize(state) {
     return { tone: 'bad', title: 'No primary', headline: 'Clients cannot write now', text: whyNoPrimary(state) };
   }
   const title = `${primary.name} is the primary`;
-  const whyNot = state.paused ? 'Automatic failover is paused. ha_resume() enables it.' : state.failover_reason;
+  const paused = 'Automatic failover is paused. Finish any major upgrade first. Otherwise ha_resume() enables it.';
+  const whyNot = state.paused ? paused : state.failover_reason;
   if (primary.verdict?.can_serve === false) {
     const outlook = state.failover_possible ? `Ready to take over: ${successors(state)}` : whyNot;
     const text = `${primary.name} ${sentence(primary.verdict.detail)} ${sentence(outlook)}`;
