@@ -44,10 +44,10 @@ $cluster->wait_standby_of('paris', 'london');
 $cluster->poll('london', 'SELECT members FROM ha_cluster', 2, 'paris is a member');
 $cluster->sql('paris', 'SELECT pg_wal_replay_pause()');
 
-# The check of paris continues only once it has seen london's trial, and the progress that names paris.
+# The check of paris continues only once it has seen london's trial, and a line of progress.
 my ($trial, $log) = ($cluster->data('london') . '.upgrade_check', $cluster->dir . '/dry_run.log');
 my $await = "timeout 120 sh -c 'until [ -e $trial ]; do sleep 0.1; done;"
-    . " until grep -q paris:.still.working $log; do sleep 0.1; done'";
+    . " until grep -q still.working $log; do sleep 0.1; done'";
 my ($status, $out) = $cluster->replacing_step('paris', 'check', qq{$await && echo overlap; "\$@"}, sub {
     PgHaCluster::run_command(1200, 'sh', '-c', qq{exec "\$@" 2>$log}, 'sh',
         $cluster->hactl_command('london', $cluster->upgrade_arguments(qw(--dry-run --json))));
