@@ -277,7 +277,8 @@ CREATE FUNCTION patched() RETURNS int LANGUAGE sql SET search_path = patch, publ
 END
 as_directly("a constraint has no other client's search path with $_", (0, $_, 1, 'SELECT 50::limited') x 2)
     for 'SET LOCAL search_path = patch, public; SELECT 50::limited', 'SELECT patched()';
-as_directly('no function keeps a privilege after a change of the role in its statement', (map { ($_, 'SET ROLE auditor') } 0, 1),
+as_directly('no function keeps a privilege after a change of the role in its statement',
+    (map { ($_, 'SET ROLE auditor') } 0, 1),
     0, 'SELECT calls_audited()', 1, q{SELECT set_config('role', 'none', true), calls_audited()});
 as_directly('a function that sets the time zone gets its own literals', 0, q{SELECT midnight_in('', 1)},
     1, q{SELECT midnight_in('Asia/Tokyo', 1)}, 2, q{SELECT midnight_in('', 1)});
