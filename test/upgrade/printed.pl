@@ -96,7 +96,8 @@ sub readme_and_upgrade {
 sub manual_setup {
     start_over('setup');
     my %section = PgHaManual::sections(PgHaCluster::from_tree('docs/install.md'));
-    my ($settings, $rules) = map { s/^ +//mgr } $section{'Manual setup'} =~ /```(?:ini|text)\n(.*?)^ *```/msg;
+    my ($settings, $rules, $drop_in) =
+        map { s/^ +//mgr } $section{'Manual setup'} =~ /```(?:ini|text)\n(.*?)^ *```/msg;
     my ($password) = $section{'Manual setup'} =~ /Write `(.*?)`/;
     my @commands = section('docs/install.md', 'Manual setup');
     my @on_first = splice @commands, 0, 3;
@@ -106,6 +107,8 @@ sub manual_setup {
         PgHaCluster::write_file($hosts->path($host, "$etc/conf.d/pg_ha.conf"), $settings =~ s/'db1'/'$host'/gr);
         PgHaCluster::append($hosts->path($host, "$etc/pg_hba.conf"), $rules =~ s/10[.]0[.]0/10.78.0/gr);
         $site->must_run($host, "echo '$password' | install -o postgres -m 0600 /dev/stdin /var/lib/postgresql/.pgpass");
+        $site->must_run($host, "echo '$drop_in' | install -D -m 0644 /dev/stdin"
+            . " /etc/systemd/system/postgresql\@$old-main.service.d/restart.conf && systemctl daemon-reload");
         type($host, $_) for $host eq 'db1' ? @on_first : @commands;
         push @{ $site->{servers} }, $host;
     }
