@@ -135,10 +135,10 @@ bool may_restore_settings() {
 }
 
 // The user must be allowed to read it. A restore runs in without_errors(), which overwrites exit_on_error.
-bool can_report_setting(const config_generic *setting) {
+bool can_report_setting(config_generic *setting, const char *value) {
     if ((setting->flags & GUC_SUPERUSER_ONLY) != 0)
         return strcmp(GetConfigOption("is_superuser", false, false), "on") == 0;
-    return strcmp(setting->name, "exit_on_error") != 0;
+    return strcmp(setting->name, "exit_on_error") != 0 || strcmp(value, reset_text_of(setting)) == 0;
 }
 
 // Appends the settings as they will be after that end of the transaction, as lists of routing::NamedValue and
@@ -160,12 +160,13 @@ bool encode_session_settings(Ending ending, Buffer *values, Buffer *roles) {
         const SessionValue found = session_value(setting, ending);
         if (!found.is_set)
             continue;
-        if (!can_report_setting(setting)) {
+        char number[32];
+        const char *value = text_of_value(setting, found.value, number);
+        if (!can_report_setting(setting, value)) {
             complete = false;
             continue;
         }
-        char number[32];
-        routing::encode(*values, routing::NamedValue{setting->name, text_of_value(setting, found.value, number)});
+        routing::encode(*values, routing::NamedValue{setting->name, value});
         if ((found.role != GetAuthenticatedUserId() || has_default_role()) && !is_identity(setting->name))
             routing::encode(*roles, routing::SettingRole{setting->name, found.role});
     }
