@@ -46,7 +46,7 @@ constexpr DefectHint defect_hints[] = {
     {"routers_fail", "Set ssl and pg_ha.routers to on there, check its router key, and start its pg_ha_router unit."},
     {"cannot_archive",
      "Give it pgBackRest and access to the repository, or repeat \"pg_hactl backup setup\". With another "
-     "tool, correct archive_command. \"pg_hactl doctor\" shows the error."},
+     "tool, correct archive_command. \"pg_hactl doctor\" shows the error. For a backlog, check the primary."},
     {"rules_not_loaded", "Check the file, and run SELECT pg_reload_conf() there."},
     {"config_differs", "Make the change on all members with \"pg_hactl config set\"; \"pg_hactl doctor\" shows the "
                        "values. Install TLS files on each host. Name a deliberate difference in pg_ha.ignored_checks."},

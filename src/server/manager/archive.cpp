@@ -160,7 +160,7 @@ void settle(const Snapshot &snapshot, const RetentionSight &sight, std::vector<S
     for (Segment &segment : segments)
         if (!segment.ready && segment.number >= segment_of(debt.from) && segment.timeline != sight.own.timeline)
             owed.push_back(&segment);
-    if (!owed.empty() && boot_now_ns() < last_word_deadline() && !last_word_heard(snapshot, sight.history))
+    if ((!owed.empty() || debt.cut) && boot_now_ns() < last_word_deadline() && !last_word_heard(snapshot, sight.history))
         return;
     for (Segment *segment : owed)
         mark_ready(*segment);
@@ -367,6 +367,8 @@ ArchiveReport keep_archive_whole(const Snapshot &snapshot, const RetentionSight 
         believe(segments, archived);
     if (debt.standby || slot)
         debt.from = std::max({debt.from, slot.value_or(Lsn::none), archived});
+    if (!standby && segment_of(archived) >= segment_of(debt.from)) // the old primary has closed the gap
+        debt.cut = false;
     if (!standby && debt.from == Lsn::none)
         debt.from = owed_unheard();
     if (!standby && debt.from != Lsn::none)

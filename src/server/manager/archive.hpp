@@ -11,8 +11,6 @@
 
 namespace pg_ha {
 
-inline constexpr char archive_slot[] = "pg_ha_archive";
-
 // Postmaster, before recovery: reports what a server that went down as a primary knows of the archive, and removes from
 // pg_wal what an interrupted promotion would otherwise get into the archive.
 void archive_at_start();

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "archiving.hpp"
 
+#include "core/retention.hpp"
 #include "repository/repository.hpp"
 #include "shared/entry.hpp"
 #include "shared/guc.hpp"
 #include "shared/health.hpp"
+#include "shared/slots.hpp"
 
 extern "C" {
 #include "access/xlog.h"
@@ -12,6 +14,7 @@ extern "C" {
 }
 
 #include <algorithm>
+#include <memory>
 
 namespace pg_ha::readiness {
 
@@ -41,6 +44,15 @@ bool archiver_keeps_failing() {
            });
 }
 
+// It was cloned after that WAL was written, or the WAL exceeds its retention limit.
+bool lacks_unarchived_wal() {
+    const auto slots = std::make_unique<SlotTable>();
+    return read_slots(slots.get()) && std::any_of(slots->rows, slots->rows + slots->count, [](const SlotRow &row) {
+               return std::string_view(row.slot_name) == archive_slot &&
+                      std::string_view(row.state) == to_string(Retention::dropped);
+           });
+}
+
 } // namespace
 
 void check_archiving(Round &round) {
@@ -54,6 +66,8 @@ void check_archiving(Round &round) {
         reason = why_repository_is_unusable();
     if (reason == nullptr && archiver_keeps_failing())
         reason = "archive_command keeps failing, or the archiver is stuck; see ha_health and the log";
+    if (reason == nullptr && RecoveryInProgress() && lacks_unarchived_wal())
+        reason = "promoting it leaves a gap until the primary has archived its backlog; see ha_slots";
     if (reason != nullptr)
         round.add(Defect::cannot_archive, std::string("cannot archive WAL: ") + reason);
 }

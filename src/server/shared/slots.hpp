@@ -10,6 +10,8 @@
 
 namespace pg_ha {
 
+inline constexpr char archive_slot[] = "pg_ha_archive";
+
 // From where on it keeps WAL; Lsn::none: PostgreSQL has given it up.  Nothing: there is no such slot.
 std::optional<Lsn> slot_position(const char *name);
 
