@@ -91,6 +91,9 @@ as_directly("no client gets an analysis that is older than its Parse",
     0, [ simple('CREATE FUNCTION version_of(bigint) RETURNS int RETURN 1'), $version ], 1, simple('SELECT 1'),
     0, execute('s'), 1, [ simple('CREATE FUNCTION version_of(int) RETURNS int RETURN 2'), $version ],
     2, simple('SELECT 1'), 1, [ execute('s'), simple('DROP FUNCTION version_of(int), version_of(bigint)') ]);
+as_directly("a first run is planned for its values, however often other clients have run the statement",
+    map { ($_, simple('PREPARE p (int) AS SELECT $1'), 0, simple('SELECT 1'),
+        $_, simple('EXPLAIN (VERBOSE, COSTS off) EXECUTE p (7)')) } 1 .. 7);
 
 # -- cost
 sub prepare_many {

@@ -30,9 +30,13 @@ StoreEntry *search_store(const StatementKey &key, HASHACTION action) {
     return static_cast<StoreEntry *>(hash_search(table, &key, action, nullptr));
 }
 
+// PostgreSQL plans the first five runs after a Parse for their values. A generic plan can be far slower.
 StoredStatement &as_of(uint64 version, StoredStatement &stored) {
-    if (stored.version < version)
+    if (stored.version < version) {
         discard_analysis(stored.statement);
+        stored.statement->num_custom_plans = 0;
+        stored.statement->total_custom_cost = 0;
+    }
     return stored;
 }
 
