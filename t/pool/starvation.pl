@@ -174,6 +174,19 @@ restart(1);
     is($_->answer, $served, 'and each client is served in turn') for @clients;
 }
 
+# -- an idle client whose unnamed statement was too large for the router's record
+restart(1);
+{
+    my ($loader, $other) = $pool->clients(2);
+    wait_for_backends(1);
+    my $backend = 'SELECT pg_backend_pid()';
+    $loader->request(parse('', "$backend --" . 'x' x 300_000), parse(s => 'SELECT 1'), run_prepared('s'), sync);
+    is(scalar(grep { $_->{kept_for} } $pool->show('SERVERS')), 1, 'a large statement keeps its backend until it runs');
+    my $answer = $loader->request(run_prepared(''), sync);
+    is($other->request(extended($backend), sync), $answer, 'which then serves other clients');
+    is($loader->request(run_prepared(''), sync), 'ERROR 26000; ready I', "a second run gets no other's statement");
+}
+
 # -- clients that wait for a prepared transaction
 restart(1);
 {

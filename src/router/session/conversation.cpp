@@ -31,6 +31,13 @@ void Conversation::begin_with(SessionState state, const routing::Mobility &mobil
 
 void Conversation::from_client(const Piece &piece, bool was_sent) {
     requests_.add(piece, was_sent || skipping_);
+    if (piece.first && is_one_of<'P', 'B'>(piece.type)) {
+        std::string_view names = piece.body();
+        if (piece.type == 'B')
+            take_string(names); // the portal
+        if (names.starts_with('\0'))
+            has_bound_unnamed_ = piece.type == 'B';
+    }
     if (transcript_.is_recording() && requests_.queue().size() == 1)
         transcript_.take_from_client(piece);
     if (skipping_)

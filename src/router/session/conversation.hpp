@@ -64,6 +64,7 @@ public:
     // ---- state ----
 
     bool is_skipping() const { return skipping_; } // the rest of a failed request, which no server may get
+    bool has_bound_unnamed() const { return has_bound_unnamed_; } // since its Parse
     bool is_busy() const { return !requests_.queue().empty(); }
     bool in_transaction() const { return status_ != 'I'; }
     bool has_failed_block() const { return status_ == 'E'; }
@@ -129,6 +130,7 @@ private:
     Requests requests_;
     Answer answer_;
     bool skipping_ = false;
+    bool has_bound_unnamed_ = false;
     char status_ = 'I';
 };
 

@@ -156,8 +156,9 @@ const char *SessionCore::reason_to_keep() const {
         return routing::text_of_keeping(mobility.pin).code;
     if (main().reports().waits_for_session_lock && !is_injected(InjectedBug::lock_waiter_counted))
         return routing::text_of(routing::Pin::advisory_locks).code;
+    // After a bulk INSERT, its client may be idle for hours.
     if (const Statement &unnamed = conversation_.state().statements.unnamed();
-        unnamed.version != 0 && !unnamed.can_be_restored())
+        unnamed.version != 0 && !unnamed.can_be_restored() && !conversation_.has_bound_unnamed())
         return routing::text_of(routing::Pin::prepared_statements).code;
     const routing::Pin own = conversation_.requests().may_get_spare_ready() ? routing::Pin::protocol : pin_of_router();
     return own != routing::Pin::none ? routing::text_of(own).code : nullptr;
