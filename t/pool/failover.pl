@@ -10,14 +10,16 @@ use List::Util qw(sum0);
 use PgHaCluster;
 use PgHaCrowd;
 use PgHaPool qw(backends_of logins_of);
+use PgHaWire qw(simple);
 use Test::More;
 
 my $size = 4;
 my $cluster = PgHaCluster->new(limit => 600,
-    settings => "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\nlog_connections = on\n");
+    settings => "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\nlog_connections = on\n"
+        . "max_prepared_transactions = 1\n");
 $cluster->start_all(sub {
     $cluster->sql('london', join ';', PgHaCrowd::setup(), 'CREATE TABLE notes (v int); GRANT ALL ON notes TO PUBLIC',
-        map { "CREATE ROLE $_ LOGIN" } qw(app reader splitter));
+        map { "CREATE ROLE $_ LOGIN" } qw(app reader splitter banker));
 });
 my $primary = $cluster->wait_whole;
 my $pool = PgHaPool->new($cluster, $size, split => 1, options => ['--read-your-writes']);
@@ -79,10 +81,19 @@ for my $replicates (1, 0) {
 }
 ok($pool->metric('pg_ha_router_interrupted_requests_total{outcome="committed"}'), 'commits have been looked up');
 
+my ($preparer, @blocked) = $pool->clients(1 + $size, user => 'banker');
+$preparer->must('BEGIN', 'LOCK notes IN SHARE MODE', q{PREPARE TRANSACTION 'p'});
 my $old = $primary;
 $cluster->switch_over($old);
 $primary = $cluster->wait_primary(grep { $_ ne $old } $cluster->names);
 $crowd->serve_each_client;
 $crowd->verify($primary);
+
+$_->put(simple('INSERT INTO notes VALUES (1)')) for @blocked;
+$cluster->poll($primary, 'SELECT count(*) FROM pg_locks WHERE NOT granted', $size, 'the whole pool waits');
+is($preparer->query(q{COMMIT PREPARED 'p'}), 'COMMIT PREPARED; ready I',
+    'the second phase of a commit gets a backend after a switchover')
+    or $cluster->sql($primary, q{COMMIT PREPARED 'p'});
+is($_->answer, 'INSERT 0 1; ready I', 'and ends that wait') for @blocked;
 
 done_testing();

@@ -179,8 +179,9 @@ bool Borrower::get_main() {
         use(place, group->server.add(*group, waiter_.client));
         return true;
     }
+    waiter_.has_lost_kept_backend = core_.has_logged_in() && core_.conversation().mobility().keeps_backend;
     // A session that holds another backend or continues a transaction must not wait behind new transactions.
-    waiter_.is_urgent = !core_.is(State::detached) || core_.in_transaction();
+    waiter_.is_urgent = !core_.is(State::detached) || core_.in_transaction() || waiter_.has_lost_kept_backend;
     waiter_.need = session_.login().repeated_admission() != nullptr ? Waiter::Need::existing_backend
                    : session_.pool_client().needs_new_backend()     ? Waiter::Need::new_backend
                                                                     : Waiter::Need::any;

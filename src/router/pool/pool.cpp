@@ -261,7 +261,7 @@ void ServerPools::wait(Group &group, Waiter &waiter) {
     std::list<Waiter *> &queue = waiter.is_urgent ? group.urgent : group.queue;
     waiter.group = &group;
     waiter.since = context_.now();
-    waiter.place = queue.insert(queue.end(), &waiter);
+    waiter.place = queue.insert(waiter.has_lost_kept_backend ? queue.begin() : queue.end(), &waiter);
     offer(group);
     if (group.shared == 0 || (group.pool.shared < group.pool.size && server_has_room()))
         ask_for_growth();

@@ -90,7 +90,8 @@ struct Waiter {
     std::function<void(PooledBackend &)> grant;
     std::uint64_t client = 0;
     Need need = Need::any;
-    bool is_urgent = false; // it goes first, also in a paused pool
+    bool is_urgent = false;             // it goes first, also in a paused pool
+    bool has_lost_kept_backend = false; // only if it is urgent
 
     // While it waits.
     Group *group = nullptr;

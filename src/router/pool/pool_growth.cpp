@@ -62,7 +62,11 @@ std::size_t ServerPools::backends_max() const {
     return wanted != 0 ? std::min(wanted, of_server) : std::max<std::size_t>(of_server - of_server / 10 - 1, 1);
 }
 
+// A kept backend did not count toward the size, so neither does the login that replaces it. All shared backends may be
+// waiting for that client's prepared transaction.
 std::size_t ServerPools::size_for(const Group &group) const {
+    if (!group.urgent.empty() && group.urgent.front()->has_lost_kept_backend)
+        return SIZE_MAX;
     return group.pool.size + (is_starved(group, context_.now()) ? context_.limits.reserve : 0);
 }
 
