@@ -63,8 +63,10 @@ void require_room(const RejoinJournal &journal, const std::vector<Tablespace> &t
         room.add(places.at("pg_wal"), room_for_wal);
     for (const Tablespace &tablespace : tablespaces) {
         const std::string &place = places.at(tablespace.oid);
-        room.add(place, tablespace.bytes ? *tablespace.bytes : os::exists(place) ? os::tree_bytes(place)
-                                                                                 : 0);
+        std::uint64_t own_bytes = 0;
+        for (const std::string &version : directories_of_version(place, major_version_of(journal.data_directory)))
+            own_bytes += os::tree_bytes(place + "/" + version);
+        room.add(place, tablespace.bytes.value_or(own_bytes));
     }
     if (const auto shortage = room.shortage(10))
         throw os::NoRoom("not enough disk space for a second copy: " + std::to_string(shortage->needed >> 20) + " MB needed in \"" +

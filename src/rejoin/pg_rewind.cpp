@@ -5,11 +5,41 @@
 #include "client/conninfo.hpp"
 #include "client/tool_conninfo.hpp"
 #include "member/replacement.hpp"
+#include "member/server_data.hpp"
 #include "os/files.hpp"
 #include "rewind.hpp"
+#include "source.hpp"
 #include "member/wal_files.hpp"
 
+#include <algorithm>
+#include <filesystem>
+
 namespace pg_ha::rejoin {
+
+namespace {
+
+// True for an empty directory, and for the working files of recovery, pg_ha, WAL-G and WAL-E.
+bool is_expendable(const std::filesystem::directory_entry &entry) {
+    const std::string name = entry.path().filename();
+    if (std::error_code unreadable; entry.is_directory() && !entry.is_symlink())
+        return name.starts_with(".wal-") || name == "walg_data" || std::filesystem::is_empty(entry, unreadable);
+    return name.starts_with("pg_ha.") || name == "pg_ha_archived_copy" || name.starts_with("pgsql_tmp") ||
+           name == "RECOVERYXLOG" || name == "RECOVERYHISTORY";
+}
+
+} // namespace
+
+void refuse_foreign_files(const std::string &data) {
+    for (const auto &[link, directory] : outer_directories(data)) {
+        const std::vector<std::string> versions = directories_of_version(directory, major_version_of(data));
+        for (const auto &entry : std::filesystem::directory_iterator(directory)) {
+            const std::string name = entry.path().filename();
+            const bool is_own = link == "pg_wal" ? is_made_in_pg_wal(name) : std::ranges::count(versions, name) > 0;
+            if (!is_own && !is_expendable(entry))
+                throw CannotRewind("pg_rewind would remove or overwrite \"" + entry.path().string() + "\"");
+        }
+    }
+}
 
 std::vector<std::string> pg_rewind_command(const RejoinJournal &journal) {
     Conninfo source(journal.conninfo + " dbname=postgres application_name=" + rejoin_application_name);

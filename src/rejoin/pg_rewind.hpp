@@ -8,6 +8,10 @@
 
 namespace pg_ha::rejoin {
 
+// pg_rewind treats everything in a tablespace's location, or behind the link pg_wal, as this server's data. Throws
+// CannotRewind if there is something else, such as a dump, kept data or another version's tablespace.
+void refuse_foreign_files(const std::string &data);
+
 // For the member's directories, which must be hidden. The caller flushes them afterwards.
 std::vector<std::string> pg_rewind_command(const RejoinJournal &journal);
 

@@ -216,6 +216,7 @@ bool Work::save(std::string &why) {
     require_space_for_rewind(journal_, ran.output);
     check_files(journal_);
     try {
+        refuse_foreign_files(data());
         make_tablespace_directories(journal_, hidden() + "/pg_tblspc");
     } catch (const CannotRewind &cannot) {
         why = cannot.what();

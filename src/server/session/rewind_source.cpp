@@ -15,7 +15,9 @@ extern "C" {
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
 #include "access/xlogarchive.h"
+#include "catalog/catversion.h"
 #include "catalog/pg_type.h"
+#include "common/relpath.h"
 #include "executor/executor.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -52,10 +54,20 @@ bool is_in_foreign_directory(std::string_view path) {
            std::count(data_subdirectories.begin(), data_subdirectories.end(), top) == 0;
 }
 
+// The path is pg_tblspc/OID/NAME. If lost+found were omitted, pg_rewind would remove the member's.
+bool is_beside_tablespace(std::string_view path) {
+    constexpr std::string_view links = "pg_tblspc/";
+    const std::size_t oid_end = path.find('/', links.size());
+    if (!path.starts_with(links) || oid_end == std::string_view::npos)
+        return false;
+    path.remove_prefix(oid_end + 1);
+    return path != "lost+found" && path.substr(0, path.find('/')) != TABLESPACE_VERSION_DIRECTORY;
+}
+
 // A segment's archive status, and its other files with a suffix, share its fate.
 bool is_omitted(const char *path, OwnSegments own) {
     if (!std::string_view(path).starts_with(XLOGDIR "/"))
-        return is_in_foreign_directory(path);
+        return is_in_foreign_directory(path) || is_beside_tablespace(path);
     std::array<char, MAXFNAMELEN> name = {};
     strlcpy(name.data(), strrchr(path, '/') + 1, name.size());
     name[strcspn(name.data(), ".")] = '\0';
