@@ -9,7 +9,8 @@ use PgHaCluster;
 use PgHaScenes;
 use Test::More;
 
-my $cluster = PgHaCluster->new;
+# A socket cannot be read either.
+my $cluster = PgHaCluster->new(settings => "unix_socket_directories = '.'\n");
 $cluster->start_all;
 make_filler($cluster, 100);
 
@@ -24,12 +25,12 @@ sub rejoin_with_file_in {
     chmod 0, "$path/left.gz";
     my $log = $cluster->log_size($old);
     $cluster->launch($old);
-    $cluster->wait_log($old, qr/done: rewound|pg_basebackup: error/, "the rewind of $old has ended", $log);
+    $cluster->wait_log($old, qr/done: re|pg_basebackup: error/, "the rewind of $old has ended", $log);
     return ($old, "$path/left.gz", $log);
 }
 
 my ($old, $file, $log) = rejoin_with_file_in('log');
-ok(scalar($cluster->log_text($old, $log) =~ /done: rewound/), "a rewind does not read the primary's logs");
+ok(scalar($cluster->log_text($old, $log) =~ /done: rewound/), "a rewind does not read the primary's logs or socket");
 unlink $file;
 $cluster->compare_data($cluster->wait_home($old), [$old], qw(ledger filler));
 

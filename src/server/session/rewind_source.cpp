@@ -66,6 +66,8 @@ bool is_beside_tablespace(std::string_view path) {
 
 // A segment's archive status, and its other files with a suffix, share its fate.
 bool is_omitted(const char *path, OwnSegments own) {
+    if (std::string_view(path).starts_with(".s.PGSQL.")) // pg_rewind would fail to read the socket
+        return true;
     if (!std::string_view(path).starts_with(XLOGDIR "/"))
         return is_in_foreign_directory(path) || is_beside_tablespace(path);
     std::array<char, MAXFNAMELEN> name = {};
