@@ -191,6 +191,20 @@ is($router->stop, 0, 'the successor has the first process ID');
 is($pinned->answer, 'FATAL 57P01; closed', 'SIGTERM also reaches the old program');
 wait_exit($last);
 
+# -- the member's address in --hosts changes. The router then has no use for the former one, but a session has.
+{
+    my $port = $router->port;
+    PgHaCluster::write_file($file, "hosts = 127.0.0.1:$direct");
+    $router->{pid} = $cluster->start_program($router->{name}, $program, '--config', $file, '--port', $port);
+    $cluster->until_true(60, 'the router listens', sub { listens($port) });
+    my $session = PgHaWire->new($port);
+    reload("hosts = localhost:$direct", qr/localhost:\d+: member "london" answers/);
+    blocked_insert($session, 7)->cancel;
+    is($session->answer, 'ERROR 57014; ready I', 'a cancel request reaches a session at a former address');
+    $admin->must('COMMIT');
+    $router->stop;
+}
+
 # -- memory. Each greedy session prepares 3 MB of statements.
 PgHaCluster::write_file($file, '');
 $router = PgHaRouter->new($cluster, options => [ '--config', $file ]);

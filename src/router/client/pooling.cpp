@@ -134,7 +134,8 @@ void Pooling::follow_topology() {
     for (auto &entry : servers_)
         entry.second.retire([this, &server = *entry.first](const PoolName &, const PooledBackend &backend) {
             const Advice advice = cluster_.topology().advice(server, backend.group->is_read_only);
-            return advice == Advice::abandon || (advice == Advice::leave && server.contact != Contact::answers);
+            return server.is_stale || advice == Advice::abandon ||
+                   (advice == Advice::leave && server.contact != Contact::answers);
         });
 }
 

@@ -105,10 +105,11 @@ void Topology::discover() {
             wanted.push_back(peer.second.address);
     }
     std::erase_if(servers_, [&wanted](const ServerPointer &server) {
-        const bool is_stale = !server->is_listed && std::erase(wanted, server->address) == 0;
-        if (is_stale)
+        server->is_stale = !server->is_listed && std::erase(wanted, server->address) == 0;
+        const bool is_unused = server->is_stale && server->write_sessions + server->read_sessions == 0;
+        if (is_unused)
             server->contact = Contact::none;
-        return is_stale;
+        return is_unused;
     });
     for (const Endpoint &address : wanted)
         if (servers_.size() < discovered_servers_max)
@@ -122,7 +123,7 @@ std::vector<ServerPointer> Topology::fit_standbys() {
         const std::int64_t lag =
             std::max(lag_reported_by(*server, *server), primary_ ? lag_reported_by(*primary_, *server) : -1);
         server->lags = lag > policy_.lag_bytes_max / (server->lags ? 2 : 1);
-        if (counts(*server) && server->takes_reads && !server->lags && !server->is_avoided &&
+        if (counts(*server) && server->takes_reads && !server->lags && !server->is_avoided && !server->is_stale &&
             (!primary_ || is_alive_for(*primary_, *server)))
             fit.push_back(server);
     }
@@ -158,7 +159,7 @@ bool Topology::is_confirmed_primary(const Server &server) const {
         return counts(*other) && other->name != server.name && other->term == server.term &&
                is_alive_for(*other, server);
     };
-    return &server == primary_.get() && std::ranges::any_of(servers_, confirms);
+    return primary_ && server.name == primary_->name && std::ranges::any_of(servers_, confirms);
 }
 
 bool Topology::update() {
@@ -167,7 +168,7 @@ bool Topology::update() {
     ServerPointer primary;
     for (const ServerPointer &server : servers_) {
         // Two entries may lead to one member, and the first then stays the primary.
-        if (counts(*server) && server->takes_writes && server->term >= primary_term_ &&
+        if (counts(*server) && !server->is_stale && server->takes_writes && server->term >= primary_term_ &&
             (!primary || server->term > primary->term || server == primary_)) {
             primary = server;
             primary_term_ = server->term;

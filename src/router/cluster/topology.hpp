@@ -19,6 +19,7 @@ struct Server {
     Endpoint address;
     std::uint64_t number = 0; // no other Server has had it
     bool is_listed = false;   // in --hosts; the others were discovered
+    bool is_stale = false;    // it gets no new sessions, and is watched only for those that it has
     Contact contact = Contact::none;
     routing::Capabilities capabilities = 0;
     std::string cluster{};
