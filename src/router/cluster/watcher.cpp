@@ -47,7 +47,8 @@ void Watcher::renew() {
     dial(address_);
 }
 
-// The last good address is tried too, so that a failure of DNS loses no member.
+// The last good address is tried too, so that a failure of DNS loses no member. A lookup outlasts the attempt
+// that has begun it, because each lookup takes 5 s while the first name server is down.
 void Watcher::look_up() {
     boost::system::error_code not_numeric;
     const auto numeric = boost::asio::ip::make_address(server_->address.host, not_numeric);
@@ -56,7 +57,12 @@ void Watcher::look_up() {
     if (address_.port() != 0)
         untried_ = {address_};
     expect_answer();
+    if (lookup_)
+        return;
     lookup_ = settings_.io.resolve(server_->address, [this](std::vector<Address> found, const std::string &failure) {
+        lookup_.reset();
+        if (dialer_) // the last good address is being tried
+            return untried_.assign(found.begin(), found.end());
         if (found.empty())
             return fail("its name could not be resolved: " + failure, Contact::none);
         untried_.assign(std::next(found.begin()), found.end());
@@ -122,6 +128,7 @@ void Watcher::receive(std::string_view bytes) {
                 failures_ = 0;
                 renews_until_ = {};
                 untried_.clear();
+                lookup_.reset();
                 if (!std::exchange(problem_, "").empty())
                     write_log(LogLevel::info, address_text(server_->address),
                               "member \"" + server_->name + "\" answers");
@@ -141,7 +148,6 @@ void Watcher::receive(std::string_view bytes) {
 void Watcher::fail(const std::string &reason, Contact contact) {
     stream_.reset();
     dialer_.reset();
-    lookup_.reset();
     renews_until_ = {};
     server_->has_failed = true;
     // A host that was silent stays so until it answers, even if its network now reports it as unreachable.

@@ -42,7 +42,9 @@ Io::Operation Network::connect(const Address &address, Connected done) {
 }
 
 Io::Operation Network::resolve(const Endpoint &host, Resolved done) {
-    return after(latency(), [port = host.port, done] { done({{boost::asio::ip::address_v4::loopback(), port}}, ""); });
+    return after(lookup_delay + latency(), [port = host.port, done] {
+        done({{boost::asio::ip::address_v4::loopback(), port}}, "");
+    });
 }
 
 Io::Operation Network::compute(std::function<void()> work, std::function<void()> done) {

@@ -52,6 +52,8 @@ public:
     void require(bool holds, std::string_view rule);
     [[nodiscard]] const std::string &violation() const { return violation_; }
 
+    Duration lookup_delay{};
+
     // By port.
     std::map<std::uint16_t, Host> hosts;
 

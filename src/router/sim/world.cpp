@@ -69,6 +69,10 @@ private:
         for (std::uint16_t port = 1; port <= 3; port++)
             if (port == 1 || !network_.one_in(4))
                 options.hosts.push_back({port == 2 ? "db2" : "127.0.0.1", port});
+        if (!is_gentle_ && network_.one_in(20)) {
+            network_.lookup_delay = 5s; // the first name server is down
+            options.hosts = {{"db1", 1}, {"db2", 2}, {"db3", 3}};
+        }
         options.reads.lag_bytes_max = 1000;
         options.read_your_writes = network_.one_in(2);
         options.split_asks_primary = network_.one_in(2);
