@@ -10,6 +10,7 @@ namespace {
 
 constexpr std::chrono::milliseconds silence_timeout{3000};
 constexpr std::chrono::milliseconds extra_delay_max{3000};
+constexpr std::chrono::milliseconds queued_timeout{9000};
 
 // As PostgreSQL's default authentication_timeout.
 constexpr std::chrono::seconds renewal_timeout{60};
@@ -32,9 +33,19 @@ Watcher::Watcher(const DialSettings &settings, const Topology &topology, ServerP
     timer_.start(extra_delay_, [this] { look_up(); });
 }
 
+// A server that already counts as silent gets more time, or one whose logins are slow would never be found. That must
+// not delay the change to long_silent.
+bool Watcher::may_be_queued() const {
+    const auto now = settings_.io.now();
+    const bool is_connected = stream_ || (dialer_ && dialer_->is_connected());
+    const bool is_overdue = now - silent_since_ >= settings_.options.wait_timeout;
+    return is_connected && now - dialed_at_ < queued_timeout &&
+           server_->contact >= (is_overdue ? Contact::long_silent : Contact::silent);
+}
+
 void Watcher::expect_answer() {
     timer_.start(silence_timeout, [this] {
-        if (settings_.io.now() < renews_until_ && topology_.is_confirmed_primary(*server_))
+        if (may_be_queued() || (settings_.io.now() < renews_until_ && topology_.is_confirmed_primary(*server_)))
             return expect_answer();
         fail("it has not answered for 3 s", Contact::silent);
     });
@@ -72,6 +83,7 @@ void Watcher::look_up() {
 
 void Watcher::dial(const Address &address) {
     statuses_ = 0;
+    dialed_at_ = settings_.io.now();
     expect_answer();
     dialer_.emplace(settings_, address, server_->address.host, [this, address](Dialer::Result result) {
         if (!result.stream)

@@ -29,6 +29,7 @@ private:
     void fail(const std::string &reason, Contact contact);
     void expect_answer();
     void renew();
+    [[nodiscard]] bool may_be_queued() const;
 
     const DialSettings &settings_;
     const Topology &topology_;
@@ -45,6 +46,7 @@ private:
     std::string cluster_; // empty: the server has not welcomed this connection yet
     std::chrono::steady_clock::time_point silent_since_;
     std::chrono::steady_clock::time_point renews_until_;
+    std::chrono::steady_clock::time_point dialed_at_;
     std::chrono::milliseconds &extra_delay_; // between attempts
     int statuses_ = 0;                       // on this connection
     int failures_ = 0;                       // since a connection last lasted

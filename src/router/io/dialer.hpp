@@ -27,6 +27,8 @@ public:
     // `done` is called once, later, and may destroy the dialer.
     Dialer(const DialSettings &settings, const Address &address, std::string host, std::function<void(Result)> done);
 
+    [[nodiscard]] bool is_connected() const { return stream_.stream != nullptr; }
+
 private:
     void connected(std::shared_ptr<Stream> stream);
     void tls_answered(std::string_view answer);

@@ -53,6 +53,7 @@ public:
     [[nodiscard]] const std::string &violation() const { return violation_; }
 
     Duration lookup_delay{};
+    Duration status_delay{}; // of each status connection's first report
 
     // By port.
     std::map<std::uint16_t, Host> hosts;

@@ -91,6 +91,8 @@ void Process::send_status() {
         return;
     if (statuses_ == 0 && network_.now() < member_.delays_status_until)
         return timer_.start(member_.delays_status_until - network_.now(), [this] { send_status(); });
+    if (network_.status_delay > 0s && !std::exchange(has_delayed_status_, true))
+        return timer_.start(network_.status_delay, [this] { send_status(); });
     statuses_++;
     output_ += database_.status_of(member_);
     timer_.start(1s, [this] { send_status(); });

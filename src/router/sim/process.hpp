@@ -113,6 +113,7 @@ private:
     bool input_has_ended_ = false;
     bool is_terminated_ = false;
     std::size_t statuses_ = 0;
+    bool has_delayed_status_ = false;
 
     // A fault has broken its connection, so the router cannot know when it exits.
     bool is_orphan_ = false;

@@ -72,6 +72,8 @@ private:
         if (!is_gentle_ && network_.one_in(20)) {
             network_.lookup_delay = 5s; // the first name server is down
             options.hosts = {{"db1", 1}, {"db2", 2}, {"db3", 3}};
+        } else if (!is_gentle_ && network_.one_in(20)) {
+            network_.status_delay = 4s;
         }
         options.reads.lag_bytes_max = 1000;
         options.read_your_writes = network_.one_in(2);
