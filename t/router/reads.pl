@@ -83,6 +83,19 @@ for my $case (
     $selective->stop;
 }
 
+# -- a standby without a free connection
+{
+    my $fresh = PgHaRouter->new($cluster);
+    new_sessions_go_to($fresh, $balanced, 'a new router uses both standbys');
+    $cluster->sql('london', 'CREATE ROLE limited LOGIN CONNECTION LIMIT 2');
+    $cluster->poll($_, q{SELECT to_regrole('limited')}, 'limited', "$_ has the role") for @standbys;
+    my @direct = map { PgHaWire->new($cluster->node('paris')->{port}, user => 'limited') } 1, 2;
+    my @routed = map { PgHaWire->new($fresh->read_port, user => 'limited') } 1 .. 3;
+    is(members_of(@routed[ 0, 1 ]), 'rome rome', 'a login that a full standby refuses goes to the other one');
+    is($routed[2]->login, 'FATAL 53300; closed', 'and fails if both are full');
+    $fresh->stop;
+}
+
 # -- read your writes
 {
     my $careful = PgHaRouter->new($cluster, options => ['--read-your-writes']);

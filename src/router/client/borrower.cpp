@@ -260,8 +260,11 @@ void Borrower::log_in(Place place, PooledBackend &backend) {
         link->lend(&events_);
         places_[place].link = link.get();
         backend.connection = std::move(link);
-        if (is_main && !is_pooled_)
+        if (is_main && !is_pooled_) {
             refused_.insert(server.get());
+            const ServerPointer next = server_for(place);
+            session_.login().note_alternative(next && next != cluster_.topology().primary());
+        }
         return;
     }
     group.has_refused_password = is_pooled_ && refusal != nullptr;

@@ -198,10 +198,11 @@ bool Topology::has_planned_outage(std::chrono::steady_clock::time_point now) con
 }
 
 ServerPointer Topology::choose(bool read_only, const std::set<const Server *> &refused) const {
+    const auto load = [](const Server &server) { return std::pair(server.is_full, server.read_sessions); };
     ServerPointer best;
     if (read_only)
         for (const ServerPointer &server : read_servers_)
-            if (!refused.contains(server.get()) && (!best || server->read_sessions < best->read_sessions))
+            if (!refused.contains(server.get()) && (!best || load(*server) < load(*best)))
                 best = server;
     return best || refused.contains(primary_.get()) ? best : primary_;
 }

@@ -31,6 +31,12 @@ public:
 
     void take_from_client(const Piece &piece);
 
+    // A full standby may have the fewest sessions of this router, and would then refuse all logins of the read port.
+    void note_alternative(bool exists) { has_alternative_ = exists; }
+    [[nodiscard]] bool goes_elsewhere(const Error &error) const {
+        return has_alternative_ && error.sqlstate == "53300" && core_.identity().authentication().can_repeat();
+    }
+
     // The events of the main backend.
     void backend_logged_in();
     void backend_confirmed(const routing::Admitted &now);
@@ -70,6 +76,7 @@ private:
     SessionCore &core_;
     std::unique_ptr<Repetition> repeated_;
     std::shared_ptr<Admission> new_admission_;
+    bool has_alternative_ = false;
     bool has_timed_out_ = false;
     bool is_superuser_ = false;
 };

@@ -339,7 +339,8 @@ void Session::main_failed(const Piece &piece) {
         backend.is_logged_in() ? code == "57P05" : code == "57P01" || code == "57P03" || code == "08001";
     // A session that moves also waits for the backend that it has left to free its connection slot, and for a router
     // key to be corrected.
-    if (is_of_server || (core_.has_logged_in() && (!backend.is_welcomed() || is_transient(code)))) {
+    if (is_of_server ||
+        (core_.has_logged_in() ? !backend.is_welcomed() || is_transient(code) : login_.goes_elsewhere(error))) {
         core_.note_refusal(error);
         lose_main(Loss::closed);
     } else if (!core_.has_logged_in()) {
