@@ -101,6 +101,8 @@ private:
         clients_.tick();
         if (tls_watch_.take_change(tls_files(options_)))
             renew_certificates();
+        if (context_.predecessor && !takes_sessions_ && !is_stopping_ && wants_sessions())
+            takes_sessions_ = context_.predecessor->send(Handover::Kind::takes_sessions);
         if (context_.successor != nullptr)
             clients_.for_each([](Client &client) { client.hand_over(); });
         if (is_stopping_)
@@ -157,6 +159,11 @@ private:
 
     // ---- update ----
 
+    // The predecessor may know members that this program has yet to find. But reads here would miss its commits.
+    [[nodiscard]] bool wants_sessions() const {
+        return cluster_.topology().primary() || options_.read_your_writes || !options_.split_asks_primary;
+    }
+
     void start_successor() {
         io_.workers().join();
         const int descriptor = program_.start_successor(io_, listeners_.descriptors());
@@ -189,9 +196,8 @@ private:
             if (kind == Handover::Kind::session && socket.get() >= 0)
                 clients_.adopt(std::make_shared<Socket>(io_, socket.release()), content);
         };
-        context_.predecessor
-            .emplace(io_, inheritance.handover, Handover::Handlers{received, [this] { context_.predecessor.reset(); }})
-            .send(Handover::Kind::takes_sessions);
+        context_.predecessor.emplace(io_, inheritance.handover,
+                                     Handover::Handlers{received, [this] { context_.predecessor.reset(); }});
         write_log(LogLevel::info, "", "the new program has taken over the ports");
     }
 
@@ -280,6 +286,7 @@ private:
     // A replaced router has no ports, and exits with its last session.
     bool is_replaced_ = false;
     std::unique_ptr<Handover> successor_;
+    bool takes_sessions_ = false;
     bool is_stopping_ = false;
     std::chrono::steady_clock::time_point stop_at_ = std::chrono::steady_clock::time_point::max();
 };

@@ -202,6 +202,13 @@ wait_exit($last);
     blocked_insert($session, 7)->cancel;
     is($session->answer, 'ERROR 57014; ready I', 'a cancel request reaches a session at a former address');
     $admin->must('COMMIT');
+
+    install();
+    my $old = reload("hosts = 127.0.0.1:$spare", qr/(?=.*continues as process (\d+)).*taken over.*not available/s);
+    is($session->value('SELECT 1'), '1', 'a session stays with the old program while the new one finds no primary');
+    reload("hosts = 127.0.0.1:$direct", qr/were reloaded/);
+    wait_exit($old);
+    is($session->value('SELECT 1'), '1', 'and then passes to it');
     $router->stop;
 }
 
