@@ -111,6 +111,10 @@ my $monitored = $site->{'ServiceMonitor/no'}{spec}{selector}{matchLabels};
 is_deeply({ %{ $site->{"Service/no-$_"}{metadata}{labels} }{ keys %$monitored } }, $monitored, "the monitor finds $_")
     for qw(metrics router-metrics);
 
+my $zoned = objects('podSpec: {containers: [{name: postgres, env: [{name: PG_HA_ZONE, value: a}]}]}');
+is_deeply($zoned->{'StatefulSet/db'}{spec}{template}{spec}{containers}[0]{env}[1],
+    { name => 'PG_HA_ZONE', value => 'a' }, "a variable replaces the chart's");
+
 # -- as a subchart
 
 run('sh', '-c', 'mkdir -p "$0/shop/charts" && cp -r "$1" "$0/shop/charts/pg-ha"', $dir, $chart);

@@ -65,6 +65,8 @@ their items. Mounts merge by their paths, because a volume can have several. Any
     {{- range $present }}{{ $_ := set $named (get . $field) . }}{{ end -}}
     {{- range $item := $value -}}
       {{- with get $named (required (printf "each item of %s needs a %s" $key $field) (get $item $field)) -}}
+        {{- /* A variable has only one source. */ -}}
+        {{- if eq $key "env" }}{{ $_ := unset (unset . "value") "valueFrom" }}{{ end -}}
         {{- include "pg-ha.merge" (list . $item) -}}
       {{- else -}}
         {{- $_ := set $into $key (append (get $into $key) $item) -}}
