@@ -15,6 +15,7 @@ use Test::More;
 if (my $reason = PgHaContainers->unavailable) { plan skip_all => $reason; }
 $ENV{PGPASSWORD} = 'of everybody';
 my $health = PgHaCluster::read_file("$FindBin::Bin/../../contrib/container/health");
+my $witness = PgHaCluster::read_file("$FindBin::Bin/../../contrib/container/witness");
 my $cluster = PgHaContainers->new(limit => 400, http => 1);
 our @hosts = $cluster->names;
 $cluster->make_volumes;
@@ -128,6 +129,36 @@ $cluster->start('london');
 $cluster->wait_home('london');
 pass('a killed server comes home, whatever process has its number now');
 describe('london');
+
+# -- the volume appears among other hosts, as its copy does in another namespace
+
+# PostgreSQL ends early, because it cannot create its socket.
+$cluster->kill_everything('london');
+$written = PgHaCluster::read_file($auto_conf);
+for my $case ([qw(waiting 127.0.0.2 peers)], [qw(starting localhost peers)], [qw(starting 127.0.0.2 advertise_address)]) {
+    my ($expected, $host, $setting) = @$case;
+    PgHaCluster::write_file($auto_conf, "${written}pg_ha.$setting = '$host'\n");
+    describe('london', 'unix_socket_group=absent');
+    s{127\.0\.0\.1:}{$host:}g for @{ $cluster->node('london')->{command} };
+    my $output = $cluster->node('london')->{log} = "$cluster->{dir}/$expected-$host.output";
+    my $pid = $cluster->spawn($cluster->node('london'));
+    my $outcome;
+    $cluster->until_true(60, 'it waits or starts', sub { ($outcome) = PgHaCluster::read_file($output) =~ /(waiting|starting)(?:: this volume| PostgreSQL)/ });
+    is($outcome, $expected, "on $host, which pg_ha.$setting names, it is $expected");
+    kill 'KILL', $pid if $outcome eq 'waiting';
+    $cluster->until_true(60, 'it has ended', sub { !PgHaCluster::is_running($pid) });
+    PgHaCluster::write_file($auto_conf, $written);
+}
+describe('london');
+$cluster->start('london');
+
+$witness =~ s{^directory=.*}{directory=$cluster->{dir}/witness; sleep() { exit 3; }; psql() { exit 4; }}m;
+mkdir "$cluster->{dir}/witness";
+PgHaCluster::write_file("$cluster->{dir}/witness/witness.conf", "advertise_address = 127.0.0.1\n");
+for my $case ([ '127.0.0.1', 4, 'starts' ], [ 'localhost', 4, 'starts' ], [ '127.0.0.2', 3, 'waits' ]) {
+    my ($status) = PgHaCluster::run_command(30, qw(env PG_HA_HOSTS=localhost POSTGRES_PASSWORD=x), "PG_HA_HOST=$case->[0]", 'bash', '-c', $witness);
+    is($status, $case->[1], "the witness $case->[2] on $case->[0]");
+}
 
 # -- a killed container has a full volume
 

@@ -419,7 +419,9 @@ int run_container(const ContainerOptions &asked) {
         os::write_file(pending_setup_file(server), ""); // the server also runs while the cluster is created
     if (!member)
         become_member(options, server);
-    else if (options.backups)
+    else
+        wait_while_members_are_elsewhere(server, options.settings.at("pg_ha.advertise_address"), options.hosts);
+    if (member && options.backups)
         wait_while_volume_is_stale(*options.backups, server);
     apply_settings(options, server);
     if (const std::string database = foreign_database_in_volume(server.directory); !database.empty())

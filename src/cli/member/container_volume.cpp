@@ -1,14 +1,19 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "container_volume.hpp"
 
+#include "cli/host/reach.hpp"
 #include "client/wait.hpp"
+#include "driver/state_file.hpp"
 #include "member/running.hpp"
 #include "os/descriptor.hpp"
 #include "os/files.hpp"
 #include "os/room.hpp"
+#include "unattended.hpp"
 
+#include <algorithm>
 #include <fcntl.h>
 #include <filesystem>
+#include <set>
 #include <sys/file.h>
 #include <unistd.h>
 
@@ -84,7 +89,42 @@ bool is_of_container(const std::string &path) {
     return false;
 }
 
+// A host can have two names, such as db-0.db and db-0.db.default.svc.
+bool have_common_host(const std::set<std::string> &these, const std::set<std::string> &those) {
+    const auto overlap = [](const auto &a, const auto &b) { return std::ranges::find_first_of(a, b) != a.end(); };
+    const auto resolved = [](const std::set<std::string> &hosts) {
+        std::set<std::string> addresses;
+        for (const std::string &host : hosts)
+            std::ranges::copy(numeric_addresses(host), std::inserter(addresses, addresses.end()));
+        return addresses;
+    };
+    return overlap(these, those) || overlap(resolved(these), resolved(those));
+}
+
 } // namespace
+
+void wait_while_members_are_elsewhere(const LocalServer &server, const std::string &own,
+                                      const std::vector<Endpoint> &hosts) {
+    // An earlier start has written it, or an operator who changes all addresses at once.
+    const auto has_own_address = [&] { return server.setting("pg_ha.advertise_address") == own; };
+    if (has_own_address())
+        return;
+    const StateView view = read_state(server.state_directory());
+    if (view.condition != StateCondition::valid || view.state.configuration.members.size() < 2)
+        return;
+    std::set<std::string> known;
+    for (const Member &member : view.state.configuration.members)
+        known.insert(member.peer.host);
+    std::set<std::string> listed = {own};
+    for (const Endpoint &host : hosts)
+        listed.insert(host.host);
+    repeat_until_done(std::chrono::seconds::zero(), [&] {
+        if (!have_common_host(known, listed) && !has_own_address())
+            throw Failure("this volume belongs to a cluster on other hosts, such as \"" + *known.begin() + "\"",
+                          "To copy a cluster, restore its backups to empty volumes. If the cluster has moved, see "
+                          "docs/containers.md, \"Copying or moving volumes\".");
+    });
+}
 
 std::optional<Failure> earlier_data_in_volume(const std::string &data_directory) {
     const VolumeContents found = search_volume(data_directory);
