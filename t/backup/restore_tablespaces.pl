@@ -23,6 +23,11 @@ for my $space (qw(empty dropped)) {
 }
 $cluster->write_rows('london', 1);
 
+# This event trigger fails without the default search_path.
+$cluster->sql('london', q{CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql
+    AS 'BEGIN PERFORM FROM ledger; END'; CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit();
+    ALTER EVENT TRIGGER audit ENABLE ALWAYS});
+
 # The members' password had expired at that time. The record of DROP TABLESPACE precedes the next commit.
 my $role = $cluster->sql('london', 'SELECT rolname FROM pg_roles WHERE rolreplication AND NOT rolsuper');
 $cluster->sql('london', "ALTER ROLE $role VALID UNTIL '2020-01-01'");

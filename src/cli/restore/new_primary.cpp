@@ -57,7 +57,11 @@ void start_new_primary(const LocalServer &server) {
     const std::unique_ptr<Session> session = wait_for(server);
     if (!is_member(*session)) {
         session->ask("SET synchronous_commit = local"); // the files may set synchronous_standby_names
-        session->ask("ALTER EXTENSION pg_ha UPDATE");
+        // The site's event triggers may forbid DDL, or need their search_path. Some fire for a replica too.
+        session->ask("SET session_replication_role = replica");
+        if (session->value("SELECT installed_version = default_version FROM pg_catalog.pg_available_extensions"
+                           " WHERE name = 'pg_ha'") != "t")
+            session->ask("ALTER EXTENSION pg_ha UPDATE");
         set_current_password(server, *session);
         session->value("SELECT " + session->required_schema() + "ha_bootstrap()");
     }
