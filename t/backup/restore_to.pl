@@ -96,7 +96,10 @@ my $output = $cluster->hactl_says($standby, 0, qr/as of/, 'the command prints in
     $after_last_commit);
 manual_shows('docs/restore.md', qr/scratch server/, $output);
 my %words = (DATABASE => 'postgres', TABLE => 'orders', PRIMARY => "$dir -p " . $cluster->node($third)->{port});
-shell(s/\b(DATABASE|TABLE|PRIMARY)\b/$words{$1}/gr) for $output =~ /^  (.*)$/mg;
+my @commands = map { s/\b(DATABASE|TABLE|PRIMARY)\b/$words{$1}/gr } $output =~ /^  (.*)$/mg;
+isnt((PgHaCluster::run_command(60, 'sh', '-c', $commands[1] =~ s/-t orders/-t misspelled/r))[0], 0,
+    'the copy of a table fails if its dump does');
+shell($_) for @commands;
 safety(is($cluster->sql($third, 'SELECT sum(n) FROM orders'), 28, 'they bring a dropped table back'));
 ok(!-e $cluster->data($standby) . '.scratch', 'and remove the scratch server');
 

@@ -79,7 +79,7 @@ std::string instructions(const ScratchRestoreOptions &options, const Conninfo &l
                               (options.parent.empty() ? "" : " --directory " + shell_argument(options.parent));
     return "\nConnect, as root or as the server's user:\n  psql " + address + " DATABASE\n" +
            "Copy a dropped table back to the primary:\n  pg_dump " + address +
-           " -t TABLE DATABASE | psql -1 -v ON_ERROR_STOP=1 -h PRIMARY DATABASE\n" +
+           " -Fc -Z0 -t TABLE DATABASE | pg_restore -1 -h PRIMARY -d DATABASE\n" +
            "For a partitioned table, add -t for each partition, or no row is copied.\n" +
            "Stop the scratch server and remove it:\n  pg_hactl restore --remove" + place + "\n";
 }
