@@ -16,6 +16,8 @@ my $dir = $cluster->dir;
 $cluster->create_member('london');
 $cluster->sql('london', 'CREATE TABLE ledger (id bigint, port int)');
 $cluster->must_run($cluster->hactl_command('london', qw(backup setup --repository), $cluster->repository));
+$cluster->sql('london', "CREATE SUBSCRIPTION feed CONNECTION 'host=$dir/none' PUBLICATION p WITH (connect = false);"
+        . ' ALTER SUBSCRIPTION feed ENABLE');
 $cluster->backup_now('london');
 for my $space (qw(empty dropped)) {
     mkdir "$dir/london_$space" or die "mkdir: $!\n";
@@ -51,8 +53,10 @@ $cluster->hactl_says('london', 1, qr{paris: .* cannot write .*No member has been
     'refused: a member that has no place for the dropped tablespace', $cluster->restore_arguments($time));
 chmod 0700, "$dir/paris.tablespaces";
 
-$cluster->must_restore('london', 'the restore of the cluster', $time);
+like($cluster->must_restore('london', 'the restore of the cluster', $time),
+    qr/WARNING:  subscription "feed" in database "postgres" is disabled/, 'it names a subscription');
 $cluster->adopt($_) for qw(london paris);
+safety(is($cluster->sql('london', 'SELECT subenabled FROM pg_subscription'), 'f', 'which cannot skip changes'));
 $cluster->sql('london', $use_both);
 for my $name (qw(london paris)) {
     safety(is($cluster->rows($name), '1', "$name has the rows of that time"));

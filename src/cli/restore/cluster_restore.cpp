@@ -359,11 +359,13 @@ void ClusterRestore::archive_or_postpone() {
 void ClusterRestore::finish_copy() try {
     if (copy_->is_obsolete())
         copy_->make(copy_->plan());
-    if (!copy_->needs_last_wal())
-        return;
-    if (journal_.lacks_last_wal)
-        archive();
-    copy_->add_last_wal();
+    if (copy_->needs_last_wal()) {
+        if (journal_.lacks_last_wal)
+            archive();
+        copy_->add_last_wal();
+    }
+    for (const std::string &warning : disable_subscriptions(server_))
+        warn(warning);
 } catch (const Failure &failure) {
     throw Failure(failure.what(),
                   failure.hint() + (failure.hint().empty() ? "" : " ") + "You can still choose another time.",

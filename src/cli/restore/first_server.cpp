@@ -151,6 +151,8 @@ void FirstServerRestore::make_copy() {
     const RestoredCopyOptions options = {.newest_timeline = newest_archived_timeline(repository_),
                                          .is_beside_member = false};
     copy_ = make_restored_copy(server_, repository_, plan_.value(), options);
+    for (const std::string &warning : disable_subscriptions(server_))
+        warn(warning);
     remove_traces_of_recovery(restored_copy_directory(server_));
     std::cout << copy_->summary.text() << std::flush;
     if (std::exchange(repository_.is_staged, false))

@@ -25,6 +25,9 @@ constexpr std::uint32_t spare_timelines = 8;
 // Unlike a restore test, this restore ends an outage.
 constexpr unsigned restore_processes_max = 4;
 
+// The copy has no archiver, so its checkpoints must keep the WAL of its new timeline.
+constexpr const char *unarchived_wal_size = "64MB";
+
 // The other files of the server that replays.
 std::string recovery_directory(const LocalServer &server) { return restore_directory(server) + "/recovery"; }
 
@@ -73,7 +76,7 @@ RestoredCopy make_restored_copy(const LocalServer &server, const Repository &rep
     const Recovered recovered =
         recover(repository, plan, recovery,
                 {.is_copy = options.is_beside_member,
-                 .settings = {{"wal_keep_size", "64MB"}, {"fsync", "off"}},
+                 .settings = {{"wal_keep_size", unarchived_wal_size}, {"fsync", "off"}},
                  .processes = std::clamp(std::thread::hardware_concurrency(), 1U, restore_processes_max),
                  .timeline_floor = options.newest_timeline + spare_timelines,
                  .host = &server});
@@ -83,6 +86,24 @@ RestoredCopy make_restored_copy(const LocalServer &server, const Repository &rep
     recovery.restore_auto_conf();
     os::sync_trees(directories_of(copy)); // the server has flushed nothing
     return {prepare_for_archiving(copy), recovered.reached_end_of_archive, recovered.summary};
+}
+
+std::vector<std::string> disable_subscriptions(const LocalServer &server) {
+    PrivateServer copy(recovery_directory(server), restored_copy_directory(server));
+    copy.configure({{"wal_keep_size", unarchived_wal_size}});
+    const std::vector<std::string> names =
+        copy.query_names("SELECT unnest(ARRAY[subname, datname]) AS name FROM pg_subscription"
+                         " JOIN pg_database d ON d.oid = subdbid");
+    if (!names.empty())
+        copy.run_single_user("UPDATE pg_subscription SET subenabled = false");
+    copy.discard();
+    copy.restore_auto_conf();
+    prepare_for_archiving(copy.data_directory());
+    std::vector<std::string> warnings;
+    for (std::size_t at = 0; at + 1 < names.size(); at += 2)
+        warnings.push_back("subscription \"" + names[at] + "\" in database \"" + names[at + 1] +
+                           "\" is disabled, because it could skip changes; to resume it, see docs/restore.md");
+    return warnings;
 }
 
 void remove_restored_copy(const LocalServer &server) {

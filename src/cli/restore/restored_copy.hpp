@@ -34,6 +34,11 @@ std::string restored_copy_directory(const LocalServer &server);
 RestoredCopy make_restored_copy(const LocalServer &server, const Repository &repository, const RestorePlan &plan,
                                 const RestoredCopyOptions &options);
 
+// A publisher does not resend what a subscription has confirmed, and a copy would consume the original's changes.
+// Returns a warning for each subscription of the finished copy. Call it only once the members have stopped: it may
+// commit, and later restores take a timeline's first commit for the end of the old cluster.
+std::vector<std::string> disable_subscriptions(const LocalServer &server);
+
 // Also ends a server that a killed command has left in it.
 void remove_restored_copy(const LocalServer &server);
 
