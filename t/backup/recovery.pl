@@ -16,6 +16,7 @@ sub sql { my ($query) = @_; return $cluster->sql('london', $query, 60); }
 $cluster->start_alone_with_backups;
 $cluster->add_spare('spare', $repository);
 sql('CREATE DATABASE shop CONNECTION LIMIT 7');
+sql($_) for 'ALTER DATABASE template1 IS_TEMPLATE false', 'DROP DATABASE template1';    # no restore may need it
 $cluster->backup_now('london');
 
 # -- other clients commit while the DROP waits for its checkpoint

@@ -42,7 +42,7 @@ void check_page_checksums(const PrivateServer &server) {
 }
 
 void run_amcheck(PrivateServer &server, bool shows_progress) {
-    const Conninfo login = server.conninfo(server.superuser(), "template1");
+    const Conninfo login = server.conninfo(server.superuser(), "postgres");
     server.start();
     server.wait_until_ready();
     ProgressLine progress("checking tables and indexes", shows_progress);

@@ -54,11 +54,11 @@ public:
 
     // These need a stopped server. They use single-user mode, in which no event trigger fires, and no setting of a role
     // or database applies. Each line of `statements` is one statement.
-    void run_single_user(const std::string &statements, const std::string &database = "template1");
+    void run_single_user(const std::string &statements, const std::string &database = "postgres");
     std::string superuser(); // a role that can log in
 
     // The values of the query's column "name".
-    std::vector<std::string> query_names(const std::string &query, const std::string &database = "template1");
+    std::vector<std::string> query_names(const std::string &query, const std::string &database = "postgres");
 
     // Ends the server at once, whichever process has started it, and removes a socket directory outside `directory`.
     void discard();
