@@ -57,7 +57,9 @@ $cluster->hactl_says('london', 0, qr/has passed/, 'a member knows a library that
 $cluster->hactl_says('spare', 1, qr/records of an extension.*--preload/s, 'control: a new host does not',
     qw(restore --to latest));
 $cluster->restores_rows('spare', '1 2 3 4', 'unless it is named', qw(latest --preload), $module);
-$cluster->backup_now('london', qw(--type diff));
+sql('CREATE ROLE owner; ALTER DATABASE postgres SET role = owner');
+$cluster->hactl_says('london', 0, qr/is done/, 'a default role does not prevent a backup', qw(backup now --type diff));
+sql('SET role = none; ALTER DATABASE postgres RESET role');
 sql('SELECT rmgr_write()');
 $cluster->archive_all('london');
 is(scalar $cluster->ask_restored('spare', 'postgres', 'SHOW shared_preload_libraries', 'latest'), $module,
