@@ -33,6 +33,8 @@ unlink @manifests;
 says(0, qr/^No backup has expired/, 'a backup with only the copy of its manifest replaces none',
     qw(backup expire --dry-run));
 says(1, qr/no other backup/, 'nor a named one', qw(backup expire --dry-run --backup), $extra[0]);
+says(0, qr/^delete backup $extra[2], which lacks/m, 'a deletion announces that it takes such a backup along',
+    qw(backup expire --dry-run --force --backup), $extra[0]);
 $cluster->restores_rows('london', '1', 'a restore works', 'latest');
 like($cluster->last_restore, qr/"backup": "$extra[2]"/, 'and still uses such a backup');
 $cluster->shell("cp $_.copy $_") for @manifests;

@@ -5,6 +5,7 @@
 #include "cli/output/consent.hpp"
 #include "cli/output/table.hpp"
 #include "expiry.hpp"
+#include "pgbackrest.hpp"
 #include "primary_host.hpp"
 #include "second_option.hpp"
 
@@ -39,12 +40,22 @@ Catalog without_backups(Catalog catalog, const Expiry &expiry) {
     return catalog;
 }
 
+// pgBackRest deletes these in each expiry, although they may still restore.
+void print_backups_without_manifest(const Repository &repository) {
+    for (const Backup &backup : all_backups(read_stanza(repository))) {
+        const std::string directory = "backup/" + repository.stanza() + "/" + backup.label;
+        if (std::ranges::count(list_names(repository, directory), "backup.manifest") == 0)
+            std::cout << "delete backup " << backup.label << ", which lacks backup.manifest, and those based on it\n";
+    }
+}
+
 void confirm_and_delete(const ExpireOptions &options, const Repository &repository, const Expiry &expiry,
                         const std::vector<std::string> &unfinished, const std::string &consequence,
                         const std::optional<std::string> &first_needed = std::nullopt) {
     for (const std::string &label : unfinished)
         std::cout << "delete the files of failed backup " << label << "\n";
     print_deletions(std::cout, "delete", expiry.expired);
+    print_backups_without_manifest(repository);
     std::cout << "delete the WAL that no remaining backup needs\n" << consequence << std::flush;
     options.consent.require("Delete them permanently?");
     if (options.consent.dry_run)
