@@ -39,6 +39,9 @@ ln -s /etc/systemd/system/postgresql.service "$dir/units/multi-user.target.wants
 END
 my $dir = $cluster->dir;
 $cluster->write_unit("$_.target", "[Unit]\nDefaultDependencies=no\n") for qw(basic sysinit shutdown network);
+$cluster->write_unit('shop.service',
+    "[Unit]\nRequires=postgresql\@$old-london.service\nAfter=postgresql\@$old-london.service\n"
+        . "[Service]\nExecStart=/bin/sleep infinity\n");
 $cluster->must_systemctl('daemon-reload');
 
 # A shell command of root's in the machine.
@@ -58,6 +61,7 @@ for my $name ($cluster->names) {
 pg_createcluster -p $port $old $name -- --no-sync
 sed -i "/^data_directory/s,/$name',/$name/'," /etc/postgresql/$old/$name/postgresql.conf
 sed -i '1i host all postgres 127.0.0.1/32 trust' /etc/postgresql/$old/$name/pg_hba.conf
+[ $name != london ] || systemctl start shop
 export PGCLUSTER=$old/$name
 pg_hactl $verb --node-name $name --advertise-address 127.0.0.1 --peer-port $peer_port -c fsync=off \\
     -c listen_addresses=127.0.0.1 -c pg_ha.listen_addresses=127.0.0.1 -c pg_ha.http_port=0
@@ -66,6 +70,7 @@ END
     $cluster->node($name)->{pid} = $cluster->{systemd};    # the cluster asks only members that have a process
 }
 $cluster->wait_whole;
+says(0, qr/^active/, 'an application that requires the server has outlasted its restart', 'systemctl is-active shop');
 $cluster->sql('london', 'CREATE TABLE ledger AS SELECT 1 AS id');
 PgHaUpgrade::drop_column_versions($cluster, 'london');
 

@@ -162,10 +162,12 @@ std::vector<std::string> control_command(const LocalServer &server, const std::s
     return command;
 }
 
-// Errors from before the start of the logging collector are only in the journal.
-void control_pgdg_unit(const LocalServer &server, const std::string &step) {
+// Errors from before the start of the logging collector are only in the journal. A plain stop would also stop the
+// units that require this one, such as an application's, and the start would not bring them back.
+void control_unit(const LocalServer &server, const std::string &step) {
     const AsRoot root;
-    const os::Ran ran = os::run({"/usr/bin/systemctl", step, server.unit()}, os::Echo::off);
+    const char *mode = step == "stop" ? "--job-mode=ignore-requirements" : "--job-mode=replace";
+    const os::Ran ran = os::run({"/usr/bin/systemctl", step, mode, server.unit()}, os::Echo::off);
     if (ran.status != 0)
         throw Failure("could not " + step + " " + server.name() + ": " + os::last_lines(ran.output),
                       "See \"journalctl -u " + server.unit() + "\" and \"" + server.log_file() + "\".");
@@ -370,8 +372,8 @@ void control(const LocalServer &server, const std::string &action) {
         keep_port_from_environment(server);
     // Debian's "restart" would only start systemd's unit, beside a server that was started in another way.
     for (const std::string &step : action == "restart" ? std::vector<std::string>{"stop", "start"} : std::vector{action}) {
-        if (server.pgdg != 0 && step != "reload") {
-            control_pgdg_unit(server, step);
+        if (server.pgdg != 0 ? step != "reload" : step == "stop" && !server.unit().empty() && os::is_root()) {
+            control_unit(server, step);
             if (step == "start" || !is_running(server)) // or else it was not started by its unit
                 continue;
         }
