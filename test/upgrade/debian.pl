@@ -127,6 +127,10 @@ for my $file ("/var/lib/postgresql/$new/london/postgresql.auto.conf", "/etc/post
         "echo $rejected_line{ $file =~ s,.*/,,r } >>$file; trap 'sed -i /absent/d $file' EXIT; $rollback");
 }
 
+my $state = "/var/lib/postgresql/$new/rome.pg_ha/state";
+says(1, qr/rome: it has left the cluster.*--without/s, 'it tells how to go on without a former member',
+    "mv $state $state.away; trap 'mv -n $state.away $state' EXIT; $rollback --dry-run");
+
 my $holder = PgHaWire->new($cluster->node('london')->{port});
 $holder->must('SELECT pg_advisory_lock(8099547302466711412)');
 says(1, qr/another command is changing the cluster/, "it needs the cluster's lock", $rollback);

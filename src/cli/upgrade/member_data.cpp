@@ -242,8 +242,10 @@ void check_old_version(const UpgradeHost &host) {
         return;
     if (host.journal.is_discarding)
         throw Failure(R"("pg_hactl upgrade cleanup" has removed the old data)");
-    if (const auto member = find_host_member(host.new_server());
-        !member || to_string(member->state.configuration.cluster) != host.journal.plan.cluster)
+    const auto member = find_host_member(host.new_server());
+    if (!member)
+        throw Failure("it has left the cluster, or lost its state", "Stop it, and leave it out with --without.");
+    if (to_string(member->state.configuration.cluster) != host.journal.plan.cluster)
         throw Failure("the cluster has been restored or re-created since the upgrade",
                       "Restore a backup of the old version instead.");
     for (const auto &[name, directory] : host.journal.outer)
