@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <csignal>
 #include <iostream>
 
 namespace pg_ha::cli {
@@ -170,6 +171,7 @@ const char *Procedure::run_steps(const ProcedureOptions &options) {
     if (options.dry_run)
         return "checked";
     confirm();
+    (void)std::signal(SIGHUP, SIG_IGN); // a lost terminal must not leave the cluster down
     for (std::size_t index = 0; index < steps_.size(); index++) {
         if (index == point_of_no_return() && !is_irreversible())
             check_remaining();
