@@ -115,14 +115,22 @@ says(0, qr/^ok +restart/m, 'but not after its reset, although PostgreSQL keeps i
 
 # On one host, the clusters differ by their names.
 my $options = "--yes --command 'PGCLUSTER=$old/{name} /usr/lib/postgresql/$old/bin/pg_hactl {arguments}'";
+my $own_unit = "/etc/systemd/system/postgresql\@$old-rome.service";
+says(1, qr/rome: the new version's unit would not use/, 'a full copy of the unit is refused', <<"END");
+cp /etc/systemd/system/postgresql\@.service $own_unit
+trap 'rm $own_unit' EXIT
+pg_hactl --cluster $old/london upgrade --to $new $options
+END
+
 # The terminal is lost while the cluster is down.
-says(0, qr/The cluster runs PostgreSQL $new.*will be dropped/s, 'the upgrade works, with copies', <<"END");
+my $tasks = says(0, qr/The cluster runs PostgreSQL $new.*will be dropped/s, 'the upgrade works, with copies', <<"END");
 setsid pg_hactl --cluster $old/london upgrade --to $new --copy $options >/run/output &
 until grep -qs '^.4/' /run/output; do kill -0 \$!; sleep 0.1; done
 kill -HUP -\$!
 wait \$!
 cat /run/output
 END
+like($tasks, qr/Lost: the dependency of shop.service .*\@$new-london/, 'it names a unit that needs the old name');
 says(0, qr/^active/, 'which still runs', 'systemctl is-active shop');
 $cluster->sql(all_run($new, 1), 'INSERT INTO ledger VALUES (2)');
 says(0, qr/^postgres 600$/, 'PostgreSQL would accept its copy', "stat -c '%U %a' /etc/postgresql/$new/rome/server.key");

@@ -90,7 +90,8 @@ void copy_settings(const LocalServer &from, const LocalServer &to) {
 // The member's router keeps running, and so keeps its name.
 void rename_units(const LocalServer &from, const LocalServer &to) {
     const AsRoot root;
-    for (const auto &[before, after] : {std::pair{"", ".service.d"}, {"multi-user.target.wants/", ".service"}})
+    for (const auto &[before, after] :
+         {std::pair{"", ".service.d"}, {"../system.control/", ".service.d"}, {"multi-user.target.wants/", ".service"}})
         if (const std::string place = std::string(systemd_units) + before; os::exists(place + from.unit() + after)) {
             fs::copy(place + from.unit() + after, place + to.unit() + after,
                      fs::copy_options::recursive | fs::copy_options::copy_symlinks | fs::copy_options::skip_existing);
@@ -176,6 +177,9 @@ bool check_can_rename(const LocalServer &from, const LocalServer &to) {
         throw Failure("the cluster-wide configuration has a path with \"" + from.debian +
                           "\", which the upgrade renames",
                       R"(Find it with "pg_hactl config show", and set a path that has no version.)");
+    if (const std::string file = systemd_units + from.unit() + ".service"; os::exists(file))
+        throw Failure("the new version's unit would not use \"" + file + "\"",
+                      R"(Move your changes into a drop-in with "systemctl edit", and remove that file.)");
     if (to.exists() && (holds_data(existing_cluster(to)) || find_host_member(existing_cluster(to))))
         throw Failure(to.name() + " exists, and holds data", "Rename it with pg_renamecluster, or drop it.");
     if (from.directory == to.directory)

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: PostgreSQL
 #include "losses.hpp"
 
+#include "cli/host/unit.hpp"
 #include "client/failure.hpp"
 #include "core/types.hpp"
 #include "os/files.hpp"
 
 #include <cstring>
+#include <sstream>
 
 namespace pg_ha::cli {
 
@@ -85,6 +87,19 @@ std::uint64_t stored_position(const std::string &path, unsigned origin) {
     return 0;
 }
 
+// An application that requires the old unit would not start again, and Debian's backup timers would do nothing.
+void add_tied_units(const UpgradeHost &host, std::vector<UpgradeLoss> &losses) {
+    const std::string old = host.old_server().unit();
+    const std::string remedy = "After the upgrade, set that unit up for " + host.new_server().unit() + ".";
+    for (const char *property : {"RequiredBy", "RequisiteOf", "BoundBy", "Wants"}) {
+        std::istringstream names(old.empty() ? "" : unit_property(old, property));
+        for (std::string name; names >> name;)
+            if (name.ends_with(".service") || name.ends_with(".timer"))
+                losses.push_back(
+                    {"the dependency of " + name + " on the server of " + host.journal.member, remedy, ""});
+    }
+}
+
 } // namespace
 
 std::vector<UpgradeLoss> find_losses(const UpgradeHost &host, bool is_primary) {
@@ -106,6 +121,7 @@ std::vector<UpgradeLoss> find_losses(const UpgradeHost &host, bool is_primary) {
             add(inner.ask(lost_subscriptions), true);
         add(inner.ask(lost_in_database), false);
     }
+    add_tied_units(host, losses);
     return losses;
 }
 
