@@ -78,7 +78,9 @@ $site->build('db3');
 $output = type('db3', 'pg_hactl join db1 --dry-run');
 like($output, $_, "join warns: $_")
     for qr/ssl_cert_file is self-signed/, qr/ssl_ca_file lacks .*Shop CA/, qr/cannot read stanza "main"/;
-$output = type('db3', 'pg_hactl join db1 --node-name db2 --peer-port 22 -c ssl_ca_file=/missing', 1);
+unlike($output, qr/another port/, 'control: it has the port of db1');
+$output = type('db3', 'pg_hactl join db1 --node-name db2 --peer-port 22 --port 5433 -c ssl_ca_file=/missing', 1);
+like($output, qr/another port than db1: 5433 instead of 5432/, 'join warns of a port that host lists may lack');
 like($output, qr/^\d[.] .*$_.*\nHINT: /m, "one run reports: $_") for '"db2" already', 'port 22', '/missing';
 next_step('db1');
 like(type('db1', 'pg_hactl backup list'), qr/\d{8}-\d{6}F/, 'the stanza has its old backup');

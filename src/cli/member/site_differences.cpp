@@ -7,6 +7,7 @@
 #include "cli/host/client_certificates.hpp"
 #include "cli/host/config_text.hpp"
 #include "os/files.hpp"
+#include "own_address.hpp"
 #include "shared_config.hpp"
 
 #include <algorithm>
@@ -224,6 +225,10 @@ void warn_of_differences(const LocalServer &host, NewServer &server, const std::
     const std::string source = session.conninfo().get("host");
     warn_of_other_archiver(warn_of_settings(host, server, source));
     warn_of_certificates(host, server, source);
+    const std::string port = std::to_string(server.settings.node().postgres.port);
+    if (const std::string theirs = session.value("SHOW port"); port != theirs && !is_this_host(source))
+        warn_of_lines("this server gets another port than " + source, " " + port + " instead of " + theirs,
+                      "Put that port into the clients' host lists, or choose the same one with --port.");
     if (!server.settings.from_source())
         warn_of_rules(host, session, role, source);
 }

@@ -5,6 +5,7 @@
 #include "cli/procedure/procedure.hpp"
 #include "client/wait.hpp"
 #include "cluster_check.hpp"
+#include "debian_move.hpp"
 #include "losses.hpp"
 #include "member/control_data.hpp"
 #include "member/upgrade_marks.hpp"
@@ -464,7 +465,8 @@ void ClusterUpgrade::report() const {
     for (const std::string &name : plan_.left_out)
         std::cout << "- " << name
                   << " is locked out. Move its data and state directories away, and run the new version's\n  "
-                     "\"pg_hactl join\" there.\n";
+                     "\"pg_hactl join\" there.\n"
+                  << advice_to_free_port(host().old_server());
     for (const UpgradeMember &member : plan_.members)
         if (std::ranges::count(hosts_->names(), member.name) == 0)
             std::cout << "- If " << member.name << " returns, run the upgrade on " << plan_.primary

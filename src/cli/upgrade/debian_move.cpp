@@ -162,6 +162,11 @@ std::string with_paths_of(std::string text, const LocalServer &from, const Local
     return text;
 }
 
+std::string advice_to_free_port(const LocalServer &former) {
+    const std::string settings = parent_of(former.config_file);
+    return former.debian.empty() ? "" : "  Before the join, move " + settings + " out of /etc, to free its port.\n";
+}
+
 bool check_can_rename(const LocalServer &from, const LocalServer &to) {
     if (from.debian.empty())
         return false;

@@ -21,6 +21,8 @@ LocalServer server_of_version(LocalServer server, unsigned major, const Installa
 // Replaces the names and paths of one cluster in a configuration file.
 std::string with_paths_of(std::string text, const LocalServer &from, const LocalServer &to);
 
+std::string advice_to_free_port(const LocalServer &former); // a line of output; empty outside Debian's layout
+
 // These do nothing outside Debian's layout. The first throws Failure, and returns true if an empty cluster is in the
 // way.
 bool check_can_rename(const LocalServer &from, const LocalServer &to);

@@ -6,6 +6,7 @@
 #include "cli/procedure/procedure.hpp"
 #include "client/conninfo.hpp"
 #include "cluster_check.hpp"
+#include "debian_move.hpp"
 
 #include <algorithm>
 #include <iostream>
@@ -147,10 +148,11 @@ void Rollback::confirm() const {
 void Rollback::report() const {
     std::cout << "The cluster runs PostgreSQL " << plan().from << " again.\n";
     for (const std::string &name : options_.without)
-        if (std::ranges::count(plan().members, name, &UpgradeMember::name) > 0)
-            std::cout << "- If " << name
-                      << (loses_commits_ ? " returns, move its data and state directories away, and join it again.\n"
-                                         : " returns, run \"pg_hactl upgrade --rollback\" there.\n");
+        if (loses_commits_)
+            std::cout << "- If " << name << " returns, move its data and state directories away, and join it again.\n"
+                      << advice_to_free_port(host_.new_server());
+        else if (std::ranges::count(plan().members, name, &UpgradeMember::name) > 0)
+            std::cout << "- If " << name << " returns, run \"pg_hactl upgrade --rollback\" there.\n";
     if (loses_commits_)
         std::cout << "- Passwords and the cluster-wide configuration are as before the upgrade. Repeat any rotation.\n"
                   << "- To remove the data of PostgreSQL " << plan().to << ": pg_hactl upgrade cleanup"
