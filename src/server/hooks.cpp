@@ -151,6 +151,7 @@ void on_authentication(Port *port, int status) {
         previous.authentication(port, status);
     cancelled_wait_at_login(status);
     after_routed_authentication(port, status); // before admission, so that a router can repeat a refused login
+    limit_held_clients(port, status);
     admission_at_login(port, status);
     waiting_commits_at_login(status);
     sync_rule_at_login(port, status);

@@ -10,6 +10,7 @@ use PgHaCluster;
 use PgHaLedger;
 use PgHaSafety;
 use PgHaSession;
+use PgHaWire;
 use Test::More;
 use Time::HiRes qw(time);
 
@@ -21,6 +22,20 @@ $cluster->sql('london', $_) for
     'CREATE PROCEDURE two() LANGUAGE plpgsql AS $$ BEGIN INSERT INTO doubt VALUES (2); COMMIT; INSERT INTO doubt VALUES (3); END $$';
 my %port = map { $_ => $cluster->node($_)->{port} } $cluster->names;
 sub session { my ($node, $user) = @_; return PgHaSession->new($cluster, "port=$port{$node} user=" . ($user // 'postgres')); }
+
+# A login to a missing database fails with 3D000 only if it has passed the points at which a major upgrade lets it wait.
+{
+    my $login = sub { PgHaWire->new($port{london}, database => 'missing', @_)->login };
+    my $hold = $cluster->data('london') . '/pg_ha.upgrade_hold';
+    my $half = $cluster->sql('london', 'SHOW max_connections') / 2;
+    PgHaCluster::write_file($hold, '');
+    like($login->(), qr/3D000/, 'during an upgrade, a client may wait');
+    my @crowd = map { PgHaWire->new($port{london}, application_name => 'pg_hactl upgrade') } 1 .. $half;
+    like($login->(), qr/57P03/, 'but not once half of the connection slots are in use');
+    like($login->(application_name => 'pg_hactl upgrade'), qr/3D000/, 'which leaves the others to the upgrade');
+    unlink $hold;
+    like($login->(), qr/3D000/, 'the limit ends with the admission');
+}
 
 # (status, answer, error text); hosts in this order.
 sub connect_to {

@@ -6,9 +6,12 @@
 #include "shared/refusal.hpp"
 
 extern "C" {
+#undef ENABLE_GSS // libpq-be.h would need the Kerberos headers for a field that comes after those used here
 #include "access/parallel.h"
 #include "access/xact.h"
+#include "libpq/libpq-be.h"
 #include "miscadmin.h"
+#include "storage/procarray.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
 }
@@ -26,7 +29,21 @@ constexpr uint64 held_client_timeout_ns = UINT64CONST(3000000000);
 
 bool is_held_for_upgrade() { return access(upgrade_hold_file, F_OK) == 0; }
 
+void refuse_held_client() {
+    ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
+                    errmsg("sessions are not accepted now: a major upgrade is in progress"),
+                    errhint("If \"pg_hactl upgrade\" was interrupted, run it again.")));
+}
+
 } // namespace
+
+// Clients wait at several points of their login, and must leave connection slots for the upgrade itself.
+void limit_held_clients(const Port *port, int status) {
+    if (status == STATUS_OK && MyBackendType == B_BACKEND && is_held_for_upgrade() &&
+        (port->application_name == nullptr || strcmp(port->application_name, upgrade_application_name) != 0) &&
+        CountDBConnections(InvalidOid) > MaxConnections / 2)
+        refuse_held_client();
+}
 
 // PostgreSQL has no hook for all processes that open a database, but each ends InitPostgres() with a commit.
 [[gnu::hot]] void wait_for_upgrade(XactEvent event) {
@@ -45,9 +62,7 @@ bool is_held_for_upgrade() { return access(upgrade_hold_file, F_OK) == 0; }
     sigaction(SIGTERM, &terminate, nullptr);
     for (const uint64 deadline = boot_now_ns() + held_client_timeout_ns; is_held_for_upgrade(); nap())
         if (is_client && boot_now_ns() >= deadline)
-            ereport(FATAL, (errcode(ERRCODE_CANNOT_CONNECT_NOW),
-                            errmsg("sessions are not accepted now: a major upgrade is in progress"),
-                            errhint("If \"pg_hactl upgrade\" was interrupted, run it again.")));
+            refuse_held_client();
     sigaction(SIGTERM, &own_handler, nullptr);
 }
 

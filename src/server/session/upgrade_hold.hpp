@@ -9,6 +9,7 @@
 namespace pg_ha {
 
 // For hooks.cpp.
+void limit_held_clients(const Port *port, int status);
 void wait_for_upgrade(XactEvent event);
 
 } // namespace pg_ha
