@@ -11,7 +11,7 @@ use PgHaConfig;
 use PgHaCtl;
 use Test::More;
 
-my $cluster = PgHaConfig->new(limit => 900, settings => "pg_ha.lease_duration = '5s'\n");
+my $cluster = PgHaConfig->new(limit => 900, settings => "pg_ha.lease_duration = '5s'\nwal_buffers = -1\n");
 my $ctl = PgHaCtl->new($cluster);
 my $dir = $cluster->dir;
 $cluster->start_with_roles;
@@ -132,6 +132,10 @@ subtest 'a value that needs a restart' => sub {
     $ctl->says(0, qr{\A(?!.*WARNING)}s, 'and is no cause for a warning', qw(restart --rolling --dry-run));
     config(0, qr{reset shared_buffers}, 'undo', 'undo');
     my $primary = $cluster->wait_whole;
+    alter_system($primary, q{SET wal_buffers = '1MB'});
+    $ctl->says(0, qr{restart, new value of wal_buffers$}m, 'a size that was automatic',
+        qw(restart --rolling --dry-run));
+    alter_system($primary, 'RESET wal_buffers');
     alter_system($primary, q{SET shared_buffers = '24MB'});
     $ctl->says(0, qr{WARNING: +$primary becomes a standby.*config set '?shared_buffers=24MB}s,
         'unlike one that only the primary has', qw(restart --rolling --dry-run));

@@ -91,7 +91,8 @@ bool is_limit(const char *name) {
 }
 
 // Reading pg_file_settings updates this session's pending_restart flags, so no reload is needed. PostgreSQL does not
-// clear the flag of a line that was added and removed again.
+// clear the flag of a line that was added and removed again. If a file has -1 or 0 for an automatic size, as of
+// wal_buffers, PostgreSQL overrides that line. Only another number is then a change.
 Changes read_changes() {
     Changes changes{{}, initArrayResult(TEXTOID, CurrentMemoryContext, false), makeStringInfo()};
     SPI_connect();
@@ -100,9 +101,11 @@ Changes read_changes() {
         if (changes.configured_limits[i] != running_limits()[i])
             changes.add(recovery_parameter_names[i], psprintf("%u", running_limits()[i]));
     for_each_pair("SELECT name, setting FROM pg_settings"
-                  " WHERE pending_restart AND source NOT IN ('override', 'command line')"
-                  " AND (source = 'configuration file' OR lower(name COLLATE \"C\") IN"
-                  " (SELECT lower(name COLLATE \"C\") FROM pg_file_settings)) ORDER BY name",
+                  " LEFT JOIN (SELECT DISTINCT ON (1) lower(name COLLATE \"C\") AS key, setting AS written"
+                  " FROM pg_file_settings ORDER BY 1, seqno DESC) f ON key = lower(name COLLATE \"C\")"
+                  " WHERE pending_restart AND CASE source WHEN 'configuration file' THEN true"
+                  " WHEN 'override' THEN vartype = 'integer' AND written NOT IN ('-1', '0')"
+                  " ELSE source <> 'command line' AND key IS NOT NULL END ORDER BY name",
                   [&changes](const char *name, const char *running) {
                       if (!is_limit(name))
                           changes.add(name, running);
