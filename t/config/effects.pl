@@ -132,6 +132,12 @@ subtest 'a value that needs a restart' => sub {
     $ctl->says(0, qr{\A(?!.*WARNING)}s, 'and is no cause for a warning', qw(restart --rolling --dry-run));
     config(0, qr{reset shared_buffers}, 'undo', 'undo');
     my $primary = $cluster->wait_whole;
+    PgHaCluster::append($cluster->data($primary) . '/postgresql.conf',
+        "data_directory = '" . $cluster->data($primary) . "/'\n");
+    $cluster->sql($primary, 'SELECT pg_reload_conf()');
+    $cluster->poll($primary, q{SELECT pending_restart FROM pg_settings WHERE name = 'data_directory'}, 't',
+        'PostgreSQL takes a final slash for a change');
+    $ctl->says(0, qr{\A(?!.*restart pending)}s, 'but nothing is pending', qw(config show));
     alter_system($primary, q{SET wal_buffers = '1MB'});
     $ctl->says(0, qr{restart, new value of wal_buffers$}m, 'a size that was automatic',
         qw(restart --rolling --dry-run));

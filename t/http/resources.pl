@@ -55,6 +55,8 @@ $cluster->sql('london', $_) for q{ALTER SYSTEM SET archive_command = 'false'}, '
 $cluster->poll('paris', report_of('rome', 'pending_restart, sessions >= 5'), 't|t',
     'paris shows the pending restart and the sessions of rome');
 $cluster->poll('paris', report_of('london', 'archive_failure_seconds > 0'), 't', 'and that archiving fails on london');
+$cluster->sql('rome', $_) for 'ALTER SYSTEM RESET max_files_per_process', 'SELECT pg_reload_conf()';
+$cluster->poll('paris', report_of('rome', 'pending_restart'), 'f', 'a change that was taken back needs no restart');
 $_->leave for @sessions;
 $cluster->sql('london', $_) for 'ALTER SYSTEM RESET archive_command', 'SELECT pg_reload_conf()';
 

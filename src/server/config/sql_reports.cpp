@@ -63,7 +63,9 @@ bool is_restricted(const config_generic *setting) {
 // PostgreSQL keeps its flag after the line that caused it is gone, and sets it although the command line counts more.
 bool needs_restart(const config_generic *setting, const Line *line) {
     return (setting->status & GUC_PENDING_RESTART) != 0 && setting->source != PGC_S_ARGV &&
-           (line != nullptr || setting->source == PGC_S_FILE);
+           (line != nullptr || setting->source == PGC_S_FILE) &&
+           (line == nullptr || strcmp(setting->name, "data_directory") != 0 ||
+            line->value != DataDir + std::string("/")); // it also takes a final slash for a change
 }
 
 // The server's value, not one that this session, its role or its database has set.

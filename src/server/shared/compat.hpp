@@ -338,7 +338,8 @@ inline const LOCALLOCK *acquire_held_lock(const LOCKTAG *tag, LOCKMODE mode) {
 
 inline bool restart_is_pending() {
     for (const config_generic *setting : all_settings()) // raised by recovery_limits.cpp: a restart helps once the WAL asks for less
-        if ((setting->status & GUC_PENDING_RESTART) != 0 && setting->source != PGC_S_OVERRIDE)
+        if ((setting->status & GUC_PENDING_RESTART) != 0 && setting->source != PGC_S_OVERRIDE &&
+            ((setting->status & GUC_IS_IN_FILE) != 0 || setting->source == PGC_S_FILE)) // the flag outlasts its line
             return true;
     return false;
 }
