@@ -46,7 +46,7 @@ public:
     // `timeline` is that of the plan so far, or 0.
     std::optional<RestorePlan> extend(std::uint32_t timeline) {
         const bool is_written = goal_.cluster_timeline != 0 && (timeline == 0 || timeline == goal_.cluster_timeline);
-        if (goal_.point || !is_written)
+        if (goal_.point || !is_written || !read_stanza(repository_).is_last_system()) // not after a major upgrade
             return std::nullopt;
         std::cerr << "waiting for the primary to archive its current WAL file\n";
         goal_.point = archive_restore_point_if_possible(cluster_, repository_);
