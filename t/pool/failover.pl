@@ -16,7 +16,7 @@ use Test::More;
 my $size = 4;
 my $cluster = PgHaCluster->new(limit => 600,
     settings => "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\nlog_connections = on\n"
-        . "max_prepared_transactions = 1\n");
+        . "max_prepared_transactions = 2\n");
 $cluster->start_all(sub {
     $cluster->sql('london', join ';', PgHaCrowd::setup(), 'CREATE TABLE notes (v int); GRANT ALL ON notes TO PUBLIC',
         map { "CREATE ROLE $_ LOGIN" } qw(app reader splitter banker));
@@ -83,17 +83,26 @@ ok($pool->metric('pg_ha_router_interrupted_requests_total{outcome="committed"}')
 
 my ($preparer, @blocked) = $pool->clients(1 + $size, user => 'banker');
 $preparer->must('BEGIN', 'LOCK notes IN SHARE MODE', q{PREPARE TRANSACTION 'p'});
+my $split_preparer = $pool->client(user => 'banker', port => $pool->split_port);
+$split_preparer->must('BEGIN', 'LOCK notes IN SHARE MODE', q{PREPARE TRANSACTION 'split'});
 my $old = $primary;
 $cluster->switch_over($old);
 $primary = $cluster->wait_primary(grep { $_ ne $old } $cluster->names);
 $crowd->serve_each_client;
 $crowd->verify($primary);
 
+my @readers = $pool->clients(2, user => 'banker', port => $pool->split_port);
+$cluster->until_true(60, 'the split port has idle readers', sub {
+    $_->must('SELECT 1') for @readers;
+    grep { $_ ne $primary && backends_of($cluster, $_, 'banker') } $cluster->names;
+});
 $_->put(simple('INSERT INTO notes VALUES (1)')) for @blocked;
 $cluster->poll($primary, 'SELECT count(*) FROM pg_locks WHERE NOT granted', $size, 'the whole pool waits');
 is($preparer->query(q{COMMIT PREPARED 'p'}), 'COMMIT PREPARED; ready I',
     'the second phase of a commit gets a backend after a switchover')
     or $cluster->sql($primary, q{COMMIT PREPARED 'p'});
+is($split_preparer->query(q{COMMIT PREPARED 'split'}), 'COMMIT PREPARED; ready I', 'also on the split port')
+    or $cluster->sql($primary, q{COMMIT PREPARED 'split'});
 is($_->answer, 'INSERT 0 1; ready I', 'and ends that wait') for @blocked;
 
 done_testing();

@@ -79,6 +79,9 @@ const char *Split::obstacle_to_reading() {
     if (!core_.can_move() || conversation_.requests().queue().size() > 1 || !core_.first_request().closed ||
         core_.client_has_terminated())
         return "skipped";
+    // A read gives the primary's backend back. If that has replaced a kept one, COMMIT PREPARED would have to queue.
+    if (conversation_.mobility().keeps_backend)
+        return "skipped";
     // The primary would never get a statement that the reader prepares and the router cannot keep.
     if (statements.bytes() > Statements::bytes_max - Requests::kept_bytes_max)
         return "skipped";
