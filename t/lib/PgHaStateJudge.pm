@@ -102,6 +102,7 @@ sub log_out {
     return;
 }
 
+sub session { my ($self, $run, $number) = @_; return $run->{sessions}[$number] // $self->log_in($run, $number); }
 sub sessions { return grep { defined } @{ $_[0]{sessions} }; }
 
 # Returns the answer. After the first difference of a run, nothing is sent.
@@ -120,11 +121,17 @@ sub ask {
     return join '; ', @$direct;
 }
 
+sub ask_sql {
+    my ($run, $session, $sql) = @_;
+    push @{ $run->{log} }, "$session->{number}: $sql" if !$run->{difference};
+    return ask($run, $session, 'that answer', simple($sql));
+}
+
 sub messages_of { return $_[0] =~ /^EXECUTE (\w+)\z/ ? run_prepared($1) : extended($_[0]); }
 
 sub run_transaction {
     my ($self, $run, $step) = @_;
-    my $session = $run->{sessions}[ $step->{client} ] // $self->log_in($run, $step->{client});
+    my $session = $self->session($run, $step->{client});
     my @statements = PgHaStateScript::statements_of($step->{children}, {}, $session->{used}) or return;
     s/^PREPARE TRANSACTION.*/COMMIT/ for $run->{ports}[ $step->{client} ] eq 'read' ? @statements : ();    # a standby
     my $text = join '; ', @statements;
@@ -150,6 +157,54 @@ sub run_transaction {
     $_->query(q{COMMIT PREPARED 'two_phase'}) for $text =~ /PREPARE TRANSACTION/ ? $self->admins : ();
     $self->{counts}{transactions}++;
     $self->{counts}{'with an error'}++ if grep { /ERROR/ } @answers;
+    $self->run_large_statement($run, $step) if $step->{large_statement} && !$run->{difference};
+    return;
+}
+
+# The router cannot record it.
+sub run_large_statement {
+    my ($self, $run, $step) = @_;
+    my $session = $self->session($run, $step->{client});
+    my @parts = (parse('', "$values_query --" . 'x' x 300_000), run_prepared(''));
+    push @{ $run->{log} }, "$step->{client}: an unnamed statement of 300 kB, $step->{large_statement}";
+    ask($run, $session, 'that answer', $_ . sync) for $step->{large_statement} eq 'at_once' ? join('', @parts) : @parts;
+    $run->{difference} ||= 'an idle client keeps its backend for a statement'
+        if grep { $_->{kept_for} eq 'prepared_statements' } $self->{router}->show('SERVERS');
+    $self->{counts}{'large statements'}++;
+    return;
+}
+
+# A statement enters the backend's store only after a change of client.
+sub compare_first_plan {
+    my ($self, $run, $step) = @_;
+    my ($earlier, $later) = map { $self->session($run, $_) } @$step{qw(after first_run)};
+    ask($run, $earlier, 'a Parse', parse(earlier => 'SELECT $1::int') . sync);
+    ask_sql($run, $later, 'SELECT 1');
+    push @{ $run->{log} }, "$step->{after}: runs a statement $step->{runs} times; $step->{first_run} prepares it";
+    ask($run, $earlier, 'these runs', run_prepared(earlier => 1) x $step->{runs} . sync);
+    ask($run, $later, 'a Parse', parse(later => 'SELECT $1::int') . sync);
+    ask_sql($run, $earlier, 'SELECT 1');
+    ask_sql($run, $later, 'EXPLAIN (VERBOSE, COSTS off) EXECUTE later (7)');
+    return;
+}
+
+sub commit_in_two_phases {
+    my ($self, $run, $step) = @_;
+    my $session = $self->session($run, $step->{two_phases});
+    ask_sql($run, $session, q{BEGIN; LOCK public.log IN SHARE MODE; PREPARE TRANSACTION 'two_phase'});
+    $self->switch_over($run) if $step->{switchover};
+    my $waiter;
+    if (!$run->{difference} && $run->{sessions}[ $session->{number} ]) {
+        $waiter = $self->{router}->client(user => $run->{role}, port => $session->{wires}[1]{port});
+        $waiter->put(simple('DELETE FROM public.log'));
+        $self->{cluster}->until_true(60, 'the pool waits for the prepared transaction',
+            sub { $self->{admin}->value('SELECT count(*) FROM pg_locks WHERE NOT granted') });
+        push @{ $run->{log} }, 'another client waits for that lock';
+        ask_sql($run, $session, q{COMMIT PREPARED 'two_phase'});
+        $self->{counts}{'second phases'}++;
+    }
+    $_->query(q{COMMIT PREPARED 'two_phase'}) for $self->admins;
+    $waiter->answer if $waiter;
     return;
 }
 
@@ -196,6 +251,8 @@ sub switch_over {
 sub run_step {
     my ($self, $run, $step) = @_;
     return $self->run_transaction($run, $step) if defined $step->{client};
+    return $self->compare_first_plan($run, $step) if defined $step->{first_run};
+    return $self->commit_in_two_phases($run, $step) if defined $step->{two_phases};
     return $self->switch_over($run) if $step->{switchover};
     return log_out($run, $step->{logout}) if defined $step->{logout};
     log_out($run, $_->{number}) for $step->{ends_sessions} ? sessions($run) : ();

@@ -9,6 +9,9 @@
 #   logout       the number of a client
 #   admin        SQL about the role, which is "ROLE_NAME" there; with `ends_sessions`, all clients log out before it
 #   switchover   the primary changes
+#   two_phases   the number of a client that commits in two phases, while the pool waits for it; a `switchover` of the
+#                same step comes between the phases
+#   first_run    the number of a client that prepares a statement, which the client `after` has run `runs` times
 package PgHaStateScript;
 
 use strict;
@@ -170,6 +173,20 @@ sub role_change {
         'RESET session_preload_libraries') };
 }
 
+# These are drawn last, so that they change no other choice of a seed.
+sub add_driver_habits {
+    my ($self, $steps) = @_;
+    my @clients = 0 .. $#{ $self->{ports} };
+    my @writers = grep { $self->{ports}[$_] ne 'read' } @clients;
+    for my $step (@$steps) {
+        $step->{large_statement} = $self->pick(qw(at_once parsed_first)) if $step->{protocol} && !$self->below(20);
+        $step->{two_phases} = $self->pick(@writers) if $step->{switchover} && @writers;
+    }
+    push @$steps, { first_run => $self->pick(@clients), after => $self->pick(@clients), runs => $self->below(12) };
+    push @$steps, { two_phases => $self->pick(@writers) } if @writers && !$self->below(4);
+    return;
+}
+
 # The script also has `ports`, the port of each client, and the first `attributes` of the role.
 sub generate {
     my ($seed, $has_switchovers) = @_;
@@ -185,8 +202,9 @@ sub generate {
     my @kinds = (('transaction') x 8, $self->some(3, sub { $self->pick(qw(transaction logout role_change)) }));
     my @steps = map { my $kind = $self->pick(@kinds); $self->$kind } 1 .. 30;
     splice @steps, 5 + $self->below(20), 0, { switchover => 1 } if $has_switchovers && !$self->below(10);
-    return { ports => $self->{ports}, attributes => $self->pick(qw(NOINHERIT INHERIT SUPERUSER)),
-        children => \@steps };
+    my $attributes = $self->pick(qw(NOINHERIT INHERIT SUPERUSER));
+    $self->add_driver_habits(\@steps);
+    return { ports => $self->{ports}, attributes => $attributes, children => \@steps };
 }
 
 # ---- SQL ----

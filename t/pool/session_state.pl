@@ -11,7 +11,8 @@ use Test::More;
 
 my $judge = PgHaStateJudge->new(limit => 900);
 is(join('', map { $judge->judge($_) } 1 .. 20), '', 'no script differs');
-cmp_ok($judge->counts->{$_}, '>', 0, "the scripts have $_") for 'role changes', 'switchovers';
+cmp_ok($judge->counts->{$_}, '>', 0, "the scripts have $_")
+    for 'role changes', 'switchovers', 'large statements', 'second phases';
 cmp_ok($judge->counts->{transactions} - $judge->counts->{'with an error'}, '>', 150, 'and transactions that succeed');
 $judge->stop;
 
