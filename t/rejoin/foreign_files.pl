@@ -49,7 +49,13 @@ $cluster->switch_over($primary, 'london') if $primary ne 'london';
 $cluster->wait_standby_of($_, 'london') for qw(paris rome);
 $cluster->wait_whole;
 $cluster->must_run('rm', '-r', "$dir/space/london/$other_version");
+mkdir $cluster->data($_) . '/pg_wal/spool' or die "mkdir: $!\n" for $cluster->names;
+for my $name (qw(paris rome)) {
+    PgHaCluster::write_file($cluster->data($name) . "/pg_wal/$_", $name) for qw(20260101.dump spool/file);
+}
 like(diverge_and_rejoin('london'), qr/done: rewound/, 'a member without such files is rewound');
 ok(!-e "$dir/space/london/$other_version", "it does not get the primary's");
 ok(-d "$dir/space/london/lost+found", 'it keeps lost+found');
+ok(!-e "$dir/wal/london/$_", "it does not get $_ from the primary's pg_wal") for qw(20260101.dump spool/file);
+ok(-d "$dir/wal/london/spool", 'it keeps a directory that both have there');
 done_testing();

@@ -9,6 +9,7 @@
 
 #include "driver/rejoin_journal.hpp"
 #include "member/replacement.hpp"
+#include "member/watermark_block.hpp"
 #include "shared/compat.hpp"
 
 extern "C" {
@@ -64,12 +65,23 @@ bool is_beside_tablespace(std::string_view path) {
     return path != "lost+found" && path.substr(0, path.find('/')) != TABLESPACE_VERSION_DIRECTORY;
 }
 
+// The path is pg_wal/NAME. A directory there stays in the list, or pg_rewind would remove the member's.
+bool is_beside_wal(const char *path, bool is_directory) {
+    const char *name = path + strlen(XLOGDIR "/");
+    if (const std::string_view inner = name; inner.find('/') != std::string_view::npos)
+        return !inner.starts_with("archive_status/") && !inner.starts_with("summaries/");
+    return !is_directory && strspn(name, "0123456789ABCDEF") != XLOG_FNAME_LEN && !IsTLHistoryFileName(name) &&
+           strcmp(path, watermark_path) != 0;
+}
+
 // A segment's archive status, and its other files with a suffix, share its fate.
-bool is_omitted(const char *path, OwnSegments own) {
+bool is_omitted(const char *path, bool is_directory, OwnSegments own) {
     if (std::string_view(path).starts_with(".s.PGSQL.")) // pg_rewind would fail to read the socket
         return true;
     if (!std::string_view(path).starts_with(XLOGDIR "/"))
         return is_in_foreign_directory(path) || is_beside_tablespace(path);
+    if (is_beside_wal(path, is_directory))
+        return true;
     std::array<char, MAXFNAMELEN> name = {};
     strlcpy(name.data(), strrchr(path, '/') + 1, name.size());
     name[strcspn(name.data(), ".")] = '\0';
@@ -87,8 +99,9 @@ FileListFilter *filter_of(DestReceiver *self) { return reinterpret_cast<FileList
 bool pass_file(TupleTableSlot *row, DestReceiver *self) {
     const FileListFilter *filter = filter_of(self);
     bool is_null = false;
+    const bool is_directory = DatumGetBool(slot_getattr(row, 3, &is_null));
     const Datum path = slot_getattr(row, 1, &is_null);
-    if (!is_null && is_omitted(TextDatumGetCString(path), filter->own))
+    if (!is_null && is_omitted(TextDatumGetCString(path), is_directory, filter->own))
         return true;
     return filter->client->receiveSlot(row, filter->client);
 }
