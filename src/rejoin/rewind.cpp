@@ -407,7 +407,9 @@ Outcome Work::take_back() {
 }
 
 Outcome Work::give_up(const std::string &why) {
-    journal_.text = why;
+    // What has prevented the rewind may be easier to remove than what prevents the re-clone.
+    const bool replaces_rewind = journal_.phase == RejoinPhase::cloning && journal_.clone.empty();
+    journal_.text = replaces_rewind ? why + "; not rewound because: " + journal_.text : why;
     if (journal_.phase == RejoinPhase::requested) {
         journal_.failures++;
         enter(RejoinPhase::given_up);

@@ -144,7 +144,8 @@ SKIP: {
     $cluster->must_run('fallocate', '-l', '450M', $cluster->data('london') . '/ballast');
     password('right');
     again();
-    refused('london', 'not enough disk space for a second copy: \d+ MB needed in', 'without room for a clone it says so');
+    refused('london', 'not enough disk space for a second copy: \d+ MB needed in .*; not rewound because: role',
+        'without room for a clone it says so, and why it needs one');
     password('wrong');
     unlink $cluster->data('london') . '/ballast';
 }
