@@ -49,6 +49,11 @@ printf '%s\n' '[Service]' Type=oneshot RemainAfterExit=yes KillMode=process User
 systemctl enable --now patroni@$major-main
 END
 
+my $move_wal = <<'END';
+systemctl stop $unit; install -d -o postgres /var/lib/disk; mv $data/pg_wal /var/lib/disk/wal
+as_postgres ln -s /var/lib/disk/wal $data/pg_wal; systemctl start $unit
+END
+
 # files: the configuration of db1 and its standby. sql: runs on db1 after the standby was cloned. last: runs on both.
 # provide: by the word that "join" has to print, what each host needs. Both have it, unless the trait is db1's alone.
 my %traits = (
@@ -75,6 +80,7 @@ my %traits = (
     'standby' => { files => q{rule 'host replication copier 10.78.0.0/24 trust'}, is_of_first => 1,
         provide => { temp_buffers => 'rm -f conf.d/warehouse.conf',
             analyst => q{ssh $primary "pg_hactl config set --first --hba 'host all analyst all scram-sha-256'"} } },
+    'own-files' => { files => 'setting unix_socket_directories "/var/run/postgresql, ."', sql => $move_wal },
     'manual' => { last => 'echo manual >start.conf' },
     'no-service' => { last => 'systemctl disable postgresql' },
     'patroni' => { last => $start_patroni },
@@ -157,6 +163,17 @@ sub install_default_certificate {
     return $self->shell($host, 'tls ssl_cert_file default.crt ssl-cert-snakeoil.pem; setting ssl on',
         'tls ssl_key_file default.key ssl-cert-snakeoil.key; cat conf.d/ssl* >conf.d/default.conf; rm conf.d/ssl*');
 }
+
+# Leaves a dump in the data directory and beside the WAL. A rejoin keeps the latter only behind a link.
+sub leave_dumps {
+    my ($self, $host, $will_rejoin) = @_;
+    $self->shell($host, 'cd $data; echo $host | as_postgres tee site.dump',
+        ($will_rejoin ? 'test ! -L pg_wal || ' : '') . 'as_postgres cp site.dump pg_wal');
+    return $self->dumps($host);
+}
+
+sub dumps { my ($self, $host) = @_; return $self->shell($host, 'grep -s . $data/{,pg_wal/}site.dump || :')->{out}; }
+sub remove_dumps { my ($self, $host) = @_; return $self->shell($host, 'rm -f $data/{,pg_wal/}site.dump'); }
 
 sub stop_patroni {
     my ($self, @hosts) = @_;

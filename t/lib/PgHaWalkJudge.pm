@@ -9,6 +9,8 @@
 #   clients_differ      a member treats a client otherwise than before "create", and no command has said so
 #   doctor_objects      the cluster is healthy, but doctor has a finding
 #   not_started         a member's server does not start at boot
+#   files_differ        a rejoin has removed, changed or added a file of the site
+#   rewind_fails        pg_rewind has failed after it had begun to write
 #   members_differ      the status lists other members than the commands should have left
 #   cause_not_named     the cluster is not in order, and neither status nor doctor reports a problem
 #   unfinished_not_named, no_fix, fix_fails           they print no command that brings it back in order
@@ -252,17 +254,42 @@ sub check_backups {
     return $result->{status} == 0 || $site->finding('backup_fails', $result->{report});
 }
 
+# Writes WAL that no standby gets. The host must lose power next.
+sub diverge {
+    my ($self, $primary) = @_;
+    my $site = $self->{site};
+    my $senders = $site->must_sql($primary, q{SELECT string_agg(pid::text, ' ') FROM pg_stat_replication});
+    $site->must_run($primary, "kill -STOP $senders");
+    return $site->sql($primary, q{SET synchronous_commit = local; SELECT pg_logical_emit_message(true, 'walk', '')});
+}
+
+sub check_rejoin_among_dumps {
+    my ($self, $host, $successor, $before) = @_;
+    my ($site, $history) = ($self->{site}, $self->{site}->history);
+    $history->leave_dumps($successor);
+    $self->boot($host);
+    $self->settle;
+    my $now = $history->dumps($host);
+    $site->finding('files_differ', "$host had:\n${before}and has:\n$now") if $now ne $before;
+    my $journal = $history->shell($host, 'cat $data.pg_ha/rejoin || :')->{out};
+    $site->finding('rewind_fails', $journal) if $journal =~ /^rewinds_failed [1-9]/m;
+    $history->remove_dumps($_) for $host, $successor;
+    return;
+}
+
 # The successor must do all of a primary's work, without help from the lost host.
 sub check_failover {
     my ($self, $primary, $has_backups) = @_;
     my $site = $self->{site};
+    my $dumps = $site->history && $site->history->has('own-files') && $site->history->leave_dumps($primary, 1);
     $site->dirty_pages($primary);
+    $self->diverge($primary) if $dumps;
     $site->power_off($primary);
     my $successor = $site->expect('failover_fails', "a member has replaced $primary", sub { $site->find_primary });
     $self->check_writes($successor);
     $self->check_rows($successor);
     $self->check_backups($successor, $has_backups);
-    return $self->boot($primary);
+    return $dumps ? $self->check_rejoin_among_dumps($primary, $successor, $dumps) : $self->boot($primary);
 }
 
 # A busy machine can cause a failover at any time. That is no finding, but it spoils a check that needs the primary.
