@@ -96,7 +96,8 @@ NodeId Node::Impl::best_successor(Instant at, NodeId rather_not) const {
         const LocalState &theirs = peers.table.find(m.id)->report.local;
         const Fitness fitness = fitness_of(m.id);
         // A long query may keep a standby from replaying.
-        return std::tuple(!fitness.has(Defect::data_damaged), m.id != rather_not, fitness.can_be_promoted(), m.priority, theirs.replayed, theirs.position.lsn);
+        return std::tuple(!fitness.has(Defect::data_damaged), m.id != rather_not, fitness.can_be_promoted(), m.priority,
+                          !fitness.has(Defect::cannot_archive), theirs.replayed, theirs.position.lsn);
     };
     for (const Member &member : configuration().members)
         if (cannot_succeed(member, at).empty() && (!best || rank(member) > rank(*best)))

@@ -104,6 +104,17 @@ TEST_F(Outage, TheSuccessorIsTheLastResortWithIntactData) {
     EXPECT_EQ(sent<Resign>()[0].successor, id(3));
 }
 
+TEST_F(Outage, AmongEqualPrioritiesTheSuccessorIsOneThatCanArchive) {
+    for (const unsigned defective : {2U, 3U}) {
+        lead_fit_standbys();
+        judge(defective, found(Defect::cannot_archive));
+        probes = found(Defect::postmaster_hangs);
+        run(seconds(9));
+        ASSERT_FALSE(sent<Resign>().empty());
+        EXPECT_EQ(sent<Resign>().back().successor, id(5 - defective));
+    }
+}
+
 TEST_F(Outage, AMemberThatWouldServeNoClientsLeavesTheElectionToALastResort) {
     probes = found(Defect::write_failed);
     judge(3, found(Defect::missing_locale));
