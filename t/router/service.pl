@@ -59,10 +59,16 @@ $cluster->until_true(60, 'the old program exits', sub { processes() == 1 });
 is($session->value('SHOW app.tenant'), 'acme', 'the session continues');
 is(identity(), $before, 'systemd has noticed nothing');
 
-$session->must('BEGIN');
+my $holder = PgHaWire->new($port)->must('SELECT pg_advisory_lock(1)');
+install();
+$cluster->must_systemctl(qw(reload pg_ha_router));
+$cluster->until_true(60, 'a second update', sub { PgHaCluster::read_file("$dir/router.log") =~ /(taken over).*\1/s });
+$session = PgHaWire->new($port)->must('BEGIN');
 $cluster->must_systemctl(qw(stop --no-block pg_ha_router));
 $cluster->until_true(60, 'the port is closed', sub { !eval { PgHaWire->dial($port) } });
+ok(!$holder->has_input(0.5), "the old program's lock holder outlasts the work in the new one");
 is($session->query('COMMIT'), 'COMMIT; ready I', 'systemctl stop lets a transaction finish');
 is($session->answer, 'FATAL 57P01; closed', 'and then ends its session');
+is($holder->answer, 'FATAL 57P01; closed', "and the lock holder's");
 
 done_testing();
