@@ -48,6 +48,14 @@ Error shutdown_error() {
     return {"57P01", "terminating connection because pg_ha_router is shutting down", "", "Reconnect."};
 }
 
+// Such reads would miss the commits that pass through the other program of an update.
+bool reads_own_commits(const Options &options) { return options.read_your_writes || !options.split_asks_primary; }
+
+UsageError needs_single_program() {
+    return {"with --read-your-writes or --split-consistency router, reads miss commits while two programs run",
+            "Restart the router."};
+}
+
 class Router {
 public:
     Router(const Options &options, const std::vector<std::string> &arguments)
@@ -149,6 +157,8 @@ private:
                              "Restart the router instead.");
         if (next.threads != options_.threads)
             throw UsageError("--threads cannot change while the router runs", "Restart the router instead.");
+        if (context_.predecessor && reads_own_commits(next) && !reads_own_commits(options_))
+            throw needs_single_program();
         TlsContext for_clients = context_for_clients(next);
         TlsContext for_servers = context_for_servers(next);
         listeners_.take_options(next);
@@ -160,11 +170,11 @@ private:
     // ---- update ----
 
     // The predecessor may know members that this program has yet to find. But reads here would miss its commits.
-    [[nodiscard]] bool wants_sessions() const {
-        return cluster_.topology().primary() || options_.read_your_writes || !options_.split_asks_primary;
-    }
+    [[nodiscard]] bool wants_sessions() const { return cluster_.topology().primary() || reads_own_commits(options_); }
 
     void start_successor() {
+        if (reads_own_commits(options_))
+            throw needs_single_program();
         io_.workers().join();
         const int descriptor = program_.start_successor(io_, listeners_.descriptors());
         is_replaced_ = true;
@@ -199,6 +209,8 @@ private:
         context_.predecessor.emplace(io_, inheritance.handover,
                                      Handover::Handlers{received, [this] { context_.predecessor.reset(); }});
         write_log(LogLevel::info, "", "the new program has taken over the ports");
+        if (reads_own_commits(options_)) // a release before 1.5 does not refuse this update
+            write_log(LogLevel::warning, "", needs_single_program().what());
     }
 
     // ---- shutdown ----

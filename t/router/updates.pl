@@ -135,6 +135,14 @@ install("#!/bin/sh\necho broken; exit 1\n");
 reload($base, qr/was not started.*broken/s);
 is($idle->value('SELECT pg_backend_pid()'), $backend, 'nor does an update to a program that fails');
 
+# Neither program would know the other's commits.
+my @own_commits = ('read-your-writes = on', "split-consistency = router\nsplit-port = $spare");
+for my $option (@own_commits) {
+    install();
+    like(reload("$base$option", qr/(was not started.*HINT.*|has taken over)/s), qr/Restart the router/,
+        'an update is refused with ' . $option =~ s/\n.*//r);
+}
+
 $idle->request(parse('tenant', q{SELECT current_setting('app.tenant')}) . sync);
 my ($scram, $tls) = map { PgHaSession->new($cluster, $router->conninfo . " user=app password=secret sslmode=$_") }
     qw(disable require);
@@ -160,6 +168,8 @@ my @previous = map { update() } 1, 2;
 is($open->query('COMMIT'), 'COMMIT; ready I', 'a transaction continues through two updates');
 is($tls->ask('SELECT 1', 60), '1', 'so does a session with TLS');
 is($pinned->value('TABLE scratch'), '7', 'and one that cannot move');
+is(reload("$base$_", qr/were (not reloaded|reloaded)/), 'not reloaded', 'meanwhile, a reload refuses ' . s/\n.*//r)
+    for @own_commits;
 blocked_insert($pinned, 6)->cancel;
 is($pinned->answer, 'ERROR 57014; ready I', 'a cancel request reaches it');
 $admin->must('COMMIT');
