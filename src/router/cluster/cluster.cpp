@@ -41,7 +41,8 @@ void Cluster::update() {
         if (server->contact == Contact::answers && server->cluster != topology_.cluster() &&
             foreign_clusters_.size() < servers.size() && foreign_clusters_.insert(server->cluster).second)
             write_log(LogLevel::warning, address_text(server->address),
-                      "this server belongs to another cluster, and is not used\nHINT: Remove it from --hosts.");
+                      "this server belongs to another cluster, and is not used\nHINT: List only the current members "
+                      "in --hosts. After a restore, over half of the entries must answer.");
     }
     const std::string primary = topology_.primary() ? topology_.primary()->name : "";
     if (std::exchange(logged_primary_, primary) != primary)
