@@ -11,7 +11,8 @@ use PgHaSafety;
 use PgHaWire qw(message simple parse run_prepared extended sync);
 use Test::More;
 
-my $settings = "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\npg_ha.drain_timeout = '5s'\n";
+my $settings = "pg_ha.lease_duration = '2s'\npg_ha.min_sync_standbys = 1\npg_ha.drain_timeout = '5s'\n"
+    . "max_prepared_transactions = 1\n";
 my ($cluster, $router, $primary);
 
 # A failover is possible before the old primary has rejoined, but the next fault needs both standbys.
@@ -262,6 +263,18 @@ state_has_moved('a freeze');
 $cluster->thaw($old);
 wait_for_standbys();
 safety(is(rows('frozen'), 1, 'the request has run once'));
+
+# -- a switchover waits for the second phase of a commit
+{
+    my ($operator, $preparer) = (direct(), session());
+    $preparer->must('BEGIN', q{INSERT INTO t VALUES ('prepared')}, q{PREPARE TRANSACTION 'p'});
+    $operator->put(simple('SELECT ha_switchover()'));
+    ok(!$operator->has_input(2), 'a switchover waits for a prepared transaction');
+    is($preparer->query(q{COMMIT PREPARED 'p'}), 'COMMIT PREPARED; ready I', 'which commits');
+    $cluster->wait_primary(others());
+    wait_for_standbys();
+    safety(is(rows('prepared'), 1, 'the new primary has its row'));
+}
 
 # -- a fast stop drains
 my $bystander = direct();

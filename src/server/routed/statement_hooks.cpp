@@ -255,6 +255,8 @@ void before_routed_function(Oid function) {
     routed.has_committed = routed.has_committed || has_committed;
     if (has_committed || event == XACT_EVENT_ABORT)
         forget_transaction_locks();
+    if (event == XACT_EVENT_PRE_PREPARE)
+        begin_brief_state(); // or a drain would end between the two phases
     if (event == XACT_EVENT_PREPARE)
         session_pins.awaits_second_phase = true;
     if (event == XACT_EVENT_ABORT) {

@@ -78,7 +78,7 @@ void note_pin_of_router(Pin pin) {
 void report_pins(bool idle, bool fits_in_ticket) {
     if (idle)
         session_pins.unchecked = 0;
-    if (idle && (session_pins.found & brief_pins) == 0)
+    if (idle && (session_pins.found & brief_pins) == 0 && !session_pins.awaits_second_phase)
         end_brief_state();
     state_fits_in_ticket = fits_in_ticket;
     publish_departure();
