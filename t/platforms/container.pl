@@ -9,6 +9,7 @@ use lib "$FindBin::Bin/../lib";
 use PgHaCluster;
 use PgHaContainers;
 use PgHaHttp;
+use PgHaManual;
 use PgHaRouter;
 use Test::More;
 
@@ -16,6 +17,7 @@ if (my $reason = PgHaContainers->unavailable) { plan skip_all => $reason; }
 $ENV{PGPASSWORD} = 'of everybody';
 my $health = PgHaCluster::read_file("$FindBin::Bin/../../contrib/container/health");
 my $witness = PgHaCluster::read_file("$FindBin::Bin/../../contrib/container/witness");
+my $move = join "\n", map { $_->{text} } PgHaManual::commands_of('docs/containers.md', 'Copying or moving volumes');
 my $cluster = PgHaContainers->new(limit => 400, http => 1);
 our @hosts = $cluster->names;
 $cluster->make_volumes;
@@ -145,8 +147,9 @@ for my $case ([qw(waiting 127.0.0.2 peers)], [qw(starting localhost peers)], [qw
     my $outcome;
     $cluster->until_true(60, 'it waits or starts', sub { ($outcome) = PgHaCluster::read_file($output) =~ /(waiting|starting)(?:: this volume| PostgreSQL)/ });
     is($outcome, $expected, "on $host, which pg_ha.$setting names, it is $expected");
-    kill 'KILL', $pid if $outcome eq 'waiting';
+    $cluster->must_run('env', 'PGDATA=' . $cluster->data('london'), "PG_HA_HOSTS=$host", 'sh', '-ec', $move =~ s/NEW_HOST/$host/r) if $outcome eq 'waiting';
     $cluster->until_true(60, 'it has ended', sub { !PgHaCluster::is_running($pid) });
+    like(PgHaCluster::read_file($output), qr{starting PostgreSQL}, "... until the manual's commands move it") if $outcome eq 'waiting';
     PgHaCluster::write_file($auto_conf, $written);
 }
 describe('london');
