@@ -115,6 +115,12 @@ my $zoned = objects('podSpec: {containers: [{name: postgres, env: [{name: PG_HA_
 is_deeply($zoned->{'StatefulSet/db'}{spec}{template}{spec}{containers}[0]{env}[1],
     { name => 'PG_HA_ZONE', value => 'a' }, "a variable replaces the chart's");
 
+my ($override) = PgHaCluster::read_file("$root/docs/kubernetes.md") =~ /prevents the start \| In `podSpec`: `(.+?)`/;
+my $repaired = pod_of(objects("podSpec: {$override}")->{'StatefulSet/db'})->{containers}[0];
+is_deeply([ @$repaired{qw(command args)} ],
+    [ [qw(pg_hactl run -c NAME=VALUE)], pod_of($plain->{'StatefulSet/db'})->{containers}[0]{args} ],
+    "the manual's override of a setting keeps the chart's arguments");
+
 # -- as a subchart
 
 run('sh', '-c', 'mkdir -p "$0/shop/charts" && cp -r "$1" "$0/shop/charts/pg-ha"', $dir, $chart);
