@@ -81,6 +81,7 @@ std::string instructions(const ScratchRestoreOptions &options, const Conninfo &l
            "Copy a dropped table back to the primary:\n  pg_dump " + address +
            " -Fc -Z0 -t TABLE DATABASE | pg_restore -1 -h PRIMARY -d DATABASE\n" +
            "For a partitioned table, add -t for each partition, or no row is copied.\n" +
+           "Then add the table to its publications, and recreate the views and foreign keys that referred to it.\n" +
            "Stop the scratch server and remove it:\n  pg_hactl restore --remove" + place + "\n";
 }
 
