@@ -13,7 +13,7 @@ use Test::More;
 
 my $cluster = PgHaRestore->new(limit => 900);
 my $dir = $cluster->dir;
-$cluster->create_member('london');
+$cluster->create_member('london', qw(-c max_prepared_transactions=1));
 $cluster->sql('london', 'CREATE TABLE ledger (id bigint, port int)');
 $cluster->must_run($cluster->hactl_command('london', qw(backup setup --repository), $cluster->repository));
 $cluster->sql('london', "CREATE SUBSCRIPTION feed CONNECTION 'host=$dir/none' PUBLICATION p WITH (connect = false);"
@@ -33,8 +33,10 @@ $cluster->sql('london', q{CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE
 # The members' password had expired at that time. The record of DROP TABLESPACE precedes the next commit.
 my $role = $cluster->sql('london', 'SELECT rolname FROM pg_roles WHERE rolreplication AND NOT rolsuper');
 $cluster->sql('london', "ALTER ROLE $role VALID UNTIL '2020-01-01'");
+$cluster->sql('london', q{BEGIN; INSERT INTO ledger VALUES (0); PREPARE TRANSACTION 'open'});
 my $time = $cluster->now('london');
 $cluster->sql('london', $_) for 'DROP TABLESPACE dropped', "ALTER ROLE $role VALID UNTIL 'infinity'";
+$cluster->sql('london', q{COMMIT PREPARED 'open'});
 rmdir "$dir/london_dropped" or die "rmdir: $!\n";
 $cluster->write_rows('london', 2);
 $cluster->join_member('paris', 'london', "--tablespace-mapping=$dir/london_empty=$dir/paris_empty");
@@ -53,8 +55,9 @@ $cluster->hactl_says('london', 1, qr{paris: .* cannot write .*No member has been
     'refused: a member that has no place for the dropped tablespace', $cluster->restore_arguments($time));
 chmod 0700, "$dir/paris.tablespaces";
 
-like($cluster->must_restore('london', 'the restore of the cluster', $time),
-    qr/WARNING:  subscription "feed" in database "postgres" is disabled/, 'it names a subscription');
+my $output = $cluster->must_restore('london', 'the restore of the cluster', $time);
+like($output, qr/WARNING:  subscription "feed" in database "postgres" is disabled/, 'it names a subscription');
+like($output, qr/WARNING:  .* has prepared transactions/, 'and a transaction that is prepared again');
 $cluster->adopt($_) for qw(london paris);
 safety(is($cluster->sql('london', 'SELECT subenabled FROM pg_subscription'), 'f', 'which cannot skip changes'));
 $cluster->sql('london', $use_both);

@@ -106,6 +106,13 @@ std::vector<std::string> disable_subscriptions(const LocalServer &server) {
     return warnings;
 }
 
+std::optional<std::string> prepared_transactions_warning(const LocalServer &server) {
+    if (os::entries(restored_copy_directory(server) + "/pg_twophase").empty())
+        return std::nullopt;
+    return "the restored data has prepared transactions, which keep their locks and hold back VACUUM; find them in "
+           "pg_prepared_xacts, and end each with COMMIT PREPARED or ROLLBACK PREPARED";
+}
+
 void remove_restored_copy(const LocalServer &server) {
     if (os::exists(recovery_directory(server)))
         PrivateServer(recovery_directory(server), restored_copy_directory(server)).discard();

@@ -39,6 +39,9 @@ RestoredCopy make_restored_copy(const LocalServer &server, const Repository &rep
 // commit, and later restores take a timeline's first commit for the end of the old cluster.
 std::vector<std::string> disable_subscriptions(const LocalServer &server);
 
+// Returns a warning if the finished copy has any. Their transaction manager has usually ended and forgotten them.
+std::optional<std::string> prepared_transactions_warning(const LocalServer &server);
+
 // Also ends a server that a killed command has left in it.
 void remove_restored_copy(const LocalServer &server);
 
