@@ -187,6 +187,10 @@ start_backup($primary, 'colliding', "PATH=$dir/bin:$ENV{PATH}");
 like(output_of('colliding', qr/^status/m), qr/trying again for up to 60 s.*^status 0/ms,
     'a backup waits for the archive lock of the host, and says so');
 ok(-e "$dir/collided", 'which it has found taken');
+$cluster->sql($primary, 'CREATE ROLE owner; ALTER DATABASE postgres SET role = owner');
+$cluster->hactl_says($primary, 1, qr/HINT: .*a default role/, 'a failure names the limits of the session',
+    qw(backup now));
+$cluster->sql($primary, 'SET role = none; ALTER ROLE postgres IN DATABASE postgres SET role = none');
 $latest = $cluster->backup_now($primary);
 is(labels($failed), $latest, 'the repository host takes and expires backups');
 like(PgHaCluster::read_file("$dir/host/backup/main/backup.info"), qr/\ASalted__/, 'which are encrypted');

@@ -63,6 +63,19 @@ void lift_session_limits() {
     ::setenv("PGOPTIONS", ((options != nullptr ? options : "") + lifted).c_str(), 1);
 }
 
+// PGOPTIONS does not pass through SSH, and a forced command in authorized_keys rules out a prefix that would set it.
+std::string session_limits_hint(const Repository &repository, const PgBackRestError &error) {
+    constexpr int connect_error = 56;
+    constexpr int query_error = 57;
+    constexpr int service_error = 101;
+    const bool is_of_session =
+        error.code() == connect_error || error.code() == query_error || error.code() == service_error;
+    if (repository.option("repo1-host").empty() || !is_of_session)
+        return "";
+    return "With a repository host, statement_timeout, idle_session_timeout and a default role apply to the backup. "
+           "If one is set, exempt the superuser as docs/backups.md shows.";
+}
+
 class BackupRun {
 public:
     BackupRun(const BackupNow &options, PrimaryHost &host)
@@ -146,7 +159,8 @@ private:
                                             "that was far ahead, continue in a new stanza.");
             const bool is_full = is_repository_full(repository_, error);
             remove_own_files(earlier);
-            throw Failure(error.what(), is_full ? "\"pg_hactl backup expire\" frees space in the repository." : "");
+            throw Failure(error.what(), is_full ? "\"pg_hactl backup expire\" frees space in the repository."
+                                                : session_limits_hint(repository_, error));
         } catch (const os::Stopped &) {
             clean_up_interruption(earlier);
             throw;
