@@ -13,6 +13,8 @@
 # hold for it too, and an outage shortens its span only if the user runs "backup expire" meanwhile. The copy of WAL
 # reports such a gap by itself. A time outside its span is refused, or returns the rows of that time.
 #
+# Each history ends with the loss of a manifest. Unless the seed is odd, an event trigger forbids all DDL.
+#
 # "scripts/soak backup-model" runs many seeds. Without a seed, the history has each step of one repository once.
 use strict;
 use warnings;
@@ -134,6 +136,7 @@ my %steps = (
     cleanup => sub { $cluster->must($primary, qw(restore cleanup --yes), $cluster->member_command); @ways_back = () },
     copy => sub { },
     damage => sub { damage($repository) },
+    manifest_damage => \&lose_manifest,
     delete => \&delete_backup,
     verify => \&test_restore,
 );
@@ -209,6 +212,22 @@ sub check_second {
     return safety(is($rows // $mark->{rows}, $mark->{rows}, 'a time outside the span is refused, or has its rows'));
 }
 
+# The next backup deletes a backup without that file, so the status must not count on it. Nothing else expires here.
+sub lose_manifest {
+    $retention = 3600;
+    $cluster->sql($primary, $_) for "ALTER SYSTEM SET pg_ha.backup_retention = $retention", 'SELECT pg_reload_conf()';
+    $cluster->poll($primary, 'SHOW pg_ha.backup_retention', '1h', 'the retention covers the whole history');
+    my @bases = grep { @restorable && $_->{stop} < $restorable[0]{epoch} } $cluster->backups($primary) or return;
+    my $file = "$repository/backup/main/" . $bases[-1]{label} =~ s/_.*//r . '/backup.manifest';
+    note("removing $file");
+    unlink $file or die "$file: $!\n";
+    my $since = restorable_from('ha_backups');
+    @restorable = grep { $_->{epoch} >= $since } @marks;
+    @ways_back = ();
+    $second{restorable} = [];
+    return $cluster->backup_now($primary, qw(--type diff));
+}
+
 sub take_step {
     my ($step) = @_;
     push @history, $step;
@@ -239,15 +258,21 @@ sub take_step {
 }
 
 $cluster->start_with_backups('--keep-full', $keep_full);
+$cluster->sql($primary, <<'END') if $seed % 2 == 0;
+CREATE FUNCTION forbid() RETURNS event_trigger LANGUAGE plpgsql AS $$BEGIN RAISE 'DDL is forbidden'; END$$;
+CREATE EVENT TRIGGER forbid ON ddl_command_start EXECUTE FUNCTION forbid();
+ALTER EVENT TRIGGER forbid ENABLE ALWAYS
+END
 $cluster->add_spare('spare', $repository);
 if ($has_second) {
     $cluster->sql($primary, "SELECT ha_config_set('pg_ha.backup_second_retention', '$second{retention}')");
     $cluster->must($primary, qw(backup setup --second --keep-full), pick(1, 3), $second{site}->arguments);
     $cluster->add_spare('off_site_spare', $second{site}->path, undef, '--secrets', $second{site}->secrets);
     my @choices = (sort(keys %steps, keys %second_steps), qw(full full full restore outage outage outage second_full));
+    @choices = grep { $_ ne 'manifest_damage' } @choices;
     @script = ('second_full', map { pick(@choices) } 1 .. $length // 14);
 }
-for my $step ('full', @script) {
+for my $step ('full', @script, 'manifest_damage') {
     take_step($step);
     $cluster->give_up("seed $seed has a finding after: @history") if !Test::More->builder->is_passing;
 }
