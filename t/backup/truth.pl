@@ -51,7 +51,8 @@ sub lose_segment {
 }
 
 $cluster->start_with_backups;
-before_pgbackrest(q{*' backup '*}, 'export PGOPTIONS="-c idle_session_timeout=20ms $PGOPTIONS"');
+my $timeouts = '-c idle_session_timeout=20ms' . (PgHaCluster::major() >= 17 ? ' -c transaction_timeout=1ms' : '');
+before_pgbackrest(q{*' backup '*}, qq{export PGOPTIONS="$timeouts \$PGOPTIONS"});
 {
     local @ENV{qw(PGDATABASE PGHOSTADDR)} = qw(template1 no-address);
     says(0, qr/is done/, "the site's session timeout and the user's variables do not matter", qw(backup now));

@@ -57,9 +57,11 @@ std::vector<std::string> server_arguments(const Repository &repository, Connecti
 
 // A timeout of the site must not end pgBackRest's session, which is idle during the copy. The default role of the
 // database may lack the privileges for a backup.
-void lift_session_limits() {
+void lift_session_limits(const Session &session) {
     const char *options = std::getenv("PGOPTIONS");
-    const std::string lifted = " -c statement_timeout=0 -c idle_session_timeout=0 -c role=none";
+    std::string lifted = " -c statement_timeout=0 -c idle_session_timeout=0 -c role=none";
+    if (session.version() >= 170000)
+        lifted += " -c transaction_timeout=0";
     ::setenv("PGOPTIONS", ((options != nullptr ? options : "") + lifted).c_str(), 1);
 }
 
@@ -144,7 +146,7 @@ private:
         if (repository_.which() == Which::second && repository_.option("archive-timeout").empty())
             call.arguments.emplace_back("--archive-timeout=600");
         call.time_zone = label_zone(earlier, current_instant() / one_second);
-        lift_session_limits();
+        lift_session_limits(session);
         start_lsn_ = lsn_value(session.value("SELECT pg_catalog.pg_current_wal_lsn()"));
         try {
             run_in_turn(call);
