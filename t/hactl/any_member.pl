@@ -153,6 +153,8 @@ like(PgHaCluster::read_file($cluster->data('london') . '.log'), qr{running the r
 {
     local $ENV{PGPASSWORD} = 'meant for another login';
     says('postgres on rome', 0, qr{^elections go on$}, 'resume');
+    my (undef, $findings) = $ctl->run('doctor', '-D', $cluster->data('rome'));
+    like($findings, qr{^ok +access}m, 'doctor logs in to the members despite PGPASSWORD');
 }
 says('postgres on paris', 0, qr{retention_time}, qw(set retention_time=2h));
 says('postgres on paris', 1, qr{called "berlin".*^HINT:  SELECT name FROM ha_members}ms, qw(fence berlin));

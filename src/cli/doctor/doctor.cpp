@@ -165,7 +165,9 @@ void check_running(const LocalServer &server, Report &report) {
     const View view = look(server.conninfo());
     const std::set<std::string> refusing = members_that_refuse(server, view, report);
     check_cluster(view, !refusing.empty(), report);
-    const Conninfo login(here.ask_verbatim("SELECT pg_catalog.current_setting('pg_ha.replication_conninfo') AS login").text(0, "login"));
+    Conninfo login(here.ask_verbatim("SELECT pg_catalog.current_setting('pg_ha.replication_conninfo') AS login").text(0, "login"));
+    if (!login.get("passfile").empty())
+        login.set("password", login.get("password")); // even an empty one overrides the caller's PGPASSWORD
     std::vector<ServerFacts> servers = {read_server_facts(view.asked, here, login.get("user"))};
     visit_members(view.members, login, servers, report);
     omit_from_unheard(servers, refusing);
