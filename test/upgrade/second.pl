@@ -56,7 +56,13 @@ second_follows(3, '1 2 3');
     second_restores('latest', '1 2', 'but can be chosen', '--major-version', PgHaUpgrade::version('old'));
 }
 
+# The timeline is still the old version's, whose archive never gets a restore point of the new version.
+my $log = $cluster->data('london') . '.log';
+my $restore_point = qr/restore point "pg_ha_/;
+my $earlier = PgHaCluster::read_file($log);
+like($earlier, $restore_point, 'control: the log has the restore points of earlier restores');
 $cluster->must_upgrade('london', 'a late rollback works', qw(--rollback --accept-data-loss));
+unlike(substr(PgHaCluster::read_file($log), length $earlier), $restore_point, 'it waits for no WAL of the new version');
 $cluster->runs('old');
 second_follows(4, '1 2 4');
 done_testing();
