@@ -120,8 +120,8 @@ sub after_leaving {
     return $cluster->sql($name, q{SELECT current_setting('shared_preload_libraries'), pg_is_in_recovery()});
 }
 
-$cluster->sql($primary, q{SELECT ha_config_set('work_mem', '9MB')});
 $cluster->sql($primary, q{SELECT ha_config_replace(hba => 'host all app 127.0.0.1/32 scram-sha-256')});
+$cluster->sql($primary, q{SELECT ha_config_set('work_mem', '9MB')});
 $cluster->poll($_, 'SHOW work_mem', '9MB', "$_ has the cluster-wide configuration") for @servers;
 
 subtest 'leave is refused' => sub {
