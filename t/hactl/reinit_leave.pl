@@ -211,7 +211,10 @@ subtest 'the last server leaves' => sub {
         . q{ (SELECT count(*) FROM pg_roles WHERE rolname LIKE 'ha\_%')};
     is($cluster->sql($primary, $objects), '1|2', 'control: it has the extension and two roles');
     PgHaCluster::append($cluster->data($primary) . '/postgresql.conf', "synchronous_standby_names = 'gone'\n");
-    $ctl->says(0, qr{last server.*drop the extension}s, 'leave', on($primary, 'leave', '--yes'));
+    my $hang_up = '"$@" >$0 & while kill -0 $! && ! grep -qs ^start $0; do sleep 0.02; done; kill -HUP $!; wait $!';
+    $cluster->must_run('sh', '-c', $hang_up, "$dir/last.log", "$cluster->{bindir}/pg_hactl",
+        on($primary, 'leave', '--yes'));
+    like(PgHaCluster::read_file("$dir/last.log"), qr{last server.*drop the extension}s, 'leave outlasts its terminal');
     $cluster->adopt($primary);
     is($cluster->sql($primary, 'SHOW synchronous_standby_names'), '', 'its commits wait for no standby');
     is(after_leaving($primary), 'auto_explain|f', 'it is an ordinary, writable server');

@@ -368,6 +368,7 @@ std::string end_of_log(const LocalServer &server) {
 
 void control(const LocalServer &server, const std::string &action) {
     const std::string log = server.log_file();
+    (void)std::signal(SIGHUP, SIG_IGN); // a lost terminal must not leave the server down
     if (action != "stop")
         keep_port_from_environment(server);
     // Debian's "restart" would only start systemd's unit, beside a server that was started in another way.
