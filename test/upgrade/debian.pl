@@ -42,6 +42,8 @@ $cluster->write_unit("$_.target", "[Unit]\nDefaultDependencies=no\n") for qw(bas
 $cluster->write_unit('shop.service',
     "[Unit]\nRequires=postgresql\@$old-london.service\nAfter=postgresql\@$old-london.service\n"
         . "[Service]\nExecStart=/bin/sleep infinity\n");
+$cluster->write_unit('bound.service',
+    "[Unit]\nBindsTo=postgresql\@$old-paris.service\n[Service]\nExecStart=/bin/sleep infinity\n");
 $cluster->must_systemctl('daemon-reload');
 
 # A shell command of root's in the machine.
@@ -124,6 +126,7 @@ END
 
 # The terminal is lost while the cluster is down.
 my $tasks = says(0, qr/The cluster runs PostgreSQL $new.*will be dropped/s, 'the upgrade works, with copies', <<"END");
+systemctl start bound
 setsid pg_hactl --cluster $old/london upgrade --to $new --copy $options >/run/output &
 until grep -qs '^.4/' /run/output; do kill -0 \$!; sleep 0.1; done
 kill -HUP -\$!
@@ -132,6 +135,7 @@ cat /run/output
 END
 like($tasks, qr/Lost: the dependency of shop.service .*\@$new-london/, 'it names a unit that needs the old name');
 says(0, qr/^active/, 'which still runs', 'systemctl is-active shop');
+like($tasks, qr/paris: WARNING: .*Start them again.*bound.service/, 'it names a unit that stops with the server');
 $cluster->sql(all_run($new, 1), 'INSERT INTO ledger VALUES (2)');
 says(0, qr/^postgres 600$/, 'PostgreSQL would accept its copy', "stat -c '%U %a' /etc/postgresql/$new/rome/server.key");
 

@@ -19,6 +19,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
+#include <iostream>
 #include <sstream>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -166,6 +167,9 @@ std::vector<std::string> control_command(const LocalServer &server, const std::s
 // units that require this one, such as an application's, and the start would not bring them back.
 void control_unit(const LocalServer &server, const std::string &step) {
     const AsRoot root;
+    const os::Ran bound = os::run({"/usr/bin/systemctl", "show", "--value", "--property=BoundBy", server.unit()}, os::Echo::off);
+    if (step == "stop" && bound.status == 0 && bound.output.size() > 1)
+        std::cerr << "WARNING:  units with BindsTo= stop with the server. Start them again afterwards: " + bound.output;
     const char *mode = step == "stop" ? "--job-mode=ignore-requirements" : "--job-mode=replace";
     const os::Ran ran = os::run({"/usr/bin/systemctl", step, mode, server.unit()}, os::Echo::off);
     if (ran.status != 0)
