@@ -74,6 +74,11 @@ END
 $cluster->wait_whole;
 says(0, qr/^active/, 'an application that requires the server has outlasted its restart', 'systemctl is-active shop');
 $cluster->sql('london', 'CREATE TABLE ledger AS SELECT 1 AS id');
+says(0, qr/^ok +streaming/m, "doctor works with a router's directory from a strict umask", <<"END");
+mkdir -m 700 /etc/systemd/system/pg_ha_router\@$old-paris.service.d /etc/systemd/system/pg_ha_router\@14-paris.service.d
+pg_hactl --cluster $old/paris doctor || :
+rmdir /etc/systemd/system/pg_ha_router\@*-paris.service.d
+END
 PgHaUpgrade::drop_column_versions($cluster, 'london');
 
 sub all_run {

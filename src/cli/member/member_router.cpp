@@ -28,6 +28,7 @@ bool can_have_router(const LocalServer &server) { return !server.debian.empty() 
 
 // Like the server's unit, "postgresql@15-main". A router runs through a major upgrade, and so keeps its name.
 std::string router_unit(const LocalServer &server) {
+    const AsRoot root;
     const std::string unit = server.unit();
     const std::string name = server.debian.substr(server.debian.find('/') + 1);
     for (std::uint64_t major = number(server.debian); major-- > 0;)
@@ -179,7 +180,7 @@ void start_router(const LocalServer &server, unsigned port) {
         const std::string file = router_drop_in(server);
         os::make_directory(parent_of(file), 0755);
         os::write_file(file, text);
-        if (::chmod(file.c_str(), 0644) != 0)
+        if (::chmod(file.c_str(), 0644) != 0 || ::chmod(parent_of(file).c_str(), 0755) != 0) // whatever the umask
             fail("change the mode of", file);
     }
     must_systemctl({"daemon-reload"}, unit);
@@ -230,7 +231,7 @@ void set_up_router(const Steps &steps, const LocalServer &server, const SetupOpt
 }
 
 std::string stopped_router_unit(const LocalServer &server) {
-    const bool has_router = can_have_router(server) && os::exists(router_drop_in(server));
+    const bool has_router = can_have_router(server) && !installed_drop_in(server).empty();
     constexpr int not_running = 3; // other statuses mean that systemd could not be asked
     return has_router && systemctl({"is-active", router_unit(server)}).status == not_running ? router_unit(server) : "";
 }
