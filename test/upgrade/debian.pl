@@ -128,6 +128,8 @@ cp /etc/systemd/system/postgresql\@.service $own_unit
 trap 'rm $own_unit' EXIT
 pg_hactl --cluster $old/london upgrade --to $new $options
 END
+says(1, qr/Debian starts the new version only from/, "so are programs that Debian's tools would not find",
+    "pg_hactl --cluster $old/london upgrade --to 99 --new-bindir /usr/lib/postgresql/$new/bin $options");
 
 # The terminal is lost while the cluster is down.
 my $tasks = says(0, qr/The cluster runs PostgreSQL $new.*will be dropped/s, 'the upgrade works, with copies', <<"END");

@@ -328,6 +328,9 @@ void check_new_version(const UpgradeHost &host, bool is_primary, UpgradeReply &r
     const Installation installation = host.new_server().installation;
     const DatabaseNeeds needs = database_needs(server);
     const bool has_space = obstacles.check([&] { check_directories(host, needs.catalog_bytes, obstacles); });
+    if (const std::string bindir = "/usr/lib/postgresql/" + std::to_string(host.journal.plan.to) + "/bin";
+        !server.debian.empty() && installation.directory != bindir && !os::exists(bindir + "/pg_ctl"))
+        obstacles.add("Debian starts the new version only from \"" + bindir + "\"", "Install it there, with pg_ha.");
     check_installation(installation, host.journal.plan.to);
     obstacles.check([&] { check_new_settings(server, installation); });
     obstacles.check([&] {
