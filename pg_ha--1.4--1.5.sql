@@ -5,3 +5,6 @@
    earlier version: that overrides the user's choice, and pg_dump then omits the user's own grants on that object. */
 
 \echo Use "ALTER EXTENSION pg_ha UPDATE" to load this file. \quit
+
+-- The site's event triggers may forbid DDL, or need their search_path.
+ALTER FUNCTION ha_drill_table(text) SET session_replication_role = replica;

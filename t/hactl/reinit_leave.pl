@@ -207,6 +207,9 @@ subtest 'a standby leaves, and is interrupted' => sub {
 };
 
 subtest 'the last server leaves' => sub {
+    $cluster->sql($primary, q{CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql
+        AS 'BEGIN PERFORM FROM ledger; END'; CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit()});
+    is(($cluster->try_sql($primary, 'SELECT ha_drill_table(NULL)'))[2], '', 'a drill fires no event trigger');
     my $objects = q{SELECT (SELECT count(*) FROM pg_extension WHERE extname = 'pg_ha'),}
         . q{ (SELECT count(*) FROM pg_roles WHERE rolname LIKE 'ha\_%')};
     is($cluster->sql($primary, $objects), '1|2', 'control: it has the extension and two roles');

@@ -57,6 +57,9 @@ END
 # files: the configuration of db1 and its standby. sql: runs on db1 after the standby was cloned. last: runs on both.
 # provide: by the word that "join" has to print, what each host needs. Both have it, unless the trait is db1's alone.
 my %traits = (
+    'audit' => { sql => q{sql "CREATE TABLE audit (tag text); CREATE FUNCTION audit() RETURNS event_trigger
+        LANGUAGE plpgsql AS 'BEGIN INSERT INTO audit VALUES (tg_tag); END';
+        CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit()"} },
     'reject' => { files => q{rule 'host all intern all reject'; echo 'host all all all reject' >>pg_hba.conf} },
     'job' => { provide => { job => q{rule 'local all job peer map=jobs'; echo 'jobs root job' >>pg_ident.conf} } },
     'tls' => {

@@ -177,6 +177,8 @@ void start_cluster(const Steps &steps, Session *session, const Plan &plan, Undo 
         session->set_answer_timeout(std::chrono::minutes(10)); // so that a signal ends the wait for a lock
         session->ask("BEGIN");
         session->ask("SET LOCAL synchronous_commit = local"); // a standby in synchronous_standby_names may be away
+        // The site's event triggers may forbid DDL, or need their search_path.
+        session->ask("SET LOCAL session_replication_role = replica");
     }
     if (plan.own_role)
         steps.take(role_exists ? "set the password and the privileges of the role " + plan.role

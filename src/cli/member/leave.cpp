@@ -256,7 +256,7 @@ Session session_for_drops(const LocalServer &server, const std::string &database
     conninfo.set("dbname", database);
     Session session(conninfo);
     session.ask("SET synchronous_commit = local");
-    session.ask("SET default_transaction_read_only = off");
+    session.ask("SET session_replication_role = replica"); // the site's event triggers may fail
     return session;
 }
 
