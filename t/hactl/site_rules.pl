@@ -67,6 +67,7 @@ symlink "$dir/cert", "$london/linked.conf" or die "symlink: $!\n";
 pg_ctl('london', 'start', '-o', '-c work_mem=5MB');
 is(ask('london', 'SET synchronous_commit = local; CREATE SCHEMA shop; CREATE TABLE shop.item AS SELECT 7 AS id;'
     . 'CREATE ROLE clerk LOGIN; DROP SCHEMA public; REVOKE ALL ON DATABASE postgres FROM PUBLIC;'
+    . 'ALTER DEFAULT PRIVILEGES GRANT EXECUTE ON FUNCTIONS TO clerk;'
     . 'GRANT CONNECT ON DATABASE postgres TO clerk'), '', 'london holds data');
 
 @watched = ($london);
@@ -103,6 +104,11 @@ $ctl->says(0, qr{primary london.*replaces synchronous_standby_names}s, 'create t
     '--node-name', 'london', '--cluster-name', 'orders', '--http-port', port('london', 'http_port'),
     '-c', "pg_ha.replication_conninfo=$tls", '-c', 'max_worker_processes=7');
 is(ask('london', 'SHOW shared_preload_libraries'), '$libdir/auto_explain, $libdir/pg_ha', 'pg_ha is listed once');
+is(ask('london', q{SELECT has_function_privilege('clerk', 'ha.ha_pause()', 'EXECUTE'), defaclrole FROM pg_default_acl}),
+    'f|10', 'default privileges stay, but do not apply to the extension');
+unlike(($ctl->run('doctor', '-D', $london))[1], qr{may call}, 'control: doctor names no role');
+ask('london', 'GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA ha TO clerk');
+$ctl->says(1, qr{may call .*: clerk[.]}, 'doctor names a role with a grant on all functions', 'doctor', '-D', $london);
 like(ask('london', 'SHOW pg_ha.replication_conninfo'), qr{sslmode='verify-full'}, 'the requested sslmode stays');
 my $replicator = "host=10.77.0.1 port=${\port('london')} user=ha_replicator passfile=$london.pg_ha/password";
 is(psql("$replicator $tls", 'SELECT members FROM ha.ha_cluster'), 1, 'ha_replicator can read the cluster with TLS');

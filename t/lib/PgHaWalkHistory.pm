@@ -84,6 +84,7 @@ my %traits = (
         provide => { temp_buffers => 'rm -f conf.d/warehouse.conf',
             analyst => q{ssh $primary "pg_hactl config set --first --hba 'host all analyst all scram-sha-256'"} } },
     'own-files' => { files => 'setting unix_socket_directories "/var/run/postgresql, ."', sql => $move_wal },
+    'grants' => { sql => q{sql 'ALTER DEFAULT PRIVILEGES GRANT EXECUTE ON FUNCTIONS TO app'} },
     'manual' => { last => 'echo manual >start.conf' },
     'no-service' => { last => 'systemctl disable postgresql' },
     'patroni' => { last => $start_patroni },
@@ -132,6 +133,9 @@ sub view_of {
         keys %logins;
     $view{job} = $site->hosts->run($host, q{psql -XAtU job -c "SELECT 'admitted'" postgres})->{out} =~ s/\n//r
         if $self->has('job');
+    $view{'privilege on ha_failover'} = $site->sql($host,
+        q{SELECT count(*) FROM pg_proc WHERE proname = 'ha_failover' AND has_function_privilege('app', oid, 'EXECUTE')})
+        if $self->has('grants');
     my $query = 'SELECT ' . join ', ', map { "current_setting('$_', true)" } @settings;
     for my $login (map { ("user=app password=secret dbname=$_", "dbname=$_") } qw(postgres template1)) {
         my @values = split /[|]/, $site->sql($host, $query, $login);
