@@ -83,6 +83,7 @@ $cluster->until_true(60, 'the witness is removed', sub {
     ($cluster->try_sql('paris', q{SELECT ha_remove_member('athens')}))[0] == 0
 });
 $cluster->join_member('rome', 'paris', map { "--tablespace-mapping=$dir/paris_$_=$dir/rome_$_" } qw(space late));
+is(scalar(() = glob $cluster->state_directory('rome') . '/backup/*.conf'), 1, 'a new member knows the repository');
 $cluster->write_rows($cluster->wait_whole, 3);
 $cluster->power_off;
 unlink map { "$dir/$_/pg_wal/pg_ha.watermark" } qw(london rome);    # that file is never flushed

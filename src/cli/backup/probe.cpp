@@ -156,7 +156,7 @@ void warn_of_unusable_repository(const Conninfo &local) {
         Connection self = cluster.connect();
         const std::string id = repository_id_of(self.session);
         const Answer member = self.session.ask("SELECT * FROM " + self.schema + "ha_members WHERE is_self");
-        const std::string problem = id.empty() ? "" : archiving_problem(cluster, address_of(member, 0), id, false);
+        const std::string problem = id.empty() ? "" : archiving_problem(cluster, address_of(member, 0), id, true);
         if (!problem.empty())
             std::cerr << "WARNING:  as the primary, this server could not archive WAL or take backups: " << problem
                       << "\nHINT:  Install pgBackRest here, and mount the repository or give access to it.\n";

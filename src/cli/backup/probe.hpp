@@ -21,6 +21,7 @@ void prove_writable(const Repository &repository, const std::string &data_direct
 std::string archiving_problem(Cluster &cluster, const Address &member, const std::string &id, bool keep);
 
 // Prints a warning if backups are set up, and the member on this host could not archive to their repository.
+// The member keeps the configuration file, which a restore needs.
 void warn_of_unusable_repository(const Conninfo &local);
 
 } // namespace pg_ha::cli
