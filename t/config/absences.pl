@@ -50,6 +50,8 @@ sub lose_primary {
 $cluster->stop('rome');
 like(change(q{replace('work_mem = 5MB', 'host all app all reject')}), qr/WARNING.*"rome" did not validate.*\n1\z/s,
     'a change warns about a member that is down');
+$cluster->poll('paris', q{SELECT version FROM ha_config_members WHERE member = 'london'}, '1',
+    "the primary's heartbeats have the new version");
 $cluster->write_node_settings('rome', 'pg_ha.replication_conninfo' => "'user=nobody'");
 $cluster->start('rome');
 pass('a superuser can log in');
