@@ -33,6 +33,7 @@ my %changed_since = (
     '1.2' => [@timeouts],
     '1.3' => [@timeouts],
     '1.4' => [@timeouts],
+    '1.5' => [],
 );
 my %released =
     map { $_ => [ split /\n/, PgHaCluster::from_tree("test/releases/$_/interface.txt") ] } keys %changed_since;
@@ -146,7 +147,7 @@ sub metric_facts {
     my @facts = map { "metric $_" } $text =~ /^# TYPE (\w+ \w+)$/mg;
     while ($text =~ /^(\w+)\{(.*)\} /mg) {
         my ($name, $labels) = ($1, $2);
-        next if $name =~ /^pg_ha_member_(?:\w+_pressure_ratio|starved|disk_\w+)$/;    # not every host has samples
+        next if $name =~ /^pg_ha_member_(?:\w+_pressure_ratio|starved|disk_\w+|commit_seconds)$/;    # may lack samples
         push @facts, map { "metric $name label $_" } $labels =~ /(\w+)="/g;
     }
     return @facts;
@@ -217,7 +218,7 @@ for my $version (sort keys %released) {
 
 # A released script has no documented changes. Databases of one version must be the same, whichever release made them.
 my %scripts = map { $_ => 1 } grep { /^script / } map { @$_ } values %released;
-is(scalar keys %scripts, 8, 'the released SQL scripts are recorded, each with one checksum');
+is(scalar keys %scripts, 9, 'the released SQL scripts are recorded, each with one checksum');
 is_deeply([ grep { !$present{$_} } sort keys %scripts ], [], 'no released SQL script has changed');
 
 # -- negative control
