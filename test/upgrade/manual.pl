@@ -34,11 +34,11 @@ PgHaUpgrade::drop_column_versions($hosts, 'db1');
 my $sum = 'SELECT count(*), md5(string_agg(id::text, \' \' ORDER BY id)) FROM ledger';
 my $before = $hosts->sql('db1', $sum);
 
-# ---- stop: the standbys first, so that the primary has everything ---------------------------------------------------
+# ---- stop: the primary first, as for any stop of the whole cluster --------------------------------------------------
 
 $hosts->on('db1', $_) for $backups_off, $pause;
 my $begin = time;
-$hosts->on($_, 'systemctl stop postgresql') for qw(db2 db3 db1);
+$hosts->on($_, 'systemctl stop postgresql') for qw(db1 db2 db3);
 
 # Each host turns to the new programs, and to a new data directory.
 my $old_data = $hosts->data('db1');
