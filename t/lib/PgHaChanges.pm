@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# A cluster with an application, for the table of routine changes in docs/health.md. Members log in to each
-# other with a password. Each has its own directory of libraries, so that a test can uninstall one.
+# A cluster with an application, for the table of routine changes in docs/reference/messages.md. Members log in
+# to each other with a password. Each has its own directory of libraries, so that a test can uninstall one.
 package PgHaChanges;
 
 use strict;
@@ -135,7 +135,7 @@ sub stays_closed {
 #   undo: what restoring the files does not undo; gets the new primary
 sub try_change {
     my ($self, $change, %how) = @_;
-    my ($result) = PgHaCluster::from_tree('docs/health.md') =~ /^\| \Q$change\E \| `?(\w+)/m
+    my ($result) = PgHaCluster::from_tree('docs/reference/messages.md') =~ /^\| \Q$change\E \| `?(\w+)/m
         or die "the manual lacks the change: $change\n";
     note($change);
     my $old = $self->wait_whole;
