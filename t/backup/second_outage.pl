@@ -54,8 +54,10 @@ sub hang_backup {
     return ($pgbackrest, $ending);
 }
 
-# From version 2.58 on, pgBackRest can take two backups at once.
-sub backups_take_turns { return sql(q{SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'}); }
+# From version 2.58 on, pgBackRest can take two backups at once. pg_ha's own workers take advisory locks too.
+sub backups_take_turns {
+    return sql("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid IN (SELECT pid $backup_session)");
+}
 
 # A scheduled run returns if it has to wait for long, so this needs no timeout.
 sub is_local_backup_blocked {
