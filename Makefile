@@ -5,7 +5,7 @@ BUILD      ?= build
 # One name for each file, or what depends on it is not seen.
 override BUILD := $(subst ^,,$(subst ^$(CURDIR)/,,^$(BUILD)))
 EXTENSION   = pg_ha
-DATA        = pg_ha--1.1.sql pg_ha--1.1--1.2.sql pg_ha--1.2--1.3.sql pg_ha--1.3--1.4.sql pg_ha--1.4--1.5.sql
+DATA        = pg_ha--1.1.sql pg_ha--1.1--1.2.sql pg_ha--1.2--1.3.sql pg_ha--1.3--1.4.sql pg_ha--1.4--1.5.sql pg_ha--1.5--1.6.sql
 DATA_built  = pg_ha--1.0.sql pg_ha--1.0--1.1.sql pg_ha--1.0--1.2.sql pg_ha--1.2.sql
 MODULE_big  = pg_ha
 SCRIPTS_built = $(BUILD)/pg_ha_rejoin $(BUILD)/pg_ha_webhook $(BUILD)/pg_hactl
