@@ -42,9 +42,13 @@ constexpr std::array rules = {
     Rule{Defect::state_file_failed, "state_file_failed", true, Candidacy::last_resort},
     Rule{Defect::missing_extension, "missing_extension", false, Candidacy::last_resort},
     Rule{Defect::missing_locale, "missing_locale", false, Candidacy::last_resort},
+    Rule{Defect::collation_differs, "collation_differs", true, Candidacy::last_resort},
     Rule{Defect::not_ready, "not_ready", true, Candidacy::impossible},
     Rule{Defect::promotion_failed, "promotion_failed", true, Candidacy::last_resort},
     Rule{Defect::refuses_members, "refuses_members", true, Candidacy::last_resort},
+    Rule{Defect::wraparound_near, "wraparound_near", true, Candidacy::fit},
+    Rule{Defect::certificate_expired, "certificate_expired", true, Candidacy::fit},
+    Rule{Defect::schema_fails, "schema_fails", true, Candidacy::fit},
     Rule{Defect::replay_paused, "replay_paused", true, Candidacy::fit},
     Rule{Defect::replay_slow, "replay_slow", true, Candidacy::fit},
     Rule{Defect::cannot_log_in, "cannot_log_in", true, Candidacy::fit},
@@ -54,6 +58,7 @@ constexpr std::array rules = {
     Rule{Defect::rules_not_loaded, "rules_not_loaded", true, Candidacy::fit},
     Rule{Defect::config_differs, "config_differs", true, Candidacy::fit},
     Rule{Defect::weak_commits, "weak_commits", true, Candidacy::fit},
+    Rule{Defect::copy_running, "copy_running", true, Candidacy::fit},
     Rule{Defect::not_checked, "not_checked", true, Candidacy::fit},
 };
 
@@ -99,6 +104,7 @@ Fitness assess(const FitnessEvidence &evidence) {
     if (evidence.standby) {
         add_standby_findings(evidence, findings);
         fitness.promotion_time = promotion_without_backlog + evidence.replay.backlog;
+        fitness.flush_unproven = evidence.probes.flush_unproven;
     }
     std::erase_if(findings, [&evidence](const Finding &found) {
         return (evidence.probes.ignored & bit_of(found.defect)) != 0 && can_be_ignored(found.defect) &&

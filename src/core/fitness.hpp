@@ -41,6 +41,11 @@ enum class Defect : std::uint8_t {
     weak_commits,
     not_checked,
     cannot_archive,
+    certificate_expired,
+    wraparound_near,
+    schema_fails,
+    collation_differs,
+    copy_running,
 };
 
 constexpr std::uint32_t bit_of(Defect defect) { return 1U << static_cast<unsigned>(defect); }
@@ -87,6 +92,9 @@ struct Probes {
 
     // The data directory hangs or is read-only. This member cannot vote, because the state marker is there.
     bool data_directory_fails = false;
+
+    // Its disks have not been seen to finish a flush since the primary's disk began to hang.
+    bool flush_unproven = false;
 };
 
 // What a standby has measured about its replay.
@@ -154,6 +162,9 @@ struct Fitness {
     // The expected time from winning an election to accepting writes.
     Duration promotion_time{0};
 
+    // See Probes. A release before 1.6 tests no flush, and never sets this.
+    bool flush_unproven = false;
+
     bool has(Defect defect) const { return (defects & bit_of(defect)) != 0; }
     bool can_be_promoted() const { return candidacy == Candidacy::fit; }
     bool operator==(const Fitness &) const = default;
@@ -173,9 +184,9 @@ bool can_be_ignored(Defect defect);
 // Nothing for an unknown code.
 std::optional<Defect> defect_with_code(const std::string &code);
 
-// True for the defects that the readiness checks find: they would do harm only at the next failover or start.
+// True for the defects that would do harm only later, such as at the next failover or start.
 constexpr bool is_of_readiness(Defect defect) {
-    return defect >= Defect::refuses_members && defect <= Defect::cannot_archive;
+    return defect >= Defect::refuses_members && defect <= Defect::copy_running;
 }
 
 // The codes of its defects, most serious first, separated by commas.

@@ -99,6 +99,9 @@ enum class Bug : std::uint8_t {
     last_resort_fetches_nothing, // ... which does not fetch the WAL of a member that cannot be promoted
     override_ignored,            // a defect counts although an operator has overridden it
     sync_set_kept_in_vain,       // a primary that fails every login, and cannot resign, waits for lost standbys
+    flaws_unranked,              // a member with a minor defect is elected as readily as one without
+    flush_not_proven,            // a primary whose disk hangs resigns for a standby that has flushed nothing
+    resignations_forgotten,      // a primary resigns as soon as its predecessor did, for the same defect
     // identity
     by_hand_forgotten,       // with its state a server forgets that its WAL is that of a promotion by hand
     by_hand_unnoticed,       // a server that was promoted by hand, and has ended before it noted that, starts as who it was
@@ -118,6 +121,7 @@ enum class Bug : std::uint8_t {
     fork_segment_streamed, // the part of a timeline's first segment before the fork comes from the primary
     manual_promotion,      // pg_promote(), a promote file and promote_trigger_file promote a member
     structs_grew,          // the server's structs in shared memory are larger than in the headers of the build
+    future_prepared_kept,  // recovery starts with state files of transactions that were prepared after its checkpoint
     // routed sessions
     outcome_not_searched,           // a request without an answer counts as not committed
     session_moves_without_commit,   // a session moves to a primary that lacks its last commit
