@@ -101,10 +101,10 @@ Fitness assess(const FitnessEvidence &evidence) {
         findings.push_back({Defect::state_file_failed, "cannot write its state file"});
 
     Fitness fitness;
+    fitness.flush_unproven = evidence.probes.flush_unproven;
     if (evidence.standby) {
         add_standby_findings(evidence, findings);
         fitness.promotion_time = promotion_without_backlog + evidence.replay.backlog;
-        fitness.flush_unproven = evidence.probes.flush_unproven;
     }
     std::erase_if(findings, [&evidence](const Finding &found) {
         return (evidence.probes.ignored & bit_of(found.defect)) != 0 && can_be_ignored(found.defect) &&

@@ -93,7 +93,7 @@ struct Probes {
     // The data directory hangs or is read-only. This member cannot vote, because the state marker is there.
     bool data_directory_fails = false;
 
-    // Its disks have not been seen to finish a flush since the primary's disk began to hang.
+    // On a primary, a write stalls. A standby sets this unless it has finished a flush during that stall.
     bool flush_unproven = false;
 };
 

@@ -13,9 +13,8 @@ namespace pg_ha {
 using std::chrono::milliseconds;
 
 namespace {
-// Candidates stand in order of position and priority, this far apart.
+// Candidates stand in the order of successors, this far apart.
 constexpr Duration stagger_on_evidence = milliseconds(15);
-constexpr std::int64_t clear_lead_bytes = 16 << 20; // one WAL segment
 constexpr Duration jitter_on_evidence = milliseconds(1);
 constexpr Duration retry_on_evidence = milliseconds(25);
 constexpr Duration retry_at_most = milliseconds(500);
@@ -71,21 +70,8 @@ bool Node::Impl::is_rival(const Member &member) const {
 
 // How many other voters should stand before this one, as far as is known.
 std::size_t Node::Impl::rank() const {
-    std::size_t better = 0;
-    for (const Member &member : configuration().members) {
-        if (!is_rival(member) || !fitness_of(member.id).can_be_promoted())
-            continue;
-        const MemberReport &report = peers.table.find(member.id)->report;
-        // Their position is up to a heartbeat old and ours is not: only a clear lead counts, or each
-        // would put itself first and the votes would split.
-        const Position theirs = report.local.position, ours = local.position;
-        const auto lead = static_cast<std::int64_t>(raw(theirs.lsn)) - static_cast<std::int64_t>(raw(ours.lsn));
-        if (theirs.timeline == ours.timeline && std::abs(lead) < clear_lead_bytes)
-            better += std::pair(member.priority, ~raw(member.id)) > std::pair(settings.priority, ~raw(durable.self));
-        else
-            better += theirs > ours;
-    }
-    return better;
+    const Successor own = as_successor(durable.self);
+    return std::ranges::count_if(configuration().members, [&](const Member &member) { return is_rival(member) && goes_before(as_successor(member.id), own); });
 }
 
 void Node::Impl::schedule_election() {

@@ -59,6 +59,7 @@ void Node::Impl::judge_self(const Probes &probes, ReplayProgress replay) {
 
     health.own = assess(evidence);
     report_defects();
+    watch_primary();
 }
 
 bool Node::Impl::disk_timed_out() const {
@@ -100,6 +101,20 @@ Fitness Node::Impl::fitness_of(NodeId id) const {
 }
 
 // ---- elections ----------------------------------------------------------------------------------------
+
+// The member must be this node, or be in the Raft configuration and have a row.
+Successor Node::Impl::as_successor(NodeId id) const {
+    const unsigned priority = id == durable.self ? settings.priority : configuration().find(id)->priority;
+    return {id, priority, fitness_of(id), state_of(id).position, acts() ? state_of(id).replayed : Lsn::none};
+}
+
+// In maintenance mode, no rival would start an election.
+bool Node::Impl::awaits_rival_with_fewer_defects() const {
+    const Successor own = as_successor(durable.self);
+    return !configuration().paused && std::ranges::any_of(configuration().members, [&](const Member &member) {
+        return is_rival(member) && is_worth_waiting_for(as_successor(member.id), own);
+    });
+}
 
 // Of the voters that are better candidates than this node, the one that would open soonest and has, or can fetch,
 // this node's WAL. Null if there is none.
@@ -149,7 +164,7 @@ bool Node::Impl::verdict_is_overridden() const {
     return votes_alone() || now < election.ordered_until || stands_for_its_timeline() || planted(Bug::verdict_ignored);
 }
 
-// Until then an unfit or slow node leaves the election to others.
+// Until then a node that is unfit, slow or has more defects leaves the election to others.
 Instant Node::Impl::defers_until() const {
     if (verdict_is_overridden() || now < election.invited_until)
         return long_ago;
@@ -165,9 +180,12 @@ Instant Node::Impl::defers_until() const {
     const Member *rival = best_fit_rival();
     if (!health.own.can_be_promoted())
         return primary_lost_at() + (rival ? longest : lease());
-    if (!rival || !opens_much_sooner(fitness_of(rival->id), health.own))
-        return long_ago;
-    return primary_lost_at() + std::min(longest, health.own.promotion_time - fitness_of(rival->id).promotion_time);
+    Instant until = long_ago;
+    if (rival && opens_much_sooner(fitness_of(rival->id), health.own))
+        until = primary_lost_at() + (health.own.promotion_time - fitness_of(rival->id).promotion_time);
+    if (awaits_rival_with_fewer_defects())
+        until = std::max({until, primary_lost_at() + lease(), election.receiver_wins_until});
+    return std::min(until, primary_lost_at() + longest);
 }
 
 // Giving up early helps only if another member can take over. A slow host gets more time at each attempt.
@@ -228,17 +246,11 @@ std::string Node::Impl::why_no_fit_successor(Instant at) const {
     return "no standby is fit to be promoted: " + reasons;
 }
 
-// Priority decides among those that are not much slower than the fastest, so the slowest of them counts.
 Duration Node::Impl::expected_promotion_time(Instant at) const {
-    std::vector<Fitness> fit;
+    std::vector<Successor> successors;
     for (const Member *member : possible_successors(at))
-        if (Fitness fitness = fitness_of(member->id); fitness.can_be_promoted())
-            fit.push_back(std::move(fitness));
-    Duration time{0};
-    for (const Fitness &one : fit)
-        if (std::ranges::none_of(fit, [&](const Fitness &other) { return opens_much_sooner(other, one); }))
-            time = std::max(time, one.promotion_time);
-    return time;
+        successors.push_back(as_successor(member->id));
+    return successors.empty() ? Duration{0} : first_of(successors)->fitness.promotion_time;
 }
 
 } // namespace pg_ha

@@ -24,6 +24,7 @@
 #include "node_parts.hpp"
 #include "planted.hpp"
 #include "quorum.hpp"
+#include "successor_order.hpp"
 #include "wal_safety.hpp"
 
 #include <algorithm>
@@ -219,6 +220,8 @@ struct Node::Impl : Decisions {
     void count_peers_probes(FitnessEvidence &evidence) const;
     void report_defects();
     Fitness fitness_of(NodeId id) const;
+    Successor as_successor(NodeId id) const;
+    bool awaits_rival_with_fewer_defects() const;
     const Member *best_fit_rival() const;
     bool verdict_is_overridden() const;
     Instant defers_until() const;
@@ -231,6 +234,7 @@ struct Node::Impl : Decisions {
     const Member *awaited_intact_voter(Instant at) const;
 
     // node_resign.cpp
+    void watch_primary();
     std::optional<Duration> resignation_timeout() const;
     bool gets_needed_wal(const LocalState &successor) const;
     bool successor_could_commit(const Fitness &of_primary, std::size_t standbys) const;

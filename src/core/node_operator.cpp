@@ -91,18 +91,13 @@ std::string Node::Impl::nobody_can_succeed(Instant at) const {
 }
 
 NodeId Node::Impl::best_successor(Instant at, NodeId rather_not) const {
-    const Member *best = nullptr;
-    const auto rank = [&](const Member &m) {
-        const LocalState &theirs = peers.table.find(m.id)->report.local;
-        const Fitness fitness = fitness_of(m.id);
-        // A long query may keep a standby from replaying.
-        return std::tuple(!fitness.has(Defect::data_damaged), m.id != rather_not, fitness.can_be_promoted(), m.priority,
-                          !fitness.has(Defect::cannot_archive), theirs.replayed, theirs.position.lsn);
-    };
+    std::vector<Successor> able;
     for (const Member &member : configuration().members)
-        if (cannot_succeed(member, at).empty() && (!best || rank(member) > rank(*best)))
-            best = &member;
-    return best ? best->id : NodeId::none;
+        if (cannot_succeed(member, at).empty())
+            able.push_back(as_successor(member.id));
+    if (able.size() > 1)
+        std::erase_if(able, [rather_not](const Successor &successor) { return successor.id == rather_not; });
+    return able.empty() ? NodeId::none : first_of(able)->id;
 }
 
 std::string Node::Impl::obstacle_to(const Switchover &command, Instant at) const {

@@ -11,6 +11,7 @@
 #include "lease.hpp"
 #include "member_table.hpp"
 #include "membership.hpp"
+#include "resignation_backoff.hpp"
 #include "status.hpp"
 #include "stream_watch.hpp"
 #include "successor_wait.hpp"
@@ -196,6 +197,7 @@ struct Health {
 
     Instant disk_hangs_since = never;
     bool data_directory_fails = false;
+    ResignationBackoff backoff;
 
     // The defects that events have reported, and when it last had one.
     std::uint32_t reported = 0;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// WAL relay. A winner needs all WAL that its voters have. If an unfit or slow voter is ahead, a better standby fetches
-// the missing WAL from it over the members' own link, which works even if the voter's PostgreSQL does not. A
+// WAL relay. A winner needs all WAL that its voters have. If a defective or slow voter is ahead, a better standby
+// fetches the missing WAL from it over the members' own link, which works even if the voter's PostgreSQL does not. A
 // primary that has resigned is such a voter too, if no standby is sure to have its commits.
 //
 // Relayed WAL extends the receiver's own timeline, and is never acknowledged to a primary. So it changes which
@@ -37,6 +37,10 @@ bool Node::Impl::wants_wal_of(const MemberReport &donor) const {
         return lacks_wal_of_predecessor() && health.own.candidacy != Candidacy::impossible;
     if (donor.fitness->has(Defect::wal_damaged) || !donor.local.position_known || !donor.local.in_recovery)
         return false;
+    // A switchover may name a successor that has a defect.
+    if (now >= election.for_successor.until() &&
+        is_worth_waiting_for(as_successor(durable.self), as_successor(donor.id)))
+        return true;
     return fetches_from(health.own, *donor.fitness, now >= primary_lost_at() + 2 * lease());
 }
 

@@ -14,9 +14,6 @@ namespace {
 // A switchover also keeps the commits that were made with synchronous_commit = off.
 constexpr Duration last_switchover_timeout = std::chrono::seconds(1);
 
-// No client can write during a relay, and the primary may be unreachable only for the other members.
-constexpr std::uint64_t relayed_bytes_max = std::uint64_t{256} << 20;
-
 constexpr int leases_for_replacement = 3;
 
 bool storage_works(const Fitness &fitness) {
@@ -28,6 +25,14 @@ bool storage_works(const Fitness &fitness) {
 
 // ---- the primary --------------------------------------------------------------------------------------
 
+void Node::Impl::watch_primary() {
+    if (role == Role::primary)
+        return health.backoff.observe(durable.term, health.own, now);
+    const MemberTable::Row *row = peers.table.find(primary);
+    if (row && row->report.role == Role::primary && row->report.fitness)
+        health.backoff.observe(row->report.term, *row->report.fitness, now);
+}
+
 // Returns nothing if this server serves clients, or an operator has disabled the timeout for its defect.
 std::optional<Duration> Node::Impl::resignation_timeout() const {
     std::optional<Duration> timeout;
@@ -35,7 +40,7 @@ std::optional<Duration> Node::Impl::resignation_timeout() const {
         timeout = settings.unfit_timeout;
     if (health.own.has(Defect::disk_hangs) && settings.disk_timeout > Duration{0})
         timeout = std::min(timeout.value_or(settings.disk_timeout), settings.disk_timeout);
-    return timeout;
+    return timeout && health.backoff.applies_to(health.own, now) ? health.backoff.extend(*timeout) : timeout;
 }
 
 // True if this standby has, or can fetch, the WAL that it needs to be elected.
@@ -81,6 +86,9 @@ bool Node::Impl::can_be_replaced(const Fitness &own) const {
         // A long WAL replay would stop the clients that this server still serves.
         if (fitness.has(Defect::replay_slow) && !is_down(own))
             continue;
+        // A stalled primary sends no WAL, so a standby on the same stalled storage has nothing to flush and seems fit.
+        if (own.has(Defect::disk_hangs) && fitness.flush_unproven && !planted(Bug::flush_not_proven))
+            continue;
         has_successor |= configuration().may_lead(member) && may_replace(fitness, own) && gets_needed_wal(theirs);
     }
     if (!has_successor || !successor_could_commit(own, standbys))
@@ -97,7 +105,11 @@ bool Node::Impl::must_resign() const {
 void Node::Impl::consider_resigning() {
     if (role != Role::primary)
         return;
-    const bool is_replaceable = resignation_timeout() && can_be_replaced(health.own);
+    const std::optional<Duration> timeout = resignation_timeout();
+    const bool is_replaceable = timeout && can_be_replaced(health.own);
+    if (is_replaceable && office->replaceable_since == never && health.backoff.applies_to(health.own, now))
+        note("unfit", "resigns only after " + std::to_string(*timeout / std::chrono::seconds(1)) +
+                          " s, because an earlier primary had the same defect: the load may be its cause");
     office->replaceable_since = is_replaceable ? std::min(office->replaceable_since, now) : never;
     if (!must_resign())
         return;

@@ -286,7 +286,7 @@ void World::liveness_phase() {
         violation(Outcome::stuck, "L7: a whole cluster falls apart by itself: " + why);
     else if (options.slow_flush > 0)
         check_slow_disks();
-    else if (!events_ && check_switchover() && !check_verdicts() && !check_resignation()) // the model has no WAL relay
+    else if (!events_ && check_switchover() && !check_verdicts() && !check_resignation() && !check_successors()) // the model has no WAL relay
         check_prediction();
 }
 

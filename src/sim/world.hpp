@@ -123,7 +123,10 @@ private:
     void check_slow_disks();  // slow_disks.cpp
     bool check_switchover();  // switchover.cpp
     bool check_resignation(); // resignation.cpp
-    bool check_verdicts();    // verdicts.cpp, like the next three
+    bool check_successors();  // successors.cpp, like the next two
+    void check_defective_standbys(Random &chance);
+    void check_common_stall(Random &chance);
+    bool check_verdicts(); // verdicts.cpp, like the next three
     void check_false_verdicts(Random &chance);
     void check_hanging_disks(Random &chance);
     bool writes_resume(const Host *failed, Time limit);

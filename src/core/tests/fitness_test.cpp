@@ -25,7 +25,7 @@ TEST(Fitness, TheMostSeriousDefectComesFirstAndDecides) {
 }
 
 TEST(Fitness, EveryDefectHasACodeAndALaterReleasesIsNamedOther) {
-    for (unsigned bit = 0; bit <= static_cast<unsigned>(Defect::cannot_archive); bit++) {
+    for (unsigned bit = 0; bit <= static_cast<unsigned>(Defect::copy_running); bit++) {
         const std::string code = defect_codes({.defects = 1U << bit});
         EXPECT_NE(code, "");
         EXPECT_NE(code, "other");

@@ -115,6 +115,36 @@ TEST_F(Outage, AmongEqualPrioritiesTheSuccessorIsOneThatCanArchive) {
     }
 }
 
+TEST_F(Outage, AMemberWithAMinorDefectWaitsOneLeaseForAMemberWithout) {
+    probes = found(Defect::cannot_archive);
+    judge(3, {});
+    lose_primary();
+    run(milliseconds(1900));
+    EXPECT_TRUE(sent<VoteRequest>().empty());
+    run(milliseconds(300));
+    EXPECT_FALSE(sent<VoteRequest>().empty()) << "it is better than no primary";
+}
+
+TEST_F(Outage, ADefectThatBothStandbysHaveDelaysNoElection) {
+    probes = found(Defect::cannot_archive);
+    judge(3, probes);
+    lose_primary();
+    run(milliseconds(100));
+    EXPECT_FALSE(sent<VoteRequest>().empty());
+}
+
+TEST_F(Outage, AHangingDiskYieldsOnlyToAStandbyThatHasFlushed) {
+    lead_fit_standbys();
+    judge(2, {.flush_unproven = true});
+    judge(3, {.flush_unproven = true});
+    probes = found(Defect::disk_hangs);
+    run(seconds(20));
+    EXPECT_TRUE(has_lease());
+    judge(3, {});
+    run(milliseconds(4500));
+    EXPECT_EQ(role(), Role::deposed);
+}
+
 TEST_F(Outage, AMemberThatWouldServeNoClientsLeavesTheElectionToALastResort) {
     probes = found(Defect::write_failed);
     judge(3, found(Defect::missing_locale));

@@ -19,6 +19,7 @@ extern "C" {
 }
 
 #include <algorithm>
+#include <atomic>
 #include <csignal>
 #include <sys/mman.h>
 #include <sys/wait.h>
@@ -46,6 +47,7 @@ struct FileProbeExchange {
     struct Results {
         Findings storage;
         bool data_directory_fails;
+        std::uint32_t flushed_in_stall;
         Findings software;
         bool requirements_checked;
         RequirementList requirements_met;
@@ -54,6 +56,9 @@ struct FileProbeExchange {
     Versioned<Request> request; // Writer: node worker
     Versioned<Results> results; // Writer: child
     Versioned<Text> access;     // The place that the child is accessing, or empty. Writer: child
+
+    // The number of the primary's current stall, or 0. The child flushes its writes meanwhile. Writer: node worker
+    std::atomic<std::uint32_t> stall;
 };
 
 namespace {
@@ -101,7 +106,8 @@ std::vector<Finding> unpack_findings(const FileProbeExchange::Findings &packed) 
     FileProbeExchange::Results results = {};
     std::uint32_t checked_version = 0;
     for (unsigned round = 0;; round++) {
-        results.storage = pack_findings(storage.run(entering));
+        results.flushed_in_stall = exchange.stall;
+        results.storage = pack_findings(storage.run(entering, results.flushed_in_stall != 0));
         results.data_directory_fails = storage.data_directory_fails();
         entering("");
         const std::uint32_t version = exchange.request.read(&request);
@@ -194,6 +200,7 @@ void FileProbes::collect_results() {
     results_version_ = version;
     storage_findings_ = unpack_findings(results.storage);
     data_directory_fails_ = results.data_directory_fails;
+    flushed_in_stall_ = results.flushed_in_stall;
     missing_software_ = unpack_findings(results.software);
     if (results.requirements_checked)
         requirements_met_ = results.requirements_met;
@@ -213,6 +220,14 @@ void FileProbes::watch_disk_access(Duration elapsed) {
     if (read_process_state(child_).value_or(ProcessState{}).activity != Activity::runnable)
         access_time_ += elapsed;
 }
+
+void FileProbes::test_flushes(bool primary_stalls) {
+    if (primary_stalls && exchange_->stall == 0)
+        stalls_++;
+    exchange_->stall = primary_stalls ? stalls_ : 0;
+}
+
+bool FileProbes::has_flushed() const { return exchange_->stall != 0 && flushed_in_stall_ == stalls_; }
 
 bool FileProbes::data_directory_fails() const {
     return data_directory_fails_ || (access_time_ >= disk_timeout && place_ == data_directory_place);

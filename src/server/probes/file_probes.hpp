@@ -24,6 +24,13 @@ public:
     // Passes on the list of requirements, and collects the results. Returns false if the child has ended.
     bool update(const std::optional<std::string> &requirements, Duration elapsed);
 
+    // For a standby: the child flushes its writes for as long as the primary's disk stalls.
+    void test_flushes(bool primary_stalls);
+    bool has_flushed() const;
+
+    // How long the child's current access to a disk has lasted.
+    Duration access_time() const { return access_time_; }
+
     std::vector<Finding> storage_findings() const;
     bool data_directory_fails() const;
     const std::vector<Finding> &missing_software() const { return missing_software_; }
@@ -43,6 +50,8 @@ private:
     std::uint32_t access_version_ = 0;
     std::string place_; // that the child is accessing, if any
     Duration access_time_{0};
+    std::uint32_t stalls_ = 0;
+    std::uint32_t flushed_in_stall_ = 0;
     std::vector<Finding> storage_findings_;
     bool data_directory_fails_ = false;
     std::vector<Finding> missing_software_;
@@ -51,5 +60,8 @@ private:
 
 // A write that takes longer is reported as disk_hangs.
 inline constexpr std::chrono::seconds disk_timeout{3};
+
+// From then on the standbys test their own disks, so that they have the result when the primary needs it.
+inline constexpr std::chrono::seconds disk_stall_time{1};
 
 } // namespace pg_ha

@@ -43,6 +43,10 @@ std::string postmaster_host() {
     return host == "::" ? "::1" : host;
 }
 
+bool is_stalled_primary(const MemberStatus &row) {
+    return row.is_primary && !row.self && !row.report.local.in_recovery && row.fitness && row.fitness->flush_unproven;
+}
+
 } // namespace
 
 // Nothing here can raise: the calls into PostgreSQL read shared memory.
@@ -56,7 +60,7 @@ void Prober::update(const Status &status, bool stopping) {
         files_.reset();
         postmaster_.reset();
         addresses_.clear();
-        wal_stalls_ = false;
+        wal_stall_ = {};
         return;
     }
     const std::vector<ProbeTarget> targets =
@@ -70,7 +74,9 @@ void Prober::update(const Status &status, bool stopping) {
         files_.reset();
         retry_at_ = now + restart_delay;
     }
-    wal_stalls_ = std::chrono::duration<double>(wal_stalls_for_s()) >= disk_timeout;
+    if (files_)
+        files_->test_flushes(std::ranges::any_of(status.members, is_stalled_primary));
+    wal_stall_ = std::chrono::duration<double>(wal_stalls_for_s());
     if (now < retry_at_)
         return;
     try {
@@ -113,7 +119,11 @@ Probes Prober::results(bool standby) const {
         if (standby)
             std::ranges::copy(files_->missing_software(), std::back_inserter(probes.findings));
     }
-    if (wal_stalls_)
+    if (standby)
+        probes.flush_unproven = !files_ || !files_->has_flushed();
+    else
+        probes.flush_unproven = wal_stall_ >= disk_stall_time || (files_ && files_->access_time() >= disk_stall_time);
+    if (wal_stall_ >= disk_timeout)
         probes.findings.push_back({Defect::disk_hangs, "cannot flush WAL: the disk does not respond"});
     if (const char *damage = reported_damage())
         probes.findings.push_back(

@@ -48,7 +48,7 @@ private:
     std::optional<std::string> requirements_;
     std::uint32_t requirements_version_ = 0;
 
-    bool wal_stalls_ = false;
+    std::chrono::duration<double> wal_stall_{0};
     Instant updated_{};
     Instant retry_at_{};
 };

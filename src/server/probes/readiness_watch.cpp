@@ -88,16 +88,20 @@ void ReadinessWatch::count_refusals(const Status &status) {
             {Defect::refuses_members, "refuses the other members' login, so none could stream from it"});
 }
 
+// A difference matters most in an election, so the last primary's profile counts until there is another.
 void ReadinessWatch::compare_with_primary(const Status &status) {
     const Member *primary = status.configuration.find(status.primary);
-    const SharedReadiness theirs = outside_board().said_by(status.primary).readiness;
-    const std::string names = differing_entries(report_.profile, theirs.profile);
-    if (primary == nullptr || names.empty())
+    if (SharedReadiness said = outside_board().said_by(status.primary).readiness; primary && !said.profile.empty()) {
+        of_primary_ = std::move(said);
+        primary_name_ = primary->name;
+    }
+    const std::string names = differing_entries(report_.profile, of_primary_.profile);
+    if (names.empty())
         return difference_.reset();
-    if (!difference_ || difference_->primary != status.primary)
-        difference_ = {status.primary, report_.round, theirs.round};
-    if (difference_->own_round != report_.round && difference_->primary_round != theirs.round)
-        findings_.push_back({Defect::config_differs, "differs from " + primary->name + " in " + names});
+    if (!difference_)
+        difference_ = {report_.round, of_primary_.round};
+    if (difference_->own_round != report_.round && difference_->primary_round != of_primary_.round)
+        findings_.push_back({Defect::config_differs, "differs from " + primary_name_ + " in " + names});
 }
 
 // A role, a database or a session may have its own synchronous_commit, which shows only in its commits.

@@ -28,10 +28,11 @@ private:
     ReadinessReport report_{};
     std::vector<Finding> findings_;
     SharedReadiness for_peers_;
+    SharedReadiness of_primary_;
+    std::string primary_name_;
 
     // The checks of this member and of the primary that first showed the current difference.
     struct Difference {
-        NodeId primary;
         std::uint32_t own_round, primary_round;
     };
     std::optional<Difference> difference_;

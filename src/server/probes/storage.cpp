@@ -47,20 +47,22 @@ bool is_storage_error(int error) {
 }
 
 // Returns 0 or an errno. NFS reports errors when the file is closed.
-int write_and_close(int descriptor) {
+int write_and_close(int descriptor, bool flush) {
     Fd file(descriptor);
-    return write_at(file.get(), std::string(probe_bytes, 'x'), 0) && close(file.release()) == 0 ? 0 : errno;
+    const bool written =
+        write_at(file.get(), std::string(probe_bytes, 'x'), 0) && (!flush || fdatasync(descriptor) == 0);
+    return written && close(file.release()) == 0 ? 0 : errno;
 }
 
 // Returns 0 or an errno.
-int try_write(const std::string &directory) {
+int try_write(const std::string &directory, bool flush) {
     if (const int fd = open(directory.c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600); fd >= 0)
-        return write_and_close(fd);
+        return write_and_close(fd, flush);
     if (errno != EOPNOTSUPP && errno != EISDIR)
         return errno;
     const std::string path = directory + named_probe_file;
     const int fd = open(path.c_str(), O_CREAT | O_TRUNC | O_NOFOLLOW | O_WRONLY | O_CLOEXEC, 0600);
-    const int error = fd < 0 ? errno : write_and_close(fd);
+    const int error = fd < 0 ? errno : write_and_close(fd, flush);
     unlink(path.c_str());
     return error;
 }
@@ -89,14 +91,14 @@ std::vector<Place> list_places(const StorageLayout &layout) {
 using Writes = std::map<std::pair<dev_t, bool>, int>;
 
 // Sets `error` to 0 or an errno.
-std::optional<Finding> examine(const Place &place, std::uint64_t space_needed, Writes &writes, int &error) {
+std::optional<Finding> examine(const Place &place, std::uint64_t space_needed, bool flush, Writes &writes, int &error) {
     struct stat file = {};
     struct statvfs space = {};
     error = stat(place.content.c_str(), &file) == 0 && statvfs(place.content.c_str(), &space) == 0 ? 0 : errno;
     if (error == 0) {
         const auto [write, is_first] = writes.try_emplace({file.st_dev, (space.f_flag & ST_RDONLY) != 0});
         if (is_first)
-            write->second = try_write(place.directory);
+            write->second = try_write(place.directory, flush);
         error = write->second;
     }
     // On a full disk PostgreSQL continues in recycled WAL segments, and shuts down by itself when it has none left.
@@ -113,7 +115,7 @@ std::optional<Finding> examine(const Place &place, std::uint64_t space_needed, W
 
 } // namespace
 
-std::vector<Finding> StorageProbe::run(const Entering &entering) {
+std::vector<Finding> StorageProbe::run(const Entering &entering, bool flush) {
     std::vector<Finding> confirmed;
     std::vector<std::pair<std::string, Defect>> found;
     Writes writes;
@@ -127,7 +129,7 @@ std::vector<Finding> StorageProbe::run(const Entering &entering) {
         else if (place.is_tablespace && errno == ENOENT && !existed_.contains(place.directory))
             continue;
         int error = 0;
-        std::optional<Finding> finding = examine(place, needed, writes, error);
+        std::optional<Finding> finding = examine(place, needed, flush, writes, error);
         if (!place.is_wal && !place.is_tablespace)
             data_directory_fails_ = error == EROFS || error == EIO;
         if (!finding)

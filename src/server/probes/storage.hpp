@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: PostgreSQL
 //
-// Checks that the file systems of a data directory take a write and have free space. It never flushes, and leaves no
-// file that a backup could see. Every call may hang together with a disk.
+// Checks that the file systems of a data directory take a write and have free space. It flushes only on request, and
+// leaves no file that a backup could see. Every call may hang together with a disk.
 #pragma once
 
 #include "core/fitness.hpp"
@@ -31,7 +31,7 @@ public:
 
     // Returns the findings that this run and the one before it have in common. So a tablespace that is being dropped
     // and a file system that is full for a moment are not reported.
-    std::vector<Finding> run(const Entering &entering);
+    std::vector<Finding> run(const Entering &entering, bool flush = false);
 
     // True if the last run has found that not even an existing file of the data directory can be written.
     bool data_directory_fails() const { return data_directory_fails_; }
