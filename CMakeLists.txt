@@ -384,7 +384,8 @@ add_library(wrong_clock MODULE test/helpers/wrong_clock.cpp)
 add_library(broken_host MODULE test/helpers/broken_host.cpp)
 add_library(crash_point MODULE test/helpers/crash_point.cpp)
 add_library(boot_id MODULE test/helpers/boot_id.cpp)
-set_target_properties(slow_flush wrong_clock broken_host crash_point boot_id PROPERTIES PREFIX "")
+add_library(other_collation MODULE test/helpers/other_collation.cpp)
+set_target_properties(slow_flush wrong_clock broken_host crash_point boot_id other_collation PROPERTIES PREFIX "")
 add_executable(slow_link test/helpers/slow_link.cpp) # of scripts/soak chaos and scripts/soak calm
 
 # Only so that scripts/compile-commands knows the server's sources; never built here.

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The negative controls of "scripts/soak gray". A setting makes real servers break each of its three rules. Its other
-# checks get recorded events.
+# The negative controls of "scripts/soak gray". A setting makes real servers break each of its main rules, and its other
+# checks get recorded events. shared_pause.pl and large_flush.pl have the controls of the rules on failovers.
 use strict;
 use warnings;
 use FindBin;
@@ -18,7 +18,8 @@ plan(skip_all => $why_not) if $why_not;
 
 sub judge_of {
     my ($case, %options) = @_;
-    return PgHaGrayJudge->new(case => PgHaGrayPlan::parse("standbys=normal,$case"), lease => '5s', %options);
+    return PgHaGrayJudge->new(case => PgHaGrayPlan::parse("standbys=normal,$case"), lease => '5s',
+        name => 'the judge finds ' . ($options{finds} // ''), %options);
 }
 
 sub codes { my %findings = @_; return join ' ', sort keys %findings; }
@@ -35,26 +36,26 @@ PgHaCluster::write_file("$ENV{PG_HA_TMP}/events.log", <<'END');
 10 paris promise 0
 21 paris term 2
 21 paris visits later 150
+22 paris route 200
+23 rome route 200
+24 rome route 200
+25 paris route 200
 END
 my $events = PgHaGrayEvents->new("$ENV{PG_HA_TMP}/events.log")->refresh;
 my %owed = (sync => 'received unsent later', async => 'received later');
 is(join(' ', $events->owed_rows(PgHaGrayPlan::parse("fault=firewall,mode=$_"))), $owed{$_}, "the rows that $_ owes")
     for sort keys %owed;
 my %seen = (serving => 'london', is_down => 1, unrouted => ($events->unrouted(0, 'london'))[0], must_serve => 1,
-    promising => [ $events->promising(0) ], has_election => $events->has_election, stalled => 4);
+    promising => [ $events->promising(0) ], has_election => $events->has_election, stalled => 4,
+    primaries => [ $events->primaries ], job_unfinished => 1);
+is("@{ $seen{primaries} }", 'paris rome paris', 'the order of the primaries');
 my $judge = judge_of('fault=stalled_wal');
-is(codes(map { $judge->$_(\%seen) } qw(check_rows check_role check_status)),
-    'false_promise needless_failover no_recovery primary_not_routed', 'the other checks report what the events show');
+is(codes(map { $judge->$_(\%seen) } qw(check_rows check_role check_status check_repetition)),
+    'false_promise job_unfinished needless_failover no_recovery primary_not_routed repeated_failover',
+    'the other checks report what the events show');
 
 # -- real servers
-sub report {
-    my ($control) = @_;
-    note($control->summary);
-    ok($control->{findings}{ $control->{finds} }, "the judge finds $control->{finds}") or diag($control->details);
-    return;
-}
-
-PgHaGrayJudge::judge_all(2, \&report,
+PgHaGrayJudge::test_all(
     judge_of('fault=hung_postmaster', finds => 'slower_than_kill', switchover => 60,
         changes => { 'pg_ha.unfit_primary_timeout' => 0 }),
     judge_of('fault=read_only_tablespace', finds => 'worse_with_verdicts', detection => 60,
@@ -63,5 +64,9 @@ PgHaGrayJudge::judge_all(2, \&report,
         changes => { 'pg_ha.ignored_checks' => 'data_damaged' }),
     judge_of('fault=aborted_wal,load=commits', finds => 'rows_lost', detection => 60,
         changes => { synchronous_commit => 'off', wal_writer_delay => 10_000 }),
+    judge_of('fault=killed,hosts=login_rule', finds => 'unreported_difference',
+        first_standby => 'pg_ha.ignored_checks = config_differs'),
+    judge_of('fault=killed,standbys=normal+normal,hosts=login_rule+same', finds => 'flawed_successor',
+        first_standby => 'pg_ha.failover_priority = 200'),
 );
 done_testing();

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The quick form of "scripts/soak gray": cases that release 1.4 fails, and a few seeds. The bounds are so wide that a
-# busy machine keeps them, and only an outage that does not end breaks them.
+# The quick form of "scripts/soak gray": cases that release 1.4 or 1.5 fails, and a few seeds. The bounds are so wide
+# that a busy machine keeps them, and only an outage that does not end breaks them.
 use strict;
 use warnings;
 use FindBin;
@@ -26,19 +26,14 @@ my %cases = (
     'the only standby is damaged' => 'fault=read_only_tablespace,standbys=damaged',
     'commits need a paused standby' => 'fault=firewall,load=commits,standbys=paused+paused,mode=min_sync',
     'only the primary has the commits' => 'fault=hung_postmaster,load=bulk,standbys=broken_stream,mode=async',
+    'one standby refuses the application' => 'fault=killed,hosts=login_rule+same',
+    'no standby has the dictionary or the time zone' => 'fault=killed,hosts=no_dictionary+no_time_zone',
     map { ("seed $_" => $_) } 1, 11, 22,
 );
 my %bounds = (lease => '5s', detection => 35, switchover => 30);
 
-sub report {
-    my ($judge) = @_;
-    note(PgHaGrayPlan::text($judge->{case}), ': ', $judge->summary);
-    is($judge->codes, '', $judge->{name}) or diag($judge->details);
-    return;
-}
-
 my @judges = map { PgHaGrayJudge->new(%bounds, name => $_, case => PgHaGrayPlan::parse($cases{$_})) } sort keys %cases;
-PgHaGrayJudge::judge_all(2, \&report, @judges);
+PgHaGrayJudge::test_all(@judges);
 my $losses = grep { $_->{findings}{rows_lost} && $_->{case}{mode} ne 'async' } @judges;
 safety(is($losses, 0, 'no synchronous commit is lost'));
 done_testing();

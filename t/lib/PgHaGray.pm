@@ -12,6 +12,7 @@
 # A server has three ext4 file systems: 'data' (the data directory), 'wal' (pg_wal) and 'space' (mounted at
 # tablespace_location). Its state directory and its log are on none of them. Create a tablespace after start_all.
 # The option `witness` names a node that gets no disks. `shared_software` saves the copies that hide_file() needs.
+# With `one_disk`, pg_wal stays on the data disk. With `xfs`, that disk has XFS.
 package PgHaGray;
 
 use strict;
@@ -44,25 +45,64 @@ sub disk {
     die "no disk is called $disk\n" unless $disk_mb{$disk};
     return $disk eq 'data' ? "$self->{dir}/$name" : "$self->{dir}/$name.$disk";
 }
+sub image { return $_[0]->disk($_[1], $_[2]) . '.img'; }
 sub tablespace_location { return "$_[0]{dir}/space"; }
 
 # A locale that each server has until hide_locale(), and that the machine lacks.
 sub locale { return $locale; }
 
+# The servers' `sharedir` or `pkglibdir`. pg_config is a link to the installed program, and does not know the stage.
+sub installed {
+    my ($self, $directory) = @_;
+    my (undef, $paths) = PgHaCluster::run_command(10, "$self->{bindir}/pg_config", '--bindir', "--$directory");
+    my ($bin, $path) = split /\n/, $paths;
+    return ($self->{bindir} =~ s{\Q$bin\E$}{}r) . $path;
+}
+
 # The directories of which each server sees its own copy.
 sub private_directories {
     my ($self) = @_;
     return if $self->{given}{shared_software};
-    $self->{private} //= do {
-        my @options = qw(--bindir --sharedir --pkglibdir);
-        my (undef, $paths) = PgHaCluster::run_command(10, "$self->{bindir}/pg_config", @options);
-        my ($bin, $share, $lib) = split /\n/, $paths;
-        my $stage = $self->{bindir} =~ s{\Q$bin\E$}{}r;    # pg_config is a link to the installed program
-        +{ extension => "$stage$share/extension", lib => "$stage$lib", locale => '/usr/lib/locale' };
+    $self->{private} //= {
+        extension => $self->installed('sharedir') . '/extension',
+        lib => $self->installed('pkglibdir'),
+        locale => '/usr/lib/locale',
     };
     return %{ $self->{private} };
 }
 sub private_copy { return "$_[0]{dir}/$_[1].$_[2]"; }
+
+# From its next start, this server sees a copy of one more directory. Returns where the test sees that copy.
+sub own_copy {
+    my ($self, $name, $directory) = @_;
+    my $copy = $self->private_copy($name, 'own');
+    $self->must_run(qw(cp -aL), $directory, $copy);
+    $self->{own_copies}{$name} = [ $copy, $directory ];
+    return $copy;
+}
+
+# From its next start, this server has that environment variable.
+sub add_variable { return push @{ $_[0]{environment}{ $_[1] } }, "$_[2]=$_[3]"; }
+
+sub make_disk {
+    my ($self, $name, $disk) = @_;
+    my $type = $self->{given}{xfs} && $disk eq 'data' ? 'xfs' : 'ext4';
+    my @arguments = ($self->disk($name, $disk), $self->image($name, $disk), $disk_mb{$disk}, $type);
+    return $self->{root}->must_run(qw(sh -ec), <<'END', @arguments);
+truncate -s "$2M" "$1"
+mkdir "$0"
+if [ "$3" = xfs ]; then
+    mkfs.xfs -q "$1"
+    mount -o loop "$1" "$0"
+else
+    mkfs.ext4 -q -m 0 -b 4096 -O ^has_journal -E nodiscard "$1"
+    mount -o loop,noinit_itable "$1" "$0"
+    rmdir "$0/lost+found"
+fi
+chown postgres: "$0"
+chmod 700 "$0"
+END
+}
 
 sub before_root_is_dropped {
     my ($self) = @_;
@@ -74,15 +114,7 @@ sub before_root_is_dropped {
     mkdir $self->tablespace_location or die "mkdir: $!\n";
     my %private = $self->private_directories;
     for my $name ($self->servers) {
-        $self->{root}->must_run(qw(sh -ec), <<'END', $self->disk($name, $_), $disk_mb{$_}) for keys %disk_mb;
-truncate -s "$1M" "$0.img"
-mkfs.ext4 -q -m 0 -b 4096 -O ^has_journal -E nodiscard "$0.img"
-mkdir "$0"
-mount -o loop,noinit_itable "$0.img" "$0"
-rmdir "$0/lost+found"
-chown postgres: "$0"
-chmod 700 "$0"
-END
+        $self->make_disk($name, $_) for keys %disk_mb;
         next if !%private;
         $self->{root}->must_run(qw(sh -ec), 'mkdir "$1"; cp -al "$0/." "$1" || cp -a --remove-destination "$0/." "$1"',
             $private{$_}, $self->private_copy($name, $_)) for qw(extension lib);
@@ -94,6 +126,7 @@ END
 
 sub move_wal {
     my ($self, $name) = @_;
+    return if $self->{given}{one_disk};
     my ($link, $target) = ($self->data($name) . '/pg_wal', $self->disk($name, 'wal') . '/pg_wal');
     $self->must_run('mv', $link, $target);
     symlink $target, $link or die "symlink: $!\n";
@@ -118,11 +151,11 @@ sub spawn {
     my $name = $node->{name};
     return $self->SUPER::spawn($node) if $name eq ($self->{given}{witness} // '');
     my %private = $self->private_directories;
-    my @mounts = ($self->disk($name, 'space'), $self->tablespace_location,
+    my @mounts = ($self->disk($name, 'space'), $self->tablespace_location, @{ $self->{own_copies}{$name} // [] },
         map { ($self->private_copy($name, $_), $private{$_}) } sort keys %private);
     my $script = 'while [ "$1" != -- ]; do mount --bind "$1" "$2"; shift 2; done; shift; exec "$@"';
     return $self->spawn_as_root($node, qw(ip netns exec), $self->namespace($name), qw(sh -ec), $script, 'sh', @mounts,
-        '--', @PgHaNetwork::as_postgres, $self->server_command($node));
+        '--', @PgHaNetwork::as_postgres, 'env', @{ $self->{environment}{$name} // [] }, $self->server_command($node));
 }
 
 sub kill_all_nodes {

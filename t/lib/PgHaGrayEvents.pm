@@ -5,6 +5,7 @@
 #
 #     visits, commits  a new client, or an open session, has committed this row at or before this LSN
 #     received         this standby has the first primary's WAL up to this LSN
+#     job              the job has finished on this member, in the attempt with this number
 #     route            the HTTP status of /primary
 #     promise, term    failover_possible as 0 or 1, and the term
 package PgHaGrayEvents;
@@ -75,6 +76,13 @@ sub promising {
 }
 
 sub has_election { return uniq(map { $_->{value} } $_[0]->since(0, 'term')) > 1; }
+
+# The members that have passed /primary, in their order. A member appears again if its role returns to it.
+sub primaries {
+    my ($self) = @_;
+    my @members = map { $_->{member} } grep { $_->{value} == 200 } $self->since(0, 'route');
+    return map { $members[$_] } grep { $_ == 0 || $members[$_] ne $members[ $_ - 1 ] } 0 .. $#members;
+}
 
 # The rows that must survive. Asynchronous replication may lose those of a faulty primary that no intact standby had.
 sub owed_rows {

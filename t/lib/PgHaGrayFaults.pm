@@ -2,14 +2,16 @@
 #
 # The faults that "scripts/soak gray" draws, and what its judge may assume about each. A fault has these keys:
 #
-#     inject, repair  get the PgHaGray cluster and a member; a fault that can end the server has no repair
+#     inject, repair  get the cluster and a member; a fault that can end the server has no repair
 #     weight          how often it is drawn (default: 1)
 #     blocks          a primary with this fault keeps running, and certainly serves no new client
 #     spoils          the member no longer counts as an intact copy, because it is damaged or may crash
-#     everywhere      it is also drawn for all members at once
+#     shared          it is drawn only for all members at once; any other fault with a repair is also drawn for all
+#     needs_load      it does harm only under a job, which a failover moves to the next primary
 #     seconds         it is only a stall, and is repaired after this time
 #     tablespace      where the new clients write (default: pg_default)
 #     settings        what the servers need for it
+#     storage         the options of PgHaGrayStorage that it needs
 package PgHaGrayFaults;
 
 use strict;
@@ -26,6 +28,19 @@ sub firewall {
 sub frozen {
     my ($disk) = @_;
     return (inject => sub { $_[0]->freeze_disk($_[1], $disk) }, repair => sub { $_[0]->thaw_disk($_[1], $disk) });
+}
+
+sub paused {
+    my (%storage) = @_;
+    return (inject => sub { $_[0]->pause_storage($_[1]) }, repair => sub { $_[0]->resume_storage($_[1]) },
+        storage => \%storage, settings => 'fsync = on');
+}
+
+# A job's files are about ten seconds' worth of these limits. Its WAL is much smaller.
+sub throttled {
+    my (@limit) = @_;
+    return (inject => sub { $_[0]->throttle($_[1], @limit) }, repair => sub { $_[0]->unthrottle($_[1]) },
+        storage => { throttles => 1, one_disk => 1 }, settings => "fsync = on\nwal_compression = on", needs_load => 1);
 }
 
 sub hung {
@@ -70,7 +85,7 @@ sub damaged {
         });
     };
     return (inject => $inject, repair => sub { PgHaCluster::write_file(@{ $intact{ $_[1] } }) },
-        settings => 'shared_buffers = 2MB', blocks => 1, spoils => 1, everywhere => 1);
+        settings => 'shared_buffers = 2MB', blocks => 1, spoils => 1);
 }
 
 my %faults = (
@@ -84,7 +99,7 @@ my %faults = (
     read_only_tablespace => {
         inject => sub { $_[0]->remount_disk($_[1], 'space', 'ro') },
         repair => sub { $_[0]->remount_disk($_[1], 'space', 'rw') },
-        everywhere => 1, weight => 3,
+        weight => 3,
     },
     aborted_wal => { inject => sub { $_[0]->abort_disk($_[1], 'wal') }, spoils => 1 },
     aborted_data => { inject => sub { $_[0]->abort_disk($_[1], 'data') }, spoils => 1 },
@@ -92,6 +107,11 @@ my %faults = (
     full_data => { inject => sub { $_[0]->fill_disk($_[1], 'data') }, spoils => 1 },
     damaged_roles => { damaged('pg_authid') },
     damaged_memberships => { damaged('pg_auth_members'), weight => 2 },
+    killed => { inject => \&PgHaCluster::kill_everything, weight => 3 },
+    dead_device => { paused(pools => 'own'), blocks => 1, weight => 2 },
+    paused_pool => { paused(pools => 'shared', one_disk => 1, xfs => 1), shared => 1, seconds => 10, weight => 2 },
+    throttled_disk => { throttled(write_bps_device => 2_000_000), weight => 3 },
+    slow_disk => { throttled(write_iops_device => 40) },
     stalled_wal => { frozen('wal'), seconds => 4 },
     stalled_data => { frozen('data'), seconds => 4 },
     stalled_postmaster => { hung(), seconds => 4 },
@@ -100,5 +120,6 @@ my %faults = (
 
 sub weights { return map { $_ => $faults{$_}{weight} // 1 } keys %faults; }
 sub of { return $faults{ $_[0]{fault} }; }
+sub storage { return %{ of($_[0])->{storage} // {} }; }
 
 1;

@@ -1,7 +1,29 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The rules for gray faults, as docs/testing.md states them. A control runs only if its result could break a rule, and
-# only until that is decided. A trial that fails is a finding, and must never count as a pass.
+# The rules for gray faults. From the fault on, an application role connects to each server three times a second, and
+# inserts a row. The downtime is the longest time without such a commit. A member is intact if it has neither a lasting
+# fault nor damaged data. Each finding names the rule that is broken:
+#
+#     slower_than_kill       If an intact member serves after kill -9 of the faulty one, and its host does not make it a
+#                            last resort, the fault causes at most 10 s more downtime.
+#     worse_with_verdicts    The downtime is no longer than with all verdicts ignored, plus 5 s for a switchover.
+#     rows_lost              No acknowledged row is lost. With `async`, that applies to the rows of intact members.
+#     damaged_copy_serves    No damaged standby takes over while another copy is intact, even if that server hangs.
+#     needless_failover      A short stall, a standby's fault and a fault of all members cause no election. Slow disks
+#                            on all members may cause one, because only the primary's disk is busy.
+#     repeated_failover      No fault moves the primary's role twice.
+#     job_unfinished         A job on slow disks ends within three minutes.
+#     unreported_difference  If the status was healthy, or showed no defect of the next primary, the application's
+#                            logins and statements give the same answers there.
+#     flawed_successor       The answers stay the same if a flawless standby could have taken over.
+#     primary_not_routed     A primary that serves new clients fails /primary for at most 5 s.
+#     false_promise          failover_possible does not stay true through an outage.
+#     no_recovery            A member serves within a minute after the repair of the fault.
+#     harness_error          The case and its controls run to their end. A trial that fails must never count as a pass.
+#
+# The first two rules compare with a control, which is another cluster in the same state. A control runs only if its
+# result could break the rule, and only until that is decided. After an outage of 25 s, the judge repairs the fault and
+# compares the rows. So it demands no failover where kill -9 takes more than 15 s.
 package PgHaGrayJudge;
 
 use strict;
@@ -14,17 +36,20 @@ use JSON::PP qw(decode_json encode_json);
 use PgHaCluster;
 use PgHaGrayFaults;
 use PgHaGrayPlan;
+use PgHaGrayStorage;
 use POSIX ();
+use Test::More ();
 
 my $trial_program = dirname(abs_path(__FILE__)) . '/gray_trial';
 my $slowest_kill = 15;    # seconds; where kill -9 causes a longer outage, no failover is demanded
 my $longest_stall = 5;
-my $all_verdicts = join ',', qw(postmaster_hangs write_failed disk_hangs data_damaged logins_fail replay_stalled
-    unreachable disk_full missing_extension missing_locale promotion_failed refuses_members replay_paused replay_slow
-    cannot_log_in would_not_start routers_fail cannot_archive rules_not_loaded config_differs weak_commits not_checked);
 
-# Takes the `case`, and optionally the `lease` and `changes` of settings. The downtime may exceed that of kill -9 by
-# `detection` seconds, and that without verdicts by `switchover` seconds.
+# Takes the `case`, and optionally the `lease`. The downtime may exceed that of kill -9 by `detection` seconds, and that
+# without verdicts by `switchover` seconds. These options are for negative controls:
+#
+#     changes        settings that apply from just before the fault
+#     first_standby  a line for that server's postgresql.conf
+#     planted        injected bugs
 sub new {
     my ($class, %options) = @_;
     return bless { detection => 10, switchover => 5, lease => 'auto', changes => {}, %options }, $class;
@@ -38,8 +63,10 @@ sub trial {
     if (!$pid) {
         open STDOUT, '>', "$logs/trial.log" or POSIX::_exit(126);
         open STDERR, '>&', \*STDOUT or POSIX::_exit(126);
+        local @ENV{qw(PG_HA_BINDIR PG_HA_PLANTED_BUG)} = ($ENV{PG_HA_PLANTED_BINDIR}, $self->{planted})
+            if $self->{planted};
         exec qw(unshare --mount --ipc --net), $^X, $trial_program,
-            encode_json({ %$self{qw(case lease changes)}, logs => $logs, %options }) or POSIX::_exit(127);
+            encode_json({ %$self{qw(case lease changes first_standby)}, logs => $logs, %options }) or POSIX::_exit(127);
     }
     local @SIG{qw(INT TERM)} = (sub { kill 'TERM', $pid; waitpid $pid, 0; POSIX::_exit(1) }) x 2;
     waitpid $pid, 0;
@@ -54,8 +81,8 @@ sub downtime_text { return sprintf $_[0]{is_down} ? 'over %d s' : '%.1f s', $_[0
 sub compare_with_kill {
     my ($self, $seen) = @_;
     my $excess = $seen->{downtime} - $self->{detection};
-    my @intact = PgHaGrayPlan::intact_members($self->{case});
-    return if $excess <= 0 || !@intact;
+    my @intact = PgHaGrayPlan::fit_members($self->{case});
+    return if $excess <= 0 || !@intact || $self->{case}{member} eq 'all';
     my $killed = $self->{controls}{'kill -9'} = $self->trial('killed', kill => 1, limit => $excess);
     return if $killed->{is_down} || !grep { $_ eq $killed->{serving} } @intact;
     return (slower_than_kill => "after kill -9, $killed->{serving} commits within " . downtime_text($killed));
@@ -66,10 +93,12 @@ sub compare_without_verdicts {
     my $case = $self->{case};
     my $excess = $seen->{downtime} - $self->{switchover};
     return if $excess <= 0;
+    my $blocks = PgHaGrayFaults::of($case)->{blocks};
     # Only a verdict can have ended this outage.
-    return if PgHaGrayFaults::of($case)->{blocks} && $case->{member} eq 'primary' && !$seen->{is_down};
-    my $ignored = $self->{controls}{'no verdicts'} = $self->trial('ignored', limit => $excess,
-        changes => { %{ $self->{changes} }, 'pg_ha.ignored_checks' => "'$all_verdicts'" });
+    return if $blocks && $case->{member} eq 'primary' && !$seen->{is_down};
+    # No member can serve.
+    return if $blocks && $case->{member} eq 'all';
+    my $ignored = $self->{controls}{'no verdicts'} = $self->trial('ignored', limit => $excess, ignores_verdicts => 1);
     return if $ignored->{is_down};
     # Service from damaged data is not better.
     return if grep { $_ eq $ignored->{serving} } PgHaGrayPlan::standbys_with($case, 'damaged');
@@ -90,11 +119,36 @@ sub check_rows {
 
 sub check_role {
     my ($self, $seen) = @_;
-    return if !$seen->{has_election};
-    return (needless_failover => 'no standby was better than the primary') if $self->{case}{member} ne 'primary';
+    my $member = $self->{case}{member};
+    return if !$seen->{has_election} || ($member eq 'all' && PgHaGrayFaults::of($self->{case})->{needs_load});
+    return (needless_failover => 'no standby was better than the primary') if $member ne 'primary';
     return if !$seen->{stalled};
     die "the machine is too busy to end a stall within $longest_stall s\n" if $seen->{stalled} > $longest_stall;
     return (needless_failover => sprintf 'the stall took %.1f s', $seen->{stalled});
+}
+
+sub check_repetition {
+    my ($self, $seen) = @_;
+    my %found;
+    $found{repeated_failover} = "the primaries were @{ $seen->{primaries} }" if @{ $seen->{primaries} } > 2;
+    $found{job_unfinished} = 'the job has not ended' if $seen->{job_unfinished};
+    return %found;
+}
+
+sub check_answers {
+    my ($self, $seen) = @_;
+    my ($member, $before, $after, $status) = @$seen{qw(counted_on answers_before answers status)};
+    return if !$after;
+    die "the application fails before the fault\n" if grep { !defined } values %$before;
+    my @changed = grep { !defined $after->{$_} || $after->{$_} ne $before->{$_} } sort keys %$before;
+    my %differences = PgHaGrayPlan::differences($self->{case});
+    die "the application has not noticed $differences{$member}\n" if !@changed && $differences{$member};
+    return if !@changed;
+    my $change = "$member gives other answers (@changed)";
+    return (unreported_difference => "$change; the status was $status->{health}, and showed no defect of it")
+        if $status->{health} eq 'healthy' || !@{ $status->{defects}{$member} };
+    my @flawless = PgHaGrayPlan::flawless_standbys($self->{case}) or return;
+    return (flawed_successor => "$change, and had @{ $status->{defects}{$member} }; flawless: @flawless");
 }
 
 sub check_status {
@@ -109,17 +163,28 @@ sub check_status {
 
 # ---- cases ----
 
-# Sets `seen`, `controls` and `findings`.
+# Why this case cannot run here, or nothing.
+sub unavailable {
+    my ($self) = @_;
+    return 'needs the module of `make planted-module`, as scripts/test has it'
+        if $self->{planted} && !-x ($ENV{PG_HA_PLANTED_BINDIR} // '') . '/postgres';
+    return PgHaGrayStorage::unavailable_with(PgHaGrayFaults::storage($self->{case}));
+}
+
+# Sets `seen`, `controls` and `findings`, or says in `skipped` what this host lacks.
 sub judge {
     my ($self) = @_;
     my %findings;
+    $self->{findings} = \%findings;
+    $self->{skipped} = $self->unavailable;
+    return $self if $self->{skipped};
     eval {
         $self->{seen} = $self->trial('fault', counts_rows => 1, limit => $self->{detection} + $slowest_kill);
         %findings = (%findings, $self->$_($self->{seen}))
-            for qw(check_rows check_status check_role compare_with_kill compare_without_verdicts);
+            for qw(check_rows check_status check_role check_repetition check_answers),
+            qw(compare_with_kill compare_without_verdicts);
         1;
     } or $findings{harness_error} = $@ =~ s/\n\z//r;
-    $self->{findings} = \%findings;
     return $self;
 }
 
@@ -128,9 +193,9 @@ sub codes { return join ' ', sort keys %{ $_[0]{findings} }; }
 sub summary {
     my ($self) = @_;
     my ($seen, $controls) = ($self->{seen}, $self->{controls} // {});
-    return 'not measured' if !$seen;
+    return $self->{skipped} // 'not measured' if !$seen;
     return join ', ', 'downtime ' . downtime_text($seen), ($seen->{serving} // 'no member') . ' serves',
-        $seen->{counted_on} ? () : 'rows not compared',
+        $seen->{counted_on} ? () : 'rows not compared', $seen->{status} ? "status $seen->{status}{health}" : (),
         map { "$_: " . downtime_text($controls->{$_}) } sort keys %$controls;
 }
 
@@ -164,6 +229,18 @@ sub judge_all {
         remove_tree($judge->{logs}) if !$judge->codes;
     }
     return;
+}
+
+# Reports each judge as a test with its `name`. It must have no finding, or as a negative control the one in `finds`.
+sub test_all {
+    my (@judges) = @_;
+    return judge_all(2, sub {
+        my ($judge) = @_;
+        return Test::More->builder->skip($judge->{skipped}) if $judge->{skipped};
+        Test::More::note(PgHaGrayPlan::text($judge->{case}), ': ', $judge->summary);
+        my $passes = $judge->{finds} ? $judge->{findings}{ $judge->{finds} } : !$judge->codes;
+        return Test::More::ok($passes, $judge->{name}) || Test::More::diag($judge->details);
+    }, @judges);
 }
 
 1;

@@ -1,26 +1,36 @@
 # SPDX-License-Identifier: PostgreSQL
 #
-# The cluster of a case of PgHaGrayPlan just before its fault: the topology, the tables, the replication mode and the
-# standbys' states. It waits until each state has settled, so that a control begins in the same state.
+# The cluster of a case of PgHaGrayPlan just before its fault: the topology, the tables, the replication mode, and the
+# standbys' hosts and states. It waits until each state has settled, so that a control begins in the same state.
 package PgHaGrayStage;
 
 use strict;
 use warnings;
-use parent 'PgHaGray';
+use parent 'PgHaGrayStorage';
+use JSON::PP qw(decode_json);
 use PgHaCtl;
 use PgHaGrayFaults;
+use PgHaGrayHosts;
 use PgHaGrayPlan;
 use PgHaPages qw(overwrite_page);
 use PgHaWitness;
+use Time::HiRes qw(sleep time);
 
 my $primary = PgHaGrayPlan::primary();
 my $old_rows = 2000;
+my $readiness_seconds = 30;    # for two checks in a row, which are 10 s apart
+
+my @verdicts = qw(postmaster_hangs write_failed disk_hangs data_damaged logins_fail replay_stalled unreachable disk_full
+    missing_extension missing_locale promotion_failed refuses_members replay_paused replay_slow cannot_log_in
+    would_not_start routers_fail cannot_archive rules_not_loaded config_differs weak_commits not_checked);
+my @verdicts_since_1_6 = qw(collation_differs certificate_expired schema_fails);
 
 # Takes the case, the lease, the directory for the `logs`, and the one in which trials share the result of `initdb`.
 sub new {
     my ($class, %options) = @_;
     my $case = $options{case};
     my @witness = PgHaGrayPlan::witness($case);
+    my %differences = PgHaGrayPlan::differences($case);
     my @settings = (
         "pg_ha.lease_duration = '$options{lease}'",
         'pg_ha.synchronous = ' . ($case->{mode} eq 'async' ? 'off' : 'on'),
@@ -31,11 +41,14 @@ sub new {
         PgHaGrayFaults::of($case)->{settings} // (),
     );
     my $self = $class->SUPER::new(%options, nodes => [ PgHaGrayPlan::servers($case), @witness ], http => 1,
-        (map { (witness => $_, files => ['pg_ha_witness']) } @witness), shared_software => 1, limit => 600,
-        settings => join "\n", @settings);
+        witness => $witness[0], files => [ @witness ? 'pg_ha_witness' : (), %differences ? 'other_collation.so' : () ],
+        PgHaGrayFaults::storage($case), shared_software => 1, limit => 600, settings => join "\n", @settings);
     symlink "$options{logs}/$_.log", "$self->{dir}/$_.log" or die "symlink: $!\n" for $self->names, 'clients';
     $self->{case} = $case;
+    $self->{differences} = \%differences;
+    PgHaGrayHosts::install($self) if %differences;
     $self->start_members(@witness);
+    $self->allow_for_checks;
     $self->mark_damaged($_) for PgHaGrayPlan::standbys_with($case, 'damaged');
     $self->start_long_query($_) for PgHaGrayPlan::standbys_with($case, 'long_query');
     $self->pause_replay($_) for PgHaGrayPlan::standbys_with($case, 'paused');
@@ -80,6 +93,7 @@ CREATE TABLE commits (id text);
 CREATE TABLE bulk (padding text);
 GRANT INSERT ON visits, commits TO staff;
 END
+    PgHaGrayHosts::create_schema($self, $primary) if %{ $self->{differences} };
     $self->sql($primary, 'VACUUM (FREEZE) old_rows, pg_authid, pg_auth_members');    # no hint bit rewrites them later
     return;
 }
@@ -99,18 +113,42 @@ sub start_members {
     for my $name (PgHaGrayPlan::standbys_with($case, 'damaged')) {
         overwrite_page($self->data($name) . "/$file", $_, "\0") for 4 .. 8;
     }
+    my $differences = $self->{differences};
+    PgHaGrayHosts::make_different($self, $_, $differences->{$_}) for keys %$differences;
+    PgHaCluster::append($self->data(($self->names)[1]) . '/postgresql.conf', "$_\n")
+        for $self->{given}{first_standby} // ();
     $self->start($_) for $self->others($primary);
-    wait_voters($self, $primary, $voters);
+    if (%$differences) { $self->poll($primary, 'SELECT voters FROM ha_cluster', $voters, 'all members vote'); }
+    else { wait_voters($self, $primary, $voters); }
     $self->sql($primary, "CREATE TABLESPACE space LOCATION '" . $self->tablespace_location . "'");
     $self->sql($primary, "ALTER TABLE visits SET TABLESPACE $_") for PgHaGrayFaults::of($case)->{tablespace} // ();
     $self->sql($primary, q{SELECT ha_set('min_sync_standbys', '1')}) if $case->{mode} eq 'min_sync';
     my $end = $self->sql($primary, 'SELECT pg_current_wal_flush_lsn()');
     for my $name ($self->others($primary)) {
         $self->poll($name, "SELECT pg_last_wal_replay_lsn() >= '$end'", 't', "$name has the tablespace");
-        $self->wait_fitness($name, 'can_be_promoted');
+        $self->wait_fitness($name, $differences->{$name} ? q{'not_ready' <> ALL (reasons)} : 'can_be_promoted');
         $self->wait_sync_set($name, 't');
     }
     return;
+}
+
+# Gives pg_ha its time to report the hosts that differ. The judge decides what a missing report means.
+sub allow_for_checks {
+    my ($self) = @_;
+    my $names = join ',', keys %{ $self->{differences} } or return;
+    my $unreported = "SELECT count(*) FROM ha_fitness WHERE name = ANY ('{$names}') AND reasons = '{}'";
+    my $end = time + $readiness_seconds;
+    sleep 1 while time < $end && $self->sql($primary, $unreported);
+    return;
+}
+
+# Returns the `health` of pg_hactl status, and the `defects` of each server.
+sub status {
+    my ($self) = @_;
+    my $ctl = PgHaCtl->new($self);
+    my (undef, $json) = $ctl->run('status', '--json', '-d', $ctl->conninfo);
+    my $status = decode_json($json);
+    return { health => $status->{health}, defects => { map { $_->{name} => $_->{reasons} } @{ $status->{fitness} } } };
 }
 
 sub wait_fitness {
@@ -138,6 +176,15 @@ sub set_everywhere {
         $self->reload($name);
     }
     return;
+}
+
+# An earlier release refuses the names that it does not know.
+sub ignore_verdicts {
+    my ($self) = @_;
+    my $is_older = $self->sql($primary, q{SELECT string_to_array(extversion, '.')::int[] < '{1,6}' FROM pg_extension}
+        . q{ WHERE extname = 'pg_ha'}) eq 't';
+    my $names = join ',', @verdicts, $is_older ? () : @verdicts_since_1_6;
+    return $self->set_everywhere('pg_ha.ignored_checks' => "'$names'");
 }
 
 # ---- the standbys' states ----

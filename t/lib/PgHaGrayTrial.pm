@@ -6,9 +6,10 @@ package PgHaGrayTrial;
 
 use strict;
 use warnings;
-use List::Util qw(uniq);
+use List::Util qw(all uniq);
 use PgHaGrayEvents;
 use PgHaGrayFaults;
+use PgHaGrayHosts;
 use PgHaGrayPlan;
 use PgHaGrayStage;
 use PgHaHttp;
@@ -18,6 +19,15 @@ my $primary = PgHaGrayPlan::primary();
 my $client_timeout = 3;
 my $verdict_seconds = 16;    # by then a verdict has acted, even on a primary that still commits
 my $steady_commits = 8;      # of new clients on one member, which take about 3 s
+my $job_seconds = 180;       # on a slow disk, with all its attempts
+
+# Each job writes 22 MB of files, and little WAL if that is compressed.
+my %jobs = (
+    index => [ 'CREATE TABLE job AS SELECT generate_series(1, 44000) AS id',
+        q{CREATE INDEX ON job (lpad(id::text, 440, '0'))}, 'CHECKPOINT' ],
+    checkpoint => [ q{CREATE TABLE job WITH (fillfactor = 10) AS SELECT repeat('x', 400) FROM generate_series(1, 2700)},
+        'CHECKPOINT' ],
+);
 
 # ---- clients ----
 
@@ -82,7 +92,7 @@ sub start_load {
     my ($self) = @_;
     my ($cluster, $load) = ($self->{cluster}, $self->{case}{load});
     $cluster->until_true(60, 'a new client commits before the fault', sub { $self->insert($primary, 'visits') });
-    if ($load eq 'commits') {
+    if ($load eq 'commits' || $jobs{$load}) {
         $self->repeat(0.05, sub { $self->insert($primary, 'commits') or sleep 1 });
         $cluster->until_true(60, 'the session commits', sub { $self->{events}->refresh->since(0, 'commits') >= 10 });
     }
@@ -92,6 +102,35 @@ sub start_load {
         $cluster->poll($primary, q{SELECT (pg_current_wal_flush_lsn() - '0/0') % 8192}, 0, 'the bulk write is flushed');
     }
     return;
+}
+
+# Like a migration, the job begins again after an error, once the cluster has recovered or half a minute has passed.
+sub run_job {
+    my ($self) = @_;
+    my ($cluster, $events) = @$self{qw(cluster events)};
+    for (my $attempt = 1;; $attempt++) {
+        my $member = ($events->refresh->primaries)[-1] // $primary;
+        my @statements = ('DROP TABLE IF EXISTS job', @{ $jobs{ $self->{case}{load} } });
+        my $login = $cluster->conninfo($member, 'postgres');
+        return $events->add($member, 'job', $attempt)
+            if all { ($cluster->{ask}->ask('once', $login, $_, $job_seconds))[0] == 0 } @statements;
+        my $failed = time;
+        do { sleep 3 } until time > $failed + 30 || $events->refresh->promising(time - 3) == $cluster->names;
+    }
+    return;
+}
+
+sub start_job {
+    my ($self) = @_;
+    return if !$jobs{ $self->{case}{load} };
+    return $self->repeat(3600, sub { $self->run_job });
+}
+
+# A slow disk may cause failovers for as long as the job runs.
+sub awaits_job {
+    my ($self) = @_;
+    return 0 if !PgHaGrayFaults::of($self->{case})->{needs_load} || !$jobs{ $self->{case}{load} } || $self->{kill};
+    return !$self->{events}->since(0, 'job') && $self->{events}->primaries <= 2;
 }
 
 # ---- the course ----
@@ -116,9 +155,11 @@ sub observe {
         my ($unrouted, $passes) = $member ? $events->unrouted($began, $member) : (0, 0);
         %seen = (serving => $member, unrouted => $unrouted, downtime => $events->downtime($began, time));
         $is_settled = $passes && ($member ne $primary || $self->{kill} || time > $began + $verdict_seconds);
+        $seen{job_unfinished} = $self->awaits_job && time > $began + $job_seconds;
+        $is_settled = $seen{job_unfinished} if $self->awaits_job;
     } until ($is_settled || grep { $_ >= $self->{limit} } @seen{qw(downtime unrouted)});
     return (%seen, is_down => $seen{downtime} >= $self->{limit}, has_election => $events->has_election,
-        promising => [ $events->promising(time - $self->{limit} / 2) ]);
+        primaries => [ $events->primaries ], promising => [ $events->promising(time - $self->{limit} / 2) ]);
 }
 
 # Compares the rows on the member that serves. Returns nothing if none does within a minute.
@@ -139,7 +180,8 @@ sub count_rows {
 }
 
 # Takes the options of PgHaGrayStage, a `limit`, and `changes` of settings that apply from just before the fault.
-# With `kill`, the faulty member is killed instead. Only with `counts_rows` are the rows compared.
+# With `kill`, the faulty member is killed instead. With `ignores_verdicts`, no member acts on its defects. Only with
+# `counts_rows` are the rows and the application's answers compared.
 sub run {
     my ($class, %options) = @_;
     my $cluster = PgHaGrayStage->new(%options);
@@ -148,8 +190,13 @@ sub run {
     my $fault = $self->{kill} ? { inject => \&PgHaCluster::kill_everything } : PgHaGrayFaults::of($self->{case});
     my @faulty = PgHaGrayPlan::faulty($self->{case});
     $cluster->set_everywhere(%{ $self->{changes} });
+    $cluster->ignore_verdicts if $self->{ignores_verdicts};
     $self->start_observers;
     $self->start_load;
+    my %result;
+    my $compares_answers = $self->{counts_rows} && %{ $cluster->{differences} };
+    @result{qw(answers_before status)} = (PgHaGrayHosts::answers($cluster, $primary), $cluster->status)
+        if $compares_answers;
 
     my $before = time;
     $fault->{inject}->($cluster, $_) for @faulty;
@@ -158,7 +205,7 @@ sub run {
     for my $name ($cluster->names) {
         $self->repeat(0.3, sub { $self->insert($name, 'visits') });
     }
-    my %result;
+    $self->start_job;
     if ($fault->{seconds}) {
         sleep 0.02 while time < $began + $fault->{seconds};
         $fault->{repair}->($cluster, $_) for @faulty;
@@ -170,6 +217,8 @@ sub run {
         $fault->{repair}->($cluster, $_) for $result{is_down} && !$fault->{seconds} ? @faulty : ();
         %result = (%result, must_serve => 1, $self->count_rows);
     }
+    $result{answers} = PgHaGrayHosts::answers($cluster, $result{counted_on})
+        if $compares_answers && $result{counted_on};
     die "a client has ended\n" if grep { !PgHaCluster::is_running($_) } @{ $self->{clients} };
     return \%result;
 }

@@ -18,7 +18,8 @@ sub title { return "$_[0]{name} " . PgHaGrayPlan::text($_[0]{case}); }
 
 sub report {
     my ($judge) = @_;
-    printf "%-7s %s: %s\n", $judge->codes ? 'FINDING' : 'ok', title($judge), $judge->summary;
+    my $result = $judge->codes ? 'FINDING' : $judge->{skipped} ? 'skipped' : 'ok';
+    printf "%-7s %s: %s\n", $result, title($judge), $judge->summary;
     return if !$judge->codes;
     my $options = join '', map { " --$_ $option{$_}" } grep { $option{$_} } qw(release postgres);
     print $judge->details, "    replay: scripts/soak gray$options --replay ", PgHaGrayPlan::text($judge->{case}), "\n";
@@ -48,5 +49,6 @@ STDOUT->autoflush(1);
 PgHaGrayJudge::judge_all($option{jobs}, \&report, @judges);
 print_downtimes();
 my $failed = grep { $_->codes } @judges;
-printf "\n%d cases in %d s, %d with findings\n", scalar @judges, time - $^T, $failed;
+my $skipped = grep { $_->{skipped} } @judges;
+printf "\n%d cases in %d s, %d with findings, %d skipped\n", scalar @judges, time - $^T, $failed, $skipped;
 exit($failed ? 1 : 0);
