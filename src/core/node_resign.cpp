@@ -26,6 +26,8 @@ bool storage_works(const Fitness &fitness) {
 // ---- the primary --------------------------------------------------------------------------------------
 
 void Node::Impl::watch_primary() {
+    if (planted(Bug::flush_not_proven))
+        health.own.flush_unproven = false; // no primary asks for a test flush, and no standby owes one
     if (role == Role::primary)
         return health.backoff.observe(durable.term, health.own, now);
     const MemberTable::Row *row = peers.table.find(primary);
@@ -87,7 +89,7 @@ bool Node::Impl::can_be_replaced(const Fitness &own) const {
         if (fitness.has(Defect::replay_slow) && !is_down(own))
             continue;
         // A stalled primary sends no WAL, so a standby on the same stalled storage has nothing to flush and seems fit.
-        if (own.has(Defect::disk_hangs) && fitness.flush_unproven && !planted(Bug::flush_not_proven))
+        if (own.has(Defect::disk_hangs) && fitness.flush_unproven)
             continue;
         has_successor |= configuration().may_lead(member) && may_replace(fitness, own) && gets_needed_wal(theirs);
     }
