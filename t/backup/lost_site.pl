@@ -111,4 +111,5 @@ type('db2', $stop);
 type('db1', $copy);
 $scratch = decode_json(type('db3', 'pg_hactl restore --second --to latest --json 2>/dev/null'));
 safety(is(type('db3', "$rows -h $scratch->{host}"), "1 2 3 4 5\n", 'the off-site repository has the last commit'));
+fail($_) for $hosts->startup_warnings;
 done_testing();

@@ -24,6 +24,7 @@ use PgHaLedger;
 use PgHaProcesses qw(prctl become_subreaper process_state all_processes family descends_from);
 use PgHaSafety;
 use PgHaSession;
+use PgHaStartupWarnings ();
 use PgHaTimeouts qw(scaled);
 use Test::More;
 use Time::HiRes qw(time sleep);
@@ -921,6 +922,13 @@ sub log_text {
 }
 sub log_size { return -s $_[0]->node($_[1])->{log} // 0; }
 
+# The unexpected ones in all logs of this cluster's servers, also in those of the logging collector.
+sub startup_warnings {
+    my ($self) = @_;
+    my @logs = map { ($_->{log}, glob "'$_->{data}/log/*'") } values %{ $self->{nodes} };
+    return PgHaStartupWarnings::unexpected_in(@logs, glob "'$self->{dir}/*.{log,output}'");
+}
+
 sub wait_log {
     my ($self, $name, $pattern, $what, $offset, $limit) = @_;
     $self->until_true($limit // $limit_default, "$what (in the log of $name: $pattern)",
@@ -1013,6 +1021,7 @@ sub end {
     my ($self, $has_died) = @_;
     $self->kill_all_nodes;
     @clusters = grep { $_ != $self } @clusters;
+    fail($_) for $self->startup_warnings;
     chdir '/';
     return remove_tree($self->{dir}, { error => \my $still_mounted }) if !$has_died && Test::More->builder->is_passing;
     $self->show_logs;

@@ -15,6 +15,7 @@ use List::Util qw(first);
 use PgHaCluster;
 use PgHaMachine;
 use PgHaRoot;
+use PgHaStartupWarnings ();
 use POSIX qw(WNOHANG setsid);
 use Time::HiRes qw(sleep time);
 
@@ -108,6 +109,11 @@ sub start_over {
     must_run(qw(install -d -o postgres -g postgres), $self->repository);
     $self->{logs} = $logs;
     return;
+}
+
+sub startup_warnings {
+    my ($self) = @_;
+    return PgHaStartupWarnings::unexpected_in(glob "'$self->{logs}/*/postgresql/*.log'");
 }
 
 sub running { my @names = sort keys %{ $_[0]{running} }; return @names; }

@@ -6,12 +6,14 @@ package PgHaPages;
 use strict;
 use warnings;
 use Exporter 'import';
+use PgHaStartupWarnings qw(expect_startup_warning);
 
 our @EXPORT_OK = qw(overwrite_page change_relation damage_page);
 
 # Fills a page with that byte.
 sub overwrite_page {
     my ($path, $block, $byte) = @_;
+    expect_startup_warning(qr/^page verification failed/);    # if WAL replay reads the page
     open my $file, '+<:raw', $path or die "$path: $!\n";
     seek $file, 8192 * $block, 0;
     print {$file} $byte x 8192;

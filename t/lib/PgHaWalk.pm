@@ -90,6 +90,7 @@ sub take {
     }
     $judge->check_files_are_named($action->{host}, $result->{text},
         $had_backups && !$model->{backups} ? '/mnt/backups' : ()) if $action->{leaves} && $judge->probes('files');
+    $site->finding('startup_warning', $_) for $site->hosts->startup_warnings;
     return join '; ', $is_refused ? 'refused' : (), $interruption && !$is_interrupted ? 'not interrupted' : (),
         map { "typed $_" } $judge->take_fixes;
 }

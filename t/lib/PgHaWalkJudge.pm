@@ -14,6 +14,7 @@
 #   members_differ      the status lists other members than the commands should have left
 #   cause_not_named     the cluster is not in order, and neither status nor doctor reports a problem
 #   unfinished_not_named, no_fix, fix_fails           they print no command that brings it back in order
+#   startup_warning     a server's startup process has warned
 #   setting_fails, file_not_named                     after leave
 #
 # A cluster is in order if it is healthy, or if its only problem is that it has too few members for a failover.

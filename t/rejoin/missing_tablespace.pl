@@ -9,9 +9,11 @@ use File::Basename qw(basename);
 use File::Path qw(make_path remove_tree);
 use PgHaCluster;
 use PgHaWal qw(own_reason);
+use PgHaStartupWarnings qw(expect_startup_warning);
 use Test::More;
 
 my $is_root = $> == 0;
+expect_startup_warning(qr/^pg_ha: replay waits for tablespace directory/);
 my $cluster = do {
     no warnings 'redefine';
     local *PgHaCluster::before_root_is_dropped = sub { make_path("$_[0]{dir}/of/root") };

@@ -11,6 +11,7 @@ use PgHaMounts;
 use PgHaNetwork;
 use PgHaCtl;
 use PgHaSafety;
+use PgHaStartupWarnings qw(expect_startup_warning);
 use Test::More;
 
 package Places {
@@ -31,6 +32,7 @@ package Places {
 }
 
 plan(skip_all => 'only root can mount file systems') unless PgHaMounts::possible();
+expect_startup_warning(qr/^pg_ha: replay waits for tablespace directory/);
 my $cluster = Places->new(limit => 900, settings => "pg_ha.replication_conninfo = 'user=replicator'\npg_ha.lease_duration = '10s'\npg_ha.min_sync_standbys = 1\n");
 my $dir = $cluster->{dir};
 sub make_place { my ($place, @names) = @_; mkdir "$dir/places/$_/$place" or die "$place of $_: $!" for @names; }

@@ -122,4 +122,5 @@ sub on_other_hosts {
 eval { on_each_member(); beside_an_application(); on_other_hosts(); 1 }
     or fail(ref $@ ? "$@->{code}: $@->{detail}" : $@);
 $site->end;
+fail($_) for $hosts->startup_warnings;
 done_testing();

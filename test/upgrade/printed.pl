@@ -29,6 +29,7 @@ END
 sub start_over {
     my ($name) = @_;
     $walk->end if $walk;
+    fail($_) for $walk ? $hosts->startup_warnings : ();
     $walk = PgHaWalk->new(hosts => $hosts, directory => "$ENV{PG_HA_TMP}/$name", without => ['probe-failover']);
     return $site = $walk->site;
 }
@@ -122,4 +123,5 @@ for my $part (\&readme_and_upgrade, \&manual_setup) {
     eval { $part->(); 1 } or fail(ref $@ ? "$@->{code}: $@->{detail}" : $@);
 }
 $walk->end;
+fail($_) for $hosts->startup_warnings;
 done_testing();
